@@ -233,7 +233,7 @@ impl ClusterClient {
     }
 
     /// Sends a request to the first node that can serve it. `send` is a method of a service's
-    /// client, such as `AdminServiceClient::apply`.
+    /// client, such as `AdminServiceClient::apply_configuration`.
     ///
     /// Skips unreachable and unavailable nodes. Starts another round if a node reported a transient
     /// error, such as an election. Otherwise fails after one round. A write may be sent twice; its

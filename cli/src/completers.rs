@@ -161,8 +161,8 @@ async fn fetch_first_config_page(cluster: &ClusterClient) -> Result<api::Configu
 }
 
 async fn fetch_members(cluster: &ClusterClient) -> Result<Vec<api::Member>, CliError> {
-    let request = api::ClusterStatusRequest {};
-    let call = cluster.call(request, AdminServiceClient::cluster_status);
+    let request = api::GetClusterStatusRequest {};
+    let call = cluster.call(request, AdminServiceClient::get_cluster_status);
     Ok(call.await?.value.members)
 }
 

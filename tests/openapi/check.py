@@ -78,7 +78,7 @@ def use_known_ids(value, known, field=None):
 def list_variants(body, known):
     yield body
     yield use_known_ids(body, known)
-    # Apply reports only its first error, so it also gets each object alone.
+    # ApplyConfiguration reports only its first error, so it also gets each object alone.
     for kind, objects in body.get("put", {}).items():
         for part in [[one] for one in objects] if isinstance(objects, list) else [objects]:
             yield {"requestId": uuid.uuid4().hex, "dryRun": True, "put": {kind: use_known_ids(part, known)}}

@@ -226,7 +226,7 @@ describe("the example team", () => {
     // The node knows every language on offer.
     const tags = await language.evaluate((list) => [...list.options].map(({ value }) => value));
     const queues = tags.map((tag, index) => ({ id: `q${index}`, languages: [tag] }));
-    await office.cluster.call("AdminService/Apply", {
+    await office.cluster.call("AdminService/ApplyConfiguration", {
       requestId: "1",
       dryRun: true,
       put: { queues },

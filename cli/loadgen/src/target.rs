@@ -67,7 +67,7 @@ impl TargetCluster {
             let mut admin = AdminServiceClient::new(channel);
             let status = timeout(
                 SETUP_TIMEOUT,
-                admin.cluster_status(api::ClusterStatusRequest::default()),
+                admin.get_cluster_status(api::GetClusterStatusRequest::default()),
             );
             match status.await {
                 Ok(Ok(status)) => Ok((way, status.into_inner())),
@@ -170,13 +170,13 @@ impl TargetCluster {
         what: &str,
         put: api::Configuration,
     ) -> Result<(), LoadError> {
-        let request = api::ApplyRequest {
+        let request = api::ApplyConfigurationRequest {
             request_id: uuid::Uuid::now_v7().to_string(),
             actor: ACTOR.to_owned(),
             put: Some(put),
             ..Default::default()
         };
-        finish_setup(what, self.admin().apply(request))
+        finish_setup(what, self.admin().apply_configuration(request))
             .await
             .map(drop)
     }

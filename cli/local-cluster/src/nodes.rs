@@ -388,7 +388,7 @@ impl LocalNode {
     ///
     /// # Errors
     /// A description of the failure.
-    pub async fn status(&self) -> Result<api::ClusterStatusResponse, String> {
+    pub async fn status(&self) -> Result<api::GetClusterStatusResponse, String> {
         let status = fetch_status(self.channel(0)).await;
         status.map_err(|why| format!("node {}: {why}", self.id))
     }
@@ -398,9 +398,9 @@ impl LocalNode {
 ///
 /// # Errors
 /// A description of the failure.
-pub async fn fetch_status(channel: Channel) -> Result<api::ClusterStatusResponse, String> {
+pub async fn fetch_status(channel: Channel) -> Result<api::GetClusterStatusResponse, String> {
     let mut admin = AdminServiceClient::new(channel);
-    let call = admin.cluster_status(api::ClusterStatusRequest {});
+    let call = admin.get_cluster_status(api::GetClusterStatusRequest {});
     match timeout(STATUS_TIMEOUT, call).await {
         Ok(Ok(answer)) => Ok(answer.into_inner()),
         Ok(Err(status)) => Err(status.message().to_owned()),

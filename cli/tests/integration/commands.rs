@@ -15,7 +15,7 @@ fn parse_json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|e| panic!("{e}: {text}"))
 }
 
-fn one_removed() -> ApplyResponse {
+fn one_removed() -> ApplyConfigurationResponse {
     let change = |id: &str, change: ChangeKind, fields: &[&str]| ObjectChange {
         kind: "queue".to_owned(),
         id: id.to_owned(),
@@ -26,7 +26,7 @@ fn one_removed() -> ApplyResponse {
         change("sales", ChangeKind::Changed, &["offer_timeout: 10s -> 20s"]),
         change("old", ChangeKind::Removed, &[]),
     ];
-    ApplyResponse {
+    ApplyConfigurationResponse {
         changes,
         ..Default::default()
     }

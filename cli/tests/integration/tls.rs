@@ -471,7 +471,7 @@ async fn rejects_and_logs_untrusted_clients() {
 
     // curl can authenticate with a certificate over both HTTP versions.
     let status = format!(
-        "https://localhost:{}/livechat.v1.AdminService/ClusterStatus",
+        "https://localhost:{}/livechat.v1.AdminService/GetClusterStatus",
         node.client.port()
     );
     let [cert, key] = ["ana.pem", "ana.key"].map(|file| certs.path(file));

@@ -32,7 +32,7 @@ const NAMES_MAX: usize = 1_000;
 /// The tickets of this many backups are valid.
 const TICKETS_MAX: usize = 16;
 
-type BackupSender = Sender<Result<BackupResponse, Status>>;
+type BackupSender = Sender<Result<CreateBackupResponse, Status>>;
 
 /// The content of one part.
 pub(super) type PartStream = BoxStream<'static, Result<ReadBackupPartResponse, Status>>;
@@ -77,7 +77,7 @@ impl BackupHandler {
         &self,
         moment: Option<ReplayPoint>,
         may_be_stale: bool,
-    ) -> ReceiverStream<Result<BackupResponse, Status>> {
+    ) -> ReceiverStream<Result<CreateBackupResponse, Status>> {
         let source = self.source.clone();
         let lock = self.lock.clone();
         let ticket = self.issue_ticket();
@@ -163,7 +163,7 @@ async fn send_backup(
 }
 
 async fn send_part(send: &BackupSender, part: Part) -> Result<(), Status> {
-    let sent = send.send(Ok(BackupResponse { part: Some(part) })).await;
+    let sent = send.send(Ok(CreateBackupResponse { part: Some(part) })).await;
     sent.map_err(|_| Status::cancelled("the client has disconnected"))
 }
 

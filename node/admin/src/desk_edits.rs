@@ -1,9 +1,9 @@
-//! Remembers the fields that were changed at the desk, so that `Apply` does not undo them unasked.
+//! Remembers the fields that were changed at the desk, so that `ApplyConfiguration` does not undo them unasked.
 //!
-//! A record lasts until an `Apply` with `overwrite` changes its fields, or removes its object.
+//! A record lasts until an `ApplyConfiguration` with `overwrite` changes its fields, or removes its object.
 
 use meridian_base::status::{StatusReason, status_with_reason};
-use meridian_proto::livechat::v1::{ApplyRequest, ChangeKind, Configuration, ObjectChange};
+use meridian_proto::livechat::v1::{ApplyConfigurationRequest, ChangeKind, Configuration, ObjectChange};
 use meridian_routing::command::ConfigChange;
 use meridian_routing::ids::Millis;
 use meridian_routing::limits::EDITED_FIELDS_MAX;
@@ -79,7 +79,7 @@ impl ApplyPlan {
     pub(super) fn check_desk_edits(
         &mut self,
         state: &State,
-        request: &ApplyRequest,
+        request: &ApplyConfigurationRequest,
         now: Millis,
     ) -> Result<(), Status> {
         let mut undone = Vec::new();
@@ -127,7 +127,7 @@ impl ApplyPlan {
 /// Returns true for a removal that the request names, or that drops an absence after its end.
 fn is_expected_removal(
     state: &State,
-    request: &ApplyRequest,
+    request: &ApplyConfigurationRequest,
     change: &ObjectChange,
     now: Millis,
 ) -> bool {

@@ -72,7 +72,7 @@ pub(super) fn build_join_token_command(
 pub(super) fn validate_join(
     driver: &Driver,
     (cluster_id, dial, principal): (&str, &PeerDialer, &Principal),
-    request: JoinRequest,
+    request: JoinClusterRequest,
 ) -> Result<peer::forwarded_request::Node, Status> {
     if request.cluster_id != cluster_id {
         let problem = format!(

@@ -1,4 +1,4 @@
-//! Computes the effect of an `Apply` request before anything is written.
+//! Computes the effect of an `ApplyConfiguration` request before anything is written.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,7 @@ use tonic::Status;
 
 use crate::diff;
 
-/// A validated `Apply` request.
+/// A validated `ApplyConfiguration` request.
 pub struct ApplyPlan {
     /// The changes to write: every object put, and those removed.
     pub changes: Vec<ConfigChange>,
@@ -38,7 +38,7 @@ impl ApplyPlan {
     /// Validates the request against the state and computes its changes.
     pub fn from_request(
         state: &State,
-        request: &ApplyRequest,
+        request: &ApplyConfigurationRequest,
         now: Millis,
     ) -> Result<Self, Status> {
         if request.prune && request.put.is_none() {
@@ -152,7 +152,7 @@ const ENVELOPE_BYTES: usize = 2_048;
 
 /// Returns the objects that the request names for removal, prunes, or removes with their agent.
 fn list_removals(
-    request: &ApplyRequest,
+    request: &ApplyConfigurationRequest,
     before: &Configuration,
     put: &Configuration,
 ) -> Result<Removals, Status> {
@@ -197,7 +197,7 @@ fn list_removals(
 
 /// Returns the request's lists of ids to remove, each with its kind and its field.
 pub(super) fn list_named_removals(
-    request: &ApplyRequest,
+    request: &ApplyConfigurationRequest,
 ) -> [(&'static str, &'static str, &[String]); 7] {
     [
         ("agent", "remove_agents", &request.remove_agents),
@@ -372,18 +372,18 @@ mod tests {
         }
     }
 
-    fn put_request(config: Configuration) -> ApplyRequest {
-        ApplyRequest {
+    fn put_request(config: Configuration) -> ApplyConfigurationRequest {
+        ApplyConfigurationRequest {
             put: Some(config),
             ..Default::default()
         }
     }
 
-    fn expect_plan(state: &State, request: &ApplyRequest, now: Millis) -> ApplyPlan {
+    fn expect_plan(state: &State, request: &ApplyConfigurationRequest, now: Millis) -> ApplyPlan {
         ApplyPlan::from_request(state, request, now).unwrap_or_else(|e| panic!("{e}"))
     }
 
-    fn state_after(request: &ApplyRequest) -> State {
+    fn state_after(request: &ApplyConfigurationRequest) -> State {
         let mut state = State::default();
         let outcome = state.apply(&StampedCommand {
             index: 7,
@@ -439,7 +439,7 @@ mod tests {
             0,
             LanguageLevel::Working,
         )));
-        let mut request = ApplyRequest {
+        let mut request = ApplyConfigurationRequest {
             prune: true,
             ..Default::default()
         };
@@ -469,7 +469,7 @@ mod tests {
         assert_eq!(done.index, 7);
         assert!(state.requests().find("operator:other", "r").is_none());
         let repeat =
-            |request: &ApplyRequest| done.check_repeat(&RequestKey::new("r", request).digest);
+            |request: &ApplyConfigurationRequest| done.check_repeat(&RequestKey::new("r", request).digest);
         assert_eq!(repeat(&request), Ok(()));
         // The same number of objects, with different content.
         let other = repeat(&put_request(sample_configuration(

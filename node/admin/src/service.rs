@@ -53,7 +53,7 @@ use crate::{leadership, members, nodes, time, upgrade};
 const UNPAGED_BYTES_MAX: usize = ADMIN_BYTES_MAX - 1_024;
 /// Maximum number of changes listed per configuration version.
 const VERSION_OBJECTS_MAX: u32 = 100;
-/// Maximum number of times that an `Apply` without `if_version` is planned.
+/// Maximum number of times that an `ApplyConfiguration` without `if_version` is planned.
 const APPLY_ATTEMPTS_MAX: usize = 32;
 /// Default duration of a log filter override.
 const LOG_FILTER_TTL: Duration = Duration::from_secs(15 * 60);
@@ -122,14 +122,14 @@ impl AdminHandler {
         Ok(then)
     }
 
-    /// Plans and writes an `Apply`. Returns `None` if the configuration changed in between.
+    /// Plans and writes an `ApplyConfiguration`. Returns `None` if the configuration changed in between.
     async fn try_apply(
         &self,
-        request: &ApplyRequest,
+        request: &ApplyConfigurationRequest,
         id: &RequestKey,
         actor: &str,
         origin: WriteOrigin,
-    ) -> Result<Option<ApplyResponse>, Status> {
+    ) -> Result<Option<ApplyConfigurationResponse>, Status> {
         self.driver.wait_linearizable().await?;
         let now = self.driver.now();
         let mut plan = {
@@ -141,7 +141,7 @@ impl AdminHandler {
             {
                 done.check_repeat(&id.digest)
                     .map_err(|r| reject_status(&r))?;
-                return Ok(Some(ApplyResponse {
+                return Ok(Some(ApplyConfigurationResponse {
                     log_index: done.index,
                     already_applied: true,
                     version: state.meta().version,
@@ -160,7 +160,7 @@ impl AdminHandler {
                 .await?;
         }
         if request.dry_run || !plan.has_changes {
-            return Ok(Some(ApplyResponse {
+            return Ok(Some(ApplyConfigurationResponse {
                 changes: plan.diff,
                 version: self.driver.state().meta().version,
                 ..Default::default()
@@ -185,14 +185,14 @@ impl AdminHandler {
             .find(actor, &id.id)
             .map(|r| r.index);
         if let Some(first) = first.filter(|first| *first != written.index) {
-            return Ok(Some(ApplyResponse {
+            return Ok(Some(ApplyConfigurationResponse {
                 log_index: first,
                 already_applied: true,
                 version: self.driver.state().meta().version,
                 ..Default::default()
             }));
         }
-        Ok(Some(ApplyResponse {
+        Ok(Some(ApplyConfigurationResponse {
             changes: plan.diff,
             log_index: written.index,
             version: self.driver.state().meta().version,
@@ -274,10 +274,10 @@ fn log_filter_to_api(
 }
 
 impl AdminService for AdminHandler {
-    async fn apply(
+    async fn apply_configuration(
         &self,
-        request: Request<ApplyRequest>,
-    ) -> Result<Response<ApplyResponse>, Status> {
+        request: Request<ApplyConfigurationRequest>,
+    ) -> Result<Response<ApplyConfigurationResponse>, Status> {
         let (origin, principal) = (origin_of(&request), principal_of(&request));
         let request = request.into_inner();
         let id = request_key(&request.request_id, &request)?;
@@ -426,10 +426,10 @@ impl AdminService for AdminHandler {
         }))
     }
 
-    async fn cluster_status(
+    async fn get_cluster_status(
         &self,
-        _: Request<ClusterStatusRequest>,
-    ) -> Result<Response<ClusterStatusResponse>, Status> {
+        _: Request<GetClusterStatusRequest>,
+    ) -> Result<Response<GetClusterStatusResponse>, Status> {
         let group = self.driver.group()?;
         let status = group.status();
         let (applied_index, state_hash) = block_in_place(|| group.state_hash());
@@ -443,7 +443,7 @@ impl AdminService for AdminHandler {
             invited.collect()
         };
         let foundings = self.driver.history().read_cluster_origins().await?;
-        Ok(Response::new(ClusterStatusResponse {
+        Ok(Response::new(GetClusterStatusResponse {
             cluster_id: self.cluster_id.clone(),
             group_id: 1,
             node_id: self.driver.node_id(),
@@ -502,7 +502,7 @@ impl AdminService for AdminHandler {
         Ok(Response::new(CreateJoinTokenResponse { log_index }))
     }
 
-    async fn join(&self, request: Request<JoinRequest>) -> Result<Response<JoinResponse>, Status> {
+    async fn join_cluster(&self, request: Request<JoinClusterRequest>) -> Result<Response<JoinClusterResponse>, Status> {
         let principal = principal_of(&request);
         let node = nodes::validate_join(
             &self.driver,
@@ -513,7 +513,7 @@ impl AdminService for AdminHandler {
             .change_membership(&principal, forwarded_request::Request::AddLearner(node))
             .await?;
         let members = joined.into_inner().members;
-        Ok(Response::new(JoinResponse { members }))
+        Ok(Response::new(JoinClusterResponse { members }))
     }
 
     async fn drain_nodes(
@@ -559,9 +559,9 @@ impl AdminService for AdminHandler {
             .await
     }
 
-    async fn promote(
+    async fn promote_member(
         &self,
-        request: Request<PromoteRequest>,
+        request: Request<PromoteMemberRequest>,
     ) -> Result<Response<MembershipResponse>, Status> {
         let principal = principal_of(&request);
         let id = request.into_inner().node_id;
@@ -614,10 +614,10 @@ impl AdminService for AdminHandler {
         }))
     }
 
-    async fn upgrade(
+    async fn begin_upgrade(
         &self,
-        request: Request<UpgradeRequest>,
-    ) -> Result<Response<UpgradeResponse>, Status> {
+        request: Request<BeginUpgradeRequest>,
+    ) -> Result<Response<BeginUpgradeResponse>, Status> {
         let principal = principal_of(&request);
         let request = request.into_inner();
         let response = upgrade::prepare_upgrade(&self.driver, &request).await?;
@@ -752,12 +752,12 @@ impl AdminService for AdminHandler {
         }))
     }
 
-    type BackupStream = ReceiverStream<Result<BackupResponse, Status>>;
+    type CreateBackupStream = ReceiverStream<Result<CreateBackupResponse, Status>>;
 
-    async fn backup(
+    async fn create_backup(
         &self,
-        request: Request<BackupRequest>,
-    ) -> Result<Response<Self::BackupStream>, Status> {
+        request: Request<CreateBackupRequest>,
+    ) -> Result<Response<Self::CreateBackupStream>, Status> {
         let principal = principal_of(&request);
         let request = request.into_inner();
         let moment = match request.as_of {
@@ -787,13 +787,13 @@ impl AdminService for AdminHandler {
         Ok(Response::new(stream))
     }
 
-    async fn snapshot(
+    async fn create_snapshot(
         &self,
-        _: Request<SnapshotRequest>,
-    ) -> Result<Response<SnapshotResponse>, Status> {
+        _: Request<CreateSnapshotRequest>,
+    ) -> Result<Response<CreateSnapshotResponse>, Status> {
         let group = self.driver.group()?;
         match timeout(SNAPSHOT_WAIT, group.take_snapshot()).await {
-            Ok(Ok(log_index)) => Ok(Response::new(SnapshotResponse { log_index })),
+            Ok(Ok(log_index)) => Ok(Response::new(CreateSnapshotResponse { log_index })),
             Ok(Err(SnapshotError::Stopped(_))) => Err(WriteError::Stopping.into()),
             Ok(Err(error)) => Err(WriteError::internal(error).into()),
             Err(_) => Err(status_with_reason(

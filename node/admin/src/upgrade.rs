@@ -2,7 +2,7 @@
 
 use meridian_base::status::invalid;
 use meridian_engine::driver::Driver;
-use meridian_proto::livechat::v1::{UpgradeRequest, UpgradeResponse};
+use meridian_proto::livechat::v1::{BeginUpgradeRequest, BeginUpgradeResponse};
 use meridian_raft::RulesId;
 use tonic::Status;
 
@@ -12,8 +12,8 @@ use tonic::Status;
 /// INVALID_FIELD for a malformed id, or as for a write.
 pub(super) async fn prepare_upgrade(
     driver: &Driver,
-    request: &UpgradeRequest,
-) -> Result<UpgradeResponse, Status> {
+    request: &BeginUpgradeRequest,
+) -> Result<BeginUpgradeResponse, Status> {
     let next = request.rules.parse::<RulesId>();
     let next = next.map_err(|error| invalid("rules", &error.to_string()))?;
 
@@ -25,7 +25,7 @@ pub(super) async fn prepare_upgrade(
     };
 
     let gate = driver.group()?.gate();
-    Ok(UpgradeResponse {
+    Ok(BeginUpgradeResponse {
         rules: format_rules(gate.rules),
         next_rules: format_rules(gate.next),
         missing_nodes,

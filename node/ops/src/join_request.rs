@@ -9,7 +9,7 @@ use meridian_base::settings::NodeSettings;
 use meridian_base::settings::join::JoinTokenSecret;
 use meridian_engine::driver::Driver;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
-use meridian_proto::livechat::v1::{JoinRequest, Member};
+use meridian_proto::livechat::v1::{JoinClusterRequest, Member};
 use meridian_proto::time::to_timestamp;
 use meridian_raft::RaftStatus;
 use meridian_runtime::log_throttle::LogThrottle;
@@ -154,7 +154,7 @@ impl JoinClient {
     }
 
     async fn send_join_request(&self, channel: &Channel, clock_ms: i64) -> Result<(), String> {
-        let mut request = Request::new(JoinRequest {
+        let mut request = Request::new(JoinClusterRequest {
             member: Some(self.member.clone()),
             sent_at: to_timestamp(clock_ms),
             cluster_id: self.cluster_id.clone(),
@@ -164,7 +164,7 @@ impl JoinClient {
                 .metadata_mut()
                 .insert("authorization", token.clone());
         }
-        let response = AdminServiceClient::new(channel.clone()).join(request).await;
+        let response = AdminServiceClient::new(channel.clone()).join_cluster(request).await;
         response.map(drop).map_err(|status| {
             // Only transport errors have a source.
             let broken = std::error::Error::source(&status).is_some();

@@ -206,12 +206,12 @@ async fn initialize_and_configure(node: &Node) {
         agents: vec![agent("anna"), agent("bruno")],
         ..Default::default()
     };
-    let apply = ApplyRequest {
+    let apply = ApplyConfigurationRequest {
         request_id: "world".into(),
         put: Some(config),
         ..Default::default()
     };
-    admin.apply(apply).await.expect("a configuration");
+    admin.apply_configuration(apply).await.expect("a configuration");
 }
 
 /// Builds a request with a token, or with the API key of that id.
@@ -671,7 +671,7 @@ async fn join_token_allows_only_joining() {
         .create_join_token(with_token(invite, Some("operator")))
         .await
         .expect("invited");
-    let join = |node_id, ahead_ms| JoinRequest {
+    let join = |node_id, ahead_ms| JoinClusterRequest {
         member: Some(Member {
             node_id,
             region_id: "eu".into(),
@@ -687,21 +687,21 @@ async fn join_token_allows_only_joining() {
         (5, 0, "mjoin.4.secret", Code::PermissionDenied),
         (4, 60_000, "mjoin.4.secret", Code::InvalidArgument),
     ] {
-        let result = admin.join(with_token(join(node_id, ahead_ms), Some(token)));
+        let result = admin.join_cluster(with_token(join(node_id, ahead_ms), Some(token)));
         assert_eq!(error_code(result.await), code, "{node_id} by {token}");
     }
     let token = Some("mjoin.4.secret");
-    let elsewhere = JoinRequest {
+    let elsewhere = JoinClusterRequest {
         cluster_id: "other".to_owned(),
         ..join(4, 0)
     };
-    let result = admin.join(with_token(elsewhere, token));
+    let result = admin.join_cluster(with_token(elsewhere, token));
     assert_eq!(error_code(result.await), Code::InvalidArgument);
-    let joined = admin.join(with_token(join(4, 0), token)).await;
+    let joined = admin.join_cluster(with_token(join(4, 0), token)).await;
     let members = joined.expect("it is invited").into_inner().members;
     let known = members.iter().map(|m| (m.node_id, m.voter));
     assert_eq!(known.collect::<Vec<_>>(), [(1, true), (4, false)]);
-    let status = admin.cluster_status(with_token(ClusterStatusRequest {}, token));
+    let status = admin.get_cluster_status(with_token(GetClusterStatusRequest {}, token));
     assert_eq!(error_code(status.await), Code::PermissionDenied);
     fixture.node.stop().await;
 }

@@ -256,8 +256,8 @@ async fn slow_erased_word_is_in_no_file_and_no_restored_backup() {
         Vec::from_iter(earlier.iter().map(|chat| &chat.chat_id)),
         [&closed, &packed]
     );
-    call_node(&nodes[0], SnapshotRequest {}, async |c, r| {
-        AdminServiceClient::new(c).snapshot(r).await
+    call_node(&nodes[0], CreateSnapshotRequest {}, async |c, r| {
+        AdminServiceClient::new(c).create_snapshot(r).await
     })
     .await;
     let found = find_word(&dir.join("1"), ERASED);
@@ -492,7 +492,7 @@ async fn assert_shorter_retention_asks(node: &Process) {
         retention_days: 1,
         ..Default::default()
     };
-    let mut request = ApplyRequest {
+    let mut request = ApplyConfigurationRequest {
         request_id: "shorter".into(),
         put: Some(always_open(queue, Vec::new())),
         dry_run: true,
@@ -500,13 +500,13 @@ async fn assert_shorter_retention_asks(node: &Process) {
     };
     let deletion = "retention_days deletes 1 of its closed chats";
     let plan = call_node(node, request.clone(), async |c, r| {
-        AdminServiceClient::new(c).apply(r).await
+        AdminServiceClient::new(c).apply_configuration(r).await
     });
     assert!(format!("{:?}", plan.await).contains(deletion));
 
     request.dry_run = false;
     let mut admin = AdminServiceClient::new(node.channel.clone());
-    let rejection = admin.apply(request).await.expect_err("it is unconfirmed");
+    let rejection = admin.apply_configuration(request).await.expect_err("it is unconfirmed");
     assert!(rejection.message().contains(deletion), "{rejection}");
 }
 

@@ -312,13 +312,13 @@ async fn kill_twenty_times() {
     eprintln!("MERIDIAN_SEED={seed}");
     let mut nodes = start_cluster(dir.path()).await;
     let channels: Vec<Channel> = nodes.iter().map(|n| n.channel.clone()).collect();
-    let apply = ApplyRequest {
+    let apply = ApplyConfigurationRequest {
         request_id: "world".into(),
         put: Some(kill_test_config()),
         ..Default::default()
     };
     retry_on_nodes(&channels, 0, async |channel| {
-        AdminServiceClient::new(channel).apply(apply.clone()).await
+        AdminServiceClient::new(channel).apply_configuration(apply.clone()).await
     })
     .await
     .expect("the configuration is applied");

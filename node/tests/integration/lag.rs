@@ -83,7 +83,7 @@ impl LinkedCluster {
 
 async fn fetch_not_ready_reason(node: &Process) -> String {
     let mut admin = AdminServiceClient::new(node.channel.clone());
-    let status = admin.cluster_status(ClusterStatusRequest {}).await;
+    let status = admin.get_cluster_status(GetClusterStatusRequest {}).await;
     status.unwrap().into_inner().not_ready
 }
 

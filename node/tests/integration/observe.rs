@@ -116,8 +116,8 @@ fn minimal_config() -> Configuration {
     }
 }
 
-fn apply_request(request_id: &str, put: Configuration) -> ApplyRequest {
-    ApplyRequest {
+fn apply_request(request_id: &str, put: Configuration) -> ApplyConfigurationRequest {
+    ApplyConfigurationRequest {
         request_id: request_id.into(),
         actor: "test".into(),
         put: Some(put),
@@ -153,7 +153,7 @@ async fn exports_the_metrics_that_dashboards_use() {
     fixture.initialize().await;
     fixture
         .admin()
-        .apply(apply_request("a", minimal_config()))
+        .apply_configuration(apply_request("a", minimal_config()))
         .await
         .expect("applied");
     let chat = StartChatRequest {
@@ -216,7 +216,7 @@ async fn exports_the_metrics_that_dashboards_use() {
         let line = line.replace('}', node_labels);
         assert!(page.lines().any(|l| l == line), "no '{line}' in\n{page}");
     }
-    for (method, calls) in [("AdminService/Apply", 1), ("VisitorService/StartChat", 2)] {
+    for (method, calls) in [("AdminService/ApplyConfiguration", 1), ("VisitorService/StartChat", 2)] {
         let labels = format!(
             r#"rpc_method="livechat.v1.{method}",rpc_response_status_code="OK",rpc_system_name="grpc",{node_labels} {calls}"#
         );
@@ -325,19 +325,19 @@ async fn retried_apply_returns_the_original_index() {
     fixture.initialize().await;
     let mut admin = fixture.admin();
     let first = admin
-        .apply(apply_request("one", minimal_config()))
+        .apply_configuration(apply_request("one", minimal_config()))
         .await
         .expect("applied");
     let first = first.into_inner();
     assert!(!first.already_applied && first.log_index > 0 && !first.changes.is_empty());
     let mut changed = minimal_config();
     changed.queues[0].offer_timeout = to_duration(30_000);
-    let second = admin.apply(apply_request("two", changed.clone())).await;
+    let second = admin.apply_configuration(apply_request("two", changed.clone())).await;
     let second = second.expect("applied").into_inner();
     assert_eq!(second.changes[0].fields, ["offer_timeout: 20s -> 30s"]);
     // A retry of the first request must not undo the second.
     let again = admin
-        .apply(apply_request("one", minimal_config()))
+        .apply_configuration(apply_request("one", minimal_config()))
         .await
         .expect("answered");
     let again = again.into_inner();
@@ -374,15 +374,15 @@ async fn retried_apply_returns_the_original_index() {
     assert_eq!(whole.schedules, pages[1].schedules);
 
     let rejected = admin
-        .apply(apply_request("one", Configuration::default()))
+        .apply_configuration(apply_request("one", Configuration::default()))
         .await;
     assert_eq!(reason(&rejected.expect_err("another request")), "CONFLICT");
-    let prune = ApplyRequest {
+    let prune = ApplyConfigurationRequest {
         request_id: "three".into(),
         prune: true,
         ..Default::default()
     };
-    let rejected = admin.apply(prune).await.expect_err("no put");
+    let rejected = admin.apply_configuration(prune).await.expect_err("no put");
     assert_eq!(field(&rejected), "prune");
 }
 
@@ -392,12 +392,12 @@ async fn errors_name_the_unknown_or_invalid_field() {
     fixture.initialize().await;
     let (mut admin, mut supervisor) = (fixture.admin(), fixture.supervisor());
     admin
-        .apply(apply_request("a", minimal_config()))
+        .apply_configuration(apply_request("a", minimal_config()))
         .await
         .expect("applied");
 
     let unknown = [
-        admin.promote(PromoteRequest { node_id: 9 }).await.map(drop),
+        admin.promote_member(PromoteMemberRequest { node_id: 9 }).await.map(drop),
         admin
             .transfer_leader(TransferLeaderRequest { node_id: 9 })
             .await
@@ -497,7 +497,7 @@ async fn watch_reports_removals() {
     fixture.initialize().await;
     let mut admin = fixture.admin();
     admin
-        .apply(apply_request("a", minimal_config()))
+        .apply_configuration(apply_request("a", minimal_config()))
         .await
         .expect("applied");
     let mut watch = fixture
@@ -512,12 +512,12 @@ async fn watch_reports_removals() {
     };
     let first = next().await;
     assert!(first.queue_id == "q" && !first.removed && first.log_index > 0);
-    let remove = ApplyRequest {
+    let remove = ApplyConfigurationRequest {
         request_id: "b".into(),
         remove_queues: vec!["q".into()],
         ..Default::default()
     };
-    let removed = admin.apply(remove).await.expect("removed").into_inner();
+    let removed = admin.apply_configuration(remove).await.expect("removed").into_inner();
     let gone = next().await;
     assert!(gone.queue_id == "q" && gone.removed, "{gone:?}");
     assert!(gone.log_index >= removed.log_index);
@@ -530,11 +530,11 @@ async fn snapshot_fails_fast_on_a_full_disk() {
     let file = "1/snapshots/1-incoming-0.tmp";
     std::os::unix::fs::symlink("/dev/full", fixture.dir.path().join(file)).expect("a link");
     let mut admin = fixture.admin();
-    let rejected = timeout(TIMEOUT, admin.snapshot(SnapshotRequest {})).await;
+    let rejected = timeout(TIMEOUT, admin.create_snapshot(CreateSnapshotRequest {})).await;
     let rejected = rejected.expect("at once").expect_err("the disk is full");
     assert!(rejected.message().contains("No space left"), "{rejected}");
     assert_eq!(reason(&rejected), "INTERNAL");
     // The disk has space again.
-    let written = admin.snapshot(SnapshotRequest {}).await.expect("written");
+    let written = admin.create_snapshot(CreateSnapshotRequest {}).await.expect("written");
     assert!(written.into_inner().log_index > 0);
 }

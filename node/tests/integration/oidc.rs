@@ -142,14 +142,14 @@ async fn oidc_token_is_the_only_credential_needed() {
     });
     formed.await.expect("a cluster");
     let anna = support_agent("anna", "r1", "en", 1);
-    let apply = ApplyRequest {
+    let apply = ApplyConfigurationRequest {
         request_id: "world".into(),
         put: Some(always_open(Queue::default(), vec![anna])),
         ..Default::default()
     };
     let applied = retry_on_nodes(&way, 0, async |way| {
         let request = with_token(apply.clone(), &operator);
-        AdminServiceClient::new(way).apply(request).await
+        AdminServiceClient::new(way).apply_configuration(request).await
     });
     applied.await.expect("a configuration");
 

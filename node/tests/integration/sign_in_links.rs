@@ -288,7 +288,7 @@ impl SignInLinkFixture {
     async fn check_session_survives_failover(&mut self, anna: &Browser) {
         let status = self
             .operator
-            .call("desk", "AdminService/ClusterStatus", json!({}))
+            .call("desk", "AdminService/GetClusterStatus", json!({}))
             .await;
         let leader = status["leaderId"]
             .as_str()

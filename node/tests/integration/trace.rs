@@ -264,13 +264,13 @@ async fn no_secret_is_logged_or_sent_to_a_collector() {
     };
     let invited = admin.create_join_token(with_token(invite, &site)).await;
     invited.expect("invited");
-    let join = JoinRequest {
+    let join = JoinClusterRequest {
         member: Some(member(4, "127.0.0.1:4".into())),
         sent_at: to_timestamp(clock_ms),
         cluster_id: "meridian".to_owned(),
     };
     let join_token = format!("mjoin.4.{JOIN_TOKEN}");
-    let joined = admin.join(with_token(join, &join_token)).await;
+    let joined = admin.join_cluster(with_token(join, &join_token)).await;
     joined.expect("it is invited");
 
     // The node flushes its telemetry on shutdown.
@@ -286,7 +286,7 @@ async fn no_secret_is_logged_or_sent_to_a_collector() {
     // Make sure that there is output to search.
     assert!(log.contains("h2::codec"), "{}", node.log_tail());
     for export in [&traces, &metrics] {
-        assert!(export.contains("livechat.v1.AdminService/Join"));
+        assert!(export.contains("livechat.v1.AdminService/JoinCluster"));
     }
     let signature = token.rsplit('.').next().expect("its end");
     for secret in [KEY, MISTYPED, JOIN_TOKEN, signature] {

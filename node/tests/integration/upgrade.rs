@@ -1,7 +1,7 @@
 //! Tests switching real nodes to a build with other rules, in the right order and in wrong ones.
 
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
-use meridian_proto::livechat::v1::{UpgradeRequest, UpgradeResponse};
+use meridian_proto::livechat::v1::{BeginUpgradeRequest, BeginUpgradeResponse};
 
 use crate::cluster::desktop::start_chat;
 use crate::cluster::world::apply_anna_config;
@@ -21,14 +21,14 @@ async fn expect_refusal(node: &mut Process, words: &str) {
     assert!(node.log_tail().contains(words), "{}", node.log_tail());
 }
 
-async fn request_upgrade(node: &Process, rules: String) -> UpgradeResponse {
-    let request = UpgradeRequest {
+async fn request_upgrade(node: &Process, rules: String) -> BeginUpgradeResponse {
+    let request = BeginUpgradeRequest {
         rules,
         dry_run: false,
     };
     let mut admin = AdminServiceClient::new(node.channel.clone());
     admin
-        .upgrade(request)
+        .begin_upgrade(request)
         .await
         .expect("a barrier")
         .into_inner()

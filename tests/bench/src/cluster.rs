@@ -179,7 +179,7 @@ impl BenchCluster {
             None if put.workspace.is_some() => "workspace",
             None => "queue",
         };
-        let request = api::ApplyRequest {
+        let request = api::ApplyConfigurationRequest {
             request_id: format!("bench-{first}"),
             actor: "bench".to_owned(),
             put: Some(put),
@@ -187,7 +187,7 @@ impl BenchCluster {
         };
         let mut admin = AdminServiceClient::new(self.nodes.nodes[0].channel(0));
         admin
-            .apply(request)
+            .apply_configuration(request)
             .await
             .context("cannot apply the configuration")?;
         Ok(())

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use meridian_ops::isolation::isolation_rejection_bound;
-use meridian_proto::livechat::v1::ClusterStatusResponse;
+use meridian_proto::livechat::v1::GetClusterStatusResponse;
 use meridian_proto::time::ToMillis as _;
 use meridian_workload::harness::WorkloadHarness;
 use meridian_workload::{damage, operator};
@@ -291,7 +291,7 @@ impl ChaosNemesis {
                 machine.check_not_exited()?;
             }
             let short =
-                |s: &&ClusterStatusResponse| (s.node_id, s.leader_id, s.term, s.applied_index);
+                |s: &&GetClusterStatusResponse| (s.node_id, s.leader_id, s.term, s.applied_index);
             anyhow::ensure!(
                 began.elapsed() < CONVERGENCE_TIMEOUT,
                 "5: the nodes do not agree within {CONVERGENCE_TIMEOUT:?}: (node, leader, term, applied): {:?}",
@@ -302,7 +302,7 @@ impl ChaosNemesis {
     }
 
     /// Returns the status of each node, or `None` if it does not respond.
-    pub async fn statuses(&self) -> Vec<Option<ClusterStatusResponse>> {
+    pub async fn statuses(&self) -> Vec<Option<GetClusterStatusResponse>> {
         let mut statuses = Vec::new();
         for machine in &self.nodes {
             statuses.push(machine.status().await);

@@ -280,7 +280,7 @@ impl NodeProcess {
     }
 
     /// Returns the node's cluster status, if it responds.
-    pub async fn status(&self) -> Option<ClusterStatusResponse> {
+    pub async fn status(&self) -> Option<GetClusterStatusResponse> {
         let region = self.region;
         let near = ClientHost { region, ..OPERATOR };
         let channel = self.context.sandbox.channel(near, self.id);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context as _;
-use meridian_proto::livechat::v1::ClusterStatusResponse;
+use meridian_proto::livechat::v1::GetClusterStatusResponse;
 use meridian_workload::fixture::RunCalendar;
 use meridian_workload::harness::{ClientResults, RunPhase, WorkloadHarness};
 use meridian_workload::history_checker::HistoryChecker;
@@ -159,7 +159,7 @@ pub async fn run_rounds(
         for client in clients {
             client.await.context("a client panicked")?;
         }
-        let state = |status: Option<ClusterStatusResponse>| {
+        let state = |status: Option<GetClusterStatusResponse>| {
             status.map(|response| (response.applied_index, response.state_hash))
         };
         let states = async || nemesis.statuses().await.into_iter().map(state).collect();

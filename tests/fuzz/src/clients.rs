@@ -13,7 +13,7 @@ use meridian_admission::ingress::calls::CallLimits;
 use meridian_base::settings::web::WebSettings;
 use meridian_base::telemetry;
 use meridian_engine::pagination::{self, Paginator};
-use meridian_proto::livechat::v1::{ApplyRequest, StartChatRequest, WatchChatRequest};
+use meridian_proto::livechat::v1::{ApplyConfigurationRequest, StartChatRequest, WatchChatRequest};
 use meridian_routing::model::{Region, Workspace};
 use meridian_routing::state::{Entity, State};
 use meridian_web::{WebGateway, transcode_request};
@@ -262,7 +262,7 @@ pub fn frames(data: &[u8]) {
 /// Fuzzes JSON requests. Each becomes one gRPC message or an error that names the field.
 pub fn json(data: &[u8]) {
     check_json_request::<StartChatRequest>("/livechat.v1.VisitorService/StartChat", data);
-    check_json_request::<ApplyRequest>("/livechat.v1.AdminService/Apply", data);
+    check_json_request::<ApplyConfigurationRequest>("/livechat.v1.AdminService/ApplyConfiguration", data);
 }
 
 fn check_json_request<T: Message + Default>(method: &str, json: &[u8]) {

@@ -106,7 +106,7 @@ fn check_configuration(configuration: &proto::Configuration) {
 
 /// Checks the plan of an Apply: every change for an empty state, and none for a configured one.
 fn check_apply_plan(state: &State, configuration: &proto::Configuration) {
-    let request = proto::ApplyRequest {
+    let request = proto::ApplyConfigurationRequest {
         put: Some(configuration.clone()),
         ..Default::default()
     };
@@ -119,7 +119,7 @@ fn check_apply_plan(state: &State, configuration: &proto::Configuration) {
         "{:?}",
         again.diff
     );
-    let nothing = proto::ApplyRequest {
+    let nothing = proto::ApplyConfigurationRequest {
         put: Some(proto::Configuration::default()),
         prune: true,
         ..Default::default()

@@ -280,7 +280,7 @@ fn fixture_explanation() -> ExplainChatResponse {
     }
 }
 
-fn fixture_status(node_id: u64) -> ClusterStatusResponse {
+fn fixture_status(node_id: u64) -> GetClusterStatusResponse {
     let member = |node_id: u64, region: &str, agents, behind| Member {
         node_id,
         region_id: region.to_owned(),
@@ -291,7 +291,7 @@ fn fixture_status(node_id: u64) -> ClusterStatusResponse {
         agents,
         ..Default::default()
     };
-    ClusterStatusResponse {
+    GetClusterStatusResponse {
         cluster_id: "helpdesk".to_owned(),
         node_id,
         leader_id: 1,

@@ -28,8 +28,8 @@ pub struct Script {
     /// Number of upcoming requests that fail with UNAVAILABLE.
     pub unavailable: usize,
     /// The cluster status. Defaults to a single-node cluster.
-    pub status: Option<ClusterStatusResponse>,
-    /// The error that `ClusterStatus` returns, if any.
+    pub status: Option<GetClusterStatusResponse>,
+    /// The error that `GetClusterStatus` returns, if any.
     pub status_error: Option<tonic::Status>,
     /// The diagnostics response.
     pub diagnostics: DiagnoseResponse,
@@ -45,12 +45,12 @@ pub struct Script {
     pub explanation: ExplainChatResponse,
     /// The current configuration.
     pub configuration: Configuration,
-    /// The error that `Apply` returns, if any.
+    /// The error that `ApplyConfiguration` returns, if any.
     pub apply_error: Option<tonic::Status>,
-    /// The response to `Apply`.
-    pub apply: ApplyResponse,
-    /// All `Apply` requests received.
-    pub applied: Vec<ApplyRequest>,
+    /// The response to `ApplyConfiguration`.
+    pub apply: ApplyConfigurationResponse,
+    /// All `ApplyConfiguration` requests received.
+    pub applied: Vec<ApplyConfigurationRequest>,
     /// Chats to send to a watcher.
     pub watch: Vec<Chat>,
     /// The status that ends the watch.
@@ -148,8 +148,8 @@ impl MockServices {
 }
 
 /// Returns the status of a single-node cluster.
-pub fn single_node_status(node_id: u64, state_hash: u64) -> ClusterStatusResponse {
-    ClusterStatusResponse {
+pub fn single_node_status(node_id: u64, state_hash: u64) -> GetClusterStatusResponse {
+    GetClusterStatusResponse {
         cluster_id: "test".to_owned(),
         node_id,
         leader_id: 1,

@@ -92,7 +92,7 @@ impl AdminService for MockServices {
         not_mocked()
     }
 
-    async fn apply(&self, request: Request<ApplyRequest>) -> MockResult<ApplyResponse> {
+    async fn apply_configuration(&self, request: Request<ApplyConfigurationRequest>) -> MockResult<ApplyConfigurationResponse> {
         self.record_request()?;
         let mut script = self.script();
         script.applied.push(request.into_inner());
@@ -142,10 +142,10 @@ impl AdminService for MockServices {
         not_mocked()
     }
 
-    async fn cluster_status(
+    async fn get_cluster_status(
         &self,
-        _: Request<ClusterStatusRequest>,
-    ) -> MockResult<ClusterStatusResponse> {
+        _: Request<GetClusterStatusRequest>,
+    ) -> MockResult<GetClusterStatusResponse> {
         self.record_request()?;
         if let Some(error) = self.script().status_error.clone() {
             return Err(error);
@@ -168,7 +168,7 @@ impl AdminService for MockServices {
         not_mocked()
     }
 
-    async fn join(&self, _: Request<JoinRequest>) -> MockResult<JoinResponse> {
+    async fn join_cluster(&self, _: Request<JoinClusterRequest>) -> MockResult<JoinClusterResponse> {
         not_mocked()
     }
 
@@ -187,7 +187,7 @@ impl AdminService for MockServices {
         not_mocked()
     }
 
-    async fn promote(&self, _: Request<PromoteRequest>) -> MockResult<MembershipResponse> {
+    async fn promote_member(&self, _: Request<PromoteMemberRequest>) -> MockResult<MembershipResponse> {
         not_mocked()
     }
 
@@ -213,9 +213,9 @@ impl AdminService for MockServices {
         }))
     }
 
-    async fn upgrade(&self, request: Request<UpgradeRequest>) -> MockResult<UpgradeResponse> {
+    async fn begin_upgrade(&self, request: Request<BeginUpgradeRequest>) -> MockResult<BeginUpgradeResponse> {
         let request = request.into_inner();
-        Ok(Response::new(UpgradeResponse {
+        Ok(Response::new(BeginUpgradeResponse {
             rules: "00000000000000a1".to_owned(),
             next_rules: if request.dry_run {
                 String::new()
@@ -263,16 +263,16 @@ impl AdminService for MockServices {
         }))
     }
 
-    async fn snapshot(&self, _: Request<SnapshotRequest>) -> MockResult<SnapshotResponse> {
-        Ok(Response::new(SnapshotResponse { log_index: 19 }))
+    async fn create_snapshot(&self, _: Request<CreateSnapshotRequest>) -> MockResult<CreateSnapshotResponse> {
+        Ok(Response::new(CreateSnapshotResponse { log_index: 19 }))
     }
 
-    type BackupStream = MockStream<BackupResponse>;
+    type CreateBackupStream = MockStream<CreateBackupResponse>;
 
-    async fn backup(&self, _: Request<BackupRequest>) -> MockResult<Self::BackupStream> {
+    async fn create_backup(&self, _: Request<CreateBackupRequest>) -> MockResult<Self::CreateBackupStream> {
         self.record_request()?;
         let script = self.script();
-        let part = |part| Ok(BackupResponse { part: Some(part) });
+        let part = |part| Ok(CreateBackupResponse { part: Some(part) });
         let head = part(backup_response::Part::Head(script.backup.clone()));
         let plan = part(backup_response::Part::Plan(BackupPlan {
             backup_id: crate::BACKUP_ID.to_owned(),

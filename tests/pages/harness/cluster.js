@@ -199,7 +199,7 @@ export class Cluster {
 
   findLeader() {
     return eventually(async () => {
-      const { leaderId } = await this.call("AdminService/ClusterStatus");
+      const { leaderId } = await this.call("AdminService/GetClusterStatus");
       return this.nodes.find((node) => node.id === Number(leaderId)) ?? assert.fail("no leader");
     });
   }

@@ -73,7 +73,7 @@ export class Regions {
     await eventually(() => cluster.run("cluster", "leader", `--move-to=${HOME}`));
 
     cluster.prefer(this.home);
-    const { leaderId, term } = await cluster.call("AdminService/ClusterStatus");
+    const { leaderId, term } = await cluster.call("AdminService/GetClusterStatus");
     assert.equal(Number(leaderId), HOME);
     return term;
   }

@@ -21,7 +21,7 @@ async function measureOutage(regions, chat, injectFault) {
   await Promise.all(sides.map((side) => side.returnTo(regions.home)));
   await chat.exchange();
 
-  const status = await cluster.call("AdminService/ClusterStatus");
+  const status = await cluster.call("AdminService/GetClusterStatus");
   assert.equal(status.term, term, "there is no election without a fault");
   for (const side of sides) assert.equal(side.origin, regions.home.origin, side.name);
 

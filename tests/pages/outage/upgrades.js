@@ -49,7 +49,7 @@ async function restart(cluster, node, { binaries }) {
 async function switchNodes(cluster, build) {
   const { rules } = build;
   for (const node of cluster.nodes) {
-    await cluster.call("AdminService/Upgrade", { rules, dryRun: true }, node);
+    await cluster.call("AdminService/BeginUpgrade", { rules, dryRun: true }, node);
   }
   await checkData(cluster, build);
 
@@ -59,7 +59,7 @@ async function switchNodes(cluster, build) {
   await Promise.all(cluster.nodes.map((node) => restart(cluster, node, build)));
 
   await eventually(async () => {
-    const status = await cluster.call("AdminService/ClusterStatus");
+    const status = await cluster.call("AdminService/GetClusterStatus");
     assert.deepEqual([status.rules, status.nextRules || ""], [rules, ""]);
   });
   await cluster.run("wait", "cluster", "--for", "ready");
@@ -181,7 +181,7 @@ describe(`two builds in three regions, ${ROUND_TRIP_MS} ms apart`, () => {
     await cluster.apply({ workspace: { name: "Acme Support", occupancy_bias: 1 } });
     await assert.rejects(switchNodes(cluster, first), /check-data/);
 
-    const status = await cluster.call("AdminService/ClusterStatus");
+    const status = await cluster.call("AdminService/GetClusterStatus");
     assert.deepEqual([status.rules, status.nextRules || ""], [next.rules, ""]);
     for (const { child } of cluster.nodes) assert.equal(child.exitCode, null);
     await chat.exchange();

@@ -81,8 +81,8 @@ pub async fn check_divergence(dir: PathBuf, load: DivergenceLoad) -> anyhow::Res
     let ended = timeout(POLL_INTERVAL, ended).await;
     ensure_refused("a stream", ended.context("a stream stays open")??)?;
     ensure_refused("a chat", start_chat(&faulty, "late".to_owned()).await)?;
-    ensure_refused("a backup", admin.backup(BackupRequest::default()).await)?;
-    let status = admin.cluster_status(ClusterStatusRequest {}).await?;
+    ensure_refused("a backup", admin.create_backup(CreateBackupRequest::default()).await)?;
+    let status = admin.get_cluster_status(GetClusterStatusRequest {}).await?;
     ensure!(status.get_ref().not_ready.contains("differs"), "{status:?}");
 
     check_aftermath(&net, &mut nodes).await
@@ -146,14 +146,14 @@ async fn start_cluster(dir: PathBuf) -> anyhow::Result<(SimNetwork, Vec<SimNode>
     let mut agent = configuration.agents[0].clone();
     agent.id = LOST_AGENT.to_owned();
     configuration.agents.push(agent);
-    let request = ApplyRequest {
+    let request = ApplyConfigurationRequest {
         request_id: "world".to_owned(),
         put: Some(configuration),
         ..Default::default()
     };
     let mut admin = AdminServiceClient::new(net.channel(OPERATOR, FAULTY));
-    admin.apply(request).await?;
-    admin.snapshot(SnapshotRequest {}).await?;
+    admin.apply_configuration(request).await?;
+    admin.create_snapshot(CreateSnapshotRequest {}).await?;
     Ok((net, nodes))
 }
 

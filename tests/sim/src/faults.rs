@@ -347,7 +347,7 @@ impl SimNemesis {
                 self.log_event(format!("node {id} is asked for a snapshot"));
                 let mut admin = self.admin_client(id);
                 tokio::spawn(async move {
-                    let _ = admin.snapshot(SnapshotRequest {}).await;
+                    let _ = admin.create_snapshot(CreateSnapshotRequest {}).await;
                 });
             }
             SimFault::Replaced => self.replace_node(one).await?,

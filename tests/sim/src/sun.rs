@@ -290,7 +290,7 @@ impl SunCluster {
             .await?;
         let mut admin = AdminServiceClient::new(net.channel(OPERATOR, PLACEMENTS[0].0));
         admin
-            .apply(minimal_configuration())
+            .apply_configuration(minimal_configuration())
             .await
             .context("a queue")?;
         if let Some(stays) = &plan.fixed_region {
@@ -333,7 +333,7 @@ impl SunCluster {
 }
 
 /// Returns a configuration with one queue and no agents.
-fn minimal_configuration() -> ApplyRequest {
+fn minimal_configuration() -> ApplyConfigurationRequest {
     let region = |n| Region {
         id: region_name(n),
         time_zone: "Etc/UTC".to_owned(),
@@ -351,7 +351,7 @@ fn minimal_configuration() -> ApplyRequest {
         offer_timeout: to_duration(60_000),
         ..Default::default()
     };
-    ApplyRequest {
+    ApplyConfigurationRequest {
         request_id: "world".to_owned(),
         put: Some(Configuration {
             regions: (0..REGIONS).map(region).collect(),

@@ -65,7 +65,7 @@ pub(crate) async fn put_objects(
     name: &str,
     objects: meridian_proto::livechat::v1::Configuration,
 ) -> anyhow::Result<()> {
-    let ask = ApplyRequest {
+    let ask = ApplyConfigurationRequest {
         request_id: name.to_owned(),
         put: Some(objects),
         ..Default::default()
@@ -77,7 +77,7 @@ pub(crate) async fn put_objects(
             nodes[attempt % nodes.len()]
         };
         let mut admin = AdminServiceClient::new(harness.channels.channel(OPERATOR, node));
-        match await_response(admin.apply(ask.clone())).await {
+        match await_response(admin.apply_configuration(ask.clone())).await {
             Ok(_) => return Ok(()),
             Err(status) if is_final(&status) => {
                 bail!("the configuration was rejected: {}", status.message())
@@ -107,7 +107,7 @@ pub async fn replace_node(
             async move {
                 match step {
                     0 => admin.add_learner(AddLearnerRequest { member }).await,
-                    1 => admin.promote(PromoteRequest { node_id: id }).await,
+                    1 => admin.promote_member(PromoteMemberRequest { node_id: id }).await,
                     _ => {
                         let gone = RemoveMemberRequest { node_id: old };
                         admin.remove_member(gone).await
@@ -151,7 +151,7 @@ pub async fn invite_replacement(
     trace.log_event(format!("node {new} is invited in place of {old}"));
     loop {
         let status = retrying.retry_request(&[], |mut admin| async move {
-            admin.cluster_status(ClusterStatusRequest {}).await
+            admin.get_cluster_status(GetClusterStatusRequest {}).await
         });
         let status = status.await.map_err(refused)?;
         // The leader deletes the join token once the other is out.
@@ -172,7 +172,7 @@ pub async fn failover_bound(harness: &WorkloadHarness) -> anyhow::Result<Duratio
     let nodes = harness.nodes.lock().clone();
     for node in nodes {
         let mut admin = AdminServiceClient::new(harness.channels.channel(OPERATOR, node));
-        if let Ok(response) = await_response(admin.cluster_status(ClusterStatusRequest {})).await {
+        if let Ok(response) = await_response(admin.get_cluster_status(GetClusterStatusRequest {})).await {
             // The reported bound assumes no failed election, which adds less than half.
             return Ok(Duration::from_millis(response.max_failover_time.to_millis()) * 3 / 2);
         }

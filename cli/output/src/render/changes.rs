@@ -6,13 +6,13 @@ use meridian_proto::livechat::v1::ChangeKind;
 use crate::output::{Painter, printable};
 
 /// Counts the objects with one kind of change.
-pub fn count_changes(response: &api::ApplyResponse, kind: ChangeKind) -> usize {
+pub fn count_changes(response: &api::ApplyConfigurationResponse, kind: ChangeKind) -> usize {
     let changes = response.changes.iter();
     changes.filter(|change| change.change() == kind).count()
 }
 
 /// Renders the changes as a diff, followed by their counts.
-pub fn render_diff(response: &api::ApplyResponse, dry_run: bool, paint: Painter) -> String {
+pub fn render_diff(response: &api::ApplyConfigurationResponse, dry_run: bool, paint: Painter) -> String {
     let mut text = String::new();
     for change in &response.changes {
         let head = format_change(change);
@@ -45,7 +45,7 @@ pub(super) fn format_change(change: &api::ObjectChange) -> String {
 }
 
 /// Returns the summary line, such as `3 added, 1 changed, 0 removed`.
-fn summarize_diff(response: &api::ApplyResponse, dry_run: bool) -> String {
+fn summarize_diff(response: &api::ApplyConfigurationResponse, dry_run: bool) -> String {
     let dry = if dry_run { " (dry run)" } else { "" };
     if response.changes.is_empty() {
         return format!("nothing to change{dry}");
@@ -72,7 +72,7 @@ mod tests {
                 change: change as i32,
                 fields: fields.iter().map(|f| (*f).to_owned()).collect(),
             };
-        let response = api::ApplyResponse {
+        let response = api::ApplyConfigurationResponse {
             changes: vec![
                 change("workspace", "", api::ChangeKind::Changed, &["name: A -> B"]),
                 change("agent", "ana", api::ChangeKind::Added, &[]),
@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn reports_an_empty_diff() {
-        let summary = |dry_run| summarize_diff(&api::ApplyResponse::default(), dry_run);
+        let summary = |dry_run| summarize_diff(&api::ApplyConfigurationResponse::default(), dry_run);
         assert_eq!(summary(false), "nothing to change");
         assert_eq!(summary(true), "nothing to change (dry run)");
     }

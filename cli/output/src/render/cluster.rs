@@ -19,12 +19,12 @@ pub struct ClusterReport {
     healthy: bool,
     problems: Vec<String>,
     /// The response of the most up-to-date node, with the leader's join tokens.
-    status: api::ClusterStatusResponse,
+    status: api::GetClusterStatusResponse,
     nodes: Vec<NodeStatus>,
 }
 
 /// An endpoint with its status response or error.
-pub type EndpointStatusResult = (String, Result<api::ClusterStatusResponse, String>);
+pub type EndpointStatusResult = (String, Result<api::GetClusterStatusResponse, String>);
 
 impl ClusterReport {
     /// Combines the responses of all endpoints. Returns `None` if none responded.
@@ -107,7 +107,7 @@ impl ClusterReport {
 }
 
 /// Returns the problem and the fix if an upgrade has closed the log.
-pub fn describe_barrier(status: &api::ClusterStatusResponse) -> Option<(String, String)> {
+pub fn describe_barrier(status: &api::GetClusterStatusResponse) -> Option<(String, String)> {
     if status.next_rules.is_empty() {
         return None;
     }
@@ -169,7 +169,7 @@ fn describe_origin(origin: &api::ClusterOrigin) -> String {
 }
 
 /// Returns the response of the most up-to-date node.
-pub fn newest_status(answers: &[EndpointStatusResult]) -> Option<&api::ClusterStatusResponse> {
+pub fn newest_status(answers: &[EndpointStatusResult]) -> Option<&api::GetClusterStatusResponse> {
     let responses = answers
         .iter()
         .filter_map(|(_, answer)| answer.as_ref().ok());
@@ -178,8 +178,8 @@ pub fn newest_status(answers: &[EndpointStatusResult]) -> Option<&api::ClusterSt
 
 /// Reports a missing leader, unready nodes, and nodes that disagree on cluster, leader or state.
 fn find_disagreements(
-    responses: &[(&str, &api::ClusterStatusResponse)],
-    newest: &api::ClusterStatusResponse,
+    responses: &[(&str, &api::GetClusterStatusResponse)],
+    newest: &api::GetClusterStatusResponse,
 ) -> Vec<String> {
     let mut found = Vec::new();
     if newest.leader_id == 0 {
@@ -219,7 +219,7 @@ fn find_disagreements(
 }
 
 /// Reports each fault of a replica once, however many nodes know of it.
-fn find_replica_faults(responses: &[(&str, &api::ClusterStatusResponse)]) -> BTreeSet<String> {
+fn find_replica_faults(responses: &[(&str, &api::GetClusterStatusResponse)]) -> BTreeSet<String> {
     let faults = responses.iter().flat_map(|(_, s)| &s.replica_faults);
     faults
         .map(|fault| format!("node {}: {}; {}", fault.id, fault.problem, fault.fix))
@@ -228,10 +228,10 @@ fn find_replica_faults(responses: &[(&str, &api::ClusterStatusResponse)]) -> BTr
 
 /// Reports voters that lag or whose position is unknown.
 fn find_lagging_voters(
-    responses: &[(&str, &api::ClusterStatusResponse)],
-    newest: &api::ClusterStatusResponse,
+    responses: &[(&str, &api::GetClusterStatusResponse)],
+    newest: &api::GetClusterStatusResponse,
 ) -> Vec<String> {
-    let own = |(_, s): &&(&str, &api::ClusterStatusResponse)| s.cluster_id == newest.cluster_id;
+    let own = |(_, s): &&(&str, &api::GetClusterStatusResponse)| s.cluster_id == newest.cluster_id;
     let responses: Vec<_> = responses.iter().filter(own).map(|(_, s)| *s).collect();
     // Only the leader knows the other members' log positions.
     let leader = responses.iter().find(|s| s.node_id == newest.leader_id);
@@ -267,13 +267,13 @@ mod tests {
 
     use super::*;
 
-    fn healthy_status(node_id: u64) -> api::ClusterStatusResponse {
+    fn healthy_status(node_id: u64) -> api::GetClusterStatusResponse {
         let member = |node_id| api::Member {
             node_id,
             voter: true,
             ..Default::default()
         };
-        api::ClusterStatusResponse {
+        api::GetClusterStatusResponse {
             cluster_id: "c".to_owned(),
             node_id,
             leader_id: 1,
@@ -298,7 +298,7 @@ mod tests {
     fn response_mut(
         answers: &mut [EndpointStatusResult],
         i: usize,
-    ) -> &mut api::ClusterStatusResponse {
+    ) -> &mut api::GetClusterStatusResponse {
         answers[i].1.as_mut().expect("an answer")
     }
 

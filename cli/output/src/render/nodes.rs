@@ -52,7 +52,7 @@ impl Tabular for api::Member {
 pub struct NodeStatus {
     endpoint: String,
     #[serde(skip_serializing_if = "Option::is_none")]
-    status: Option<api::ClusterStatusResponse>,
+    status: Option<api::GetClusterStatusResponse>,
     /// The reason that the endpoint reported no status.
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
@@ -60,7 +60,7 @@ pub struct NodeStatus {
 
 impl NodeStatus {
     /// Pairs an endpoint with its response or error.
-    pub fn new(endpoint: String, answer: Result<api::ClusterStatusResponse, String>) -> Self {
+    pub fn new(endpoint: String, answer: Result<api::GetClusterStatusResponse, String>) -> Self {
         Self {
             endpoint,
             error: answer.as_ref().err().cloned(),

@@ -236,9 +236,9 @@ pub async fn run(context: &Context, command: ClusterCommand) -> Result<(), CliEr
 /// Fetches the cluster status from the first node that responds.
 pub(super) async fn fetch_status(
     cluster: &ClusterClient,
-) -> Result<NodeResponse<api::ClusterStatusResponse>, CliError> {
-    let request = api::ClusterStatusRequest {};
-    let call = cluster.call(request, AdminServiceClient::cluster_status);
+) -> Result<NodeResponse<api::GetClusterStatusResponse>, CliError> {
+    let request = api::GetClusterStatusRequest {};
+    let call = cluster.call(request, AdminServiceClient::get_cluster_status);
     call.await
 }
 
@@ -247,7 +247,7 @@ pub(super) async fn fetch_all_statuses(
     cluster: &ClusterClient,
 ) -> Vec<(
     String,
-    Result<NodeResponse<api::ClusterStatusResponse>, CliError>,
+    Result<NodeResponse<api::GetClusterStatusResponse>, CliError>,
 )> {
     let nodes = cluster.per_endpoint().into_iter();
     let answers =
@@ -320,8 +320,8 @@ async fn run_members(context: &Context, verb: MembersSubcommand) -> Result<(), C
             call.await?.members
         }
         MembersSubcommand::Promote { node_id } => {
-            let request = api::PromoteRequest { node_id };
-            let call = context.call(request, AdminServiceClient::promote);
+            let request = api::PromoteMemberRequest { node_id };
+            let call = context.call(request, AdminServiceClient::promote_member);
             call.await?.members
         }
         MembersSubcommand::Delete { node_id, yes } => {
@@ -429,8 +429,8 @@ pub(super) async fn transfer_leader(
 }
 
 async fn trigger_snapshot(context: &Context) -> Result<(), CliError> {
-    let request = api::SnapshotRequest {};
-    let call = context.cluster.call(request, AdminServiceClient::snapshot);
+    let request = api::CreateSnapshotRequest {};
+    let call = context.cluster.call(request, AdminServiceClient::create_snapshot);
     let answer = call.await?;
 
     context.output.print_document(&answer.value, || {

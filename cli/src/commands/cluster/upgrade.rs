@@ -30,19 +30,19 @@ pub async fn run(context: &Context, command: UpgradeArgs) -> Result<(), CliError
     let question = format!("Pause writes until a majority of the voters runs rules {next}?");
     confirm::confirm(&question, command.yes || command.dry_run)?;
 
-    let request = api::UpgradeRequest {
+    let request = api::BeginUpgradeRequest {
         rules: next.clone(),
         dry_run: command.dry_run,
     };
-    let response = context.call(request, AdminServiceClient::upgrade).await?;
+    let response = context.call(request, AdminServiceClient::begin_upgrade).await?;
 
     context
         .output
         .print_document(&response, || describe_upgrade(&next, &response))
 }
 
-fn describe_upgrade(next: &str, response: &api::UpgradeResponse) -> String {
-    let api::UpgradeResponse {
+fn describe_upgrade(next: &str, response: &api::BeginUpgradeResponse) -> String {
+    let api::BeginUpgradeResponse {
         rules, next_rules, ..
     } = response;
 

@@ -77,7 +77,7 @@ async fn merge_and_apply(
     command: &ApplyCommand,
     name: &str,
     text: &str,
-) -> Result<api::ApplyResponse, CliError> {
+) -> Result<api::ApplyConfigurationResponse, CliError> {
     let (mut current, mut version) = config::fetch_latest_config(context).await?;
     loop {
         let file = ConfigFile::parse_partial(name, text, &current)?;
@@ -102,7 +102,7 @@ async fn merge_and_apply(
 }
 
 /// Warns of each added or changed queue whose steps never reach the default language.
-fn warn_of_dead_ends(context: &Context, file: &ConfigFile, applied: &api::ApplyResponse) {
+fn warn_of_dead_ends(context: &Context, file: &ConfigFile, applied: &api::ApplyConfigurationResponse) {
     for queue in &file.configuration.queues {
         let is_dead_end = queue.steps.last().is_some_and(|s| !s.default_language);
         let mut changes = applied.changes.iter();
@@ -123,8 +123,8 @@ async fn send_apply(
     file: &ConfigFile,
     if_version: Option<u64>,
     dry_run: bool,
-) -> Result<api::ApplyResponse, CliError> {
-    let mut request = api::ApplyRequest {
+) -> Result<api::ApplyConfigurationResponse, CliError> {
+    let mut request = api::ApplyConfigurationRequest {
         request_id: new_request_id(),
         actor: command.actor.name.clone(),
         put: Some(file.configuration.clone()),
@@ -150,13 +150,13 @@ async fn send_apply(
     send_request(context, file, request).await
 }
 
-/// Returns true if an `Apply` failed because it would undo changes that were made at the desk.
+/// Returns true if an `ApplyConfiguration` failed because it would undo changes that were made at the desk.
 pub fn undoes_desk_edits(failure: &CliError) -> bool {
     find_unconfirmed_deletions(failure).is_some_and(|text| text.starts_with("put would undo"))
 }
 
 /// Lists the changes at the desk that a plan undoes, and the ways to go on.
-fn describe_undone_edits(plan: &api::ApplyResponse) -> String {
+fn describe_undone_edits(plan: &api::ApplyConfigurationResponse) -> String {
     let mut text = "the file would undo changes made at the desk; nothing was applied\n".to_owned();
     for change in &plan.changes {
         for undone in change
@@ -186,8 +186,8 @@ fn find_unconfirmed_deletions(failure: &CliError) -> Option<&str> {
 async fn send_request(
     context: &Context,
     file: &ConfigFile,
-    request: api::ApplyRequest,
-) -> Result<api::ApplyResponse, CliError> {
-    let answer = context.call(request, AdminServiceClient::apply).await;
+    request: api::ApplyConfigurationRequest,
+) -> Result<api::ApplyConfigurationResponse, CliError> {
+    let answer = context.call(request, AdminServiceClient::apply_configuration).await;
     answer.map_err(|failure| file.locate_violations(failure))
 }

@@ -166,7 +166,7 @@ async fn delete_objects(context: &Context, args: DeleteConfigArgs) -> Result<(),
         let question = format!("Delete {} {}?", args.kind.as_str(), args.ids.join(", "));
         confirm(&question, args.yes)?;
     }
-    let mut request = api::ApplyRequest {
+    let mut request = api::ApplyConfigurationRequest {
         request_id: new_request_id(),
         actor: args.actor.name,
         dry_run: args.dry_run,
@@ -181,7 +181,7 @@ async fn delete_objects(context: &Context, args: DeleteConfigArgs) -> Result<(),
         ConfigObjectKind::Absence => request.remove_absences = args.ids,
         ConfigObjectKind::SavedReply => request.remove_saved_replies = args.ids,
     }
-    let call = context.call(request, AdminServiceClient::apply);
+    let call = context.call(request, AdminServiceClient::apply_configuration);
     let changes = call.await?;
 
     let output = &context.output;

@@ -102,19 +102,19 @@ pub async fn run(context: &Context, command: PlanCommand) -> Result<(), CliError
 
 /// Fails for other roles. They see only a part of the configuration, or of the events.
 async fn check_operator(context: &Context) -> Result<(), CliError> {
-    let nothing = api::ApplyRequest {
+    let nothing = api::ApplyConfigurationRequest {
         request_id: new_request_id(),
         dry_run: true,
         ..Default::default()
     };
-    context.call(nothing, AdminServiceClient::apply).await?;
+    context.call(nothing, AdminServiceClient::apply_configuration).await?;
     Ok(())
 }
 
 fn read_change(
     command: &PlanCommand,
     current: &api::Configuration,
-) -> Result<Option<api::ApplyRequest>, CliError> {
+) -> Result<Option<api::ApplyConfigurationRequest>, CliError> {
     let Some(path) = &command.file else {
         return Ok(None);
     };
@@ -126,7 +126,7 @@ fn read_change(
         ConfigFile::parse_partial(&name, &text, current)?
     };
     file.reject_dangling(Some(current).filter(|_| !command.prune))?;
-    Ok(Some(api::ApplyRequest {
+    Ok(Some(api::ApplyConfigurationRequest {
         put: Some(file.configuration),
         prune: command.prune,
         ..Default::default()

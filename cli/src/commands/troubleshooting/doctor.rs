@@ -75,7 +75,7 @@ impl Tabular for DoctorFinding {
 /// One node's status and diagnostics.
 struct NodeDiagnosis {
     endpoint: String,
-    status: api::ClusterStatusResponse,
+    status: api::GetClusterStatusResponse,
     diagnostics: api::DiagnoseResponse,
     /// Lower and upper bound of the node's clock minus the local clock, in ms.
     clock_offset_ms: (i64, i64),
@@ -492,7 +492,7 @@ fn merge_round_trip_advice(found: &mut Vec<DoctorFinding>) {
 async fn fetch_statuses(
     context: &Context,
     reachable: &BTreeSet<String>,
-) -> Vec<api::ClusterStatusResponse> {
+) -> Vec<api::GetClusterStatusResponse> {
     let mut clients = context.cluster.per_endpoint();
     clients.retain(|(endpoint, _)| reachable.contains(endpoint));
 
@@ -509,7 +509,7 @@ async fn fetch_statuses(
 /// Polls until all `nodes` were seen at one index, at most [`HASH_ATTEMPTS`] times.
 async fn check_state_hashes(
     nodes: usize,
-    statuses: impl AsyncFn() -> Vec<api::ClusterStatusResponse>,
+    statuses: impl AsyncFn() -> Vec<api::GetClusterStatusResponse>,
 ) -> Option<DoctorFinding> {
     let mut seen: BTreeMap<u64, BTreeMap<u64, u64>> = BTreeMap::new();
     for _ in 0..HASH_ATTEMPTS {

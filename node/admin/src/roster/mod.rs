@@ -272,7 +272,7 @@ impl RosterEdit {
     }
 }
 
-fn build_apply_request(state: &State, request: &EditRosterRequest) -> ApplyRequest {
+fn build_apply_request(state: &State, request: &EditRosterRequest) -> ApplyConfigurationRequest {
     let schedules = request.schedules.iter().map(|hours| {
         let stored = state.schedules().get(&hours.id.as_str().into());
         Schedule {
@@ -288,7 +288,7 @@ fn build_apply_request(state: &State, request: &EditRosterRequest) -> ApplyReque
         }
     });
 
-    ApplyRequest {
+    ApplyConfigurationRequest {
         put: Some(Configuration {
             schedules: schedules.collect(),
             teams: request.teams.clone(),

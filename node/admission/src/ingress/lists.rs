@@ -21,7 +21,7 @@ use super::calls::PREFIX_BYTES;
 
 /// The method whose lists the routing core checks, so that its errors name the object. Only
 /// operators may call it.
-const APPLY: &str = "/livechat.v1.AdminService/Apply";
+const APPLY: &str = "/livechat.v1.AdminService/ApplyConfiguration";
 
 /// The rules of each method whose request has lists, by path.
 static METHODS: LazyLock<BTreeMap<String, MethodRules>> = LazyLock::new(build_method_rules);

@@ -53,7 +53,7 @@ const HEADER_BYTES_MAX: usize = 32 << 10;
 /// Send buffer per response. One message may exceed it.
 const UNSENT_BYTES_MAX: usize = 64 << 10;
 /// The method that streams the state of a backup.
-const BACKUP: &str = "/livechat.v1.AdminService/Backup";
+const BACKUP: &str = "/livechat.v1.AdminService/CreateBackup";
 /// The method whose client stops reading while it uploads to a store.
 const READ_BACKUP_PART: &str = "/livechat.v1.AdminService/ReadBackupPart";
 /// Time for the client of a backup to take the next chunk.

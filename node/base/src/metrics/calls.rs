@@ -70,7 +70,7 @@ fn open_span(method: &str) -> Span {
 /// OpenTelemetry's label value for unknown methods.
 const OTHER: &str = "_OTHER";
 
-/// Returns the method label, such as `livechat.v1.AdminService/Apply`.
+/// Returns the method label, such as `livechat.v1.AdminService/ApplyConfiguration`.
 fn method_label(path: &str) -> &str {
     if path.starts_with(CHANNELS_PATH) {
         return CHANNELS_PATH;

@@ -164,7 +164,7 @@ fn assert_near(value: f64, expected: f64, tolerance: f64) {
 fn predicts_a_smaller_team() {
     let smaller = &TEAM[..5];
     let setup = api::PlanSetup {
-        change: Some(api::ApplyRequest {
+        change: Some(api::ApplyConfigurationRequest {
             put: Some(build_config(smaller)),
             prune: true,
             ..Default::default()
@@ -215,7 +215,7 @@ fn more_chats_or_fewer_people_lower_the_service_level() {
 #[test]
 fn a_new_schedule_is_missed_as_much_as_the_old_one() {
     let setup = api::PlanSetup {
-        change: Some(api::ApplyRequest {
+        change: Some(api::ApplyConfigurationRequest {
             put: Some(api::Configuration {
                 schedules: vec![build_schedule(END - 60_000)],
                 ..Default::default()
@@ -276,7 +276,7 @@ fn an_absence_outside_the_period_changes_nothing() {
         ends_at: to_timestamp(END + 200 * HOUR),
         ..Default::default()
     };
-    setup.change = Some(api::ApplyRequest {
+    setup.change = Some(api::ApplyConfigurationRequest {
         put: Some(api::Configuration {
             absences: vec![absence],
             ..Default::default()

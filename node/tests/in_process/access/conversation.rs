@@ -139,7 +139,7 @@ impl AuthFixture {
         });
         let operator = fixture.json_caller("operator", json!({"requestId": "bank"}));
         operator
-            .call_ok("AdminService/Apply", json!({"put": put}))
+            .call_ok("AdminService/ApplyConfiguration", json!({"put": put}))
             .await;
         fixture
     }

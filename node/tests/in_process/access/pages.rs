@@ -55,7 +55,7 @@ async fn apply_widget(browser: &Browser, setting: &str, value: Value) -> Value {
         json!({"workspace": {"name": "test", "widgets": [widget]}, "queues": [{"id": "sales"}]});
     let request = json!({"requestId": uuid::Uuid::now_v7().to_string(), "put": put});
     with_key(browser, "operator")
-        .call("desk", "AdminService/Apply", request)
+        .call("desk", "AdminService/ApplyConfiguration", request)
         .await
 }
 
@@ -328,7 +328,7 @@ async fn only_a_widgets_origins_may_frame_it() {
     apply_widget(&browser, "title", json!("")).await;
     let remove = json!({"requestId": "remove", "removeQueues": ["sales"]});
     let error = with_key(&browser, "operator")
-        .call("desk", "AdminService/Apply", remove)
+        .call("desk", "AdminService/ApplyConfiguration", remove)
         .await;
     assert!(
         error.to_string().contains("used by widget 'shop'"),

@@ -40,7 +40,7 @@ async fn add_legal_queue(fixture: &AuthFixture) {
         name: "Nina's team".into(),
         ..Default::default()
     };
-    let request = ApplyRequest {
+    let request = ApplyConfigurationRequest {
         request_id: "legal".into(),
         put: Some(Configuration {
             queues: vec![legal],
@@ -51,7 +51,7 @@ async fn add_legal_queue(fixture: &AuthFixture) {
     };
 
     let mut client = AdminServiceClient::new(fixture.channel.clone());
-    client.apply(with_token(request, OPERATOR)).await.unwrap();
+    client.apply_configuration(with_token(request, OPERATOR)).await.unwrap();
 }
 
 async fn add_person_as_sara(fixture: &AuthFixture, id: &str) {

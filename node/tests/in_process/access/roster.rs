@@ -1,4 +1,4 @@
-//! Tests the limits of a supervisor's changes to the roster, and their protection from `Apply`.
+//! Tests the limits of a supervisor's changes to the roster, and their protection from `ApplyConfiguration`.
 
 use meridian_proto::livechat::v1::account_service_client::AccountServiceClient;
 use meridian_proto::livechat::v1::roster_service_client::RosterServiceClient;
@@ -173,8 +173,8 @@ impl AuthFixture {
         &self,
         put: Configuration,
         overwrite: bool,
-    ) -> Result<ApplyResponse, Status> {
-        let request = ApplyRequest {
+    ) -> Result<ApplyConfigurationResponse, Status> {
+        let request = ApplyConfigurationRequest {
             request_id: self.node.driver().new_id(),
             put: Some(put),
             overwrite,
@@ -182,7 +182,7 @@ impl AuthFixture {
         };
         let mut client = AdminServiceClient::new(self.channel.clone());
         Ok(client
-            .apply(with_token(request, OPERATOR))
+            .apply_configuration(with_token(request, OPERATOR))
             .await?
             .into_inner())
     }

@@ -61,13 +61,13 @@ async fn add_model_bot(fixture: &AuthFixture, url: String) {
         ..Default::default()
     };
 
-    let apply = ApplyRequest {
+    let apply = ApplyConfigurationRequest {
         request_id: "bot".into(),
         put: Some(config),
         ..Default::default()
     };
     let mut admin = AdminServiceClient::new(fixture.channel.clone());
-    let applied = admin.apply(with_token(apply, Some("operator"))).await;
+    let applied = admin.apply_configuration(with_token(apply, Some("operator"))).await;
     applied.expect("a bot");
 }
 

@@ -182,7 +182,7 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
         auto_accept: true,
         ..Default::default()
     };
-    let apply = ApplyRequest {
+    let apply = ApplyConfigurationRequest {
         request_id: "auto".into(),
         put: Some(Configuration {
             queues: vec![queue],
@@ -190,7 +190,7 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
         }),
         ..Default::default()
     };
-    let applied = admin.apply(with_token(apply, Some("operator"))).await;
+    let applied = admin.apply_configuration(with_token(apply, Some("operator"))).await;
     applied.expect("applied");
     let mut agents = AgentServiceClient::new(fixture.channel.clone());
     let hello = |resume_epoch| Hello {

@@ -46,14 +46,14 @@ pub(super) async fn play_day(
     mut on_progress: impl FnMut(u64),
 ) -> Books {
     let teams: Vec<_> = (0..TEAMS).map(|n| format!("team-{n}")).collect();
-    let request = api::ApplyRequest {
+    let request = api::ApplyConfigurationRequest {
         request_id: "teams".to_owned(),
         actor: "books".to_owned(),
         put: Some(build_configuration(&teams)),
         ..Default::default()
     };
     let mut admin = AdminServiceClient::new(nodes[0].clone());
-    admin.apply(request).await.expect("the teams are applied");
+    admin.apply_configuration(request).await.expect("the teams are applied");
 
     let mut finished = 0;
     let count_chat = Mutex::new(|| {

@@ -92,7 +92,7 @@ impl Process {
         read_log_tail(&log_path(&self.dir, self.id), 5)
     }
 
-    pub async fn status(&self) -> Option<ClusterStatusResponse> {
+    pub async fn status(&self) -> Option<GetClusterStatusResponse> {
         fetch_status(self.channel.clone()).await.ok()
     }
 }

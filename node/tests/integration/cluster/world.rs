@@ -63,14 +63,14 @@ pub fn always_open(queue: Queue, agents: Vec<Agent>) -> Configuration {
 
 /// Applies a configuration and waits until every node accepts agents.
 pub async fn apply_config(nodes: &[Process], config: Configuration) {
-    let apply = ApplyRequest {
+    let apply = ApplyConfigurationRequest {
         request_id: "world".into(),
         put: Some(config),
         ..Default::default()
     };
     let channels: Vec<_> = nodes.iter().map(|n| n.channel.clone()).collect();
     let applied = retry_on_nodes(&channels, 0, async |channel| {
-        AdminServiceClient::new(channel).apply(apply.clone()).await
+        AdminServiceClient::new(channel).apply_configuration(apply.clone()).await
     });
     applied.await.expect("the configuration is applied");
     for node in nodes {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use meridian_local_cluster::free_ports;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::{
-    ApplyRequest, GetConfigurationRequest, InitializeClusterRequest, Member,
+    ApplyConfigurationRequest, GetConfigurationRequest, InitializeClusterRequest, Member,
 };
 
 use super::disaster::{assert_prints, list_files};
@@ -159,14 +159,14 @@ async fn check_data_directory(sample: &Path) {
 async fn check_defaults(node: &Process) {
     let mut admin = AdminServiceClient::new(node.channel.clone());
     let stored = admin.get_configuration(GetConfigurationRequest::default());
-    let request = ApplyRequest {
+    let request = ApplyConfigurationRequest {
         request_id: "defaults".into(),
         put: stored.await.unwrap().into_inner().configuration,
         dry_run: true,
         ..Default::default()
     };
 
-    let changes = admin.apply(request).await.unwrap().into_inner().changes;
+    let changes = admin.apply_configuration(request).await.unwrap().into_inner().changes;
     assert_eq!(
         changes,
         [],

@@ -257,7 +257,7 @@ async fn a_reply_reaches_the_renamed_queue() {
         .replace("\"support\"", "\"care\"");
     let renamed: Value = serde_json::from_str(&renamed).unwrap();
     let request = json!({"requestId": unique_id(), "put": renamed, "prune": true});
-    f.call("AdminService/Apply", request).await;
+    f.call("AdminService/ApplyConfiguration", request).await;
 
     for from in [KIM, PIA] {
         let next = f

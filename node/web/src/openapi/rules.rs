@@ -50,7 +50,7 @@ fn find_special_rule(fields: &FieldRules) -> Option<Value> {
             rule["allOf"] = json!([{"anyOf": [among("role", &["visitor"]), unset("namespace")]}]);
             rule
         }
-        "ApplyRequest" => json!({"anyOf": [set("put"), unset("prune")]}),
+        "ApplyConfigurationRequest" => json!({"anyOf": [set("put"), unset("prune")]}),
         "EmailTranscriptRequest" => fields.restrict_value("address", json!({"format": "email"})),
         "EraseVisitorRequest" | "ExportVisitorRequest" => {
             json!({"oneOf": [set("visitor_id"), set("email"), set("chat_id")]})

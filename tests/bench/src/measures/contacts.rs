@@ -157,7 +157,7 @@ impl ContactNode {
         let channel = connect(&self.cluster.uris()[0]).await?;
         let mut admin = AdminServiceClient::new(channel.clone());
         let began = Instant::now();
-        admin.snapshot(api::SnapshotRequest {}).await?;
+        admin.create_snapshot(api::CreateSnapshotRequest {}).await?;
         self.snapshots_ms.push(began.elapsed().as_secs_f64() * 1e3);
 
         self.check_data(channel, round).await?;

@@ -126,7 +126,7 @@ impl GrownNode {
             .push(launch(&mut self.cluster, round).await?.as_secs_f64() * 1e3);
         let mut admin = AdminServiceClient::new(connect(&self.cluster.uris()[0]).await?);
         let began = Instant::now();
-        admin.snapshot(api::SnapshotRequest {}).await?;
+        admin.create_snapshot(api::CreateSnapshotRequest {}).await?;
         self.snapshots.push(began.elapsed().as_secs_f64() * 1e3);
         self.cluster.nodes.kill(0).await?;
         Ok(())

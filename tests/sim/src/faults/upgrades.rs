@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use meridian_proto::livechat::v1::UpgradeRequest;
+use meridian_proto::livechat::v1::BeginUpgradeRequest;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 use tokio::task::JoinHandle;
@@ -100,11 +100,11 @@ impl SimNemesis {
 
         self.last_request = Some(Instant::now());
         let mut admin = self.admin_client(id);
-        let request = UpgradeRequest {
+        let request = BeginUpgradeRequest {
             rules: wanted.rules().to_string(),
             dry_run: false,
         };
-        tokio::spawn(async move { admin.upgrade(request).await.is_ok() })
+        tokio::spawn(async move { admin.begin_upgrade(request).await.is_ok() })
     }
 
     /// Restarts some nodes on the wanted build, whether or not they have reached a barrier.

@@ -57,13 +57,13 @@ pub struct ScriptPlayer {
 impl ScriptPlayer {
     /// Configures the cluster, and opens the agent's session.
     pub async fn start(channel: Channel) -> anyhow::Result<Self> {
-        let apply = pb::ApplyRequest {
+        let apply = pb::ApplyConfigurationRequest {
             request_id: "configure".into(),
             put: Some(build_configuration()),
             ..Default::default()
         };
         let mut admin = AdminServiceClient::new(channel.clone());
-        admin.apply(build_request(apply, OPERATOR_KEY)).await?;
+        admin.apply_configuration(build_request(apply, OPERATOR_KEY)).await?;
 
         let hello = pb::Hello {
             agent_id: AGENT.into(),

@@ -130,12 +130,12 @@ async fn run_scenario(scenario: impl AsyncFnOnce(ThreeRegionCluster)) {
         ..configuration.agents[0].clone()
     });
     configuration.agents = agents.into();
-    let request = ApplyRequest {
+    let request = ApplyConfigurationRequest {
         request_id: "configuration".to_owned(),
         put: Some(configuration),
         ..Default::default()
     };
-    cluster.admin(EU).apply(request).await.unwrap();
+    cluster.admin(EU).apply_configuration(request).await.unwrap();
     timeout(1_000 * SECOND, scenario(cluster))
         .await
         .expect("the scenario ends");

@@ -113,14 +113,14 @@ impl ThreeRegionCluster {
                 cluster.machines.iter().all(SimNode::is_ready)
             })
             .await;
-        let world = ApplyRequest {
+        let world = ApplyConfigurationRequest {
             request_id: "world".to_owned(),
             put: Some(test_configuration(&cluster.calendar, AGENTS, false)),
             ..Default::default()
         };
         cluster
             .admin(EU)
-            .apply(world)
+            .apply_configuration(world)
             .await
             .expect("the configuration is applied");
         let (stop, stopped) = oneshot::channel();

@@ -17,7 +17,7 @@ pub struct NodePoll {
     /// The endpoint's URL.
     pub endpoint: String,
     /// The status, or the error message.
-    pub status: Result<api::ClusterStatusResponse, String>,
+    pub status: Result<api::GetClusterStatusResponse, String>,
     /// Time that the node has been without a leader, in ms; 0 if it has one.
     pub stale_ms: u64,
 }
@@ -40,7 +40,7 @@ pub struct NodeTracker {
     /// Problems, as `meridian cluster status` reports them.
     problems: Vec<String>,
     /// The last status of the most up-to-date node. It is kept while no node responds.
-    newest: Option<api::ClusterStatusResponse>,
+    newest: Option<api::GetClusterStatusResponse>,
     known: BTreeMap<String, EndpointHistory>,
     /// Time at which a leader was last seen; 0 if never.
     leader_seen_at: i64,
@@ -116,14 +116,14 @@ impl NodeTracker {
         self.answers.iter().filter_map(why).collect()
     }
 
-    fn responses(&self) -> impl Iterator<Item = &api::ClusterStatusResponse> {
+    fn responses(&self) -> impl Iterator<Item = &api::GetClusterStatusResponse> {
         self.answers
             .iter()
             .filter_map(|(_, answer)| answer.as_ref().ok())
     }
 
     /// Returns the leader's own status. Only the leader knows the followers' matched indexes.
-    fn leader_status(&self) -> Option<&api::ClusterStatusResponse> {
+    fn leader_status(&self) -> Option<&api::GetClusterStatusResponse> {
         let own = self
             .responses()
             .filter(|s| s.leader_id == s.node_id && s.node_id != 0);
@@ -149,7 +149,7 @@ impl NodeTracker {
     }
 
     /// Returns the last status of the most up-to-date node.
-    pub fn newest(&self) -> Option<&api::ClusterStatusResponse> {
+    pub fn newest(&self) -> Option<&api::GetClusterStatusResponse> {
         self.newest.as_ref()
     }
 
@@ -282,7 +282,7 @@ mod tests {
             voter: true,
             ..Default::default()
         };
-        let status = |node_id| api::ClusterStatusResponse {
+        let status = |node_id| api::GetClusterStatusResponse {
             node_id,
             leader_id: 1,
             last_log_index: end,

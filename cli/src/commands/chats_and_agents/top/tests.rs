@@ -137,7 +137,7 @@ fn nodes_update(leader_id: u64, log: u64, stale_ms: u64) -> ModelUpdate {
     };
     let said = |node_id: u64| NodePoll {
         endpoint: format!("https://{}.example:7001", regions[node_id as usize - 1]),
-        status: Ok(api::ClusterStatusResponse {
+        status: Ok(api::GetClusterStatusResponse {
             cluster_id: "helpdesk".to_owned(),
             node_id,
             leader_id,

@@ -195,7 +195,7 @@ async fn store_from_node(
     args: &CreateBackupArgs,
     store: &BackupStore,
     node: SourceNode,
-    stream: Streaming<api::BackupResponse>,
+    stream: Streaming<api::CreateBackupResponse>,
     may_retry: bool,
 ) -> Result<StoredBackup, AttemptError> {
     // An earlier attempt has replaced the default handlers of the signals.
@@ -237,7 +237,7 @@ async fn choose_node(
     context: &Context,
     cluster: &ClusterClient,
     args: &CreateBackupArgs,
-) -> Result<(SourceNode, Streaming<api::BackupResponse>), CliError> {
+) -> Result<(SourceNode, Streaming<api::CreateBackupResponse>), CliError> {
     let current = open_backup(cluster, args, false).await;
     match &current {
         Err(CliError::Unreachable { .. }) => {}
@@ -258,17 +258,17 @@ async fn open_backup(
     cluster: &ClusterClient,
     args: &CreateBackupArgs,
     allow_stale: bool,
-) -> Result<(SourceNode, Streaming<api::BackupResponse>), CliError> {
+) -> Result<(SourceNode, Streaming<api::CreateBackupResponse>), CliError> {
     let at_time = args.at.and_then(to_timestamp).map(AsOf::AtTime);
-    let request = api::BackupRequest {
+    let request = api::CreateBackupRequest {
         as_of: at_time.or(args.at_index.map(AsOf::AtIndex)),
         allow_stale,
     };
 
     let open = async |client: &mut AdminServiceClient<Channel>,
-                      request: Request<api::BackupRequest>| {
+                      request: Request<api::CreateBackupRequest>| {
         let metadata = request.metadata().clone();
-        let response = client.backup(request).await?;
+        let response = client.create_backup(request).await?;
         Ok::<_, Status>(response.map(|stream| (client.clone(), metadata, stream)))
     };
     let answer = cluster.open_stream(request, open).await?;
@@ -284,7 +284,7 @@ async fn open_backup(
 }
 
 async fn receive_backup(
-    mut stream: Streaming<api::BackupResponse>,
+    mut stream: Streaming<api::CreateBackupResponse>,
     endpoint: &str,
 ) -> Result<ReceivedBackup, CliError> {
     let mut received = ReceivedBackup {

@@ -84,13 +84,13 @@ async fn apply(
     put: api::Configuration,
     if_version: Option<u64>,
 ) -> Result<(), CliError> {
-    let request = api::ApplyRequest {
+    let request = api::ApplyConfigurationRequest {
         request_id: new_request_id(),
         put: Some(put),
         if_version,
         ..Default::default()
     };
-    let call = context.call(request, AdminServiceClient::apply);
+    let call = context.call(request, AdminServiceClient::apply_configuration);
     call.await.map(drop)
 }
 

@@ -271,7 +271,7 @@ fn only_other_rules_in_a_cluster_or_a_closed_log_need_a_barrier() {
         (3, "b", "a", true),
         (1, "b", "a", true),
     ] {
-        let status = api::ClusterStatusResponse {
+        let status = api::GetClusterStatusResponse {
             members: vec![api::Member::default(); members],
             rules: "a".to_owned(),
             next_rules: next_rules.to_owned(),

@@ -142,7 +142,7 @@ pub async fn upgrade_servers(
 }
 
 /// Returns true if the nodes must switch together, at a barrier in the log.
-pub fn needs_barrier(status: &api::ClusterStatusResponse, rules: &str) -> bool {
+pub fn needs_barrier(status: &api::GetClusterStatusResponse, rules: &str) -> bool {
     !status.next_rules.is_empty() || (status.rules != rules && status.members.len() > 1)
 }
 
@@ -161,7 +161,7 @@ impl Upgrade<'_> {
         if status.next_rules.is_empty() {
             let request = build_request(&rules, true);
             // This only flushes the nodes. A failure must not keep a repair from being installed.
-            let _ = context.call(request, AdminServiceClient::upgrade).await;
+            let _ = context.call(request, AdminServiceClient::begin_upgrade).await;
             self.check_data().await?;
         }
 
@@ -199,7 +199,7 @@ impl Upgrade<'_> {
     async fn switch_together(
         &mut self,
         context: &Context,
-        status: &api::ClusterStatusResponse,
+        status: &api::GetClusterStatusResponse,
         rules: &str,
     ) -> Result<(), CliError> {
         let voters = status.members.iter().filter(|member| member.voter).count();
@@ -229,7 +229,7 @@ impl Upgrade<'_> {
         voters: usize,
     ) -> Result<(), CliError> {
         let request = build_request(rules, false);
-        let call = context.cluster.call(request, AdminServiceClient::upgrade);
+        let call = context.cluster.call(request, AdminServiceClient::begin_upgrade);
         call.await?;
         // Data may have been stored since the first check.
         self.check_data().await?;
@@ -273,13 +273,13 @@ async fn reopen_log(context: &Context) -> Result<(), CliError> {
     let status = fetch_status(&cluster).await?.value;
     if !status.next_rules.is_empty() {
         let request = build_request(&status.rules, false);
-        cluster.call(request, AdminServiceClient::upgrade).await?;
+        cluster.call(request, AdminServiceClient::begin_upgrade).await?;
     }
     Ok(())
 }
 
-fn build_request(rules: &str, dry_run: bool) -> api::UpgradeRequest {
-    api::UpgradeRequest {
+fn build_request(rules: &str, dry_run: bool) -> api::BeginUpgradeRequest {
+    api::BeginUpgradeRequest {
         rules: rules.to_owned(),
         dry_run,
     }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use meridian_proto::livechat::v1::ClusterStatusResponse;
+use meridian_proto::livechat::v1::GetClusterStatusResponse;
 
 use super::error::DeployError;
 use super::record::{DeploymentRecord, ServerRecord, format_endpoints};
@@ -122,7 +122,7 @@ async fn check_rules(context: &Context, rules: &str) -> Result<(), CliError> {
 }
 
 /// Returns false for a drained or faulty node, which no restart makes ready.
-fn should_serve(status: &ClusterStatusResponse) -> bool {
+fn should_serve(status: &GetClusterStatusResponse) -> bool {
     let id = status.node_id;
     let own = status.members.iter().find(|member| member.node_id == id);
     let mut faults = status.replica_faults.iter();

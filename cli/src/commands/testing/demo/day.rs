@@ -58,7 +58,7 @@ impl DemoRun<'_> {
     /// # Errors
     /// Fails if the cluster rejects it.
     pub async fn configure(&self, nodes: &LocalCluster) -> Result<(), CliError> {
-        let request = api::ApplyRequest {
+        let request = api::ApplyConfigurationRequest {
             request_id: "demo-world".into(),
             actor: "demo".into(),
             put: Some(self.plan.to_configuration(self.scale)),
@@ -66,7 +66,7 @@ impl DemoRun<'_> {
         };
         let mut admin =
             AdminServiceClient::new(nodes.nodes[0].channel(0)).max_encoding_message_size(32 << 20);
-        let applied = admin.apply(request).await;
+        let applied = admin.apply_configuration(request).await;
         applied
             .map(drop)
             .map_err(|status| CliError::Failed(format!("the organisation: {}", status.message())))

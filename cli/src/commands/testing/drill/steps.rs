@@ -35,7 +35,7 @@ pub struct DrillNode {
     /// The channel for latency probes.
     pub channel: Channel,
     /// The node's status before the drill.
-    pub status: api::ClusterStatusResponse,
+    pub status: api::GetClusterStatusResponse,
 }
 
 /// The state of a drill.

@@ -162,12 +162,12 @@ async fn apply_file(
     put.workspace = put.workspace.or_else(|| current.workspace.clone());
     let note = allow_website(&mut put, website);
 
-    let request = api::ApplyRequest {
+    let request = api::ApplyConfigurationRequest {
         request_id: new_request_id(),
         put: Some(put.clone()),
         ..Default::default()
     };
-    let call = context.call(request, AdminServiceClient::apply);
+    let call = context.call(request, AdminServiceClient::apply_configuration);
     match call.await {
         Err(failure) if undoes_desk_edits(&failure) => {
             context.output.print_note(

@@ -13,7 +13,7 @@ fn healthy_nodes() -> Vec<NodeDiagnosis> {
     let members = [member(1, "eu"), member(2, "us"), member(3, "ap")];
     let node = |id: u64| NodeDiagnosis {
         endpoint: format!("http://n{id}:7001"),
-        status: api::ClusterStatusResponse {
+        status: api::GetClusterStatusResponse {
             cluster_id: "meridian".to_owned(),
             cluster_uuid: "a".to_owned(),
             node_id: id,
@@ -205,7 +205,7 @@ fn reports_an_unreachable_node() {
 
 #[tokio::test]
 async fn reports_diverged_or_incomparable_replicas() {
-    let statuses = |change: &dyn Fn(&mut api::ClusterStatusResponse)| {
+    let statuses = |change: &dyn Fn(&mut api::GetClusterStatusResponse)| {
         let mut statuses: Vec<_> = healthy_nodes().into_iter().map(|n| n.status).collect();
         statuses.iter_mut().for_each(change);
         statuses

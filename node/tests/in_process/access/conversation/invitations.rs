@@ -24,7 +24,7 @@ async fn apply_widgets(
     let request = json!({"requestId": fixture.node.driver().new_id()});
     let operator = fixture.json_caller("operator", request);
     operator
-        .try_call("AdminService/Apply", json!({"put": put}))
+        .try_call("AdminService/ApplyConfiguration", json!({"put": put}))
         .await
 }
 

@@ -60,7 +60,7 @@ async fn start_bank() -> AuthFixture {
         }],
     });
     let operator = fixture.json_caller("operator", json!({"requestId": "bank"}));
-    let apply = operator.call_ok("AdminService/Apply", json!({"put": put}));
+    let apply = operator.call_ok("AdminService/ApplyConfiguration", json!({"put": put}));
     apply.await;
     fixture
 }

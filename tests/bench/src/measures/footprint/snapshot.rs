@@ -59,7 +59,7 @@ async fn snapshot(cluster: &BenchCluster) -> anyhow::Result<f64> {
     let began = Instant::now();
     let mut written = None;
     for _ in 0..CALLS {
-        match admin.snapshot(api::SnapshotRequest {}).await {
+        match admin.create_snapshot(api::CreateSnapshotRequest {}).await {
             Ok(response) => {
                 written = Some(response.into_inner().log_index);
                 break;

@@ -42,7 +42,7 @@ impl Website {
         let put = json!({"workspace": {"name": "test", "widgets": widgets}});
         let site = Self { fixture, key };
         site.operate(
-            "AdminService/Apply",
+            "AdminService/ApplyConfiguration",
             json!({"requestId": "site", "put": put}),
         )
         .await;

@@ -68,7 +68,7 @@ async fn retention_ends_the_thread_and_the_contact() {
     let site = Website::start(&[]).await;
     let put = json!({"queues": [{"id": "q", "retentionDays": 1}]});
     site.operate(
-        "AdminService/Apply",
+        "AdminService/ApplyConfiguration",
         json!({"requestId": "short", "put": put}),
     )
     .await;

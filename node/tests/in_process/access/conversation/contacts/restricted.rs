@@ -148,7 +148,7 @@ async fn outsiders_see_no_texts_of_a_chat_and_no_secrets_of_the_configuration() 
     let operator = fixture.json_caller("operator", json!({}));
     operator
         .call_ok(
-            "AdminService/Apply",
+            "AdminService/ApplyConfiguration",
             json!({"requestId": "restrict", "put": put}),
         )
         .await;

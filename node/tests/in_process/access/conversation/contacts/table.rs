@@ -265,7 +265,7 @@ async fn build_callers(site: &Website, anna: &mut AgentLogin) -> Vec<TableCaller
 async fn start_foreign_chat(site: &Website) -> String {
     let put = json!({"queues": [{"id": "bank", "supervisors": ["sam"]}]});
     site.operate(
-        "AdminService/Apply",
+        "AdminService/ApplyConfiguration",
         json!({"requestId": "bank", "put": put}),
     )
     .await;
