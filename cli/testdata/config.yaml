@@ -35,7 +35,7 @@ queues:
     wrap_up: 30s
     max_wait: 10m
     max_size: 10000
-    ageing: 60s
+    aging: 60s
     service_level_threshold: 46s
     overflow: {after: 1m, queue: support}
     sticky: 24h

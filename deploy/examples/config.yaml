@@ -5,9 +5,9 @@ workspace:
   name: First cluster
 
 regions:
-  - {id: eu, name: Europe, time_zone: Europe/Berlin, schedule: eu-day, neighbours: [us, ap]}
-  - {id: us, name: Americas, time_zone: America/New_York, schedule: us-day, neighbours: [eu, ap]}
-  - {id: ap, name: Asia-Pacific, time_zone: Asia/Singapore, schedule: ap-day, neighbours: [eu, us]}
+  - {id: eu, name: Europe, time_zone: Europe/Berlin, schedule: eu-day, neighbors: [us, ap]}
+  - {id: us, name: Americas, time_zone: America/New_York, schedule: us-day, neighbors: [eu, ap]}
+  - {id: ap, name: Asia-Pacific, time_zone: Asia/Singapore, schedule: ap-day, neighbors: [eu, us]}
 
 schedules:
   - id: eu-day

@@ -72,7 +72,7 @@ workspace:
   event_retention_days: 500
 
 regions:
-  - {id: eu, name: Europe, time_zone: Europe/Berlin, schedule: day, neighbours: [us]}
+  - {id: eu, name: Europe, time_zone: Europe/Berlin, schedule: day, neighbors: [us]}
   - {id: us, name: Americas, time_zone: America/New_York, schedule: day}
 
 schedules:
@@ -117,11 +117,11 @@ queues:
     wrap_up: 30s
     max_wait: 10m
     max_size: 500
-    ageing: 1m
+    aging: 1m
     priority: 2
     vip_priority: 3
     service_level_threshold: 40s
-    service_level: 80%
+    service_level_target: 80%
     strategy: round_robin
     sticky: 1h
     preferred_agent_timeout: 30s
@@ -129,7 +129,7 @@ queues:
     min_staff: 1
     retention_days: 365
     idle_warning: 3m
-    idle_close: 6m
+    idle_timeout: 6m
     pending_timeout: 3d
     backlog_target: 2h
     keep_card_numbers: true

@@ -6,9 +6,9 @@ workspace:
     - {id: shop, origins: ["https://*.shop.example"], queues: [support]}
 
 regions:
-  - {id: eu, name: Europe, time_zone: Europe/Lisbon, schedule: eu-day, neighbours: [us, ap]}
-  - {id: us, name: Americas, time_zone: America/Denver, schedule: us-day, neighbours: [ap, eu]}
-  - {id: ap, name: Asia-Pacific, time_zone: Asia/Tokyo, schedule: ap-day, neighbours: [eu, us]}
+  - {id: eu, name: Europe, time_zone: Europe/Lisbon, schedule: eu-day, neighbors: [us, ap]}
+  - {id: us, name: Americas, time_zone: America/Denver, schedule: us-day, neighbors: [ap, eu]}
+  - {id: ap, name: Asia-Pacific, time_zone: Asia/Tokyo, schedule: ap-day, neighbors: [eu, us]}
 
 schedules:
   - id: eu-day

@@ -28,7 +28,7 @@ TIMEOUT_S = 60
 # Values that exist on the node, by field.
 KNOWN = {
     **dict.fromkeys(["queue", "queueId", "queues", "queueIds"], "support"),
-    **dict.fromkeys(["region", "regionId", "regions", "neighbours", "preferRegions"], "eu"),
+    **dict.fromkeys(["region", "regionId", "regions", "neighbors", "preferRegions"], "eu"),
     **dict.fromkeys(["language", "languages", "accept"], "en"),
     "agentId": "bruno",
     "clusterId": "meridian",

@@ -37,7 +37,7 @@ const CONFIGURATION = {
   schedules: Object.entries(ZONES).map(([id, zone]) => ({ id, time_zone: zone, week })),
   regions: Object.entries(ZONES).map(([id, zone]) => ({ id, time_zone: zone, schedule: id })),
   queues: [
-    { id: "support", auto_accept: true, service_level: 90 },
+    { id: "support", auto_accept: true, service_level_target: 90 },
     { id: "accounts", service_level_threshold: "10m" },
     { id: "billing", name: "Invoices", service_level_threshold: "1s" },
     { id: "sales" },

@@ -93,6 +93,6 @@ fn speed_up_queue(queue: &mut api::Queue, speedup: f64) {
     shorten(&mut queue.offer_timeout, speedup, OFFER_TIMEOUT_MS_MIN);
     shorten(&mut queue.max_wait, speedup, 1_000);
     shorten(&mut queue.wrap_up, speedup, 0);
-    shorten(&mut queue.ageing, speedup, 0);
+    shorten(&mut queue.aging, speedup, 0);
     shorten(&mut queue.service_level_threshold, speedup, 0);
 }

@@ -58,7 +58,7 @@ fn parses_a_valid_file() {
         api::LanguageLevel::Translated as i32
     );
     assert_eq!(
-        (queue.ageing.to_millis(), queue.sticky.to_millis()),
+        (queue.aging.to_millis(), queue.sticky.to_millis()),
         (60_000, 86_400_000)
     );
     assert_eq!(queue.overflow[0].after.to_millis(), 60_000);
@@ -94,7 +94,7 @@ fn policy_round_trips() {
     let file = ConfigFile::parse("policy.yaml", POLICY).unwrap();
     let (queue, agent) = (&file.configuration.queues[0], &file.configuration.agents[0]);
     assert_eq!(
-        (queue.service_level, queue.reoffer_after),
+        (queue.service_level_target, queue.reoffer_after),
         (80, to_duration(0))
     );
     assert_eq!(queue.strategy, api::Strategy::RoundRobin as i32);
@@ -116,8 +116,8 @@ fn rejects_invalid_policies() {
     };
     let cases = [
         (
-            "service_level: 80%",
-            "service_level: 101%",
+            "service_level_target: 80%",
+            "service_level_target: 101%",
             "'101%' is not a percentage; give 0% to 100%",
         ),
         (
@@ -137,8 +137,8 @@ fn rejects_invalid_policies() {
             "cannot be combined with regions; give one of the two",
         ),
         (
-            "neighbours: [us]",
-            "neighbours: [mars]",
+            "neighbors: [us]",
+            "neighbors: [mars]",
             "'mars' is not a region of this file; add the region or correct the id",
         ),
         ("rank: 2", "rank: 10", "10 is out of bounds; give 1 to 9"),
@@ -478,11 +478,11 @@ fn working_hours_are_checked() {
 fn reports_all_problems_in_file_order() {
     let text = CONFIG
         .replace("capacity: 3", "capacity: 0")
-        .replace("ageing: 60s", "ageing: soon");
+        .replace("aging: 60s", "aging: soon");
     let errors = error_messages(&text.replace("region: sa-east", "region: moon"));
     assert_eq!(errors.len(), 3, "{errors:?}");
     assert!(
-        errors[0].contains("ageing")
+        errors[0].contains("aging")
             && errors[1].contains("capacity")
             && errors[2].contains("moon")
     );

@@ -307,7 +307,7 @@ fn build_queue(id: &str) -> Queue {
         wrap_up: seconds(30),
         max_wait: seconds(900),
         max_size: 10_000,
-        ageing: seconds(360),
+        aging: seconds(360),
         service_level_threshold: seconds(46),
         ..Default::default()
     }

@@ -183,7 +183,7 @@ fn format_added_field((setting, value): (&Setting, FileValue)) -> String {
 fn split_value(setting: &Setting, value: FileValue) -> DiffValue {
     let entries = match value {
         // Neighbours are ordered by distance, so the diff shows the whole list.
-        FileValue::List(entries) if setting.name != "neighbours" => entries,
+        FileValue::List(entries) if setting.name != "neighbors" => entries,
         value => return DiffValue::One(value.to_string()),
     };
     let split = |(i, entry): (usize, FileValue)| match entry {
@@ -332,17 +332,17 @@ mod tests {
 
     #[test]
     fn shows_the_order_of_neighbours() {
-        let config = |neighbours: &[&str]| Configuration {
+        let config = |neighbors: &[&str]| Configuration {
             regions: vec![Region {
                 id: "eu".into(),
-                neighbours: neighbours.iter().map(ToString::to_string).collect(),
+                neighbors: neighbors.iter().map(ToString::to_string).collect(),
                 ..Default::default()
             }],
             ..Default::default()
         };
         assert_eq!(
             diff_lines(&config(&["us", "ap"]), &config(&["sa", "ap", "us"]), &[]),
-            [r#"CHANGE_KIND_CHANGED eu ["neighbours: [us, ap] -> [sa, ap, us]"]"#]
+            [r#"CHANGE_KIND_CHANGED eu ["neighbors: [us, ap] -> [sa, ap, us]"]"#]
         );
     }
 

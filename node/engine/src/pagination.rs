@@ -286,7 +286,7 @@ mod tests {
                 name: String::new(),
                 time_zone: "Etc/UTC".into(),
                 schedule: "s1".into(),
-                neighbours: Vec::new(),
+                neighbors: Vec::new(),
             })
         };
         State::restore([

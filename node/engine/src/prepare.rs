@@ -109,7 +109,7 @@ mod tests {
                 name: String::new(),
                 time_zone: zone.into(),
                 schedule: "day".into(),
-                neighbours: Vec::new(),
+                neighbors: Vec::new(),
             }));
         }
         let mut state = State::default();

@@ -21,10 +21,10 @@ schedule day spans=0h-8h,24h-32h,48h-56h offer_cutoff=20m handover=10m requeue_o
 schedule night spans=7h-17h,31h-41h handover=5m
 schedule always spans=0s-9000h
 region us night
-region eu day neighbours=us
+region eu day neighbors=us
 workspace acme fallbacks=ca:es+en capacity_costs=chat:1,chat/sales:2,sms:1! break_after=2h min_break=5m
 queue b staff=1 offer=10s schedule=day max_wait=2m max_size=6 simultaneous_offers=2 steps=0s/working/eu/skip,20s/translated/fallback/lower3 strategy=weighted
-queue a offer=20s wrap=10s steps=0s/fluent/nearest0/rank1/skip,10s/nearest1/want:billing:2,30s/working/fallback ageing=30s vip=3 sticky=5m preferred_agent_timeout=20s preferred_team_timeout=15s overflow=b@40s,b@0s/size3,b@5s/level50
+queue a offer=20s wrap=10s steps=0s/fluent/nearest0/rank1/skip,10s/nearest1/want:billing:2,30s/working/fallback aging=30s vip=3 sticky=5m preferred_agent_timeout=20s preferred_team_timeout=15s overflow=b@40s,b@0s/size3,b@5s/level50
 queue c auto pending_timeout=2h backlog_target=1m strategy=round_robin overflow=a@0s/nobody wrap=5s
 agent a1 eu langs=en,es:working queues=a:2,c cap=2 schedule=day team=red
 agent a2 eu langs=pt-BR,es queues=a,b:1:2 cap=3 skills=billing:4 team=red interrupt_capacity=1

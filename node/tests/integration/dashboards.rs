@@ -167,7 +167,7 @@ async fn slow_panels_and_alerts_query_existing_metrics() {
     };
     let nodes = start_cluster_with_each(dir.path(), metrics).await;
     let queue = Queue {
-        service_level: 80,
+        service_level_target: 80,
         steps: world::first_language_only(),
         ..Default::default()
     };

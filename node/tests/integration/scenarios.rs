@@ -351,7 +351,7 @@ async fn double_click_at_two_nodes_starts_one_chat() {
 async fn slow_sleeping_page_gets_the_newest_at_once_and_the_rest_without_a_gap() {
     let queue = Queue {
         idle_warning: to_duration(0),
-        idle_close: to_duration(0),
+        idle_timeout: to_duration(0),
         ..Default::default()
     };
     let mut chat = ChatScenario::start_with(queue, &["--messages-per-second", "10000"]).await;
@@ -440,7 +440,7 @@ async fn slow_idle_chat_becomes_pending_only_if_the_visitor_owes_the_answer() {
     // Time must really pass: a jump looks like an outage, which restarts the visitor's time.
     let queue = Queue {
         idle_warning: to_duration(500),
-        idle_close: to_duration(5_000),
+        idle_timeout: to_duration(5_000),
         pending_timeout: to_duration(1_000),
         ..Default::default()
     };

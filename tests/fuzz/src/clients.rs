@@ -91,7 +91,7 @@ thread_local! {
                 name: String::new(),
                 time_zone: "Etc/UTC".into(),
                 schedule: "always".into(),
-                neighbours: Vec::new(),
+                neighbors: Vec::new(),
             }))
             .into_iter()
             .chain([Entity::Workspace(Workspace {

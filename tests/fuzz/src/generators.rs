@@ -336,7 +336,7 @@ pub fn gen_region(source: &mut FuzzInput<'_>) -> Region {
         name: String::new(),
         time_zone: "UTC".to_owned(),
         schedule: source.choose(&SCHEDULES).into(),
-        neighbours: source.vec_of(2, |s| s.choose(&REGIONS).into()),
+        neighbors: source.vec_of(2, |s| s.choose(&REGIONS).into()),
     }
 }
 
@@ -414,7 +414,7 @@ pub fn gen_queue(source: &mut FuzzInput<'_>) -> Queue {
         simultaneous_offers: gen_number(source, &[1, 1, 2, 16]),
         auto_accept: source.once_in(4),
         idle_warning_ms: gen_number(source, &[0, 1_000]),
-        idle_close_ms: gen_number(source, &[20_000, 0, 2_000]),
+        idle_timeout_ms: gen_number(source, &[20_000, 0, 2_000]),
         pending_timeout_ms: gen_number(source, &[60_000, 1_000]),
         backlog_target_ms: gen_number(source, &[60_000, 1_000]),
         keep_card_numbers: false,
@@ -428,10 +428,10 @@ pub fn gen_queue(source: &mut FuzzInput<'_>) -> Queue {
         max_size: gen_number(source, &[100, 1, 2]),
         priority: gen_number(source, &[0, 9]),
         vip_priority: gen_number(source, &[0, 3]),
-        ageing_ms: gen_number(source, &TIMES),
+        aging_ms: gen_number(source, &TIMES),
         service_level_threshold_ms: gen_number(source, &TIMES),
         bot_turn_timeout_ms: gen_number(source, &TIMES),
-        service_level: gen_number(source, &[0, 50, 100]),
+        service_level_target: gen_number(source, &[0, 50, 100]),
         overflow: source.vec_of(2, |s| Overflow {
             after_ms: gen_number(s, &TIMES),
             queue: s.choose(&QUEUES).into(),
@@ -520,7 +520,7 @@ pub fn initial_configuration() -> Vec<ConfigChange> {
             name: String::new(),
             time_zone: "UTC".to_owned(),
             schedule: schedule.into(),
-            neighbours: near.iter().map(|n| (*n).into()).collect(),
+            neighbors: near.iter().map(|n| (*n).into()).collect(),
         })
     };
     let speaks = |tags: &[&str]| {

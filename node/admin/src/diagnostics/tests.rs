@@ -54,7 +54,7 @@ impl DiagnosticsFixture {
                 name: String::new(),
                 time_zone: "Etc/UTC".into(),
                 schedule: "office".into(),
-                neighbours: vec![],
+                neighbors: vec![],
             }),
             ConfigChange::PutQueue(queue("support")),
             ConfigChange::PutAgent(agent(&["support"])),

@@ -392,7 +392,7 @@ pub fn queue_state_to_api(state: &State, q: &Queue, now: Millis) -> api::QueueSt
         answered_in_target: service.in_target,
         abandoned: service.abandoned,
         service_level: service.service_level(),
-        service_level_target: q.service_level,
+        service_level_target: q.service_level_target,
         average_speed_of_answer: average_duration(service.wait_ms, service.answered),
         average_handle_time: average_duration(service.handle_ms, service.handled),
         average_estimate_error: average_duration(service.error_ms, service.estimated),

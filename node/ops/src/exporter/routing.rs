@@ -117,7 +117,7 @@ fn register_queues(meter: &Meter, driver: &Arc<Driver>) {
                 "1",
                 "Target share of chats answered in time, for queues that set one.",
             ),
-            |_, _, q| (q.service_level > 0).then(|| f64::from(q.service_level) / 1e2),
+            |_, _, q| (q.service_level_target > 0).then(|| f64::from(q.service_level_target) / 1e2),
         ),
     ];
     for (about, read) in gauges {

@@ -72,7 +72,7 @@ impl World {
                 name: String::new(),
                 time_zone: "Etc/UTC".into(),
                 schedule: "s".into(),
-                neighbours: vec![],
+                neighbors: vec![],
             })
         }));
         changes.push(ConfigChange::PutQueue(Queue {

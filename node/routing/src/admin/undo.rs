@@ -130,7 +130,7 @@ mod tests {
             name: String::new(),
             time_zone: zone.into(),
             schedule: "s".into(),
-            neighbours: vec![],
+            neighbors: vec![],
         };
         let queue = |id: &str| Queue {
             id: id.into(),

@@ -68,7 +68,7 @@ impl InvariantFixture {
                 name: String::new(),
                 time_zone: "Etc/UTC".into(),
                 schedule: "s".into(),
-                neighbours: vec![],
+                neighbors: vec![],
             }),
             ConfigChange::PutQueue(Queue {
                 id: "q".into(),

@@ -10,7 +10,7 @@
 //! points     = chat.priority + queue.priority + (queue.vip_priority for a VIP)
 //! ```
 //!
-//! This is "priority + time waited / ageing" expressed in milliseconds, so that keys compare across
+//! This is "priority + time waited / aging" expressed in milliseconds, so that keys compare across
 //! queues. Only a chat that arrives within [`State::overtaking_max`] of another can overtake it.
 //!
 //! A chat of the backlog sorts behind all others until it passes its target. Its wait then counts
@@ -39,18 +39,18 @@ impl State {
             ServingOrder::Deadline => since + Millis::from(queue.service_level_threshold_ms),
         };
         let offset = i64::from(chat.yields_to_live()) * BACKLOG_KEY_OFFSET;
-        offset + due - points * Millis::from(queue.ageing_ms)
+        offset + due - points * Millis::from(queue.aging_ms)
     }
 
     /// Returns the largest arrival gap, in ms, across which one chat can overtake another. It is
     /// the spread of head starts plus the spread of service level thresholds.
     pub fn overtaking_max(&self) -> Millis {
         let start = |q: &Queue| {
-            Millis::from(PRIORITY_MAX + q.priority + q.vip_priority) * Millis::from(q.ageing_ms)
+            Millis::from(PRIORITY_MAX + q.priority + q.vip_priority) * Millis::from(q.aging_ms)
         };
         let head = self.queues.values().map(start).max().unwrap_or(0);
         // The smallest head start is that of a chat with priority 0.
-        let least = |q: &Queue| Millis::from(q.priority) * Millis::from(q.ageing_ms);
+        let least = |q: &Queue| Millis::from(q.priority) * Millis::from(q.aging_ms);
         let least = self.queues.values().map(least).min().unwrap_or(0);
         let targets = self
             .queues

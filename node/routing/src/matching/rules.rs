@@ -189,9 +189,9 @@ impl State {
         let Some(own) = &chat_group.region else {
             return true;
         };
-        let neighbours = self.regions.get(own).map(|r| &r.neighbours);
+        let neighbors = self.regions.get(own).map(|r| &r.neighbors);
         own == region
-            || neighbours.is_some_and(|n| n.iter().take(near as usize).any(|r| r == region))
+            || neighbors.is_some_and(|n| n.iter().take(near as usize).any(|r| r == region))
     }
 }
 

@@ -175,7 +175,7 @@ mod tests {
                     name: String::new(),
                     time_zone: String::new(),
                     schedule: id.into(),
-                    neighbours: vec![],
+                    neighbors: vec![],
                 },
             );
             state.schedules.insert(id.into(), s);

@@ -57,7 +57,7 @@ impl State {
         }
 
         let queue = self.queues.get(&chat.queue);
-        queue.map_or((0, 0), |q| (q.idle_warning_ms, q.idle_close_ms))
+        queue.map_or((0, 0), |q| (q.idle_warning_ms, q.idle_timeout_ms))
     }
 
     /// Sets the next deadline, or clears it if `after_ms` is 0.

@@ -100,7 +100,7 @@ mod tests {
             name: String::new(),
             time_zone: "UTC".into(),
             schedule: "always".into(),
-            neighbours: Vec::new(),
+            neighbors: Vec::new(),
         };
         let always = crate::model::Schedule {
             id: "always".into(),

@@ -12,7 +12,7 @@ const SETUP: &str = "\
 schedule always spans=0s-900h
 region eu always
 workspace acme
-queue q preferred_agent_timeout=5m ageing=30s steps=0s/fluent
+queue q preferred_agent_timeout=5m aging=30s steps=0s/fluent
 queue other
 agent eve eu langs=en queues=q cap=2
 agent bob eu langs=de queues=other cap=2

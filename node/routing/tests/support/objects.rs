@@ -274,8 +274,8 @@ pub fn parse_region(args: &Args<'_>) -> Command {
         name: String::new(),
         time_zone: "Etc/UTC".into(),
         schedule: args.word(2).into(),
-        neighbours: args
-            .list("neighbours")
+        neighbors: args
+            .list("neighbors")
             .into_iter()
             .map(Into::into)
             .collect(),
@@ -305,7 +305,7 @@ pub fn parse_queue(args: &Args<'_>) -> Command {
         reoffer_after_ms: args.ms("reoffer_after", 60_000),
         max_missed_offers: number("max_missed_offers", 3),
         idle_warning_ms: args.ms("idlewarn", 300_000),
-        idle_close_ms: args.ms("idleclose", 600_000),
+        idle_timeout_ms: args.ms("idleclose", 600_000),
         pending_timeout_ms: args.ms("pending_timeout", 604_800_000),
         backlog_target_ms: args.ms("backlog_target", 14_400_000),
         keep_card_numbers: false,
@@ -316,10 +316,10 @@ pub fn parse_queue(args: &Args<'_>) -> Command {
         max_size: number("max_size", 1000),
         priority: number("priority", 0),
         vip_priority: number("vip", 0),
-        ageing_ms: args.ms("ageing", 360_000),
+        aging_ms: args.ms("aging", 360_000),
         service_level_threshold_ms: args.ms("service_level_threshold", 46_000),
         bot_turn_timeout_ms: args.ms("bot_turn_timeout", 15_000),
-        service_level: number("level", 0),
+        service_level_target: number("level", 0),
         overflow: args.list("overflow").iter().map(overflow).collect(),
         strategy,
         sticky_ms: args.ms("sticky", 0),

@@ -9,7 +9,7 @@ workspace:
   break_after: 4h
   min_break: 30m
 regions:
-  - {id: eu, time_zone: Europe/Berlin, schedule: day, neighbours: [us]}
+  - {id: eu, time_zone: Europe/Berlin, schedule: day, neighbors: [us]}
   - {id: us, time_zone: America/New_York, schedule: day}
 schedules:
   - id: day
@@ -35,7 +35,7 @@ queues:
     max_missed_offers: 3
     priority: 2
     vip_priority: 3
-    service_level: 80%
+    service_level_target: 80%
     strategy: round_robin
     sticky: 1h
     preferred_agent_timeout: 30s

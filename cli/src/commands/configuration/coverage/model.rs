@@ -91,7 +91,7 @@ pub(super) fn sun_order(
             name: String::new(),
             time_zone: r.time_zone.clone(),
             schedule: ScheduleId::from(r.schedule.clone()),
-            neighbours: Vec::new(),
+            neighbors: Vec::new(),
         })
     }));
     let mut core = State::default();

@@ -44,7 +44,7 @@ queues:
     offer_timeout: 1m
     reoffer_after: 5s
     wrap_up: 30s
-    service_level: 80%
+    service_level_target: 80%
     decline_reasons: [Too busy, Not my subject]
   - id: billing
     name: Billing

@@ -24,9 +24,9 @@ impl PendingConfig<'_> {
 }
 
 pub(super) fn check_neighbours(region: &Region, at: &str) -> CheckResult {
-    let Some(i) = region.neighbours.iter().position(|id| *id == region.id) else {
+    let Some(i) = region.neighbors.iter().position(|id| *id == region.id) else {
         return Ok(());
     };
-    let field = format!("{at}.neighbours[{i}]");
+    let field = format!("{at}.neighbors[{i}]");
     Err(invalid(field, "is the region itself", "name other regions"))
 }

@@ -245,7 +245,7 @@ impl<'a> PendingConfig<'a> {
     pub(crate) fn check_removals(&self) -> CheckResult {
         for region in self.regions.list_all(|region| region) {
             let user = format_args!("region '{}' as a neighbour", region.id);
-            self.regions.check_kept(&region.neighbours, user)?;
+            self.regions.check_kept(&region.neighbors, user)?;
         }
         for region in self.regions.list_all(|region| region) {
             let user = format_args!("region '{}'", region.id);

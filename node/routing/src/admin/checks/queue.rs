@@ -9,9 +9,9 @@ use crate::model::*;
 impl PendingConfig<'_> {
     pub(super) fn check_queue(&self, queue: &Queue, at: &str) -> CheckResult {
         queue.check_fields(at, self)?;
-        if (1..=queue.idle_warning_ms).contains(&queue.idle_close_ms) {
+        if (1..=queue.idle_warning_ms).contains(&queue.idle_timeout_ms) {
             return Err(invalid(
-                format!("{at}.idle_close"),
+                format!("{at}.idle_timeout"),
                 "does not come after the warning",
                 "give a shorter idle_warning, or 0s for none",
             ));
