@@ -3,7 +3,7 @@
 use meridian_base::identity::format_actor;
 use meridian_base::status::{invalid, reject_status};
 use meridian_proto::livechat::v1::agent_action::Action;
-use meridian_proto::livechat::v1::{Presence, Purpose, transfer_chat};
+use meridian_proto::livechat::v1::{Presence, AssistPurpose, transfer_chat};
 use meridian_routing::command::{Command, TransferTo};
 use meridian_routing::ids::*;
 use meridian_routing::limits::{ESCALATION_MS, PATIENCE_MS};
@@ -123,19 +123,19 @@ fn parse_presence(presence: i32) -> Result<model::Presence, Status> {
     match Presence::try_from(presence) {
         Ok(Presence::Available) => Ok(model::Presence::Available),
         Ok(Presence::Break) => Ok(model::Presence::Break),
-        Ok(Presence::Draining) => Ok(model::Presence::Draining),
+        Ok(Presence::Finishing) => Ok(model::Presence::Finishing),
         _ => Err(invalid(
             "presence",
-            "cannot be chosen; give AVAILABLE, BREAK or DRAINING",
+            "cannot be chosen; give AVAILABLE, BREAK or FINISHING",
         )),
     }
 }
 
-fn parse_purpose(purpose: i32) -> Result<model::Purpose, Status> {
-    match Purpose::try_from(purpose) {
-        Ok(Purpose::Handover) => Ok(model::Purpose::Handover),
-        Ok(Purpose::Consult) => Ok(model::Purpose::Consult),
-        Ok(Purpose::Join) => Ok(model::Purpose::Join),
+fn parse_purpose(purpose: i32) -> Result<model::AssistPurpose, Status> {
+    match AssistPurpose::try_from(purpose) {
+        Ok(AssistPurpose::Handover) => Ok(model::AssistPurpose::Handover),
+        Ok(AssistPurpose::Consult) => Ok(model::AssistPurpose::Consult),
+        Ok(AssistPurpose::Join) => Ok(model::AssistPurpose::Join),
         _ => Err(invalid(
             "purpose",
             "is not allowed; give HANDOVER, CONSULT or JOIN",

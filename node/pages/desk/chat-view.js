@@ -35,7 +35,7 @@ function describeSituation(chat) {
   if (chat.savedLastNote.value) return t("noteSaved");
   if (chat.group === "gone") return t("chatGone");
   if (chat.group === "wrapUp") return t("wrapUpHint");
-  if (state.purpose === "PURPOSE_CONSULT") return t("adviserHint");
+  if (state.purpose === "ASSIST_PURPOSE_CONSULT") return t("adviserHint");
   if (chat.silenceWarning) return chat.silenceWarning;
   if (chat.isStranded) return t("nobodyTakesOver");
   return describePause(state) || (!chat.isVisitorPresent && !chat.isRemote && t("visitorAway"));

@@ -181,7 +181,7 @@ export class DeskChat {
     const { phase = "", purpose } = this.state.value;
     if (this.gone.value || phase === "CHAT_PHASE_WRAP_UP") return false;
     if (this.group === "supervised") return this.supervisionMode === "SUPERVISION_MODE_BARGE";
-    return /ACTIVE|PENDING/.test(phase) && purpose !== "PURPOSE_CONSULT";
+    return /ACTIVE|PENDING/.test(phase) && purpose !== "ASSIST_PURPOSE_CONSULT";
   }
 
   get mayTag() {

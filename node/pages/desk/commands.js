@@ -129,7 +129,7 @@ export const COMMANDS = {
   startWork: { label: t("startWork"), run: work.startWork },
   takeChats: { label: t("takeChats"), key: "B", run: () => work.setPresence("PRESENCE_AVAILABLE") },
   takeBreak: { label: t("takeBreak"), key: "B", run: () => work.setPresence("PRESENCE_BREAK") },
-  drain: { label: t("drain"), run: () => work.setPresence("PRESENCE_DRAINING") },
+  drain: { label: t("drain"), run: () => work.setPresence("PRESENCE_FINISHING") },
   overtime: { label: t("overtime"), run: () => work.setPresence("PRESENCE_AVAILABLE", true) },
   stopWork: { label: t("stopWork"), run: () => confirmStop(t("stopWork"), work.stopWork) },
   signOut: { label: t("signOut"), run: () => confirmStop(t("signOut"), stopAndSignOut) },
@@ -148,7 +148,7 @@ export function listPresenceCommands() {
   const { takeChats, takeBreak, drain, stopWork } = COMMANDS;
   const { presence } = work.agent.value;
   if (presence === "PRESENCE_AVAILABLE") return [takeBreak, drain, stopWork];
-  if (presence === "PRESENCE_DRAINING") return [takeChats, { ...takeBreak, key: "" }, stopWork];
+  if (presence === "PRESENCE_FINISHING") return [takeChats, { ...takeBreak, key: "" }, stopWork];
   return [takeChats, stopWork];
 }
 

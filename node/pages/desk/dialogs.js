@@ -75,7 +75,7 @@ export function openTransfer(chat) {
       submit: ({ note, when }) =>
         when === "now"
           ? leaveChat(chat, { transferChat: { chatId: chat.id, note, takeBack: true, ...to } })
-          : perform({ requestAssist: { chatId: chat.id, purpose: "PURPOSE_HANDOVER", note, to } }),
+          : perform({ requestAssist: { chatId: chat.id, purpose: "ASSIST_PURPOSE_HANDOVER", note, to } }),
     }),
   );
 }
@@ -90,7 +90,7 @@ export function openAskColleague(chat) {
       ],
       action: t("send"),
       submit: ({ note, kind }) => {
-        const purpose = kind === "join" ? "PURPOSE_JOIN" : "PURPOSE_CONSULT";
+        const purpose = kind === "join" ? "ASSIST_PURPOSE_JOIN" : "ASSIST_PURPOSE_CONSULT";
         return perform({ requestAssist: { chatId: chat.id, purpose, note, to } });
       },
     }),

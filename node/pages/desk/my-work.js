@@ -157,7 +157,7 @@ export function MyWork() {
   usePoll(refreshDirectory, DIRECTORY_POLL_MS);
   usePoll(readRecentChats, RECENT_POLL_MS, heldCount + pendingChats.value.length);
 
-  const isPaused = /BREAK|DRAINING/.test(agent.value.presence ?? "");
+  const isPaused = /BREAK|FINISHING/.test(agent.value.presence ?? "");
   return main(
     { class: "team my-work" },
     div(

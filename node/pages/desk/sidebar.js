@@ -156,7 +156,7 @@ function ChatTime({ chat }) {
     const time = formatWait(parseTimestamp(wrapUpEndsAt) - now.value);
     return span({ class: "soft" }, t("timeLeft", { time }));
   }
-  if (chat.silenceWarning) return span({ class: "now" }, t("PURPOSE_SILENT_OWNER"));
+  if (chat.silenceWarning) return span({ class: "now" }, t("ASSIST_PURPOSE_SILENT_OWNER"));
   const waitMs = chat.waitingSince && !chat.gone.value ? now.value - chat.waitingSince : 0;
   if (waitMs < 60_000) {
     const lastMs = parseTimestamp(chat.messages.at(-1)?.createdAt ?? chat.state.value.arrivedAt);

@@ -33,7 +33,7 @@ const PRESENCES = [
   "NOT_RESPONDING",
   "DISCONNECTED",
   "AVAILABLE",
-  "DRAINING",
+  "FINISHING",
   "BREAK",
   "OFFLINE",
 ].map((name) => `PRESENCE_${name}`);
@@ -122,7 +122,7 @@ function buildChatRow(chat) {
   const agent = team.value?.agents.find((other) => other.agentId === agentId);
   const isSilent = hasSilentOwner(chat);
   const isWaiting = phase === "CHAT_PHASE_WAITING" && !chat.backlog;
-  const stage = isSilent ? t("PURPOSE_SILENT_OWNER") : namePhase(chat);
+  const stage = isSilent ? t("ASSIST_PURPOSE_SILENT_OWNER") : namePhase(chat);
   const state = joinParts(stage, agent?.name ?? findAgentName(agentId));
   const name = nameVisitor(chat);
   const open = { label: stripDirection(topic) || name, run: () => openChat(chatId) };

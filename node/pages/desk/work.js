@@ -230,7 +230,7 @@ function handleState(state) {
     refreshDirectory();
   }
   agent.value = state;
-  wantedPresence = /AVAILABLE|DRAINING/.test(presence) ? { presence, overtime } : undefined;
+  wantedPresence = /AVAILABLE|FINISHING/.test(presence) ? { presence, overtime } : undefined;
 }
 
 /** @param {Api.Chat} state */

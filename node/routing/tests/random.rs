@@ -134,7 +134,7 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
         1 => (0..8u32, 9..20u32).prop_map(|(from, to)| ScriptStep::Line(format!("schedule day handover={from}m spans={from}h-{to}h,{}h-{}h", from + 24, to + 24))),
         3 => (agent.clone(), 1..4u64, 0..5u64).prop_map(|(a, n, r)| ScriptStep::Line(format!("open {a} node={n} resume={r} grace=5s"))),
         4 => agent.clone().prop_map(|a| ScriptStep::Line(format!("available {a}"))),
-        1 => (agent.clone(), prop_oneof![Just("break"), Just("draining"), Just("lose"), Just("close"), Just("offline")]).prop_map(|(a, p)| ScriptStep::Line(format!("{p} {a}"))),
+        1 => (agent.clone(), prop_oneof![Just("break"), Just("finishing"), Just("lose"), Just("close"), Just("offline")]).prop_map(|(a, p)| ScriptStep::Line(format!("{p} {a}"))),
         1 => (1..4u64).prop_map(|n| ScriptStep::Line(format!("nodelost {n}"))),
         6 => who.prop_map(|(a, _, n)| ScriptStep::Line(format!("held {a} {n}"))),
         3 => (chat.clone(), prop_oneof![Just("visitor"), Just("@script"), agent.clone()], 0..7usize).prop_map(|(c, by, n)| {
@@ -303,7 +303,7 @@ fn check_fencing(before: &State, line: &str, output: &[String]) -> Result<(), St
     let acts = [
         "available",
         "break",
-        "draining",
+        "finishing",
         "accept",
         "decline",
         "end",

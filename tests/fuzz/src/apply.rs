@@ -341,7 +341,7 @@ impl ApplyFuzzer {
                 presence: match source.below(8) {
                     0..4 => Presence::Available,
                     4 => Presence::Break,
-                    5 => Presence::Draining,
+                    5 => Presence::Finishing,
                     6 => Presence::Offline,
                     _ => source.choose(&[Presence::NotResponding, Presence::Disconnected]),
                 },
@@ -375,10 +375,10 @@ impl ApplyFuzzer {
                 epoch,
                 chat,
                 purpose: source.choose(&[
-                    Purpose::Handover,
-                    Purpose::Consult,
-                    Purpose::Join,
-                    Purpose::ShiftHandover,
+                    AssistPurpose::Handover,
+                    AssistPurpose::Consult,
+                    AssistPurpose::Join,
+                    AssistPurpose::ShiftHandover,
                 ]),
                 to: gen_destination(source),
                 patience_ms: source.choose(&TIMES),

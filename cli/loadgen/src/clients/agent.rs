@@ -71,7 +71,7 @@ impl<N: ClientRecorder> SimulatedAgent<N> {
                 workload: AgentWorkload::new(self.behavior.slowdown),
                 in_flight: BTreeMap::new(),
                 due: BTreeMap::new(),
-                draining: false,
+                finishing: false,
                 signing_off: false,
             };
             loop {
@@ -119,7 +119,7 @@ struct ShiftSession<N> {
     in_flight: BTreeMap<String, (ClientOperation, String, Instant)>,
     /// Scheduled actions, by due time.
     due: BTreeMap<Instant, Vec<Action>>,
-    draining: bool,
+    finishing: bool,
     /// True once the sign-off is scheduled.
     signing_off: bool,
 }
@@ -175,9 +175,9 @@ impl<N: ClientRecorder> ShiftSession<N> {
                     self.workload.retain_chats(|chat| chat != ending, Instant::now());
                     vec![Action::EndChat(api::EndChat { chat_id: ending })]
                 }
-                () = sleep_until(self.shift_end), if !self.draining => {
-                    self.draining = true;
-                    let presence = api::Presence::Draining.into();
+                () = sleep_until(self.shift_end), if !self.finishing => {
+                    self.finishing = true;
+                    let presence = api::Presence::Finishing.into();
                     let mut actions = vec![Action::SetPresence(api::SetPresence { presence, ..Default::default() })];
                     if self.chats.is_empty() {
                         self.signing_off = true;
@@ -189,7 +189,7 @@ impl<N: ClientRecorder> ShiftSession<N> {
                     match event {
                         Ok(Some(event)) => self.handle_event(event, started),
                         // The end of the stream is normal only after a sign-off.
-                        Ok(None) if self.draining && self.chats.is_empty() => return WorkStreamEnd::ShiftOver,
+                        Ok(None) if self.finishing && self.chats.is_empty() => return WorkStreamEnd::ShiftOver,
                         Ok(None) | Err(_) => return WorkStreamEnd::Broken,
                     }
                     Vec::new()
@@ -218,7 +218,7 @@ impl<N: ClientRecorder> ShiftSession<N> {
                 self.due.clear();
                 self.in_flight.clear();
                 self.chats.clear();
-                if !self.draining {
+                if !self.finishing {
                     let presence = api::Presence::Available.into();
                     let ready = Action::SetPresence(api::SetPresence {
                         presence,
@@ -275,7 +275,7 @@ impl<N: ClientRecorder> ShiftSession<N> {
         self.conversations.retain(|chat, _| is_active(chat));
         self.workload.retain_chats(is_active, Instant::now());
         // Any remaining actions belong to chats that are gone.
-        if self.draining && self.chats.is_empty() && !self.signing_off {
+        if self.finishing && self.chats.is_empty() && !self.signing_off {
             self.signing_off = true;
             self.due.clear();
             self.schedule_action(Duration::ZERO, Action::SignOff(api::SignOff {}));

@@ -49,7 +49,7 @@ macro_rules! words {
 words!(presence_word, api::Presence, "PRESENCE_");
 words!(phase_word, api::ChatPhase, "CHAT_PHASE_");
 words!(closed_word, api::CloseReason, "CLOSE_REASON_");
-words!(purpose_word, api::Purpose, "PURPOSE_");
+words!(purpose_word, api::AssistPurpose, "ASSIST_PURPOSE_");
 words!(supervision_word, api::SupervisionMode, "SUPERVISION_MODE_");
 words!(event_kind_word, api::ChatEventKind, "CHAT_EVENT_KIND_");
 words!(role_word, api::AuthorRole, "AUTHOR_ROLE_");

@@ -38,7 +38,7 @@ impl Tabular for api::AgentState {
             api::Presence::NotResponding | api::Presence::Disconnected => {
                 TableCell(word, Tone::Bad)
             }
-            api::Presence::Break | api::Presence::Draining => TableCell(word, Tone::Warn),
+            api::Presence::Break | api::Presence::Finishing => TableCell(word, Tone::Warn),
             _ => TableCell(word, Tone::Plain),
         };
 

@@ -79,7 +79,7 @@ pub enum PresenceArg {
     /// On a break; open chats stay
     Break = api::Presence::Break as i32,
     /// Finishes open chats, takes no new ones
-    Draining = api::Presence::Draining as i32,
+    Finishing = api::Presence::Finishing as i32,
     /// Missed several offers in a row
     NotResponding = api::Presence::NotResponding as i32,
     /// Disconnected, but still within the grace period

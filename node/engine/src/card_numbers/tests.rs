@@ -5,7 +5,7 @@ use meridian_routing::model::bot::{Choice, TurnAnswer};
 use meridian_routing::model::contact::{Adoption, ContactChange, ContactDetails, ContactProfile};
 use meridian_routing::model::conversation::{Attachment, EntryList, MessageBatch, Participant};
 use meridian_routing::model::quality::ChatFeedback;
-use meridian_routing::model::{CloseTarget, Escalation, Purpose};
+use meridian_routing::model::{CloseTarget, Escalation, AssistPurpose};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
@@ -462,7 +462,7 @@ fn masks_every_text_of_the_staff() {
             agent: "ana".into(),
             epoch: 1,
             chat: "c1".into(),
-            purpose: Purpose::Consult,
+            purpose: AssistPurpose::Consult,
             to: to.clone(),
             patience_ms: 0,
             note: CARD.into(),

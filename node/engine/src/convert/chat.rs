@@ -242,8 +242,8 @@ fn read_party(number: u32) -> CodecResult<Option<Party>> {
     require_known(Party::from_repr(number as usize), number, "chat.ended_by")
 }
 
-pub(super) fn read_purpose(number: u32) -> CodecResult<Purpose> {
-    require_field(Purpose::from_repr(number as usize), "purpose")
+pub(super) fn read_purpose(number: u32) -> CodecResult<AssistPurpose> {
+    require_field(AssistPurpose::from_repr(number as usize), "purpose")
 }
 
 /// Reads a watch mode. Zero means not watching.

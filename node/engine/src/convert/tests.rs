@@ -540,12 +540,12 @@ fn cast_enums_have_the_numbers_of_the_api() {
     use meridian_routing::command::version::EditKind;
     use meridian_routing::model::event::SurveyKind;
     use meridian_routing::model::timeline::EventKind;
-    use meridian_routing::model::{Presence, Purpose, SupervisionMode};
+    use meridian_routing::model::{Presence, AssistPurpose, SupervisionMode};
 
     assert_same_numbers::<api::ChangeKind, _>(EditKind::from_repr);
     assert_same_numbers::<api::ChatEventKind, _>(EventKind::from_repr);
     assert_same_numbers::<api::Presence, _>(Presence::from_repr);
-    assert_same_numbers::<api::Purpose, _>(Purpose::from_repr);
+    assert_same_numbers::<api::AssistPurpose, _>(AssistPurpose::from_repr);
     assert_same_numbers::<api::SupervisionMode, _>(SupervisionMode::from_repr);
     assert_same_numbers::<api::SurveyKind, _>(SurveyKind::from_repr);
 }

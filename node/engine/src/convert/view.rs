@@ -171,7 +171,7 @@ pub fn visitor_chat_to_api(state: &State, c: &Chat) -> api::VisitorChat {
     };
     let agent = agent.and_then(|id| state.agents().get(id));
     let joined = state.assists_of(&c.id).filter_map(|assist| {
-        let joins = matches!(assist.assist, Some((_, Purpose::Join)));
+        let joins = matches!(assist.assist, Some((_, AssistPurpose::Join)));
         match &assist.phase {
             Phase::Active { agent } if joins => state.agents().get(agent),
             _ => None,

@@ -390,7 +390,7 @@ fn changes_closed_chat(event: &Event) -> bool {
         event.fact,
         Some(
             Fact::ChatClosed(_)
-                | Fact::ChatUpdated(_)
+                | Fact::ClosedChatUpdated(_)
                 | Fact::SurveyAnswered(_)
                 | Fact::ChatErased(_)
         )

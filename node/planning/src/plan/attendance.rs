@@ -33,7 +33,7 @@ impl RecordedStatus {
             api::Presence::Available => Presence::Available,
             api::Presence::Offline => Presence::Offline,
             // Unlike a break, this is never rejected.
-            _ => Presence::Draining,
+            _ => Presence::Finishing,
         };
 
         Self {
@@ -157,7 +157,7 @@ fn draw_shift(
         let presence = if Dice::new(luck).draw_fraction() <= attendance {
             Presence::Available
         } else {
-            Presence::Draining
+            Presence::Finishing
         };
         PresenceChange::new(shift.start.max(block * BLOCK_MS), id, presence)
     });

@@ -275,7 +275,7 @@ impl Simulator<'_> {
         let worker = &self.workers[&agent];
         let overtime = worker.overtime;
         let presence = match worker.presence {
-            Presence::Offline if !worker.visits.is_empty() => Presence::Draining,
+            Presence::Offline if !worker.visits.is_empty() => Presence::Finishing,
             chosen => chosen,
         };
 

@@ -96,7 +96,7 @@ pub struct PresenceChange {
     pub at: Millis,
     /// The agent.
     pub agent: AgentId,
-    /// Available, break, draining or offline. An agent finishes their chats before signing off.
+    /// Available, break, finishing or offline. An agent finishes their chats before signing off.
     pub presence: Presence,
     /// True if the agent takes chats off shift.
     pub overtime: bool,

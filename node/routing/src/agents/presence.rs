@@ -66,7 +66,7 @@ impl State {
         let presence = match agent.presence {
             Presence::Disconnected if resumed => agent.presence_before,
             // The client reconnected before the loss of its session was detected.
-            Presence::Available | Presence::Break | Presence::Draining if resumed => agent.presence,
+            Presence::Available | Presence::Break | Presence::Finishing if resumed => agent.presence,
             _ => Presence::Break,
         };
         let old = match mutants::is(Mutant::SessionsUnnumbered) && resumed {
@@ -194,9 +194,9 @@ impl State {
     ) -> Result<Answer, Reject> {
         if !matches!(
             presence,
-            Presence::Available | Presence::Break | Presence::Draining
+            Presence::Available | Presence::Break | Presence::Finishing
         ) {
-            let fix = "give available, break or draining";
+            let fix = "give available, break or finishing";
             return Err(invalid("presence", "cannot be chosen", fix));
         }
         self.check_session(id, epoch)?;

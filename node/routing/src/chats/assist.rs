@@ -22,14 +22,14 @@ use crate::state::{Chat, EntityKey, State};
 /// The parameters of an assist request.
 pub(crate) struct AssistParams<'a> {
     pub chat: &'a ChatId,
-    pub purpose: Purpose,
+    pub purpose: AssistPurpose,
     pub to: &'a TransferTo,
     /// In ms; 0 = [`PATIENCE_DEFAULT_MS`].
     pub patience_ms: u32,
     pub note: &'a str,
 }
 
-impl Purpose {
+impl AssistPurpose {
     /// Returns the phrase that follows "asked" in a timeline.
     fn description(self) -> &'static str {
         match self {
@@ -115,7 +115,7 @@ impl State {
         self.assists_of(chat).any(|c| {
             matches!(
                 c.assist,
-                Some((_, Purpose::Handover | Purpose::ShiftHandover))
+                Some((_, AssistPurpose::Handover | AssistPurpose::ShiftHandover))
             )
         })
     }
@@ -266,7 +266,7 @@ impl State {
             self.announce_assist(&chat, EntryKind::Left, agent, purpose);
         }
         self.reset_idle_time(assistant.as_ref());
-        if assistant.is_none() && purpose == Purpose::ShiftHandover {
+        if assistant.is_none() && purpose == AssistPurpose::ShiftHandover {
             self.on_shift_handover_failed(&chat);
         }
         if self.chats[&chat].conversation.silence == OwnerSilence::Overdue {
@@ -298,7 +298,7 @@ impl State {
 
     /// Returns the assist and agent that joined a chat and could take it over.
     pub(crate) fn joined_agent(&self, chat: &ChatId) -> Option<(ChatId, AgentId)> {
-        let joined = |c: &&Chat| matches!(c.assist, Some((_, Purpose::Join)));
+        let joined = |c: &&Chat| matches!(c.assist, Some((_, AssistPurpose::Join)));
         let mut assists = self.assists_of(chat).filter(joined);
         assists.find_map(|c| match &c.phase {
             Phase::Active { agent } => Some((c.id.clone(), agent.clone())),

@@ -131,7 +131,7 @@ impl State {
 
         // An earlier event of this command already announces the new record.
         if !self.work.history.contains_key(id) {
-            self.emit(id, &chat.queue, Fact::ChatUpdated);
+            self.emit(id, &chat.queue, Fact::ClosedChatUpdated);
         }
         self.work.history.insert(id.clone(), chat);
     }

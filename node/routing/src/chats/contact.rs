@@ -172,7 +172,7 @@ impl State {
 
         self.meta.untracked_change = self.meta.index;
         self.work.rewritten = Some(record.to_vec());
-        self.emit(id, queue, Fact::ChatUpdated);
+        self.emit(id, queue, Fact::ClosedChatUpdated);
         Ok(Answer::Done)
     }
 

@@ -102,7 +102,7 @@ impl State {
         let to = self.shift_handover_target(agent, id, patience_ms);
         let params = AssistParams {
             chat: id,
-            purpose: Purpose::ShiftHandover,
+            purpose: AssistPurpose::ShiftHandover,
             to: &to,
             patience_ms,
             note: "",

@@ -203,7 +203,7 @@ pub enum Command {
         /// The owned chat.
         chat: ChatId,
         /// The purpose; must not be `ShiftHandover` or `SilentOwner`.
-        purpose: Purpose,
+        purpose: AssistPurpose,
         /// The target of the request.
         to: TransferTo,
         /// Maximum wait for an agent, in ms; 0 = `limits::PATIENCE_DEFAULT_MS`.

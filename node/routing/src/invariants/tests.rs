@@ -188,7 +188,7 @@ fn assert_bad_transition(
 fn assist(state: &mut State, of: &str, phase: Phase) {
     let mut assist = chat_mut(state, of).clone();
     assist.id = format!("{of}~1").as_str().into();
-    assist.assist = Some((of.into(), Purpose::Join));
+    assist.assist = Some((of.into(), AssistPurpose::Join));
     assist.phase = phase;
     agent_mut(state, "anna").config.capacity = 2;
     state.chats.insert(assist.id.clone(), Arc::new(assist));

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use crate::ids::*;
 use crate::limits::{CHAT_LANGUAGES_MAX, LANGUAGE_FORM_MAX, LANGUAGE_WEIGHT_MAX, LANGUAGES_MAX};
 use crate::model::language::{ResolvedLanguage, UNDETERMINED};
-use crate::model::{Agent, Purpose};
+use crate::model::{Agent, AssistPurpose};
 use crate::state::{Chat, EntityKey, State};
 
 impl Chat {
     /// Returns the only language in which the chat may be offered, if there is one.
     pub(crate) fn fixed_language(&self) -> Option<&Language> {
-        if matches!(self.assist, Some((_, Purpose::ShiftHandover))) {
+        if matches!(self.assist, Some((_, AssistPurpose::ShiftHandover))) {
             return self.language.served.as_ref();
         }
         self.language.awaited.as_ref().map(|a| &a.language)

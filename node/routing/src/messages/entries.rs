@@ -7,7 +7,7 @@ use meridian_mutants::{self as mutants, Mutant};
 use crate::ids::*;
 use crate::model::channel::ChannelNotice;
 use crate::model::conversation::*;
-use crate::model::{Phase, Purpose};
+use crate::model::{Phase, AssistPurpose};
 use crate::state::index::{Deadline, move_deadline};
 use crate::state::{EntityKey, State};
 
@@ -73,12 +73,12 @@ impl State {
         id: &ChatId,
         kind: EntryKind,
         agent: &AgentId,
-        purpose: Purpose,
+        purpose: AssistPurpose,
     ) {
         let entry = self.new_entry(kind, Some(&Person::Agent(agent.clone())));
         self.append_entry(
             id,
-            EntryList::from_internal(purpose != Purpose::Join),
+            EntryList::from_internal(purpose != AssistPurpose::Join),
             entry,
         );
     }

@@ -14,7 +14,7 @@ use crate::ids::AgentId;
 use crate::limits::CLOSED_KEPT_MS;
 use crate::model::conversation::{EntryList, EntryRow, Participant, Person};
 use crate::model::effect::{MessageError, Reject};
-use crate::model::{Phase, Purpose, SupervisionMode};
+use crate::model::{Phase, AssistPurpose, SupervisionMode};
 use crate::state::{Chat, State};
 
 /// A person's part in a chat.
@@ -106,7 +106,7 @@ impl State {
                 }
                 let assist = self.assists_of(&chat.id).find(|c| c.agent() == Some(agent));
                 assist.map(|assist| match assist.assist {
-                    Some((_, Purpose::Join)) => ChatRole::JoinedAgent,
+                    Some((_, AssistPurpose::Join)) => ChatRole::JoinedAgent,
                     _ => ChatRole::Adviser,
                 })
             }

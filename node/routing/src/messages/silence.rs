@@ -10,7 +10,7 @@ use crate::command::TransferTo;
 use crate::ids::*;
 use crate::limits::{CHANNEL_DEFAULT, PATIENCE_MS, SILENCE_MS};
 use crate::matching::staffing::add_staffed_time;
-use crate::model::Purpose;
+use crate::model::AssistPurpose;
 use crate::model::conversation::{OwnerSilence, Person};
 use crate::state::{Chat, State};
 
@@ -58,7 +58,7 @@ impl State {
 
     fn find_silence_handover(&self, id: &ChatId) -> Option<&ChatId> {
         self.assists_of(id)
-            .find(|c| matches!(c.assist, Some((_, Purpose::SilentOwner))))
+            .find(|c| matches!(c.assist, Some((_, AssistPurpose::SilentOwner))))
             .map(|c| &c.id)
     }
 
@@ -132,7 +132,7 @@ impl State {
         let to = TransferTo::Queue(chat.queue.clone());
         let params = AssistParams {
             chat: id,
-            purpose: Purpose::SilentOwner,
+            purpose: AssistPurpose::SilentOwner,
             to: &to,
             patience_ms: PATIENCE_MS.1,
             note: "",

@@ -43,7 +43,7 @@ pub enum Fact {
     /// A chat closed.
     ChatClosed(ChatClosed),
     /// The record of a closed chat changed.
-    ChatUpdated,
+    ClosedChatUpdated,
     /// A chat was erased.
     ChatErased,
     /// An agent's state changed, or a day passed.

@@ -147,7 +147,7 @@ pub enum Presence {
     /// Connected, on a break; open chats stay.
     Break = 3,
     /// Connected, finishes open chats, takes no new ones.
-    Draining = 4,
+    Finishing = 4,
     /// Connected, but missed offers in a row; back with `SetPresence(Available)`.
     NotResponding = 5,
     /// The session is lost and its grace runs.
@@ -178,7 +178,7 @@ pub enum Party {
 
 /// The purpose of an assist, a request for a second agent. The numbers are those of the API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::FromRepr)]
-pub enum Purpose {
+pub enum AssistPurpose {
     /// Takes the chat over. The current owner keeps it until then.
     Handover = 1,
     /// Advises the agent; the visitor does not notice.

@@ -299,7 +299,7 @@ impl Candidate {
             DecisionReason::OffShift | DecisionReason::ShiftEnding => 0,
             DecisionReason::Presence(Presence::Break) => 1,
             DecisionReason::Presence(Presence::NotResponding) => 2,
-            DecisionReason::Presence(Presence::Draining) => 3,
+            DecisionReason::Presence(Presence::Finishing) => 3,
             DecisionReason::Presence(Presence::Disconnected) => 4,
             DecisionReason::Presence(_) => 5,
             DecisionReason::RegionClosed => 6,
@@ -413,7 +413,7 @@ pub(crate) fn presence_name(presence: Presence) -> &'static str {
         Presence::Offline => "offline",
         Presence::Available => "available",
         Presence::Break => "on a break",
-        Presence::Draining => "draining",
+        Presence::Finishing => "finishing",
         Presence::NotResponding => "not responding",
         Presence::Disconnected => "disconnected",
     }

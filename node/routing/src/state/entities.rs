@@ -217,7 +217,7 @@ pub struct Chat {
     pub bot: ChatBotState,
     /// For an assist: the parent chat and the purpose. An assist is routed like a chat, is visible
     /// only to agents, and ends with its parent.
-    pub assist: Option<(ChatId, Purpose)>,
+    pub assist: Option<(ChatId, AssistPurpose)>,
     /// For an assist: the maximum wait in ms; 0 = the queue's maximum.
     pub patience_ms: u32,
     /// Number of assists requested so far, used for their ids.

@@ -225,12 +225,12 @@ impl Play {
             "nodelost" => Command::NodeLost {
                 node: args.word(1).parse().expect("a node"),
             },
-            presence @ ("available" | "break" | "draining" | "offline") => {
+            presence @ ("available" | "break" | "finishing" | "offline") => {
                 let (agent, epoch) = self.epoch(&args);
                 let presence = match presence {
                     "available" => Presence::Available,
                     "break" => Presence::Break,
-                    "draining" => Presence::Draining,
+                    "finishing" => Presence::Finishing,
                     _ => Presence::Offline,
                 };
                 Command::SetPresence {
@@ -348,10 +348,10 @@ impl Play {
                     epoch,
                     chat: args.word(2).into(),
                     purpose: match args.word(3) {
-                        "handover" => Purpose::Handover,
-                        "consult" => Purpose::Consult,
-                        "join" => Purpose::Join,
-                        "shift_handover" => Purpose::ShiftHandover,
+                        "handover" => AssistPurpose::Handover,
+                        "consult" => AssistPurpose::Consult,
+                        "join" => AssistPurpose::Join,
+                        "shift_handover" => AssistPurpose::ShiftHandover,
                         other => panic!("ask for '{other}'?"),
                     },
                     to: parse_target(&args),

@@ -82,7 +82,7 @@ fn find_special_rule(fields: &FieldRules) -> Option<Value> {
         }
         "RequestAssist" => among(
             "purpose",
-            &["PURPOSE_HANDOVER", "PURPOSE_CONSULT", "PURPOSE_JOIN"],
+            &["ASSIST_PURPOSE_HANDOVER", "ASSIST_PURPOSE_CONSULT", "ASSIST_PURPOSE_JOIN"],
         ),
         "Schedule" => {
             let no_plan =
@@ -91,7 +91,7 @@ fn find_special_rule(fields: &FieldRules) -> Option<Value> {
         }
         "SetPresence" => among(
             "presence",
-            &["PRESENCE_AVAILABLE", "PRESENCE_BREAK", "PRESENCE_DRAINING"],
+            &["PRESENCE_AVAILABLE", "PRESENCE_BREAK", "PRESENCE_FINISHING"],
         ),
         _ => return None,
     })

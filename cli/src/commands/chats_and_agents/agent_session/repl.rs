@@ -121,9 +121,9 @@ enum ReplCommand {
 #[derive(Clone, Copy, Debug, ValueEnum)]
 #[repr(i32)]
 enum PurposeArg {
-    Handover = api::Purpose::Handover as i32,
-    Consult = api::Purpose::Consult as i32,
-    Join = api::Purpose::Join as i32,
+    Handover = api::AssistPurpose::Handover as i32,
+    Consult = api::AssistPurpose::Consult as i32,
+    Join = api::AssistPurpose::Join as i32,
 }
 
 /// The chats that a command can refer to.
@@ -269,7 +269,7 @@ fn build_action(command: ReplCommand, chats: &ReplChats) -> Result<Option<Action
         }),
         ReplCommand::Available { overtime } => presence(api::Presence::Available, overtime),
         ReplCommand::Break => presence(api::Presence::Break, false),
-        ReplCommand::Drain => presence(api::Presence::Draining, false),
+        ReplCommand::Drain => presence(api::Presence::Finishing, false),
         ReplCommand::Off => return Ok(None),
     }))
 }
@@ -371,7 +371,7 @@ mod tests {
         else {
             panic!("an ask");
         };
-        assert_eq!(ask.purpose(), api::Purpose::Join);
+        assert_eq!(ask.purpose(), api::AssistPurpose::Join);
         assert_eq!(
             (ask.max_wait.to_millis(), ask.note.as_str()),
             (120_000, "a \"hard\" case")

@@ -250,7 +250,7 @@ pub enum AgentActivity {
     /// Available, but at capacity.
     Busy,
     /// Finishing open chats and taking no new ones.
-    Draining,
+    Finishing,
     /// On a break.
     Break,
     /// Available, but off shift.
@@ -265,7 +265,7 @@ impl AgentActivity {
         match agent.presence() {
             api::Presence::Disconnected => Self::Disconnected,
             api::Presence::NotResponding => Self::NotResponding,
-            api::Presence::Draining => Self::Draining,
+            api::Presence::Finishing => Self::Finishing,
             api::Presence::Break => Self::Break,
             api::Presence::Available if !agent.on_shift && !agent.overtime => Self::OffShift,
             api::Presence::Available if agent.load < agent.capacity => Self::Ready,
@@ -286,7 +286,7 @@ impl AgentActivity {
             Self::Missing => "missing",
             Self::Ready => "ready",
             Self::Busy => "busy",
-            Self::Draining => "draining",
+            Self::Finishing => "finishing",
             Self::Break => "on a break",
             Self::OffShift => "off shift",
             Self::Offline => "offline",
