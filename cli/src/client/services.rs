@@ -28,7 +28,7 @@ service_clients! {
     api::account_service_client::AccountServiceClient<Channel>,
     api::admin_service_client::AdminServiceClient<Channel> => MESSAGE_BYTES_MAX,
     api::agent_service_client::AgentServiceClient<Channel>,
-    api::bot_trial_service_client::BotTrialServiceClient<Channel>,
+    api::bot_test_service_client::BotTestServiceClient<Channel>,
     api::channel_service_client::ChannelServiceClient<Channel>,
     api::contact_service_client::ContactServiceClient<Channel>,
     api::delivery_service_client::DeliveryServiceClient<Channel>,

@@ -1,4 +1,4 @@
-//! Tests `meridian bots try` and the findings of `doctor`, with a real node.
+//! Tests `meridian bots test` and the findings of `doctor`, with a real node.
 
 use std::process::Command;
 
@@ -49,11 +49,11 @@ async fn a_url_is_judged_without_a_cluster() {
   then     wait
 warning: the bot accepted a forged turn; verify the header webhook-signature
 ";
-    let command = format!("bots try --secret-file {}", key.display());
+    let command = format!("bots test --secret-file {}", key.display());
     expect_output(&format!("{command} {valid}"), true, report).await;
     expect_output(&format!("{command} {invalid}"), false, "`then` must be").await;
-    expect_output(&format!("bots try {valid}"), false, "--secret-file").await;
-    let as_model = format!("bots try {valid} --model small");
+    expect_output(&format!("bots test {valid}"), false, "--secret-file").await;
+    let as_model = format!("bots test {valid} --model small");
     expect_output(&as_model, false, "not a chat completion").await;
 }
 
@@ -85,9 +85,9 @@ async fn a_configured_bot_is_tried_by_a_node() {
     std::fs::write(&file, config.replace("IS_BOT", "true")).unwrap();
     expect(&apply, true, "").await;
 
-    expect("bots try other", false, "'other'").await;
-    expect("bots try robo", false, "check --secrets").await;
+    expect("bots test other", false, "'other'").await;
+    expect("bots test robo", false, "check --secrets").await;
     expect("doctor", false, "cannot call bot 'robo'").await;
     std::fs::write(secrets.path().join("key"), KEY).unwrap();
-    expect("bots try robo", true, "valid answer").await;
+    expect("bots test robo", true, "valid answer").await;
 }

@@ -258,7 +258,7 @@ async fn reflection_lists_only_the_public_api() {
                 "livechat.v1.AdminService",
                 "livechat.v1.AgentService",
                 "livechat.v1.BotService",
-                "livechat.v1.BotTrialService",
+                "livechat.v1.BotTestService",
                 "livechat.v1.ChannelService",
                 "livechat.v1.ContactService",
                 "livechat.v1.ConversationService",

@@ -10,7 +10,7 @@ use meridian_connectors::http::FilteredHttpClient;
 use meridian_connectors::openai::ChatEndpoint;
 use meridian_connectors::signature::SigningKey;
 use meridian_proto::livechat::v1 as api;
-use meridian_proto::livechat::v1::bot_trial_service_client::BotTrialServiceClient;
+use meridian_proto::livechat::v1::bot_test_service_client::BotTestServiceClient;
 use meridian_proto::time::ToMillis as _;
 
 use crate::commands::{Context, new_request_id};
@@ -27,12 +27,12 @@ pub enum BotsCommand {
     ///
     /// A node calls a configured bot. This machine calls a URL, and needs no cluster for that. No
     /// chat is started. Exits with 1 if the turn would fail.
-    Try(BotTrialArgs),
+    Test(BotTestArgs),
 }
 
-/// Arguments of `meridian bots try`.
+/// Arguments of `meridian bots test`.
 #[derive(Debug, Args)]
-pub struct BotTrialArgs {
+pub struct BotTestArgs {
     /// The agent id of a bot in `workspace.bots`, or a URL
     bot: String,
     /// The visitor's message
@@ -52,7 +52,7 @@ pub struct BotTrialArgs {
 impl BotsCommand {
     /// Returns true if the command needs no cluster.
     pub fn is_local(&self) -> bool {
-        let Self::Try(args) = self;
+        let Self::Test(args) = self;
         args.bot.contains("://")
     }
 }
@@ -62,19 +62,19 @@ impl BotsCommand {
 /// # Errors
 /// If the bot is unknown, or the turn would fail.
 pub async fn run(context: &Context, command: BotsCommand) -> Result<(), CliError> {
-    let BotsCommand::Try(args) = command;
+    let BotsCommand::Test(args) = command;
     if args.secret_file.is_some() || args.model.is_some() {
         let problem = "--secret-file and --model need a URL; a configured bot has its own";
         return Err(CliError::Usage(problem.to_owned()));
     }
 
-    let request = api::TryBotRequest {
+    let request = api::TestBotRequest {
         agent_id: args.bot,
         text: args.say,
         language: args.language.unwrap_or_default(),
     };
     let cluster = context.cluster.with_min_timeout(TRIAL_TIMEOUT);
-    let call = cluster.call(request, BotTrialServiceClient::try_bot);
+    let call = cluster.call(request, BotTestServiceClient::test_bot);
     print_report(&context.output, &call.await?.value)
 }
 
@@ -83,7 +83,7 @@ pub async fn run(context: &Context, command: BotsCommand) -> Result<(), CliError
 /// # Errors
 /// If the key cannot be read, or the turn would fail.
 pub async fn run_local(output: &Output, command: BotsCommand) -> Result<(), CliError> {
-    let BotsCommand::Try(args) = command;
+    let BotsCommand::Test(args) = command;
     let endpoint = build_endpoint(&args)?;
 
     let now = jiff::Timestamp::now().as_second();
@@ -98,7 +98,7 @@ pub async fn run_local(output: &Output, command: BotsCommand) -> Result<(), CliE
     print_report(output, &run_trial(&http, &endpoint, &turn).await)
 }
 
-fn build_endpoint(args: &BotTrialArgs) -> Result<BotEndpoint, CliError> {
+fn build_endpoint(args: &BotTestArgs) -> Result<BotEndpoint, CliError> {
     let secret = args.secret_file.as_deref().map(read_secret).transpose()?;
     if let Some(model) = &args.model {
         return Ok(BotEndpoint::Model {
@@ -129,7 +129,7 @@ fn read_secret(path: &Path) -> Result<String, CliError> {
     }
 }
 
-fn print_report(output: &Output, report: &api::TryBotResponse) -> Result<(), CliError> {
+fn print_report(output: &Output, report: &api::TestBotResponse) -> Result<(), CliError> {
     if !report.error.is_empty() {
         let error = printable(&report.error);
         return Err(CliError::Failed(format!(
@@ -139,7 +139,7 @@ fn print_report(output: &Output, report: &api::TryBotResponse) -> Result<(), Cli
     output.print_document(report, || describe_report(report))
 }
 
-fn describe_report(report: &api::TryBotResponse) -> String {
+fn describe_report(report: &api::TestBotResponse) -> String {
     let took = report.duration.to_millis();
     let mut lines = vec![if report.deferred {
         format!("the bot accepted the turn in {took} ms, and must answer by BotService.AnswerTurn")

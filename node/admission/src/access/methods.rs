@@ -180,7 +180,7 @@ const SERVICES: &[(&str, Methods)] = &[
             ("SetLogFilter", OPERATORS_ONLY),
         ],
     ),
-    ("livechat.v1.BotTrialService", &[("TryBot", OPERATORS_ONLY)]),
+    ("livechat.v1.BotTestService", &[("TestBot", OPERATORS_ONLY)]),
     (
         "livechat.v1.HookService",
         &[

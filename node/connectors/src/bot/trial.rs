@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use data_encoding::BASE64;
-use meridian_proto::livechat::v1::TryBotResponse;
+use meridian_proto::livechat::v1::TestBotResponse;
 use meridian_proto::time::to_duration;
 use serde_json::json;
 use tokio::time::{Instant, timeout};
@@ -62,20 +62,20 @@ pub async fn run_trial(
     http: &dyn HttpClient,
     bot: &BotEndpoint,
     turn: &TurnRequest,
-) -> TryBotResponse {
+) -> TestBotResponse {
     let began = Instant::now();
     let asked = ask_in_time(http, bot, turn).await;
     let took_ms = began.elapsed().as_millis() as u64;
 
     let mut report = match asked {
         Ok(Some(answer)) => describe_answer(answer),
-        Ok(None) => TryBotResponse {
+        Ok(None) => TestBotResponse {
             deferred: true,
-            ..TryBotResponse::default()
+            ..TestBotResponse::default()
         },
-        Err(error) => TryBotResponse {
+        Err(error) => TestBotResponse {
             error: error.to_string(),
-            ..TryBotResponse::default()
+            ..TestBotResponse::default()
         },
     };
     report.duration = to_duration(took_ms);
@@ -94,13 +94,13 @@ pub async fn run_trial(
     report
 }
 
-fn describe_answer(answer: BotAnswer) -> TryBotResponse {
-    TryBotResponse {
+fn describe_answer(answer: BotAnswer) -> TestBotResponse {
+    TestBotResponse {
         say: answer.say,
         choices: answer.choices.into_iter().map(label_choice).collect(),
         then: answer.then.as_str().to_owned(),
         note: answer.note,
-        ..TryBotResponse::default()
+        ..TestBotResponse::default()
     }
 }
 

@@ -22,9 +22,9 @@ use meridian_connectors::openai::ChatEndpoint;
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
 use meridian_engine::history::HistoryError;
-use meridian_proto::livechat::v1::TryBotResponse;
+use meridian_proto::livechat::v1::TestBotResponse;
 use meridian_proto::livechat::v1::bot_service_server::BotServiceServer;
-use meridian_proto::livechat::v1::bot_trial_service_server::BotTrialServiceServer;
+use meridian_proto::livechat::v1::bot_test_service_server::BotTestServiceServer;
 use meridian_proto::time::to_duration;
 use meridian_routing::ids::AgentId;
 use meridian_routing::model::bot::{AfterTurn, BotTurn, Choice, TurnAnswer};
@@ -49,7 +49,7 @@ pub(crate) fn install(context: &NodeContext, registry: &mut Registry) -> Arc<Bot
     });
 
     registry.add_service(BotServiceServer::from_arc(caller.clone()));
-    registry.add_service(BotTrialServiceServer::from_arc(caller.clone()));
+    registry.add_service(BotTestServiceServer::from_arc(caller.clone()));
     leader_jobs::install(context, jobs::BotJobs::new(caller.clone()), registry);
     caller
 }
@@ -179,7 +179,7 @@ impl BotCaller {
         bot: &CalledBot,
         text: &str,
         language: &str,
-    ) -> TryBotResponse {
+    ) -> TestBotResponse {
         let mut question = self.build_sample_question(bot, text, language);
         if bot.responder.kind == BotKind::Answers {
             return self.try_own_answer(&question).await;
@@ -187,9 +187,9 @@ impl BotCaller {
 
         match self.prepare_call(bot, &mut question).await {
             Ok(endpoint) => run_trial(&*self.http, &endpoint, &question.request).await,
-            Err(error) => TryBotResponse {
+            Err(error) => TestBotResponse {
                 error: error.to_string(),
-                ..TryBotResponse::default()
+                ..TestBotResponse::default()
             },
         }
     }
@@ -268,7 +268,7 @@ impl BotCaller {
         compose_answer(&library, &question.context, &question.entries)
     }
 
-    async fn try_own_answer(&self, question: &BotQuestion) -> TryBotResponse {
+    async fn try_own_answer(&self, question: &BotQuestion) -> TestBotResponse {
         let began = Instant::now();
         let answer = self.compose_own_answer(question).await;
 
@@ -284,13 +284,13 @@ impl BotCaller {
                 choice.text
             }
         });
-        TryBotResponse {
+        TestBotResponse {
             duration: to_duration(began.elapsed().as_millis() as u64),
             say: answer.say,
             choices: labels.collect(),
             then: then.as_str().to_owned(),
             note: answer.note,
-            ..TryBotResponse::default()
+            ..TestBotResponse::default()
         }
     }
 }
@@ -326,7 +326,7 @@ mod tests {
 
     use super::*;
 
-    /// `meridian bots try` judges without the core, so both must draw the same lines.
+    /// `meridian bots test` judges without the core, so both must draw the same lines.
     #[test]
     fn the_protocol_accepts_the_same_sizes_as_the_core() {
         let is_accepted = |answer: &BotAnswer| {

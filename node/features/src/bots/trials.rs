@@ -1,8 +1,8 @@
 //! The bot trial service: sends a sample turn to a configured bot.
 
 use meridian_base::status::{invalid, not_found};
-use meridian_proto::livechat::v1::bot_trial_service_server::BotTrialService;
-use meridian_proto::livechat::v1::{TryBotRequest, TryBotResponse};
+use meridian_proto::livechat::v1::bot_test_service_server::BotTestService;
+use meridian_proto::livechat::v1::{TestBotRequest, TestBotResponse};
 use meridian_routing::ids::AgentId;
 use tonic::{Request, Response, Status};
 
@@ -13,11 +13,11 @@ const TEXT_BYTES_MAX: usize = 1024;
 /// Maximum size of a language tag.
 const LANGUAGE_BYTES_MAX: usize = 35;
 
-impl BotTrialService for BotCaller {
-    async fn try_bot(
+impl BotTestService for BotCaller {
+    async fn test_bot(
         &self,
-        request: Request<TryBotRequest>,
-    ) -> Result<Response<TryBotResponse>, Status> {
+        request: Request<TestBotRequest>,
+    ) -> Result<Response<TestBotResponse>, Status> {
         let request = request.into_inner();
         if !(1..=TEXT_BYTES_MAX).contains(&request.text.len()) {
             return Err(invalid("text", "must have 1 to 1024 bytes"));

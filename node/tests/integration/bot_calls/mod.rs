@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use axum::http::{HeaderMap, StatusCode};
 use data_encoding::BASE64;
-use meridian_proto::livechat::v1::bot_trial_service_client::BotTrialServiceClient;
+use meridian_proto::livechat::v1::bot_test_service_client::BotTestServiceClient;
 use meridian_proto::livechat::v1::conversation_service_client::ConversationServiceClient;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
@@ -123,14 +123,14 @@ async fn sign_on_anna(nodes: &[Process]) -> Desktop {
     anna
 }
 
-async fn try_bot(node: &Process, bot: &str, text: &str) -> TryBotResponse {
-    let request = TryBotRequest {
+async fn test_bot(node: &Process, bot: &str, text: &str) -> TestBotResponse {
+    let request = TestBotRequest {
         agent_id: bot.into(),
         text: text.into(),
         ..Default::default()
     };
-    let mut client = BotTrialServiceClient::new(node.channel.clone());
-    client.try_bot(request).await.unwrap().into_inner()
+    let mut client = BotTestServiceClient::new(node.channel.clone());
+    client.test_bot(request).await.unwrap().into_inner()
 }
 
 /// A chat, and the node through which its visitor writes.

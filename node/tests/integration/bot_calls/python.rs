@@ -80,7 +80,7 @@ async fn slow_the_documented_bot_answers_hands_over_and_dies() {
     let mut anna = sign_on_anna(&nodes).await;
 
     // No warning means that it rejects a forged turn.
-    let trial = try_bot(node, "robo", "Hi").await;
+    let trial = test_bot(node, "robo", "Hi").await;
     assert_eq!(trial.choices, ["My order", "person"], "{trial:?}");
     assert_eq!(trial.warnings, [""; 0]);
 
