@@ -154,7 +154,7 @@ impl Node {
         let backups = meridian_ops::install(&context, &features, acme, peer_listen, &mut registry)?;
         let oidc = OidcProvider::open(&settings.access.sign_on, network, context.requires_auth());
         let oidc = oidc.map_err(NodeError::Oidc)?;
-        let code_flow = CodeFlow::open(oidc.clone(), &settings.web).map_err(NodeError::Oidc)?;
+        let code_flow = CodeFlow::open(oidc.clone(), &settings.web, context.secrets.clone());
         let access = AccessControl::install(&context, oidc, &mut registry);
         meridian_chats::install(&context, &features, &mut registry);
         meridian_admin::install(&context, &features, &backups, access.clone(), &mut registry);

@@ -6,6 +6,10 @@
 use std::io;
 use std::path::PathBuf;
 
+/// The secret that holds the password of `--smtp-user`.
+pub const SMTP_PASSWORD_SECRET: &str = "smtp-password";
+/// The secret with which the desk's sign-in authenticates at the OIDC provider.
+pub const OIDC_CLIENT_SECRET: &str = "oidc-client-secret";
 /// Maximum size of a secret's file.
 const SECRET_BYTES_MAX: u64 = 64 << 10;
 
@@ -54,6 +58,20 @@ impl SecretStore {
             path: self.0.clone().unwrap_or_default(),
             why: why.into(),
         })?
+    }
+
+    /// Returns a secret as [`Self::read`] does, or `None` if it has no file.
+    ///
+    /// # Errors
+    /// The file exists, but cannot be used.
+    pub async fn read_optional(&self, name: &str) -> Result<Option<String>, SecretError> {
+        match self.read(name).await {
+            Err(SecretError::NoDirectory(_)) => Ok(None),
+            Err(SecretError::Unreadable { why, .. }) if why.kind() == io::ErrorKind::NotFound => {
+                Ok(None)
+            }
+            read => read.map(Some),
+        }
     }
 
     /// Returns a secret as [`Self::read`] does, but blocks the thread.

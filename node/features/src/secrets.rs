@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use meridian_base::secrets::SMTP_PASSWORD_SECRET;
 use meridian_engine::context::NodeContext;
 use meridian_engine::gauges::register_gauge;
 use meridian_routing::model::Workspace;
@@ -42,7 +43,7 @@ pub fn register_secret_gauge(meter: &Meter, context: &NodeContext) {
     let secrets = context.secrets.clone();
     let email = &context.settings.email;
     let has_login = email.smtp_user.is_some();
-    let smtp_secret = has_login.then(|| email.smtp_password_secret.clone());
+    let smtp_secret = has_login.then(|| SMTP_PASSWORD_SECRET.to_owned());
 
     let about = "1 if this node cannot read a secret that a configured feature needs.";
     let info = ("meridian.secret.missing", "{secret}", about);

@@ -48,17 +48,9 @@ pub struct EmailSettings {
     /// smtp+insecure://HOST (no TLS, port 25). A port may follow. Off by default.
     #[arg(long, env = "MERIDIAN_SMTP", value_name = "URL", requires_all = ["email_from", "any_url"])]
     pub smtp: Option<String>,
-    /// User name for the SMTP server. The password is a file in --secrets.
+    /// User name for the SMTP server. The password is the file smtp-password in --secrets.
     #[arg(long, env = "MERIDIAN_SMTP_USER", value_name = "NAME", requires_all = ["smtp", "secrets"])]
     pub smtp_user: Option<String>,
-    /// Name of the file in --secrets that holds the SMTP password.
-    #[arg(
-        long,
-        env = "MERIDIAN_SMTP_PASSWORD_SECRET",
-        value_name = "NAME",
-        default_value = "smtp-password"
-    )]
-    pub smtp_password_secret: String,
     /// CA certificates to trust for the SMTP server, in addition to those of the system.
     #[arg(long, env = "MERIDIAN_SMTP_CA", value_name = "FILE", requires = "smtp")]
     pub smtp_ca: Option<PathBuf>,

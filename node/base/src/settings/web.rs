@@ -27,17 +27,10 @@ pub struct WebSettings {
     #[arg(long, env = "MERIDIAN_NODE_URL", value_name = "URL", value_parser = parse_node_url)]
     pub node_url: Option<String>,
     /// The address in emails and links, such as https://chat.example.com; by default --node-url.
-    /// Enables OIDC sign-in at the desk, with --oidc-audience as the client id.
+    /// Enables OIDC sign-in at the desk, with --oidc-audience as the client id. The client
+    /// secret, if any, is the file oidc-client-secret in --secrets.
     #[arg(long, env = "MERIDIAN_PUBLIC_URL", value_name = "URL", value_parser = normalize_origin)]
     pub public_url: Option<String>,
-    /// Read the OIDC client secret from this file. Omit it for a public client.
-    #[arg(
-        long,
-        env = "MERIDIAN_OIDC_CLIENT_SECRET_FILE",
-        value_name = "FILE",
-        requires = "any_url"
-    )]
-    pub oidc_client_secret_file: Option<PathBuf>,
     /// Scopes to request at sign-in. Some providers need `groups` to send the role claim.
     #[arg(
         long,

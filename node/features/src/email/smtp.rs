@@ -14,7 +14,7 @@ use lettre::transport::smtp::extension::{ClientId, Extension, MailBodyParameter,
 use lettre::{Address, Message};
 use meridian_base::delivery::DeliveryError;
 use meridian_base::env::{MailServer, Network};
-use meridian_base::secrets::{SecretError, SecretStore};
+use meridian_base::secrets::{SMTP_PASSWORD_SECRET, SecretError, SecretStore};
 use meridian_base::settings::NodeSettings;
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::codegen::http::Uri;
@@ -66,7 +66,6 @@ pub struct SmtpRelay {
     /// The name in EHLO.
     own_name: ClientId,
     user: Option<String>,
-    password_secret: String,
     secrets: SecretStore,
     from: Mailbox,
 }
@@ -137,7 +136,7 @@ impl SmtpRelay {
 
         let secrets = SecretStore::new(settings.secrets.clone());
         if email.smtp_user.is_some() {
-            secrets.read(&email.smtp_password_secret).await?;
+            secrets.read(SMTP_PASSWORD_SECRET).await?;
         }
         Ok(Some(Self {
             host: host.to_owned(),
@@ -145,7 +144,6 @@ impl SmtpRelay {
             encryption,
             own_name: name_public_host(settings.web.public_url().unwrap_or_default()),
             user: email.smtp_user.clone(),
-            password_secret: email.smtp_password_secret.clone(),
             secrets,
             from: from.clone(),
         }))
@@ -210,7 +208,7 @@ impl SmtpRelay {
         let Some(user) = &self.user else {
             return Ok(());
         };
-        let password = self.secrets.read(&self.password_secret).await;
+        let password = self.secrets.read(SMTP_PASSWORD_SECRET).await;
         let password = password.map_err(|why| SmtpFailure::new(SmtpStep::Login, why))?;
 
         let credentials = Credentials::new(user.clone(), password);

@@ -53,8 +53,8 @@ async fn sign_in_is_bound_to_one_browser_but_to_no_node() {
     let (key, codes) = (ProviderSigningKey::new("only"), IssuedCodes::default());
     let issuer = start_provider(watch::channel(key.jwks()).1, token_endpoint(codes.clone())).await;
     let dir = tempfile::tempdir().unwrap();
-    let secret = dir.path().join("secret");
-    std::fs::write(&secret, "s+3\n").unwrap();
+    let secrets = tempfile::tempdir().unwrap();
+    std::fs::write(secrets.path().join("oidc-client-secret"), "s+3\n").unwrap();
     let mut nodes = start_cluster(dir.path()).await;
     let flags = [
         "--require-auth",
@@ -63,8 +63,8 @@ async fn sign_in_is_bound_to_one_browser_but_to_no_node() {
         "--oidc-audience=chat",
         "--oidc-domain=example.com",
         "--public-url=https://chat.example/",
-        "--oidc-client-secret-file",
-        secret.to_str().unwrap(),
+        "--secrets",
+        secrets.path().to_str().unwrap(),
     ];
     for node in &mut nodes[1..] {
         node.kill();

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use meridian_base::secrets::{OIDC_CLIENT_SECRET, SecretStore};
 use meridian_base::settings::web::WebSettings;
 use meridian_routing::ids::Millis;
 use reqwest::{Client, Url, header};
@@ -71,35 +72,28 @@ pub struct CodeFlow {
     provider: Arc<OidcProvider>,
     redirect_uri: String,
     scope: String,
-    client_secret: Option<String>,
+    secrets: SecretStore,
     discovery: Mutex<Option<(Instant, DiscoveryResult)>>,
     exchanges: Semaphore,
 }
 
 impl CodeFlow {
     /// Creates the flow, or returns `None` if it is not configured.
-    ///
-    /// # Errors
-    /// The client secret cannot be read.
     pub fn open(
         provider: Option<Arc<OidcProvider>>,
         settings: &WebSettings,
-    ) -> Result<Option<Self>, String> {
-        let (Some(provider), Some(origin)) = (provider, settings.public_url()) else {
-            return Ok(None);
-        };
-        let secret = settings.oidc_client_secret_file.as_ref().map(|file| {
-            std::fs::read_to_string(file)
-                .map_err(|e| format!("--oidc-client-secret-file {}: {e}", file.display()))
-        });
-        Ok(Some(Self {
-            provider,
+        secrets: SecretStore,
+    ) -> Option<Self> {
+        let origin = settings.public_url()?;
+
+        Some(Self {
+            provider: provider?,
             redirect_uri: format!("{origin}{CALLBACK_PATH}"),
             scope: settings.oidc_scope.clone(),
-            client_secret: secret.transpose()?.map(|secret| secret.trim().to_owned()),
+            secrets,
             discovery: Mutex::default(),
             exchanges: Semaphore::new(EXCHANGES_MAX),
-        }))
+        })
     }
 
     /// Returns the provider's endpoints. Failures are cached too, so callers cannot flood it.
@@ -198,6 +192,9 @@ impl CodeFlow {
                 "too many sign-ins are in flight".to_owned(),
             ));
         };
+        let secret = self.secrets.read_optional(OIDC_CLIENT_SECRET).await;
+        let secret = secret.map_err(|why| SignInError::Unavailable(why.to_string()))?;
+
         let (client, metadata) = self.discover_cached().await?;
         let (keys, endpoint) = (&self.provider.keys, &metadata.token_endpoint);
         let mut request = client
@@ -212,7 +209,7 @@ impl CodeFlow {
         // RFC 6749, section 2.3.1.
         let encode =
             |text: &str| String::from_iter(form_urlencoded::byte_serialize(text.as_bytes()));
-        match &self.client_secret {
+        match &secret {
             Some(secret) => {
                 request = request.basic_auth(encode(&keys.audience), Some(encode(secret)))
             }
