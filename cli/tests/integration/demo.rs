@@ -13,7 +13,7 @@ const SMALL: [&str; 7] = ["demo", "--seconds", "20", "--chats", "80", "--agents"
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_region_outage_loses_no_chat() {
     node_binary();
-    let output = meridian(&[&SMALL[..], &["--json"]].concat()).await;
+    let output = meridian(&[&SMALL[..], &["-o", "json"]].concat()).await;
     assert_eq!(
         output.status.code(),
         Some(0),

@@ -45,10 +45,6 @@ const SIGN_ON_MS: i64 = 6_000;
 /// # Errors
 /// Fails on an invalid option, a cluster that does not start, an audit fault or a signal.
 pub async fn run(output: &Output, command: DemoCommand) -> Result<(), CliError> {
-    let mut output = output.clone();
-    if command.json {
-        output.format = Format::Json;
-    }
     let setup = DemoSetup::new(&command)?;
     for warning in &setup.warnings {
         output.print_note(&output.paint_err.warn(&format!("warning: {warning}")));
@@ -57,7 +53,7 @@ pub async fn run(output: &Output, command: DemoCommand) -> Result<(), CliError> 
     let mut nodes = None;
     // All simulated clients share this thread, which leaves the other cores to the nodes.
     let clients = tokio::task::LocalSet::new();
-    let played = clients.run_until(run_demo(&output, &command, &setup, &dir, &mut nodes));
+    let played = clients.run_until(run_demo(output, &command, &setup, &dir, &mut nodes));
     let ended = tokio::select! {
         played = played => played,
         stopped = stop_signal() => Err(stopped),
@@ -68,7 +64,7 @@ pub async fn run(output: &Output, command: DemoCommand) -> Result<(), CliError> 
     }
     // Keep the logs after a failure, but not if the user stopped the demo.
     if matches!(&ended, Err(f) if !matches!(f, CliError::Stopped(_) | CliError::OutputClosed)) {
-        dir.persist(&output);
+        dir.persist(output);
     }
     ended
 }

@@ -45,9 +45,6 @@ pub struct DemoCommand {
     /// The node binary
     #[command(flatten)]
     pub program: NodeBinary,
-    /// Print the report as JSON, as `-o json` does
-    #[arg(long)]
-    pub json: bool,
     /// Keep the cluster running after the demo, until Ctrl-C
     #[arg(long)]
     pub stay: bool,
