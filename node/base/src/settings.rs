@@ -45,7 +45,7 @@ pub struct NodeSettings {
     /// Unique id of this node in the cluster, 1 or higher. Never reuse an id for another node.
     #[arg(long, env = "MERIDIAN_NODE_ID", value_parser = clap::value_parser!(u64).range(1..))]
     pub node_id: u64,
-    /// Region in which this node runs.
+    /// Region in which this node runs, such as eu. Use the configuration's id if agents work there.
     #[arg(long, env = "MERIDIAN_REGION", default_value = "local")]
     pub region: String,
     /// Name of the cluster. Nodes of other clusters are rejected.

@@ -140,7 +140,7 @@ pub struct StartChatArgs {
         value_delimiter = ','
     )]
     languages: Vec<String>,
-    /// Region of the visitor
+    /// Region of the visitor, for steps that look for the nearest agents
     #[arg(long, value_name = "ID", default_value = "", add = completers::region_ids())]
     region: String,
     /// Visitor id, stable across visits

@@ -64,7 +64,7 @@ pub struct CloseTargetArgs {
     /// Queue id
     #[arg(long, value_name = "ID", add = completers::queue_ids())]
     queue: Option<String>,
-    /// Region id
+    /// All agents of this region; a close stops their offers, and affects no node
     #[arg(long, value_name = "ID", add = completers::region_ids())]
     region: Option<String>,
 }

@@ -19,7 +19,7 @@ use crate::time::rfc3339;
 const S3_HELP: &str = "\
 S3-compatible stores are configured by environment variables:
   AWS_ENDPOINT_URL  URL of a store other than Amazon S3; http:// is unencrypted
-  AWS_REGION        region; defaults to us-east-1 if AWS_ENDPOINT_URL is set
+  AWS_REGION        the S3 region; defaults to us-east-1 if AWS_ENDPOINT_URL is set
   AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN";
 
 /// Subcommands of `meridian backup`.

@@ -69,7 +69,7 @@ struct FirstNodeArgs {
     /// Id of the new node, 1 or greater
     #[arg(long, value_name = "ID")]
     node_id: u64,
-    /// Region of the new node
+    /// Region in which the new node runs
     #[arg(long)]
     region: String,
     /// Address that peers connect to, as HOST:PORT
