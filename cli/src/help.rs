@@ -42,7 +42,10 @@ const GROUPS: [(&str, &[&str]); 7] = [
         ],
     ),
     ("Troubleshooting", &["doctor", "support-bundle"]),
-    ("Security", &["accounts", "certs", "keys", "audit", "visitors"]),
+    (
+        "Security",
+        &["accounts", "certs", "keys", "audit", "visitors"],
+    ),
     ("Testing", &["try", "demo", "load", "drill"]),
     ("Command line", &["context", "options", "completion", "man"]),
 ];

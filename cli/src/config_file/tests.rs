@@ -482,9 +482,7 @@ fn reports_all_problems_in_file_order() {
     let errors = error_messages(&text.replace("region: sa-east", "region: moon"));
     assert_eq!(errors.len(), 3, "{errors:?}");
     assert!(
-        errors[0].contains("aging")
-            && errors[1].contains("capacity")
-            && errors[2].contains("moon")
+        errors[0].contains("aging") && errors[1].contains("capacity") && errors[2].contains("moon")
     );
 }
 

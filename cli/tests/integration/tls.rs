@@ -859,7 +859,9 @@ async fn browsers_see_a_public_certificate_and_the_cluster_its_own() {
         .run_cli(&url, &["cluster", "init", "--member", &member])
         .await;
     assert_eq!(formed.status.code(), Some(0), "{}", err(&formed));
-    let invited = certs.run_cli(&url, &["cluster", "join-token", "2", "-q"]).await;
+    let invited = certs
+        .run_cli(&url, &["cluster", "join-token", "2", "-q"])
+        .await;
     assert_eq!(invited.status.code(), Some(0), "{}", err(&invited));
     let (token, join) = (out(&invited), format!("localhost:{}", node.client.port()));
     let join_token = ["--join", &join, "--join-token", token.trim()];

@@ -163,7 +163,9 @@ async fn send_backup(
 }
 
 async fn send_part(send: &BackupSender, part: Part) -> Result<(), Status> {
-    let sent = send.send(Ok(CreateBackupResponse { part: Some(part) })).await;
+    let sent = send
+        .send(Ok(CreateBackupResponse { part: Some(part) }))
+        .await;
     sent.map_err(|_| Status::cancelled("the client has disconnected"))
 }
 

@@ -1,9 +1,11 @@
-//! Remembers the fields that were changed at the desk, so that `ApplyConfiguration` does not undo them unasked.
+//! Remembers the fields changed at the desk, so that `ApplyConfiguration` does not undo them.
 //!
-//! A record lasts until an `ApplyConfiguration` with `overwrite` changes its fields, or removes its object.
+//! A record lasts until a call with `overwrite` changes its fields, or removes its object.
 
 use meridian_base::status::{StatusReason, status_with_reason};
-use meridian_proto::livechat::v1::{ApplyConfigurationRequest, ChangeKind, Configuration, ObjectChange};
+use meridian_proto::livechat::v1::{
+    ApplyConfigurationRequest, ChangeKind, Configuration, ObjectChange,
+};
 use meridian_routing::command::ConfigChange;
 use meridian_routing::ids::Millis;
 use meridian_routing::limits::EDITED_FIELDS_MAX;

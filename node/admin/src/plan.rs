@@ -468,8 +468,9 @@ mod tests {
             .expect("remembered");
         assert_eq!(done.index, 7);
         assert!(state.requests().find("operator:other", "r").is_none());
-        let repeat =
-            |request: &ApplyConfigurationRequest| done.check_repeat(&RequestKey::new("r", request).digest);
+        let repeat = |request: &ApplyConfigurationRequest| {
+            done.check_repeat(&RequestKey::new("r", request).digest)
+        };
         assert_eq!(repeat(&request), Ok(()));
         // The same number of objects, with different content.
         let other = repeat(&put_request(sample_configuration(

@@ -122,7 +122,7 @@ impl AdminHandler {
         Ok(then)
     }
 
-    /// Plans and writes an `ApplyConfiguration`. Returns `None` if the configuration changed in between.
+    /// Plans and writes a request. Returns `None` if the configuration changed in between.
     async fn try_apply(
         &self,
         request: &ApplyConfigurationRequest,
@@ -502,7 +502,10 @@ impl AdminService for AdminHandler {
         Ok(Response::new(CreateJoinTokenResponse { log_index }))
     }
 
-    async fn join_cluster(&self, request: Request<JoinClusterRequest>) -> Result<Response<JoinClusterResponse>, Status> {
+    async fn join_cluster(
+        &self,
+        request: Request<JoinClusterRequest>,
+    ) -> Result<Response<JoinClusterResponse>, Status> {
         let principal = principal_of(&request);
         let node = nodes::validate_join(
             &self.driver,

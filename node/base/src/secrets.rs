@@ -155,6 +155,8 @@ mod tests {
         assert_eq!(store.read("a").await.unwrap(), " one ");
         let empty = store.read("b").await;
         assert!(matches!(empty, Err(SecretError::InvalidSize(_))));
+        assert!(store.read_optional("b").await.is_err());
+        assert_eq!(store.read_optional("absent").await.unwrap(), None);
         for name in [".c", "../d", "folder/../a", "/etc/passwd", ""] {
             let read = store.read(name).await;
             assert!(matches!(read, Err(SecretError::InvalidName)), "{name}");

@@ -3,7 +3,7 @@
 use meridian_base::identity::format_actor;
 use meridian_base::status::{invalid, reject_status};
 use meridian_proto::livechat::v1::agent_action::Action;
-use meridian_proto::livechat::v1::{Presence, AssistPurpose, transfer_chat};
+use meridian_proto::livechat::v1::{AssistPurpose, Presence, transfer_chat};
 use meridian_routing::command::{Command, TransferTo};
 use meridian_routing::ids::*;
 use meridian_routing::limits::{ESCALATION_MS, PATIENCE_MS};

@@ -164,7 +164,9 @@ impl JoinClient {
                 .metadata_mut()
                 .insert("authorization", token.clone());
         }
-        let response = AdminServiceClient::new(channel.clone()).join_cluster(request).await;
+        let response = AdminServiceClient::new(channel.clone())
+            .join_cluster(request)
+            .await;
         response.map(drop).map_err(|status| {
             // Only transport errors have a source.
             let broken = std::error::Error::source(&status).is_some();

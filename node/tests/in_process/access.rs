@@ -211,7 +211,10 @@ async fn initialize_and_configure(node: &Node) {
         put: Some(config),
         ..Default::default()
     };
-    admin.apply_configuration(apply).await.expect("a configuration");
+    admin
+        .apply_configuration(apply)
+        .await
+        .expect("a configuration");
 }
 
 /// Builds a request with a token, or with the API key of that id.

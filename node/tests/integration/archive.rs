@@ -506,7 +506,10 @@ async fn assert_shorter_retention_asks(node: &Process) {
 
     request.dry_run = false;
     let mut admin = AdminServiceClient::new(node.channel.clone());
-    let rejection = admin.apply_configuration(request).await.expect_err("it is unconfirmed");
+    let rejection = admin
+        .apply_configuration(request)
+        .await
+        .expect_err("it is unconfirmed");
     assert!(rejection.message().contains(deletion), "{rejection}");
 }
 

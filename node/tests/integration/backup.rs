@@ -96,7 +96,9 @@ pub async fn download_backup(node: &Process, then: Option<AsOf>, file: &Path) ->
         allow_stale: false,
     };
     let stream = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
-        AdminServiceClient::new(channel).create_backup(request).await
+        AdminServiceClient::new(channel)
+            .create_backup(request)
+            .await
     });
     let mut stream = stream.await.expect("a backup").into_inner();
 
@@ -292,7 +294,10 @@ async fn slow_restores_current_and_past_backups_as_new_clusters() {
     add(2, old.expect("an address")).await;
     wait_until("the new node follows", async || {
         let mut admin = AdminServiceClient::new(one.channel.clone());
-        admin.promote_member(PromoteMemberRequest { node_id: 13 }).await.is_ok()
+        admin
+            .promote_member(PromoteMemberRequest { node_id: 13 })
+            .await
+            .is_ok()
     })
     .await;
     wait_until("the old node rejects the new cluster", async || {

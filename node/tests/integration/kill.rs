@@ -318,7 +318,9 @@ async fn kill_twenty_times() {
         ..Default::default()
     };
     retry_on_nodes(&channels, 0, async |channel| {
-        AdminServiceClient::new(channel).apply_configuration(apply.clone()).await
+        AdminServiceClient::new(channel)
+            .apply_configuration(apply.clone())
+            .await
     })
     .await
     .expect("the configuration is applied");

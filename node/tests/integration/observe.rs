@@ -216,7 +216,10 @@ async fn exports_the_metrics_that_dashboards_use() {
         let line = line.replace('}', node_labels);
         assert!(page.lines().any(|l| l == line), "no '{line}' in\n{page}");
     }
-    for (method, calls) in [("AdminService/ApplyConfiguration", 1), ("VisitorService/StartChat", 2)] {
+    for (method, calls) in [
+        ("AdminService/ApplyConfiguration", 1),
+        ("VisitorService/StartChat", 2),
+    ] {
         let labels = format!(
             r#"rpc_method="livechat.v1.{method}",rpc_response_status_code="OK",rpc_system_name="grpc",{node_labels} {calls}"#
         );
@@ -332,7 +335,9 @@ async fn retried_apply_returns_the_original_index() {
     assert!(!first.already_applied && first.log_index > 0 && !first.changes.is_empty());
     let mut changed = minimal_config();
     changed.queues[0].offer_timeout = to_duration(30_000);
-    let second = admin.apply_configuration(apply_request("two", changed.clone())).await;
+    let second = admin
+        .apply_configuration(apply_request("two", changed.clone()))
+        .await;
     let second = second.expect("applied").into_inner();
     assert_eq!(second.changes[0].fields, ["offer_timeout: 20s -> 30s"]);
     // A retry of the first request must not undo the second.
@@ -397,7 +402,10 @@ async fn errors_name_the_unknown_or_invalid_field() {
         .expect("applied");
 
     let unknown = [
-        admin.promote_member(PromoteMemberRequest { node_id: 9 }).await.map(drop),
+        admin
+            .promote_member(PromoteMemberRequest { node_id: 9 })
+            .await
+            .map(drop),
         admin
             .transfer_leader(TransferLeaderRequest { node_id: 9 })
             .await
@@ -517,7 +525,11 @@ async fn watch_reports_removals() {
         remove_queues: vec!["q".into()],
         ..Default::default()
     };
-    let removed = admin.apply_configuration(remove).await.expect("removed").into_inner();
+    let removed = admin
+        .apply_configuration(remove)
+        .await
+        .expect("removed")
+        .into_inner();
     let gone = next().await;
     assert!(gone.queue_id == "q" && gone.removed, "{gone:?}");
     assert!(gone.log_index >= removed.log_index);
@@ -535,6 +547,9 @@ async fn snapshot_fails_fast_on_a_full_disk() {
     assert!(rejected.message().contains("No space left"), "{rejected}");
     assert_eq!(reason(&rejected), "INTERNAL");
     // The disk has space again.
-    let written = admin.create_snapshot(CreateSnapshotRequest {}).await.expect("written");
+    let written = admin
+        .create_snapshot(CreateSnapshotRequest {})
+        .await
+        .expect("written");
     assert!(written.into_inner().log_index > 0);
 }

@@ -149,7 +149,9 @@ async fn oidc_token_is_the_only_credential_needed() {
     };
     let applied = retry_on_nodes(&way, 0, async |way| {
         let request = with_token(apply.clone(), &operator);
-        AdminServiceClient::new(way).apply_configuration(request).await
+        AdminServiceClient::new(way)
+            .apply_configuration(request)
+            .await
     });
     applied.await.expect("a configuration");
 

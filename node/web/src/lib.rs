@@ -206,7 +206,8 @@ mod tests {
     #[test]
     fn browser_requests_are_not_native_grpc() {
         let is_native = |name: &str, value: &str| {
-            let request = Request::post("/livechat.v1.AdminService/ApplyConfiguration").version(Version::HTTP_2);
+            let request = Request::post("/livechat.v1.AdminService/ApplyConfiguration")
+                .version(Version::HTTP_2);
             let request = request.header(name, value).body(Body::empty());
             is_grpc(&request.expect("a request"))
         };

@@ -262,7 +262,10 @@ pub fn frames(data: &[u8]) {
 /// Fuzzes JSON requests. Each becomes one gRPC message or an error that names the field.
 pub fn json(data: &[u8]) {
     check_json_request::<StartChatRequest>("/livechat.v1.VisitorService/StartChat", data);
-    check_json_request::<ApplyConfigurationRequest>("/livechat.v1.AdminService/ApplyConfiguration", data);
+    check_json_request::<ApplyConfigurationRequest>(
+        "/livechat.v1.AdminService/ApplyConfiguration",
+        data,
+    );
 }
 
 fn check_json_request<T: Message + Default>(method: &str, json: &[u8]) {

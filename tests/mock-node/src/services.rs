@@ -92,7 +92,10 @@ impl AdminService for MockServices {
         not_mocked()
     }
 
-    async fn apply_configuration(&self, request: Request<ApplyConfigurationRequest>) -> MockResult<ApplyConfigurationResponse> {
+    async fn apply_configuration(
+        &self,
+        request: Request<ApplyConfigurationRequest>,
+    ) -> MockResult<ApplyConfigurationResponse> {
         self.record_request()?;
         let mut script = self.script();
         script.applied.push(request.into_inner());
@@ -164,11 +167,17 @@ impl AdminService for MockServices {
         Ok(Response::new(InitializeClusterResponse { leader_id: 1 }))
     }
 
-    async fn create_join_token(&self, _: Request<CreateJoinTokenRequest>) -> MockResult<CreateJoinTokenResponse> {
+    async fn create_join_token(
+        &self,
+        _: Request<CreateJoinTokenRequest>,
+    ) -> MockResult<CreateJoinTokenResponse> {
         not_mocked()
     }
 
-    async fn join_cluster(&self, _: Request<JoinClusterRequest>) -> MockResult<JoinClusterResponse> {
+    async fn join_cluster(
+        &self,
+        _: Request<JoinClusterRequest>,
+    ) -> MockResult<JoinClusterResponse> {
         not_mocked()
     }
 
@@ -187,7 +196,10 @@ impl AdminService for MockServices {
         not_mocked()
     }
 
-    async fn promote_member(&self, _: Request<PromoteMemberRequest>) -> MockResult<MembershipResponse> {
+    async fn promote_member(
+        &self,
+        _: Request<PromoteMemberRequest>,
+    ) -> MockResult<MembershipResponse> {
         not_mocked()
     }
 
@@ -213,7 +225,10 @@ impl AdminService for MockServices {
         }))
     }
 
-    async fn begin_upgrade(&self, request: Request<BeginUpgradeRequest>) -> MockResult<BeginUpgradeResponse> {
+    async fn begin_upgrade(
+        &self,
+        request: Request<BeginUpgradeRequest>,
+    ) -> MockResult<BeginUpgradeResponse> {
         let request = request.into_inner();
         Ok(Response::new(BeginUpgradeResponse {
             rules: "00000000000000a1".to_owned(),
@@ -263,13 +278,19 @@ impl AdminService for MockServices {
         }))
     }
 
-    async fn create_snapshot(&self, _: Request<CreateSnapshotRequest>) -> MockResult<CreateSnapshotResponse> {
+    async fn create_snapshot(
+        &self,
+        _: Request<CreateSnapshotRequest>,
+    ) -> MockResult<CreateSnapshotResponse> {
         Ok(Response::new(CreateSnapshotResponse { log_index: 19 }))
     }
 
     type CreateBackupStream = MockStream<CreateBackupResponse>;
 
-    async fn create_backup(&self, _: Request<CreateBackupRequest>) -> MockResult<Self::CreateBackupStream> {
+    async fn create_backup(
+        &self,
+        _: Request<CreateBackupRequest>,
+    ) -> MockResult<Self::CreateBackupStream> {
         self.record_request()?;
         let script = self.script();
         let part = |part| Ok(CreateBackupResponse { part: Some(part) });

@@ -81,7 +81,10 @@ pub async fn check_divergence(dir: PathBuf, load: DivergenceLoad) -> anyhow::Res
     let ended = timeout(POLL_INTERVAL, ended).await;
     ensure_refused("a stream", ended.context("a stream stays open")??)?;
     ensure_refused("a chat", start_chat(&faulty, "late".to_owned()).await)?;
-    ensure_refused("a backup", admin.create_backup(CreateBackupRequest::default()).await)?;
+    ensure_refused(
+        "a backup",
+        admin.create_backup(CreateBackupRequest::default()).await,
+    )?;
     let status = admin.get_cluster_status(GetClusterStatusRequest {}).await?;
     ensure!(status.get_ref().not_ready.contains("differs"), "{status:?}");
 

@@ -46,7 +46,11 @@ pub(crate) fn optional_action(chat: &Chat, agents: u64, random: &mut ChaCha8Rng)
             take_back: random.random_bool(0.5),
         }),
         2 | 3 => {
-            let purposes = [AssistPurpose::Handover, AssistPurpose::Consult, AssistPurpose::Join];
+            let purposes = [
+                AssistPurpose::Handover,
+                AssistPurpose::Consult,
+                AssistPurpose::Join,
+            ];
             let purpose = purposes[random.random_range(0..purposes.len())];
             Action::RequestAssist(RequestAssist {
                 chat_id,

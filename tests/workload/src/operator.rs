@@ -107,7 +107,11 @@ pub async fn replace_node(
             async move {
                 match step {
                     0 => admin.add_learner(AddLearnerRequest { member }).await,
-                    1 => admin.promote_member(PromoteMemberRequest { node_id: id }).await,
+                    1 => {
+                        admin
+                            .promote_member(PromoteMemberRequest { node_id: id })
+                            .await
+                    }
                     _ => {
                         let gone = RemoveMemberRequest { node_id: old };
                         admin.remove_member(gone).await
@@ -172,7 +176,9 @@ pub async fn failover_bound(harness: &WorkloadHarness) -> anyhow::Result<Duratio
     let nodes = harness.nodes.lock().clone();
     for node in nodes {
         let mut admin = AdminServiceClient::new(harness.channels.channel(OPERATOR, node));
-        if let Ok(response) = await_response(admin.get_cluster_status(GetClusterStatusRequest {})).await {
+        if let Ok(response) =
+            await_response(admin.get_cluster_status(GetClusterStatusRequest {})).await
+        {
             // The reported bound assumes no failed election, which adds less than half.
             return Ok(Duration::from_millis(response.max_failover_time.to_millis()) * 3 / 2);
         }

@@ -12,7 +12,11 @@ pub fn count_changes(response: &api::ApplyConfigurationResponse, kind: ChangeKin
 }
 
 /// Renders the changes as a diff, followed by their counts.
-pub fn render_diff(response: &api::ApplyConfigurationResponse, dry_run: bool, paint: Painter) -> String {
+pub fn render_diff(
+    response: &api::ApplyConfigurationResponse,
+    dry_run: bool,
+    paint: Painter,
+) -> String {
     let mut text = String::new();
     for change in &response.changes {
         let head = format_change(change);
@@ -94,7 +98,8 @@ mod tests {
 
     #[test]
     fn reports_an_empty_diff() {
-        let summary = |dry_run| summarize_diff(&api::ApplyConfigurationResponse::default(), dry_run);
+        let summary =
+            |dry_run| summarize_diff(&api::ApplyConfigurationResponse::default(), dry_run);
         assert_eq!(summary(false), "nothing to change");
         assert_eq!(summary(true), "nothing to change (dry run)");
     }

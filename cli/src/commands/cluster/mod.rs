@@ -430,7 +430,9 @@ pub(super) async fn transfer_leader(
 
 async fn trigger_snapshot(context: &Context) -> Result<(), CliError> {
     let request = api::CreateSnapshotRequest {};
-    let call = context.cluster.call(request, AdminServiceClient::create_snapshot);
+    let call = context
+        .cluster
+        .call(request, AdminServiceClient::create_snapshot);
     let answer = call.await?;
 
     context.output.print_document(&answer.value, || {

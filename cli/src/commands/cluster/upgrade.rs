@@ -34,7 +34,9 @@ pub async fn run(context: &Context, command: UpgradeArgs) -> Result<(), CliError
         rules: next.clone(),
         dry_run: command.dry_run,
     };
-    let response = context.call(request, AdminServiceClient::begin_upgrade).await?;
+    let response = context
+        .call(request, AdminServiceClient::begin_upgrade)
+        .await?;
 
     context
         .output

@@ -102,7 +102,11 @@ async fn merge_and_apply(
 }
 
 /// Warns of each added or changed queue whose steps never reach the default language.
-fn warn_of_dead_ends(context: &Context, file: &ConfigFile, applied: &api::ApplyConfigurationResponse) {
+fn warn_of_dead_ends(
+    context: &Context,
+    file: &ConfigFile,
+    applied: &api::ApplyConfigurationResponse,
+) {
     for queue in &file.configuration.queues {
         let is_dead_end = queue.steps.last().is_some_and(|s| !s.default_language);
         let mut changes = applied.changes.iter();
@@ -150,7 +154,7 @@ async fn send_apply(
     send_request(context, file, request).await
 }
 
-/// Returns true if an `ApplyConfiguration` failed because it would undo changes that were made at the desk.
+/// Returns true if `ApplyConfiguration` failed because it would undo changes made at the desk.
 pub fn undoes_desk_edits(failure: &CliError) -> bool {
     find_unconfirmed_deletions(failure).is_some_and(|text| text.starts_with("put would undo"))
 }
@@ -188,6 +192,8 @@ async fn send_request(
     file: &ConfigFile,
     request: api::ApplyConfigurationRequest,
 ) -> Result<api::ApplyConfigurationResponse, CliError> {
-    let answer = context.call(request, AdminServiceClient::apply_configuration).await;
+    let answer = context
+        .call(request, AdminServiceClient::apply_configuration)
+        .await;
     answer.map_err(|failure| file.locate_violations(failure))
 }

@@ -107,7 +107,9 @@ async fn check_operator(context: &Context) -> Result<(), CliError> {
         dry_run: true,
         ..Default::default()
     };
-    context.call(nothing, AdminServiceClient::apply_configuration).await?;
+    context
+        .call(nothing, AdminServiceClient::apply_configuration)
+        .await?;
     Ok(())
 }
 

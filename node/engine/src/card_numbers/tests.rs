@@ -5,7 +5,7 @@ use meridian_routing::model::bot::{Choice, TurnAnswer};
 use meridian_routing::model::contact::{Adoption, ContactChange, ContactDetails, ContactProfile};
 use meridian_routing::model::conversation::{Attachment, EntryList, MessageBatch, Participant};
 use meridian_routing::model::quality::ChatFeedback;
-use meridian_routing::model::{CloseTarget, Escalation, AssistPurpose};
+use meridian_routing::model::{AssistPurpose, CloseTarget, Escalation};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 

@@ -540,7 +540,7 @@ fn cast_enums_have_the_numbers_of_the_api() {
     use meridian_routing::command::version::EditKind;
     use meridian_routing::model::event::SurveyKind;
     use meridian_routing::model::timeline::EventKind;
-    use meridian_routing::model::{Presence, AssistPurpose, SupervisionMode};
+    use meridian_routing::model::{AssistPurpose, Presence, SupervisionMode};
 
     assert_same_numbers::<api::ChangeKind, _>(EditKind::from_repr);
     assert_same_numbers::<api::ChatEventKind, _>(EventKind::from_repr);

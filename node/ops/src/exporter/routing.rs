@@ -139,7 +139,7 @@ fn register_languages(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.queue.language_waiting",
                 "{chat}",
-                "Waiting chats by queue and the visitor's preferred language, without its region.",
+                "Waiting chats by queue and the visitor's preferred language, without its country.",
             ),
             |a| a.waiting,
         ),

@@ -66,7 +66,9 @@ impl State {
         let presence = match agent.presence {
             Presence::Disconnected if resumed => agent.presence_before,
             // The client reconnected before the loss of its session was detected.
-            Presence::Available | Presence::Break | Presence::Finishing if resumed => agent.presence,
+            Presence::Available | Presence::Break | Presence::Finishing if resumed => {
+                agent.presence
+            }
             _ => Presence::Break,
         };
         let old = match mutants::is(Mutant::SessionsUnnumbered) && resumed {

@@ -118,7 +118,10 @@ impl Command {
             } => {
                 id("agent_id", agent.as_str())?;
                 chat_id(chat)?;
-                if matches!(purpose, AssistPurpose::ShiftHandover | AssistPurpose::SilentOwner) {
+                if matches!(
+                    purpose,
+                    AssistPurpose::ShiftHandover | AssistPurpose::SilentOwner
+                ) {
                     let problem = "this handover is automatic";
                     return Err(invalid("purpose", problem, "request a handover"));
                 }

@@ -7,7 +7,7 @@ use meridian_mutants::{self as mutants, Mutant};
 use crate::ids::*;
 use crate::model::channel::ChannelNotice;
 use crate::model::conversation::*;
-use crate::model::{Phase, AssistPurpose};
+use crate::model::{AssistPurpose, Phase};
 use crate::state::index::{Deadline, move_deadline};
 use crate::state::{EntityKey, State};
 

@@ -14,7 +14,7 @@ use crate::ids::AgentId;
 use crate::limits::CLOSED_KEPT_MS;
 use crate::model::conversation::{EntryList, EntryRow, Participant, Person};
 use crate::model::effect::{MessageError, Reject};
-use crate::model::{Phase, AssistPurpose, SupervisionMode};
+use crate::model::{AssistPurpose, Phase, SupervisionMode};
 use crate::state::{Chat, State};
 
 /// A person's part in a chat.

@@ -159,7 +159,10 @@ impl AccountChange {
                 let role = role.map(|role| format!(" as {}", role.as_str()));
                 let address = (!email.is_empty()).then_some(", and set the address");
                 let address = address.unwrap_or_default();
-                format!("gave '{name}' a sign-in link{}{address}", role.unwrap_or_default())
+                format!(
+                    "gave '{name}' a sign-in link{}{address}",
+                    role.unwrap_or_default()
+                )
             }
             Self::SignIn { .. } => format!("signed '{name}' in by link"),
             Self::Delete => format!("deleted the account of '{name}'"),

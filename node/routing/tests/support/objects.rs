@@ -274,11 +274,7 @@ pub fn parse_region(args: &Args<'_>) -> Command {
         name: String::new(),
         time_zone: "Etc/UTC".into(),
         schedule: args.word(2).into(),
-        neighbors: args
-            .list("neighbors")
-            .into_iter()
-            .map(Into::into)
-            .collect(),
+        neighbors: args.list("neighbors").into_iter().map(Into::into).collect(),
     })])
 }
 

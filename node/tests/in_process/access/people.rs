@@ -51,7 +51,10 @@ async fn add_legal_queue(fixture: &AuthFixture) {
     };
 
     let mut client = AdminServiceClient::new(fixture.channel.clone());
-    client.apply_configuration(with_token(request, OPERATOR)).await.unwrap();
+    client
+        .apply_configuration(with_token(request, OPERATOR))
+        .await
+        .unwrap();
 }
 
 async fn add_person_as_sara(fixture: &AuthFixture, id: &str) {

@@ -16,7 +16,13 @@ async fn supervisors_get_reports_of_only_their_queues() {
     let fixture = AuthFixture::new(&[]).await;
     let put = json!({"queues": [{"id": "legal", "supervisors": ["somebody-else"]}]});
     let apply = json!({"requestId": "legal", "put": put});
-    call_as(&fixture, "operator", "AdminService/ApplyConfiguration", apply).await;
+    call_as(
+        &fixture,
+        "operator",
+        "AdminService/ApplyConfiguration",
+        apply,
+    )
+    .await;
     for queue in ["q", "legal"] {
         let id = chat_request(queue).request_id;
         let start = json!({"requestId": id, "visitorId": queue, "queueId": queue});

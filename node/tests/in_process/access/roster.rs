@@ -1,4 +1,4 @@
-//! Tests the limits of a supervisor's changes to the roster, and their protection from `ApplyConfiguration`.
+//! Tests the limits of a supervisor's changes to the roster, and their protection from a file.
 
 use meridian_proto::livechat::v1::account_service_client::AccountServiceClient;
 use meridian_proto::livechat::v1::roster_service_client::RosterServiceClient;

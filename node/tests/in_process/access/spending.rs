@@ -67,7 +67,9 @@ async fn add_model_bot(fixture: &AuthFixture, url: String) {
         ..Default::default()
     };
     let mut admin = AdminServiceClient::new(fixture.channel.clone());
-    let applied = admin.apply_configuration(with_token(apply, Some("operator"))).await;
+    let applied = admin
+        .apply_configuration(with_token(apply, Some("operator")))
+        .await;
     applied.expect("a bot");
 }
 

@@ -190,7 +190,9 @@ async fn an_agent_sees_message_and_note_without_an_offer_and_after_a_reload() {
         }),
         ..Default::default()
     };
-    let applied = admin.apply_configuration(with_token(apply, Some("operator"))).await;
+    let applied = admin
+        .apply_configuration(with_token(apply, Some("operator")))
+        .await;
     applied.expect("applied");
     let mut agents = AgentServiceClient::new(fixture.channel.clone());
     let hello = |resume_epoch| Hello {

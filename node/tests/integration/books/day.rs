@@ -53,7 +53,10 @@ pub(super) async fn play_day(
         ..Default::default()
     };
     let mut admin = AdminServiceClient::new(nodes[0].clone());
-    admin.apply_configuration(request).await.expect("the teams are applied");
+    admin
+        .apply_configuration(request)
+        .await
+        .expect("the teams are applied");
 
     let mut finished = 0;
     let count_chat = Mutex::new(|| {

@@ -70,7 +70,9 @@ pub async fn apply_config(nodes: &[Process], config: Configuration) {
     };
     let channels: Vec<_> = nodes.iter().map(|n| n.channel.clone()).collect();
     let applied = retry_on_nodes(&channels, 0, async |channel| {
-        AdminServiceClient::new(channel).apply_configuration(apply.clone()).await
+        AdminServiceClient::new(channel)
+            .apply_configuration(apply.clone())
+            .await
     });
     applied.await.expect("the configuration is applied");
     for node in nodes {

@@ -166,7 +166,12 @@ async fn check_defaults(node: &Process) {
         ..Default::default()
     };
 
-    let changes = admin.apply_configuration(request).await.unwrap().into_inner().changes;
+    let changes = admin
+        .apply_configuration(request)
+        .await
+        .unwrap()
+        .into_inner()
+        .changes;
     assert_eq!(
         changes,
         [],

@@ -82,7 +82,11 @@ fn find_special_rule(fields: &FieldRules) -> Option<Value> {
         }
         "RequestAssist" => among(
             "purpose",
-            &["ASSIST_PURPOSE_HANDOVER", "ASSIST_PURPOSE_CONSULT", "ASSIST_PURPOSE_JOIN"],
+            &[
+                "ASSIST_PURPOSE_HANDOVER",
+                "ASSIST_PURPOSE_CONSULT",
+                "ASSIST_PURPOSE_JOIN",
+            ],
         ),
         "Schedule" => {
             let no_plan =

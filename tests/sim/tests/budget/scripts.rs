@@ -63,7 +63,9 @@ impl ScriptPlayer {
             ..Default::default()
         };
         let mut admin = AdminServiceClient::new(channel.clone());
-        admin.apply_configuration(build_request(apply, OPERATOR_KEY)).await?;
+        admin
+            .apply_configuration(build_request(apply, OPERATOR_KEY))
+            .await?;
 
         let hello = pb::Hello {
             agent_id: AGENT.into(),

@@ -135,7 +135,11 @@ async fn run_scenario(scenario: impl AsyncFnOnce(ThreeRegionCluster)) {
         put: Some(configuration),
         ..Default::default()
     };
-    cluster.admin(EU).apply_configuration(request).await.unwrap();
+    cluster
+        .admin(EU)
+        .apply_configuration(request)
+        .await
+        .unwrap();
     timeout(1_000 * SECOND, scenario(cluster))
         .await
         .expect("the scenario ends");

@@ -161,7 +161,9 @@ impl Upgrade<'_> {
         if status.next_rules.is_empty() {
             let request = build_request(&rules, true);
             // This only flushes the nodes. A failure must not keep a repair from being installed.
-            let _ = context.call(request, AdminServiceClient::begin_upgrade).await;
+            let _ = context
+                .call(request, AdminServiceClient::begin_upgrade)
+                .await;
             self.check_data().await?;
         }
 
@@ -229,7 +231,9 @@ impl Upgrade<'_> {
         voters: usize,
     ) -> Result<(), CliError> {
         let request = build_request(rules, false);
-        let call = context.cluster.call(request, AdminServiceClient::begin_upgrade);
+        let call = context
+            .cluster
+            .call(request, AdminServiceClient::begin_upgrade);
         call.await?;
         // Data may have been stored since the first check.
         self.check_data().await?;
@@ -273,7 +277,9 @@ async fn reopen_log(context: &Context) -> Result<(), CliError> {
     let status = fetch_status(&cluster).await?.value;
     if !status.next_rules.is_empty() {
         let request = build_request(&status.rules, false);
-        cluster.call(request, AdminServiceClient::begin_upgrade).await?;
+        cluster
+            .call(request, AdminServiceClient::begin_upgrade)
+            .await?;
     }
     Ok(())
 }

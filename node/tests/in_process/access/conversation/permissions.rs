@@ -174,7 +174,8 @@ async fn agents_read_the_chats_that_concern_them_and_bots_no_notes() {
     assert!(seen["text"] == "hello" && seen["senderId"].is_null() && seen["sequence"].is_null());
 
     let mut bruno = fixture.log_in("bruno").await;
-    let consult = json!({"chatId": id, "purpose": "ASSIST_PURPOSE_CONSULT", "to": {"agentId": "bruno"}});
+    let consult =
+        json!({"chatId": id, "purpose": "ASSIST_PURPOSE_CONSULT", "to": {"agentId": "bruno"}});
     anna.perform_action(&fixture, json!({"requestAssist": consult}))
         .await;
     let assist = bruno.accept_offer(&fixture).await;
