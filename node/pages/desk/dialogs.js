@@ -75,7 +75,9 @@ export function openTransfer(chat) {
       submit: ({ note, when }) =>
         when === "now"
           ? leaveChat(chat, { transferChat: { chatId: chat.id, note, takeBack: true, ...to } })
-          : perform({ requestAssist: { chatId: chat.id, purpose: "ASSIST_PURPOSE_HANDOVER", note, to } }),
+          : perform({
+              requestAssist: { chatId: chat.id, purpose: "ASSIST_PURPOSE_HANDOVER", note, to },
+            }),
     }),
   );
 }
