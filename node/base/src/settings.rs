@@ -45,7 +45,7 @@ pub struct NodeSettings {
     /// Unique id of this node in the cluster, 1 or higher. Never reuse an id for another node.
     #[arg(long, env = "MERIDIAN_NODE_ID", value_parser = clap::value_parser!(u64).range(1..))]
     pub node_id: u64,
-    /// Region in which this node runs.
+    /// Region in which this node runs, such as eu. Use the configuration's id if agents work there.
     #[arg(long, env = "MERIDIAN_REGION", default_value = "local")]
     pub region: String,
     /// Name of the cluster. Nodes of other clusters are rejected.
@@ -141,12 +141,12 @@ pub struct NodeSettings {
     pub leadership: LeadershipMode,
     /// Maximum client connections. One address may use half. Further connections are closed
     /// immediately.
-    #[arg(long, env = "MERIDIAN_CONNECTIONS_MAX", default_value_t = 20_000, value_parser = parse_limit)]
-    pub connections_max: usize,
+    #[arg(long, env = "MERIDIAN_MAX_CONNECTIONS", default_value_t = 20_000, value_parser = parse_limit)]
+    pub max_connections: usize,
     /// Maximum concurrent client calls, including streams. One address may use half. Further calls
     /// are rejected.
-    #[arg(long, env = "MERIDIAN_CALLS_MAX", default_value_t = 50_000, value_parser = parse_limit)]
-    pub calls_max: usize,
+    #[arg(long, env = "MERIDIAN_MAX_CALLS", default_value_t = 50_000, value_parser = parse_limit)]
+    pub max_calls: usize,
     /// Free disk space, in MiB, below which visitors can store nothing. Answered chats go on until
     /// half of it is left. By default 5% of the disk, and at most 2048.
     #[arg(long, env = "MERIDIAN_DISK_RESERVE_MIB", value_name = "MIB")]

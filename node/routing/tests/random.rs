@@ -21,10 +21,10 @@ schedule day spans=0h-8h,24h-32h,48h-56h offer_cutoff=20m handover=10m requeue_o
 schedule night spans=7h-17h,31h-41h handover=5m
 schedule always spans=0s-9000h
 region us night
-region eu day neighbours=us
+region eu day neighbors=us
 workspace acme fallbacks=ca:es+en capacity_costs=chat:1,chat/sales:2,sms:1! break_after=2h min_break=5m
 queue b staff=1 offer=10s schedule=day max_wait=2m max_size=6 simultaneous_offers=2 steps=0s/working/eu/skip,20s/translated/fallback/lower3 strategy=weighted
-queue a offer=20s wrap=10s steps=0s/fluent/nearest0/rank1/skip,10s/nearest1/want:billing:2,30s/working/fallback ageing=30s vip=3 sticky=5m preferred_agent_timeout=20s preferred_team_timeout=15s overflow=b@40s,b@0s/size3,b@5s/level50
+queue a offer=20s wrap=10s steps=0s/fluent/nearest0/rank1/skip,10s/nearest1/want:billing:2,30s/working/fallback aging=30s vip=3 sticky=5m preferred_agent_timeout=20s preferred_team_timeout=15s overflow=b@40s,b@0s/size3,b@5s/level50
 queue c auto pending_timeout=2h backlog_target=1m strategy=round_robin overflow=a@0s/nobody wrap=5s
 agent a1 eu langs=en,es:working queues=a:2,c cap=2 schedule=day team=red
 agent a2 eu langs=pt-BR,es queues=a,b:1:2 cap=3 skills=billing:4 team=red interrupt_capacity=1
@@ -134,7 +134,7 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
         1 => (0..8u32, 9..20u32).prop_map(|(from, to)| ScriptStep::Line(format!("schedule day handover={from}m spans={from}h-{to}h,{}h-{}h", from + 24, to + 24))),
         3 => (agent.clone(), 1..4u64, 0..5u64).prop_map(|(a, n, r)| ScriptStep::Line(format!("open {a} node={n} resume={r} grace=5s"))),
         4 => agent.clone().prop_map(|a| ScriptStep::Line(format!("available {a}"))),
-        1 => (agent.clone(), prop_oneof![Just("break"), Just("draining"), Just("lose"), Just("close"), Just("offline")]).prop_map(|(a, p)| ScriptStep::Line(format!("{p} {a}"))),
+        1 => (agent.clone(), prop_oneof![Just("break"), Just("finishing"), Just("lose"), Just("close"), Just("offline")]).prop_map(|(a, p)| ScriptStep::Line(format!("{p} {a}"))),
         1 => (1..4u64).prop_map(|n| ScriptStep::Line(format!("nodelost {n}"))),
         6 => who.prop_map(|(a, _, n)| ScriptStep::Line(format!("held {a} {n}"))),
         3 => (chat.clone(), prop_oneof![Just("visitor"), Just("@script"), agent.clone()], 0..7usize).prop_map(|(c, by, n)| {
@@ -303,7 +303,7 @@ fn check_fencing(before: &State, line: &str, output: &[String]) -> Result<(), St
     let acts = [
         "available",
         "break",
-        "draining",
+        "finishing",
         "accept",
         "decline",
         "end",

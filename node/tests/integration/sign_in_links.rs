@@ -33,7 +33,7 @@ async fn write(browser: &Browser, method: &str, mut request: Value) -> Value {
 }
 
 async fn invite(browser: &Browser, request: Value) -> Value {
-    write(browser, "AccountService/InvitePerson", request).await
+    write(browser, "AccountService/CreateSignInLink", request).await
 }
 
 async fn identify(browser: &Browser) -> Value {
@@ -288,7 +288,7 @@ impl SignInLinkFixture {
     async fn check_session_survives_failover(&mut self, anna: &Browser) {
         let status = self
             .operator
-            .call("desk", "AdminService/ClusterStatus", json!({}))
+            .call("desk", "AdminService/GetClusterStatus", json!({}))
             .await;
         let leader = status["leaderId"]
             .as_str()

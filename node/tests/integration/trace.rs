@@ -255,22 +255,22 @@ async fn no_secret_is_logged_or_sent_to_a_collector() {
     let followed = curl(&["-G", "--data-urlencode", &message, &address]).await;
     assert_eq!(followed.status, 200, "{followed:?}");
     let clock_ms = jiff::Timestamp::now().as_millisecond();
-    let invite = InviteNodeRequest {
+    let invite = CreateJoinTokenRequest {
         request_id: "invite".into(),
         node_id: 4,
         expires_at: to_timestamp(clock_ms + 600_000),
         secret_sha256: Sha256::digest(JOIN_TOKEN).to_vec(),
         ..Default::default()
     };
-    let invited = admin.invite_node(with_token(invite, &site)).await;
+    let invited = admin.create_join_token(with_token(invite, &site)).await;
     invited.expect("invited");
-    let join = JoinRequest {
+    let join = JoinClusterRequest {
         member: Some(member(4, "127.0.0.1:4".into())),
         sent_at: to_timestamp(clock_ms),
         cluster_id: "meridian".to_owned(),
     };
     let join_token = format!("mjoin.4.{JOIN_TOKEN}");
-    let joined = admin.join(with_token(join, &join_token)).await;
+    let joined = admin.join_cluster(with_token(join, &join_token)).await;
     joined.expect("it is invited");
 
     // The node flushes its telemetry on shutdown.
@@ -286,7 +286,7 @@ async fn no_secret_is_logged_or_sent_to_a_collector() {
     // Make sure that there is output to search.
     assert!(log.contains("h2::codec"), "{}", node.log_tail());
     for export in [&traces, &metrics] {
-        assert!(export.contains("livechat.v1.AdminService/Join"));
+        assert!(export.contains("livechat.v1.AdminService/JoinCluster"));
     }
     let signature = token.rsplit('.').next().expect("its end");
     for secret in [KEY, MISTYPED, JOIN_TOKEN, signature] {

@@ -341,7 +341,7 @@ impl ApplyFuzzer {
                 presence: match source.below(8) {
                     0..4 => Presence::Available,
                     4 => Presence::Break,
-                    5 => Presence::Draining,
+                    5 => Presence::Finishing,
                     6 => Presence::Offline,
                     _ => source.choose(&[Presence::NotResponding, Presence::Disconnected]),
                 },
@@ -375,10 +375,10 @@ impl ApplyFuzzer {
                 epoch,
                 chat,
                 purpose: source.choose(&[
-                    Purpose::Handover,
-                    Purpose::Consult,
-                    Purpose::Join,
-                    Purpose::ShiftHandover,
+                    AssistPurpose::Handover,
+                    AssistPurpose::Consult,
+                    AssistPurpose::Join,
+                    AssistPurpose::ShiftHandover,
                 ]),
                 to: gen_destination(source),
                 patience_ms: source.choose(&TIMES),
@@ -413,7 +413,7 @@ impl ApplyFuzzer {
                     nodes: source.vec_of(3, gen_node_id),
                     within_ms: source.once_in(2).then(|| source.choose(&TIMES)),
                 },
-                4 => Command::InviteNode {
+                4 => Command::CreateJoinToken {
                     node: gen_node_id(source),
                     join_token: JoinToken {
                         secret: [source.below(3) as u8; 32],

@@ -336,7 +336,7 @@ pub fn gen_region(source: &mut FuzzInput<'_>) -> Region {
         name: String::new(),
         time_zone: "UTC".to_owned(),
         schedule: source.choose(&SCHEDULES).into(),
-        neighbours: source.vec_of(2, |s| s.choose(&REGIONS).into()),
+        neighbors: source.vec_of(2, |s| s.choose(&REGIONS).into()),
     }
 }
 
@@ -389,7 +389,7 @@ pub fn gen_step(source: &mut FuzzInput<'_>) -> RelaxationStep {
         nearest_regions: source.choose(&[None, None, Some(0), Some(1), Some(u32::MAX)]),
         prefer_regions: source.vec_of(1, |s| s.choose(&REGIONS).into()),
         prefer_skills: source.vec_of(1, gen_skill),
-        rank_max: gen_number(source, &[9, 1, 2]),
+        max_rank: gen_number(source, &[9, 1, 2]),
         skip_if_unstaffed: source.once_in(2),
     }
 }
@@ -414,7 +414,7 @@ pub fn gen_queue(source: &mut FuzzInput<'_>) -> Queue {
         simultaneous_offers: gen_number(source, &[1, 1, 2, 16]),
         auto_accept: source.once_in(4),
         idle_warning_ms: gen_number(source, &[0, 1_000]),
-        idle_close_ms: gen_number(source, &[20_000, 0, 2_000]),
+        idle_timeout_ms: gen_number(source, &[20_000, 0, 2_000]),
         pending_timeout_ms: gen_number(source, &[60_000, 1_000]),
         backlog_target_ms: gen_number(source, &[60_000, 1_000]),
         keep_card_numbers: false,
@@ -428,14 +428,14 @@ pub fn gen_queue(source: &mut FuzzInput<'_>) -> Queue {
         max_size: gen_number(source, &[100, 1, 2]),
         priority: gen_number(source, &[0, 9]),
         vip_priority: gen_number(source, &[0, 3]),
-        ageing_ms: gen_number(source, &TIMES),
+        aging_ms: gen_number(source, &TIMES),
         service_level_threshold_ms: gen_number(source, &TIMES),
         bot_turn_timeout_ms: gen_number(source, &TIMES),
-        service_level: gen_number(source, &[0, 50, 100]),
+        service_level_target: gen_number(source, &[0, 50, 100]),
         overflow: source.vec_of(2, |s| Overflow {
             after_ms: gen_number(s, &TIMES),
             queue: s.choose(&QUEUES).into(),
-            waiting_min: gen_number(s, &[0, 0, 1, 3]),
+            min_waiting: gen_number(s, &[0, 0, 1, 3]),
             no_agent: s.once_in(4),
             service_level_below: gen_number(s, &[0, 0, 50, 100]),
         }),
@@ -449,7 +449,7 @@ pub fn gen_queue(source: &mut FuzzInput<'_>) -> Queue {
         sticky_ms: gen_number(source, &TIMES),
         preferred_agent_timeout_ms: gen_number(source, &TIMES[..9]),
         preferred_team_timeout_ms: gen_number(source, &TIMES[..9]),
-        staff_min: gen_number(source, &[0, 0, 1, 2]),
+        min_staff: gen_number(source, &[0, 0, 1, 2]),
         retention_days: 1,
         languages: source.vec_of(2, |s| s.choose(&["en", "pt-BR", "x"]).into()),
     }
@@ -479,7 +479,7 @@ pub fn gen_agent(source: &mut FuzzInput<'_>) -> Agent {
             .vec_of(2, |s| QueueAssignment {
                 queue: s.choose(&QUEUES).into(),
                 rank: gen_number(s, &[1, 2, 9]),
-                chats_max: gen_number(s, &[0, 0, 1]),
+                max_chats: gen_number(s, &[0, 0, 1]),
             })
             .into_iter()
             .collect(),
@@ -520,7 +520,7 @@ pub fn initial_configuration() -> Vec<ConfigChange> {
             name: String::new(),
             time_zone: "UTC".to_owned(),
             schedule: schedule.into(),
-            neighbours: near.iter().map(|n| (*n).into()).collect(),
+            neighbors: near.iter().map(|n| (*n).into()).collect(),
         })
     };
     let speaks = |tags: &[&str]| {

@@ -18,7 +18,7 @@ const VISITORS: &[AccessRole] = &[Visitor];
 const AGENTS: &[AccessRole] = &[Agent, Supervisor];
 const PARTICIPANTS: &[AccessRole] = &[Visitor, Agent, Supervisor];
 const STAFF_AND_WALLBOARDS: &[AccessRole] = &[Wallboard, Agent, Auditor, Supervisor];
-const INVITED_NODES: &[AccessRole] = &[Node];
+const JOINING_NODES: &[AccessRole] = &[Node];
 const OPERATORS_ONLY: &[AccessRole] = &[];
 
 const SERVICES: &[(&str, Methods)] = &[
@@ -157,30 +157,30 @@ const SERVICES: &[(&str, Methods)] = &[
             ("ListConfigurationVersions", READERS),
             ("ListEmergencyCloses", READERS),
             ("SetEmergencyClose", SUPERVISORS),
-            ("ClusterStatus", AUDITORS),
+            ("GetClusterStatus", AUDITORS),
             ("GetLeadership", AUDITORS),
             ("GetLogFilter", AUDITORS),
             ("Diagnose", AUDITORS),
-            ("Apply", OPERATORS_ONLY),
+            ("ApplyConfiguration", OPERATORS_ONLY),
             ("InitializeCluster", OPERATORS_ONLY),
-            ("InviteNode", OPERATORS_ONLY),
-            ("Join", INVITED_NODES),
+            ("CreateJoinToken", OPERATORS_ONLY),
+            ("JoinCluster", JOINING_NODES),
             ("DrainNodes", OPERATORS_ONLY),
             ("RebuildNode", OPERATORS_ONLY),
             ("AddLearner", OPERATORS_ONLY),
-            ("Promote", OPERATORS_ONLY),
+            ("PromoteMember", OPERATORS_ONLY),
             ("RemoveMember", OPERATORS_ONLY),
             ("TransferLeader", OPERATORS_ONLY),
             ("PinLeader", OPERATORS_ONLY),
             ("SetTime", OPERATORS_ONLY),
-            ("Upgrade", OPERATORS_ONLY),
-            ("Snapshot", OPERATORS_ONLY),
-            ("Backup", OPERATORS_ONLY),
+            ("BeginUpgrade", OPERATORS_ONLY),
+            ("CreateSnapshot", OPERATORS_ONLY),
+            ("CreateBackup", OPERATORS_ONLY),
             ("ReadBackupPart", OPERATORS_ONLY),
             ("SetLogFilter", OPERATORS_ONLY),
         ],
     ),
-    ("livechat.v1.BotTrialService", &[("TryBot", OPERATORS_ONLY)]),
+    ("livechat.v1.BotTestService", &[("TestBot", OPERATORS_ONLY)]),
     (
         "livechat.v1.HookService",
         &[
@@ -216,7 +216,7 @@ const SERVICES: &[(&str, Methods)] = &[
     (
         "livechat.v1.AccountService",
         &[
-            ("InvitePerson", SUPERVISORS),
+            ("CreateSignInLink", SUPERVISORS),
             ("ListAccounts", READERS),
             ("DeleteAccount", OPERATORS_ONLY),
         ],
@@ -254,8 +254,8 @@ const PUBLIC: [&str; 4] = [
 
 /// The methods of `AdminService` that read or change the data, unlike those about nodes.
 const ADMIN_DATA_METHODS: [&str; 7] = [
-    "Apply",
-    "Backup",
+    "ApplyConfiguration",
+    "CreateBackup",
     "GetConfiguration",
     "ListConfigurationVersions",
     "ListEmergencyCloses",
@@ -333,7 +333,7 @@ pub(super) fn is_stream(path: &str) -> bool {
         || [
             "Work",
             "Subscribe",
-            "Backup",
+            "CreateBackup",
             "ReadBackupPart",
             "ExportVisitor",
         ]

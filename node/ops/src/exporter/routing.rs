@@ -117,7 +117,7 @@ fn register_queues(meter: &Meter, driver: &Arc<Driver>) {
                 "1",
                 "Target share of chats answered in time, for queues that set one.",
             ),
-            |_, _, q| (q.service_level > 0).then(|| f64::from(q.service_level) / 1e2),
+            |_, _, q| (q.service_level_target > 0).then(|| f64::from(q.service_level_target) / 1e2),
         ),
     ];
     for (about, read) in gauges {
@@ -139,7 +139,7 @@ fn register_languages(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.queue.language_waiting",
                 "{chat}",
-                "Waiting chats by queue and the visitor's preferred language, without its region.",
+                "Waiting chats by queue and the visitor's preferred language, without its country.",
             ),
             |a| a.waiting,
         ),

@@ -203,7 +203,7 @@ pub enum Command {
         /// The owned chat.
         chat: ChatId,
         /// The purpose; must not be `ShiftHandover` or `SilentOwner`.
-        purpose: Purpose,
+        purpose: AssistPurpose,
         /// The target of the request.
         to: TransferTo,
         /// Maximum wait for an agent, in ms; 0 = `limits::PATIENCE_DEFAULT_MS`.
@@ -521,8 +521,8 @@ pub enum Command {
         /// The origin; `None` = the node has none.
         url: Option<String>,
     },
-    /// An operator invites a node.
-    InviteNode {
+    /// An operator lets a node join.
+    CreateJoinToken {
         /// The new node. It must not reuse the id of a lost node.
         node: NodeId,
         /// The join token. `by` and `at` are ignored.
@@ -530,7 +530,7 @@ pub enum Command {
     },
     /// Deletes a join token.
     DeleteJoinToken {
-        /// The invited node.
+        /// The joining node.
         node: NodeId,
         /// The reason, 1..=`limits::REASON_BYTES_MAX` bytes.
         why: String,

@@ -118,7 +118,10 @@ impl Command {
             } => {
                 id("agent_id", agent.as_str())?;
                 chat_id(chat)?;
-                if matches!(purpose, Purpose::ShiftHandover | Purpose::SilentOwner) {
+                if matches!(
+                    purpose,
+                    AssistPurpose::ShiftHandover | AssistPurpose::SilentOwner
+                ) {
                     let problem = "this handover is automatic";
                     return Err(invalid("purpose", problem, "request a handover"));
                 }
@@ -272,7 +275,7 @@ impl Command {
                 url.iter()
                     .try_for_each(|url| check_length("url", url, 1, ORIGIN_BYTES_MAX))
             }
-            Self::InviteNode { node, join_token } => {
+            Self::CreateJoinToken { node, join_token } => {
                 node_id(*node)?;
                 join_token.replaces.map_or(Ok(()), node_id)
             }

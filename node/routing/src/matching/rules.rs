@@ -126,7 +126,7 @@ impl State {
         let served = agent_group
             .queue_assignment(&reach.queue)
             .ok_or(Ineligibility::Queue)?;
-        if served.rank > step.rank_max {
+        if served.rank > step.max_rank {
             return Err(Ineligibility::Rank);
         }
         if !self.allows_region(step, chat_group, &agent_group.region) {
@@ -189,9 +189,9 @@ impl State {
         let Some(own) = &chat_group.region else {
             return true;
         };
-        let neighbours = self.regions.get(own).map(|r| &r.neighbours);
+        let neighbors = self.regions.get(own).map(|r| &r.neighbors);
         own == region
-            || neighbours.is_some_and(|n| n.iter().take(near as usize).any(|r| r == region))
+            || neighbors.is_some_and(|n| n.iter().take(near as usize).any(|r| r == region))
     }
 }
 

@@ -119,7 +119,7 @@ fn parse_step(text: &str) -> RelaxationStep {
             _ if let Some(near) = after("nearest").and_then(number) => {
                 step.nearest_regions = Some(near)
             }
-            _ if let Some(rank) = after("rank").and_then(number) => step.rank_max = rank,
+            _ if let Some(rank) = after("rank").and_then(number) => step.max_rank = rank,
             _ if let Some(skills) = after("drop:") => step.drop_skills = split_plus(skills),
             _ if let Some(regions) = after("first:") => step.prefer_regions = split_plus(regions),
             _ if let Some(skills) = after("want:") => {
@@ -149,7 +149,7 @@ fn overflow(text: &&str) -> Overflow {
         let number = |digits: &str| digits.parse().expect("a number");
         match part {
             "nobody" => overflow.no_agent = true,
-            _ if let Some(n) = part.strip_prefix("size") => overflow.waiting_min = number(n),
+            _ if let Some(n) = part.strip_prefix("size") => overflow.min_waiting = number(n),
             _ if let Some(n) = part.strip_prefix("level") => {
                 overflow.service_level_below = number(n)
             }
@@ -187,7 +187,7 @@ fn parse_queue_assignment(text: &str) -> QueueAssignment {
             .map_or(default, |n| n.parse().expect("a number"))
     };
     served.rank = number(1);
-    served.chats_max = number(0);
+    served.max_chats = number(0);
     served
 }
 
@@ -274,11 +274,7 @@ pub fn parse_region(args: &Args<'_>) -> Command {
         name: String::new(),
         time_zone: "Etc/UTC".into(),
         schedule: args.word(2).into(),
-        neighbours: args
-            .list("neighbours")
-            .into_iter()
-            .map(Into::into)
-            .collect(),
+        neighbors: args.list("neighbors").into_iter().map(Into::into).collect(),
     })])
 }
 
@@ -305,7 +301,7 @@ pub fn parse_queue(args: &Args<'_>) -> Command {
         reoffer_after_ms: args.ms("reoffer_after", 60_000),
         max_missed_offers: number("max_missed_offers", 3),
         idle_warning_ms: args.ms("idlewarn", 300_000),
-        idle_close_ms: args.ms("idleclose", 600_000),
+        idle_timeout_ms: args.ms("idleclose", 600_000),
         pending_timeout_ms: args.ms("pending_timeout", 604_800_000),
         backlog_target_ms: args.ms("backlog_target", 14_400_000),
         keep_card_numbers: false,
@@ -316,16 +312,16 @@ pub fn parse_queue(args: &Args<'_>) -> Command {
         max_size: number("max_size", 1000),
         priority: number("priority", 0),
         vip_priority: number("vip", 0),
-        ageing_ms: args.ms("ageing", 360_000),
+        aging_ms: args.ms("aging", 360_000),
         service_level_threshold_ms: args.ms("service_level_threshold", 46_000),
         bot_turn_timeout_ms: args.ms("bot_turn_timeout", 15_000),
-        service_level: number("level", 0),
+        service_level_target: number("level", 0),
         overflow: args.list("overflow").iter().map(overflow).collect(),
         strategy,
         sticky_ms: args.ms("sticky", 0),
         preferred_agent_timeout_ms: args.ms("preferred_agent_timeout", 0),
         preferred_team_timeout_ms: args.ms("preferred_team_timeout", 0),
-        staff_min: number("staff", 0),
+        min_staff: number("staff", 0),
         retention_days: number("retention", 0),
         languages: args.list("promises").into_iter().map(Into::into).collect(),
     })])

@@ -55,7 +55,7 @@ async fn apply_widget(browser: &Browser, setting: &str, value: Value) -> Value {
         json!({"workspace": {"name": "test", "widgets": [widget]}, "queues": [{"id": "sales"}]});
     let request = json!({"requestId": uuid::Uuid::now_v7().to_string(), "put": put});
     with_key(browser, "operator")
-        .call("desk", "AdminService/Apply", request)
+        .call("desk", "AdminService/ApplyConfiguration", request)
         .await
 }
 
@@ -212,7 +212,7 @@ async fn widget_finds_its_chat_by_a_cookie() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn website_token_gives_an_identity_and_no_privileges() {
-    let fixture = AuthFixture::new(&["--anonymous-waiting-max=2"]).await;
+    let fixture = AuthFixture::new(&["--max-anonymous-waiting=2"]).await;
     let mut browser = Browser::new(fixture.node.listen);
     let [old, key, foreign] = [(); 3].map(|()| WebsiteKey::generate());
     apply_widget(
@@ -328,7 +328,7 @@ async fn only_a_widgets_origins_may_frame_it() {
     apply_widget(&browser, "title", json!("")).await;
     let remove = json!({"requestId": "remove", "removeQueues": ["sales"]});
     let error = with_key(&browser, "operator")
-        .call("desk", "AdminService/Apply", remove)
+        .call("desk", "AdminService/ApplyConfiguration", remove)
         .await;
     assert!(
         error.to_string().contains("used by widget 'shop'"),

@@ -40,7 +40,7 @@ async fn add_legal_queue(fixture: &AuthFixture) {
         name: "Nina's team".into(),
         ..Default::default()
     };
-    let request = ApplyRequest {
+    let request = ApplyConfigurationRequest {
         request_id: "legal".into(),
         put: Some(Configuration {
             queues: vec![legal],
@@ -51,7 +51,10 @@ async fn add_legal_queue(fixture: &AuthFixture) {
     };
 
     let mut client = AdminServiceClient::new(fixture.channel.clone());
-    client.apply(with_token(request, OPERATOR)).await.unwrap();
+    client
+        .apply_configuration(with_token(request, OPERATOR))
+        .await
+        .unwrap();
 }
 
 async fn add_person_as_sara(fixture: &AuthFixture, id: &str) {
@@ -84,7 +87,7 @@ async fn create_link(
     name: &str,
     role: &str,
 ) -> Result<String, Code> {
-    let request = InvitePersonRequest {
+    let request = CreateSignInLinkRequest {
         request_id: fixture.node.driver().new_id(),
         name: name.into(),
         email: format!("{name}@example.com"),
@@ -94,7 +97,7 @@ async fn create_link(
     };
 
     let mut client = AccountServiceClient::new(fixture.channel.clone());
-    let response = client.invite_person(with_token(request, key)).await;
+    let response = client.create_sign_in_link(with_token(request, key)).await;
     let response = response.map_err(|status| status.code())?;
     Ok(response.into_inner().link)
 }

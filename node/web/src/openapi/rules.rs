@@ -50,12 +50,12 @@ fn find_special_rule(fields: &FieldRules) -> Option<Value> {
             rule["allOf"] = json!([{"anyOf": [among("role", &["visitor"]), unset("namespace")]}]);
             rule
         }
-        "ApplyRequest" => json!({"anyOf": [set("put"), unset("prune")]}),
+        "ApplyConfigurationRequest" => json!({"anyOf": [set("put"), unset("prune")]}),
         "EmailTranscriptRequest" => fields.restrict_value("address", json!({"format": "email"})),
         "EraseVisitorRequest" | "ExportVisitorRequest" => {
             json!({"oneOf": [set("visitor_id"), set("email"), set("chat_id")]})
         }
-        "InviteNodeRequest" => {
+        "CreateJoinTokenRequest" => {
             json!({"anyOf": [set("undo"), {"allOf": [set("secret_sha256"), set("expires_at")]}]})
         }
         "Member" => {
@@ -82,7 +82,11 @@ fn find_special_rule(fields: &FieldRules) -> Option<Value> {
         }
         "RequestAssist" => among(
             "purpose",
-            &["PURPOSE_HANDOVER", "PURPOSE_CONSULT", "PURPOSE_JOIN"],
+            &[
+                "ASSIST_PURPOSE_HANDOVER",
+                "ASSIST_PURPOSE_CONSULT",
+                "ASSIST_PURPOSE_JOIN",
+            ],
         ),
         "Schedule" => {
             let no_plan =
@@ -91,7 +95,7 @@ fn find_special_rule(fields: &FieldRules) -> Option<Value> {
         }
         "SetPresence" => among(
             "presence",
-            &["PRESENCE_AVAILABLE", "PRESENCE_BREAK", "PRESENCE_DRAINING"],
+            &["PRESENCE_AVAILABLE", "PRESENCE_BREAK", "PRESENCE_FINISHING"],
         ),
         _ => return None,
     })
