@@ -25,10 +25,10 @@ const MINUTE_FORMAT: &str = "%Y-%m-%dT%H:%M";
 pub struct ParsedSchedule {
     /// The hours in the calendar crate's form.
     pub hours: WorkingHours,
-    /// For each shift, the index of its entry in `week` and the name of its day.
-    pub shifts: Vec<(usize, &'static str)>,
-    /// For each break, the index of its entry in `breaks` and the name of its day.
-    pub breaks: Vec<(usize, &'static str)>,
+    /// For each shift, the index of its entry in `week`.
+    shifts: Vec<usize>,
+    /// For each break, the index of its entry in `breaks`.
+    breaks: Vec<usize>,
 }
 
 /// Parses a schedule.
@@ -81,14 +81,12 @@ pub(super) fn validate_schedule(schedule: &api::Schedule) -> Result<(), Calendar
     let Ok(read) = parse_schedule(schedule) else {
         return Ok(());
     };
-    let entries = |of: &[(usize, &str)]| of.iter().map(|(entry, _)| *entry).collect::<Vec<_>>();
-    let (week, breaks) = (entries(&read.shifts), entries(&read.breaks));
     let checked = read.hours.validate().map(drop);
-    checked.map_err(|e| e.with_entry_indices(&week, &breaks))
+    checked.map_err(|e| e.with_entry_indices(&read.shifts, &read.breaks))
 }
 
 /// Shifts expanded to one per day, and the source entry of each.
-type ExpandedWeek = (Vec<WeeklyShift>, Vec<(usize, &'static str)>);
+type ExpandedWeek = (Vec<WeeklyShift>, Vec<usize>);
 
 fn expand_week(list: &[api::WeeklyShift]) -> Result<ExpandedWeek, CliError> {
     let (mut week, mut entries) = (Vec::new(), Vec::new());
@@ -97,7 +95,7 @@ fn expand_week(list: &[api::WeeklyShift]) -> Result<ExpandedWeek, CliError> {
         for (name, day) in DAYS {
             if shift.days.iter().any(|d| d == name) {
                 week.push(WeeklyShift { day, start, end });
-                entries.push((entry, name));
+                entries.push(entry);
             }
         }
     }

@@ -115,7 +115,7 @@ impl ConfigFile {
     }
 
     /// Adds file, line and column to each violation whose field is in the file.
-    pub fn add_positions(&self, violations: &mut [Violation]) {
+    fn add_positions(&self, violations: &mut [Violation]) {
         for violation in violations {
             let path = violation.field.trim_start_matches("configuration.");
             let path = path.trim_start_matches("put.").to_owned();

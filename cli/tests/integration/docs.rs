@@ -113,10 +113,9 @@ const COMMANDS_TESTED_ELSEWHERE: &[(&str, &str)] = &[
     ("kubectl --namespace meridian wait", NOT_RUN),
 ];
 /// Commands whose exit code 1 reports findings, not a failure.
-const REPORT_FINDINGS: [&str; 3] = [
+const REPORT_FINDINGS: [&str; 2] = [
     "meridian doctor",
     "meridian coverage gaps",
-    "meridian schedules lint",
 ];
 /// Commands that prompt for confirmation.
 const NEED_CONFIRMATION: [&str; 5] = [

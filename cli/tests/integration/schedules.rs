@@ -51,95 +51,6 @@ END:VCALENDAR
 ";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn lint_names_line_problem_and_fix() {
-    let config = test_config_path();
-    let output = meridian(&["schedules", "lint", &config, "--from", "2026-11-25"]).await;
-    assert_eq!(output.status.code(), Some(1));
-    assert_eq!(
-        out(&output),
-        format!(
-            "{config}:21:9: schedules[0].exceptions[1]: 2026-12-26: has the same hours as every \
-             Saturday; remove it\n"
-        )
-    );
-    assert_eq!(
-        err(&output),
-        format!("error: {config}: 2 schedules: 1 finding\n")
-    );
-
-    let (_dir, path) = temp_file(
-        "config.yaml",
-        "\
-schedules:
-  - id: night
-    time_zone: Europe/London
-    week:
-      - {days: [fri], from: \"09:00\", to: \"10:00\"}
-      - {days: [sat, sun], from: \"01:30\", to: \"05:00\"}
-    holidays: [\"2025-12-25\"]
-  - id: never
-    time_zone: Europe/London
-",
-    );
-    let args = [
-        "schedules",
-        "lint",
-        &path,
-        "--from",
-        "2026-11-25",
-        "-o",
-        "json",
-    ];
-    let output = meridian(&args).await;
-    assert_eq!(output.status.code(), Some(1));
-    let report: Value = serde_json::from_str(&out(&output)).unwrap();
-    let findings: Vec<_> = report["findings"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|f| {
-            format!(
-                "{} {} {}",
-                f["line"],
-                f["field"].as_str().unwrap(),
-                f["description"].as_str().unwrap()
-            )
-        })
-        .collect();
-    assert_eq!(
-        findings,
-        [
-            "2 schedules[0] no region, queue or agent of this file uses 'night'; delete it, or \
-             assign it to one",
-            "6 schedules[0].week[1] sun: starts at 01:30 on 2027-03-28, which the clock skips: it \
-             is 2027-03-28 02:30; add an exception for that date if this is not intended",
-            "6 schedules[0].week[1] sun: starts at 01:30 on 2027-10-31, which occurs twice: the \
-             first is used; add an exception for that date if this is not intended",
-            "7 schedules[0].holidays 2025-12-25 has passed; add the upcoming holidays",
-            "8 schedules[1] no region, queue or agent of this file uses 'never'; delete it, or \
-             assign it to one",
-            "8 schedules[1].week has no shifts, so it never opens; add shifts, or remove the \
-             schedule",
-        ]
-    );
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn lint_is_quiet_and_zero_when_clean() {
-    let (_dir, path) = schedule_file("UTC", WEEKDAYS);
-    let clean = ["schedules", "lint", &path];
-    let output = meridian(&clean).await;
-    assert_eq!(
-        (output.status.code(), out(&output)),
-        (Some(0), String::new())
-    );
-    assert_eq!(err(&output), format!("{path}: 1 schedule: no findings\n"));
-    let output = meridian(&[&clean[..], &["-o", "json"]].concat()).await;
-    let report: Value = serde_json::from_str(&out(&output)).unwrap();
-    assert_eq!(report["findings"], Value::Array(Vec::new()));
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn preview_shows_local_time_utc_and_why() {
     let (_dir, ics) = temp_file("holidays.ics", HOLIDAYS);
     let config = test_config_path();
@@ -405,9 +316,9 @@ async fn reports_errors_with_exit_codes() {
     let (_dir, office) = schedule_file("UTC", WEEKDAYS);
     let (_dir, misspelt) = schedule_file("Europe/Lisboa", WEEKDAYS);
     for (args, code, expected) in [
-        (vec!["lint"], 2, "required arguments were not provided"),
+        (vec!["preview"], 2, "required arguments were not provided"),
         (
-            vec!["lint", "/nowhere.yaml"],
+            vec!["preview", "/nowhere.yaml"],
             2,
             "FILE: cannot read /nowhere.yaml",
         ),

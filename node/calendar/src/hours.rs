@@ -216,7 +216,7 @@ impl WorkingHours {
 }
 
 /// Subtracts `holes`, which must be ordered and disjoint, from each span.
-pub(crate) fn subtract_spans(spans: &[Span], holes: &[Span]) -> Vec<Span> {
+fn subtract_spans(spans: &[Span], holes: &[Span]) -> Vec<Span> {
     let mut left = Vec::with_capacity(spans.len());
     for span in spans {
         let mut start = span.start;

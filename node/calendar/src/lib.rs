@@ -10,19 +10,16 @@
 //! - [`WeeklyPlan`] holds the week and its exceptional dates.
 //! - [`WorkingHours`] adds breaks and closures.
 //! - [`preview`] lists upcoming days.
-//! - [`lint`] finds likely mistakes.
 //! - [`ical`] reads holidays from iCalendar files, as local times. It needs the feature `import`.
 
 mod coordinates;
 mod hours;
 #[cfg(feature = "import")]
 pub mod ical;
-pub mod lint;
 pub mod preview;
 
 pub use coordinates::{zone_coordinates, zone_distance};
 pub use hours::{CLOSURES_MAX, ClosedPeriod, REASON_BYTES_MAX, WorkingHours};
-pub use lint::LintFinding;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
@@ -256,13 +253,9 @@ impl WeeklyPlan {
         if self.holidays.contains(&date) {
             return Vec::new();
         }
-        self.weekly_hours_on(date).collect()
-    }
 
-    /// Returns the weekly hours of a date, ignoring holidays and exceptions.
-    fn weekly_hours_on(&self, date: Date) -> impl Iterator<Item = (Time, Time)> {
-        let today = self.week.iter().filter(move |s| s.day == date.weekday());
-        today.map(|s| (s.start, s.end))
+        let today = self.week.iter().filter(|s| s.day == date.weekday());
+        today.map(|s| (s.start, s.end)).collect()
     }
 }
 

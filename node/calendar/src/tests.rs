@@ -1,6 +1,5 @@
 use super::*;
 
-mod findings;
 mod interruptions;
 mod zones;
 

@@ -7,8 +7,8 @@ use jiff::civil::{Date, Time, Weekday};
 use meridian_calendar::ical::{IcalError, holidays_from};
 use meridian_calendar::preview::{clock_changes, preview_days, total_open_ms};
 use meridian_calendar::{
-    CLOSURES_MAX, CalendarError, ClosedPeriod, LintFinding, Span, WeeklyPlan, WeeklyShift,
-    WorkingHours, lint, zone,
+    CLOSURES_MAX, CalendarError, ClosedPeriod, Span, WeeklyPlan, WeeklyShift,
+    WorkingHours, zone,
 };
 use meridian_cli::config_file::calendar::{parse_schedule, to_closure};
 use meridian_proto::livechat::v1 as api;
@@ -33,13 +33,6 @@ fn check_calendar_error(error: &CalendarError) {
     let (field, problem) = error.field_and_problem();
     assert_names_field(&field, error);
     assert!(!problem.is_empty(), "{error}");
-}
-
-fn check_findings(findings: &[LintFinding]) {
-    for finding in findings {
-        assert_names_field(&finding.at, &finding.problem);
-        assert!(!finding.fix.is_empty(), "{}", finding.problem);
-    }
 }
 
 fn check_ordered(spans: &[Span]) {
@@ -179,7 +172,6 @@ pub fn plan(data: &[u8]) {
         closures: source.vec_of(4, gen_closure),
     };
     check_spans(&hours, from);
-    check_findings(&lint::lint(&hours, from));
     if let Ok(zone) = zone(&hours.plan.time_zone) {
         match clock_changes(&zone, from, 400) {
             Ok(changes) => {

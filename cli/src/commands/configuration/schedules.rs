@@ -1,7 +1,6 @@
-//! `meridian schedules`: checks and previews working hours, and imports holidays. Works offline.
+//! `meridian schedules`: previews working hours, and imports holidays. Works offline.
 
 mod import;
-mod lint;
 mod preview;
 
 use clap::{Args, Subcommand};
@@ -20,8 +19,6 @@ use crate::output::{Output, printable};
 /// Subcommands of `meridian schedules`.
 #[derive(Debug, Subcommand)]
 pub enum SchedulesCommand {
-    /// Check schedules for likely mistakes; exits with 1 if there are any
-    Lint(lint::LintCommand),
     /// Show the coming days of a schedule, in local time and in UTC
     Preview(preview::PreviewCommand),
     /// Print a schedule with the holidays and closures of an iCalendar file added
@@ -31,10 +28,9 @@ pub enum SchedulesCommand {
 /// Runs the command.
 ///
 /// # Errors
-/// Fails if the input is invalid, or `lint` has findings.
+/// Fails if the input is invalid.
 pub fn run(output: &Output, command: SchedulesCommand) -> Result<(), CliError> {
     match command {
-        SchedulesCommand::Lint(command) => lint::run(output, &command),
         SchedulesCommand::Preview(command) => preview::run(output, &command),
         SchedulesCommand::Import(command) => import::run(output, &command),
     }
