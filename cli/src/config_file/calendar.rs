@@ -1,6 +1,5 @@
 //! Converts schedules between API messages and the calendar crate's types.
 
-use jiff::ToSpan as _;
 use jiff::civil::{Date, DateTime, Time, Weekday};
 use meridian_calendar::{CalendarError, ClosedPeriod, WeeklyPlan, WeeklyShift, WorkingHours};
 use meridian_proto::livechat::v1 as api;
@@ -17,9 +16,6 @@ pub(super) const DAYS: [(&str, Weekday); 7] = [
     ("sat", Weekday::Saturday),
     ("sun", Weekday::Sunday),
 ];
-
-/// The format of a closure's local times.
-const MINUTE_FORMAT: &str = "%Y-%m-%dT%H:%M";
 
 /// A parsed schedule, with the source of each shift and break.
 pub struct ParsedSchedule {
@@ -115,18 +111,4 @@ fn parse_time(text: &str) -> Result<Time, CliError> {
 fn parse_date(text: &str) -> Result<Date, CliError> {
     text.parse()
         .map_err(|e| CliError::Failed(format!("date '{text}': {e}")))
-}
-
-/// Converts a closed period to a closure, rounded outwards to whole minutes.
-pub fn to_closure(period: &ClosedPeriod) -> api::ScheduleClosure {
-    let mut end = period.to;
-    if end.second() > 0 || end.subsec_nanosecond() > 0 {
-        end = end.saturating_add(1.minute());
-    }
-
-    api::ScheduleClosure {
-        from: period.from.strftime(MINUTE_FORMAT).to_string(),
-        to: end.strftime(MINUTE_FORMAT).to_string(),
-        reason: period.reason.clone(),
-    }
 }

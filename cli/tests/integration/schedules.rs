@@ -79,7 +79,7 @@ async fn preview_shows_local_time_utc_and_why() {
 DATE        DAY  LOCAL                     UTC                       LENGTH  NOTES
 2026-12-22  Tue  09:00-13:00, 14:00-18:00  09:00-13:00, 14:00-18:00  8h
 2026-12-23  Wed  09:00-13:00, 14:00-18:00  09:00-13:00, 14:00-18:00  8h
-2026-12-24  Thu  09:00-12:00               09:00-12:00               3h      hours of its own; closed from 14:00: Christmas Eve
+2026-12-24  Thu  09:00-12:00               09:00-12:00               3h      hours of its own
 2026-12-25  Fri  -                         -                         -       holiday: Christmas
 2026-12-26  Sat  -                         -                         -       closed on this date
 total of the 5 days from 2026-12-22: 19h";
@@ -203,7 +203,7 @@ async fn import_writes_a_config_file() {
     let output = import(&source).await;
     assert_eq!(output.status.code(), Some(0), "{}", err(&output));
     assert!(
-        err(&output).ends_with("2 holidays and 1 closure\n"),
+        err(&output).ends_with("2 holidays\n"),
         "{}",
         err(&output)
     );
@@ -213,7 +213,13 @@ async fn import_writes_a_config_file() {
         "{}",
         out(&output)
     );
+    let skipped = "line 9: skipped 'Christmas Eve': it has a time of day; add it to `closures`";
+    assert!(err(&output).contains(skipped), "{}", err(&output));
+
+    // A closure that was added by hand survives the next import.
     let closure = "  closures:\n  - from: 2026-12-24T14:00\n    to: 2026-12-25T00:00\n    reason: Christmas Eve\n";
+    let (_dir, edited) = temp_file("config.yaml", &(out(&output) + closure));
+    let output = import(&edited).await;
     assert!(out(&output).contains(closure), "{}", out(&output));
     let (_dir, path) = temp_file("config.yaml", &out(&output));
     assert_eq!(out(&import(&path).await), out(&output));
@@ -236,7 +242,7 @@ async fn import_writes_a_config_file() {
     assert_eq!(
         rows,
         [
-            // The imported closure covers the afternoon.
+            // The closure covers the afternoon.
             "2026-12-24 Thu 09:00-13:00 09:00-13:00 4h closed from 14:00: Christmas Eve",
             "2026-12-25 Fri - - - holiday",
             "2026-12-26 Sat 22:00-Sun 02:00 22:00-Sun 02:00 4h",
@@ -279,30 +285,20 @@ async fn files_of_calendar_programs_are_read_with_notes() {
         (closed, notes)
     };
     let (closed, notes) = preview("windows-zone.ics", "Europe/London", "2027-03-22", "9").await;
-    assert_eq!(
-        closed,
-        [
-            "2027-03-23 Tue 09:00-12:00, 13:30-17:00 09:00-12:00, 13:30-17:00 6h30m closed from 12:00 until 13:30: Training",
-            "2027-03-29 Mon - - - holiday: Easter Monday",
-            "2027-03-30 Tue 09:00-12:00, 13:30-17:00 08:00-11:00, 12:30-16:00 6h30m closed from 12:00 until 13:30: Training",
-        ]
-    );
-    assert_eq!(notes, "");
+    assert_eq!(closed, ["2027-03-29 Mon - - - holiday: Easter Monday"]);
+    assert!(notes.starts_with("windows-zone.ics: line 21: skipped 'Training'"), "{notes}");
     let (closed, notes) = preview("odd-newline.ics", "Europe/Berlin", "2027-05-03", "4").await;
     assert_eq!(closed.len(), 3, "{closed:?}");
     assert_eq!(
         notes,
-        "odd-newline.ics: line 16: is not NAME:VALUE; ignored\n"
+        ""
     );
     let zone = "America/New_York";
     let (closed, notes) = preview("observance.ics", zone, "2027-03-17", "90").await;
     assert_eq!(closed, ["2027-05-31 Mon - - - holiday: Memorial Day"]);
     assert_eq!(
         notes,
-        "\
-observance.ics: stays open on observances: 2027-03-17 St. Patrick's Day
-observance.ics: closed on public holidays, though marked as free: 2027-05-31 Memorial Day
-"
+        "observance.ics: line 8: skipped 'St. Patrick's Day': it is an observance\n"
     );
 }
 
@@ -354,7 +350,7 @@ async fn reports_errors_with_exit_codes() {
                 &broken,
             ],
             4,
-            "broken.ics: line 1: begins VCALENDAR, which never ends",
+            "broken.ics: file: does not end with END:VCALENDAR",
         ),
         (
             vec!["import", &office, "--ics", "/nowhere.ics"],

@@ -10,11 +10,10 @@
 //! - [`WeeklyPlan`] holds the week and its exceptional dates.
 //! - [`WorkingHours`] adds breaks and closures.
 //! - [`preview`] lists upcoming days.
-//! - [`ical`] reads holidays from iCalendar files, as local times. It needs the feature `import`.
+//! - [`ical`] reads holidays from iCalendar files.
 
 mod coordinates;
 mod hours;
-#[cfg(feature = "import")]
 pub mod ical;
 pub mod preview;
 

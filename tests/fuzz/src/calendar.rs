@@ -7,10 +7,10 @@ use jiff::civil::{Date, Time, Weekday};
 use meridian_calendar::ical::{IcalError, holidays_from};
 use meridian_calendar::preview::{clock_changes, preview_days, total_open_ms};
 use meridian_calendar::{
-    CLOSURES_MAX, CalendarError, ClosedPeriod, Span, WeeklyPlan, WeeklyShift,
+    CalendarError, ClosedPeriod, Span, WeeklyPlan, WeeklyShift,
     WorkingHours, zone,
 };
-use meridian_cli::config_file::calendar::{parse_schedule, to_closure};
+use meridian_cli::config_file::calendar::parse_schedule;
 use meridian_proto::livechat::v1 as api;
 
 use crate::assert_names_field;
@@ -89,37 +89,21 @@ fn check_spans(hours: &WorkingHours, from: Date) {
 pub fn ical(data: &[u8]) {
     let (head, file) = data.split_at(data.len().min(2));
     let mut source = FuzzInput::new(head);
-    let zone = source.choose(&ZONES);
     let from = match source.below(8) {
         6 => Date::MAX,
         7 => Date::MIN,
         n => Date::constant(2021 + n as i16, 6, 1),
     };
     let days: u32 = 366;
-    match holidays_from(file, from, days, zone) {
+    match holidays_from(file, from, days) {
         Ok(imported) => {
             assert!(imported.dates.is_sorted_by(|a, b| a.0 < b.0));
             let until = from.saturating_add(i64::from(days).days());
             let within = |date: Date| from <= date && date < until;
             assert!(imported.dates.iter().all(|(date, _)| within(*date)));
-            assert!(imported.closures.len() <= CLOSURES_MAX);
-            assert!(imported.marked.iter().all(|m| within(m.date)));
             assert!(imported.notes.iter().all(|n| n.line > 0));
-            let hours = WorkingHours {
-                plan: WeeklyPlan {
-                    time_zone: zone.to_owned(),
-                    ..WeeklyPlan::default()
-                },
-                closures: imported.closures,
-                ..WorkingHours::default()
-            };
-            // Imported hours must form a valid schedule.
-            hours
-                .validate()
-                .unwrap_or_else(|e| panic!("imported hours are invalid: {e}"));
         }
-        Err(IcalError::Syntax { line, problem, .. }) => assert!(line > 0, "{problem}"),
-        Err(IcalError::TooMany { given, max, .. }) => assert!(given > max),
+        Err(IcalError::NotCalendar | IcalError::Incomplete) => {}
         Err(IcalError::Calendar(error)) => check_calendar_error(&error),
     }
 }
@@ -223,6 +207,16 @@ fn to_schedule(hours: &WorkingHours) -> api::Schedule {
         breaks: hours.breaks.iter().map(to_shift).collect(),
         closures: hours.closures.iter().map(to_closure).collect(),
         ..Default::default()
+    }
+}
+
+fn to_closure(period: &ClosedPeriod) -> api::ScheduleClosure {
+    const MINUTE_FORMAT: &str = "%Y-%m-%dT%H:%M";
+
+    api::ScheduleClosure {
+        from: period.from.strftime(MINUTE_FORMAT).to_string(),
+        to: period.to.strftime(MINUTE_FORMAT).to_string(),
+        reason: period.reason.clone(),
     }
 }
 

@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use jiff::Timestamp;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
-use meridian_calendar::ical::{self, IcalImport, Mark};
+use meridian_calendar::ical::{self, IcalImport};
 use meridian_calendar::{HORIZON_DAYS_MAX, WorkingHours};
 use meridian_proto::livechat::v1 as api;
 
@@ -21,7 +21,7 @@ use crate::output::{Output, printable};
 pub enum SchedulesCommand {
     /// Show the coming days of a schedule, in local time and in UTC
     Preview(preview::PreviewCommand),
-    /// Print a schedule with the holidays and closures of an iCalendar file added
+    /// Print a schedule with the holidays of an iCalendar file added
     Import(import::ImportCommand),
 }
 
@@ -39,20 +39,19 @@ pub fn run(output: &Output, command: SchedulesCommand) -> Result<(), CliError> {
 /// The `--ics` option, shared by all subcommands.
 #[derive(Debug, Args)]
 struct HolidayArgs {
-    /// iCalendar file. All-day events become holidays, timed events closures; observances and free
-    /// events are skipped
+    /// iCalendar file. All-day events become holidays; observances and free events are skipped
     #[arg(long = "ics", value_name = "PATH")]
     path: Option<String>,
 }
 
 impl HolidayArgs {
-    fn load_calendar(&self, from: Date, days: u32, zone: &str) -> Result<IcalImport, CliError> {
+    fn load_calendar(&self, from: Date, days: u32) -> Result<IcalImport, CliError> {
         let Some(path) = &self.path else {
             return Ok(IcalImport::default());
         };
         let file = std::fs::read(path)
             .map_err(|error| CliError::Usage(format!("--ics: cannot read {path}: {error}")))?;
-        ical::holidays_from(&file, from, days, zone).map_err(|error| CliError::Invalid {
+        ical::holidays_from(&file, from, days).map_err(|error| CliError::Invalid {
             summary: format!("{path} cannot be used"),
             violations: vec![Violation {
                 file: Some(path.clone()),
@@ -61,50 +60,11 @@ impl HolidayArgs {
         })
     }
 
-    /// Prints the judgements made and the parts ignored while reading the file.
+    /// Prints the events that were skipped.
     fn print_import_notes(&self, output: &Output, imported: &IcalImport) {
         let path = self.path.as_deref().unwrap_or_default();
-        for (mark, about) in [
-            (Mark::Observance, "stays open on observances"),
-            (Mark::Free, "stays open during events marked as free"),
-            (
-                Mark::FreeHoliday,
-                "closed on public holidays, though marked as free",
-            ),
-        ] {
-            let events = imported.marked.iter().filter(|m| m.mark == mark);
-            let events: Vec<_> = events.map(|m| format!("{} {}", m.days(), m.name)).collect();
-            if !events.is_empty() {
-                let events = printable(&truncate_list(&events).join(", "));
-                output.print_note(&format!("{path}: {about}: {events}"));
-            }
-        }
-        let notes: Vec<_> = imported.notes.iter().map(ToString::to_string).collect();
-        for note in truncate_list(&notes) {
-            output.print_note(&format!("{path}: {}", printable(&note)));
-        }
-    }
-}
-
-/// Returns the first 20 entries, followed by a count of the rest.
-fn truncate_list(list: &[String]) -> Vec<String> {
-    const SHOWN: usize = 20;
-    let mut shown: Vec<_> = list.iter().take(SHOWN).cloned().collect();
-    if list.len() > SHOWN {
-        shown.push(format!("and {} more", list.len() - SHOWN));
-    }
-    shown
-}
-
-/// Adds imported holidays and closures to a schedule.
-fn add_holidays(hours: &mut WorkingHours, imported: &IcalImport) {
-    let dates = imported.dates.iter().map(|(date, _)| *date);
-    hours.plan.holidays.extend(dates);
-
-    for closure in &imported.closures {
-        // An earlier import may have added the closure.
-        if !hours.closures.contains(closure) {
-            hours.closures.push(closure.clone());
+        for note in &imported.notes {
+            output.print_note(&printable(&format!("{path}: {note}")));
         }
     }
 }
@@ -125,7 +85,7 @@ struct ScheduleArgs {
     from: Option<Date>,
 }
 
-/// A schedule of a file, with a calendar's holidays and closures.
+/// A schedule of a file, with a calendar's holidays.
 struct LoadedSchedule {
     /// The schedule as the file has it.
     given: api::Schedule,
@@ -148,11 +108,12 @@ impl ScheduleArgs {
         }
 
         let (zone, from) = first_day(&given.time_zone, self.from)?;
-        let imported = self.holidays.load_calendar(from, days, &given.time_zone)?;
+        let imported = self.holidays.load_calendar(from, days)?;
         self.holidays.print_import_notes(output, &imported);
 
         let mut hours = calendar::parse_schedule(&given)?.hours;
-        add_holidays(&mut hours, &imported);
+        let dates = imported.dates.iter().map(|(date, _)| *date);
+        hours.plan.holidays.extend(dates);
         Ok(LoadedSchedule {
             given,
             hours,

@@ -1,229 +1,107 @@
-//! Content lines of an iCalendar file (RFC 5545, section 3.1) as components and their properties.
+//! Reads the events of an iCalendar file from its content lines (RFC 5545, section 3.1).
 
-use super::{BYTES_MAX, EVENTS_MAX, IcalError, IcalNote};
+use jiff::civil::Date;
 
-/// Deepest nesting of components; real files have three.
-const DEPTH_MAX: usize = 16;
+use super::{IcalError, parse_date};
 
-/// Properties that opening hours depend on. All others are skipped unread.
-const USED: [&str; 15] = [
-    "DESCRIPTION",
-    "DTEND",
-    "DTSTART",
-    "DURATION",
-    "EXDATE",
-    "RDATE",
-    "RECURRENCE-ID",
-    "RRULE",
-    "STATUS",
-    "SUMMARY",
-    "TRANSP",
-    "TZID",
-    "TZOFFSETFROM",
-    "TZOFFSETTO",
-    "UID",
-];
-
-/// A calendar, an event, a time zone or a part of one.
+/// A `VEVENT` component.
 #[derive(Debug)]
-pub(super) struct Component {
-    /// In capitals, such as `VEVENT`.
-    pub(super) name: String,
+pub(super) struct IcalEvent {
     /// The line of its `BEGIN`.
     pub(super) line: usize,
-    pub(super) properties: Vec<Property>,
-    pub(super) parts: Vec<Component>,
+    /// The name, in capitals, and the value of each property.
+    properties: Vec<(String, String)>,
 }
 
-impl Component {
-    /// Returns all properties with this name.
-    pub(super) fn properties_named<'a>(
-        &'a self,
-        name: &'a str,
-    ) -> impl Iterator<Item = &'a Property> {
-        self.properties.iter().filter(move |p| p.name == name)
+impl IcalEvent {
+    /// Returns the value of the first property with this name.
+    pub(super) fn find(&self, name: &str) -> Option<&str> {
+        let (_, value) = self.properties.iter().find(|(known, _)| known == name)?;
+        Some(value)
     }
 
-    /// Returns the first property with this name.
-    pub(super) fn property(&self, name: &str) -> Option<&Property> {
-        self.properties.iter().find(|p| p.name == name)
+    /// Returns true if a property has this value, in any case.
+    pub(super) fn has(&self, name: &str, value: &str) -> bool {
+        self.find(name)
+            .is_some_and(|found| found.eq_ignore_ascii_case(value))
     }
 
-    /// Returns a property's text, or an empty string if it is missing.
-    pub(super) fn property_text(&self, name: &str) -> String {
-        self.property(name)
-            .map_or_else(String::new, Property::unescaped_value)
-    }
-}
-
-/// A property with the number of its first line.
-#[derive(Debug)]
-pub(super) struct Property {
-    pub(super) name: &'static str,
-    /// Parameters between name and value, such as `;TZID=Europe/Lisbon`.
-    parameters: String,
-    pub(super) value: String,
-    pub(super) line: usize,
-}
-
-impl Property {
-    /// Splits a line at the first colon outside quotes.
-    fn parse(name: &'static str, rest: &str, line: usize) -> Option<Self> {
-        let mut quoted = false;
-        let colon = rest.find(|c| {
-            quoted ^= c == '"';
-            c == ':' && !quoted
-        })?;
-        Some(Self {
-            name,
-            parameters: rest[..colon].to_owned(),
-            value: rest[colon + 1..].trim().to_owned(),
-            line,
-        })
+    /// Returns the dates of all properties with this name.
+    pub(super) fn read_dates(&self, name: &str) -> Vec<Date> {
+        let named = self.properties.iter().filter(|(known, _)| known == name);
+        let values = named.flat_map(|(_, value)| value.split(','));
+        values.filter_map(|text| parse_date(text.trim())).collect()
     }
 
-    /// Returns the value of a parameter, without quotes.
-    pub(super) fn parameter(&self, key: &str) -> Option<&str> {
-        let mut quoted = false;
-        let parameters = self.parameters.split(move |c| {
-            quoted ^= c == '"';
-            c == ';' && !quoted
-        });
-        let mut named = parameters.filter_map(|text| text.split_once('='));
-        let (_, value) = named.find(|(name, _)| name.trim().eq_ignore_ascii_case(key))?;
-        Some(value.trim().trim_matches('"'))
-    }
-
-    /// Returns the value with its escapes resolved.
-    pub(super) fn unescaped_value(&self) -> String {
-        let mut text = String::with_capacity(self.value.len());
-        let mut characters = self.value.chars();
+    /// Returns a property's text on one line and without escapes. It is empty if it is missing.
+    pub(super) fn read_text(&self, name: &str) -> String {
+        let mut text = String::new();
+        let mut characters = self.find(name).unwrap_or_default().chars();
         while let Some(character) = characters.next() {
             text.push(match character {
                 '\\' => match characters.next() {
-                    Some('n' | 'N') => '\n',
+                    Some('n' | 'N') => ' ',
                     Some(escaped) => escaped,
                     None => '\\',
                 },
                 plain => plain,
             });
         }
-        text
-    }
-
-    /// Creates a note about this property.
-    pub(super) fn make_note(&self, problem: impl std::fmt::Display) -> IcalNote {
-        IcalNote {
-            line: self.line,
-            text: format!("{}: {problem}", self.name),
-        }
+        text.replace(char::is_control, " ")
     }
 }
 
-/// Parses the calendars of a file. Invalid lines are skipped with a note.
+/// Parses the events of a file. Ignores other components, and lines that are no property.
 ///
 /// # Errors
-/// Fails if the file is too large, incomplete or not in iCalendar format.
-pub(super) fn parse_calendars(
-    file: &[u8],
-    notes: &mut Vec<IcalNote>,
-) -> Result<Vec<Component>, IcalError> {
-    if file.len() > BYTES_MAX {
-        return Err(IcalError::TooMany {
-            what: "bytes",
-            given: file.len(),
-            max: BYTES_MAX,
-        });
+/// Fails if the file is incomplete or not in iCalendar format.
+pub(super) fn parse_events(file: &[u8]) -> Result<Vec<IcalEvent>, IcalError> {
+    let lines = unfold(file);
+    if !is_line(lines.first(), "BEGIN:VCALENDAR") {
+        return Err(IcalError::NotCalendar);
     }
-    let mut calendars = Vec::new();
-    let mut open: Vec<Component> = Vec::new();
-    let mut events = 0;
-    for (line, text) in unfold(file) {
-        let text = String::from_utf8_lossy(&text);
-        let wrong = |problem: String, fix| IcalError::Syntax { line, problem, fix };
-        let (name, rest) = text.split_at(text.find([':', ';']).unwrap_or(0));
-        let name = name.to_ascii_uppercase();
-        if open.is_empty() && calendars.is_empty() && name != "BEGIN" {
-            let fix = "give an iCalendar file, which begins with BEGIN:VCALENDAR";
-            return Err(wrong("is not in iCalendar format".into(), fix));
-        }
-        let legal = |b: u8| b.is_ascii_alphanumeric() || b"-_.".contains(&b);
-        if name.is_empty() || !name.bytes().all(legal) {
-            let text = "is not NAME:VALUE; ignored".to_owned();
-            notes.push(IcalNote { line, text });
+    if !is_line(lines.last(), "END:VCALENDAR") {
+        return Err(IcalError::Incomplete);
+    }
+
+    let mut events: Vec<IcalEvent> = Vec::new();
+    // For each open component, true if it is an event. An alarm has properties of its own.
+    let mut open = Vec::new();
+    for (line, text) in lines {
+        let Some((name, value)) = split_property(&String::from_utf8_lossy(&text)) else {
             continue;
-        }
-        let value = || rest.trim_start_matches(':').trim().to_ascii_uppercase();
-        match (name.as_str(), open.last_mut()) {
-            ("BEGIN", outer) => {
-                let name = value();
-                if outer.is_none() && name != "VCALENDAR" {
-                    let fix = "put it into a VCALENDAR";
-                    return Err(wrong(format!("begins {name} outside a calendar"), fix));
-                }
-                if open.len() == DEPTH_MAX {
-                    let problem = format!("is nested more than {DEPTH_MAX} deep");
-                    return Err(wrong(problem, "remove the innermost component"));
-                }
-                events += usize::from(name == "VEVENT");
-                if events > EVENTS_MAX {
-                    return Err(IcalError::TooMany {
-                        what: "events",
-                        given: events,
-                        max: EVENTS_MAX,
-                    });
-                }
-                open.push(Component {
-                    name,
-                    line,
-                    properties: Vec::new(),
-                    parts: Vec::new(),
-                });
+        };
+
+        if name == "BEGIN" {
+            let is_event = value.eq_ignore_ascii_case("VEVENT");
+            open.push(is_event);
+            if is_event {
+                let properties = Vec::new();
+                events.push(IcalEvent { line, properties });
             }
-            ("END", _) => {
-                let name = value();
-                let Some(ended) = open.pop() else {
-                    let problem = format!("ends {name}, which never began");
-                    return Err(wrong(problem, "remove it"));
-                };
-                if ended.name != name {
-                    let (begun, first) = (ended.name, ended.line);
-                    let problem = format!("ends {name} where {begun} of line {first} is open");
-                    return Err(wrong(problem, "end the innermost component first"));
-                }
-                let siblings = open.last_mut().map(|outer| &mut outer.parts);
-                siblings.unwrap_or(&mut calendars).push(ended);
-            }
-            (name, Some(component)) => {
-                let Some(name) = USED.into_iter().find(|used| *used == name) else {
-                    continue;
-                };
-                match Property::parse(name, rest, line) {
-                    Some(property) => component.properties.push(property),
-                    None => notes.push(IcalNote {
-                        line,
-                        text: format!("{name}: has no value; ignored"),
-                    }),
-                }
-            }
-            (_, None) => {}
+        } else if name == "END" {
+            open.pop();
+        } else if let (Some(true), Some(event)) = (open.last(), events.last_mut()) {
+            event.properties.push((name, value));
         }
     }
-    if let Some(Component { name, line, .. }) = open.pop() {
-        return Err(IcalError::Syntax {
-            line,
-            problem: format!("begins {name}, which never ends"),
-            fix: "give the whole file",
-        });
-    }
-    if calendars.is_empty() {
-        return Err(IcalError::Syntax {
-            line: 1,
-            problem: "is empty".into(),
-            fix: "give an iCalendar file, which begins with BEGIN:VCALENDAR",
-        });
-    }
-    Ok(calendars)
+    Ok(events)
+}
+
+fn is_line(line: Option<&(usize, Vec<u8>)>, expected: &str) -> bool {
+    line.is_some_and(|(_, text)| text.trim_ascii().eq_ignore_ascii_case(expected.as_bytes()))
+}
+
+/// Splits a line at the first colon outside quotes. Drops the parameters.
+fn split_property(text: &str) -> Option<(String, String)> {
+    let mut quoted = false;
+    let (head, value) = text.split_once(|c: char| {
+        quoted ^= c == '"';
+        c == ':' && !quoted
+    })?;
+
+    let name = head.split(';').next()?;
+    Some((name.to_ascii_uppercase(), value.trim().to_owned()))
 }
 
 /// Returns the unfolded lines with their numbers. Works on bytes, because a fold may split a

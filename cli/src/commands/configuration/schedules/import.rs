@@ -7,7 +7,7 @@ use meridian_calendar::ical::IcalImport;
 use meridian_proto::livechat::v1 as api;
 
 use super::ScheduleArgs;
-use crate::config_file::{ConfigFile, ConfigYaml, calendar};
+use crate::config_file::{ConfigFile, ConfigYaml};
 use crate::error::CliError;
 use crate::output::{Output, encode_yaml, pluralize, printable};
 
@@ -17,12 +17,12 @@ use crate::output::{Output, encode_yaml, pluralize, printable};
 pub struct ImportCommand {
     #[command(flatten)]
     source: ScheduleArgs,
-    /// Number of days to import holidays and closures for
+    /// Number of days to import holidays for
     #[arg(long, value_name = "N", default_value_t = HORIZON_DAYS_MAX, value_parser = super::parse_days)]
     days: u32,
 }
 
-/// Prints the schedule with the calendar's holidays and closures.
+/// Prints the schedule with the calendar's holidays.
 ///
 /// # Errors
 /// Fails if either file or the resulting schedule is invalid.
@@ -31,7 +31,6 @@ pub(super) fn run(output: &Output, command: &ImportCommand) -> Result<(), CliErr
     let hours = &loaded.hours;
     let schedule = api::Schedule {
         holidays: hours.plan.holidays.iter().map(Date::to_string).collect(),
-        closures: hours.closures.iter().map(calendar::to_closure).collect(),
         ..loaded.given
     };
 
@@ -44,12 +43,11 @@ pub(super) fn run(output: &Output, command: &ImportCommand) -> Result<(), CliErr
     ConfigFile::parse("the schedule", &text)?;
 
     output.print_note(&format!(
-        "{}, {} from {} on: {} and {}",
+        "{}, {} from {} on: {}",
         command.source.holidays.path.as_deref().unwrap_or_default(),
         pluralize(command.days as usize, "day"),
         loaded.from,
         pluralize(loaded.imported.dates.len(), "holiday"),
-        pluralize(loaded.imported.closures.len(), "closure"),
     ));
     output.print_document(&document, || text)
 }
