@@ -63,7 +63,4 @@ pub enum LoadError {
         /// The difference.
         why: String,
     },
-    /// A plot or page could not be drawn.
-    #[error("the page cannot be drawn: {0}")]
-    Page(String),
 }

@@ -88,12 +88,9 @@ fn read_report(path: &str) -> Value {
 async fn slow_runs_a_scenario_and_writes_all_report_formats() {
     let cluster = LoadTestCluster::start().await;
     let scenario = cluster.write_scenario("short.toml", SHORT);
-    let (page, json) = (
-        cluster.temp_path("report.html"),
-        cluster.temp_path("report.json"),
-    );
+    let json = cluster.temp_path("report.json");
     let output = cluster
-        .run_load(&["--scenario", &scenario, "--html", &page, "--json", &json])
+        .run_load(&["--scenario", &scenario, "--json", &json])
         .await;
     let (stdout, stderr) = (out(&output), err(&output));
     assert_eq!(output.status.code(), Some(0), "{stdout}{stderr}");
@@ -123,11 +120,6 @@ async fn slow_runs_a_scenario_and_writes_all_report_formats() {
     let seconds = report["seconds"].as_array().unwrap();
     let arrived: u64 = seconds.iter().map(|s| s["arrived"].as_u64().unwrap()).sum();
     assert_eq!(arrived, count("arrived"));
-    assert!(
-        std::fs::read_to_string(&page)
-            .unwrap()
-            .contains("<title>Short</title>")
-    );
 
     // No chat is left open.
     for phase in ["waiting", "offered", "active", "wrap_up"] {

@@ -1,11 +1,23 @@
 //! Renders the report as a self-contained HTML page.
 
+mod plot;
+
 use std::fmt::Write as _;
 
-use meridian_loadgen::page::plot::{Plot, PlotLine, Scale};
-use meridian_loadgen::page::{STYLE, escape_html};
-
+use self::plot::{Plot, PlotLine, Scale};
 use crate::report::{BenchReport, Section, figure};
+
+/// The style sheet of the page.
+const STYLE: &str = "
+body{font:15px/1.5 system-ui,sans-serif;max-width:62rem;margin:2rem auto;padding:0 1rem;color:#1c2430;background:#fff}
+h1{font-size:1.5rem;margin:0}h2{font-size:1.1rem;margin:2rem 0 .5rem}
+p.about{color:#566;margin:.2rem 0 1rem}
+table{border-collapse:collapse;width:100%}th,td{padding:.25rem .6rem;text-align:right;border-bottom:1px solid #e3e7ec}
+th:first-child,td:first-child{text-align:left}th{font-weight:600;color:#566}
+ul.verdicts{list-style:none;padding:0}ul.verdicts li{padding:.2rem .6rem;margin:.2rem 0;border-left:.3rem solid}
+ul.verdicts li.passed{border-color:#1a7f4b}ul.verdicts li.failed{border-color:#c0392b}ul.verdicts li.doubt{border-color:#c98a00}
+svg{width:100%;height:auto;margin:.5rem 0}
+";
 
 /// Renders the report.
 ///
@@ -85,4 +97,19 @@ fn render_section(page: &mut String, section: &Section) -> anyhow::Result<()> {
         page.push_str(&plot.render_svg()?);
     }
     Ok(())
+}
+
+/// Escapes text for HTML.
+fn escape_html(text: &str) -> String {
+    let mut safe = String::with_capacity(text.len());
+    for c in text.chars() {
+        match c {
+            '&' => safe.push_str("&amp;"),
+            '<' => safe.push_str("&lt;"),
+            '>' => safe.push_str("&gt;"),
+            '"' => safe.push_str("&quot;"),
+            c => safe.push(c),
+        }
+    }
+    safe
 }

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use indicatif::ProgressBar;
 use jiff::Timestamp;
+use meridian_loadgen::clients::recorder::ClientOperation;
 use meridian_loadgen::measure::LoadProgress;
-use meridian_loadgen::page::{describe_operation, render_page};
 use meridian_loadgen::plan::{LoadPlan, LoadShare};
 use meridian_loadgen::report::LoadReport;
 use meridian_loadgen::run::{LoadRunOptions, run as play};
@@ -53,9 +53,6 @@ pub struct LoadCommand {
     /// Connections to each node
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u16).range(1..=10_000))]
     connections: u16,
-    /// Write an HTML report
-    #[arg(long, value_name = "FILE")]
-    html: Option<PathBuf>,
     /// Write a JSON report, which --add can merge
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
@@ -81,9 +78,6 @@ pub async fn run(context: &Context, command: LoadCommand) -> Result<(), CliError
             command.execute_scenario(context, scenario).await?
         }
     };
-    if let Some(path) = &command.html {
-        write_report(path, &render_page(&report).map_err(convert_error)?)?;
-    }
     if let Some(path) = &command.json {
         write_report(path, &crate::output::encode_json(&report, false)?)?;
     }
@@ -189,7 +183,7 @@ fn convert_error(error: LoadError) -> CliError {
     let text = error.to_string();
     match error {
         LoadError::Unreachable { tried } => CliError::Unreachable { tried },
-        LoadError::Rejected { .. } | LoadError::Page(_) => CliError::Failed(text),
+        LoadError::Rejected { .. } => CliError::Failed(text),
         _ => CliError::Usage(text),
     }
 }
@@ -230,6 +224,25 @@ impl LoadProgressBar {
             second.talking,
             second.agents,
         ));
+    }
+}
+
+/// Returns a short description of an operation.
+fn describe_operation(operation: ClientOperation) -> &'static str {
+    match operation {
+        ClientOperation::Start => "a visitor is admitted",
+        ClientOperation::Offer => "until an agent receives an offer",
+        ClientOperation::Answer => "until the visitor sees an answer",
+        ClientOperation::Accept => "an agent accepts",
+        ClientOperation::Notice => "from accept until the visitor sees it",
+        ClientOperation::Send => "a message is acknowledged",
+        ClientOperation::Deliver => "until the other side sees a message",
+        ClientOperation::Reconnect => "until a broken stream works again",
+        ClientOperation::End => "an agent ends the chat",
+        ClientOperation::WrapUp => "an agent finishes wrap-up",
+        ClientOperation::Leave => "a visitor leaves",
+        ClientOperation::Rate => "a visitor rates",
+        ClientOperation::SignOn => "an agent signs on",
     }
 }
 

@@ -5,8 +5,6 @@ use std::ops::Range;
 use plotters::coord::ranged1d::{AsRangedCoord, ValueFormatter};
 use plotters::prelude::*;
 
-use crate::error::LoadError;
-
 const SIZE: (u32, u32) = (960, 300);
 /// A palette for colour-blind readers: Okabe and Ito, "Color Universal Design" (2008).
 const COLOURS: [RGBColor; 6] = [
@@ -67,8 +65,8 @@ impl Plot {
     /// Renders the plot as SVG.
     ///
     /// # Errors
-    /// [`LoadError::Page`].
-    pub fn render_svg(&self) -> Result<String, LoadError> {
+    /// The plot cannot be drawn.
+    pub fn render_svg(&self) -> anyhow::Result<String> {
         let points = || self.lines.iter().flat_map(|line| &line.points);
         let right = points().map(|p| p.0).fold(1.0, f64::max);
         let top = points().map(|p| p.1).fold(1.0, f64::max) * self.scale.headroom();
@@ -76,7 +74,7 @@ impl Plot {
             Scale::Linear => self.draw_lines(0.0..right, 0.0..top),
             Scale::Log => self.draw_lines(0.0..right, (LOG_SCALE_MIN..top).log_scale()),
         };
-        drawn.map_err(|error| LoadError::Page(error.to_string()))
+        drawn.map_err(|error| anyhow::anyhow!("the plot cannot be drawn: {error}"))
     }
 
     fn draw_lines<Y>(&self, across: Range<f64>, up: Y) -> Result<String, Box<dyn std::error::Error>>
