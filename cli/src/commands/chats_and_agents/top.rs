@@ -2,7 +2,6 @@
 
 mod daylight;
 mod draw;
-mod map;
 mod model;
 mod nodes;
 mod poller;
@@ -56,7 +55,6 @@ pub async fn run(context: &Context, command: &TopCommand) -> Result<(), CliError
     }
     let theme = Theme {
         colour: output.paint.is_on(),
-        unicode: supports_unicode(|name| std::env::var(name).ok()),
     };
     let dumb = std::env::var("TERM").is_ok_and(|term| term == "dumb");
     if command.once || dumb || !output.terminal {
@@ -142,12 +140,4 @@ fn buffer_to_text(buf: &Buffer) -> String {
     }
     text.truncate(text.trim_end().len());
     text + "\n"
-}
-
-/// True if the first locale variable that is set selects UTF-8.
-fn supports_unicode(variable: impl Fn(&str) -> Option<String>) -> bool {
-    let given = |name| variable(name).filter(|value| !value.is_empty());
-    let locale = ["LC_ALL", "LC_CTYPE", "LANG"].into_iter().find_map(given);
-    let locale = locale.unwrap_or_default().to_lowercase();
-    locale.contains("utf-8") || locale.contains("utf8")
 }

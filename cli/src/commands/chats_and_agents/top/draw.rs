@@ -7,19 +7,12 @@ use ratatui::style::{Color, Modifier, Style};
 use ratatui::text::{Line, Span};
 use ratatui::widgets::{Cell, Clear, Paragraph, Row as TableRow, Table, Widget as _, Wrap};
 
-use super::daylight::Sun;
-use super::map::{self, RegionMarker};
-use super::model::{AgentActivity, DashboardModel, DashboardRegion};
-use super::tables::{DashboardRow, TableKind, local_time, longest_wait_ms};
+use super::model::{AgentActivity, DashboardModel};
+use super::tables::{DashboardRow, TableKind, longest_wait_ms};
 use super::ui_state::UiState;
 use crate::output::{DisplayClock, TableCell, Tone, pluralize, printable};
 use crate::time::format_rough;
 
-/// From this width on, the region table is beside the map, in `SIDE_WIDTH` columns.
-const WIDE: u16 = 110;
-const SIDE_WIDTH: u16 = 50;
-/// Lines that must remain for the tables if the map is shown.
-const LISTS_MIN: u16 = 16;
 /// Maximum width of the id column.
 const ID_MAX: usize = 24;
 /// Space between columns.
@@ -34,8 +27,6 @@ const KEYS: &str = "arrows select  Tab next list  Enter details  s sort  / filte
 pub struct Theme {
     /// True if colour is enabled. Colour carries no extra information.
     pub colour: bool,
-    /// True if the terminal supports Unicode.
-    pub unicode: bool,
 }
 
 impl Theme {
@@ -46,14 +37,6 @@ impl Theme {
             (Tone::Bad, true) => Style::new().fg(Color::Red).add_modifier(Modifier::BOLD),
             (Tone::Bad, false) => Style::new().add_modifier(Modifier::BOLD),
             _ => Style::new(),
-        }
-    }
-
-    /// Returns the colours of night and of coastlines.
-    pub fn map_colours(self) -> (Color, Color) {
-        match self.colour {
-            true => (Color::Blue, Color::Green),
-            false => (Color::Reset, Color::Reset),
         }
     }
 }
@@ -116,8 +99,7 @@ impl FrameRenderer<'_> {
         let body = area;
         self.draw_totals(split_top(&mut area, 2), buf);
         split_top(&mut area, 1);
-        let lists = self.draw_map(&mut area, buf);
-        self.draw_tables(area, buf, lists);
+        self.draw_tables(area, buf);
         if stale.is_some() {
             buf.set_style(body, Modifier::DIM);
         }
@@ -240,56 +222,8 @@ impl FrameRenderer<'_> {
         agents.render(area, buf);
     }
 
-    /// Draws the map if it fits, with the region table beside it on wide screens. Returns the
-    /// remaining tables.
-    fn draw_map(&self, area: &mut Rect, buf: &mut Buffer) -> Vec<TableKind> {
-        let wide = area.width >= WIDE;
-        let width = area.width - if wide { SIDE_WIDTH } else { 0 };
-        let height = map::height(width);
-        let all = TableKind::ALL.to_vec();
-        if width < WIDE - SIDE_WIDTH || area.height < height.saturating_add(LISTS_MIN) {
-            return all;
-        }
-        let top = split_top(area, height);
-        split_top(area, 1);
-        map::draw_world_map(
-            buf,
-            Rect { width, ..top },
-            Sun::position_at(self.clock.now_ms),
-            &self.region_markers(),
-            self.theme,
-        );
-        if !wide {
-            return all;
-        }
-        let gap = GAP as u16;
-        let side = Rect::new(top.x + width + gap, top.y, SIDE_WIDTH - gap, height);
-        self.draw_tables(side, buf, vec![TableKind::Regions]);
-        all.into_iter()
-            .filter(|list| *list != TableKind::Regions)
-            .collect()
-    }
-
-    fn region_markers(&self) -> Vec<RegionMarker> {
-        let regions = self.model.regions.iter();
-        let pin = |(id, region): (&String, &DashboardRegion)| {
-            let agents = self.model.agents_by_state(Some(id));
-            let count = |doing| agents.get(&doing).copied().unwrap_or_default();
-            let (ready, busy) = (count(AgentActivity::Ready), count(AgentActivity::Busy));
-            let waiting = self.model.waiting.get(id).copied().unwrap_or_default();
-            let time = local_time(region, self.clock).unwrap_or_default();
-            Some(RegionMarker {
-                place: region.place?,
-                lines: [
-                    format!("{} {time}", printable(id)),
-                    format!("{ready} ready {busy} busy {waiting} wait"),
-                ],
-            })
-        };
-        regions.filter_map(pin).collect()
-    }
-
-    fn draw_tables(&self, mut area: Rect, buf: &mut Buffer, lists: Vec<TableKind>) {
+    fn draw_tables(&self, mut area: Rect, buf: &mut Buffer) {
+        let lists = TableKind::ALL;
         let rows = |list: &TableKind| self.ui.rows(self.model, *list, self.clock);
         let rows: Vec<_> = lists.iter().map(rows).collect();
         // Even an empty table needs a header and a placeholder line.

@@ -431,7 +431,7 @@ fn node_cells(node: &DashboardNode) -> Vec<TableCell> {
 }
 
 /// Returns the region's local weekday and time.
-pub fn local_time(region: &DashboardRegion, clock: &DisplayClock) -> Option<String> {
+fn local_time(region: &DashboardRegion, clock: &DisplayClock) -> Option<String> {
     let at = Timestamp::from_millisecond(clock.now_ms).ok()?;
     let there = at.to_zoned_datetime(region.clock.clone()?);
     Some(there.strftime("%a %H:%M").to_string())

@@ -14,7 +14,7 @@ use super::model::{DashboardModel, DataSource, ModelUpdate, StreamUpdate};
 use super::nodes::NodePoll;
 use super::tables::TableKind;
 use super::ui_state::{Overlay, UiState};
-use super::{buffer_to_text, supports_unicode};
+use super::buffer_to_text;
 use crate::output::DisplayClock;
 
 #[path = "../../../../tests/integration/support/golden.rs"]
@@ -22,11 +22,6 @@ mod golden;
 
 const PLAIN: Theme = Theme {
     colour: false,
-    unicode: true,
-};
-const ASCII: Theme = Theme {
-    colour: false,
-    unicode: false,
 };
 const ENDPOINT: &str = "https://eu.example:7001";
 
@@ -235,18 +230,11 @@ fn draws_a_small_screen() {
 }
 
 #[test]
-fn draws_the_map_and_matches_the_docs() {
+fn draws_a_large_screen_and_matches_the_docs() {
     let frame = frame(&model(), (120, 40), PLAIN);
     assert_golden_frame("120x40", &frame);
     let block = format!("```\n{frame}```\n");
     meridian_local_cluster::assert_doc_section("operate/observability.md", "top", &block);
-}
-
-#[test]
-fn draws_only_ascii_without_unicode() {
-    let frame = frame(&model(), (120, 40), ASCII);
-    assert!(frame.is_ascii(), "{frame}");
-    assert_golden_frame("120x40-ascii", &frame);
 }
 
 #[test]
@@ -316,7 +304,6 @@ fn colour_does_not_change_the_text() {
     let model = model();
     let colour = Theme {
         colour: true,
-        ..PLAIN
     };
     let [plain, coloured] =
         [PLAIN, colour].map(|theme| buffer(&model, &UiState::default(), (120, 40), theme));
@@ -331,8 +318,8 @@ fn colour_does_not_change_the_text() {
 #[test]
 fn slow_draws_at_any_size() {
     let model = model();
-    // The width decides the columns and the size of the map.
-    for width in [0, 1, 2, 9, 40, 59, 60, 61, 79, 80, 109, 110, 111, 250] {
+    // The width decides the columns.
+    for width in [0, 1, 2, 9, 40, 79, 80, 250] {
         for height in [0, 1, 8, 59] {
             frame(&model, (width, height), PLAIN);
         }
@@ -341,12 +328,6 @@ fn slow_draws_at_any_size() {
     // The height decides the lines of each table, at any width.
     for height in 0..60 {
         frame(&model, (40, height), PLAIN);
-    }
-
-    // The smallest map appears within these heights, alone or beside a table.
-    for height in 30..38 {
-        frame(&model, (60, height), PLAIN);
-        frame(&model, (110, height), PLAIN);
     }
 }
 
@@ -414,22 +395,4 @@ fn the_help_fits_a_small_screen() {
     for line in help.lines() {
         assert!(frame.contains(line), "'{line}' is cut: {frame}");
     }
-}
-
-#[test]
-fn detects_unicode_from_the_locale() {
-    let speaks = |given: &'static [(&str, &str)]| {
-        supports_unicode(|name| {
-            let found = given.iter().find(|(known, _)| *known == name);
-            found.map(|(_, value)| (*value).to_owned())
-        })
-    };
-    assert!(speaks(&[("LANG", "de_DE.UTF-8")]));
-    assert!(speaks(&[
-        ("LC_ALL", ""),
-        ("LC_CTYPE", "C.utf8"),
-        ("LANG", "C")
-    ]));
-    assert!(!speaks(&[("LC_ALL", "POSIX"), ("LANG", "en_US.UTF-8")]));
-    assert!(!speaks(&[]));
 }

@@ -44,7 +44,6 @@ LEGEND
   behind 12 entries  replication lag of the node, in log entries and in time
   12s old            the data is stale: its node has no leader or does not
                      respond; other nodes are being tried
-  dots on the map    night
 ";
 
 /// The focus, selections and open page of the dashboard.
