@@ -71,7 +71,8 @@ async fn a_file_in_s3_is_served_swept_and_named_in_the_transcript() {
             .count()
     };
     assert_eq!(count_files(), 2);
-    cli(&format!("chats leave {chat}")).await;
+    let leave = json!({"chatId": chat, "requestId": "leave"}).to_string();
+    curl(&["--json", &leave], "/livechat.v1.VisitorService/LeaveChat").await;
     let swept = tokio::time::timeout(Duration::from_secs(60), async {
         while count_files() == 2 {
             tokio::time::sleep(Duration::from_millis(50)).await;

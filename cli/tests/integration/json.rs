@@ -37,14 +37,14 @@ async fn a_chat_has_one_json_shape() {
     let id = run_line(&node, start).await.trim().to_owned();
 
     // A closed chat does not change between the calls.
-    let left = run_json(&node, &format!("chats leave {id}")).await;
+    let closed = run_json(&node, &format!("chats close {id}")).await;
     let request = json!({ "chatId": id });
     let response = call_supervisor_api(&node, "GetChat", &request).await;
     let chat = &response["chat"];
     assert_eq!(chat["phase"], "CHAT_PHASE_CLOSED", "{response}");
     assert_eq!(chat["topic"], "refund", "{response}");
 
-    assert_eq!(&left, chat);
+    assert_eq!(&closed, chat);
     assert_eq!(&run_json(&node, &format!("chats show {id}")).await, chat);
     assert_eq!(&run_json(&node, "chats list").await[0], chat);
 

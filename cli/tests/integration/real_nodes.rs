@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, Read as _, Write as _};
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::support::real::RealNode;
-use crate::support::{command, err, meridian, out, read_u64, test_config_path};
+use crate::support::{command, err, meridian, out, read_u64, run, test_config_path};
 
 fn parse_json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|e| panic!("{e}: {text}"))
@@ -348,7 +348,11 @@ async fn support_bundle_has_no_personal_data() {
     let id = out(&cli(&[&start[..], &visitor, &["-q"]].concat()).await);
     let id = id.trim();
     cli(&["wait", "queue", "sales", "--for", "empty"]).await;
-    cli(&["chats", "call-back", id, "--phone", "+4722987654"]).await;
+    let details = json!({"requestId": "phone", "chatId": id, "phone": "+4722987654"});
+    let mut curl = Command::new("curl");
+    curl.args(["-sf", "--json", &details.to_string()])
+        .arg(format!("{url}/livechat.v1.VisitorService/SetContactDetails"));
+    assert!(run(curl).await.status.success());
     let away = ["emergency", "close", "--queue", "sales", "--reason"];
     cli(&[&away[..], &["Zelda is ill, 203.0.113.9"]].concat()).await;
     let key = ["keys", "create", "quux-laptop", "--role", "visitor"];

@@ -1,10 +1,9 @@
-//! Visitor and supervisor actions on chats, other than starting, leaving and rating.
+//! Wait estimates, and the actions of supervisors on chats.
 
-use clap::{Args, ValueEnum};
+use clap::Args;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
-use meridian_proto::time::to_timestamp;
 
 use super::chats::{self, StartChatArgs};
 use crate::args::ActorArgs;
@@ -13,48 +12,6 @@ use crate::completers;
 use crate::error::CliError;
 use crate::output::DisplayClock;
 use crate::render::describe_availability;
-use crate::time::parse_timestamp_ms;
-
-/// Arguments of `meridian chats call-back`.
-#[derive(Debug, Args)]
-pub struct CallBackArgs {
-    /// Chat id; the chat must wait for an agent
-    #[arg(add = completers::chat_ids())]
-    chat_id: String,
-    /// A staffed time, such as 2026-12-01T09:00:00Z; without it, the request is withdrawn
-    #[arg(long, value_name = "TIME", value_parser = parse_timestamp_ms)]
-    at: Option<i64>,
-    /// The visitor's phone number, unless the chat has one
-    #[arg(long, value_name = "NUMBER")]
-    phone: Option<String>,
-}
-
-/// A supervision mode.
-#[derive(Clone, Copy, Debug, ValueEnum)]
-#[repr(i32)]
-pub enum SuperviseMode {
-    /// Read the chat, hidden from the visitor
-    Monitor = api::SupervisionMode::Monitor as i32,
-    /// Read the chat and advise its agents, hidden from the visitor
-    Whisper = api::SupervisionMode::Whisper as i32,
-    /// Join the chat visibly
-    Barge = api::SupervisionMode::Barge as i32,
-    /// Stop supervising
-    Off = api::SupervisionMode::Unspecified as i32,
-}
-
-/// Arguments of `meridian chats supervise`.
-#[derive(Debug, Args)]
-pub struct SuperviseArgs {
-    /// Chat id
-    #[arg(add = completers::chat_ids())]
-    chat_id: String,
-    /// Supervision mode
-    #[arg(value_enum)]
-    mode: SuperviseMode,
-    #[command(flatten)]
-    actor: ActorArgs,
-}
 
 /// Arguments of `meridian chats move`.
 #[derive(Debug, Args)]
@@ -172,44 +129,6 @@ pub(super) async fn estimate_wait(
     context.output.print_document(&estimate, || {
         describe_availability(&estimate, &DisplayClock::system())
     })
-}
-
-/// Requests a call-back, or withdraws the request.
-pub(super) async fn request_call_back(
-    context: &Context,
-    args: CallBackArgs,
-) -> Result<(), CliError> {
-    if args.phone.is_some() {
-        let request = api::SetContactDetailsRequest {
-            request_id: new_request_id(),
-            chat_id: args.chat_id.clone(),
-            phone: args.phone,
-            ..Default::default()
-        };
-        let call = context.call(request, VisitorServiceClient::set_contact_details);
-        call.await?;
-    }
-
-    let request = api::RequestCallBackRequest {
-        request_id: new_request_id(),
-        chat_id: args.chat_id,
-        call_back_at: args.at.and_then(to_timestamp),
-    };
-    let call = context.call(request, VisitorServiceClient::request_call_back);
-    let chat_id = call.await?.chat.unwrap_or_default().chat_id;
-    chats::show_changed(context, &chat_id).await
-}
-
-/// Starts, changes or stops the supervision of a chat.
-pub(super) async fn supervise_chat(context: &Context, args: SuperviseArgs) -> Result<(), CliError> {
-    let request = api::SuperviseChatRequest {
-        request_id: new_request_id(),
-        supervisor_id: args.actor.name,
-        chat_id: args.chat_id,
-        mode: args.mode as i32,
-    };
-    let call = context.call(request, SupervisorServiceClient::supervise_chat);
-    chats::print_chat(context, call.await?.chat)
 }
 
 /// Transfers a chat as a supervisor.

@@ -43,34 +43,12 @@ pub enum ChatsCommand {
     Start(StartChatArgs),
     /// Estimate the wait for a new chat, without starting one
     EstimateWait(chat_actions::EstimateWaitArgs),
-    /// Request a call-back as a visitor
-    CallBack(chat_actions::CallBackArgs),
-    /// Monitor, whisper in or join a chat as a supervisor
-    Supervise(chat_actions::SuperviseArgs),
     /// Transfer a chat as a supervisor
     Move(chat_actions::MoveChatArgs),
     /// Close a chat as a supervisor
     Close(chat_actions::CloseChatArgs),
     /// Resolve a chat that was escalated to email or phone
     ResolveEscalation(chat_actions::ResolveEscalationArgs),
-    /// Leave a chat as its visitor
-    Leave {
-        /// Chat id
-        #[arg(add = completers::chat_ids())]
-        chat_id: String,
-    },
-    /// Rate a closed chat as its visitor
-    Rate {
-        /// Chat id
-        #[arg(add = completers::chat_ids())]
-        chat_id: String,
-        /// Rating, from 1 (bad) to 5 (good)
-        #[arg(long, value_parser = clap::value_parser!(u32).range(1..=5))]
-        rating: u32,
-        /// Visitor's comment
-        #[arg(long, default_value = "")]
-        comment: String,
-    },
 }
 
 /// Arguments of `meridian chats list`.
@@ -226,20 +204,12 @@ pub async fn run(context: &Context, command: ChatsCommand) -> Result<(), CliErro
         ChatsCommand::Watch { chat_id } => watch_chat(context, chat_id).await,
         ChatsCommand::Transcript(args) => transcript::export_transcript(context, args).await,
         ChatsCommand::Start(start_args) => start_chat(context, start_args).await,
-        ChatsCommand::Leave { chat_id } => leave_chat(context, chat_id).await,
         ChatsCommand::EstimateWait(args) => chat_actions::estimate_wait(context, args).await,
-        ChatsCommand::CallBack(args) => chat_actions::request_call_back(context, args).await,
-        ChatsCommand::Supervise(args) => chat_actions::supervise_chat(context, args).await,
         ChatsCommand::Move(args) => chat_actions::move_chat(context, args).await,
         ChatsCommand::Close(args) => chat_actions::close_chat(context, args).await,
         ChatsCommand::ResolveEscalation(args) => {
             chat_actions::resolve_escalation(context, args).await
         }
-        ChatsCommand::Rate {
-            chat_id,
-            rating,
-            comment,
-        } => rate_chat(context, chat_id, rating, comment).await,
     }
 }
 
@@ -273,7 +243,7 @@ pub(super) fn print_chat(context: &Context, chat: Option<api::Chat>) -> Result<(
 }
 
 /// Fetches and prints a chat after a visitor's request, whose own response has only visitor fields.
-pub(super) async fn show_changed(context: &Context, chat_id: &str) -> Result<(), CliError> {
+async fn show_changed(context: &Context, chat_id: &str) -> Result<(), CliError> {
     if context.output.only_ids() {
         return context.output.print_text(chat_id);
     }
@@ -360,46 +330,9 @@ async fn start_chat(context: &Context, start: StartChatArgs) -> Result<(), CliEr
         return watch_chat(context, chat_id).await;
     }
     show_changed(context, &chat_id).await?;
-    print_next_steps(context, &chat_id);
-    Ok(())
-}
-
-fn print_next_steps(context: &Context, chat_id: &str) {
     context.output.print_note(&format!(
         "watch it: meridian chats watch {chat_id}\nexplain it: meridian chats explain {chat_id}"
     ));
-}
-
-async fn leave_chat(context: &Context, chat_id: String) -> Result<(), CliError> {
-    let request = api::LeaveChatRequest {
-        request_id: new_request_id(),
-        chat_id,
-    };
-    let call = context.call(request, VisitorServiceClient::leave_chat);
-    let chat_id = call.await?.chat.unwrap_or_default().chat_id;
-    show_changed(context, &chat_id).await?;
-    print_next_steps(context, &chat_id);
-    Ok(())
-}
-
-async fn rate_chat(
-    context: &Context,
-    chat_id: String,
-    rating: u32,
-    comment: String,
-) -> Result<(), CliError> {
-    let request = api::RateChatRequest {
-        request_id: new_request_id(),
-        chat_id: chat_id.clone(),
-        rating,
-        comment,
-        survey: api::SurveyKind::Csat.into(),
-    };
-    let call = context.call(request, VisitorServiceClient::rate_chat);
-    let rated = call.await?;
-
-    context.output.print_document(&rated, || chat_id.clone())?;
-    print_next_steps(context, &chat_id);
     Ok(())
 }
 
