@@ -292,7 +292,7 @@ test_regions() {
 
 test_runbooks() {
   local agent visitors
-  meridian agents work --agent ana --auto --talk 100ms >ana.log 2>&1 &
+  meridian agents work --agent ana --talk 100ms >ana.log 2>&1 &
   agent=$!
   visitors &
   visitors=$!

@@ -276,7 +276,6 @@ async fn an_agent_works_and_signs_off() {
         "work",
         "--agent",
         "ana",
-        "--auto",
         "--token=mkey.ana.secret",
         "--talk",
         "50ms",

@@ -9,7 +9,7 @@ use meridian_local_cluster::{Distance, LocalCluster, NodePlacement};
 use meridian_proto::livechat::v1 as api;
 use meridian_wan_proxy::Geography;
 use rustix::process::{Pid, Signal, kill_process};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::AsyncReadExt as _;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 use tonic::transport::Endpoint;
@@ -68,11 +68,20 @@ impl TeamCluster {
 
     /// Signs Bruno on at node `first`, and accepts the waiting chat.
     async fn accept_chat(&self, first: usize) -> CliProcess {
-        let mut agent = self.spawn_piped("agents work --agent bruno --grace 1m", first);
+        let mut agent = self.spawn_piped("agents work --agent bruno --grace 1m --talk 1h", first);
         agent.wait_for_text("offer of").await;
-        agent.type_keys("accept\n").await;
         agent.wait_for_text("is active").await;
         agent
+    }
+
+    /// Closes the agent's chat and signs them off. Returns their stderr.
+    async fn finish_chat(&self, chat: &str, mut agent: CliProcess) -> String {
+        self.run_cli(&format!("chats close {chat}")).await;
+        agent.wait_for_text("is closed").await;
+
+        let pid = Pid::from_raw(agent.child.id().unwrap().cast_signed());
+        kill_process(pid.unwrap(), Signal::TERM).unwrap();
+        agent.expect_exit(0).await.1
     }
 
     /// Connects to one node, as a member of the staff or else as the visitor.
@@ -98,18 +107,12 @@ struct CliProcess {
 impl CliProcess {
     fn spawn(mut command: Command) -> Self {
         command
-            .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .kill_on_drop(true);
         Self {
             child: command.spawn().unwrap(),
             screen: String::new(),
         }
-    }
-
-    async fn type_keys(&mut self, keys: &str) {
-        let stdin = self.child.stdin.as_mut().unwrap();
-        stdin.write_all(keys.as_bytes()).await.unwrap();
     }
 
     async fn wait_for_text(&mut self, text: &str) {
@@ -131,7 +134,7 @@ impl CliProcess {
         }
     }
 
-    /// Ends the input and checks the exit code. Returns the lines without their times, and stderr.
+    /// Checks the exit code. Returns the lines without their times, and stderr.
     async fn expect_exit(self, code: i32) -> (Vec<String>, String) {
         let done = timeout(PATIENCE, self.child.wait_with_output())
             .await
@@ -177,7 +180,7 @@ async fn talk_while_the_leader_gets(signal: Signal) {
     }
 
     agent.wait_for_text(", 1 open chat").await;
-    let notes = finish_chat(agent).await;
+    let notes = cluster.finish_chat(&chat, agent).await;
     assert!(notes.contains("opening it again"), "{notes}");
 
     let (lines, _) = watcher.expect_exit(0).await;
@@ -186,14 +189,6 @@ async fn talk_while_the_leader_gets(signal: Signal) {
         .filter_map(|line| Some(line.split_once(" visitor: ")?.1));
     assert_eq!(texts.skip(1).collect::<Vec<_>>(), questions);
     assert_eq!(lines[lines.len() - 2], "#19 the chat closed");
-}
-
-/// Ends the agent's chat and signs off. Returns stderr.
-async fn finish_chat(mut agent: CliProcess) -> String {
-    agent.type_keys("end\n").await;
-    agent.wait_for_text("is closed").await;
-    agent.type_keys("off\n").await;
-    agent.expect_exit(0).await.1
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -227,7 +222,7 @@ async fn watch_prints_messages_notes_and_removals() {
     late.wait_for_text("#4 visitor: (removed)").await;
 
     bruno.send_text(Public, "goodbye").await.unwrap();
-    finish_chat(agent).await;
+    cluster.finish_chat(&chat, agent).await;
     let (lines, _) = watcher.expect_exit(0).await;
     for entry in [
         "#2 Bruno joined",
@@ -249,11 +244,7 @@ async fn a_new_session_takes_the_chat_over() {
     let chat = cluster.start_chat().await;
     let first = cluster.accept_chat(0).await;
 
-    let mut second = cluster.spawn_piped("agents work --agent bruno", 0);
+    let mut second = cluster.spawn_piped("agents work --agent bruno --talk 1h", 0);
     second.wait_for_text(", 1 open chat").await;
     assert!(first.expect_exit(1).await.1.contains("took over"));
-
-    second.type_keys("transfer --queue support\n").await;
-    let mut watcher = cluster.spawn_piped(&format!("chats watch {chat}"), 0);
-    watcher.wait_for_text("#3 Bruno handed the chat over").await;
 }

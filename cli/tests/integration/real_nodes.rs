@@ -1,10 +1,11 @@
 //! Runs the CLI against a real node.
 
 use std::collections::BTreeMap;
-use std::io::{BufRead as _, Read as _, Write as _};
-use std::process::{Command, Stdio};
+use std::io::{BufRead as _, Read as _};
+use std::process::Command;
 use std::time::Duration;
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use crate::support::real::RealNode;
@@ -237,9 +238,9 @@ async fn agent_can_accept_a_requeued_chat() {
     let member = format!("1=eu-west@{}", node.peer);
     cli(&["cluster", "init", "--member", &member]).await;
     cli(&["apply", "-f", &test_config_path()]).await;
-    let mut agent = command(&[&["agents", "work", "--agent", "bruno"], &common[..]].concat());
-    let mut agent = agent.stdin(Stdio::piped()).spawn().unwrap();
-    let (mut keys, stdout) = (agent.stdin.take().unwrap(), agent.stdout.take().unwrap());
+    let work = ["agents", "work", "--agent", "bruno", "--talk", "1h"];
+    let mut agent = command(&[&work[..], &common[..]].concat()).spawn().unwrap();
+    let stdout = agent.stdout.take().unwrap();
     let (sender, mut lines) = tokio::sync::mpsc::unbounded_channel();
     std::thread::spawn(move || {
         let lines = std::io::BufReader::new(stdout).lines();
@@ -264,12 +265,11 @@ async fn agent_can_accept_a_requeued_chat() {
     let chat = cli(&[&start[..], &["pt-BR"]].concat()).await;
     for _ in 0..2 {
         wait_for_line(&format!("offer of {chat}")).await;
-        keys.write_all(b"accept\n").unwrap();
         wait_for_line(&format!("chat {chat} is active")).await;
         // A supervisor moves the chat back to the queue, where this agent is the only one.
         cli(&["chats", "move", &chat, "--queue", "support"]).await;
     }
-    keys.write_all(b"off\n").unwrap();
+    kill_process(Pid::from_child(&agent), Signal::TERM).unwrap();
     wait_for_line("signed off").await;
     agent.wait().unwrap();
 }

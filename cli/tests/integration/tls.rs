@@ -251,7 +251,6 @@ async fn slow_routes_chats_during_certificate_rotation() {
         "work",
         "--agent",
         "bruno",
-        "--auto",
         "--endpoint",
         &urls,
     ]);

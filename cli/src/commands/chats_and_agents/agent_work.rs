@@ -1,4 +1,4 @@
-//! `meridian agents work`: runs one agent session, to test routing manually.
+//! `meridian agents work`: runs an agent that accepts every offer, to test routing.
 
 use std::time::Duration;
 
@@ -7,9 +7,8 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::server_message::Event;
 use serde_json::json;
 
-use super::agent_session::repl::{self, ReplInput};
-use super::agent_session::{AgentConsole, AgentSession, OfferPolicy};
-use crate::commands::{Context, stdin, stop_signal};
+use super::agent_session::{AgentConsole, AgentSession};
+use crate::commands::{Context, stop_signal};
 use crate::completers;
 use crate::error::{CliError, code_name};
 use crate::output::{DisplayClock, pluralize, printable};
@@ -22,12 +21,8 @@ pub struct AgentWorkArgs {
     /// Agent to sign on as
     #[arg(long, value_name = "ID", add = completers::agent_ids())]
     agent: String,
-    /// Accept each offer, talk, end the chat and finish its wrap-up
-    #[arg(long)]
-    auto: bool,
-    /// Duration of each chat with --auto
+    /// Duration of each chat
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration)]
-    #[arg(requires = "auto")]
     talk: Duration,
     /// Take chats off shift too
     #[arg(long)]
@@ -37,21 +32,15 @@ pub struct AgentWorkArgs {
     grace: Duration,
 }
 
-/// Runs the session until the agent signs off.
+/// Runs the session until a stop signal.
 ///
 /// # Errors
 /// Fails if the first attempt reaches no node, the agent is rejected, or another session takes
 /// over.
 pub async fn run(context: &Context, work: AgentWorkArgs) -> Result<(), CliError> {
     let grace_ms = u32::try_from(work.grace.as_millis()).unwrap_or(u32::MAX);
-    let policy = if work.auto {
-        OfferPolicy::Auto(work.talk)
-    } else {
-        OfferPolicy::Manual
-    };
-    let console = AgentConsole::new(&work.agent, policy, work.overtime);
+    let console = AgentConsole::new(&work.agent, work.talk, work.overtime);
 
-    let mut typed = stdin::spawn_line_reader(!work.auto);
     let mut session = AgentSession::sign_on(context, console, grace_ms).await?;
     let mut stopped = std::pin::pin!(stop_signal());
     loop {
@@ -62,15 +51,6 @@ pub async fn run(context: &Context, work: AgentWorkArgs) -> Result<(), CliError>
                 }
                 // Signing off needs a stream, so the session expires with its grace period.
                 return Err(signal);
-            }
-            // The session continues after stdin ends.
-            Some(line) = typed.recv() => {
-                match repl::parse_line(&line, &session.open_chats()) {
-                    ReplInput::Nothing => {}
-                    ReplInput::Send(action) => session.send_action(*action).await,
-                    ReplInput::Print(text) => context.output.print_note(&text),
-                    ReplInput::SignOff => break,
-                }
             }
             event = session.next_event() => print_server_event(context, event?)?,
         }
@@ -120,12 +100,6 @@ fn describe_event(event: &Event) -> Option<String> {
             format!("{}, {}", summarize_chat(chat), describe_for_agent(chat))
         }
         Event::Chat(chat) => summarize_chat(chat),
-        Event::State(agent) if agent.presence() == api::Presence::NotResponding => {
-            format!(
-                "{}; type `available` to take chats again",
-                summarize_agent(agent)
-            )
-        }
         Event::State(agent) => summarize_agent(agent),
         Event::Fenced(fenced) => format!("session {} took over", fenced.epoch),
     })

@@ -44,10 +44,10 @@ enum AgentsSubcommand {
     Uninvite(accounts::UninviteArgs),
     /// Show the chats an agent would be offered after signing on now
     WhatIf(what_if::WhatIfArgs),
-    /// Sign on as an agent and handle chats, for manual testing
+    /// Sign on as an agent and accept every offer, for testing
     ///
-    /// Prints each offer. Without --auto, it reads commands from standard input; type `help` to
-    /// list them. Ctrl-C or SIGTERM signs off. To write to a visitor, use the desk.
+    /// Prints each offer, and ends each chat after --talk. Ctrl-C or SIGTERM signs off. To write to
+    /// a visitor, use the desk.
     Work(agent_work::AgentWorkArgs),
 }
 

@@ -28,10 +28,10 @@ pub struct MoveChatArgs {
     note: String,
 }
 
-/// The destination of a transfer or an assist request.
+/// The destination of a transfer.
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
-pub struct DestinationArgs {
+struct DestinationArgs {
     /// Route to this queue
     #[arg(long, value_name = "ID", add = completers::queue_ids())]
     queue: Option<String>,
@@ -48,7 +48,7 @@ pub struct DestinationArgs {
 
 impl DestinationArgs {
     /// Converts the options to the API message.
-    pub(super) fn into_proto(self) -> api::Destination {
+    fn into_proto(self) -> api::Destination {
         use api::destination::To;
         let to = if let Some(queue) = self.queue {
             To::QueueId(queue)

@@ -1,6 +1,5 @@
 //! The session of `meridian agents work`.
 
-pub mod repl;
 mod state;
 mod stream;
 
@@ -10,8 +9,7 @@ use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::server_message::Event;
 use tokio::time::{Instant, sleep_until};
 
-use self::repl::ReplChats;
-pub use self::state::{AgentConsole, OfferPolicy};
+pub use self::state::AgentConsole;
 use self::stream::AgentSessionStream;
 use crate::commands::Context;
 use crate::error::CliError;
@@ -40,11 +38,6 @@ impl<'a> AgentSession<'a> {
         })
     }
 
-    /// Returns the chats that a typed command can refer to.
-    pub fn open_chats(&self) -> ReplChats {
-        self.console.open_chats()
-    }
-
     /// Runs the session until its next event, and applies that event. Cancel safe.
     pub async fn next_event(&mut self) -> Result<Event, CliError> {
         loop {
@@ -65,12 +58,6 @@ impl<'a> AgentSession<'a> {
                 return Ok(event);
             }
         }
-    }
-
-    /// Sends an action now, or after the stream has reconnected.
-    pub async fn send_action(&mut self, action: Action) {
-        self.unsent.push_back(action);
-        self.send_unsent().await;
     }
 
     async fn send_unsent(&mut self) {

@@ -1,4 +1,4 @@
-//! Tracks an agent's offers and chats, and decides the next actions, without any I/O.
+//! Decides an agent's next actions, without any I/O.
 
 #[cfg(test)]
 mod tests;
@@ -12,59 +12,26 @@ use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::{ChatPhase, Presence};
 use tokio::time::Instant;
 
-use super::repl::ReplChats;
-
-/// The way that a session answers offers.
-#[derive(Debug, PartialEq)]
-pub enum OfferPolicy {
-    /// The user answers every offer.
-    Manual,
-    /// Accepts every offer, ends the chat after this time, and finishes its wrap-up.
-    Auto(Duration),
-}
-
-/// The state of an agent's session.
+/// The state of a session that accepts every offer, ends each chat and finishes its wrap-up.
 #[derive(Debug)]
 pub struct AgentConsole {
     pub agent_id: String,
-    policy: OfferPolicy,
+    /// The duration of each chat.
+    talk: Duration,
     overtime: bool,
-    /// Open offers, oldest first.
-    offers: Vec<api::AcceptOffer>,
-    /// The agent's chats and assists that are active or in wrap-up.
-    chats: BTreeMap<String, api::Chat>,
-    /// The time at which [`OfferPolicy::Auto`] ends each chat.
+    /// The time at which each active chat ends.
     end_times: BTreeMap<String, Instant>,
 }
 
 impl AgentConsole {
     /// Creates the state of a new session. With `overtime` the agent takes chats off shift too.
-    pub fn new(agent_id: &str, policy: OfferPolicy, overtime: bool) -> Self {
+    pub fn new(agent_id: &str, talk: Duration, overtime: bool) -> Self {
         Self {
             agent_id: agent_id.to_owned(),
-            policy,
+            talk,
             overtime,
-            offers: Vec::new(),
-            chats: BTreeMap::new(),
             end_times: BTreeMap::new(),
         }
-    }
-
-    /// Returns the chats that a typed command can refer to.
-    pub fn open_chats(&self) -> ReplChats {
-        let mut open = ReplChats::default();
-        for (id, chat) in &self.chats {
-            if chat.phase() == ChatPhase::Active {
-                open.active.push(id.clone());
-            }
-            if chat.phase() == ChatPhase::WrapUp {
-                open.wrap_up.push(id.clone());
-            }
-        }
-
-        let offers = self.offers.iter();
-        open.offered = offers.map(|o| (o.chat_id.clone(), o.assignment)).collect();
-        open
     }
 
     /// Applies an event and returns the actions to send.
@@ -72,10 +39,9 @@ impl AgentConsole {
         let mut actions = Vec::new();
         match event {
             Event::Welcome(welcome) => return self.handle_welcome(welcome, now),
-            Event::Offer(offer) => actions.extend(self.track_offer(offer)),
-            Event::OfferWithdrawn(offer) => self.forget_offer(&offer.chat_id),
+            Event::Offer(offer) => actions.extend(accept_offer(offer)),
             Event::Chat(chat) => actions.extend(self.track_chat(chat, now)),
-            Event::Reply(_) | Event::State(_) | Event::Fenced(_) => {}
+            Event::OfferWithdrawn(_) | Event::Reply(_) | Event::State(_) | Event::Fenced(_) => {}
         }
         actions
     }
@@ -93,9 +59,6 @@ impl AgentConsole {
     }
 
     fn handle_welcome(&mut self, welcome: &api::Welcome, now: Instant) -> Vec<Action> {
-        self.offers.clear();
-        self.chats.clear();
-
         let chats = welcome.chats.iter();
         let mut actions: Vec<_> = chats.filter_map(|c| self.track_chat(c, now)).collect();
 
@@ -111,47 +74,23 @@ impl AgentConsole {
         actions
     }
 
-    fn track_offer(&mut self, offer: &api::Offer) -> Option<Action> {
-        let chat = offer.chat.as_ref()?;
-        let accept = api::AcceptOffer {
-            chat_id: chat.chat_id.clone(),
-            assignment: offer.assignment,
-        };
-        self.forget_offer(&chat.chat_id);
-        self.offers.push(accept.clone());
-
-        matches!(self.policy, OfferPolicy::Auto(_)).then_some(Action::AcceptOffer(accept))
-    }
-
-    fn forget_offer(&mut self, chat_id: &str) {
-        self.offers.retain(|offer| offer.chat_id != chat_id);
-    }
-
     fn track_chat(&mut self, chat: &api::Chat, now: Instant) -> Option<Action> {
-        // A transferred chat may be offered to this agent again. `OfferWithdrawn` ends that offer.
-        if chat.phase() != ChatPhase::Offered {
-            self.forget_offer(&chat.chat_id);
-        }
-
-        let is_open = matches!(chat.phase(), ChatPhase::Active | ChatPhase::WrapUp);
-        if !is_open || chat.agent_id != self.agent_id {
-            self.chats.remove(&chat.chat_id);
-            self.end_times.remove(&chat.chat_id);
+        let chat_id = chat.chat_id.clone();
+        let is_own = chat.agent_id == self.agent_id;
+        if is_own && chat.phase() == ChatPhase::Active {
+            self.end_times.entry(chat_id).or_insert(now + self.talk);
             return None;
         }
 
-        let chat_id = chat.chat_id.clone();
-        self.chats.insert(chat_id.clone(), chat.clone());
-        match self.policy {
-            OfferPolicy::Manual => {}
-            OfferPolicy::Auto(_) if chat.phase() == ChatPhase::WrapUp => {
-                self.end_times.remove(&chat_id);
-                return Some(Action::FinishWrapUp(api::FinishWrapUp { chat_id }));
-            }
-            OfferPolicy::Auto(talk) => {
-                self.end_times.entry(chat_id).or_insert(now + talk);
-            }
-        }
-        None
+        self.end_times.remove(&chat_id);
+        let needs_wrap_up = is_own && chat.phase() == ChatPhase::WrapUp;
+        needs_wrap_up.then_some(Action::FinishWrapUp(api::FinishWrapUp { chat_id }))
     }
+}
+
+fn accept_offer(offer: &api::Offer) -> Option<Action> {
+    Some(Action::AcceptOffer(api::AcceptOffer {
+        chat_id: offer.chat.as_ref()?.chat_id.clone(),
+        assignment: offer.assignment,
+    }))
 }

@@ -1,7 +1,4 @@
-use super::super::repl::{ReplInput, parse_line};
 use super::*;
-
-const AUTO: OfferPolicy = OfferPolicy::Auto(Duration::from_secs(5));
 
 fn chat_in_phase(phase: api::ChatPhase) -> api::Chat {
     api::Chat {
@@ -11,14 +8,14 @@ fn chat_in_phase(phase: api::ChatPhase) -> api::Chat {
     }
 }
 
-fn new_console(policy: OfferPolicy) -> AgentConsole {
+fn new_console() -> AgentConsole {
     // The agent's id is empty, as in the chats of these tests.
-    AgentConsole::new("", policy, false)
+    AgentConsole::new("", Duration::from_secs(5), false)
 }
 
 #[test]
-fn auto_mode_completes_a_chat() {
-    let mut console = new_console(AUTO);
+fn completes_a_chat() {
+    let mut console = new_console();
     let now = Instant::now();
     let welcome = Event::Welcome(api::Welcome {
         epoch: 7,
@@ -57,61 +54,8 @@ fn auto_mode_completes_a_chat() {
 }
 
 #[test]
-fn manual_mode_sends_nothing() {
-    let mut console = new_console(OfferPolicy::Manual);
-    let now = Instant::now();
-    let offer = Event::Offer(api::Offer {
-        chat: Some(chat_in_phase(api::ChatPhase::Offered)),
-        ..Default::default()
-    });
-    assert!(console.handle_event(&offer, now).is_empty());
-    assert!(
-        console
-            .handle_event(&Event::Chat(chat_in_phase(api::ChatPhase::Active)), now)
-            .is_empty()
-    );
-    assert_eq!(console.next_end(), None);
-}
-
-#[test]
-fn a_chat_that_comes_back_can_be_accepted() {
-    let mut console = new_console(OfferPolicy::Manual);
-    console.handle_event(
-        &Event::Chat(chat_in_phase(api::ChatPhase::Active)),
-        Instant::now(),
-    );
-    console.handle_event(
-        &Event::Offer(api::Offer {
-            chat: Some(chat_in_phase(api::ChatPhase::Offered)),
-            assignment: 2,
-            ..Default::default()
-        }),
-        Instant::now(),
-    );
-    // The node also sends an update for the chat that the agent had.
-    console.handle_event(
-        &Event::Chat(chat_in_phase(api::ChatPhase::Offered)),
-        Instant::now(),
-    );
-    let ReplInput::Send(action) = parse_line("accept", &console.open_chats()) else {
-        panic!("the offer is forgotten");
-    };
-    let (chat_id, assignment) = ("c".to_owned(), 2);
-    let accept = api::AcceptOffer {
-        chat_id,
-        assignment,
-    };
-    assert_eq!(*action, Action::AcceptOffer(accept));
-    console.handle_event(
-        &Event::Chat(chat_in_phase(api::ChatPhase::Active)),
-        Instant::now(),
-    );
-    assert!(console.open_chats().offered.is_empty());
-}
-
-#[test]
 fn resumed_session_keeps_presence_and_chats() {
-    let mut console = new_console(AUTO);
+    let mut console = new_console();
     let now = Instant::now();
     let presence = api::Presence::Available as i32;
     let welcome = Event::Welcome(api::Welcome {
@@ -128,13 +72,12 @@ fn resumed_session_keeps_presence_and_chats() {
 
 #[test]
 fn forgets_a_chat_that_another_agent_took_over() {
-    let mut console = new_console(AUTO);
+    let mut console = new_console();
     let mut chat = chat_in_phase(api::ChatPhase::Active);
     console.handle_event(&Event::Chat(chat.clone()), Instant::now());
 
     chat.agent_id = "ben".to_owned();
     console.handle_event(&Event::Chat(chat), Instant::now());
 
-    assert!(console.open_chats().active.is_empty());
     assert_eq!(console.next_end(), None);
 }
