@@ -40,7 +40,6 @@ pub struct ActorArgs {
     #[arg(
         id = "actor",
         long,
-        alias = "as",
         value_name = "NAME",
         env = "USER",
         default_value = "meridian-cli"

@@ -81,10 +81,6 @@ pub(super) fn read_phase(p: Option<log::Phase>) -> CodecResult<Phase> {
             reference: t.reference,
             due: t.due,
         },
-        In::DeferredDue(due) => Phase::Deferred {
-            due,
-            why: DeferralReason::MaxWait,
-        },
         In::Deferred(d) => Phase::Deferred {
             due: d.due,
             why: require_field(DeferralReason::from_repr(d.reason as usize), "phase.reason")?,
