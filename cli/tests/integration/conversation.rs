@@ -106,9 +106,7 @@ struct CliProcess {
 
 impl CliProcess {
     fn spawn(mut command: Command) -> Self {
-        command
-            .stdout(Stdio::piped())
-            .kill_on_drop(true);
+        command.stdout(Stdio::piped()).kill_on_drop(true);
         Self {
             child: command.spawn().unwrap(),
             screen: String::new(),
@@ -241,7 +239,7 @@ async fn watch_prints_messages_notes_and_removals() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_session_takes_the_chat_over() {
     let cluster = TeamCluster::start(&["eu"]).await;
-    let chat = cluster.start_chat().await;
+    cluster.start_chat().await;
     let first = cluster.accept_chat(0).await;
 
     let mut second = cluster.spawn_piped("agents work --agent bruno --talk 1h", 0);

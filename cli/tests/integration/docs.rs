@@ -113,10 +113,7 @@ const COMMANDS_TESTED_ELSEWHERE: &[(&str, &str)] = &[
     ("kubectl --namespace meridian wait", NOT_RUN),
 ];
 /// Commands whose exit code 1 reports findings, not a failure.
-const REPORT_FINDINGS: [&str; 2] = [
-    "meridian doctor",
-    "meridian coverage gaps",
-];
+const REPORT_FINDINGS: [&str; 2] = ["meridian doctor", "meridian coverage gaps"];
 /// Commands that prompt for confirmation.
 const NEED_CONFIRMATION: [&str; 5] = [
     "meridian cluster members delete",

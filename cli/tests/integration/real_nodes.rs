@@ -351,7 +351,9 @@ async fn support_bundle_has_no_personal_data() {
     let details = json!({"requestId": "phone", "chatId": id, "phone": "+4722987654"});
     let mut curl = Command::new("curl");
     curl.args(["-sf", "--json", &details.to_string()])
-        .arg(format!("{url}/livechat.v1.VisitorService/SetContactDetails"));
+        .arg(format!(
+            "{url}/livechat.v1.VisitorService/SetContactDetails"
+        ));
     assert!(run(curl).await.status.success());
     let away = ["emergency", "close", "--queue", "sales", "--reason"];
     cli(&[&away[..], &["Zelda is ill, 203.0.113.9"]].concat()).await;

@@ -202,11 +202,7 @@ async fn import_writes_a_config_file() {
     let (_dir, source) = schedule_file("Europe/Lisbon", SPLIT_SHIFTS);
     let output = import(&source).await;
     assert_eq!(output.status.code(), Some(0), "{}", err(&output));
-    assert!(
-        err(&output).ends_with("2 holidays\n"),
-        "{}",
-        err(&output)
-    );
+    assert!(err(&output).ends_with("2 holidays\n"), "{}", err(&output));
     let comments = "# 2026-12-25 Christmas\n# 2027-12-25 Christmas\n";
     assert!(
         out(&output).starts_with(&format!("{comments}schedules:\n- id: office\n")),
@@ -286,13 +282,13 @@ async fn files_of_calendar_programs_are_read_with_notes() {
     };
     let (closed, notes) = preview("windows-zone.ics", "Europe/London", "2027-03-22", "9").await;
     assert_eq!(closed, ["2027-03-29 Mon - - - holiday: Easter Monday"]);
-    assert!(notes.starts_with("windows-zone.ics: line 21: skipped 'Training'"), "{notes}");
+    assert!(
+        notes.starts_with("windows-zone.ics: line 21: skipped 'Training'"),
+        "{notes}"
+    );
     let (closed, notes) = preview("odd-newline.ics", "Europe/Berlin", "2027-05-03", "4").await;
     assert_eq!(closed.len(), 3, "{closed:?}");
-    assert_eq!(
-        notes,
-        ""
-    );
+    assert_eq!(notes, "");
     let zone = "America/New_York";
     let (closed, notes) = preview("observance.ics", zone, "2027-03-17", "90").await;
     assert_eq!(closed, ["2027-05-31 Mon - - - holiday: Memorial Day"]);

@@ -246,14 +246,7 @@ async fn slow_routes_chats_during_certificate_rotation() {
 
     let [ca, cert, key] = ["ca.pem", "ana.pem", "ana.key"].map(|f| certs.path(f));
     let mut agent = Command::new(env!("CARGO_BIN_EXE_meridian"));
-    agent.args([
-        "agents",
-        "work",
-        "--agent",
-        "bruno",
-        "--endpoint",
-        &urls,
-    ]);
+    agent.args(["agents", "work", "--agent", "bruno", "--endpoint", &urls]);
     agent
         .arg("--ca")
         .arg(&ca)

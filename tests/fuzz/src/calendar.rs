@@ -7,8 +7,7 @@ use jiff::civil::{Date, Time, Weekday};
 use meridian_calendar::ical::{IcalError, holidays_from};
 use meridian_calendar::preview::{clock_changes, preview_days, total_open_ms};
 use meridian_calendar::{
-    CalendarError, ClosedPeriod, Span, WeeklyPlan, WeeklyShift,
-    WorkingHours, zone,
+    CalendarError, ClosedPeriod, Span, WeeklyPlan, WeeklyShift, WorkingHours, zone,
 };
 use meridian_cli::config_file::calendar::parse_schedule;
 use meridian_proto::livechat::v1 as api;

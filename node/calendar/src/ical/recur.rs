@@ -40,7 +40,7 @@ impl YearlyRule {
             match part.split_once('=')? {
                 ("FREQ", "YEARLY") | ("INTERVAL", "1") | ("WKST", _) => {}
                 ("BYMONTH", month) => rule.month = month.parse().ok()?,
-                ("BYMONTHDAY", day) => rule.day = day.parse().ok().filter(|day| *day > 0)?,
+                ("BYMONTHDAY", day) => rule.day = day.parse::<i8>().ok().filter(|day| *day > 0)?,
                 ("BYDAY", weekday) => rule.weekday = Some(parse_weekday(weekday)?),
                 ("COUNT", count) => rule.count = count.parse().ok()?,
                 ("UNTIL", until) => rule.until = parse_date(until)?,

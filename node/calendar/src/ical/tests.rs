@@ -136,9 +136,18 @@ fn an_unreadable_event_becomes_a_note() {
         ("DTSTART:20270101\nDURATION:a day", InvalidDate),
         ("DTSTART;TZID=\"a:b\":20270101T090000", Timed),
         ("DTSTART:20270101\nRRULE:FREQ=WEEKLY", UnsupportedRule),
-        ("DTSTART:20270101\nRRULE:FREQ=YEARLY;INTERVAL=2", UnsupportedRule),
-        ("DTSTART:20270101\nRRULE:FREQ=YEARLY;BYDAY=20MO", UnsupportedRule),
-        ("DTSTART:20270101\nRRULE:FREQ=YEARLY;BYMONTH=1;BYDAY=éU", UnsupportedRule),
+        (
+            "DTSTART:20270101\nRRULE:FREQ=YEARLY;INTERVAL=2",
+            UnsupportedRule,
+        ),
+        (
+            "DTSTART:20270101\nRRULE:FREQ=YEARLY;BYDAY=20MO",
+            UnsupportedRule,
+        ),
+        (
+            "DTSTART:20270101\nRRULE:FREQ=YEARLY;BYMONTH=1;BYDAY=éU",
+            UnsupportedRule,
+        ),
     ] {
         let event = format!("SUMMARY:Odd\n{properties}");
         let imported = import_events(&["DTSTART:20270104\nSUMMARY:Holiday", &event]);
@@ -162,7 +171,8 @@ fn events_that_do_not_matter_are_not_reported() {
 
 #[test]
 fn ignores_the_properties_of_an_alarm() {
-    let event = "BEGIN:VALARM\nDURATION:P3D\nSUMMARY:Ring\nEND:VALARM\nDTSTART:20270101\nSUMMARY:New Year";
+    let event =
+        "BEGIN:VALARM\nDURATION:P3D\nSUMMARY:Ring\nEND:VALARM\nDTSTART:20270101\nSUMMARY:New Year";
     assert_eq!(dates(&[event]), ["2027-01-01 New Year"]);
 }
 
@@ -189,11 +199,12 @@ fn files_of_calendar_programs() {
         imported.dates,
         [(date("2027-03-29"), "Easter Monday".to_owned())]
     );
-    assert_eq!(list_skipped(&imported), [("Training", SkipReason::UnsupportedRule)]);
-
-    let newline = import(
-        include_str!("../../testdata/odd-newline.ics"),
+    assert_eq!(
+        list_skipped(&imported),
+        [("Training", SkipReason::UnsupportedRule)]
     );
+
+    let newline = import(include_str!("../../testdata/odd-newline.ics"));
     let days: Vec<_> = newline.dates.iter().map(|(date, _)| *date).collect();
     assert_eq!(days, ["2027-05-03", "2027-05-04", "2027-05-05"].map(date));
     assert!(newline.notes.is_empty());
@@ -201,14 +212,15 @@ fn files_of_calendar_programs() {
 
 #[test]
 fn observances_and_free_events_stay_open_and_are_listed() {
-    let google = import(
-        include_str!("../../testdata/observance.ics"),
-    );
+    let google = import(include_str!("../../testdata/observance.ics"));
     assert_eq!(
         google.dates,
         [(date("2027-05-31"), "Memorial Day".to_owned())]
     );
-    assert_eq!(list_skipped(&google), [("St. Patrick's Day", SkipReason::Observance)]);
+    assert_eq!(
+        list_skipped(&google),
+        [("St. Patrick's Day", SkipReason::Observance)]
+    );
 
     let german = import_events(&[
         "UID:20270101_a@google.com\nDTSTART;VALUE=DATE:20270101\nSUMMARY:Neujahr\nTRANSP:TRANSPARENT\nDESCRIPTION:Gesetzlicher Feiertag",
@@ -216,5 +228,11 @@ fn observances_and_free_events_stay_open_and_are_listed() {
         "UID:e\nDTSTART;VALUE=DATE:20271225\nDTEND;VALUE=DATE:20271227\nSUMMARY:Christmas\nTRANSP:TRANSPARENT",
     ]);
     assert_eq!(german.dates, [(date("2027-01-01"), "Neujahr".to_owned())]);
-    assert_eq!(list_skipped(&german), [("Valentinstag", SkipReason::Observance), ("Christmas", SkipReason::Free)]);
+    assert_eq!(
+        list_skipped(&german),
+        [
+            ("Valentinstag", SkipReason::Observance),
+            ("Christmas", SkipReason::Free)
+        ]
+    );
 }

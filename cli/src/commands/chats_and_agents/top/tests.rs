@@ -9,20 +9,18 @@ use ratatui::crossterm::event::{KeyCode, KeyEvent};
 use ratatui::layout::Rect;
 use ratatui::style::Color;
 
+use super::buffer_to_text;
 use super::draw::{Theme, draw_frame};
 use super::model::{DashboardModel, DataSource, ModelUpdate, StreamUpdate};
 use super::nodes::NodePoll;
 use super::tables::TableKind;
 use super::ui_state::{Overlay, UiState};
-use super::buffer_to_text;
 use crate::output::DisplayClock;
 
 #[path = "../../../../tests/integration/support/golden.rs"]
 mod golden;
 
-const PLAIN: Theme = Theme {
-    colour: false,
-};
+const PLAIN: Theme = Theme { colour: false };
 const ENDPOINT: &str = "https://eu.example:7001";
 
 fn fixed_clock() -> DisplayClock {
@@ -302,9 +300,7 @@ fn draws_an_empty_cluster() {
 #[test]
 fn colour_does_not_change_the_text() {
     let model = model();
-    let colour = Theme {
-        colour: true,
-    };
+    let colour = Theme { colour: true };
     let [plain, coloured] =
         [PLAIN, colour].map(|theme| buffer(&model, &UiState::default(), (120, 40), theme));
     assert_eq!(buffer_to_text(&plain), buffer_to_text(&coloured));
