@@ -50,12 +50,17 @@ impl Trial {
         self.addresses[name].as_str().expect(name)
     }
 
-    /// Runs a command with the key in the named address.
-    fn run_as(&self, name: &str, line: &str) -> Output {
+    /// Returns a command with the key in the named address.
+    fn command_as(&self, name: &str, line: &str) -> Command {
         let token = self.address(name).rsplit("#key=").next().unwrap();
         let mut command = command(&line.split(' ').collect::<Vec<_>>());
         command.args(["--endpoint", self.address("endpoint"), "--token", token]);
-        command.output().unwrap()
+        command
+    }
+
+    /// Runs a command with the key in the named address.
+    fn run_as(&self, name: &str, line: &str) -> Output {
+        self.command_as(name, line).output().unwrap()
     }
 
     /// Runs a command as the operator, and returns its output.
@@ -261,19 +266,24 @@ fn the_example_agent_can_answer_any_language() {
     let temporary = tempfile::tempdir().unwrap();
     let trial = Trial::start(temporary.path(), "");
     // Only the absent supervisor speaks Chinese, and nobody speaks Finnish.
-    for language in ["zh-CN", "fi"] {
+    let chats = ["zh-CN", "fi"].map(|language| {
         trial.operate(&format!(
-            "chats start --queue support --language {language}"
-        ));
-    }
+            "chats start --queue support --language {language} -q"
+        ))
+    });
 
-    let outcome = trial.operate("agents what-if ana -o json");
-    let outcome: serde_json::Value = serde_json::from_str(&outcome).unwrap();
-    assert_eq!(
-        outcome["offered"].as_array().map(Vec::len),
-        Some(2),
-        "{outcome}"
-    );
+    let work = "agents work --agent ana --talk 1h";
+    let mut agent = trial.command_as("token", work).spawn().unwrap();
+    let waits = chats.map(|id| {
+        let line = format!("wait chat {} --for accepted --timeout 1m", id.trim());
+        trial.run_as("token", &line)
+    });
+    agent.kill().unwrap();
+    agent.wait().unwrap();
+
+    for wait in waits {
+        assert!(wait.status.success(), "{}", err(&wait));
+    }
 }
 
 #[test]

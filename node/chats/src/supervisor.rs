@@ -28,11 +28,11 @@ use meridian_proto::livechat::v1::supervisor_service_server::{
 use meridian_proto::livechat::v1::{self, *};
 use meridian_proto::time::to_timestamp;
 use meridian_routing::command::Command;
-use meridian_routing::explain::what_if::WaitExplanation;
+use meridian_routing::explain::wait::WaitExplanation;
 use meridian_routing::ids::*;
 use meridian_routing::limits;
 use meridian_routing::model::SupervisionMode;
-use meridian_routing::model::reason::{Candidate, DecisionRule};
+use meridian_routing::model::reason::DecisionRule;
 use meridian_routing::state::State;
 use meridian_runtime::spawn_task;
 use tokio::sync::mpsc;
@@ -43,8 +43,6 @@ use crate::chat_stream;
 
 /// Minimum interval between updates to watchers of queues and agents.
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
-/// Maximum number of chats for which a what-if query explains why the agent is ineligible.
-const REFUSALS_MAX: usize = 20;
 /// Longest name of a supervisor, in bytes.
 const SUPERVISOR_ID_BYTES_MAX: usize = limits::NAME_BYTES_MAX;
 /// Maximum number of candidates listed for a waiting chat.
@@ -604,39 +602,6 @@ impl SupervisorService for SupervisorHandler {
         Ok(Response::new(ResolveEscalationResponse {
             chat: Some(chat),
         }))
-    }
-
-    async fn what_if(
-        &self,
-        request: Request<WhatIfRequest>,
-    ) -> Result<Response<WhatIfResponse>, Status> {
-        let (principal, ask) = (principal_of(&request), request.into_inner());
-        let agent = AgentId::from(ask.agent_id);
-        let copy = self.driver.state().clone();
-        let capacity = copy.agents().get(&agent).map_or(0, |a| a.config.capacity);
-        // The query copies the state again and applies commands, which is slow for a large state.
-        let response = meridian_runtime::blocking::spawn_blocking(move || {
-            let what = copy.what_if(&agent, ask.overtime, REFUSALS_MAX)?;
-            let refusal = |(chat, c): &(ChatId, Candidate)| IneligibleChat {
-                chat_id: chat.to_string(),
-                candidate: Some(view::candidate_to_api(c)),
-            };
-            Ok(WhatIfResponse {
-                offered: what
-                    .offered
-                    .iter()
-                    .map(|c| show_chat(&principal, &copy, view::chat_to_api(&copy, c)))
-                    .collect(),
-                load: what.load,
-                capacity,
-                ineligible: what.refusals.iter().map(refusal).collect(),
-                log_index: copy.meta().index,
-            })
-        });
-        let response = response
-            .await
-            .map_err(|e| Status::internal(e.to_string()))?;
-        Ok(Response::new(response.map_err(|r| reject_status(&r))?))
     }
 
     type WatchAgentsStream = ReceiverStream<Result<AgentState, Status>>;

@@ -8,7 +8,7 @@
 //! Imports point down this list:
 //! 1. [`apply`] executes a command, and [`invariants`] checks the result.
 //! 2. Behaviour, as `impl State` blocks that may call each other:
-//!    - [`explain`]: reasons for decisions, estimates and previews
+//!    - [`explain`]: reasons for decisions, and estimates
 //!    - [`admin`]: configuration and other commands of operators
 //!    - `messages`: conversations, and their delivery by email and messenger
 //!    - `events`: the stream of facts for reports and hooks

@@ -192,21 +192,7 @@ async fn wait_estimate_matches_routing_and_emergency_closes() {
     })
     .await;
 
-    let what_if = WhatIfRequest {
-        agent_id: "anna".into(),
-        overtime: false,
-    };
-    let waits = start_chat(node, "waits", 0).await;
-    let would = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
-        let mut client = SupervisorServiceClient::new(channel);
-        client.what_if(what_if.clone()).await
-    });
-    let would = would.await.expect("an answer").into_inner();
-    let offered: Vec<_> = would.offered.iter().map(|c| c.chat_id.as_str()).collect();
-    assert_eq!(
-        (offered, would.load, would.capacity),
-        (vec![waits.as_str()], 1, 2)
-    );
+    start_chat(node, "waits", 0).await;
     assert_eq!(estimate().await.position, 2, "behind the one that waits");
 
     // A browser without a valid language or time zone.

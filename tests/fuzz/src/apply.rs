@@ -300,9 +300,6 @@ impl ApplyFuzzer {
             let _ = self.state.explain_wait(id, &standing);
             let _ = self.state.position(chat);
         }
-        for agent in self.state.agents().keys() {
-            let _ = self.state.what_if(agent, true, 3);
-        }
         for queue in self.state.queues().keys() {
             let _ = self.state.recent_stats(queue).service_level();
         }

@@ -358,10 +358,6 @@ impl SupervisorService for MockServices {
         not_mocked()
     }
 
-    async fn what_if(&self, _: Request<WhatIfRequest>) -> MockResult<WhatIfResponse> {
-        not_mocked()
-    }
-
     /// Uses a fixed page size of 100, so that a few hundred agents span several pages.
     async fn list_agents(
         &self,

@@ -5,7 +5,7 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use tonic::Streaming;
 
-use super::{accounts, agent_work, what_if};
+use super::{accounts, agent_work};
 use crate::args::{ConsistencyArgs, WatchArgs};
 use crate::client::NodeResponse;
 use crate::commands::{Context, pagination, watch};
@@ -42,8 +42,6 @@ enum AgentsSubcommand {
     Invited,
     /// End a person's link and the sessions from links, and forget their address
     Uninvite(accounts::UninviteArgs),
-    /// Show the chats an agent would be offered after signing on now
-    WhatIf(what_if::WhatIfArgs),
     /// Sign on as an agent and accept every offer, for testing
     ///
     /// Prints each offer, and ends each chat after --talk. Ctrl-C or SIGTERM signs off. To write to
@@ -110,7 +108,6 @@ pub async fn run(context: &Context, command: AgentsCommand) -> Result<(), CliErr
         Some(AgentsSubcommand::Uninvite(args)) => {
             return accounts::uninvite_person(context, args).await;
         }
-        Some(AgentsSubcommand::WhatIf(args)) => return what_if::show_what_if(context, args).await,
         Some(AgentsSubcommand::Work(args)) => return agent_work::run(context, args).await,
         None => command.list,
     };

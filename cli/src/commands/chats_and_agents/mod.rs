@@ -13,4 +13,3 @@ pub mod queues;
 pub mod report;
 pub mod top;
 mod transcript;
-mod what_if;

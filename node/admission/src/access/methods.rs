@@ -104,7 +104,6 @@ const SERVICES: &[(&str, Methods)] = &[
             ("ExplainChat", READERS),
             ("WatchAgents", READERS),
             ("WatchQueues", READERS),
-            ("WhatIf", READERS),
             ("SuperviseChat", SUPERVISORS),
             ("MoveChat", SUPERVISORS),
             ("CloseChat", SUPERVISORS),

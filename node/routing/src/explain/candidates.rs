@@ -363,7 +363,7 @@ impl State {
     }
 
     /// Returns the reason an agent cannot take a chat now; `None` if they can.
-    pub(crate) fn rejection_of(
+    fn rejection_of(
         &self,
         context: &MatchContext,
         agent: &AgentId,

@@ -1,8 +1,8 @@
-//! Explains routing decisions: past, pending and hypothetical.
+//! Explains routing decisions: past and pending.
 
 mod candidates;
 pub mod estimated_wait;
 mod events;
 pub mod next_step;
 mod reason;
-pub mod what_if;
+pub mod wait;

@@ -77,18 +77,6 @@ fn reservation_ends_when_a_new_heavy_chat_goes_first() {
 }
 
 #[test]
-fn what_if_runs_at_the_corrected_time() {
-    let mut play = Play::default();
-    for script in [SETUP, "settime 9h", "chat c other langs=de"] {
-        run_script(&mut play, script);
-    }
-    let predicted = play.state.what_if(&"bob".into(), false, 0).expect("bob");
-    run_script(&mut play, "available bob");
-    let phases: Vec<_> = predicted.offered.iter().map(|c| &c.phase).collect();
-    assert_eq!(phases, [&play.state.chats()[&"c".into()].phase]);
-}
-
-#[test]
 fn checker_accepts_a_correction_from_the_largest_time() {
     let mut play = Play::default();
     run_script(&mut play, &format!("settime {TIME_MAX}ms"));

@@ -149,7 +149,6 @@ impl Play {
             }
             "service" => return self.service(args.word(1)),
             "why" => return self.why(args.word(1)),
-            "whatif" => return self.what_if(args.word(1), args.words.contains(&"overtime")),
             "outlook" => return self.outlook(&parse_chat(&args)),
             "invitable" => {
                 let Command::StartChat(new) = parse_chat(&args) else {
@@ -612,23 +611,6 @@ impl Play {
             .flat_map(|e| &e.candidates)
             .map(|c| format!("  {:?} {} {:?}: {c}", c.verdict, c.agent, c.rule()))
             .collect()
-    }
-
-    fn what_if(&self, agent: &str, overtime: bool) -> Vec<String> {
-        let what = match self.state.what_if(&agent.into(), overtime, 3) {
-            Ok(what) => what,
-            Err(reject) => return vec![format!("  refused: {reject}")],
-        };
-        let offered: Vec<_> = what.offered.iter().map(|c| c.id.as_str()).collect();
-        let mut lines = vec![format!(
-            "  would have {} units: {}",
-            what.load,
-            offered.join(", ")
-        )];
-        for (chat, c) in what.refusals {
-            lines.push(format!("  not {chat}: {:?}: {c}", c.rule()));
-        }
-        lines
     }
 
     fn service(&self, queue: &str) -> Vec<String> {
