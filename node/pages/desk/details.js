@@ -6,7 +6,7 @@ import { call } from "../shared/api.js";
 import { stripDirection } from "../shared/content.js";
 import { tags } from "../shared/elements.js";
 import { queueName } from "../shared/names.js";
-import { parseTimestamp } from "../shared/time.js";
+import { formatCity, parseTimestamp } from "../shared/time.js";
 import { formatTime } from "../shared/words.js";
 import { now } from "./clock.js";
 import { listContactCommands, listTagCommands, listTranscriptCommands } from "./commands.js";
@@ -33,7 +33,7 @@ const { a, aside, bdi, button, dd, div, dl, dt, h2, li, ol, p, section, span, ul
 /** Shows the time in a zone, or only the zone if the browser does not know it. */
 export function LocalTime({ timeZone = "" }) {
   try {
-    return `${formatTime(now.value, timeZone)}, ${timeZone.split("/").at(-1)?.replaceAll("_", " ")}`;
+    return `${formatTime(now.value, timeZone)}, ${formatCity(timeZone)}`;
   } catch {
     return timeZone;
   }

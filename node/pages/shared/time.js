@@ -19,3 +19,8 @@ export function toTimestamp(ms) {
 export function toDuration(ms) {
   return `${ms / 1000}s`;
 }
+
+/** Returns the city of a time zone: "New York" for `America/New_York`. */
+export function formatCity(timeZone = "") {
+  return timeZone.slice(timeZone.lastIndexOf("/") + 1).replaceAll("_", " ");
+}

@@ -1,12 +1,11 @@
 // The large figures, the queues, the rota, and the table that replaces the charts.
 import { tags } from "../shared/elements.js";
-import { parseDuration, parseTimestamp } from "../shared/time.js";
+import { formatCity, parseDuration, parseTimestamp } from "../shared/time.js";
 import { formatWait } from "../shared/wait.js";
 import {
   describeRegion,
   formatClock,
   formatCount,
-  formatId,
   formatOpening,
   formatPercent,
   formatQueue,
@@ -193,7 +192,7 @@ export function drawRegionTable(board) {
     );
     const flows = board.flows
       ?.filter((flow) => flow.regionId === region.regionId)
-      .map((flow) => `${formatId(flow.timeZone?.split("/").pop())} ${formatCount(flow.chats)}`);
+      .map((flow) => `${formatCity(flow.timeZone)} ${formatCount(flow.chats)}`);
     const cells = [
       formatClock(board.clusterTime, region.timeZone),
       text,

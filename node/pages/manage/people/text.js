@@ -1,5 +1,5 @@
 // The texts and formats of the team editor.
-import { parseTimestamp } from "../../shared/time.js";
+import { formatCity, parseTimestamp } from "../../shared/time.js";
 import { loadWords, locale } from "../../shared/words.js";
 
 /** @type {import("../../shared/words.js").Translate<typeof import("../../words/people/en.js").default>} */
@@ -45,10 +45,9 @@ export function nameLanguage(tag = "") {
 export function nameZone(timeZone = "UTC") {
   if (!timeZone.includes("/") || timeZone.startsWith("Etc/")) return timeZone.replace("Etc/", "");
 
-  const city = timeZone.slice(timeZone.lastIndexOf("/") + 1).replaceAll("_", " ");
   const format = new Intl.DateTimeFormat(locale, { timeZone, timeZoneName: "longGeneric" });
   const time = format.formatToParts().find(({ type }) => type === "timeZoneName");
-  return `${city} (${time?.value})`;
+  return `${formatCity(timeZone)} (${time?.value})`;
 }
 
 /** Names weekdays, and three or more in a row as a range. @param {string[]} days */
