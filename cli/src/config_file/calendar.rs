@@ -1,6 +1,5 @@
 //! Converts schedules between API messages and the calendar crate's types.
 
-use jiff::ToSpan as _;
 use jiff::civil::{Date, DateTime, Time, Weekday};
 use meridian_calendar::{CalendarError, ClosedPeriod, WeeklyPlan, WeeklyShift, WorkingHours};
 use meridian_proto::livechat::v1 as api;
@@ -18,17 +17,14 @@ pub(super) const DAYS: [(&str, Weekday); 7] = [
     ("sun", Weekday::Sunday),
 ];
 
-/// The format of a closure's local times.
-const MINUTE_FORMAT: &str = "%Y-%m-%dT%H:%M";
-
 /// A parsed schedule, with the source of each shift and break.
 pub struct ParsedSchedule {
     /// The hours in the calendar crate's form.
     pub hours: WorkingHours,
-    /// For each shift, the index of its entry in `week` and the name of its day.
-    pub shifts: Vec<(usize, &'static str)>,
-    /// For each break, the index of its entry in `breaks` and the name of its day.
-    pub breaks: Vec<(usize, &'static str)>,
+    /// For each shift, the index of its entry in `week`.
+    shifts: Vec<usize>,
+    /// For each break, the index of its entry in `breaks`.
+    breaks: Vec<usize>,
 }
 
 /// Parses a schedule.
@@ -81,14 +77,12 @@ pub(super) fn validate_schedule(schedule: &api::Schedule) -> Result<(), Calendar
     let Ok(read) = parse_schedule(schedule) else {
         return Ok(());
     };
-    let entries = |of: &[(usize, &str)]| of.iter().map(|(entry, _)| *entry).collect::<Vec<_>>();
-    let (week, breaks) = (entries(&read.shifts), entries(&read.breaks));
     let checked = read.hours.validate().map(drop);
-    checked.map_err(|e| e.with_entry_indices(&week, &breaks))
+    checked.map_err(|e| e.with_entry_indices(&read.shifts, &read.breaks))
 }
 
 /// Shifts expanded to one per day, and the source entry of each.
-type ExpandedWeek = (Vec<WeeklyShift>, Vec<(usize, &'static str)>);
+type ExpandedWeek = (Vec<WeeklyShift>, Vec<usize>);
 
 fn expand_week(list: &[api::WeeklyShift]) -> Result<ExpandedWeek, CliError> {
     let (mut week, mut entries) = (Vec::new(), Vec::new());
@@ -97,7 +91,7 @@ fn expand_week(list: &[api::WeeklyShift]) -> Result<ExpandedWeek, CliError> {
         for (name, day) in DAYS {
             if shift.days.iter().any(|d| d == name) {
                 week.push(WeeklyShift { day, start, end });
-                entries.push((entry, name));
+                entries.push(entry);
             }
         }
     }
@@ -117,18 +111,4 @@ fn parse_time(text: &str) -> Result<Time, CliError> {
 fn parse_date(text: &str) -> Result<Date, CliError> {
     text.parse()
         .map_err(|e| CliError::Failed(format!("date '{text}': {e}")))
-}
-
-/// Converts a closed period to a closure, rounded outwards to whole minutes.
-pub fn to_closure(period: &ClosedPeriod) -> api::ScheduleClosure {
-    let mut end = period.to;
-    if end.second() > 0 || end.subsec_nanosecond() > 0 {
-        end = end.saturating_add(1.minute());
-    }
-
-    api::ScheduleClosure {
-        from: period.from.strftime(MINUTE_FORMAT).to_string(),
-        to: end.strftime(MINUTE_FORMAT).to_string(),
-        reason: period.reason.clone(),
-    }
 }

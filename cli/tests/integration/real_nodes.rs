@@ -1,14 +1,15 @@
 //! Runs the CLI against a real node.
 
 use std::collections::BTreeMap;
-use std::io::{BufRead as _, Read as _, Write as _};
-use std::process::Stdio;
+use std::io::{BufRead as _, Read as _};
+use std::process::Command;
 use std::time::Duration;
 
-use serde_json::Value;
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
 
 use crate::support::real::RealNode;
-use crate::support::{command, err, meridian, out, read_u64, test_config_path};
+use crate::support::{command, err, meridian, out, read_u64, run, test_config_path};
 
 fn parse_json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|e| panic!("{e}: {text}"))
@@ -237,9 +238,9 @@ async fn agent_can_accept_a_requeued_chat() {
     let member = format!("1=eu-west@{}", node.peer);
     cli(&["cluster", "init", "--member", &member]).await;
     cli(&["apply", "-f", &test_config_path()]).await;
-    let mut agent = command(&[&["agents", "work", "--agent", "bruno"], &common[..]].concat());
-    let mut agent = agent.stdin(Stdio::piped()).spawn().unwrap();
-    let (mut keys, stdout) = (agent.stdin.take().unwrap(), agent.stdout.take().unwrap());
+    let work = ["agents", "work", "--agent", "bruno", "--talk", "1h"];
+    let mut agent = command(&[&work[..], &common[..]].concat()).spawn().unwrap();
+    let stdout = agent.stdout.take().unwrap();
     let (sender, mut lines) = tokio::sync::mpsc::unbounded_channel();
     std::thread::spawn(move || {
         let lines = std::io::BufReader::new(stdout).lines();
@@ -264,12 +265,11 @@ async fn agent_can_accept_a_requeued_chat() {
     let chat = cli(&[&start[..], &["pt-BR"]].concat()).await;
     for _ in 0..2 {
         wait_for_line(&format!("offer of {chat}")).await;
-        keys.write_all(b"accept\n").unwrap();
         wait_for_line(&format!("chat {chat} is active")).await;
         // A supervisor moves the chat back to the queue, where this agent is the only one.
         cli(&["chats", "move", &chat, "--queue", "support"]).await;
     }
-    keys.write_all(b"off\n").unwrap();
+    kill_process(Pid::from_child(&agent), Signal::TERM).unwrap();
     wait_for_line("signed off").await;
     agent.wait().unwrap();
 }
@@ -348,7 +348,13 @@ async fn support_bundle_has_no_personal_data() {
     let id = out(&cli(&[&start[..], &visitor, &["-q"]].concat()).await);
     let id = id.trim();
     cli(&["wait", "queue", "sales", "--for", "empty"]).await;
-    cli(&["chats", "call-back", id, "--phone", "+4722987654"]).await;
+    let details = json!({"requestId": "phone", "chatId": id, "phone": "+4722987654"});
+    let mut curl = Command::new("curl");
+    curl.args(["-sf", "--json", &details.to_string()])
+        .arg(format!(
+            "{url}/livechat.v1.VisitorService/SetContactDetails"
+        ));
+    assert!(run(curl).await.status.success());
     let away = ["emergency", "close", "--queue", "sales", "--reason"];
     cli(&[&away[..], &["Zelda is ill, 203.0.113.9"]].concat()).await;
     let key = ["keys", "create", "quux-laptop", "--role", "visitor"];

@@ -51,95 +51,6 @@ END:VCALENDAR
 ";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn lint_names_line_problem_and_fix() {
-    let config = test_config_path();
-    let output = meridian(&["schedules", "lint", &config, "--from", "2026-11-25"]).await;
-    assert_eq!(output.status.code(), Some(1));
-    assert_eq!(
-        out(&output),
-        format!(
-            "{config}:21:9: schedules[0].exceptions[1]: 2026-12-26: has the same hours as every \
-             Saturday; remove it\n"
-        )
-    );
-    assert_eq!(
-        err(&output),
-        format!("error: {config}: 2 schedules: 1 finding\n")
-    );
-
-    let (_dir, path) = temp_file(
-        "config.yaml",
-        "\
-schedules:
-  - id: night
-    time_zone: Europe/London
-    week:
-      - {days: [fri], from: \"09:00\", to: \"10:00\"}
-      - {days: [sat, sun], from: \"01:30\", to: \"05:00\"}
-    holidays: [\"2025-12-25\"]
-  - id: never
-    time_zone: Europe/London
-",
-    );
-    let args = [
-        "schedules",
-        "lint",
-        &path,
-        "--from",
-        "2026-11-25",
-        "-o",
-        "json",
-    ];
-    let output = meridian(&args).await;
-    assert_eq!(output.status.code(), Some(1));
-    let report: Value = serde_json::from_str(&out(&output)).unwrap();
-    let findings: Vec<_> = report["findings"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|f| {
-            format!(
-                "{} {} {}",
-                f["line"],
-                f["field"].as_str().unwrap(),
-                f["description"].as_str().unwrap()
-            )
-        })
-        .collect();
-    assert_eq!(
-        findings,
-        [
-            "2 schedules[0] no region, queue or agent of this file uses 'night'; delete it, or \
-             assign it to one",
-            "6 schedules[0].week[1] sun: starts at 01:30 on 2027-03-28, which the clock skips: it \
-             is 2027-03-28 02:30; add an exception for that date if this is not intended",
-            "6 schedules[0].week[1] sun: starts at 01:30 on 2027-10-31, which occurs twice: the \
-             first is used; add an exception for that date if this is not intended",
-            "7 schedules[0].holidays 2025-12-25 has passed; add the upcoming holidays",
-            "8 schedules[1] no region, queue or agent of this file uses 'never'; delete it, or \
-             assign it to one",
-            "8 schedules[1].week has no shifts, so it never opens; add shifts, or remove the \
-             schedule",
-        ]
-    );
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn lint_is_quiet_and_zero_when_clean() {
-    let (_dir, path) = schedule_file("UTC", WEEKDAYS);
-    let clean = ["schedules", "lint", &path];
-    let output = meridian(&clean).await;
-    assert_eq!(
-        (output.status.code(), out(&output)),
-        (Some(0), String::new())
-    );
-    assert_eq!(err(&output), format!("{path}: 1 schedule: no findings\n"));
-    let output = meridian(&[&clean[..], &["-o", "json"]].concat()).await;
-    let report: Value = serde_json::from_str(&out(&output)).unwrap();
-    assert_eq!(report["findings"], Value::Array(Vec::new()));
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn preview_shows_local_time_utc_and_why() {
     let (_dir, ics) = temp_file("holidays.ics", HOLIDAYS);
     let config = test_config_path();
@@ -168,7 +79,7 @@ async fn preview_shows_local_time_utc_and_why() {
 DATE        DAY  LOCAL                     UTC                       LENGTH  NOTES
 2026-12-22  Tue  09:00-13:00, 14:00-18:00  09:00-13:00, 14:00-18:00  8h
 2026-12-23  Wed  09:00-13:00, 14:00-18:00  09:00-13:00, 14:00-18:00  8h
-2026-12-24  Thu  09:00-12:00               09:00-12:00               3h      hours of its own; closed from 14:00: Christmas Eve
+2026-12-24  Thu  09:00-12:00               09:00-12:00               3h      hours of its own
 2026-12-25  Fri  -                         -                         -       holiday: Christmas
 2026-12-26  Sat  -                         -                         -       closed on this date
 total of the 5 days from 2026-12-22: 19h";
@@ -291,18 +202,20 @@ async fn import_writes_a_config_file() {
     let (_dir, source) = schedule_file("Europe/Lisbon", SPLIT_SHIFTS);
     let output = import(&source).await;
     assert_eq!(output.status.code(), Some(0), "{}", err(&output));
-    assert!(
-        err(&output).ends_with("2 holidays and 1 closure\n"),
-        "{}",
-        err(&output)
-    );
+    assert!(err(&output).ends_with("2 holidays\n"), "{}", err(&output));
     let comments = "# 2026-12-25 Christmas\n# 2027-12-25 Christmas\n";
     assert!(
         out(&output).starts_with(&format!("{comments}schedules:\n- id: office\n")),
         "{}",
         out(&output)
     );
+    let skipped = "line 9: skipped 'Christmas Eve': it has a time of day; add it to `closures`";
+    assert!(err(&output).contains(skipped), "{}", err(&output));
+
+    // A closure that was added by hand survives the next import.
     let closure = "  closures:\n  - from: 2026-12-24T14:00\n    to: 2026-12-25T00:00\n    reason: Christmas Eve\n";
+    let (_dir, edited) = temp_file("config.yaml", &(out(&output) + closure));
+    let output = import(&edited).await;
     assert!(out(&output).contains(closure), "{}", out(&output));
     let (_dir, path) = temp_file("config.yaml", &out(&output));
     assert_eq!(out(&import(&path).await), out(&output));
@@ -325,7 +238,7 @@ async fn import_writes_a_config_file() {
     assert_eq!(
         rows,
         [
-            // The imported closure covers the afternoon.
+            // The closure covers the afternoon.
             "2026-12-24 Thu 09:00-13:00 09:00-13:00 4h closed from 14:00: Christmas Eve",
             "2026-12-25 Fri - - - holiday",
             "2026-12-26 Sat 22:00-Sun 02:00 22:00-Sun 02:00 4h",
@@ -368,30 +281,20 @@ async fn files_of_calendar_programs_are_read_with_notes() {
         (closed, notes)
     };
     let (closed, notes) = preview("windows-zone.ics", "Europe/London", "2027-03-22", "9").await;
-    assert_eq!(
-        closed,
-        [
-            "2027-03-23 Tue 09:00-12:00, 13:30-17:00 09:00-12:00, 13:30-17:00 6h30m closed from 12:00 until 13:30: Training",
-            "2027-03-29 Mon - - - holiday: Easter Monday",
-            "2027-03-30 Tue 09:00-12:00, 13:30-17:00 08:00-11:00, 12:30-16:00 6h30m closed from 12:00 until 13:30: Training",
-        ]
+    assert_eq!(closed, ["2027-03-29 Mon - - - holiday: Easter Monday"]);
+    assert!(
+        notes.starts_with("windows-zone.ics: line 21: skipped 'Training'"),
+        "{notes}"
     );
-    assert_eq!(notes, "");
     let (closed, notes) = preview("odd-newline.ics", "Europe/Berlin", "2027-05-03", "4").await;
     assert_eq!(closed.len(), 3, "{closed:?}");
-    assert_eq!(
-        notes,
-        "odd-newline.ics: line 16: is not NAME:VALUE; ignored\n"
-    );
+    assert_eq!(notes, "");
     let zone = "America/New_York";
     let (closed, notes) = preview("observance.ics", zone, "2027-03-17", "90").await;
     assert_eq!(closed, ["2027-05-31 Mon - - - holiday: Memorial Day"]);
     assert_eq!(
         notes,
-        "\
-observance.ics: stays open on observances: 2027-03-17 St. Patrick's Day
-observance.ics: closed on public holidays, though marked as free: 2027-05-31 Memorial Day
-"
+        "observance.ics: line 8: skipped 'St. Patrick's Day': it is an observance\n"
     );
 }
 
@@ -405,9 +308,9 @@ async fn reports_errors_with_exit_codes() {
     let (_dir, office) = schedule_file("UTC", WEEKDAYS);
     let (_dir, misspelt) = schedule_file("Europe/Lisboa", WEEKDAYS);
     for (args, code, expected) in [
-        (vec!["lint"], 2, "required arguments were not provided"),
+        (vec!["preview"], 2, "required arguments were not provided"),
         (
-            vec!["lint", "/nowhere.yaml"],
+            vec!["preview", "/nowhere.yaml"],
             2,
             "FILE: cannot read /nowhere.yaml",
         ),
@@ -443,7 +346,7 @@ async fn reports_errors_with_exit_codes() {
                 &broken,
             ],
             4,
-            "broken.ics: line 1: begins VCALENDAR, which never ends",
+            "broken.ics: file: does not end with END:VCALENDAR",
         ),
         (
             vec!["import", &office, "--ics", "/nowhere.ics"],

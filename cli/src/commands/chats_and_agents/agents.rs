@@ -5,7 +5,7 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use tonic::Streaming;
 
-use super::{agent_work, what_if};
+use super::agent_work;
 use crate::args::{ConsistencyArgs, WatchArgs};
 use crate::client::NodeResponse;
 use crate::commands::{Context, pagination, watch};
@@ -33,12 +33,10 @@ enum AgentsSubcommand {
     List(ListAgentsArgs),
     /// Show one agent
     Show(ShowAgentArgs),
-    /// Show the chats an agent would be offered after signing on now
-    WhatIf(what_if::WhatIfArgs),
-    /// Sign on as an agent and handle chats, for manual testing
+    /// Sign on as an agent and accept every offer, for testing
     ///
-    /// Prints each offer. Without --auto, it reads commands from standard input; type `help` to
-    /// list them. Ctrl-C or SIGTERM signs off. To write to a visitor, use the desk.
+    /// Prints each offer, and ends each chat after --talk. Ctrl-C or SIGTERM signs off. To write to
+    /// a visitor, use the desk.
     Work(agent_work::AgentWorkArgs),
 }
 
@@ -94,7 +92,6 @@ pub async fn run(context: &Context, command: AgentsCommand) -> Result<(), CliErr
     let list = match command.verb {
         Some(AgentsSubcommand::List(list)) => list,
         Some(AgentsSubcommand::Show(show)) => return show_agent(context, show).await,
-        Some(AgentsSubcommand::WhatIf(args)) => return what_if::show_what_if(context, args).await,
         Some(AgentsSubcommand::Work(args)) => return agent_work::run(context, args).await,
         None => command.list,
     };
