@@ -47,7 +47,7 @@ describe("surveys and reviews", () => {
     const sam = await office.signIn(test, "sam", { role: "supervisor" });
     await sam.waitForText("Low ratings to follow up: 2");
     await sam.click("Show");
-    await sam.click("Mark as followed up", sam.page.getByRole("row", { name: "CSAT · 2 of 5" }));
+    await sam.click("Mark as resolved", sam.page.getByRole("row", { name: "CSAT · 2 of 5" }));
     await sam.page.getByRole("link", { name: "Jo" }).waitFor({ state: "detached" });
     await sam.click("Next week");
     await sam.waitForText("The sample changes");
@@ -66,8 +66,8 @@ describe("surveys and reviews", () => {
     await inspect(sam.page, "quality-form");
     await sam.click("Save review");
     await sam.waitForText("61%");
-    await sam.click("Mark as followed up");
-    await sam.waitForText("Followed up by sam");
+    await sam.click("Mark as resolved");
+    await sam.waitForText("Resolved by sam");
     await sam.page.getByText("Low ratings to follow up").waitFor({ state: "detached" });
 
     // The agent reads the review, with the comment at its message.

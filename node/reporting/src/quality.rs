@@ -71,7 +71,7 @@ pub(crate) fn record_event(
                 .prepare_cached("INSERT OR REPLACE INTO open_low_ratings VALUES (?, ?, ?, ?)")?
                 .execute(params![number, at, event.chat_id, event.queue_id])?;
         }
-        Some(Fact::RatingFollowedUp(_) | Fact::ChatErased(_)) => {
+        Some(Fact::LowRatingResolved(_) | Fact::ChatErased(_)) => {
             transaction
                 .prepare_cached("DELETE FROM open_low_ratings WHERE chat = ?")?
                 .execute([&event.chat_id])?;
@@ -95,7 +95,7 @@ pub(crate) fn delete_facts(transaction: &Transaction, before: i64) -> Result<(),
 }
 
 impl Store {
-    /// Returns up to `max` chats with a low rating from `since` on and no follow-up, newest first.
+    /// Returns up to `max` chats with an unresolved low rating from `since` on, newest first.
     ///
     /// # Errors
     /// [`StoreError`].

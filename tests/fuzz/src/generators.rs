@@ -266,7 +266,7 @@ pub fn gen_change(source: &mut FuzzInput<'_>) -> ConfigChange {
 
 pub fn gen_feedback(source: &mut FuzzInput<'_>, chat: ChatId) -> Command {
     let feedback = match source.below(4) {
-        0 => Feedback::FollowUp("sam".into()),
+        0 => Feedback::Resolution("sam".into()),
         1 => Feedback::Review(Review {
             agent: source.choose(&AGENTS).into(),
             reviewer: "sam".into(),

@@ -133,7 +133,7 @@ const SERVICES: &[(&str, Methods)] = &[
         &[
             ("GetChatQuality", SUPERVISORS),
             ("ListLowRatings", SUPERVISORS),
-            ("FollowUpRating", SUPERVISORS),
+            ("ResolveLowRating", SUPERVISORS),
             ("ReviewChat", SUPERVISORS),
             ("ListReviews", AGENTS),
             ("ListReviewSample", SUPERVISORS),

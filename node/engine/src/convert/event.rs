@@ -86,7 +86,7 @@ fn fact_to_api(fact: &Fact) -> api::event::Fact {
         Fact::InvitationsCounted(cohort, counts) => {
             Out::InvitationsCounted(counts_to_api(cohort, counts))
         }
-        Fact::RatingFollowedUp => Out::RatingFollowedUp(api::RatingFollowedUp {}),
+        Fact::LowRatingResolved => Out::LowRatingResolved(api::LowRatingResolved {}),
         Fact::ArrivalsRejected(count) => {
             Out::ArrivalsRejected(api::ArrivalsRejected { count: *count })
         }

@@ -72,7 +72,7 @@ pub fn review_to_api(state: &State, chat: &Chat, review: &Review) -> api::Review
 }
 
 convert_record! {
-    QualityRecord as log::QualityRecord { score, answered_at, followed_up_by, reviews }
+    QualityRecord as log::QualityRecord { score, answered_at, resolved_by, reviews }
     write(quality) { survey: survey_to_api(quality.survey) }
     read(stored) { survey: read_survey(stored.survey) }
 }
@@ -110,7 +110,7 @@ pub(super) fn write_feedback(new: &ChatFeedback) -> log::RecordFeedback {
             score: *score,
             comment: comment.clone(),
         }),
-        Feedback::FollowUp(name) => WireFeedback::FollowUp(name.clone()),
+        Feedback::Resolution(name) => WireFeedback::Resolution(name.clone()),
         Feedback::Review(review) => WireFeedback::Review(Review::to_stored(review)),
     };
     let evicted = new.evicted.clone();
@@ -144,7 +144,7 @@ pub(super) fn read_feedback(new: log::RecordFeedback) -> CodecResult<Command> {
             score: answer.score,
             comment: answer.comment,
         },
-        WireFeedback::FollowUp(name) => Feedback::FollowUp(name),
+        WireFeedback::Resolution(name) => Feedback::Resolution(name),
         WireFeedback::Review(review) => Feedback::Review(read_record(review)?),
     };
     let evicted = new.evicted.map(|evicted| EvictedChat {

@@ -32,7 +32,7 @@ use tonic::{Request, Response, Status};
 
 use super::Reporting;
 
-/// A low rating without a follow-up is listed for this long.
+/// An unresolved low rating is listed for this long.
 const LOW_RATING_KEPT_MS: Millis = 30 * DAY_MS as Millis;
 /// Low ratings in a response.
 const LOW_RATINGS_MAX: usize = 50;
@@ -188,7 +188,7 @@ impl QualityService for Reporting {
         };
         for id in ids {
             let chat = self.find_supervised_chat(&reviewer, &id).await?;
-            let Some(chat) = chat.filter(|chat| chat.quality.followed_up_by.is_empty()) else {
+            let Some(chat) = chat.filter(|chat| chat.quality.resolved_by.is_empty()) else {
                 continue;
             };
             if response.ratings.len() == LOW_RATINGS_MAX {
@@ -210,15 +210,15 @@ impl QualityService for Reporting {
         Ok(Response::new(response))
     }
 
-    async fn follow_up_rating(
+    async fn resolve_low_rating(
         &self,
-        request: Request<api::FollowUpRatingRequest>,
+        request: Request<api::ResolveLowRatingRequest>,
     ) -> Result<Response<api::ChatQuality>, Status> {
         let reviewer = Reviewer::identify(&request, &request.get_ref().actor)?;
         let id = ChatId::from(request.into_inner().chat_id);
         self.authorize_change(&reviewer, &id).await?;
 
-        let feedback = Feedback::FollowUp(reviewer.name.clone());
+        let feedback = Feedback::Resolution(reviewer.name.clone());
         self.write_feedback(&reviewer, id, feedback).await
     }
 
@@ -406,7 +406,7 @@ fn quality_to_api(state: &State, chat: &Chat, reviewer: &str) -> api::ChatQualit
     let scorecard = state.workspace().current_scorecard();
     api::ChatQuality {
         answer: answer_to_api(chat),
-        followed_up_by: chat.quality.followed_up_by.clone(),
+        resolved_by: chat.quality.resolved_by.clone(),
         reviews: reviews.collect(),
         candidates,
         scorecard: scorecard.iter().map(ScorecardQuestion::to_proto).collect(),

@@ -14,7 +14,7 @@ import { isSupervisor, me } from "../../desk/state.js";
 import { t as deskText } from "../../desk/text.js";
 import { renderFailure, useLoad } from "../load.js";
 import {
-  followUp,
+  resolveRating,
   formatWhen,
   renderAnswer,
   renderReview,
@@ -73,7 +73,7 @@ function LowRatings() {
     bdi({}, agentName),
     bdi({}, queueName(queueId)),
     formatWhen(answer?.answeredAt),
-    renderButton({ label: t("followUp"), run: () => followUp(chatId) }),
+    renderButton({ label: t("resolve"), run: () => resolveRating(chatId) }),
   ]);
   return section(
     { class: "card", "aria-labelledby": "low-ratings" },

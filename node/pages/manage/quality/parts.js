@@ -72,9 +72,9 @@ export function renderReview(review) {
 }
 
 /** Takes a low rating off the list of all supervisors. @param {string | undefined} chatId */
-export async function followUp(chatId) {
+export async function resolveRating(chatId) {
   const request = { chatId, actor: me.value.name };
-  const quality = await sendCommand(() => call("QualityService/FollowUpRating", request));
+  const quality = await sendCommand(() => call("QualityService/ResolveLowRating", request));
   await readLowRatings().catch(checkSignIn);
   return quality;
 }

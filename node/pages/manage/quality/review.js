@@ -8,7 +8,7 @@ import { openForm, renderButton } from "../../desk/controls.js";
 import { announce, attempt, isSupervisor, me, sendCommand } from "../../desk/state.js";
 import { renderFailure, useLoad } from "../load.js";
 import {
-  followUp,
+  resolveRating,
   nameGrade,
   nameQuestion,
   renderAnswer,
@@ -68,16 +68,16 @@ async function readQuality(chatId) {
 }
 
 /** @param {string} chatId @param {Api.ChatQuality} quality */
-function renderSurvey(chatId, { answer, followedUpBy }) {
+function renderSurvey(chatId, { answer, resolvedBy }) {
   if (!answer) return;
-  const run = async () => (shown.value = { chatId, quality: await followUp(chatId) });
+  const run = async () => (shown.value = { chatId, quality: await resolveRating(chatId) });
   return section(
     { class: "card" },
     div({ class: "row" }, h2({}, t("rating")), renderAnswer(answer)),
     renderText(answer.comment),
-    followedUpBy
-      ? p({ class: "soft" }, t("followedUpBy", { name: followedUpBy }))
-      : answer.low && renderButton({ label: t("followUp"), run }),
+    resolvedBy
+      ? p({ class: "soft" }, t("resolvedBy", { name: resolvedBy }))
+      : answer.low && renderButton({ label: t("resolve"), run }),
   );
 }
 

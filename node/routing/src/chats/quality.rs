@@ -62,7 +62,7 @@ impl State {
                 low: kind.is_low(*score),
                 closed: subject.closed,
             }),
-            Feedback::FollowUp(_) => Fact::RatingFollowedUp,
+            Feedback::Resolution(_) => Fact::LowRatingResolved,
             Feedback::Review(review) => Fact::ChatReviewed(ChatReviewed {
                 agent: self.event_agent(&review.agent),
                 score: review.score(),

@@ -109,7 +109,7 @@ fn describe_feedback(new: &ChatFeedback) -> Option<String> {
     let chat = &new.chat;
     match &new.feedback {
         Feedback::Answer { .. } => None,
-        Feedback::FollowUp(_) => Some(format!("followed up the rating of chat '{chat}'")),
+        Feedback::Resolution(_) => Some(format!("resolved the low rating of chat '{chat}'")),
         Feedback::Review(review) => Some(format!("reviewed '{}' in chat '{chat}'", review.agent)),
     }
 }

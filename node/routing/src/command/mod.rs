@@ -78,7 +78,7 @@ pub enum Command {
         /// The chat.
         chat: ChatId,
     },
-    /// Adds a survey answer, a follow-up or a review to a chat.
+    /// Adds a survey answer, a resolution or a review to a chat.
     RecordFeedback(Box<ChatFeedback>),
     /// The visitor chooses the chat's language.
     ChooseLanguage {

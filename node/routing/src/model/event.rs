@@ -52,8 +52,8 @@ pub enum Fact {
     SurveyAnswered(SurveyAnswered),
     /// A supervisor scored a chat.
     ChatReviewed(ChatReviewed),
-    /// A supervisor followed up a low rating.
-    RatingFollowedUp,
+    /// A supervisor resolved a low rating.
+    LowRatingResolved,
     /// A node added to the counts of an invitation rule.
     InvitationsCounted(InvitationCohort, InvitationCounts),
     /// A public message was stored while a hook subscribes to messages.

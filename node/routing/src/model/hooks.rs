@@ -35,7 +35,7 @@ pub const HOOK_EVENT_NAMES: &[&str] = &[
     "chat_reviewed",
     "chat_erased",
     "chat_updated",
-    "rating_followed_up",
+    "low_rating_resolved",
     "invitations_counted",
     "arrivals_rejected",
     MESSAGE_ADDED,

@@ -60,8 +60,8 @@ pub struct QualityRecord {
     pub score: Option<u32>,
     /// Time of the answer; 0 = none.
     pub answered_at: Millis,
-    /// The supervisor who followed up a low score; empty = nobody.
-    pub followed_up_by: String,
+    /// The supervisor who resolved a low score; empty = nobody.
+    pub resolved_by: String,
     /// At most one review for each agent, oldest first.
     pub reviews: Vec<Review>,
 }
@@ -260,8 +260,8 @@ pub enum Feedback {
         /// The comment; may be empty.
         comment: String,
     },
-    /// The supervisor of this name has followed up a low score.
-    FollowUp(String),
+    /// The supervisor of this name has resolved a low score.
+    Resolution(String),
     /// A supervisor reviews an agent's part.
     Review(Review),
 }
@@ -271,7 +271,7 @@ impl Feedback {
     pub fn texts_mut(&mut self) -> Vec<&mut String> {
         match self {
             Self::Answer { comment, .. } => vec![comment],
-            Self::FollowUp(_) => Vec::new(),
+            Self::Resolution(_) => Vec::new(),
             Self::Review(review) => {
                 let comments = review.comments.iter_mut().map(|comment| &mut comment.text);
                 comments.chain([&mut review.summary]).collect()
@@ -290,7 +290,7 @@ impl Feedback {
                 check_range("rating", (*score).into(), min.into(), max.into())?;
                 check_length("comment", comment, 0, TEXT_BYTES_MAX)
             }
-            Self::FollowUp(name) => check_length("actor", name, 1, ACTOR_BYTES_MAX),
+            Self::Resolution(name) => check_length("actor", name, 1, ACTOR_BYTES_MAX),
             Self::Review(review) => review.validate(),
         }
     }

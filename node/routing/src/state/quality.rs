@@ -1,4 +1,4 @@
-//! The rules for a chat's survey, follow-up and reviews.
+//! The rules for a chat's survey, low rating and reviews.
 
 use crate::ids::{AgentId, Millis};
 use crate::model::effect::Reject;
@@ -95,7 +95,7 @@ impl Chat {
                 check_survey_open(self, *kind, now)?;
                 Ok(Some(add_answer(self, *kind, *score, comment, meta, now)))
             }
-            Feedback::FollowUp(name) => add_follow_up(self, name),
+            Feedback::Resolution(name) => resolve_low_rating(self, name),
             Feedback::Review(review) => add_review(self, review, now),
         }
     }
@@ -152,17 +152,17 @@ fn check_survey_open(chat: &Chat, kind: SurveyKind, now: Millis) -> Result<(), R
     Err(Reject::Conflict(problem))
 }
 
-fn add_follow_up(chat: &Chat, name: &str) -> Result<Option<Chat>, Reject> {
+fn resolve_low_rating(chat: &Chat, name: &str) -> Result<Option<Chat>, Reject> {
     if !chat.quality.is_low() {
         let problem = format!("chat '{}' has no low rating", chat.id);
         return Err(Reject::Conflict(problem));
     }
-    if !chat.quality.followed_up_by.is_empty() {
+    if !chat.quality.resolved_by.is_empty() {
         return Ok(None);
     }
 
     let mut chat = chat.clone();
-    name.clone_into(&mut chat.quality.followed_up_by);
+    name.clone_into(&mut chat.quality.resolved_by);
     Ok(Some(chat))
 }
 

@@ -289,7 +289,7 @@ impl Play {
                 resolved: resolve_language(args.word(2)),
                 inferred: args.words.contains(&"inferred"),
             },
-            "rate" | "followup" | "review" => self.parse_feedback(&args),
+            "rate" | "resolve-rating" | "review" => self.parse_feedback(&args),
             "quality" => return self.format_quality(args.word(1)),
             "accept" | "decline" => {
                 let (agent, epoch) = self.epoch(&args);

@@ -45,7 +45,7 @@ fn parse_grade(word: &str) -> Grade {
 }
 
 impl Play {
-    /// Parses `rate CHAT SCORE [nps|ces]`, `followup CHAT NAME` and
+    /// Parses `rate CHAT SCORE [nps|ces]`, `resolve-rating CHAT NAME` and
     /// `review CHAT AGENT NAME grades=yes,no [on=NUMBER]`.
     pub(super) fn parse_feedback(&self, args: &Args<'_>) -> Command {
         let feedback = match args.word(0) {
@@ -58,7 +58,7 @@ impl Play {
                 score: args.word(2).parse().expect("a score"),
                 comment: String::new(),
             },
-            "followup" => Feedback::FollowUp(args.word(2).into()),
+            "resolve-rating" => Feedback::Resolution(args.word(2).into()),
             _ => Feedback::Review(self.parse_review(args)),
         };
 
@@ -97,7 +97,7 @@ impl Play {
             survey += &format!(" {score}");
         }
         if quality.is_low() {
-            survey += &format!(", low, followed up by '{}'", quality.followed_up_by);
+            survey += &format!(", low, resolved by '{}'", quality.resolved_by);
         }
 
         let reviews = quality.reviews.iter().map(|review| {

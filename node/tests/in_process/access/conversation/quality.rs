@@ -5,7 +5,7 @@ use super::*;
 const RATE: &str = "VisitorService/RateChat";
 const GET: &str = "QualityService/GetChatQuality";
 const LOW: &str = "QualityService/ListLowRatings";
-const FOLLOW_UP: &str = "QualityService/FollowUpRating";
+const RESOLVE: &str = "QualityService/ResolveLowRating";
 const REVIEW: &str = "QualityService/ReviewChat";
 const REVIEWS: &str = "QualityService/ListReviews";
 const DAY_MS: i64 = 86_400_000;
@@ -100,7 +100,7 @@ async fn ratings_and_reviews_reach_only_their_readers() {
     );
     assert!(list_ids(&sue, LOW, json!({}), "ratings").await.is_empty());
     assert_eq!(sue.call_rejected(GET, of_first.clone()).await, DENIED);
-    assert_eq!(sue.call_rejected(FOLLOW_UP, of_first.clone()).await, DENIED);
+    assert_eq!(sue.call_rejected(RESOLVE, of_first.clone()).await, DENIED);
 
     // Showing the comment is audited.
     let auditor = fixture.json_caller("auditor", json!({}));
@@ -129,19 +129,19 @@ async fn ratings_and_reviews_reach_only_their_readers() {
         let (saved, _, _) = tokio::join!(
             sam.call_ok(REVIEW, review.clone()),
             sam.call_ok(REVIEW, review),
-            sam.call_ok(FOLLOW_UP, of_first.clone()),
+            sam.call_ok(RESOLVE, of_first.clone()),
         );
         assert_eq!(saved["reviews"][0]["score"], 61);
         assert_eq!(saved["reviews"][0]["handPicked"] == true, *id != sample[0]);
     }
     let quality = sam.call_ok(GET, of_first.clone()).await;
-    assert_eq!(quality["followedUpBy"], "sam");
+    assert_eq!(quality["resolvedBy"], "sam");
     assert_eq!(quality["reviews"].as_array().unwrap().len(), 1);
     assert!(list_ids(&sam, LOW, json!({}), "ratings").await.is_empty());
 
     let audit = auditor.call_ok("AccessService/ListAuditRecords", json!({}));
     let records = audit.await["records"].take();
-    for action in ["reviewed 'anna' in", "followed up the rating of"] {
+    for action in ["reviewed 'anna' in", "resolved the low rating of"] {
         let action = format!("{action} chat '{}'", first.chat_id());
         let mut records = records.as_array().unwrap().iter();
         let record = records.find(|record| record["action"] == action);
