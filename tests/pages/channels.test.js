@@ -220,6 +220,24 @@ describe("messengers", () => {
     await inspect(desk.page, "desk-whatsapp");
   });
 
+  it("follows up by template once WhatsApp's window has closed", async (test) => {
+    await office.hire("late", ["Ines Prado"]);
+    const sender = 71;
+    const sentAt = Date.now() - 25 * 3_600_000;
+    await deliver(whatsapp.buildWebhook({ sender, text: "Is anybody there?", sentAt }));
+    const { chatId } = (await office.listChats()).find(({ queueId }) => queueId === "late");
+    await closeChat(chatId);
+
+    const sam = await office.signIn(test, "sam", { role: "supervisor" });
+    await sam.waitForText("History");
+    await sam.page.goto(`${office.cluster.origin}/desk#/transcript?chat=${chatId}`);
+    await sam.click("Follow up");
+    await sam.waitForText("Choose a template", sam.dialog);
+    await inspect(sam.page, "desk-whatsapp-follow-up");
+    await sam.submit();
+    assert.equal((await waitForSent(sender, 0)).template.name, "follow_up");
+  });
+
   it("follows the language of the text, unless the staff has set one", async () => {
     const languages = ["en", "es", "de", "pt-BR"].map((language) => ({
       language,

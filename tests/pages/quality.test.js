@@ -83,4 +83,41 @@ describe("surveys and reviews", () => {
     assert.equal(await desk.page.getByText("has a new review").count(), 0);
     await inspect(desk.page, "quality-transcript");
   });
+
+  it("lets an agent follow up a closed chat, and offers them the reply", async (test) => {
+    const [agentId] = await office.hire("returns", ["Ines Prado"]);
+    const desk = await office.startWork(test, agentId, {
+      expectedErrors: /status of 40[09].*FollowUpChat/,
+    });
+    const visitor = await office.visit(test);
+    await visitor.say("Is the lamp in stock?");
+    await desk.accept("Is the lamp in stock?");
+    await desk.say("Not yet");
+    await visitor.waitForText("Not yet");
+    const [{ chatId }] = (await office.listChats()).filter(({ queueId }) => queueId === "returns");
+    const close = { requestId: "lamp", supervisorId: "sam", chatId };
+    await office.cluster.call("SupervisorService/CloseChat", close);
+
+    await desk.page.goto(`${office.cluster.origin}/desk#/transcript?chat=${chatId}`);
+    await desk.click("Follow up");
+    await desk.waitForText("only if they return to your website", desk.dialog);
+    await desk.dialog.getByLabel("Message").fill("The lamp is back");
+    await inspect(desk.page, "quality-follow-up");
+    await desk.submit();
+    await desk.waitForText(
+      "The lamp is back",
+      desk.page.getByRole("navigation", { name: "Chats" }),
+    );
+
+    await desk.click("Follow up");
+    await desk.waitForText("This customer has an open chat", desk.dialog);
+    await desk.press("Escape");
+
+    // The widget looks for news when its tab comes to the front.
+    await visitor.frame.evaluate(() => dispatchEvent(new Event("visibilitychange")));
+    await visitor.waitForText("The lamp is back");
+    await visitor.say("I will take two");
+    await desk.accept("I will take two");
+    await desk.waitForText("The lamp is back", desk.page.getByRole("log"));
+  });
 });

@@ -499,5 +499,32 @@ describe("the week", () => {
         assert.equal(row[names.indexOf("agent")], "bruno");
       },
     );
+
+    await step("Thursday: she answers the bad rating, and the customer replies", async (test) => {
+      const [apology, reply] = ["I am sorry that you had to ask twice.", "Thanks for asking"];
+      await maria.click("Quality");
+      await maria.click("Follow up", maria.page.getByRole("row", { name: /Marta Silva/ }));
+      await maria.waitForText("marta@example.com", maria.dialog);
+      await maria.dialog.getByLabel("Message").fill(apology);
+      await inspect(maria.page, "week-follow-up");
+      await maria.submit();
+      await maria.waitForText("No low rating is open.");
+      const chats = maria.page.getByRole("navigation", { name: "Chats" });
+      await maria.waitForText(apology, chats);
+      await waitForChat(apology, { phase: "CHAT_PHASE_PENDING", previousChatId: complaint.chatId });
+      await passMinutes(5);
+      await mail.waitForEmail("marta@example.com", /sorry that you had to ask twice/);
+
+      const claims = { name: "Marta Silva", email: "marta@example.com" };
+      marta = await visit(test, ["en-GB"], { data: { visitor: signIn("4711", claims) } });
+      await marta.waitForText(apology);
+      await inspect(marta.frame, "week-follow-up-widget");
+      await marta.say(reply);
+
+      await waitForChat(apology, { phase: "CHAT_PHASE_WAITING" });
+      await chats.getByText(reply).click();
+      await maria.say("Your next order ships free.");
+      await marta.waitForText("Your next order ships free.");
+    });
   });
 });

@@ -50,6 +50,11 @@ pub fn mask_command<S: Deref<Target = State>>(
             texts.extend(new.profile.attributes.values_mut());
             (TextOwner::Queue(&new.queue), texts)
         }
+        Command::FollowUpChat(follow_up) => {
+            let follow_up = &mut **follow_up;
+            let texts = vec![&mut follow_up.text];
+            (TextOwner::Queue(&follow_up.new.queue), texts)
+        }
         Command::ReceiveMessage(received) => {
             let received = &mut **received;
             let texts = received.content.iter_mut().flat_map(list_message_texts);

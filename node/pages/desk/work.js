@@ -69,7 +69,7 @@ export const isAnswered = (offer) => answered.has(offer);
 if (nodes) nodes.page.isBusy = () => offers.value.length > 0;
 
 /** Returns the session for a write. Throws once the session is over, which ends all retries. */
-function getSession() {
+export function getSession() {
   if (phase.peek() !== "working") throw new ApiError({ code: "aborted", message: t("notWorking") });
   return { agentId: me.peek().agentId, epoch };
 }

@@ -101,7 +101,8 @@ impl State {
         let dirty = &mut self.work.dirty;
         match &stamped.command {
             Command::Configure(changes) => self.configure(changes, actor),
-            Command::StartChat(new) => self.start_chat(new),
+            Command::StartChat(new) => self.start_chat(new, None),
+            Command::FollowUpChat(follow_up) => self.follow_up_chat(follow_up),
             Command::ReceiveMessage(received) => self.receive_message(received),
             Command::RecordChannelReceipt(receipt) => self.record_channel_receipt(receipt),
             Command::LeaveChat { chat } => self.leave_chat(chat),
@@ -390,7 +391,7 @@ impl State {
         // A late copy of a start would bring the erased chat back.
         if matches!(
             stamped.command,
-            Command::StartChat(_) | Command::ReceiveMessage(_)
+            Command::StartChat(_) | Command::FollowUpChat(_) | Command::ReceiveMessage(_)
         ) && self
             .requests
             .is_erased(&stamped.request_id, &stamped.request_digest)

@@ -8,12 +8,13 @@ use std::convert::identity;
 
 use meridian_engine::convert::{command as commands, entity, history};
 use meridian_routing::apply::Outcome;
-use meridian_routing::command::{Command, StampedCommand};
+use meridian_routing::command::{Command, FollowUp, StampedCommand};
 use meridian_routing::ids::*;
 use meridian_routing::invariants::{self, TransitionChecker};
 use meridian_routing::limits::TIME_MAX;
 use meridian_routing::model::access::{ApiKey, Secret};
 use meridian_routing::model::block::{BlockTarget, NewBlock};
+use meridian_routing::model::conversation::{Participant, Person};
 use meridian_routing::model::nodes::JoinToken;
 use meridian_routing::model::*;
 use meridian_routing::state::{Chat, EntityKey, State};
@@ -327,7 +328,21 @@ impl ApplyFuzzer {
         let chat = known.map_or_else(|| gen_chat_id(source), |c| c.id.clone());
         let assignment = known.map_or(0, |c| c.assignment);
         match kind {
-            0..9 => Command::StartChat(gen_new_chat(source)),
+            8 => Command::FollowUpChat(Box::new(FollowUp {
+                new: gen_new_chat(source),
+                by: Participant {
+                    person: if source.once_in(2) {
+                        Person::Agent(agent)
+                    } else {
+                        Person::Supervisor("sam".into())
+                    },
+                    epoch,
+                },
+                text: gen_text(source),
+                recipient: String::new(),
+                visitor_wrote_at: 0,
+            })),
+            0..8 => Command::StartChat(gen_new_chat(source)),
             9..14 => gen_conversation_command(source, chat, agent, epoch),
             14..18 => Command::OpenSession {
                 agent,

@@ -42,6 +42,7 @@ const SERVICES: &[(&str, Methods)] = &[
         "livechat.v1.ConversationService",
         &[
             ("SendMessages", PARTICIPANTS),
+            ("FollowUpChat", AGENTS),
             ("WatchConversation", VISITORS),
             ("WatchStaffConversations", AGENTS),
             ("ListMessages", PARTICIPANTS),

@@ -3,6 +3,7 @@
 mod activity;
 pub mod cursor;
 mod follow;
+mod follow_up;
 mod list;
 mod send;
 #[cfg(test)]
@@ -90,6 +91,14 @@ impl ConversationService for ConversationHandler {
             last_number: receipt.last_number,
             newest_number: receipt.newest_number,
         }))
+    }
+
+    async fn follow_up_chat(
+        &self,
+        request: Request<FollowUpChatRequest>,
+    ) -> Result<Response<FollowUpChatResponse>, Status> {
+        let response = follow_up::follow_up_chat(&self.driver, request);
+        response.await.map(Response::new)
     }
 
     type WatchConversationStream = BoxStream<'static, Result<ConversationUpdate, Status>>;

@@ -8,8 +8,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meridian_base::credentials::visitor_tokens::VISITOR_TOKEN_MS_MAX;
-use meridian_routing::command::Command;
+use meridian_base::identity::join_contact_id;
+use meridian_routing::command::{Command, NewChat};
 use meridian_routing::ids::{ChatId, Millis};
+use meridian_routing::model::contact::REPLY_NAMESPACE;
+use meridian_routing::model::conversation::VisitContext;
 use meridian_routing::state::Chat;
 use tonic::Status;
 
@@ -77,6 +80,37 @@ pub async fn find_record(driver: &Driver, chat: Arc<Chat>) -> Result<Arc<Chat>, 
 
     let newest = find_newest_chat(driver, &chat.visitor).await?;
     Ok(newest.unwrap_or(chat))
+}
+
+/// Returns the contact of the chats that continue `chat`. A chat without one gives them its own id.
+pub fn continue_contact(chat: &Chat) -> String {
+    match chat.visitor.as_str() {
+        "" => join_contact_id(REPLY_NAMESPACE, chat.id.as_str()),
+        contact => contact.to_owned(),
+    }
+}
+
+/// Describes the chat that continues `previous` after its close. `record` has the contact.
+pub fn continue_chat(id: ChatId, previous: &Chat, record: &Chat) -> NewChat {
+    NewChat {
+        chat: id,
+        languages: previous.languages.clone(),
+        region: previous.region.clone(),
+        visitor: continue_contact(previous),
+        details: record.details.clone(),
+        profile: record.profile.clone(),
+        last_agent: previous.answered_by.clone(),
+        skills: previous.skills.clone(),
+        vip: previous.vip,
+        channel: previous.channel.clone(),
+        kind: previous.kind.clone(),
+        // A browser that has signed out stays without access.
+        visit: Box::new(VisitContext {
+            previous_chat: previous.id.to_string(),
+            ..VisitContext::clone(&previous.visit)
+        }),
+        ..NewChat::default()
+    }
 }
 
 /// Proposes a command that is safe to repeat, and so needs no request id.

@@ -215,6 +215,13 @@ fn write_command(command: &Command) -> Wire {
             changes: changes.iter().map(write_change).collect(),
         }),
         Command::StartChat(new) => Wire::StartChat(new.to_stored()),
+        Command::FollowUpChat(follow_up) => Wire::FollowUpChat(log::FollowUpChat {
+            new: Some(follow_up.new.to_stored()),
+            by: Some(conversation::write_participant(&follow_up.by)),
+            text: follow_up.text.clone(),
+            recipient: follow_up.recipient.clone(),
+            visitor_wrote_at: follow_up.visitor_wrote_at,
+        }),
         Command::ReceiveMessage(received) => Wire::ReceiveMessage(log::ReceiveMessage {
             new: Some(received.new.to_stored()),
             recipient: received.recipient.clone(),

@@ -229,6 +229,7 @@ convert_record! {
         page_url,
         invitation,
         previous_chat,
+        follow_up,
         contact_chat,
         view_index,
         email_subject,

@@ -122,6 +122,7 @@ fn start_to_api(start: &ChatStarted) -> api::ChatStarted {
         kind: start.kind.clone(),
         known_visitor: start.known_visitor,
         previous_chat_id: start.previous_chat.clone(),
+        follow_up: start.follow_up,
         config_version: start.config_version,
         vip: start.vip,
         weight: start.weight,

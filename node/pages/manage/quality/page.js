@@ -13,13 +13,14 @@ import { lowRatings, markReviewSeen, readLowRatings } from "../../desk/quality.j
 import { isSupervisor, me } from "../../desk/state.js";
 import { t as deskText } from "../../desk/text.js";
 import { renderFailure, useLoad } from "../load.js";
+import { openFollowUp } from "./follow-up.js";
 import {
-  resolveRating,
   formatWhen,
   renderAnswer,
   renderReview,
   renderScore,
   renderText,
+  resolveRating,
   t,
 } from "./parts.js";
 
@@ -73,7 +74,11 @@ function LowRatings() {
     bdi({}, agentName),
     bdi({}, queueName(queueId)),
     formatWhen(answer?.answeredAt),
-    renderButton({ label: t("resolve"), run: () => resolveRating(chatId) }),
+    div(
+      { class: "row" },
+      renderButton({ label: t("followUp"), run: () => openFollowUp(chatId) }),
+      renderButton({ label: t("resolve"), run: () => resolveRating(chatId) }, "quiet"),
+    ),
   ]);
   return section(
     { class: "card", "aria-labelledby": "low-ratings" },

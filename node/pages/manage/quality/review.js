@@ -7,13 +7,14 @@ import { tags } from "../../shared/elements.js";
 import { openForm, renderButton } from "../../desk/controls.js";
 import { announce, attempt, isSupervisor, me, sendCommand } from "../../desk/state.js";
 import { renderFailure, useLoad } from "../load.js";
+import { followUpCount } from "./follow-up.js";
 import {
-  resolveRating,
   nameGrade,
   nameQuestion,
   renderAnswer,
   renderReview,
   renderText,
+  resolveRating,
   t,
 } from "./parts.js";
 
@@ -177,7 +178,7 @@ function ReviewForm({ chatId, quality, reload }) {
 
 /** Renders the panel beside the transcript. @param {{ chatId: string }} props */
 export function ReviewPanel({ chatId }) {
-  const load = useLoad(() => readQuality(chatId), chatId);
+  const load = useLoad(() => readQuality(chatId), [chatId, followUpCount.value]);
   useEffect(() => {
     shown.value = { chatId, quality: load.value };
   }, [load.value]);

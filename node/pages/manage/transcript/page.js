@@ -26,6 +26,8 @@ import {
 } from "../../desk/thread.js";
 import { nameAgent, useDirectory } from "../filters.js";
 import { renderFailure, useLoad } from "../load.js";
+import { openFollowUp } from "../quality/follow-up.js";
+import { t as qualityText } from "../quality/parts.js";
 import { MessageComments, ReviewPanel } from "../quality/review.js";
 import { t as sharedText } from "../text.js";
 
@@ -145,6 +147,8 @@ function Transcript({ chatId, found }) {
   ]);
   const back = { label: sharedText("back"), run: () => history.back() };
   const save = { label: t("saveTranscript"), run: () => saveText(`chat-${chatId}.txt`, texts) };
+  const followUp = { label: qualityText("followUp"), run: () => openFollowUp(chatId) };
+  const isClosed = lines?.some(({ entry }) => entry?.kind === "ENTRY_KIND_CLOSED");
   return main(
     { class: "page transcript" },
     div(
@@ -152,6 +156,7 @@ function Transcript({ chatId, found }) {
       history.length > 1 && renderButton(back),
       h1({}, bdi({}, lines ? visitor : t("conversation"))),
       lines && renderButton(save, "far"),
+      isClosed && renderButton(followUp),
     ),
     renderProblem(load),
     lines &&

@@ -16,6 +16,21 @@ export default {
   olderRatings: "Ältere Bewertungen erscheinen, sobald diese erledigt sind.",
   resolve: "Als erledigt markieren",
   resolvedBy: "Erledigt von {name}",
+  followUp: "Nachfassen",
+  message: "Nachricht",
+  send: "Senden",
+  followUpSent: "Die Nachricht wurde gesendet.",
+  byMessenger: "Der Kunde erhält sie in seinem Messenger.",
+  byEmail: "Liest der Kunde sie nicht im Chat, geht sie per E-Mail an {email}.",
+  onlyInWidget:
+    "An diesen Kunden kann keine E-Mail gesendet werden. Er sieht die Nachricht nur, wenn er Ihre Website wieder besucht.",
+  noWay:
+    "Dieser Kunde ist weder per E-Mail noch über den Chat Ihrer Website erreichbar. Er sieht die Nachricht vielleicht nie.",
+  chooseTemplate: "Der Kunde hat zuletzt vor über 24 Stunden geschrieben. Wählen Sie eine Vorlage.",
+  noTemplate:
+    "Der Kunde hat zuletzt vor über 24 Stunden geschrieben, daher geht nur eine Vorlage. Bitten Sie Ihren Administrator, eine einzurichten.",
+  hasOpenChat: "Dieser Kunde hat einen offenen Chat. Schreiben Sie dort.",
+  isBlocked: "Dieser Kunde ist gesperrt.",
   sample: "Wöchentliche Stichprobe",
   earlier: "Vorige Woche",
   later: "Nächste Woche",

@@ -15,6 +15,21 @@ export default {
   olderRatings: "Older ratings appear once these are resolved.",
   resolve: "Mark as resolved",
   resolvedBy: "Resolved by {name}",
+  followUp: "Follow up",
+  message: "Message",
+  send: "Send",
+  followUpSent: "The follow-up is sent.",
+  byMessenger: "The customer gets it in their messenger.",
+  byEmail: "Unless the customer reads it in the chat, it is emailed to {email}.",
+  onlyInWidget:
+    "No email can be sent to this customer. They see the message only if they return to your website.",
+  noWay:
+    "Neither email nor the chat on your website reaches this customer. They may never see the message.",
+  chooseTemplate: "The customer last wrote more than 24 hours ago. Choose a template.",
+  noTemplate:
+    "The customer last wrote more than 24 hours ago, so only a template can be sent. Ask your administrator to set one up.",
+  hasOpenChat: "This customer has an open chat. Write there instead.",
+  isBlocked: "This customer is blocked.",
   sample: "Weekly sample",
   earlier: "Previous week",
   later: "Next week",

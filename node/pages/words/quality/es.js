@@ -15,6 +15,21 @@ export default {
   olderRatings: "Las anteriores aparecerán cuando se atiendan estas.",
   resolve: "Marcar como atendida",
   resolvedBy: "Atendida por {name}",
+  followUp: "Hacer seguimiento",
+  message: "Mensaje",
+  send: "Enviar",
+  followUpSent: "Se ha enviado el mensaje.",
+  byMessenger: "El cliente lo recibirá en su aplicación de mensajería.",
+  byEmail: "Si el cliente no lo lee en el chat, se enviará por correo a {email}.",
+  onlyInWidget:
+    "No se puede enviar correo a este cliente. Solo verá el mensaje si vuelve al sitio web.",
+  noWay:
+    "Ni el correo ni el chat del sitio web llegan a este cliente. Puede que nunca vea el mensaje.",
+  chooseTemplate: "El cliente escribió hace más de 24 horas. Hay que elegir una plantilla.",
+  noTemplate:
+    "El cliente escribió hace más de 24 horas y solo se puede enviar una plantilla. Un administrador debe configurar una.",
+  hasOpenChat: "Este cliente tiene un chat abierto. Hay que escribirle allí.",
+  isBlocked: "Este cliente está bloqueado.",
   sample: "Muestra semanal",
   earlier: "Semana anterior",
   later: "Semana siguiente",

@@ -15,6 +15,21 @@ export default {
   olderRatings: "Eldre vurderinger vises når disse er løst.",
   resolve: "Merk som løst",
   resolvedBy: "Løst av {name}",
+  followUp: "Følg opp",
+  message: "Melding",
+  send: "Send",
+  followUpSent: "Oppfølgingen er sendt.",
+  byMessenger: "Kunden får den i meldingsappen sin.",
+  byEmail: "Hvis kunden ikke leser den i chatten, sendes den på e-post til {email}.",
+  onlyInWidget:
+    "Det kan ikke sendes e-post til denne kunden. Kunden ser meldingen bare ved et nytt besøk på nettstedet.",
+  noWay:
+    "Verken e-post eller chatten på nettstedet når denne kunden. Meldingen blir kanskje aldri sett.",
+  chooseTemplate: "Kunden skrev sist for over 24 timer siden. Velg en mal.",
+  noTemplate:
+    "Kunden skrev sist for over 24 timer siden, så bare en mal kan sendes. Be administratoren sette opp en.",
+  hasOpenChat: "Denne kunden har en åpen chat. Skriv der i stedet.",
+  isBlocked: "Denne kunden er blokkert.",
   sample: "Ukentlig stikkprøve",
   earlier: "Forrige uke",
   later: "Neste uke",

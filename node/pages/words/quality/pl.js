@@ -15,6 +15,21 @@ export default {
   olderRatings: "Starsze oceny pojawią się po obsłużeniu tych.",
   resolve: "Oznacz jako obsłużoną",
   resolvedBy: "Obsłużona przez: {name}",
+  followUp: "Napisz do klienta",
+  message: "Wiadomość",
+  send: "Wyślij",
+  followUpSent: "Wiadomość została wysłana.",
+  byMessenger: "Klient otrzyma ją w swoim komunikatorze.",
+  byEmail: "Jeśli klient nie przeczyta jej na czacie, zostanie wysłana na adres {email}.",
+  onlyInWidget:
+    "Do tego klienta nie można wysłać e-maila. Zobaczy wiadomość tylko wtedy, gdy wróci na stronę.",
+  noWay:
+    "Do tego klienta nie dotrze ani e-mail, ani czat na stronie. Może nigdy nie zobaczyć wiadomości.",
+  chooseTemplate: "Klient napisał ostatnio ponad 24 godziny temu. Wybierz szablon.",
+  noTemplate:
+    "Klient napisał ostatnio ponad 24 godziny temu, więc można wysłać tylko szablon. Poproś administratora o jego dodanie.",
+  hasOpenChat: "Ten klient ma otwarty czat. Napisz tam.",
+  isBlocked: "Ten klient jest zablokowany.",
   sample: "Próbka tygodniowa",
   earlier: "Poprzedni tydzień",
   later: "Następny tydzień",

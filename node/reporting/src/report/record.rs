@@ -167,7 +167,8 @@ fn record_arrival<'a>(
         ],
     )?;
 
-    if start.previous_chat_id.is_empty() {
+    // A follow-up is no repeated contact by the visitor.
+    if start.previous_chat_id.is_empty() || start.follow_up {
         return Ok(());
     }
     execute(

@@ -154,6 +154,7 @@ impl State {
         }
         chat.visit.contact_chat = String::new();
         chat.visit.view_index = 0;
+        chat.visit.follow_up = false;
         if let Some(first) = new.languages.first().filter(|_| new.language_chosen) {
             chat.language.awaited = self.plan_language_wait(&chat, &new.resolved, &first.language);
         }
@@ -165,29 +166,30 @@ impl State {
         })
     }
 
-    /// Starts a chat, unless its node may have missed a change of the contact, such as a sign-out.
-    pub(crate) fn start_chat(&mut self, new: &NewChat) -> Result<Answer, Reject> {
+    /// Rejects a new chat if its id is taken or its visitor is blocked. Also rejects it if its node
+    /// may have missed a change of the contact, such as a sign-out.
+    pub(crate) fn check_may_start(&self, new: &NewChat) -> Result<(), Reject> {
         let view = new.visit.view_index;
         let has_newer = || self.chats_of_contact(&new.visitor).any(|c| c.index > view);
         if view > 0 && (self.meta.untracked_change > view || has_newer()) {
             return Err(Reject::Conflict("the contact has changed; retry".into()));
         }
-        self.open_chat(new, None)
-    }
-
-    /// Starts a chat, with the message that it was `received` by if it comes from a messenger.
-    pub(crate) fn open_chat(
-        &mut self,
-        new: &NewChat,
-        received: Option<&ReceivedMessage>,
-    ) -> Result<Answer, Reject> {
         if self.chats.contains_key(&new.chat) {
             return Err(Reject::Conflict(format!(
                 "chat '{}' exists already; choose another id",
                 new.chat
             )));
         }
-        self.check_not_blocked(&new.visitor, new.visit.source)?;
+        self.check_not_blocked(&new.visitor, new.visit.source)
+    }
+
+    /// Starts a chat, with the message that it was `received` by if it comes from a messenger.
+    pub(crate) fn start_chat(
+        &mut self,
+        new: &NewChat,
+        received: Option<&ReceivedMessage>,
+    ) -> Result<Answer, Reject> {
+        self.check_may_start(new)?;
         self.check_source_share(new)?;
 
         let Admission {
@@ -213,22 +215,7 @@ impl State {
             chat.backlog_due = self.backlog_due(&chat);
         }
 
-        let mut eligibility_changed = false;
-        for resolved in &new.resolved {
-            eligibility_changed |= self.store_language(resolved);
-        }
-        if eligibility_changed {
-            self.rebuild_chat_groups();
-        }
-
-        let detail = describe_unmet_preferences(&ignored);
-        chat.push_event(self.new_event(EventKind::Arrived, None, &detail));
-        self.meta.totals.received += 1;
-        self.begin_archive_days();
-
-        self.chats.insert(new.chat.clone(), Arc::new(chat));
-        self.index_visitor(&new.chat);
-        self.emit_start(new);
+        self.insert_chat(new, chat, &describe_unmet_preferences(&ignored));
         self.append_visitor_text(&new.chat, &new.topic);
         if let Some(received) = received {
             self.link_channel(received);
@@ -249,6 +236,25 @@ impl State {
             phase: self.chats[&new.chat].phase.clone(),
             ignored,
         })
+    }
+
+    /// Stores an admitted chat and counts its arrival. The caller gives it its first phase.
+    pub(crate) fn insert_chat(&mut self, new: &NewChat, mut chat: Chat, detail: &str) {
+        let mut eligibility_changed = false;
+        for resolved in &new.resolved {
+            eligibility_changed |= self.store_language(resolved);
+        }
+        if eligibility_changed {
+            self.rebuild_chat_groups();
+        }
+
+        chat.push_event(self.new_event(EventKind::Arrived, None, detail));
+        self.meta.totals.received += 1;
+        self.begin_archive_days();
+
+        self.chats.insert(new.chat.clone(), Arc::new(chat));
+        self.index_visitor(&new.chat);
+        self.emit_start(new);
     }
 
     /// Ends the conversation and starts wrap-up. Closes the chat immediately if the queue has no

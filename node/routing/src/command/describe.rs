@@ -40,6 +40,9 @@ pub(crate) fn describe_command(
         } => format!("took part in chat '{chat}': {how:?}"),
         Command::MoveChat { chat, to, .. } => format!("moved chat '{chat}' to {to}"),
         Command::CloseChat { chat, .. } => format!("closed chat '{chat}'"),
+        Command::FollowUpChat(follow_up) => {
+            format!("followed up chat '{}'", follow_up.new.visit.previous_chat)
+        }
         Command::RecordFeedback(new) => describe_feedback(new)?,
         Command::BlockVisitor(new) => describe_block(new),
         Command::UnblockVisitor { chat } => format!("unblocked the visitor of chat '{chat}'"),

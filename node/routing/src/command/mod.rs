@@ -69,6 +69,8 @@ pub enum Command {
     Configure(Vec<ConfigChange>),
     /// A visitor starts a chat.
     StartChat(NewChat),
+    /// The staff writes to the visitor of a closed chat. This starts a pending chat.
+    FollowUpChat(Box<FollowUp>),
     /// Appends a message from a messenger to its sender's open chat, or starts a chat with it.
     ReceiveMessage(Box<ReceivedMessage>),
     /// Records a messenger's report about a sent message.
@@ -648,6 +650,21 @@ pub struct NewChat {
     pub by_email: bool,
     /// Maximum places that the chat's source may hold in the queue's line; 0 = unlimited.
     pub source_waiting_max: u32,
+}
+
+/// A message of the staff, with the chat that it starts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FollowUp {
+    /// The chat to start. Its `visit` names the closed chat.
+    pub new: NewChat,
+    /// The author.
+    pub by: Participant,
+    /// The message.
+    pub text: String,
+    /// The visitor's address at a messenger; empty = none.
+    pub recipient: String,
+    /// The time of the visitor's last message by that messenger.
+    pub visitor_wrote_at: Millis,
 }
 
 /// The target of a transfer, move or assist.

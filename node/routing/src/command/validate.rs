@@ -31,6 +31,7 @@ impl Command {
         let node_id = |node: NodeId| check_range("node_id", node, 1, u64::MAX);
         match self {
             Self::StartChat(new) => new.validate(),
+            Self::FollowUpChat(follow_up) => follow_up.validate(),
             Self::ReceiveMessage(received) => received.validate(),
             Self::RecordChannelReceipt(receipt) => receipt.validate(),
             Self::LeaveChat { chat } | Self::RequestCallBack { chat, .. } => chat_id(chat),

@@ -1,5 +1,6 @@
 //! Validates the parts of conversation commands without the state.
 
+use super::FollowUp;
 use crate::limits::*;
 use crate::model::bot::check_choices;
 use crate::model::conversation::*;
@@ -24,6 +25,15 @@ impl MessageBatch {
                 .map_err(|reject| prefix_field(&format!("messages[{i}]."), reject))?;
         }
         Ok(())
+    }
+}
+
+impl FollowUp {
+    pub(crate) fn validate(&self) -> Result<(), Reject> {
+        self.new.validate()?;
+        self.by.validate()?;
+        check_length("recipient", &self.recipient, 0, 2 * NAME_BYTES_MAX)?;
+        check_length("text", &self.text, 1, MESSAGE_BYTES_MAX)
     }
 }
 

@@ -6,6 +6,7 @@
 use crate::command::ReceivedMessage;
 use crate::ids::ChatId;
 use crate::limits::TEXT_BYTES_MAX;
+use crate::model::MessengerChannel;
 use crate::model::bot::CHOICE_PERSON;
 use crate::model::channel::*;
 use crate::model::conversation::*;
@@ -37,7 +38,7 @@ impl State {
 
         let id = open.clone().unwrap_or_else(|| received.new.chat.clone());
         match (open, content) {
-            (None, _) => drop(self.open_chat(&received.new, Some(received))?),
+            (None, _) => drop(self.start_chat(&received.new, Some(received))?),
             (Some(_), Some(content)) => self.append_received(&id, content)?,
             (Some(_), None) => {}
         }
@@ -117,30 +118,23 @@ impl State {
         chat: &Chat,
         batch: &MessageBatch,
     ) -> Result<Option<MessageBatch>, Reject> {
-        let link = chat.conversation.channel.as_deref();
-        let Some((link, channel)) = link.zip(self.workspace.find_channel(&chat.channel)) else {
+        let is_answer = batch.by.person != Person::Visitor && batch.list == EntryList::Public;
+        let Some(channel) = self.find_template_channel(chat).filter(|_| is_answer) else {
             return Ok(None);
         };
-        let is_answer = batch.by.person != Person::Visitor && batch.list == EntryList::Public;
-        let end = channel.reply_window_end(link);
-        if !is_answer || end.is_none_or(|end| self.meta.now < end) {
-            return Ok(None);
-        }
 
         let mut marked = batch.clone();
         for message in &mut marked.messages {
-            let template = channel.templates.iter().find(|t| t.text == message.text);
-            let Some(template) = template.filter(|_| message.attachment.is_none()) else {
-                let problem = "the visitor last wrote over 24 hours ago; send a template's text";
-                let error = MessageError::ReplyWindowClosed;
-                return Err(Reject::Message(error, problem.into()));
-            };
-            message.channel_marks = Some(Box::new(ChannelMarks {
-                template: template.name.clone(),
-                ..ChannelMarks::default()
-            }));
+            channel.mark_template(message)?;
         }
         Ok(Some(marked))
+    }
+
+    /// Returns a chat's channel if its reply window has closed, so that it takes only templates.
+    pub(super) fn find_template_channel(&self, chat: &Chat) -> Option<&MessengerChannel> {
+        let link = chat.conversation.channel.as_deref()?;
+        let channel = self.workspace.find_channel(&chat.channel)?;
+        (self.meta.now >= channel.reply_window_end(link)?).then_some(channel)
     }
 
     /// Queues a notice for a messenger's visitor, unless it was the last thing that they were told.
@@ -236,5 +230,23 @@ impl State {
         self.edit_conversation(id, |c| {
             c.channel.as_deref_mut().map(change).unwrap_or_default()
         })
+    }
+}
+
+impl MessengerChannel {
+    /// Marks a message as the template that has its text. Rejects any other message.
+    pub(super) fn mark_template(&self, message: &mut MessageContent) -> Result<(), Reject> {
+        let template = self.templates.iter().find(|t| t.text == message.text);
+        let Some(template) = template.filter(|_| message.attachment.is_none()) else {
+            let problem = "the visitor last wrote over 24 hours ago; send a template's text";
+            let error = MessageError::ReplyWindowClosed;
+            return Err(Reject::Message(error, problem.into()));
+        };
+
+        message.channel_marks = Some(Box::new(ChannelMarks {
+            template: template.name.clone(),
+            ..ChannelMarks::default()
+        }));
+        Ok(())
     }
 }

@@ -3,6 +3,7 @@
 mod channels;
 mod email;
 mod entries;
+mod follow_up;
 mod idle;
 mod ignored;
 mod outbox;

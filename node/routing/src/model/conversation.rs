@@ -438,6 +438,8 @@ pub struct VisitContext {
     pub invitation: String,
     /// The closed chat that this one continues. It is unverified and grants no access.
     pub previous_chat: String,
+    /// True if the staff started the chat, to follow up `previous_chat`. The core sets it.
+    pub follow_up: bool,
     /// The widget in which the chat started; empty = none.
     pub widget: String,
     /// True if the browser that owns the chat has signed out, and thus lost its access.

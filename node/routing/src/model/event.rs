@@ -94,6 +94,8 @@ pub struct ChatStarted {
     pub known_visitor: bool,
     /// The same visitor's previous chat; empty = none.
     pub previous_chat: String,
+    /// True if the staff started the chat.
+    pub follow_up: bool,
     /// The configuration version.
     pub config_version: u64,
     /// True for a VIP visitor.

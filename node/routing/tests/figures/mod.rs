@@ -1,5 +1,6 @@
 //! Checks the facts behind the figures of reports and of the wallboard.
 
+use meridian_routing::model::ChatOutcome;
 use meridian_routing::model::event::{Fact, WaitEnd, WaitResult};
 
 use crate::support::{Play, millis};
@@ -101,6 +102,25 @@ fn a_chat_without_a_reply_ends_with_its_last_answer() {
         });
         assert_eq!(duration, Some(to_ms(expected)), "{start}; {rest}");
     }
+}
+
+#[test]
+fn a_follow_up_has_no_wait_no_response_time_and_no_survey() {
+    let play = play("follow-up c q sorry by=@sam visitor=jo langs=en; wait 200h");
+
+    let facts: Vec<_> = play.unread_events.iter().map(|e| &e.fact).collect();
+    let is_start = |fact: &&Fact| matches!(fact, Fact::ChatStarted(start) if start.follow_up);
+    assert!(facts.iter().any(is_start));
+    assert!(!facts.iter().any(|f| matches!(f, Fact::WaitStarted(_))));
+
+    let close = facts.iter().find_map(|fact| match fact {
+        Fact::ChatClosed(close) => Some(close),
+        _ => None,
+    });
+    let close = close.expect("a close");
+    assert_eq!(close.outcome, ChatOutcome::Answered);
+    assert_eq!(close.first_response_ms, None);
+    assert_eq!(close.survey, None);
 }
 
 #[test]

@@ -1,13 +1,13 @@
 //! Script commands for conversations. A person is `visitor`, `@supervisor` or an agent id.
 
 use meridian_routing::apply::Outcome;
-use meridian_routing::command::Command;
-use meridian_routing::ids::ChatId;
+use meridian_routing::command::{Command, FollowUp};
+use meridian_routing::ids::{AgentId, ChatId};
 use meridian_routing::model::conversation::*;
 
-use super::Play;
-use super::objects::Args;
+use super::objects::{Args, parse_chat};
 use super::translation::format_translation;
+use super::{Play, millis};
 
 impl Play {
     /// Checks and stores the rows of a command.
@@ -53,6 +53,35 @@ impl Play {
             first_sequence: args.number("seq", next.into()) as u32,
             messages: messages.collect(),
         })
+    }
+
+    /// Parses `follow-up CHAT QUEUE TEXT by=PERSON visitor=ID langs=L [email=ADDRESS]`.
+    /// `channel=ID wrote=TIME` sends it by messenger.
+    pub(super) fn parse_follow_up_chat(&self, args: &Args<'_>) -> Command {
+        let Command::StartChat(mut new) = parse_chat(args) else {
+            unreachable!("the line describes a chat");
+        };
+        new.details.email = args.named.get("email").copied().unwrap_or_default().into();
+
+        let author = args.named["by"];
+        let by = Participant {
+            person: match author.strip_prefix('@') {
+                Some(actor) => Person::Supervisor(actor.into()),
+                None => Person::Agent(author.into()),
+            },
+            epoch: self
+                .epochs
+                .get(&AgentId::from(author))
+                .map_or(0, |own| *own),
+        };
+        let wrote_at = args.named.get("wrote").map(|at| millis(at));
+        Command::FollowUpChat(Box::new(FollowUp {
+            recipient: wrote_at.map(|_| new.visitor.clone()).unwrap_or_default(),
+            visitor_wrote_at: wrote_at.unwrap_or(0),
+            text: args.word(3).into(),
+            new,
+            by,
+        }))
     }
 
     /// Parses `unsay PERSON CHAT number=N [note]`.

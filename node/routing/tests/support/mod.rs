@@ -241,6 +241,7 @@ impl Play {
                 }
             }
             "chat" => parse_chat(&args),
+            "follow-up" => self.parse_follow_up_chat(&args),
             "say" | "note" => self.translate_reply(&args, self.parse_messages(&args)),
             "code" | "guess" | "bounce" => self.parse_address_command(&args),
             "email" => Command::EmailTranscript {

@@ -13,6 +13,13 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
                 .collect::<Result<_, _>>()?,
         ),
         Wire::StartChat(new) => Command::StartChat(read_record(new)?),
+        Wire::FollowUpChat(follow_up) => Command::FollowUpChat(Box::new(FollowUp {
+            new: read_required(follow_up.new, "follow_up_chat.new")?,
+            by: conversation::read_participant(follow_up.by)?,
+            text: follow_up.text,
+            recipient: follow_up.recipient,
+            visitor_wrote_at: follow_up.visitor_wrote_at,
+        })),
         Wire::ReceiveMessage(received) => Command::ReceiveMessage(Box::new(ReceivedMessage {
             new: read_required(received.new, "receive_message.new")?,
             recipient: received.recipient,

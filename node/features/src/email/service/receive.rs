@@ -3,16 +3,15 @@
 use std::sync::Arc;
 
 use meridian_base::address::{normalize_address, remove_tag};
-use meridian_base::identity::{format_actor, join_contact_id};
+use meridian_base::identity::format_actor;
 use meridian_base::metrics::{Operation, count_result};
 use meridian_base::status::{StatusReason, conflict, invalid, overloaded, status_with_reason};
-use meridian_engine::contacts::list_chats;
+use meridian_engine::contacts::{continue_chat, continue_contact, list_chats};
 use meridian_engine::convert::command::RequestKey;
 use meridian_proto::livechat::v1::{EmailResult, ReceiveEmailResponse};
 use meridian_routing::command::{Command, NewChat};
 use meridian_routing::ids::ChatId;
 use meridian_routing::limits::BATCH_MESSAGES_MAX;
-use meridian_routing::model::contact::REPLY_NAMESPACE;
 use meridian_routing::model::conversation::*;
 use meridian_routing::model::effect::{Answer, Reject};
 use meridian_routing::state::{Chat, State};
@@ -145,6 +144,7 @@ impl EmailHandler {
                 queue: entrance.queue,
                 excerpt: mask_excerpt(&email.text, EXCERPT_BYTES_MAX),
                 source_waiting_max: self.source_waiting_max,
+                by_email: true,
                 ..continue_chat(self.driver.new_id().into(), last, &thread.record)
             };
             self.start_next_chat(caller, new).await?
@@ -308,38 +308,6 @@ fn clear_blocked_source(state: &State, new: &mut NewChat) {
     }
 }
 
-/// Returns the contact of the chats that continue `chat`. A chat without one gives them its own id.
-fn continue_contact(chat: &Chat) -> String {
-    match chat.visitor.as_str() {
-        "" => join_contact_id(REPLY_NAMESPACE, chat.id.as_str()),
-        contact => contact.to_owned(),
-    }
-}
-
-/// Describes the chat that a reply starts after `previous` has closed. `record` has the contact.
-fn continue_chat(id: ChatId, previous: &Chat, record: &Chat) -> NewChat {
-    NewChat {
-        chat: id,
-        languages: previous.languages.clone(),
-        region: previous.region.clone(),
-        visitor: continue_contact(previous),
-        details: record.details.clone(),
-        profile: record.profile.clone(),
-        last_agent: previous.answered_by.clone(),
-        skills: previous.skills.clone(),
-        vip: previous.vip,
-        channel: previous.channel.clone(),
-        kind: previous.kind.clone(),
-        // A browser that has signed out stays without access.
-        visit: Box::new(VisitContext {
-            previous_chat: previous.id.to_string(),
-            ..VisitContext::clone(&previous.visit)
-        }),
-        by_email: true,
-        ..NewChat::default()
-    }
-}
-
 /// Returns the messages of an email's text. Rejects an email that does not fit one batch.
 pub(super) fn divide_text(email: &IncomingEmail) -> Result<Vec<MessageContent>, Status> {
     let messages = split_into_messages(&email.text, &email.quoted_text);
@@ -382,9 +350,11 @@ fn unknown_address() -> Status {
 
 #[cfg(test)]
 mod tests {
+    use meridian_base::identity::join_contact_id;
     use meridian_routing::command::StampedCommand;
     use meridian_routing::limits::DAY_MS;
     use meridian_routing::model::block::{BlockTarget, NewBlock};
+    use meridian_routing::model::contact::REPLY_NAMESPACE;
 
     use super::*;
 

@@ -260,6 +260,26 @@ fn first_contact_resolution_is_provisional_for_seven_days() {
 }
 
 #[test]
+fn a_follow_up_is_no_repeated_contact() {
+    let mut day = EventScript::new(MIDNIGHT);
+    let chat = day.start_chat(0, "a", "support", "en").follow("");
+    chat.answer(0, "ana", 60).close(Csat);
+    day.start_chat(HOUR, "b", "support", "en").follow("a");
+
+    let mut events = day.take_events();
+    for event in &mut events {
+        if let Some(api::event::Fact::ChatStarted(start)) = &mut event.fact {
+            start.follow_up = start.previous_chat_id == "a";
+        }
+    }
+    let test = TestStore::open(LATER);
+    test.store.append_events(&events).unwrap();
+
+    let totals = read_totals(&test, MONDAY);
+    assert_eq!(totals.first_contact_resolution, Some(100.0));
+}
+
+#[test]
 fn surveys_have_a_response_rate_and_a_range() {
     let mut day = EventScript::new(MIDNIGHT);
     let surveys = [

@@ -8,6 +8,7 @@ const LOW: &str = "QualityService/ListLowRatings";
 const RESOLVE: &str = "QualityService/ResolveLowRating";
 const REVIEW: &str = "QualityService/ReviewChat";
 const REVIEWS: &str = "QualityService/ListReviews";
+const FOLLOW_UP: &str = "ConversationService/FollowUpChat";
 const DAY_MS: i64 = 86_400_000;
 
 /// Lets Anna answer a chat, and closes it.
@@ -175,5 +176,57 @@ async fn ratings_and_reviews_reach_only_their_readers() {
     fixture.skip_time(6 * DAY_MS).await;
     let late = json!({"requestId": "t", "rating": 5});
     assert_eq!(second.call_rejected(RATE, late).await, "CONFLICT");
+    fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_supervisors_follow_up_resolves_a_low_rating() {
+    let fixture = start_bank().await;
+    let mut login = fixture.log_in("anna").await;
+    let start = json!({"queueId": "bank", "visitorId": "jo"});
+    let visitor = serve_chat(&fixture, &mut login, start).await;
+    let rating = json!({"requestId": "r", "survey": "SURVEY_KIND_NPS"});
+    visitor.call_ok(RATE, rating).await;
+    let [sam, sue] = ["sam", "sue"].map(|key| fixture.chat_caller(key, &visitor, json!({})));
+    let anna = fixture.chat_caller("of-anna", &visitor, login.to_staff());
+    let lists = fixture.json_caller("sam", json!({}));
+    let message = json!({"requestId": "f", "text": "Sorry about 4111111111111111"});
+    let dry_run = json!({"requestId": "d", "dryRun": true});
+
+    // A dry run starts nothing, and this visitor has no widget, address or messenger.
+    assert_eq!(sue.call_rejected(FOLLOW_UP, message.clone()).await, DENIED);
+    assert_eq!(sam.call_ok(FOLLOW_UP, dry_run.clone()).await, json!({}));
+
+    // A retry gets the same chat, and a second follow-up must wait for its close.
+    let first = anna.call_ok(FOLLOW_UP, message.clone()).await;
+    assert_eq!(anna.call_ok(FOLLOW_UP, message.clone()).await, first);
+    assert_eq!(sam.call_rejected(FOLLOW_UP, dry_run).await, "CONFLICT");
+    assert_eq!(list_ids(&lists, LOW, json!({}), "ratings").await.len(), 1);
+    let close = json!({"requestId": "c", "supervisorId": "sam", "chatId": first["chatId"]});
+    lists.call_ok("SupervisorService/CloseChat", close).await;
+
+    // The rated chat has left the state by now.
+    fixture.evict_closed_chats().await;
+    let second = sam.call_ok(FOLLOW_UP, message).await;
+    assert!(list_ids(&lists, LOW, json!({}), "ratings").await.is_empty());
+    let of_second = json!({"chatId": second["chatId"]});
+    let explained = lists.call_ok("SupervisorService/ExplainChat", of_second.clone());
+    let chat = explained.await["chat"].take();
+    assert_eq!(chat["phase"], "CHAT_PHASE_PENDING");
+    assert_eq!(chat["previousChatId"], visitor.chat_id().as_str());
+    let messages = sam.call_ok(MESSAGES, of_second).await;
+    assert_eq!(
+        messages["entries"][0]["text"],
+        "Sorry about ************1111"
+    );
+
+    let auditor = fixture.json_caller("auditor", json!({}));
+    let audit = auditor.call_ok("AccessService/ListAuditRecords", json!({}));
+    let records = audit.await["records"].take();
+    let action = format!("followed up chat '{}'", visitor.chat_id());
+    for actor in ["agent:anna", "supervisor:sam"] {
+        let mut records = records.as_array().unwrap().iter();
+        assert!(records.any(|record| record["action"] == action && record["actor"] == actor));
+    }
     fixture.node.stop().await;
 }

@@ -1,0 +1,92 @@
+// The dialog in which the staff writes to the customer of a closed chat.
+import { signal } from "@preact/signals";
+import { ApiError, call } from "../../shared/api.js";
+import { tags } from "../../shared/elements.js";
+import { parseTimestamp } from "../../shared/time.js";
+import { now } from "../../desk/clock.js";
+import { openDialog, openForm, renderChoices } from "../../desk/controls.js";
+import { readLowRatings } from "../../desk/quality.js";
+import {
+  announce,
+  attempt,
+  checkSignIn,
+  isSupervisor,
+  me,
+  refreshDirectory,
+  sendCommand,
+} from "../../desk/state.js";
+import { supervise } from "../../desk/supervision.js";
+import { getSession } from "../../desk/work.js";
+import { t } from "./parts.js";
+
+const { fieldset, label, legend, p, textarea } = tags;
+
+/** Counts this page's follow-ups. Each may have resolved a rating on screen. */
+export const followUpCount = signal(0);
+
+/** @param {Api.FollowUpChatRequest} request */
+function requestFollowUp(request) {
+  const staff = isSupervisor.value ? { actor: me.value.name } : getSession();
+  return sendCommand((requestId) =>
+    call("ConversationService/FollowUpChat", { ...request, requestId, staff }),
+  );
+}
+
+/** @param {string | undefined} chatId @param {string} text */
+async function sendFollowUp(chatId, text) {
+  const { chatId: newChatId = "" } = await requestFollowUp({ chatId, text });
+  followUpCount.value++;
+  announce(t("followUpSent"));
+  if (!isSupervisor.value) return void refreshDirectory();
+
+  // A supervisor gets no offers, so they join the chat to see the reply.
+  attempt(() => supervise(newChatId, "SUPERVISION_MODE_BARGE"));
+  readLowRatings().catch(checkSignIn);
+}
+
+/** Says how the customer gets the message. @param {Api.FollowUpChatResponse} delivery */
+function renderDelivery({ channel, email, inWidget }) {
+  if (channel?.provider) return p({ class: "soft" }, t("byMessenger"));
+  if (email) return p({ class: "soft" }, t("byEmail", { email }));
+  return p({ class: "banner soon" }, t(inWidget ? "onlyInWidget" : "noWay"));
+}
+
+/** @param {Api.ChannelTemplate[]} templates */
+function renderTemplates(templates) {
+  const labels = Object.fromEntries(templates.map(({ text = "" }) => [text, text]));
+  return fieldset({}, legend({}, t("chooseTemplate")), renderChoices("text", labels));
+}
+
+function renderMessageField() {
+  const field = textarea({ name: "text", dir: "auto", rows: 5, required: true });
+  return label({ class: "field" }, t("message"), field);
+}
+
+/** @param {string} reason */
+const explainRefusal = (reason) => openDialog(t("followUp"), p({ role: "alert" }, reason));
+
+/** Opens the dialog, or says why the customer cannot get a message. @param {string | undefined} chatId */
+export async function openFollowUp(chatId) {
+  let delivery;
+  try {
+    delivery = await requestFollowUp({ chatId, dryRun: true });
+  } catch (error) {
+    const { reason } = ApiError.from(error);
+    if (reason === "CONFLICT") return explainRefusal(t("hasOpenChat"));
+    if (reason === "VISITOR_BLOCKED") return explainRefusal(t("isBlocked"));
+    throw error;
+  }
+
+  const { replyWindowEndsAt, templates = [] } = delivery.channel ?? {};
+  const needsTemplate = !!replyWindowEndsAt && parseTimestamp(replyWindowEndsAt) <= now.peek();
+  if (needsTemplate && !templates.length) return explainRefusal(t("noTemplate"));
+
+  openForm(t("followUp"), {
+    fields: [
+      needsTemplate ? renderTemplates(templates) : renderMessageField(),
+      renderDelivery(delivery),
+    ],
+    action: t("send"),
+    submit: ({ text }) => sendFollowUp(chatId, text),
+  });
+}

@@ -1,0 +1,72 @@
+//! Starts a chat with a message of the staff. The chat is pending, so nobody waits until a reply.
+
+use crate::command::FollowUp;
+use crate::limits::TEXT_BYTES_MAX;
+use crate::model::PageState;
+use crate::model::channel::ChannelLink;
+use crate::model::conversation::*;
+use crate::model::effect::{Answer, Reject};
+use crate::state::{Chat, State};
+
+impl State {
+    /// Builds the chat of a follow-up, without its message.
+    ///
+    /// # Errors
+    /// The author is no person at work, the visitor is blocked or has an open chat, or the queue
+    /// is gone.
+    pub fn admit_follow_up(&self, follow_up: &FollowUp) -> Result<Chat, Reject> {
+        let FollowUp { new, by, .. } = follow_up;
+        let agent = match &by.person {
+            Person::Supervisor(_) => None,
+            Person::Agent(agent) if !self.is_bot(agent) => {
+                self.check_session(agent, by.epoch)?;
+                Some(agent.clone())
+            }
+            _ => return Err(Reject::Conflict("only staff members follow up".into())),
+        };
+        self.check_may_start(new)?;
+        if self.chats_of_contact(&new.visitor).any(|c| !c.is_closed()) {
+            let problem = "the visitor has an open chat; write there";
+            return Err(Reject::Conflict(problem.into()));
+        }
+
+        let mut chat = self.admit(new)?.chat;
+        chat.visit.follow_up = true;
+        chat.page = PageState::Absent;
+        chat.people_only = true;
+        chat.answered = self.meta.now;
+        chat.answered_by = agent;
+        if !follow_up.recipient.is_empty() {
+            chat.conversation.channel = Some(Box::new(ChannelLink {
+                recipient: follow_up.recipient.clone(),
+                visitor_wrote_at: follow_up.visitor_wrote_at.min(self.meta.now),
+                ..ChannelLink::default()
+            }));
+        }
+        Ok(chat)
+    }
+
+    /// Starts a pending chat with the staff's message.
+    pub(crate) fn follow_up_chat(&mut self, follow_up: &FollowUp) -> Result<Answer, Reject> {
+        let FollowUp { new, by, text, .. } = follow_up;
+        let mut chat = self.admit_follow_up(follow_up)?;
+        let mut content = MessageContent::from(text.as_str());
+        if let Some(channel) = self.find_template_channel(&chat) {
+            channel.mark_template(&mut content)?;
+        }
+
+        text[..text.floor_char_boundary(TEXT_BYTES_MAX)].clone_into(&mut chat.topic);
+        self.insert_chat(new, chat, "a follow-up");
+
+        let entry = ConversationEntry {
+            content: Some(content),
+            ..self.new_entry(EntryKind::Message, Some(&by.person))
+        };
+        self.append_message(&new.chat, EntryList::Public, entry);
+        // The message answers no question, so the metrics get no response time.
+        self.work.response = None;
+
+        self.await_visitor(&new.chat, &by.person, "");
+        Ok(self.chat_answer(&new.chat))
+    }
+}
