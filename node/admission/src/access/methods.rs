@@ -42,6 +42,7 @@ const SERVICES: &[(&str, Methods)] = &[
         "livechat.v1.ConversationService",
         &[
             ("SendMessages", PARTICIPANTS),
+            ("FollowUpChat", AGENTS),
             ("WatchConversation", VISITORS),
             ("WatchStaffConversations", AGENTS),
             ("ListMessages", PARTICIPANTS),
@@ -132,7 +133,7 @@ const SERVICES: &[(&str, Methods)] = &[
         &[
             ("GetChatQuality", SUPERVISORS),
             ("ListLowRatings", SUPERVISORS),
-            ("FollowUpRating", SUPERVISORS),
+            ("ResolveLowRating", SUPERVISORS),
             ("ReviewChat", SUPERVISORS),
             ("ListReviews", AGENTS),
             ("ListReviewSample", SUPERVISORS),

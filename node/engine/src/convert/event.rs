@@ -86,7 +86,7 @@ fn fact_to_api(fact: &Fact) -> api::event::Fact {
         Fact::InvitationsCounted(cohort, counts) => {
             Out::InvitationsCounted(counts_to_api(cohort, counts))
         }
-        Fact::RatingFollowedUp => Out::RatingFollowedUp(api::RatingFollowedUp {}),
+        Fact::LowRatingResolved => Out::LowRatingResolved(api::LowRatingResolved {}),
         Fact::ArrivalsRejected(count) => {
             Out::ArrivalsRejected(api::ArrivalsRejected { count: *count })
         }
@@ -122,6 +122,7 @@ fn start_to_api(start: &ChatStarted) -> api::ChatStarted {
         kind: start.kind.clone(),
         known_visitor: start.known_visitor,
         previous_chat_id: start.previous_chat.clone(),
+        follow_up: start.follow_up,
         config_version: start.config_version,
         vip: start.vip,
         weight: start.weight,

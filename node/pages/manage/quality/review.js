@@ -7,13 +7,14 @@ import { tags } from "../../shared/elements.js";
 import { openForm, renderButton } from "../../desk/controls.js";
 import { announce, attempt, isSupervisor, me, sendCommand } from "../../desk/state.js";
 import { renderFailure, useLoad } from "../load.js";
+import { followUpCount } from "./follow-up.js";
 import {
-  followUp,
   nameGrade,
   nameQuestion,
   renderAnswer,
   renderReview,
   renderText,
+  resolveRating,
   t,
 } from "./parts.js";
 
@@ -68,16 +69,16 @@ async function readQuality(chatId) {
 }
 
 /** @param {string} chatId @param {Api.ChatQuality} quality */
-function renderSurvey(chatId, { answer, followedUpBy }) {
+function renderSurvey(chatId, { answer, resolvedBy }) {
   if (!answer) return;
-  const run = async () => (shown.value = { chatId, quality: await followUp(chatId) });
+  const run = async () => (shown.value = { chatId, quality: await resolveRating(chatId) });
   return section(
     { class: "card" },
     div({ class: "row" }, h2({}, t("rating")), renderAnswer(answer)),
     renderText(answer.comment),
-    followedUpBy
-      ? p({ class: "soft" }, t("followedUpBy", { name: followedUpBy }))
-      : answer.low && renderButton({ label: t("followUp"), run }),
+    resolvedBy
+      ? p({ class: "soft" }, t("resolvedBy", { name: resolvedBy }))
+      : answer.low && renderButton({ label: t("resolve"), run }),
   );
 }
 
@@ -177,7 +178,7 @@ function ReviewForm({ chatId, quality, reload }) {
 
 /** Renders the panel beside the transcript. @param {{ chatId: string }} props */
 export function ReviewPanel({ chatId }) {
-  const load = useLoad(() => readQuality(chatId), chatId);
+  const load = useLoad(() => readQuality(chatId), [chatId, followUpCount.value]);
   useEffect(() => {
     shown.value = { chatId, quality: load.value };
   }, [load.value]);

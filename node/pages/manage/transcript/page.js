@@ -28,6 +28,8 @@ import {
 import { openPendingChat, pendingChats } from "../../desk/work.js";
 import { nameAgent, useDirectory } from "../filters.js";
 import { renderFailure, useLoad } from "../load.js";
+import { openFollowUp } from "../quality/follow-up.js";
+import { t as qualityText } from "../quality/parts.js";
 import { MessageComments, ReviewPanel } from "../quality/review.js";
 import { t as sharedText } from "../text.js";
 
@@ -156,6 +158,8 @@ function Transcript({ chatId, found }) {
   const back = { label: sharedText("back"), run: () => history.back() };
   const save = { label: t("saveTranscript"), run: () => saveText(`chat-${chatId}.txt`, texts) };
   const open = chat && findOpener(chat);
+  const followUp = { label: qualityText("followUp"), run: () => openFollowUp(chatId) };
+  const isClosed = lines?.some(({ entry }) => entry?.kind === "ENTRY_KIND_CLOSED");
   return main(
     { class: "page transcript" },
     div(
@@ -164,6 +168,7 @@ function Transcript({ chatId, found }) {
       h1({}, bdi({}, lines ? visitor : t("conversation"))),
       lines && renderButton(save, "far"),
       open && renderButton({ label: sharedText("openChat"), run: open }, "primary"),
+      isClosed && renderButton(followUp),
     ),
     renderProblem(load),
     lines &&

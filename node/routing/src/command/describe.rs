@@ -40,6 +40,9 @@ pub(crate) fn describe_command(
         } => format!("took part in chat '{chat}': {how:?}"),
         Command::MoveChat { chat, to, .. } => format!("moved chat '{chat}' to {to}"),
         Command::CloseChat { chat, .. } => format!("closed chat '{chat}'"),
+        Command::FollowUpChat(follow_up) => {
+            format!("followed up chat '{}'", follow_up.new.visit.previous_chat)
+        }
         Command::RecordFeedback(new) => describe_feedback(new)?,
         Command::BlockVisitor(new) => describe_block(new),
         Command::UnblockVisitor { chat } => format!("unblocked the visitor of chat '{chat}'"),
@@ -109,7 +112,7 @@ fn describe_feedback(new: &ChatFeedback) -> Option<String> {
     let chat = &new.chat;
     match &new.feedback {
         Feedback::Answer { .. } => None,
-        Feedback::FollowUp(_) => Some(format!("followed up the rating of chat '{chat}'")),
+        Feedback::Resolution(_) => Some(format!("resolved the low rating of chat '{chat}'")),
         Feedback::Review(review) => Some(format!("reviewed '{}' in chat '{chat}'", review.agent)),
     }
 }

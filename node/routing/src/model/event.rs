@@ -52,8 +52,8 @@ pub enum Fact {
     SurveyAnswered(SurveyAnswered),
     /// A supervisor scored a chat.
     ChatReviewed(ChatReviewed),
-    /// A supervisor followed up a low rating.
-    RatingFollowedUp,
+    /// A supervisor resolved a low rating.
+    LowRatingResolved,
     /// A node added to the counts of an invitation rule.
     InvitationsCounted(InvitationCohort, InvitationCounts),
     /// A public message was stored while a hook subscribes to messages.
@@ -94,6 +94,8 @@ pub struct ChatStarted {
     pub known_visitor: bool,
     /// The same visitor's previous chat; empty = none.
     pub previous_chat: String,
+    /// True if the staff started the chat.
+    pub follow_up: bool,
     /// The configuration version.
     pub config_version: u64,
     /// True for a VIP visitor.

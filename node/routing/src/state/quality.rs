@@ -1,4 +1,4 @@
-//! The rules for a chat's survey, follow-up and reviews.
+//! The rules for a chat's survey, low rating and reviews.
 
 use crate::ids::{AgentId, Millis};
 use crate::model::effect::Reject;
@@ -51,7 +51,8 @@ impl Chat {
     pub(crate) fn choose_survey(&self, configured: QueueSurvey, now: Millis) -> Option<SurveyKind> {
         // A messenger shows no survey, so its chats must not lower the share of answers.
         let has_page = self.assist.is_none() && self.conversation.channel.is_none();
-        if self.quality.survey.is_some() || !has_page {
+        let is_one_sided = self.visit.follow_up && self.conversation.last_visitor_number == 0;
+        if self.quality.survey.is_some() || !has_page || is_one_sided {
             return None;
         }
 
@@ -95,7 +96,7 @@ impl Chat {
                 check_survey_open(self, *kind, now)?;
                 Ok(Some(add_answer(self, *kind, *score, comment, meta, now)))
             }
-            Feedback::FollowUp(name) => add_follow_up(self, name),
+            Feedback::Resolution(name) => resolve_low_rating(self, name),
             Feedback::Review(review) => add_review(self, review, now),
         }
     }
@@ -152,17 +153,17 @@ fn check_survey_open(chat: &Chat, kind: SurveyKind, now: Millis) -> Result<(), R
     Err(Reject::Conflict(problem))
 }
 
-fn add_follow_up(chat: &Chat, name: &str) -> Result<Option<Chat>, Reject> {
+fn resolve_low_rating(chat: &Chat, name: &str) -> Result<Option<Chat>, Reject> {
     if !chat.quality.is_low() {
         let problem = format!("chat '{}' has no low rating", chat.id);
         return Err(Reject::Conflict(problem));
     }
-    if !chat.quality.followed_up_by.is_empty() {
+    if !chat.quality.resolved_by.is_empty() {
         return Ok(None);
     }
 
     let mut chat = chat.clone();
-    name.clone_into(&mut chat.quality.followed_up_by);
+    name.clone_into(&mut chat.quality.resolved_by);
     Ok(Some(chat))
 }
 

@@ -240,6 +240,7 @@ impl Play {
                 }
             }
             "chat" => parse_chat(&args),
+            "follow-up" => self.parse_follow_up_chat(&args),
             "say" | "note" => self.translate_reply(&args, self.parse_messages(&args)),
             "code" | "guess" | "bounce" => self.parse_address_command(&args),
             "email" => Command::EmailTranscript {
@@ -288,7 +289,7 @@ impl Play {
                 resolved: resolve_language(args.word(2)),
                 inferred: args.words.contains(&"inferred"),
             },
-            "rate" | "followup" | "review" => self.parse_feedback(&args),
+            "rate" | "resolve-rating" | "review" => self.parse_feedback(&args),
             "quality" => return self.format_quality(args.word(1)),
             "accept" | "decline" => {
                 let (agent, epoch) = self.epoch(&args);
