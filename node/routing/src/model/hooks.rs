@@ -34,7 +34,7 @@ pub const HOOK_EVENT_NAMES: &[&str] = &[
     "survey_answered",
     "chat_reviewed",
     "chat_erased",
-    "chat_updated",
+    "closed_chat_updated",
     "low_rating_resolved",
     "invitations_counted",
     "arrivals_rejected",
