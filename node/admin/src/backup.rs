@@ -11,7 +11,7 @@ use meridian_blob_store::BackupPart;
 use meridian_engine::replay::ReplayPoint;
 use meridian_ops::backup::schedule::BackupSchedule;
 use meridian_ops::backup::source::{BackupSource, PreparedBackup};
-use meridian_proto::livechat::v1::backup_response::Part;
+use meridian_proto::livechat::v1::create_backup_response::Part;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::to_timestamp;
 use meridian_runtime::blocking::spawn_blocking;

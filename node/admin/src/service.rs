@@ -764,10 +764,10 @@ impl AdminService for AdminHandler {
         let principal = principal_of(&request);
         let request = request.into_inner();
         let moment = match request.as_of {
-            Some(backup_request::AsOf::AtTime(at)) => {
+            Some(create_backup_request::AsOf::AtTime(at)) => {
                 Some(ReplayPoint::At(require_timestamp("at_time", Some(at))?))
             }
-            Some(backup_request::AsOf::AtIndex(index)) => Some(ReplayPoint::Index(index)),
+            Some(create_backup_request::AsOf::AtIndex(index)) => Some(ReplayPoint::Index(index)),
             None => None,
         };
         if !request.allow_stale {

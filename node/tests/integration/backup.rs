@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
-use meridian_proto::livechat::v1::backup_request::AsOf;
-use meridian_proto::livechat::v1::backup_response::Part;
+use meridian_proto::livechat::v1::create_backup_request::AsOf;
+use meridian_proto::livechat::v1::create_backup_response::Part;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;

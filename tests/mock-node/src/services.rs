@@ -294,17 +294,17 @@ impl AdminService for MockServices {
         self.record_request()?;
         let script = self.script();
         let part = |part| Ok(CreateBackupResponse { part: Some(part) });
-        let head = part(backup_response::Part::Head(script.backup.clone()));
-        let plan = part(backup_response::Part::Plan(BackupPlan {
+        let head = part(create_backup_response::Part::Head(script.backup.clone()));
+        let plan = part(create_backup_response::Part::Plan(BackupPlan {
             backup_id: crate::BACKUP_ID.to_owned(),
             attachments_problem: script.backup_problem.clone(),
             ..Default::default()
         }));
-        let names = part(backup_response::Part::PartNames(BackupPartNames {
+        let names = part(create_backup_response::Part::PartNames(BackupPartNames {
             names: script.backup_parts.clone(),
         }));
         let parts = script.backup_data.chunks(256 << 10);
-        let parts = parts.map(|data| part(backup_response::Part::Data(data.to_vec())));
+        let parts = parts.map(|data| part(create_backup_response::Part::Data(data.to_vec())));
         let end = script.backup_end.clone().map(Err);
         let first = [head, plan, names].into_iter();
         let sent: Vec<_> = first.chain(parts).chain(end).collect();

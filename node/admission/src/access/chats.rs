@@ -193,7 +193,7 @@ impl ChatCaller {
         })
     }
 
-    /// Lets an agent read every chat of their queues, for a call that only shows a found chat.
+    /// Lets an agent read every chat of their queues, to show a found chat or to follow it up.
     pub fn allow_lookup(mut self) -> Self {
         self.is_lookup = matches!(self.principal.scope, Scope::One(_));
         self

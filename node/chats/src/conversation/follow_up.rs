@@ -1,6 +1,6 @@
 //! Lets the staff write to the visitor of a closed chat.
 
-use meridian_admission::access::chats::{ChatCaller, authorize_staff_read};
+use meridian_admission::access::chats::ChatCaller;
 use meridian_admission::request::{audit_actor, origin_of, principal_of, request_key};
 use meridian_base::identity::format_actor;
 use meridian_base::status::{conflict, reject_status};
@@ -37,8 +37,10 @@ pub(super) async fn follow_up_chat(
     // The core rejects the chat if an erasure or a sign-out comes after this index.
     driver.wait_linearizable().await?;
     let view_index = driver.state().meta().index;
-    let (caller, closed) =
-        authorize_staff_read(driver, principal, Some(staff), request.chat_id.into()).await?;
+    let caller = ChatCaller::identify(principal, Some(staff))?.allow_lookup();
+    let closed = caller
+        .authorize_original(driver, request.chat_id.into())
+        .await?;
     check_previous_chat(&driver.state(), &closed)?;
 
     let record = caller.find_readable_record(driver, closed.clone()).await?;
