@@ -217,6 +217,7 @@ test_single() {
 
   run_deploy start/quickstart "One server"
   answer_in_browser
+  outside findAccess "$(base64 -w 0 printed)"
   outside attachFile
   assert_rejected unauthenticated meridian --context '' --endpoint https://chat.example.com:443 chats list
   assert_repeat_changes_nothing "One server" 1

@@ -88,6 +88,15 @@ const actions = {
     await desk.getByRole("button", { name: "Start work" }).click();
   },
 
+  /** Checks that the link from `meridian deploy` lets its holder give people access. */
+  async findAccess(output) {
+    const page = await openInNewProfile(decode(output).match(/https:\S+#key=\S+/)[0]);
+    await page.getByRole("button", { name: "People" }).click();
+    await page.getByRole("row", { name: /^Ana/ }).getByText("Sign-in link").click();
+    await page.getByRole("button", { name: "Create link" }).waitFor();
+    await page.context().close();
+  },
+
   /** Starts a chat as a new visitor of the website, and answers it at the desk. */
   async answerVisitor() {
     visitor = await Visitor.openWidget(await openInNewProfile(`https://${WEBSITE}/`));

@@ -36,7 +36,7 @@ pub struct DeployCommand {
     /// Website that shows the chat, such as https://www.example.com; repeatable
     #[arg(long = "website", value_name = "ORIGIN", value_parser = parse_website)]
     pub(super) websites: Vec<String>,
-    /// First agent and supervisor; defaults to your login name
+    /// First agent and operator; defaults to your login name
     #[arg(long, value_name = "ID", value_parser = parse_name)]
     user: Option<String>,
     /// Print a new sign-in link, and revoke the previous one

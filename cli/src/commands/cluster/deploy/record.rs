@@ -37,7 +37,7 @@ pub struct DeploymentRecord {
     pub id: String,
     /// The account on the servers.
     pub ssh_user: String,
-    /// The first agent and supervisor.
+    /// The first agent and operator.
     pub user: String,
     /// The origins of the first widget.
     pub websites: Vec<String>,

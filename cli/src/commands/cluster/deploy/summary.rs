@@ -50,7 +50,8 @@ impl DeploySummary {
         let _ = match &self.sign_in_link {
             Some(link) => writeln!(
                 text,
-                "Sign in as {}. This link is shown once, and works for {LINK_DAYS} days:\n  {link}\n",
+                "Sign in as {}, and give your team access under People. Keep this link secret:\n\
+                 it has an operator's rights, is shown once, and works for {LINK_DAYS} days.\n  {link}\n",
                 self.user
             ),
             None => writeln!(

@@ -94,7 +94,9 @@ async fn apply(
     call.await.map(drop)
 }
 
-/// Creates a supervisor's key for the desk, in place of an earlier one. Returns the key.
+/// Creates the user's key for the desk, in place of an earlier one. Returns the key.
+///
+/// It has the role `operator`, because only that can give the rest of the team access.
 ///
 /// # Errors
 /// Fails if a call fails.
@@ -107,7 +109,7 @@ pub async fn replace_desk_key(context: &Context, user: &str) -> Result<String, C
 
     let key = api::ApiKey {
         api_key_id: id,
-        role: "supervisor".to_owned(),
+        role: "operator".to_owned(),
         subject: user.to_owned(),
         expires_at: to_timestamp(now_ms() + LINK_DAYS * DAY_MS),
         ..Default::default()
