@@ -64,7 +64,8 @@ pub(super) fn list_changed_fields(
         match [&old, &new].map(|m| split_value(setting, FORMATTER.format_field(m, setting))) {
             [DiffValue::One(a), DiffValue::One(b)] if a != b => paths.push(name.clone()),
             [DiffValue::Many(a), DiffValue::Many(b)] => {
-                let [a, b] = [a, b].map(BTreeSet::from_iter);
+                let to_text = |(key, rest): (String, FileValue)| (key, rest.to_string());
+                let [a, b] = [a, b].map(|list| BTreeSet::from_iter(list.into_iter().map(to_text)));
                 let keys = a.symmetric_difference(&b).map(|(key, _)| key);
                 paths.extend(keys.map(|key| format!("{name}[{}]", truncate_around(key, 0))));
             }
@@ -102,9 +103,9 @@ fn reflect_object(kind: &str, object: &impl Message) -> DynamicMessage {
 /// A field's value, formatted as in the configuration file.
 enum DiffValue {
     /// A single value; empty = absent.
-    One(String),
+    One(FileValue),
     /// A list of elements, each split into its key and the rest.
-    Many(Vec<(String, String)>),
+    Many(Vec<(String, FileValue)>),
 }
 
 struct DiffBuilder<'a> {
@@ -174,7 +175,7 @@ fn diff_object<T: Message + PartialEq>(
 
 fn format_added_field((setting, value): (&Setting, FileValue)) -> String {
     let text = match split_value(setting, value) {
-        DiffValue::One(text) => text,
+        DiffValue::One(value) => value.to_string(),
         DiffValue::Many(items) => format_list(&items),
     };
     format!("{}: {}", setting.name, truncate_around(&text, 0))
@@ -184,33 +185,35 @@ fn split_value(setting: &Setting, value: FileValue) -> DiffValue {
     let entries = match value {
         // Neighbours are ordered by distance, so the diff shows the whole list.
         FileValue::List(entries) if setting.name != "neighbours" => entries,
-        value => return DiffValue::One(value.to_string()),
+        value => return DiffValue::One(value),
     };
     let split = |(i, entry): (usize, FileValue)| match entry {
         // A step's position is its identity.
-        _ if setting.name == "steps" => (i.to_string(), entry.to_string()),
+        _ if setting.name == "steps" => (i.to_string(), entry),
         FileValue::Object(fields) if fields.iter().any(|(s, _)| s.key) => {
             let (keys, rest): (Vec<_>, Vec<_>) = fields.into_iter().partition(|(s, _)| s.key);
             let keys: Vec<_> = keys.iter().map(|(_, key)| key.to_string()).collect();
             // A sole required value needs no name: `languages[de]: fluent`.
             let rest = match &rest[..] {
-                [(s, only)] if s.required => only.to_string().trim_matches(['[', ']']).to_owned(),
-                _ => FileValue::Object(rest).to_string(),
+                [(s, only)] if s.required => {
+                    FileValue::Text(only.to_string().trim_matches(['[', ']']).to_owned())
+                }
+                _ => FileValue::Object(rest),
             };
             (keys.join("/"), rest)
         }
-        _ => (entry.to_string(), String::new()),
+        _ => (entry.to_string(), FileValue::Text(String::new())),
     };
     DiffValue::Many(entries.into_iter().enumerate().map(split).collect())
 }
 
-fn format_list(items: &[(String, String)]) -> String {
+fn format_list(items: &[(String, FileValue)]) -> String {
     let items: Vec<_> = items.iter().map(|(k, v)| format_element(k, v)).collect();
     format!("[{}]", items.join(", "))
 }
 
-fn format_element(key: &str, rest: &str) -> String {
-    if rest.is_empty() {
+fn format_element(key: &str, rest: &FileValue) -> String {
+    if rest.to_string().is_empty() {
         key.to_owned()
     } else {
         format!("{key}: {rest}")
@@ -219,7 +222,7 @@ fn format_element(key: &str, rest: &str) -> String {
 
 fn diff_field(name: &str, old: &DiffValue, new: &DiffValue) -> Vec<String> {
     match (old, new) {
-        (DiffValue::One(a), DiffValue::One(b)) if a != b => vec![format_change(name, a, b)],
+        (DiffValue::One(a), DiffValue::One(b)) if a != b => diff_value(name, a, b),
         (DiffValue::Many(a), DiffValue::Many(b)) if a != b => {
             let before: BTreeMap<_, _> = a.iter().map(|(k, v)| (k, v)).collect();
             let after: BTreeMap<_, _> = b.iter().map(|(k, v)| (k, v)).collect();
@@ -237,7 +240,7 @@ fn diff_field(name: &str, old: &DiffValue, new: &DiffValue) -> Vec<String> {
                         truncate_around(&format_element(key, rest), 0)
                     )),
                     Some(was) if *was != rest => {
-                        lines.push(format_change(&format!("{name}[{key}]"), was, rest))
+                        lines.extend(diff_value(&format!("{name}[{key}]"), was, rest))
                     }
                     Some(_) => {}
                 }
@@ -249,6 +252,29 @@ fn diff_field(name: &str, old: &DiffValue, new: &DiffValue) -> Vec<String> {
             lines
         }
         _ => Vec::new(),
+    }
+}
+
+/// Describes a changed value. An object gets lines only for its changed fields.
+fn diff_value(name: &str, old: &FileValue, new: &FileValue) -> Vec<String> {
+    let (FileValue::Object(old), FileValue::Object(new)) = (old, new) else {
+        return vec![format_change(name, &old.to_string(), &new.to_string())];
+    };
+
+    let fields = old.iter().chain(new);
+    let settings: BTreeMap<_, _> = fields.map(|(s, _)| (s.field.number(), *s)).collect();
+    let lines = settings.into_values().flat_map(|setting| {
+        let [old, new] = [old, new].map(|fields| split_field(fields, setting));
+        diff_field(&format!("{name}.{}", setting.name), &old, &new)
+    });
+    lines.collect()
+}
+
+fn split_field(fields: &[(&Setting, FileValue)], setting: &Setting) -> DiffValue {
+    match fields.iter().find(|(s, _)| s.name == setting.name) {
+        Some((_, value)) => split_value(setting, value.clone()),
+        None if setting.field.is_list() => DiffValue::Many(Vec::new()),
+        None => DiffValue::One(FileValue::Text("default".to_owned())),
     }
 }
 
@@ -373,8 +399,7 @@ mod tests {
         assert_eq!(
             diff_configuration(&now, &put, &BTreeMap::new())[0].fields,
             [
-                "steps[1]: {after: 1m30s, language_level: working} -> \
-                 {after: 1m30s, language_level: translated}",
+                "steps[1].language_level: working -> translated",
                 "offer_timeout: 20s -> 30s500ms",
                 "overflow: + {after: 1m, queue: other}",
             ]

@@ -7,7 +7,7 @@ use prost_reflect::{DynamicMessage, Kind, ReflectMessage as _, Value};
 use crate::setting::{Setting, ValueFormat, choice_name, list_settings, time_to_millis};
 
 /// A value as the configuration file writes it. Displays on one line, without quotes.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FileValue {
     /// A boolean.
     Bool(bool),

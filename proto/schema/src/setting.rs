@@ -82,7 +82,7 @@ impl ValueFormat {
 }
 
 /// A field of the public API with its options.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub struct Setting {
     /// The field in the proto.
     pub field: FieldDescriptor,
