@@ -6,7 +6,7 @@ use meridian_schema::{
     FileFormatter, FileValue, ValueFormat, find_message, list_settings, reflect_message,
 };
 use serde::ser::{Serialize, SerializeStruct as _, Serializer};
-use serde_saphyr::FlowSeq;
+use serde_saphyr::{DoubleQuoted, FlowSeq};
 
 use super::teams::OWN_FIELDS;
 use crate::time::rfc3339;
@@ -93,6 +93,9 @@ impl Serialize for ValueYaml<'_> {
                     // Lists of ids, tags and dates fit on one line.
                     if setting.field.is_list() && setting.format != ValueFormat::Plain {
                         object.serialize_field(&setting.name, &FlowSeq(ValueYaml(value)))?;
+                    } else if let ValueFormat::StartTime | ValueFormat::EndTime = setting.format {
+                        // By itself, the library quotes 17:00 but not 09:00.
+                        object.serialize_field(&setting.name, &DoubleQuoted(value.to_string()))?;
                     } else {
                         object.serialize_field(&setting.name, &ValueYaml(value))?;
                     }

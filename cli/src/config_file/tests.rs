@@ -80,6 +80,7 @@ fn shown_config_round_trips() {
         ConfigFile::parse("shown.yaml", &shown).unwrap_or_else(|e| panic!("{e:?}\n{shown}"));
     assert_eq!(again.configuration, file.configuration, "{shown}");
     assert!(shown.contains("offer_timeout: 20s\n"), "{shown}");
+    assert!(shown.contains("from: \"09:00\"\n"), "{shown}");
     assert!(
         shown.contains("accept: [es]") || shown.contains("accept: [\"es\"]"),
         "{shown}"
