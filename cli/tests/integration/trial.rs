@@ -225,6 +225,7 @@ fn shows_an_own_agent_and_widget_and_leaves_nothing_behind() {
     assert!(!configuration.contains("Acme"), "{configuration}");
     assert!(trial.operate("keys list").contains("kari"));
     assert!(fetch(trial.address("website")).contains("data-widget=\"bikes\""));
+    assert!(fetch(trial.address("website")).contains("<section hidden>"));
 
     assert!(trial.stop().contains("signs in 'kari'"));
     assert_eq!(count_entries(dir), 1);
@@ -254,6 +255,11 @@ fn the_tutorial_sets_up_a_team() {
 
     assert!(output.status.success(), "{}", err(&output));
     assert!(out(&output).contains("/desk#link="), "{}", out(&output));
+
+    let file = dir.join("team.yaml");
+    fs::write(&file, team.replace("7a1f5c", "1f5c7a")).unwrap();
+    let diff = trial.operate(&format!("apply -f {}", file.display()));
+    assert!(diff.contains("].color: #7a1f5c -> #1f5c7a"), "{diff}");
 }
 
 #[test]

@@ -16,6 +16,7 @@ use axum::response::Html;
 use axum::routing;
 use clap::Args;
 use meridian_local_cluster::{Distance, LocalCluster, NodePlacement};
+use meridian_proto::livechat::v1::Widget;
 use serde::Serialize;
 use tokio::net::TcpListener;
 
@@ -249,8 +250,11 @@ async fn serve_trial(
     }
 }
 
-fn fill_page(page: &str, node: &str, widget: &str) -> String {
-    page.replace("{{node}}", node).replace("{{widget}}", widget)
+fn fill_page(page: &str, node: &str, widget: &Widget) -> String {
+    let has_cart_rule = widget.invitations.iter().any(|r| r.min_cart_value > 0);
+    page.replace("{{node}}", node)
+        .replace("{{widget}}", &widget.id)
+        .replace("{{hidden}}", if has_cart_rule { "" } else { "hidden" })
 }
 
 /// Starts the node with authentication, and returns the operator's key.

@@ -67,9 +67,9 @@ pub struct TrialTeam {
     /// The supervisor's name.
     pub supervisor: String,
     /// The widget on the website, if one allows it.
-    pub widget: Option<String>,
+    pub widget: Option<api::Widget>,
     /// Another widget for the website, in which a bot answers first.
-    pub bot_widget: Option<String>,
+    pub bot_widget: Option<api::Widget>,
 }
 
 impl TrialTeam {
@@ -127,8 +127,8 @@ impl TrialTeam {
         Ok(Self {
             agent: agent.map(|agent| agent.id.clone()),
             supervisor: choose_supervisor(&current).to_owned(),
-            widget: widget.map(|widget| widget.id.clone()),
-            bot_widget: bot_widget.map(|widget| widget.id.clone()),
+            widget: widget.cloned(),
+            bot_widget: bot_widget.cloned(),
         })
     }
 }
