@@ -16,10 +16,11 @@ REASONS = {
         r"peer_address: is (already used|on another machine)",
         r"weight: \d+ exceeds the capacity",
         r"is still used by",
+        r"copies: (are only for|has an address that is in none)",
         r"at_index: is before the chat arrived",
     ],
     "caller": [r"^(unauthenticated|permission_denied): ", r"supervisor_id: has 0 bytes"],
-    "issued value": [r"page_token: ", r"attachment_receipt: "],
+    "issued value": [r"page_token: ", r"attachment_receipt: ", r": rules: "],
     "current time": [r"(_at|_time): .*(is in the past|is before the chat arrived|ahead of|behind)"],
     "time bounds": [r"is too (short|long); give \w+ to \w+$", r"must be in the years 1970 to 9999"],
     "external syntax": [
