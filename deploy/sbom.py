@@ -18,34 +18,40 @@ ROOT = Path(__file__).resolve().parent.parent
 PROGRAMS = ("meridian-node", "meridian-cli")
 
 # The C and C++ library that a crate compiles. `version` is a file of the crate and a pattern.
+# `texts` are the files with its licences, for notices.py.
 # `cpe` is the library's vendor and product in the National Vulnerability Database.
 BUNDLED = {
     "aws-lc-sys": {
         "name": "aws-lc",
         "license": "(Apache-2.0 OR ISC) AND Apache-2.0 AND ISC AND MIT AND BSD-3-Clause",
         "version": ("aws-lc/include/openssl/base.h", r'AWSLC_VERSION_NUMBER_STRING "(.+)"'),
+        "texts": ["aws-lc/LICENSE", "aws-lc/third_party/fiat/LICENSE"],
     },
     "librocksdb-sys": {
         "name": "rocksdb",
         "license": "(Apache-2.0 OR GPL-2.0-only) AND BSD-3-Clause",
         "version": ("Cargo.toml", r'^version = ".+\+([\d.]+)'),
+        "texts": ["rocksdb/LICENSE.Apache", "rocksdb/LICENSE.leveldb", "rocksdb/util/xxhash.h"],
     },
     "libsqlite3-sys": {
         "name": "sqlite",
         "license": "blessing",
         "version": ("sqlite3/sqlite3.h", r'define SQLITE_VERSION +"(.+)"'),
+        "texts": ["sqlite3/sqlite3.h"],
         "cpe": "sqlite:sqlite",
     },
     "lz4-sys": {
         "name": "lz4",
         "license": "BSD-2-Clause",
         "version": ("Cargo.toml", r'^version = ".+\+lz4-([\d.]+)'),
+        "texts": ["liblz4/lib/LICENSE"],
         "cpe": "lz4_project:lz4",
     },
     "tikv-jemalloc-sys": {
         "name": "jemalloc",
         "license": "BSD-2-Clause",
         "version": ("Cargo.toml", r'^version = ".+\+(.+)"'),
+        "texts": ["jemalloc/COPYING"],
     },
 }
 

@@ -23,7 +23,13 @@ ldd "$bin/meridian" "$bin/meridian-node" | grep -o '/[^ :]*\.so[^ ]*' | sort -u 
   install -D "$library" "$root$library"
 done
 install -D -m 644 -t "$root/usr/share/meridian/examples" "$here"/../examples/*.yaml
-install -D -m 644 -t "$root/usr/share/doc/meridian" "$here"/../deb/copyright "$here"/../../node/pages/vendor/*-license.txt
+install -D -m 644 -t "$root/usr/share/doc/meridian" "$here"/../deb/copyright
+python3 -B "$here/../notices.py" >"$work/THIRD-PARTY-NOTICES.txt"
+install -m 644 -t "$root/usr/share/doc/meridian" "$work/THIRD-PARTY-NOTICES.txt"
+# The licences of the system's libraries and root certificates, at Debian's paths.
+for file in /usr/share/doc/{libc6,libgcc-s1,libstdc++6,ca-certificates}/copyright /usr/share/common-licenses/*; do
+  [ ! -e "$file" ] || install -D -m 644 "$file" "$root$file"
+done
 # Root certificates for backup stores and OIDC providers.
 install -D -m 644 /etc/ssl/certs/ca-certificates.crt "$root/etc/ssl/certs/ca-certificates.crt"
 echo 'meridian:x:10001:10001::/data:/usr/bin/meridian' >"$root/etc/passwd"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: build.sh [DIRECTORY]
 # Builds the Debian package in DIRECTORY, by default next to the binaries. Uses the binaries in
-# MERIDIAN_BIN, or those from `make release`. Needs only the dpkg tools, and no root.
+# MERIDIAN_BIN, or those from `make release`. Needs the dpkg tools, cargo and Python, but no root.
 set -euo pipefail
 
 bin="$(realpath "${MERIDIAN_BIN:-${CARGO_TARGET_DIR:-$(dirname "$0")/../../target}/release}")"
@@ -46,7 +46,7 @@ find "$root/$doc" -name '*.md' -exec sed -i -E \
     exit 1
   }
 done)
-put 644 "$doc" node/pages/vendor/*-license.txt node/language/data/LICENSE-* cli/traffic/world/LICENSES/*
+python3 -B deploy/notices.py >"$root/$doc/THIRD-PARTY-NOTICES.txt"
 install -m 644 deploy/deb/copyright "$root/$doc/copyright"
 gzip -9n <CHANGELOG.md >"$root/$doc/changelog.gz"
 completion() { # SHELL FILE

@@ -35,3 +35,12 @@ image="$(helm template meridian meridian-chart-*.tgz | sed -n 's/^ *image: "\(.*
 limits=(--ulimit nofile=1024:1024 --ulimit nproc=1024:1024)
 expect "the chart's image" "meridian-node $version" \
   "$(run_podman run --rm --pull never --network none "${limits[@]}" "$image" --version)"
+
+notices=share/doc/meridian/THIRD-PARTY-NOTICES.txt
+python3 "$ROOT/tests/deploy/notices.py" meridian-*.cdx.json "$work/$notices"
+checksum="$(sha256sum <"$work/$notices")"
+expect "the package's notices" "$checksum" \
+  "$(dpkg-deb --fsys-tarfile meridian_*.deb | tar --extract --to-stdout "./usr/$notices" | sha256sum)"
+run_podman export --output "$work/image.tar" "$(run_podman create --pull never --network none "$image")"
+expect "the image's notices" "$checksum" "$(tar --extract --to-stdout --file "$work/image.tar" "usr/$notices" | sha256sum)"
+expect "the licence of the image's glibc" 1 "$(tar --list --file "$work/image.tar" | grep -c 'doc/libc6/copyright$')"
