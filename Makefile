@@ -22,6 +22,9 @@ BROWSER_TESTS = cd tests/pages && MERIDIAN_BIN=$(or $(MERIDIAN_BIN),$(BIN)) time
 PAGES_QUICK = try.test.js
 PAGES_SLOW = $(filter-out $(PAGES_QUICK),$(notdir $(wildcard tests/pages/*.test.js)))
 
+# Ctrl-C is the ordinary way to stop these programs, so make must not report an error.
+UNTIL_CTRL_C = || [ $$? = 130 ]
+
 .PHONY: $(shell sed -n 's/^\([a-z-]*\):.*/\1/p' Makefile)
 
 help:
@@ -30,10 +33,10 @@ help:
 ##@ Every day
 
 try: build ## run an example team and website, and answer a visitor in your browser; TRY="--data-dir DIR"
-	$(BIN)/meridian try $(TRY)
+	@$(BIN)/meridian try $(TRY) $(UNTIL_CTRL_C)
 
 demo: build ## simulate a day on three nodes, fail a region, and check every chat; DEMO="--seed 2 --stay"
-	$(BIN)/meridian demo $(DEMO)
+	@$(BIN)/meridian demo $(DEMO) $(UNTIL_CTRL_C)
 
 build: setup ## build meridian and meridian-node for development
 	cargo build $(CARGO_FLAGS) --bin meridian --bin meridian-node
@@ -87,11 +90,10 @@ style: ## check the format of the Rust sources, and the rules of CONTRIBUTING.md
 
 BUF = cd proto && ../tests/pages/node_modules/.bin/buf
 
-schema: ## lint the protos, and check that they only grow; REWRITE=1 renews the baseline
+schema: ## lint the protos, and check that they have only grown since each release
 	@$(INSTALL) pages
 	$(BUF) lint
-	$(if $(REWRITE),$(BUF) build --exclude-source-info --output baseline.binpb)
-	$(BUF) breaking --against baseline.binpb
+	for base in tests/samples/*/protos.binpb; do ($(BUF) breaking --against ../$$base) || exit 1; done
 
 pages: ## check the format, types and translations of the web pages; REWRITE=1 formats them
 	@bash tests/pages/check.sh
@@ -196,6 +198,14 @@ test-languages: setup ## measure language detection on the files that node/langu
 # To use prebuilt binaries: make test-deploy MERIDIAN_BIN=DIRECTORY
 SHIPPED = $(if $(MERIDIAN_BIN),,release)
 
+SAMPLE = tests/samples/$(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
+
+freeze: setup ## store the data and the protos of this version in tests/samples; once for each release
+	@test ! -e $(SAMPLE) || { echo "$(SAMPLE) is frozen; set the next version in Cargo.toml"; exit 2; }
+	@$(INSTALL) pages
+	NEW_SAMPLE=$(abspath $(SAMPLE)) cargo test $(CARGO_FLAGS) --test integration files::samples
+	$(BUF) build --exclude-source-info --output ../$(SAMPLE)/protos.binpb
+
 release: setup ## build the release binaries
 	$(RELEASE) -p meridian-node -p meridian-cli --features jemalloc
 
@@ -203,12 +213,15 @@ next-release: setup ## build release binaries with other rules, in target/next/r
 	bash tests/upgrade/build.sh release $(RELEASE) -p meridian-node -p meridian-cli --features jemalloc
 
 deb: $(SHIPPED) ## build the Debian package
+	@$(INSTALL) python
 	@bash deploy/deb/build.sh
 
 image: $(SHIPPED) ## build the container image with docker, podman or buildah
+	@$(INSTALL) python
 	@bash deploy/container/build.sh
 
 dist: $(SHIPPED) ## build a release in target/dist: archive, package, image, chart, bill of materials and checksums
+	@$(INSTALL) python
 	@command -v docker >/dev/null || $(INSTALL) podman
 	@bash deploy/dist.sh
 
@@ -266,13 +279,6 @@ measured: release
 million: setup ## check the routing invariants after each of a million random commands; about 30 minutes
 	PROPTEST_CASES=5000 cargo test --locked --profile ci --workspace --test random
 
-# Findings are stored outside the checkout. Copy inputs worth keeping to tests/fuzz/corpus.
-FUZZED := $(TARGET)/fuzzed
-fuzz: ## run coverage-guided fuzzing on the parsers and decoders; FUZZ="apply raft", SECONDS=60 each
-	@cargo fuzz --version >/dev/null 2>&1 || \
-	{ echo "cargo-fuzz is not installed: cargo install cargo-fuzz --locked" >&2; exit 1; }
-	@cd tests/fuzz/libfuzzer && for target in $(or $(FUZZ),$$(cargo fuzz list --fuzz-dir .)); do \
-	found=$(FUZZED)/$$target; mkdir -p $$found/corpus; echo "$$target: failing inputs are saved in $$found"; \
-	CARGO_TARGET_DIR=$(TARGET)/fuzz cargo fuzz run --fuzz-dir . -s none $$target $$found/corpus ../corpus/$$target -- \
-	-artifact_prefix=$$found/ -max_total_time=$(or $(SECONDS),60) -max_len=4096 -timeout=10 -rss_limit_mb=2048 -print_final_stats=1 \
-	|| exit 1; done
+fuzz: setup ## run coverage-guided fuzzing on the parsers and decoders, one target per core; FUZZ="apply raft", SECONDS=60 each
+	@$(INSTALL) fuzz
+	@bash tests/scripts/fuzz.sh $(or $(SECONDS),60) $(FUZZ)

@@ -1,9 +1,32 @@
 import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { readdirSync } from "node:fs";
 import { describe, it } from "node:test";
 import { inspect, openPage } from "./harness/browser.js";
+import { BINARIES } from "./harness/cluster.js";
 import { Visitor } from "./harness/shop.js";
 import { Trial } from "./harness/trial.js";
+import { eventually } from "./harness/wait.js";
+
+describe("make try", () => {
+  it("reports no error after Ctrl-C", async () => {
+    const words = ["--old-file=build", "try", `BIN=${BINARIES}`, "TRY=--no-example"];
+    const make = spawn("make", words, { cwd: new URL("../..", import.meta.url), detached: true });
+    const closed = once(make, "close");
+    let printed = "";
+    for (const output of [make.stdout, make.stderr]) output.on("data", (data) => (printed += data));
+
+    try {
+      await eventually(() => assert.match(printed, /Ctrl-C/));
+    } finally {
+      // A terminal signals the whole process group.
+      process.kill(-make.pid, "SIGINT");
+    }
+    await closed;
+    assert.doesNotMatch(printed, /\*\*\*/);
+  });
+});
 
 describe("meridian try", () => {
   const trial = new Trial();

@@ -133,6 +133,19 @@ install_mailbox() {
   cp "$requirements" "$tools/installed"
 }
 
+# Installs Python, which collects the licences for the package and the image.
+install_python() {
+  has_command python3 || install_packages python3
+}
+
+# Compiles cargo-fuzz, unless it is on the PATH. It only starts cargo, so it needs no optimisation.
+install_fuzz() {
+  has_command cargo-fuzz || [ -x "$TOOLS/fuzz/bin/cargo-fuzz" ] && return
+
+  echo "setup: installing cargo-fuzz into $TOOLS/fuzz"
+  cargo install --quiet --locked --debug --root "$TOOLS/fuzz" cargo-fuzz@0.13.2
+}
+
 # Installs the tools that build and run the container image.
 install_podman() {
   has_command podman || install_packages podman runc
