@@ -31,11 +31,13 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - name: Check that the tag names the version
+      - name: Check that the tag names a frozen version
         if: github.ref_type == 'tag'
         run: |
           grep -qxF "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml ||
             { echo "::error::Cargo.toml does not have the version of $GITHUB_REF_NAME"; exit 1; }
+          test -e "tests/samples/${GITHUB_REF_NAME#v}/protos.binpb" ||
+            { echo "::error::$GITHUB_REF_NAME has no sample; run make freeze"; exit 1; }
       # The scripts find their own helm only on x86-64.
       - if: runner.arch != 'X64'
         uses: azure/setup-helm@v4

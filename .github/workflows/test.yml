@@ -31,6 +31,13 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          # A pull request is tested as a merge, whose first parent is its base.
+          fetch-depth: 2
+      - name: Check that the samples and protos of releases are unchanged
+        if: github.event_name == 'pull_request'
+        run: |
+          git config --global --add safe.directory "$PWD"
+          git diff --exit-code --stat --no-renames --diff-filter=a HEAD^ HEAD -- 'tests/samples/*/*'
       # The scripts find their own helm only on x86-64.
       - if: runner.arch != 'X64'
         uses: azure/setup-helm@v4

@@ -120,10 +120,8 @@ async fn write_sample(sample: &Path) {
     let open = f.start_chat("open", "").await;
     f.send_text(&open, &VISITOR, "a message of open").await;
 
-    if sample.exists() {
-        std::fs::remove_dir_all(sample).unwrap();
-    }
-    std::fs::create_dir_all(sample.join("backups")).unwrap();
+    std::fs::create_dir(sample).expect("a release's sample is written only once");
+    std::fs::create_dir(sample.join("backups")).unwrap();
     download_backup(&f.nodes[0], None, &sample.join("backups/backup")).await;
     std::fs::write(sample.join("file-query"), file_query).unwrap();
     f.nodes[0].stop_cleanly().await;
@@ -200,13 +198,13 @@ async fn check_backup(sample: &Path) {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_stored_sample_opens() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/samples");
-    if std::env::var_os("REWRITE").is_some() {
-        write_sample(&root.join("unreleased")).await;
+    if let Some(sample) = std::env::var_os("NEW_SAMPLE") {
+        write_sample(Path::new(&sample)).await;
     }
 
     let paths = root.read_dir().unwrap().map(|entry| entry.unwrap().path());
     let samples: Vec<PathBuf> = paths.filter(|path| path.is_dir()).collect();
-    assert!(!samples.is_empty(), "no sample: run this with REWRITE=1");
+    assert!(!samples.is_empty(), "no sample: run `make freeze`");
     for sample in &samples {
         println!("checking {}", sample.display());
         tokio::join!(check_data_directory(sample), check_backup(sample));
