@@ -30,7 +30,7 @@ test("vendored files equal their packages", () => {
   }
 
   const copies = Object.values(VENDORED).flatMap(({ files }) => Object.keys(files));
-  assert.deepEqual(readdirSync(new URL("vendor", PAGES)).sort(), copies.sort());
+  assert.deepEqual(readdirSync(new URL("vendor", PAGES)).sort(), [...new Set(copies)].sort());
 });
 
 test("every language has every text, placeholder and plural form", async () => {
