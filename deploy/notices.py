@@ -15,7 +15,7 @@ from sbom import ROOT
 INTRODUCTION = """\
 Meridian's programs contain the works below. Each section names works, and then gives one of their
 licence texts. Some works offer a choice of licences, and appear in several sections.
-The sources of the crates are at https://crates.io/crates/NAME/VERSION.
+`cargo fetch` downloads the sources of the crates, in a checkout of this version of Meridian.
 """
 RULE = "=" * 100
 

@@ -127,7 +127,9 @@ describe("the week", () => {
       await desk.press("Enter");
       await desk.waitForText("Chats: 1");
       await inspect(desk.page, "week-search");
-      await desk.page.getByRole("link", { name: /pat@.*Waiting for customer.*Carla.*order 77/ }).click();
+      await desk.page
+        .getByRole("link", { name: /pat@.*Waiting for customer.*Carla.*order 77/ })
+        .click();
       await desk.waitForText("It is order 77", desk.page.locator(".found"));
     }
 

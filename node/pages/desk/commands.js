@@ -10,7 +10,7 @@ import { focusComposer, listComposerCommands } from "./composer.js";
 import { openContact } from "./contact.js";
 import { currentDialog, openDialog, openForm, openPicker } from "./controls.js";
 import * as dialogs from "./dialogs.js";
-import * as followUp from "./follow-up.js";
+import * as later from "./later.js";
 import { listPageCommands, openPage } from "./pages.js";
 import { attempt, fileOptions, isSupervisor, me, settings } from "./state.js";
 import { supervise } from "./supervision.js";
@@ -51,7 +51,7 @@ export function listChatCommands(chat) {
   }
   if (chat.group === "pending") {
     return phase === "CHAT_PHASE_ESCALATED"
-      ? [{ label: t("resolve"), key: "E", run: () => followUp.openResolve(chat) }]
+      ? [{ label: t("resolve"), key: "E", run: () => later.openResolve(chat) }]
       : [{ label: t("resume"), key: "W", run: () => work.resumeChat(chat) }];
   }
   if (!chat.isOwned) {
@@ -59,8 +59,8 @@ export function listChatCommands(chat) {
     return [{ label: t("leave"), key: "E", run }];
   }
   return [
-    { label: t("waitForCustomer"), key: "W", run: () => followUp.setPending(chat) },
-    { label: t("snooze"), key: "S", run: () => followUp.openSnooze(chat) },
+    { label: t("waitForCustomer"), key: "W", run: () => later.setPending(chat) },
+    { label: t("snooze"), key: "S", run: () => later.openSnooze(chat) },
     { label: t("transfer"), key: "H", run: () => dialogs.openTransfer(chat) },
     { label: t("end"), key: "E", run: () => dialogs.openEnd(chat) },
   ];
@@ -73,7 +73,7 @@ export function listMoreCommands(chat) {
   if (!chat.isOwned) return [block];
   return [
     { label: t("askColleague"), key: "C", run: () => dialogs.openAskColleague(chat) },
-    { label: t("escalate"), key: "X", run: () => followUp.openEscalate(chat) },
+    { label: t("escalate"), key: "X", run: () => later.openEscalate(chat) },
     block,
   ];
 }
@@ -87,7 +87,7 @@ export function listContactCommands(chat) {
 /** @param {DeskChat} chat @returns {Command[]} */
 export function listTagCommands(chat) {
   return chat.mayTag
-    ? [{ label: t("addTag"), key: "L", run: () => followUp.openAddTag(chat) }]
+    ? [{ label: t("addTag"), key: "L", run: () => later.openAddTag(chat) }]
     : [];
 }
 

@@ -11,7 +11,7 @@ import { formatTime } from "../shared/words.js";
 import { now } from "./clock.js";
 import { listContactCommands, listTagCommands, listTranscriptCommands } from "./commands.js";
 import { CROSS, renderButton, renderIconButton } from "./controls.js";
-import { setTags } from "./follow-up.js";
+import { setTags } from "./later.js";
 import { attempt, directory, findAgentName } from "./state.js";
 import {
   formatDate,

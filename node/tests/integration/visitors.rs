@@ -192,7 +192,7 @@ async fn wait_estimate_matches_routing_and_emergency_closes() {
     })
     .await;
 
-    start_chat(node, "waits", 0).await;
+    let waits = start_chat(node, "waits", 0).await;
     assert_eq!(estimate().await.position, 2, "behind the one that waits");
 
     // A browser without a valid language or time zone.
@@ -214,7 +214,7 @@ async fn wait_estimate_matches_routing_and_emergency_closes() {
 
     let mut anna = Desktop::open(node, 0).await.expect("a session");
     anna.set_available().await;
-    assert_eq!(anna.accept_next().await, waits, "as predicted");
+    assert_eq!(anna.accept_next().await, waits);
     assert_eq!(chance().await, Availability::Open);
     let second = start_chat(node, "second", 0).await;
     assert_eq!(anna.accept_next().await, second);

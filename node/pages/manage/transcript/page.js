@@ -8,7 +8,7 @@ import { tags } from "../../shared/elements.js";
 import { queueName } from "../../shared/names.js";
 import { parseTimestamp } from "../../shared/time.js";
 import { formatTime } from "../../shared/words.js";
-import { findChat, isFromVisitor, selectedId, namePhase, nameVisitor } from "../../desk/chats.js";
+import { findChat, isFromVisitor, namePhase, nameVisitor, selectedId } from "../../desk/chats.js";
 import { now } from "../../desk/clock.js";
 import { renderButton } from "../../desk/controls.js";
 import { renderEmail, renderFacts } from "../../desk/details.js";
