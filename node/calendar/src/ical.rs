@@ -135,7 +135,8 @@ fn list_holidays(
     let mut starts = BTreeSet::from([start]);
     starts.extend(event.read_dates("RDATE"));
     if let Some(rule) = event.find("RRULE") {
-        let rule = YearlyRule::parse(rule, start).ok_or(SkipReason::UnsupportedRule)?;
+        let reason = find_skip_reason(event, start).unwrap_or(SkipReason::UnsupportedRule);
+        let rule = YearlyRule::parse(rule, start).ok_or(reason)?;
         starts.extend(rule.list_starts(window.end));
     }
 

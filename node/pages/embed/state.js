@@ -269,8 +269,7 @@ addEventListener("online", () => stream.value?.reconnect());
 setInterval(() => ticks.value++, 10_000);
 setInterval(() => {
   // Another device, an email or the team may start a chat, and the team comes and goes.
-  const hasJustEnded = ended.value && chat.value.chatId === shownChatId;
-  const isWatched = (open.value || hasJustEnded) && visible.value && !offline.value;
+  const isWatched = open.value && visible.value && !offline.value;
   if (isWatched && (ended.value || isInLine.value || !current.value)) refresh().catch(report);
 }, REFRESH_MS);
 

@@ -36,16 +36,23 @@ impl YearlyRule {
             count: usize::MAX,
             until: Date::MAX,
         };
+        let mut weekday = String::new();
         for part in text.split_terminator(';') {
             match part.split_once('=')? {
                 ("FREQ", "YEARLY") | ("INTERVAL", "1") | ("WKST", _) => {}
                 ("BYMONTH", month) => rule.month = month.parse().ok()?,
                 ("BYMONTHDAY", day) => rule.day = day.parse::<i8>().ok().filter(|day| *day > 0)?,
-                ("BYDAY", weekday) => rule.weekday = Some(parse_weekday(weekday)?),
+                ("BYDAY", name) => weekday.push_str(name),
+                // Outlook writes `4TH` as `BYDAY=TH;BYSETPOS=4`.
+                ("BYSETPOS", nth) => weekday.insert_str(0, nth),
                 ("COUNT", count) => rule.count = count.parse().ok()?,
                 ("UNTIL", until) => rule.until = parse_date(until)?,
                 _ => return None,
             }
+        }
+
+        if !weekday.is_empty() {
+            rule.weekday = Some(parse_weekday(&weekday)?);
         }
         Some(rule)
     }
@@ -74,5 +81,6 @@ fn parse_weekday(text: &str) -> Option<(i8, Weekday)> {
     let (nth, name) = text.split_at_checked(text.len().checked_sub(2)?)?;
     let offset = WEEKDAYS.iter().position(|known| *known == name)?;
     let weekday = Weekday::Monday.wrapping_add(offset as i64);
-    Some((nth.parse().ok()?, weekday))
+    let nth = nth.parse().ok().filter(|nth: &i8| (-5..=5).contains(nth))?;
+    Some((nth, weekday))
 }

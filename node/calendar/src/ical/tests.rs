@@ -90,6 +90,14 @@ fn rules_are_followed_and_bounded() {
             "FREQ=YEARLY;INTERVAL=1;BYDAY=4TH;BYMONTH=11;",
             vec!["2026-11-26", "2027-11-25"],
         ),
+        (
+            "FREQ=YEARLY;BYDAY=MO;BYMONTH=5;BYSETPOS=-1",
+            vec!["2027-05-31"],
+        ),
+        (
+            "FREQ=YEARLY;BYSETPOS=1;BYDAY=MO;BYMONTH=9",
+            vec!["2027-09-06"],
+        ),
         ("FREQ=YEARLY;BYMONTH=7;BYMONTHDAY=4", vec!["2027-07-04"]),
         // Matches no day.
         ("FREQ=YEARLY;BYMONTH=2;BYMONTHDAY=30", vec![]),
@@ -135,7 +143,12 @@ fn an_unreadable_event_becomes_a_note() {
         ("DTSTART:20270102\nDTEND:20270101", InvalidDate),
         ("DTSTART:20270101\nDURATION:a day", InvalidDate),
         ("DTSTART;TZID=\"a:b\":20270101T090000", Timed),
+        ("DTSTART:20270101T090000\nRRULE:FREQ=WEEKLY", Timed),
         ("DTSTART:20270101\nRRULE:FREQ=WEEKLY", UnsupportedRule),
+        (
+            "DTSTART:20270101\nRRULE:FREQ=YEARLY;BYMONTH=1;BYDAY=MO,TU;BYSETPOS=1",
+            UnsupportedRule,
+        ),
         (
             "DTSTART:20270101\nRRULE:FREQ=YEARLY;INTERVAL=2",
             UnsupportedRule,
@@ -199,10 +212,7 @@ fn files_of_calendar_programs() {
         imported.dates,
         [(date("2027-03-29"), "Easter Monday".to_owned())]
     );
-    assert_eq!(
-        list_skipped(&imported),
-        [("Training", SkipReason::UnsupportedRule)]
-    );
+    assert_eq!(list_skipped(&imported), [("Training", SkipReason::Timed)]);
 
     let newline = import(include_str!("../../testdata/odd-newline.ics"));
     let days: Vec<_> = newline.dates.iter().map(|(date, _)| *date).collect();

@@ -3,8 +3,8 @@
 use meridian_admission::access::chats::ChatCaller;
 use meridian_admission::request::{audit_actor, origin_of, principal_of, request_key};
 use meridian_base::identity::format_actor;
-use meridian_base::status::{conflict, reject_status};
-use meridian_engine::contacts::{continue_chat, find_newest_chat};
+use meridian_base::status::{conflict, invalid, reject_status};
+use meridian_engine::contacts::{continue_chat, find_record};
 use meridian_engine::convert::channel::channel_activity_to_api;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::Driver;
@@ -43,8 +43,10 @@ pub(super) async fn follow_up_chat(
         .await?;
     check_previous_chat(&driver.state(), &closed)?;
 
-    let record = caller.find_readable_record(driver, closed.clone()).await?;
-    let mut follow_up = build_follow_up(driver, &caller, &closed, &record).await?;
+    let record = find_record(driver, closed.clone()).await?;
+    check_address(&closed, &record)?;
+
+    let mut follow_up = build_follow_up(driver, &caller, &closed, &record);
     follow_up.new.visit.view_index = view_index;
     follow_up.text = request.text;
     let mut response = describe_delivery(&driver.state(), &follow_up, &record);
@@ -84,13 +86,17 @@ fn check_previous_chat(state: &State, chat: &Chat) -> Result<(), Status> {
     Ok(())
 }
 
-/// Describes a follow-up without its text. `record` has the contact's details.
-async fn build_follow_up(
-    driver: &Driver,
-    caller: &ChatCaller,
-    closed: &Chat,
-    record: &Chat,
-) -> Result<FollowUp, Status> {
+/// Rejects a chat whose contact has changed their address, because it may be another person's.
+fn check_address(closed: &Chat, record: &Chat) -> Result<(), Status> {
+    if record.is_closed() && record.details.email != closed.details.email {
+        let problem = "has an outdated email address; follow up the visitor's newest chat";
+        return Err(invalid("chat_id", problem));
+    }
+    Ok(())
+}
+
+/// Describes a follow-up without its text. `record` is the contact's newest chat.
+fn build_follow_up(driver: &Driver, caller: &ChatCaller, closed: &Chat, record: &Chat) -> FollowUp {
     let mut new = NewChat {
         queue: closed.queue.clone(),
         lease_ms: closed.lease_ms,
@@ -99,8 +105,7 @@ async fn build_follow_up(
     };
 
     // A sign-out does not mark a browser's old chats, but always its newest.
-    let newest = find_newest_chat(driver, &new.visitor).await?;
-    new.visit.signed_out |= newest.is_some_and(|chat| chat.visit.signed_out);
+    new.visit.signed_out |= record.visit.signed_out;
     new.visit.source = 0;
     new.visit.invitation.clear();
     if closed.channel != EMAIL_CHANNEL {
@@ -110,13 +115,13 @@ async fn build_follow_up(
     // The visitor's newest chat by messenger has the current reply window.
     let link = closed.conversation.channel.as_deref();
     let link = link.map(|own| record.conversation.channel.as_deref().unwrap_or(own));
-    Ok(FollowUp {
+    FollowUp {
         new,
         by: caller.participant.clone(),
         text: String::new(),
         recipient: link.map(|link| link.recipient.clone()).unwrap_or_default(),
         visitor_wrote_at: link.map_or(0, |link| link.visitor_wrote_at),
-    })
+    }
 }
 
 /// Lists the ways by which a follow-up reaches its visitor.

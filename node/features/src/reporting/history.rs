@@ -90,8 +90,7 @@ impl HistoryService for Reporting {
         let size = parse_page_size(request.page_size, PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX)? as usize;
         let before = parse_page_token(&request.page_token)?;
 
-        let is_agent = principal.role == AccessRole::Agent;
-        let is_own_list = is_agent && is_list_of_agent(&request);
+        let is_own_list = is_own_list(&principal, &request);
         let view = match request.closed {
             // Every idle desk lists its agent's chats.
             _ if is_own_list => self.open_patient_view().await?,
@@ -102,7 +101,7 @@ impl HistoryService for Reporting {
         let scope = authorize_search(&principal, &self.driver.state(), &request)?;
         let mut search =
             ChatSearch::parse(&request, scope, self.driver.now()).map_err(store_status)?;
-        search.hides_feedback = is_agent;
+        search.hides_feedback = principal.role == AccessRole::Agent;
         let mut hits = self
             .find_hits(&view, Arc::new(search), before, size + 1)
             .await?;
@@ -136,8 +135,8 @@ fn list_agent_names(state: &State, chats: &[ChatHit]) -> BTreeMap<String, String
         .collect()
 }
 
-/// Returns true if a request lists one agent's closed chats, without any other filter.
-fn is_list_of_agent(request: &SearchChatsRequest) -> bool {
+/// Returns true if an agent lists their own closed chats, without any other filter.
+fn is_own_list(principal: &Principal, request: &SearchChatsRequest) -> bool {
     let list = SearchChatsRequest {
         agent_id: request.agent_id.clone(),
         closed: Some(true),
@@ -145,7 +144,10 @@ fn is_list_of_agent(request: &SearchChatsRequest) -> bool {
         page_token: request.page_token.clone(),
         ..Default::default()
     };
-    !request.agent_id.is_empty() && *request == list
+    principal.role == AccessRole::Agent
+        && !request.agent_id.is_empty()
+        && principal.check_agent(&request.agent_id).is_ok()
+        && *request == list
 }
 
 /// Returns the queues that a search may cover.
@@ -162,8 +164,7 @@ fn authorize_search(
         let problem = "ratings and reports are for supervisors; remove that filter";
         return Err(permission_denied(problem));
     }
-    if is_list_of_agent(request) {
-        principal.check_agent(&request.agent_id)?;
+    if is_own_list(principal, request) {
         return Ok(principal.answered_scope(state, &request.agent_id.as_str().into()));
     }
 

@@ -118,7 +118,7 @@ impl Reporting {
         let mut marked_index = self.driver.state().meta().index;
         loop {
             if marked_at.elapsed() >= QUIET_TIME {
-                self.request_open_chats(marked_index);
+                self.index_open_chats(marked_index, marked_index).await?;
                 marked_at = Instant::now();
                 marked_index = self.driver.state().meta().index;
             }
@@ -334,24 +334,27 @@ impl Reporting {
         while self.read_cursor().event < last_event {
             self.record_batch(last_event).await?;
         }
-        self.index_open_chats().await?;
+
+        // A chat may have changed again since the request.
+        let requested = self.open_requested.load(Ordering::Relaxed);
+        self.index_open_chats(requested, u64::MAX).await?;
 
         self.mark_current(started);
         Ok(())
     }
 
-    /// Indexes the open chats whose last change lies between the cursor and the requested index.
-    async fn index_open_chats(&self) -> Result<(), IndexError> {
-        let through = self.open_requested.load(Ordering::Relaxed);
-        let changes = self.read_cursor().open_through + 1..=through;
-        if changes.is_empty() {
+    /// Moves the cursor of open chats to the log index `through`. Leaves chats that have changed
+    /// after `newest` for a later pass.
+    async fn index_open_chats(&self, through: u64, newest: u64) -> Result<(), IndexError> {
+        let indexed = self.read_cursor().open_through;
+        if through <= indexed {
             return Ok(());
         }
 
         let ids: Vec<_> = {
             let state = self.driver.state();
             let open = state.chats().values().filter(|chat| !chat.is_closed());
-            let changed = open.filter(|chat| changes.contains(&chat.index));
+            let changed = open.filter(|chat| (indexed + 1..=newest).contains(&chat.index));
             changed.map(|chat| chat.id.clone()).collect()
         };
         self.index_chats(&ids).await?;

@@ -71,9 +71,10 @@ export async function openFollowUp(chatId) {
   try {
     delivery = await requestFollowUp({ chatId, dryRun: true });
   } catch (error) {
-    const { reason } = ApiError.from(error);
+    const { reason, field } = ApiError.from(error);
     if (reason === "CONFLICT") return explainRefusal(t("hasOpenChat"));
     if (reason === "VISITOR_BLOCKED") return explainRefusal(t("isBlocked"));
+    if (field === "chat_id") return explainRefusal(t("hasNewAddress"));
     throw error;
   }
 

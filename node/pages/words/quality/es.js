@@ -29,6 +29,7 @@ export default {
   noTemplate:
     "El cliente escribió hace más de 24 horas y solo se puede enviar una plantilla. Un administrador debe configurar una.",
   hasOpenChat: "Este cliente tiene un chat abierto. Hay que escribirle allí.",
+  hasNewAddress: "Este cliente ha cambiado su correo desde entonces. Hay que escribirle desde su chat más reciente.",
   isBlocked: "Este cliente está bloqueado.",
   sample: "Muestra semanal",
   earlier: "Semana anterior",

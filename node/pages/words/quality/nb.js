@@ -29,6 +29,7 @@ export default {
   noTemplate:
     "Kunden skrev sist for over 24 timer siden, så bare en mal kan sendes. Be administratoren sette opp en.",
   hasOpenChat: "Denne kunden har en åpen chat. Skriv der i stedet.",
+  hasNewAddress: "Denne kunden har byttet e-postadresse siden. Følg opp den nyeste chatten.",
   isBlocked: "Denne kunden er blokkert.",
   sample: "Ukentlig stikkprøve",
   earlier: "Forrige uke",

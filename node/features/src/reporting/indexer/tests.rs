@@ -73,7 +73,7 @@ fn count_indexed(reporting: &Reporting) -> usize {
 }
 
 #[tokio::test]
-async fn indexes_open_chats_only_up_to_the_requested_change() {
+async fn indexes_a_busy_chat_only_for_a_search() {
     let node = TestNode::start().await;
     let driver = &node.context.driver;
     driver.write_as_node(put_queue("q")).await.unwrap();
@@ -86,11 +86,16 @@ async fn indexes_open_chats_only_up_to_the_requested_change() {
     driver.write_as_node(start_chat("busy")).await.unwrap();
     let busy = driver.state().meta().index;
 
-    for (index, count) in [(0, 0), (quiet, 1), (busy, 2)] {
-        reporting.request_open_chats(index);
-        reporting.catch_up().await.unwrap();
-        assert_eq!(count_indexed(&reporting), count);
-    }
+    reporting.catch_up().await.unwrap();
+    assert_eq!(count_indexed(&reporting), 0);
+    reporting.index_open_chats(quiet, quiet).await.unwrap();
+    assert_eq!(count_indexed(&reporting), 1);
+
+    // A change after the request must not hide a chat from the search.
+    reporting.request_open_chats(busy);
+    driver.write_as_node(start_chat("late")).await.unwrap();
+    reporting.catch_up().await.unwrap();
+    assert_eq!(count_indexed(&reporting), 3);
 
     // A restart does not index them again.
     reporting.open_store().await.unwrap();

@@ -230,3 +230,22 @@ async fn only_a_supervisors_follow_up_resolves_a_low_rating() {
     }
     fixture.node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follow_up_never_goes_to_a_changed_address() {
+    let fixture = start_bank().await;
+    let mut login = fixture.log_in("anna").await;
+    let mut chats = Vec::new();
+    for email in ["jo@example.com", "kim@example.com"] {
+        let start =
+            json!({"queueId": "bank", "visitorId": "jo", "contactDetails": {"email": email}});
+        let visitor = serve_chat(&fixture, &mut login, start).await;
+        chats.push(fixture.chat_caller("sam", &visitor, json!({})));
+    }
+
+    let dry_run = json!({"requestId": "d", "dryRun": true});
+    let reason = chats[0].call_rejected(FOLLOW_UP, dry_run.clone()).await;
+    assert_eq!(reason, "INVALID_FIELD");
+    chats[1].call_ok(FOLLOW_UP, dry_run).await;
+    fixture.node.stop().await;
+}

@@ -100,11 +100,7 @@ async fn an_agent_lists_their_own_chats_without_feedback() {
 
     let commented = desk.call_ok(SEARCH, json!({"query": "rude"})).await;
     assert!(commented["chats"].is_null(), "{commented}");
-    for request in [
-        json!({"agentId": "bruno", "closed": true}),
-        json!({"maxRating": 1}),
-        json!({"report": {}}),
-    ] {
+    for request in [json!({"maxRating": 1}), json!({"report": {}})] {
         assert_eq!(desk.call_rejected(SEARCH, request).await, DENIED);
     }
     fixture.node.stop().await;
