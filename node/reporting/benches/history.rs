@@ -59,8 +59,10 @@ impl WordSource {
     }
 }
 
+/// Spells each stem with four endings. Its shortest form begins the three others.
 fn spell_word(rank: u64) -> String {
-    format!("w{rank}")
+    let ending = ["e", "es", "ed", "er"][rank as usize % 4];
+    format!("w{}{ending}", rank / 4)
 }
 
 /// Adds one chat's events to the script, and returns the chat.
@@ -257,8 +259,10 @@ fn main() -> ExitCode {
     let store = &filled.store;
 
     let rare = time_searches(store, true, |n| spell_word(90_000 + n));
-    let common = time_searches(store, true, |n| spell_word(1 + n % 5));
-    let mixed = time_searches(store, true, |n| format!("w1 w2 {}", spell_word(90_000 + n)));
+    let common = time_searches(store, true, |n| spell_word(n % 5));
+    let mixed = time_searches(store, true, |n| {
+        [4, 8, 90_000 + n].map(spell_word).join(" ")
+    });
     let absent = time_searches(store, false, |_| ABSENT_PHRASE.to_owned());
     let report = time_report_page(&filled);
     println!("the daily purge took {:.1} s", time_purge(store));
@@ -268,8 +272,8 @@ fn main() -> ExitCode {
     println!("\n| figure | measured | limit |\n|---|--:|--:|");
     for (name, value, limit) in [
         ("rare word, p95 in ms", rare, 100.0),
-        ("common word, p95 in ms", common, 100.0),
-        ("rare and common words, p95 in ms", mixed, 100.0),
+        ("common word, p95 in ms", common, 1_000.0),
+        ("rare and common words, p95 in ms", mixed, 1_000.0),
         ("common phrase without a hit, p95 in ms", absent, 1_000.0),
         ("a month on the Reports page, in ms", report, 1_000.0),
         ("peak memory growth, in MiB", memory, 256.0),

@@ -270,7 +270,14 @@ async fn each_method_allows_only_its_roles() {
             );
             for role in AccessRole::ALL {
                 let may = role == AccessRole::Operator || roles.contains(&role);
-                let code = fixture.call_status(&path, Some(role.as_str())).await;
+                // An agent's search needs a personal key, because its audit record names them.
+                let is_personal = role == AccessRole::Agent && method.name() == "SearchChats";
+                let key = if is_personal {
+                    "of-anna"
+                } else {
+                    role.as_str()
+                };
+                let code = fixture.call_status(&path, Some(key)).await;
                 let rejected = matches!(code, Code::PermissionDenied | Code::Unauthenticated);
                 assert_eq!(!rejected, may, "{path} by {}: {code:?}", role.as_str());
                 *counts.entry((role.as_str(), may)).or_insert(0) += 1;

@@ -95,34 +95,17 @@ impl WordQuery {
             return Some(opening.map_or_else(Snippet::default, |text| cut_snippet(text, 0..0)));
         };
 
-        for term in others {
-            self.find_term(chat, term)?;
-        }
-        self.find_term(chat, first)
-    }
+        let is_searched =
+            |text: &&ChatText| self.source == TextSource::Unspecified || self.source == text.source;
+        let texts: Vec<_> = chat.texts.iter().filter(is_searched).collect();
 
-    fn find_term(&self, chat: &ChatDocument, term: &Term) -> Option<Snippet> {
-        if let Some(number) = &term.number
-            && let Some(snippet) = self.find_in_texts(chat, |text| number.find_in(text))
-        {
-            return Some(snippet);
-        }
-
-        for phrase in &term.phrases[1..] {
-            self.find_in_texts(chat, |text| phrase.find_in(text))?;
-        }
-        self.find_in_texts(chat, |text| term.phrases[0].find_in(text))
-    }
-
-    fn find_in_texts(
-        &self,
-        chat: &ChatDocument,
-        find: impl Fn(&str) -> Option<Range<usize>>,
-    ) -> Option<Snippet> {
-        chat.texts
-            .iter()
-            .filter(|text| self.source == TextSource::Unspecified || self.source == text.source)
-            .find_map(|text| Some(cut_snippet(text, find(&text.text)?)))
+        // One text that has all terms gives the best snippet.
+        texts.chunks(1).chain([&texts[..]]).find_map(|texts| {
+            for term in others {
+                term.find_in(texts)?;
+            }
+            first.find_in(texts)
+        })
     }
 }
 
@@ -147,6 +130,20 @@ impl Term {
             Some(number) => format!("{all} OR \"{}\"", number.format_token()),
             None => all,
         }
+    }
+
+    /// Returns the text around the term's first occurrence.
+    fn find_in(&self, texts: &[&ChatText]) -> Option<Snippet> {
+        if let Some(number) = &self.number
+            && let Some(snippet) = find_in_texts(texts, |text| number.find_in(text))
+        {
+            return Some(snippet);
+        }
+
+        for phrase in &self.phrases[1..] {
+            find_in_texts(texts, |text| phrase.find_in(text))?;
+        }
+        find_in_texts(texts, |text| self.phrases[0].find_in(text))
     }
 }
 
@@ -190,6 +187,15 @@ impl Phrase {
         });
         found
     }
+}
+
+fn find_in_texts(
+    texts: &[&ChatText],
+    find: impl Fn(&str) -> Option<Range<usize>>,
+) -> Option<Snippet> {
+    texts
+        .iter()
+        .find_map(|text| Some(cut_snippet(text, find(&text.text)?)))
 }
 
 fn cut_snippet(text: &ChatText, span: Range<usize>) -> Snippet {

@@ -123,6 +123,22 @@ fn finds_words_in_every_script() {
     }
 }
 
+#[test]
+fn a_snippet_prefers_the_message_that_has_all_words() {
+    let texts = ["Which order?", "It is order 77", "Resend order 77?"];
+    let fixture = SearchFixture::new(vec![build_chat("a", 0, &texts)]);
+
+    for (query, number) in [
+        ("order", 1),
+        ("order 77", 2),
+        ("77 resend", 3),
+        ("77 which", 2),
+    ] {
+        let hit = fixture.find_hits(&ask_for(query)).remove(0);
+        assert_eq!(hit.snippet.unwrap().number, number, "{query}");
+    }
+}
+
 /// Asserts that each query finds the given part of its text. An empty part means no hit.
 fn check_matches(cases: &[(&str, &str, &str)]) {
     for (text, query, matched) in cases {
@@ -164,7 +180,7 @@ fn a_long_number_is_found_in_any_grouping() {
         ("+49 (0)30 123456 10 am", "004930123456", "49 (0)30 123456"),
         ("Call (415) 555-0199", "call +1 415 555 0199", "Call"),
         ("هاتف ٠٥٠ ١٢٣ ٤٥٦٧", "+971501234567", "٠٥٠ ١٢٣ ٤٥٦٧"),
-        ("Orders 4711 and 20261125", "4711 20261125", "4711"),
+        ("Orders 4711 and 202611", "4711 202611", "4711"),
         ("Order 12345678 2 times", "12345678", "12345678"),
         ("+4915177700123", "+49 151 77700124", ""),
         ("Order 1043-20261125", "1042-20261125", ""),

@@ -136,7 +136,11 @@ async fn check_operator_takes_over(fixture: &AuthFixture) {
     let records = client.list_audit_records(request).await.unwrap();
     let last = records.into_inner().records.pop().unwrap();
     assert_eq!(last.actor, "operator:operator");
-    assert!(last.action.contains("'nina' as supervisor"), "{last:?}");
+    assert!(
+        last.action
+            .starts_with("gave 'nina' a sign-in link as supervisor"),
+        "{last:?}"
+    );
 }
 
 async fn read_desk(fixture: &AuthFixture, key: Option<&str>) -> GetDeskResponse {
