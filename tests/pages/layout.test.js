@@ -128,6 +128,10 @@ describe("the layout", () => {
     await trial.call("VisitorService/StartChat", chat);
     await desk.offer.filter({ hasText: topic }).waitFor();
     await tour.check(desk.page, "desk-chat", desk.field);
+
+    await desk.page.locator('nav a[href^="#/history"]').click();
+    await desk.page.locator(".hits a").first().waitFor();
+    await tour.check(desk.page, "desk-history");
   }
 
   /** Checks each page of the supervisor's navigation with its tabs, and two that links lead to. */

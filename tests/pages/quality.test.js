@@ -101,6 +101,10 @@ describe("surveys and reviews", () => {
     await desk.page.goto(`${office.cluster.origin}/desk#/transcript?chat=${chatId}`);
     await desk.click("Follow up");
     await desk.waitForText("only if they return to your website", desk.dialog);
+    await desk.waitForText("English", desk.dialog);
+    await desk.dialog.getByLabel("Message").fill("   ");
+    await desk.dialog.getByRole("button", { name: "Send" }).click();
+    await desk.dialog.locator("textarea:invalid").waitFor();
     await desk.dialog.getByLabel("Message").fill("The lamp is back");
     await inspect(desk.page, "quality-follow-up");
     await desk.submit();
@@ -110,8 +114,9 @@ describe("surveys and reviews", () => {
     );
 
     await desk.click("Follow up");
-    await desk.waitForText("This customer has an open chat", desk.dialog);
-    await desk.press("Escape");
+    await desk.waitForText("This customer already has an open chat", desk.dialog);
+    await desk.dialog.getByRole("link", { name: "All chats of this customer" }).click();
+    await desk.page.getByRole("link", { name: /Waiting for customer.*The lamp is back/ }).waitFor();
 
     // The widget looks for news when its tab comes to the front.
     await visitor.frame.evaluate(() => dispatchEvent(new Event("visibilitychange")));

@@ -134,6 +134,9 @@ describe("the week", () => {
     }
 
     await colleague.waitForText("invoice.pdf");
+    const summary = colleague.page.getByRole("region", { name: "This chat" });
+    for (const fact of ["Waiting for customer", "Carla"])
+      await colleague.waitForText(fact, summary);
     await inspect(colleague.page, "week-found-chat");
     assert.equal(await colleague.page.getByRole("button", { name: "Open chat" }).count(), 0);
     assert.match(await office.cluster.run("audit", "list"), /agent:diogo +read excerpts/);

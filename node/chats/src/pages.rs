@@ -363,7 +363,9 @@ impl PageService for PageHandler {
             .await?;
         let (offer, now_ms) = (explain_offer(&chat, &request.agent_id), self.driver.now());
         let state = self.driver.state();
+        let agent = request.agent_id.into();
         Ok(Response::new(GetChatContextResponse {
+            chat: Some(view::agent_chat_to_api(&state, &chat, &agent)),
             language: offer
                 .as_ref()
                 .and_then(|(agent, _)| find_common_language(&state, &chat, agent)),

@@ -86,9 +86,7 @@ export function listContactCommands(chat) {
 
 /** @param {DeskChat} chat @returns {Command[]} */
 export function listTagCommands(chat) {
-  return chat.mayTag
-    ? [{ label: t("addTag"), key: "L", run: () => later.openAddTag(chat) }]
-    : [];
+  return chat.mayTag ? [{ label: t("addTag"), key: "L", run: () => later.openAddTag(chat) }] : [];
 }
 
 /** Saves an unfinished note, and closes the chat. @param {DeskChat} chat */

@@ -6,7 +6,7 @@ import { tags } from "../shared/elements.js";
 import { queueName } from "../shared/names.js";
 import { CROSS, renderIconButton } from "../desk/controls.js";
 import { openPage } from "../desk/pages.js";
-import { checkSignIn, directory, isSupervisor } from "../desk/state.js";
+import { checkSignIn, directory, findAgentName, isSupervisor } from "../desk/state.js";
 import { t as deskText } from "../desk/text.js";
 import { t } from "./text.js";
 
@@ -32,7 +32,7 @@ const PARAMS_BY_FIELD = /** @type {const} */ ({
 export const agentNames = signal(/** @type {Map<string, string>} */ (new Map()));
 
 /** Names an agent. A removed agent has only an id. */
-export const nameAgent = (agentId = "") => agentNames.value.get(agentId) ?? agentId;
+export const nameAgent = (agentId = "") => agentNames.value.get(agentId) ?? findAgentName(agentId);
 
 async function readDirectory() {
   const names = new Map();

@@ -48,7 +48,7 @@ pub(super) async fn follow_up_chat(
 
     let mut follow_up = build_follow_up(driver, &caller, &closed, &record);
     follow_up.new.visit.view_index = view_index;
-    follow_up.text = request.text;
+    follow_up.text = request.text.trim().to_owned();
     let mut response = describe_delivery(&driver.state(), &follow_up, &record);
     if request.dry_run {
         let admitted = driver.state().admit_follow_up(&follow_up);

@@ -3,8 +3,10 @@ import { signal } from "@preact/signals";
 import { ApiError, call } from "../../shared/api.js";
 import { tags } from "../../shared/elements.js";
 import { parseTimestamp } from "../../shared/time.js";
+import { nameVisitor } from "../../desk/chats.js";
 import { now } from "../../desk/clock.js";
-import { openDialog, openForm, renderChoices } from "../../desk/controls.js";
+import { closeDialog, openDialog, openForm, renderChoices } from "../../desk/controls.js";
+import { locatePage } from "../../desk/pages.js";
 import { readLowRatings } from "../../desk/quality.js";
 import {
   announce,
@@ -16,10 +18,12 @@ import {
   sendCommand,
 } from "../../desk/state.js";
 import { supervise } from "../../desk/supervision.js";
+import { formatLanguage, joinParts } from "../../desk/text.js";
 import { getSession } from "../../desk/work.js";
+import { t as sharedText } from "../text.js";
 import { t } from "./parts.js";
 
-const { fieldset, label, legend, p, textarea } = tags;
+const { a, bdi, fieldset, label, legend, p, textarea } = tags;
 
 /** Counts this page's follow-ups. Each may have resolved a rating on screen. */
 export const followUpCount = signal(0);
@@ -58,23 +62,39 @@ function renderTemplates(templates) {
 }
 
 function renderMessageField() {
-  const field = textarea({ name: "text", dir: "auto", rows: 5, required: true });
+  /** The browser accepts spaces in a required field. @param {{ currentTarget: HTMLTextAreaElement }} event */
+  const onChange = ({ currentTarget }) => (currentTarget.value = currentTarget.value.trim());
+  const field = textarea({ name: "text", dir: "auto", rows: 5, required: true, onChange });
   return label({ class: "field" }, t("message"), field);
 }
 
-/** @param {string} reason */
-const explainRefusal = (reason) => openDialog(t("followUp"), p({ role: "alert" }, reason));
+/** Names the customer, and the language to write in. @param {Api.Chat} chat */
+function renderCustomer(chat) {
+  const language = chat.servedLanguage ?? chat.languages?.[0];
+  return p({}, bdi({}, joinParts(nameVisitor(chat), language && formatLanguage(language))));
+}
+
+/** @param {string} reason @param {Api.Chat} [chat] A chat whose customer has a better one. */
+function explainRefusal(reason, { contactId } = {}) {
+  const href = locatePage("history", { contact: contactId });
+  const link =
+    contactId && a({ class: "link", href, onClick: closeDialog }, sharedText("allChats"));
+  openDialog(t("followUp"), [p({ role: "alert" }, reason), link]);
+}
 
 /** Opens the dialog, or says why the customer cannot get a message. @param {string | undefined} chatId */
 export async function openFollowUp(chatId) {
+  const agentId = isSupervisor.value ? "" : me.value.agentId;
+  const { chat = {} } = await call("PageService/GetChatContext", { chatId, agentId });
+
   let delivery;
   try {
     delivery = await requestFollowUp({ chatId, dryRun: true });
   } catch (error) {
     const { reason, field } = ApiError.from(error);
-    if (reason === "CONFLICT") return explainRefusal(t("hasOpenChat"));
+    if (reason === "CONFLICT") return explainRefusal(t("hasOpenChat"), chat);
     if (reason === "VISITOR_BLOCKED") return explainRefusal(t("isBlocked"));
-    if (field === "chat_id") return explainRefusal(t("hasNewAddress"));
+    if (field === "chat_id") return explainRefusal(t("hasNewAddress"), chat);
     throw error;
   }
 
@@ -84,6 +104,7 @@ export async function openFollowUp(chatId) {
 
   openForm(t("followUp"), {
     fields: [
+      renderCustomer(chat),
       needsTemplate ? renderTemplates(templates) : renderMessageField(),
       renderDelivery(delivery),
     ],

@@ -81,7 +81,7 @@ function LowRatings() {
     ),
   ]);
   return section(
-    { class: "card", "aria-labelledby": "low-ratings" },
+    { class: "card low-ratings", "aria-labelledby": "low-ratings" },
     h2({ id: "low-ratings" }, t("lowRatings")),
     renderFailure(load),
     rows

@@ -39,22 +39,12 @@ function getReader() {
   return isSupervisor.value ? { actor: me.value.name } : { agentId: me.value.agentId };
 }
 
-/** Reads as much of a chat's facts as an agent may. @param {string} chatId */
-async function readCustomer(chatId) {
-  const request = { chatId, agentId: me.value.agentId };
-  const { contact: { contactId, details } = {} } = await call(
-    "PageService/GetChatContext",
-    request,
-  );
-  return { chat: { chatId, contactId, contactDetails: details } };
-}
-
 /** Reads the transcript and the chat's facts. @param {string} chatId */
 async function readChat(chatId) {
   /** @type {Promise<Api.ExplainChatResponse>} */
   const facts = isSupervisor.value
     ? call("SupervisorService/ExplainChat", { chatId })
-    : readCustomer(chatId);
+    : call("PageService/GetChatContext", { chatId, agentId: me.value.agentId });
   const [pages, explanation] = await Promise.all([readTranscript(getReader(), chatId), facts]);
   const lines = pages.flatMap((page) => page.lines ?? []);
   return { ...explanation, lines, texts: pages.map((page) => page.text ?? "") };

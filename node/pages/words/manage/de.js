@@ -7,7 +7,7 @@ export default {
   outcome: "Ergebnis",
   tag: "Tag",
   words: "Wörter",
-  wordsHint: 'Bestellnummer, Telefon, Erstattung oder "ein Satz"',
+  wordsHint: 'Bestellnummer, Telefon oder "ein Satz"',
   contactHint: "E-Mail oder ID",
   source: "Suchen in",
   everywhere: "Überall",

@@ -7,7 +7,7 @@ export default {
   outcome: "Outcome",
   tag: "Tag",
   words: "Words",
-  wordsHint: 'Order number, phone, refund, or "a whole phrase"',
+  wordsHint: 'Order number, phone or "a whole phrase"',
   contactHint: "Email or id",
   source: "Search in",
   everywhere: "Everything",

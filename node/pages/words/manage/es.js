@@ -7,7 +7,7 @@ export default {
   outcome: "Resultado",
   tag: "Etiqueta",
   words: "Palabras",
-  wordsHint: 'Pedido, teléfono, reembolso o "una frase entera"',
+  wordsHint: 'Pedido, teléfono o "una frase entera"',
   contactHint: "Correo o id",
   source: "Buscar en",
   everywhere: "Todo",

@@ -7,7 +7,7 @@ export default {
   outcome: "結果",
   tag: "タグ",
   words: "キーワード",
-  wordsHint: '注文番号、電話番号、返金、"フレーズ全体"',
+  wordsHint: '注文番号、電話番号、"フレーズ全体"',
   contactHint: "メールまたはID",
   source: "検索対象",
   everywhere: "すべて",

@@ -7,7 +7,7 @@ export default {
   outcome: "Utfall",
   tag: "Etikett",
   words: "Ord",
-  wordsHint: 'Ordrenummer, telefon, refusjon eller "en hel frase"',
+  wordsHint: 'Ordrenummer, telefon eller "en hel frase"',
   contactHint: "E-post eller ID",
   source: "Søk i",
   everywhere: "Alt",

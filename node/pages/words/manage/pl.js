@@ -7,7 +7,7 @@ export default {
   outcome: "Wynik",
   tag: "Tag",
   words: "Słowa",
-  wordsHint: 'Numer zamówienia, telefon, zwrot lub "cała fraza"',
+  wordsHint: 'Numer zamówienia, telefon lub "cała fraza"',
   contactHint: "E-mail lub ID",
   source: "Szukaj w",
   everywhere: "Wszędzie",

@@ -29,8 +29,9 @@ export default {
   chooseTemplate: "Der Kunde hat zuletzt vor über 24 Stunden geschrieben. Wählen Sie eine Vorlage.",
   noTemplate:
     "Der Kunde hat zuletzt vor über 24 Stunden geschrieben, daher geht nur eine Vorlage. Bitten Sie Ihren Administrator, eine einzurichten.",
-  hasOpenChat: "Dieser Kunde hat einen offenen Chat. Schreiben Sie dort.",
-  hasNewAddress: "Dieser Kunde hat inzwischen eine andere E-Mail-Adresse. Fassen Sie im neuesten Chat nach.",
+  hasOpenChat: "Dieser Kunde hat schon einen offenen Chat.",
+  hasNewAddress:
+    "Dieser Kunde hat inzwischen eine andere E-Mail-Adresse. Fassen Sie im neuesten Chat nach.",
   isBlocked: "Dieser Kunde ist gesperrt.",
   sample: "Wöchentliche Stichprobe",
   earlier: "Vorige Woche",

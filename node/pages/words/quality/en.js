@@ -28,8 +28,9 @@ export default {
   chooseTemplate: "The customer last wrote more than 24 hours ago. Choose a template.",
   noTemplate:
     "The customer last wrote more than 24 hours ago, so only a template can be sent. Ask your administrator to set one up.",
-  hasOpenChat: "This customer has an open chat. Write there instead.",
-  hasNewAddress: "This customer has changed their email address since. Follow up their newest chat.",
+  hasOpenChat: "This customer already has an open chat.",
+  hasNewAddress:
+    "This customer has changed their email address since. Follow up their newest chat.",
   isBlocked: "This customer is blocked.",
   sample: "Weekly sample",
   earlier: "Previous week",

@@ -28,8 +28,9 @@ export default {
   chooseTemplate: "El cliente escribió hace más de 24 horas. Hay que elegir una plantilla.",
   noTemplate:
     "El cliente escribió hace más de 24 horas y solo se puede enviar una plantilla. Un administrador debe configurar una.",
-  hasOpenChat: "Este cliente tiene un chat abierto. Hay que escribirle allí.",
-  hasNewAddress: "Este cliente ha cambiado su correo desde entonces. Hay que escribirle desde su chat más reciente.",
+  hasOpenChat: "Este cliente ya tiene un chat abierto.",
+  hasNewAddress:
+    "Este cliente ha cambiado su correo desde entonces. Hay que escribirle desde su chat más reciente.",
   isBlocked: "Este cliente está bloqueado.",
   sample: "Muestra semanal",
   earlier: "Semana anterior",

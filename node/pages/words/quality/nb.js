@@ -28,7 +28,7 @@ export default {
   chooseTemplate: "Kunden skrev sist for over 24 timer siden. Velg en mal.",
   noTemplate:
     "Kunden skrev sist for over 24 timer siden, så bare en mal kan sendes. Be administratoren sette opp en.",
-  hasOpenChat: "Denne kunden har en åpen chat. Skriv der i stedet.",
+  hasOpenChat: "Denne kunden har allerede en åpen chat.",
   hasNewAddress: "Denne kunden har byttet e-postadresse siden. Følg opp den nyeste chatten.",
   isBlocked: "Denne kunden er blokkert.",
   sample: "Ukentlig stikkprøve",

@@ -28,7 +28,7 @@ export default {
   chooseTemplate: "Klient napisał ostatnio ponad 24 godziny temu. Wybierz szablon.",
   noTemplate:
     "Klient napisał ostatnio ponad 24 godziny temu, więc można wysłać tylko szablon. Poproś administratora o jego dodanie.",
-  hasOpenChat: "Ten klient ma otwarty czat. Napisz tam.",
+  hasOpenChat: "Ten klient ma już otwarty czat.",
   hasNewAddress: "Ten klient zmienił od tego czasu adres e-mail. Napisz z jego najnowszego czatu.",
   isBlocked: "Ten klient jest zablokowany.",
   sample: "Próbka tygodniowa",

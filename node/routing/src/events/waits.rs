@@ -19,7 +19,8 @@ impl State {
     /// counts as received, and flows out at once.
     pub(crate) fn start_wait(&mut self, id: &ChatId, cause: WaitCause) {
         let chat = &self.chats[id];
-        let is_first = matches!(cause, WaitCause::Arrival | WaitCause::BotHandover);
+        let is_first = matches!(cause, WaitCause::Arrival | WaitCause::BotHandover)
+            || chat.visit.follow_up && chat.tracking.person_awaited_at.is_none();
         let is_expected = chat.call_back == 0 && (chat.visitor_waits() || is_first);
         if chat.assist.is_some() || chat.tracking.wait.is_some() || !is_expected {
             return;

@@ -26,8 +26,7 @@ impl State {
         };
         self.check_may_start(new)?;
         if self.chats_of_contact(&new.visitor).any(|c| !c.is_closed()) {
-            let problem = "the visitor has an open chat; write there";
-            return Err(Reject::Conflict(problem.into()));
+            return Err(Reject::Conflict("the visitor has an open chat".into()));
         }
 
         let mut chat = self.admit(new)?.chat;

@@ -124,6 +124,20 @@ fn a_follow_up_has_no_wait_no_response_time_and_no_survey() {
 }
 
 #[test]
+fn the_first_reply_to_a_follow_up_counts_as_received() {
+    let follow_up = "follow-up c q sorry by=@sam visitor=jo langs=en";
+    let by_email = "say visitor c thanks via=email";
+    let again = format!("{by_email}; {ANSWER}; say ana c fine; pending ana c; {by_email}");
+
+    for replies in ["say visitor c thanks", by_email, &again] {
+        let play = play(&format!("{follow_up}; {replies}"));
+
+        let received = play.state.recent_stats(&"q".into()).received;
+        assert_eq!(received, 1, "{replies}");
+    }
+}
+
+#[test]
 fn an_answered_wait_names_the_language_served() {
     let translator = "translator add visitors=es agents=en";
     let cases = [

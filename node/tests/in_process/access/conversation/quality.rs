@@ -197,6 +197,9 @@ async fn only_a_supervisors_follow_up_resolves_a_low_rating() {
     assert_eq!(sue.call_rejected(FOLLOW_UP, message.clone()).await, DENIED);
     assert_eq!(sam.call_ok(FOLLOW_UP, dry_run.clone()).await, json!({}));
 
+    let blank = json!({"requestId": "b", "text": " \n "});
+    assert_eq!(sam.call_rejected(FOLLOW_UP, blank).await, "INVALID_FIELD");
+
     // A retry gets the same chat, and a second follow-up must wait for its close.
     let first = anna.call_ok(FOLLOW_UP, message.clone()).await;
     assert_eq!(anna.call_ok(FOLLOW_UP, message.clone()).await, first);
