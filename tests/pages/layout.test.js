@@ -129,7 +129,7 @@ describe("the layout", () => {
     await desk.offer.filter({ hasText: topic }).waitFor();
     await tour.check(desk.page, "desk-chat", desk.field);
 
-    await desk.page.locator('nav a[href^="#/history"]').click();
+    await desk.page.goto(`${trial.endpoint}/desk#/history`);
     await desk.page.locator(".hits a").first().waitFor();
     await tour.check(desk.page, "desk-history");
   }
