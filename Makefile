@@ -207,6 +207,7 @@ freeze: setup ## store the data and the protos of this version in tests/samples;
 	$(BUF) build --exclude-source-info --output ../$(SAMPLE)/protos.binpb
 
 release: setup ## build the release binaries
+	@$(INSTALL) clang
 	$(RELEASE) -p meridian-node -p meridian-cli --features jemalloc
 
 next-release: setup ## build release binaries with other rules, in target/next/release

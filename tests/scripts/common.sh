@@ -58,3 +58,8 @@ try_install_from_conda() { # DIRECTORY PACKAGE
   done
   return 1
 }
+
+# Installs clang if it can, because rocksdb-c++ is faster with it.
+install_clang() {
+  has_command clang++ || try_install_packages clang || true
+}

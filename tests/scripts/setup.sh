@@ -71,12 +71,12 @@ check_rustflags() { # LIBRARY_DIRECTORY
   exit 1
 }
 
-# Announces the slow build. Installs clang if it can, because rocksdb-c++ is faster with it.
+# Announces the slow build, and installs a faster compiler.
 prepare_source_build() {
   compgen -G "$TARGET/debug/build/librocksdb-sys-*/out/librocksdb.a" >/dev/null && return
 
   echo "setup: RocksDB will be compiled once, which is slow. With micromamba or conda, it is downloaded." >&2
-  has_command clang++ || try_install_packages clang || true
+  install_clang
 }
 
 # Writes the settings that `make` and plain `cargo` share.
