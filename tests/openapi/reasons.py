@@ -7,7 +7,11 @@ import re
 
 # Each pattern is searched in "CODE: MESSAGE".
 REASONS = {
-    "unknown object": [r"^not_found: ", r"number: .*(does not exist|has no entry)", r"and this cluster is"],
+    "unknown object": [
+        r"^not_found: ",
+        r"number: .*(does not exist|has no entry)",
+        r"and this cluster is|to an existing schedule",
+    ],
     "request id": [r"request_id: (can be guessed|.*(already|different))"],
     "current state": [
         r"^(failed_precondition|aborted|already_exists): ",
@@ -18,18 +22,23 @@ REASONS = {
         r"is still used by",
         r"copies: (are only for|has an address that is in none)",
         r"at_index: is before the chat arrived",
+        r"after: is \d+, but the newest event",
+        r"chat_id: has no contact|phone: is missing|previous_chat_id: is not a chat of",
     ],
-    "caller": [r"^(unauthenticated|permission_denied): ", r"supervisor_id: has 0 bytes"],
-    "issued value": [r"page_token: ", r"attachment_receipt: ", r": rules: "],
-    "current time": [r"(_at|_time): .*(is in the past|is before the chat arrived|ahead of|behind)"],
-    "time bounds": [r"is too (short|long); give \w+ to \w+$", r"must be in the years 1970 to 9999"],
+    "caller": [r"^(unauthenticated|permission_denied): ", r"(supervisor_id|actor): has 0 bytes"],
+    "issued value": [r"page_token: ", r"attachment_receipt: ", r": (rules|ticket): "],
+    "time bounds": [
+        r"(_at|_time): .*(is in the past|is before the chat arrived|ahead of|behind)",
+        r"is too (short|long); give \w+ to \w+$",
+        r"must be in the years 1970 to 9999",
+    ],
     "external syntax": [
-        r": filter: |: address: is not valid",
+        r": filter: |\b(address|email|phone): is not valid",
         r"is not (an IANA time zone|a known language|a language tag|a date|a local time)",
-        r"is not (an address|an origin|a P-256 public key)",
+        r"is not (an address|an origin|a P-256 public key|an https: or data: URL|an HTTP URL)",
     ],
     "related values": [
-        r"is named twice",
+        r"is named twice|is also put|is not after starts_at|is below min_rating",
         r"ramp_up\[\d+\].capacity: |lies outside the shifts|no later than it begins",
         r"does not come after|ends before it begins|overlaps",
         r"the last step has none after it|is the region itself|forms a cycle",

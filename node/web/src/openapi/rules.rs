@@ -3,9 +3,13 @@
 //! The handlers enforce them. `make test-openapi` finds those that are missing here.
 
 use meridian_base::credentials::AccessRole;
+use meridian_routing::model::bot::{CHOICE_PERSON, CHOICE_SOLVED};
 use meridian_schema::{ValueFormat, list_settings};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor, OneofDescriptor};
 use serde_json::{Map, Value, json};
+
+/// The pattern of a text without control characters.
+const ONE_LINE: &str = r"^[^\x00-\x1f\x7f-\x9f]*$";
 
 /// Returns the rules that a message follows in every request.
 pub(super) fn list_message_rules(message: &MessageDescriptor) -> Vec<Value> {
@@ -38,7 +42,14 @@ fn find_special_rule(fields: &FieldRules) -> Option<Value> {
     let set = |name| fields.require_value(name);
     let unset = |name| fields.leave_unset(&[name]);
     let among = |name, values: &[&str]| fields.restrict_value(name, json!({"enum": values}));
+    let like = |name, pattern: &str| fields.restrict_value(name, json!({"pattern": pattern}));
+    let id = ValueFormat::Id.pattern()?;
+
     Some(match fields.0.name() {
+        "AnswerTurnRequest" => {
+            let hands_over = [set("then"), among("then", &["AFTER_TURN_HAND_OVER"])];
+            json!({"anyOf": [set("say"), {"allOf": hands_over}]})
+        }
         "ApiKey" => {
             let mut rule = among("role", &AccessRole::ALL.map(AccessRole::as_str));
             rule["properties"]["queueIds"] =
@@ -51,6 +62,16 @@ fn find_special_rule(fields: &FieldRules) -> Option<Value> {
             rule
         }
         "ApplyConfigurationRequest" => json!({"anyOf": [set("put"), unset("prune")]}),
+        "Choice" => {
+            let has_default_text = [set("id"), among("id", &[CHOICE_PERSON, CHOICE_SOLVED])];
+            json!({"anyOf": [set("text"), {"allOf": has_default_text}]})
+        }
+        "ContactDetails" | "SetContactDetailsRequest" => like("name", ONE_LINE),
+        "CreateSignInLinkRequest" => {
+            json!({"allOf": [like("name", id), among("role", &["", "agent", "supervisor"])]})
+        }
+        "CustomerLookup" | "Hook" => json!({"oneOf": [set("url"), set("url_secret")]}),
+        "DeleteAccountRequest" => like("name", id),
         "EmailTranscriptRequest" => fields.restrict_value("address", json!({"format": "email"})),
         "EraseVisitorRequest" | "ExportVisitorRequest" => {
             json!({"oneOf": [set("visitor_id"), set("email"), set("chat_id")]})
@@ -58,9 +79,13 @@ fn find_special_rule(fields: &FieldRules) -> Option<Value> {
         "CreateJoinTokenRequest" => {
             json!({"anyOf": [set("undo"), {"allOf": [set("secret_sha256"), set("expires_at")]}]})
         }
+        "GetReportRequest" => {
+            let item = json!({"not": {"const": "REPORT_DIMENSION_UNSPECIFIED"}});
+            fields.restrict_value("group_by", json!({"uniqueItems": true, "items": item}))
+        }
         "Member" => {
             let address = r"^([A-Za-z0-9._-]+|\[[0-9A-Fa-f:.]+\]):[1-9][0-9]{0,4}$";
-            fields.restrict_value("peer_address", json!({"pattern": address}))
+            like("peer_address", address)
         }
         "OutgoingMessage" => json!({"anyOf": [set("text"), set("attachment_receipt")]}),
         "PerformActionRequest" => {
@@ -80,6 +105,9 @@ fn find_special_rule(fields: &FieldRules) -> Option<Value> {
             let effort = json!({"allOf": [asks("SURVEY_KIND_CES"), up_to(7)]});
             json!({"anyOf": [up_to(5), effort, asks("SURVEY_KIND_NPS")]})
         }
+        "ReplayHookRequest" => {
+            json!({"allOf": [like("hook_id", id)], "oneOf": [set("from_event"), set("skipped")]})
+        }
         "RequestAssist" => among(
             "purpose",
             &[
@@ -88,6 +116,10 @@ fn find_special_rule(fields: &FieldRules) -> Option<Value> {
                 "ASSIST_PURPOSE_JOIN",
             ],
         ),
+        "SavedReply" => {
+            let each = fields.restrict_value("translations", json!({"items": set("title")}));
+            json!({"anyOf": [{"allOf": [set("title"), each]}, unset("public")]})
+        }
         "Schedule" => {
             let no_plan =
                 fields.leave_unset(&["week", "holidays", "exceptions", "breaks", "closures"]);
@@ -97,6 +129,12 @@ fn find_special_rule(fields: &FieldRules) -> Option<Value> {
             "presence",
             &["PRESENCE_AVAILABLE", "PRESENCE_BREAK", "PRESENCE_FINISHING"],
         ),
+        "Team" => json!({"anyOf": [set("schedule"), unset("breaks")]}),
+        "UpdateContactRequest" => {
+            let keys = json!({"propertyNames": {"minLength": 1, "maxLength": 64}});
+            json!({"allOf": [like("name", ONE_LINE), fields.restrict_value("set_attributes", keys)]})
+        }
+        "VerifyEmailRequest" => like("code", "^[0-9]{6}$"),
         _ => return None,
     })
 }
@@ -130,6 +168,7 @@ impl FieldRules<'_> {
             _ if field.is_list() => json!({"minItems": 1}),
             Kind::Bool => json!({"const": true}),
             Kind::String => json!({"minLength": 1}),
+            Kind::Uint64 => json!({"pattern": "[1-9]"}),
             _ => json!({}),
         };
         json!({"required": [field.json_name()], "properties": {field.json_name(): schema}})
