@@ -25,7 +25,7 @@ import {
   renderInvitation,
   renderReaction,
 } from "../../desk/thread.js";
-import { openPendingChat, pendingChats, phase as workPhase } from "../../desk/work.js";
+import { openPendingChat, pendingChats } from "../../desk/work.js";
 import { nameAgent, useDirectory } from "../filters.js";
 import { renderFailure, useLoad } from "../load.js";
 import { openFollowUp } from "../quality/follow-up.js";
@@ -150,7 +150,6 @@ function Transcript({ chatId, found }) {
   const open = chat && findOpener(chat);
   const followUp = { label: qualityText("followUp"), run: () => openFollowUp(chatId) };
   const isClosed = lines?.some(({ entry }) => entry?.kind === "ENTRY_KIND_CLOSED");
-  const mayWrite = isSupervisor.value || workPhase.value === "working";
   return main(
     { class: "page transcript" },
     div(
@@ -159,7 +158,7 @@ function Transcript({ chatId, found }) {
       h1({}, bdi({}, lines ? visitor : t("conversation"))),
       lines && renderButton(save, "far"),
       open && renderButton({ label: sharedText("openChat"), run: open }, "primary"),
-      isClosed && mayWrite && renderButton(followUp),
+      isClosed && renderButton(followUp),
     ),
     renderProblem(load),
     lines &&
