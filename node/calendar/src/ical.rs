@@ -69,7 +69,7 @@ pub enum IcalError {
     /// The file is not in iCalendar format.
     #[error("file: does not begin with BEGIN:VCALENDAR; give an iCalendar file")]
     NotCalendar,
-    /// The file is cut off.
+    /// The file is truncated.
     #[error("file: does not end with END:VCALENDAR; give the whole file")]
     Incomplete,
     /// The file or the number of days is too large.

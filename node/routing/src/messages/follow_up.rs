@@ -1,4 +1,4 @@
-//! Starts a chat with a message of the staff. The chat is pending, so nobody waits until a reply.
+//! Starts a chat with a staff member's message. The chat is pending until the visitor replies.
 
 use crate::command::FollowUp;
 use crate::limits::TEXT_BYTES_MAX;

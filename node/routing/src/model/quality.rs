@@ -60,7 +60,7 @@ pub struct QualityRecord {
     pub score: Option<u32>,
     /// Time of the answer; 0 = none.
     pub answered_at: Millis,
-    /// The supervisor who resolved a low score; empty = nobody.
+    /// The supervisor who resolved a low score; empty = unresolved.
     pub resolved_by: String,
     /// At most one review for each agent, oldest first.
     pub reviews: Vec<Review>,
