@@ -293,7 +293,11 @@ describe("the desk", () => {
     await setStopwatch(800);
     await desk.press("a");
     await desk.waitForThread(["Help"]);
-    await type("/wa\n\n#bad\n#he #1\n");
+    await type("/wa\n\n");
+    await desk.press("Control+m");
+    await type("bad\n");
+    await desk.press("Control+m");
+    await type("he #1\n");
     await desk.waitForThread(["Help", "One moment, please.", "bad", "he #1"]);
     await visitor.waitForThread(["Help", "One moment, please.", "he #1"]);
 

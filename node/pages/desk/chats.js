@@ -7,7 +7,15 @@ import { Conversation } from "../shared/conversation.js";
 import { queueName } from "../shared/names.js";
 import { parseTimestamp } from "../shared/time.js";
 import { isVisible, notify, playSound } from "./alerts.js";
-import { announce, checkSignIn, fileOptions, me, refreshDirectory } from "./state.js";
+import {
+  announce,
+  checkSignIn,
+  fileOptions,
+  me,
+  noteModeIds,
+  refreshDirectory,
+  setNoteMode,
+} from "./state.js";
 import { formatNickname, t, translateName } from "./text.js";
 
 /** The time for which a chat stays in the list after the desk has lost it. */
@@ -40,6 +48,11 @@ export const sortedChats = computed(() => {
 
 /** @param {string | undefined} id */
 export const findChat = (id) => chats.value.find((chat) => chat.id === id);
+
+/** Leaves note mode for a person who accepts or joins a chat, unless they have begun a note. */
+export function prepareReply(/** @type {string} */ chatId) {
+  if (findChat(chatId)?.draft.isEmpty ?? true) setNoteMode(chatId, false);
+}
 
 /** Returns the id of the visitor's chat, also for an assist. @param {Api.Chat} chat */
 export const getConversationId = (chat) => chat.assistOf ?? chat.chatId ?? "";
@@ -80,7 +93,6 @@ export class DeskChat {
   /** True once the chat has closed or has gone to someone else. */
   gone = signal(false);
   draft = new Draft(t, () => fileOptions.value);
-  draftIsNote = signal(false);
   /** The addresses that get a copy of each answer. */
   copies = signal(/** @type {string[]} */ ([]));
   /** True if the desk saved a note that the end of the wrap-up interrupted. */
@@ -189,7 +201,7 @@ export class DeskChat {
   }
 
   get writesNote() {
-    return this.draftIsNote.value || !this.mayReply;
+    return noteModeIds.value.includes(this.id) || !this.mayReply;
   }
 
   get hasUnsentWords() {
@@ -386,6 +398,8 @@ export class ChatFeed {
     const id = getConversationId(state);
     const known = findChat(id);
     const chat = known?.feed === this ? known : new DeskChat(id, this);
+    // A supervisor may become the chat's agent in mid-sentence.
+    if (known) chat.draft = known.draft;
     const isFollowed = this.chats.includes(chat);
     chat.update(state);
     if (isFollowed) return;

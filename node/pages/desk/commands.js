@@ -6,7 +6,13 @@ import { tags } from "../shared/elements.js";
 import { signOut } from "../shared/session.js";
 import { openBlock, openBlocks } from "./block.js";
 import { hasAgent, nameVisitor, selected, selectedId, sortedChats } from "./chats.js";
-import { focusComposer, listComposerCommands } from "./composer.js";
+import {
+  MODE_KEY,
+  beginWithHash,
+  findModeCommand,
+  focusComposer,
+  listComposerCommands,
+} from "./composer.js";
 import { openContact } from "./contact.js";
 import { currentDialog, openDialog, openForm, openPicker } from "./controls.js";
 import * as dialogs from "./dialogs.js";
@@ -168,13 +174,14 @@ function listCommands() {
   const lists = [
     listChatCommands,
     listMoreCommands,
+    findModeCommand,
     listComposerCommands,
     listContactCommands,
     listTagCommands,
     listTranscriptCommands,
   ];
   return [
-    ...(chat ? lists.flatMap((list) => list(chat)) : []),
+    ...(chat ? lists.flatMap((list) => list(chat) ?? []) : []),
     ...listPresenceCommands(),
     findHomeCommand(),
     ...listPageCommands(),
@@ -205,13 +212,13 @@ export function openPalette() {
 function openHelp() {
   const keys = {
     "Ctrl K": t("commands"),
+    [`Ctrl ${MODE_KEY}`]: joinParts(t("note"), t("replyToVisitor")),
     "Alt ↑ ↓": t("nextChat"),
     Esc: t("leaveField"),
     R: t("reply"),
     A: t("accept"),
     D: t("decline"),
     "/": t("savedReplies"),
-    "#": t("note"),
     W: joinParts(t("waitForCustomer"), t("resume")),
     S: t("snooze"),
     H: t("transfer"),
@@ -245,16 +252,21 @@ function selectNextChat(step) {
 function findKeyAction(event) {
   // Keyboards for other scripts use the letter's position.
   const key = /^[ -~]/.test(event.key) ? event.key.toUpperCase() : event.code.replace("Key", "");
-  if (event.ctrlKey || event.metaKey) return key === "K" ? openPalette : undefined;
+  const chat = selected.value;
+  // Alt comes first, because Windows reports AltGr, which types, as Ctrl with Alt.
   if (event.altKey) {
     const step = { ARROWDOWN: 1, ARROWUP: -1 }[key];
     return step ? () => selectNextChat(step) : undefined;
   }
+  if (event.ctrlKey && key === MODE_KEY && !event.repeat) return chat && findModeCommand(chat)?.run;
+  if (event.ctrlKey || event.metaKey) return key === "K" ? openPalette : undefined;
+
   const isTyping = document.activeElement?.matches("input, textarea, select");
   if (isTyping || event.repeat || !settings.letterKeys.value) return;
   // The agent may begin a greeting before the accepted chat has opened.
   if (work.offers.value.some(work.isAnswered)) return;
   if (key === "R") return focusComposer;
+  if (key === "#" && chat?.mayReply) return () => beginWithHash(chat);
   const offer = performance.now() - offerShownAt < OFFER_GUARD_MS ? undefined : firstOffer.value;
   return [...listOfferCommands(offer), ...listCommands()].find((entry) => entry.key === key)?.run;
 }

@@ -1,4 +1,7 @@
 // The field for messages and notes.
+//
+// The mode decides who reads the draft, so no text may switch it. Only a deliberate act leaves note
+// mode: the button, its shortcut, the palette, or accepting or joining the chat.
 import { effect, signal } from "@preact/signals";
 import { h } from "preact";
 import { useLayoutEffect } from "preact/hooks";
@@ -6,14 +9,17 @@ import { renderDraftStatus, renderMessageField } from "../shared/composer.js";
 import { tags } from "../shared/elements.js";
 import { openPicker, renderButton } from "./controls.js";
 import { renderRecipients } from "./email.js";
-import { attempt, directory, fileOptions, settings } from "./state.js";
+import { attempt, directory, fileOptions, setNoteMode, settings } from "./state.js";
 import { t } from "./text.js";
 import { resumeChat } from "./work.js";
 
 /** @import { DeskChat } from "./chats.js" */
 /** @import { Command } from "./controls.js" */
 
-const { div } = tags;
+const { div, span } = tags;
+
+/** Switches the mode together with Ctrl. Alt would not do: with a letter, it types on a Mac. */
+export const MODE_KEY = "M";
 
 /** The module for suggestions, once a saved reply has a title. */
 const suggester = signal(/** @type {typeof import("./replies.js") | undefined} */ (undefined));
@@ -24,8 +30,14 @@ effect(() => {
 
 export const focusComposer = () => document.getElementById("composer")?.focus();
 
-/** A note must stay a note, even if the visitor resumes the chat meanwhile. @param {DeskChat} chat */
-const keepDraftKind = (chat) => (chat.draftIsNote.value = chat.writesNote);
+/** In release 0.1, a leading "#" switched the mode. Its writer may still expect that. */
+const startsWithHash = (/** @type {DeskChat} */ chat) => chat.draft.text.value.startsWith("#");
+
+/** Puts a "#" from outside the field into it, so that the words after it run no commands. */
+export function beginWithHash(/** @type {DeskChat} */ chat) {
+  if (!startsWithHash(chat)) chat.draft.text.value = `#${chat.draft.text.value}`;
+  focusComposer();
+}
 
 /** @param {DeskChat} chat @param {string} text */
 export function insertText(chat, text) {
@@ -48,10 +60,16 @@ function pickSavedReply(chat) {
   openPicker(t("savedReplies"), { list: () => replies });
 }
 
-/** @param {DeskChat} chat */
-function toggleNote(chat) {
-  chat.draftIsNote.value = !chat.draftIsNote.value;
-  focusComposer();
+/** Returns the command that switches to the other mode, and is named after it. */
+export function findModeCommand(/** @type {DeskChat} */ chat) {
+  if (!chat.mayReply) return;
+
+  const toNote = !chat.writesNote;
+  function run() {
+    setNoteMode(chat.id, toNote);
+    focusComposer();
+  }
+  return { label: t(toNote ? "note" : "replyToVisitor"), controlKey: MODE_KEY, run };
 }
 
 /** @param {DeskChat} chat */
@@ -64,11 +82,9 @@ function chooseFiles(chat) {
 export function listComposerCommands(chat) {
   if (!chat.mayWriteNotes) return [];
   const replies = { label: t("savedReplies"), key: "/", run: () => pickSavedReply(chat) };
-  const note = { label: t("note"), key: "#", run: () => toggleNote(chat) };
   const file = { label: t("attach"), run: () => chooseFiles(chat) };
   return [
     ...(directory.value.savedReplies ? [replies] : []),
-    ...(chat.mayReply ? [{ ...note, pressed: chat.draftIsNote.value }] : []),
     ...(fileOptions.value.maxAttachmentBytes ? [file] : []),
   ];
 }
@@ -81,6 +97,21 @@ async function send(chat) {
   if (chat.group === "pending" && !chat.writesNote) await resumeChat(chat);
 
   chat.sendDraft();
+}
+
+/** Sends the draft, except a reply that may be meant as a note. @param {DeskChat} chat */
+function sendUnlessDoubtful(chat) {
+  return startsWithHash(chat) && !chat.writesNote ? focusComposer() : send(chat);
+}
+
+/** Says that "#" switches nothing. A reply that starts with it needs this button to go out. */
+function renderHashWarning(/** @type {DeskChat} */ chat) {
+  const text = t(chat.writesNote ? "hashInNote" : "hashInReply", { keys: `Ctrl\u00a0${MODE_KEY}` });
+  return div(
+    { class: "row" },
+    span({ class: "caution", role: "alert" }, text),
+    !chat.writesNote && renderButton({ label: t("sendAnyway"), run: () => send(chat) }),
+  );
 }
 
 /** @param {DeskChat} chat @param {KeyboardEvent} event */
@@ -102,13 +133,20 @@ export function Composer({ chat }) {
   const { draft, mayWriteNotes: mayWrite } = chat;
   const isNote = mayWrite && chat.writesNote;
   const hint = isNote ? t("notesAreHidden") : t("writeTo", { name: chat.name });
-  const sendCommand = { label: t(isNote ? "addNote" : "send"), run: () => send(chat) };
+  const sendCommand = {
+    label: t(isNote ? "addNote" : "send"),
+    run: () => sendUnlessDoubtful(chat),
+  };
+  const modeCommand = findModeCommand(chat);
+  const needsNote = mayWrite && !chat.mayReply;
   useLayoutEffect(() => {
     if (mayWrite) focusComposer();
   }, [mayWrite]);
+  // A field that has asked for a note keeps asking. Otherwise a visitor who returns during the
+  // wrap-up would turn it into a reply, just as the agent starts to type.
   useLayoutEffect(() => {
-    if (mayWrite && !draft.isEmpty) keepDraftKind(chat);
-  }, [draft.text.value, draft.files.value]);
+    if (needsNote) setNoteMode(chat.id, true);
+  }, [needsNote, draft.text.value, draft.files.value]);
 
   const field = renderMessageField(
     draft,
@@ -129,10 +167,14 @@ export function Composer({ chat }) {
     suggester.value && h(suggester.value.Suggestions, { chat }),
     mayWrite && !isNote && chat.state.value.channel === "email" && renderRecipients(chat),
     field,
+    // A screen reader does not repeat the label of the field that has the focus.
+    span({ class: "visually-hidden", "aria-live": "polite" }, t(isNote ? "note" : "message")),
+    modeCommand && startsWithHash(chat) && renderHashWarning(chat),
     renderDraftStatus(draft),
     mayWrite &&
       div(
         { class: "row" },
+        modeCommand && renderButton({ ...modeCommand, label: t("note"), pressed: isNote }, "quiet"),
         listComposerCommands(chat).map((command) => renderButton(command, "quiet")),
         renderButton(sendCommand, "primary far"),
       ),

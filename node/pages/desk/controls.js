@@ -15,6 +15,7 @@ import { t } from "./text.js";
  * @property {string} label
  * @property {() => unknown} run
  * @property {string} [key] A single character that runs it.
+ * @property {string} [controlKey] A letter that runs it together with Ctrl, also in a field.
  * @property {string} [detail]
  * @property {boolean} [pressed]
  */
@@ -22,18 +23,20 @@ import { t } from "./text.js";
 const { button, dialog, div, form, h2, input, kbd, label, p, span } = tags;
 
 /** @param {Command} command */
-function renderKey({ key }) {
+function renderKey({ key, controlKey }) {
+  if (controlKey) return kbd({ "aria-hidden": true }, `Ctrl ${controlKey}`);
   return key && settings.letterKeys.value && kbd({ "aria-hidden": true }, key);
 }
 
 /** @param {Command} command */
 export function renderButton(command, className = "") {
+  const key = settings.letterKeys.value ? command.key : undefined;
   return button(
     {
       type: "button",
       class: className,
       "aria-pressed": command.pressed,
-      "aria-keyshortcuts": settings.letterKeys.value ? command.key : undefined,
+      "aria-keyshortcuts": command.controlKey ? `Control+${command.controlKey}` : key,
       onClick: () => attempt(command.run),
     },
     command.label,

@@ -9,6 +9,10 @@ import { t, translateName } from "./text.js";
 /** A command that is this old would surprise its sender, so retries end. */
 const COMMAND_PATIENCE_MS = 60_000;
 
+const STORED_NOTE_MODES = "desk.noteModes";
+/** The tab remembers the note mode of this many chats, far more than a desk holds. */
+const NOTE_MODES_MAX = 500;
+
 /** The fields that share the advice of another. @type {Record<string, string>} */
 const FIELD_ALIASES = { address: "email", outcome: "reason", attributes: "set_attributes" };
 
@@ -52,6 +56,20 @@ export const settings = {
   letterKeys: createSetting("desk.letterKeys"),
   sounds: createSetting("desk.sounds"),
 };
+
+/** The chats whose field is in note mode. The mode outlasts a reload, and a chat's removal. */
+export const noteModeIds = signal(
+  /** @type {string[]} */ (JSON.parse(sessionStorage.getItem(STORED_NOTE_MODES) ?? "[]")),
+);
+
+/** @param {string} chatId @param {boolean} isOn */
+export function setNoteMode(chatId, isOn) {
+  if (noteModeIds.peek().includes(chatId) === isOn) return;
+
+  const others = noteModeIds.peek().filter((id) => id !== chatId);
+  noteModeIds.value = isOn ? [...others, chatId].slice(-NOTE_MODES_MAX) : others;
+  sessionStorage.setItem(STORED_NOTE_MODES, JSON.stringify(noteModeIds.peek()));
+}
 
 /** Reads the caller, the cluster's time and the directory. */
 export async function refreshDesk() {

@@ -4,7 +4,7 @@ import { signal } from "@preact/signals";
 import { call } from "../shared/api.js";
 import { parseTimestamp } from "../shared/time.js";
 import { isVisible } from "./alerts.js";
-import { ChatFeed, findChat, selected, selectedId } from "./chats.js";
+import { ChatFeed, findChat, prepareReply, selected, selectedId } from "./chats.js";
 import { checkSignIn, me, sendCommand, signedOut } from "./state.js";
 
 /** @import { DeskChat } from "./chats.js" */
@@ -126,12 +126,13 @@ export async function pollTeam() {
 /** Sets the mode, or stops supervising. @param {string} chatId @param {Api.SupervisionMode} [mode] */
 export async function supervise(chatId, mode) {
   const known = findChat(chatId);
+  const isJoining = mode === "SUPERVISION_MODE_BARGE" && known?.supervisionMode !== mode;
   await known?.conversation.flush();
   const request = { supervisorId: me.value.name, chatId, mode };
   const { chat = {} } = await sendCommand((requestId) =>
     call("SupervisorService/SuperviseChat", { requestId, ...request }),
   );
-  if (known?.draft.isEmpty) known.draftIsNote.value = false;
+  if (isJoining) prepareReply(chatId);
   if (mode) supervisorFeed.put(chat);
   else known?.remove();
   pollTeam();

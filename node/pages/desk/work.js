@@ -5,7 +5,15 @@ import { Conversation } from "../shared/conversation.js";
 import { queueName } from "../shared/names.js";
 import { parseTimestamp, toDuration } from "../shared/time.js";
 import { notify, requestNotifications } from "./alerts.js";
-import { ChatFeed, findChat, getConversationId, hasAgent, isPaused, selectedId } from "./chats.js";
+import {
+  ChatFeed,
+  findChat,
+  getConversationId,
+  hasAgent,
+  isPaused,
+  prepareReply,
+  selectedId,
+} from "./chats.js";
 import {
   announce,
   attempt,
@@ -363,6 +371,7 @@ export async function acceptOffer(offer) {
   const { chat, assignment } = offer;
   // Selects first, so that the next keystrokes cannot reach another visitor.
   selectedId.value = getConversationId(chat);
+  prepareReply(selectedId.value);
   await answerOffer(offer, { acceptOffer: { chatId: chat.chatId, assignment } });
 }
 

@@ -1,0 +1,206 @@
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { describe, it } from "node:test";
+import { ScriptedAgent } from "./harness/agent.js";
+import { inspect } from "./harness/browser.js";
+import { Office } from "./harness/office.js";
+import { eventually } from "./harness/wait.js";
+
+/** Waits until a chat has exactly these notes, and checks that its visitor reads none of them. */
+async function expectNotes(desk, visitor, notes) {
+  const list = async (method) => {
+    const { entries = [] } = await visitor.call(`ConversationService/${method}`, { staff: {} });
+    return entries.flatMap(({ text }) => text ?? []);
+  };
+  await desk.waitForText(notes.at(-1).replace("#", ""), desk.page.getByRole("log"));
+  assert.deepEqual(
+    { messages: await list("ListMessages"), notes: await list("ListNotes") },
+    { messages: visitor.said, notes },
+  );
+}
+
+describe("notes at the desk", () => {
+  const office = new Office({
+    flags: () => ["--attachments=attachments", "--messages-per-second=100"],
+  });
+
+  async function addChat(topic) {
+    return { ...(await office.addChat(topic)), said: [topic] };
+  }
+
+  async function startChat(test, queueId, { queue, ...options } = {}) {
+    const [agent] = await office.hire(queueId, ["Bruno"], { queue });
+    const desk = await office.startWork(test, agent, options);
+    const visitor = await addChat("Hello");
+    await desk.accept("Hello");
+    return { desk, visitor, type: (text) => desk.page.keyboard.type(text) };
+  }
+
+  it("keeps a note that starts with #", async (test) => {
+    const { desk, visitor, type } = await startChat(test, "hash");
+    await desk.click("Note");
+    await type("#4411 looks like fraud\n");
+    await expectNotes(desk, visitor, ["#4411 looks like fraud"]);
+
+    // An agent who expects a reply learns that it is none.
+    await type("#Thanks");
+    await desk.waitForText("This stays a note");
+    await inspect(desk.page, "desk-hash-note");
+  });
+
+  it("keeps a note that starts with # outside the field", async (test) => {
+    const { desk, visitor, type } = await startChat(test, "outside");
+    await desk.click("Note");
+    await desk.press("Escape");
+    await type("#4411 was a chargeback\n");
+    await expectNotes(desk, visitor, ["#4411 was a chargeback"]);
+  });
+
+  it("holds back a reply that starts with #", async (test) => {
+    const { desk, visitor, type } = await startChat(test, "habit");
+    await type("#rude\n\n");
+    await desk.click("Send");
+    assert.equal(await desk.field.inputValue(), "#rude");
+    await desk.waitForText("# does not make a note");
+    await inspect(desk.page, "desk-hash-reply");
+    await desk.press("Control+m", "Enter");
+    await expectNotes(desk, visitor, ["#rude"]);
+
+    await desk.press("Control+m");
+    await type("#4411 has shipped");
+    await desk.press("Tab", "Enter");
+    await visitor.waitForThread(["Hello", "#4411 has shipped"]);
+  });
+
+  it("switches by Ctrl M on any layout, but not by a key that types", async (test) => {
+    const { desk } = await startChat(test, "layouts");
+    const pressM = (fields) => desk.field.dispatchEvent("keydown", { code: "KeyM", ...fields });
+    const readMode = () => desk.field.getAttribute("aria-label");
+    await pressM({ key: "ь", ctrlKey: true });
+    assert.equal(await readMode(), "Note");
+
+    for (const fields of [
+      // AltGr on a German Windows, and Option on a Mac.
+      { key: "µ", ctrlKey: true, altKey: true },
+      { key: "µ", altKey: true },
+      { key: "m", ctrlKey: true, isComposing: true },
+      { key: "m", ctrlKey: true, repeat: true },
+    ]) {
+      await pressM(fields);
+      assert.equal(await readMode(), "Note", JSON.stringify(fields));
+    }
+
+    // A French keyboard has its M elsewhere.
+    await pressM({ key: "m", code: "Semicolon", ctrlKey: true });
+    assert.equal(await readMode(), "Message");
+  });
+
+  it("does not offer a way out of notes under the name Note", async (test) => {
+    const { desk } = await startChat(test, "palette");
+    await desk.click("Note");
+    await desk.press("Control+k");
+    const options = await desk.dialog.getByRole("option").allTextContents();
+    assert.ok(!options.some((text) => text.startsWith("Note")), options.join());
+    await desk.pick("Reply to the visitor");
+    await desk.page.getByRole("textbox", { name: "Message" }).waitFor();
+  });
+
+  it("keeps inserted text, files and a failed note internal", async (test) => {
+    const { desk, visitor, type } = await startChat(test, "inserted", {
+      expectedErrors: /status of 403/,
+    });
+    const lists = [];
+    desk.page.on("request", (request) => {
+      if (/SetTyping|SendMessages/.test(request.url())) lists.push(request.postDataJSON().internal);
+    });
+    await desk.click("Note");
+    await desk.page.keyboard.insertText("#1 is pasted");
+    await desk.press("Enter");
+    await type("/wait\n");
+    await desk.attach("proof.txt");
+    await desk.waitForText("proof.txt");
+    await desk.press("Enter");
+    await desk.waitForText("proof.txt", desk.page.getByRole("log"));
+
+    const refuse = (route) => route.fulfill({ status: 403, json: { code: "permission_denied" } });
+    await desk.page.route(/SendMessages/, refuse, { times: 1 });
+    await desk.say("Refused at first");
+    await desk.waitForText("Not sent");
+    await desk.click("Note");
+    await desk.click("Try again");
+    await expectNotes(desk, visitor, ["#1 is pasted", "One moment, please.", "Refused at first"]);
+    assert.deepEqual(new Set(lists), new Set([true]));
+  });
+
+  it("stays in note mode if the visitor returns before the first key", async (test) => {
+    const { desk, visitor } = await startChat(test, "return", { queue: { wrap_up: "10m" } });
+    await desk.click("End");
+    await desk.submit();
+    await desk.page.getByRole("textbox", { name: "Note" }).waitFor();
+    await visitor.say("Thanks");
+    visitor.said.push("Thanks");
+    await desk.waitForText("Yours");
+    await desk.say("A difficult customer");
+    await expectNotes(desk, visitor, ["A difficult customer"]);
+  });
+
+  it("stays in note mode through a reload", async (test) => {
+    const { desk, visitor } = await startChat(test, "reload");
+    await desk.click("Note");
+    await desk.page.reload();
+    await desk.say("After the reload");
+    await expectNotes(desk, visitor, ["After the reload"]);
+  });
+
+  it("stays in note mode while a pending chat is out of sight", async (test) => {
+    const { desk, visitor } = await startChat(test, "pending");
+    const open = () => desk.click(/Hello Waiting for customer/);
+    await desk.click("Wait for customer");
+    await open();
+    await desk.click("Note");
+    await desk.click("My work");
+    await desk.field.waitFor({ state: "detached" });
+    await open();
+    await desk.say("Check the warehouse");
+    await expectNotes(desk, visitor, ["Check the warehouse"]);
+  });
+
+  it("stays in note mode if a supervisor presses Join again", async (test) => {
+    const [agent] = await office.hire("joined", ["Bruno"]);
+    const bruno = await ScriptedAgent.signOn(office.cluster, agent);
+    const visitor = await addChat("Join me");
+    await bruno.accept();
+    const desk = await office.signIn(test, "sara", { role: "supervisor" });
+    await desk.click("Join me");
+    await desk.click("Join");
+    await desk.click("Note");
+    // The desk polls once it has handled the answer.
+    const answered = desk.page.waitForResponse(/SuperviseChat/);
+    await desk.click("Join");
+    await answered;
+    await desk.page.waitForResponse(/ExplainChat/);
+    await desk.say("Offer a refund");
+    await expectNotes(desk, visitor, ["Offer a refund"]);
+  });
+
+  it("keeps the note of a team lead who gets the chat in mid-sentence", async (test) => {
+    const queue = { auto_accept: true };
+    const [agent, lead] = await office.hire("lead", ["Bruno", "Lea"], { queue });
+    await ScriptedAgent.signOn(office.cluster, agent);
+    const visitor = await addChat("Your manager, please");
+    await eventually(async () => assert.equal((await visitor.read()).agentId, agent));
+    const desk = await office.signIn(test, lead, { role: "supervisor" });
+    await desk.click("Start work");
+    await desk.waitForPresence("AVAILABLE");
+    await desk.click("Your manager, please");
+    await desk.click("Whisper");
+    await desk.field.fill("Do not");
+
+    const move = { requestId: randomUUID(), supervisorId: "sara", to: { agentId: lead } };
+    await visitor.call("SupervisorService/MoveChat", move);
+    await desk.waitForText("Yours");
+    await desk.page.keyboard.type(" refund this\n");
+    await desk.waitForText("refund this", desk.page.getByRole("log"));
+    await expectNotes(desk, visitor, ["Do not refund this"]);
+  });
+});
