@@ -102,7 +102,7 @@ chart: ## check the Helm chart
 	@bash tests/deploy/chart.sh
 
 pure: ## check that the routing core needs no runtime, clock or randomness, and releases no test aids
-	@tree=$$(cargo tree --locked -e normal -p meridian-routing --prefix none) || exit 1; \
+	@tree=$$(cargo tree --locked -e normal -p meridian-core --prefix none) || exit 1; \
 	if grep -E '^(tokio|mio|rand[a-z_]*|getrandom|chrono|time|jiff|rocksdb|tonic|openraft) ' <<<"$$tree"; \
 	then echo "the routing core must stay pure" >&2; exit 1; fi
 	@tree=$$(cargo tree --locked -e normal -p meridian-node -p meridian-cli --prefix none -f '{p} {f}') || exit 1; \
@@ -259,7 +259,7 @@ bench-routing: setup ## compare the default policy with round robin on simulated
 	bash tests/scripts/routing-quality.sh $(CARGO_FLAGS)
 
 bench-history: ## time search and reports over a year of chats; HISTORY_CHATS=1000000
-	cargo bench -p meridian-reporting --bench history
+	cargo bench -p meridian-report-store --bench history
 
 ifeq ($(PROFILE),trial)
 BENCH_BIN = $(BIN)

@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 
 use futures::future::LocalBoxFuture;
 use meridian_client::{FailureCause, NodeRotation};
-use meridian_duration::Backoff;
 use meridian_loadgen::clients::browser::BrowserConnector;
 use meridian_loadgen::target::ChannelPool;
+use meridian_time::Backoff;
 use meridian_tls::address::bracketed;
 use meridian_tls::dial::Dialler;
 use tonic::metadata::MetadataMap;

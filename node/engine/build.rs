@@ -6,8 +6,8 @@ use sha2::{Digest as _, Sha256};
 
 /// The sources that decide the result of a command: the core, its conversions and its formats.
 const RULES_SOURCES: [&str; 15] = [
-    "../routing/src",
-    "../duration/src",
+    "../core/src",
+    "../time/src",
     "../base/src/address.rs",
     "src/convert",
     "src/convert.rs",

@@ -21,10 +21,10 @@ use meridian_base::tasks::Tasks;
 use meridian_base::tls::Tls;
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
-use meridian_features::FeatureError;
-use meridian_features::invitations::Inviter;
-use meridian_ops::acme::{AcmeClient, AcmeSettingsError};
-use meridian_ops::{OpsError, exporter};
+use meridian_integrations::FeatureError;
+use meridian_integrations::invitations::Inviter;
+use meridian_maintenance::acme::{AcmeClient, AcmeSettingsError};
+use meridian_maintenance::{OpsError, exporter};
 use meridian_raft::{NodeId, RaftGroup, RaftRole, StartError, Timing, TimingError};
 use meridian_runtime::spawn_task;
 use meridian_tls::TlsError;
@@ -150,14 +150,15 @@ impl Node {
         env.apply_observer = select_apply_observer(settings, &env)?;
         let (context, machine) = NodeContext::new(settings, env, timing, tls);
         let mut registry = Registry::default();
-        let features = meridian_features::install(&context, &mut registry).await?;
-        let backups = meridian_ops::install(&context, &features, acme, peer_listen, &mut registry)?;
+        let features = meridian_integrations::install(&context, &mut registry).await?;
+        let backups =
+            meridian_maintenance::install(&context, &features, acme, peer_listen, &mut registry)?;
         let oidc = OidcProvider::open(&settings.access.sign_on, network, context.requires_auth());
         let oidc = oidc.map_err(NodeError::Oidc)?;
         let code_flow = CodeFlow::open(oidc.clone(), &settings.web, context.secrets.clone());
         let access = AccessControl::install(&context, oidc, &mut registry);
-        meridian_chats::install(&context, &features, &mut registry);
-        meridian_admin::install(&context, &features, &backups, access.clone(), &mut registry);
+        meridian_chat_api::install(&context, &features, &mut registry);
+        meridian_admin_api::install(&context, &features, &backups, access.clone(), &mut registry);
 
         let group = context.start_raft(machine).await?;
         let exporters =

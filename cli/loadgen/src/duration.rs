@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use meridian_duration::{DurationError, format_millis, parse_millis};
+use meridian_time::{DurationError, format_millis, parse_millis};
 use serde::{Deserialize, Serialize};
 
 /// A duration in milliseconds, written `20s`, `2m40s` or `0s`.

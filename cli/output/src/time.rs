@@ -5,7 +5,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-pub use meridian_duration::{DurationError, format_millis, format_rough, parse_millis};
+pub use meridian_time::{DurationError, format_millis, format_rough, parse_millis};
 
 /// An error from parsing a timeout.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use meridian_base::credentials::AccessRole;
 use meridian_base::identity::format_actor;
 use meridian_base::{status, telemetry};
+use meridian_core::limits::{NAME_BYTES_MAX, REQUEST_ID_BYTES_MAX};
+use meridian_core::model::access::Digest;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_engine::overload::CallSource;
 use meridian_engine::storage_budget::Payer;
 use meridian_proto::livechat::v1::Consistency;
-use meridian_routing::limits::{NAME_BYTES_MAX, REQUEST_ID_BYTES_MAX};
-use meridian_routing::model::access::Digest;
 use prost::Message;
 use tonic::{Extensions, Request, Status};
 

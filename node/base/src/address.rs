@@ -1,7 +1,7 @@
 //! Parses and compares the email addresses of visitors.
 
 use lettre::Address;
-use meridian_routing::model::contact::EMAIL_BYTES_MAX;
+use meridian_core::model::contact::EMAIL_BYTES_MAX;
 
 /// Parses one ordinary address. Rejects quoting, source routes, IP addresses and local host names,
 /// which could direct the SMTP server elsewhere.

@@ -165,11 +165,11 @@ pub struct ApplyEvent<'a> {
     /// The encoded command from the log.
     pub entry: &'a [u8],
     /// The command.
-    pub command: &'a meridian_routing::command::StampedCommand,
+    pub command: &'a meridian_core::command::StampedCommand,
     /// The command's outcome.
-    pub outcome: &'a meridian_routing::apply::Outcome,
+    pub outcome: &'a meridian_core::apply::Outcome,
     /// The state after the command.
-    pub state: &'a meridian_routing::state::State,
+    pub state: &'a meridian_core::state::State,
     /// Computes the state hash that replicas compare. Costs about as much as applying the command.
     pub hash: &'a mut dyn FnMut() -> u64,
 }
@@ -319,7 +319,7 @@ impl Random for SeededRandom {
 
 #[cfg(test)]
 mod tests {
-    use meridian_routing::ids::Millis;
+    use meridian_core::ids::Millis;
 
     use super::*;
 

@@ -3,9 +3,9 @@
 //! The node takes the namespace from the caller's credential, so no caller can forge another.
 //! No namespace contains a colon. Those with a slash cannot be configured, and so never be shared.
 
-use meridian_routing::model::Widget;
-use meridian_routing::model::access::ApiKey;
-use meridian_routing::model::contact::BROWSER_PREFIX;
+use meridian_core::model::Widget;
+use meridian_core::model::access::ApiKey;
+use meridian_core::model::contact::BROWSER_PREFIX;
 
 /// The actor of a visitor without a proven id. Its request ids are secrets: a retry opens the chat.
 pub const UNPROVEN_VISITOR_ACTOR: &str = "visitor";

@@ -3,7 +3,7 @@
 //! A source holds a digest of the caller's address. Behind an unnamed proxy, it also holds a digest
 //! of the client that the proxy claims. Any caller at a private address can forge that claim.
 
-use meridian_routing::model::access::Digest;
+use meridian_core::model::access::Digest;
 
 /// The bits for the digest of the address.
 const ADDRESS_BITS: u64 = (1 << 40) - 1;

@@ -6,8 +6,8 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use meridian_core::model::effect::{MessageError, Reject};
 use meridian_raft::ReplayError;
-use meridian_routing::model::effect::{MessageError, Reject};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 

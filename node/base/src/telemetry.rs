@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::io::IsTerminal as _;
 
-use meridian_routing::ids::ChatId;
+use meridian_core::ids::ChatId;
 use opentelemetry::KeyValue;
 use opentelemetry::propagation::TextMapPropagator as _;
 use opentelemetry::trace::TracerProvider as _;

@@ -2,8 +2,8 @@
 
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::TimeZone;
-use meridian_routing::ids::Millis;
-use meridian_routing::model::Span;
+use meridian_core::ids::Millis;
+use meridian_core::model::Span;
 
 use crate::{
     CalendarError, MINUTES_A_WEEK, SHIFTS_MAX, WeeklyPlan, WeeklyShift, Window, add_days,

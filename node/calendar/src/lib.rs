@@ -26,9 +26,9 @@ use std::sync::LazyLock;
 use jiff::civil::{Date, DateTime, Time, Weekday};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use jiff::{Timestamp, ToSpan as _};
-pub use meridian_routing::ids::Millis;
-pub use meridian_routing::model::Span;
-use meridian_routing::model::merge_spans;
+pub use meridian_core::ids::Millis;
+pub use meridian_core::model::Span;
+use meridian_core::model::merge_spans;
 
 /// Maximum number of days resolved at once.
 pub const HORIZON_DAYS_MAX: u32 = 400;

@@ -3,8 +3,8 @@
 use jiff::civil::{Date, DateTime};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan as _};
-use meridian_routing::ids::Millis;
-use meridian_routing::model::Span;
+use meridian_core::ids::Millis;
+use meridian_core::model::Span;
 
 use crate::{
     CalendarError, HORIZON_DAYS_MAX, WorkingHours, add_days, check_bounds, merge_spans,

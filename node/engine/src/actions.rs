@@ -2,12 +2,12 @@
 
 use meridian_base::identity::format_actor;
 use meridian_base::status::{invalid, reject_status};
+use meridian_core::command::{Command, TransferTo};
+use meridian_core::ids::*;
+use meridian_core::limits::{ESCALATION_MS, PATIENCE_MS};
+use meridian_core::model::{self, Escalation};
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::{AssistPurpose, Presence, transfer_chat};
-use meridian_routing::command::{Command, TransferTo};
-use meridian_routing::ids::*;
-use meridian_routing::limits::{ESCALATION_MS, PATIENCE_MS};
-use meridian_routing::model::{self, Escalation};
 use tonic::Status;
 
 use crate::convert::api;

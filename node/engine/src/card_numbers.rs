@@ -4,11 +4,11 @@ mod identifiers;
 
 use std::ops::{Deref, Range};
 
-use meridian_routing::command::Command;
-use meridian_routing::ids::{ChatId, QueueId};
-use meridian_routing::model::access::Digest;
-use meridian_routing::model::conversation::MessageContent;
-use meridian_routing::state::State;
+use meridian_core::command::Command;
+use meridian_core::ids::{ChatId, QueueId};
+use meridian_core::model::access::Digest;
+use meridian_core::model::conversation::MessageContent;
+use meridian_core::state::State;
 use sha2::{Digest as _, Sha256};
 
 use self::identifiers::{find_ibans, is_barcode, is_in_link_or_file_name, is_phone_number};

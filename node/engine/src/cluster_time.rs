@@ -9,8 +9,8 @@
 
 use std::time::Duration;
 
+use meridian_core::ids::Millis;
 use meridian_raft::clocks::ClockReading;
-use meridian_routing::ids::Millis;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 

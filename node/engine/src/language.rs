@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use meridian_core::command::{Command, ConfigChange};
+use meridian_core::ids::Language;
+use meridian_core::model::language::ResolvedLanguage;
+use meridian_core::state::State;
 use meridian_language::CLDR_VERSION;
-use meridian_routing::command::{Command, ConfigChange};
-use meridian_routing::ids::Language;
-use meridian_routing::model::language::ResolvedLanguage;
-use meridian_routing::state::State;
 use parking_lot::Mutex;
 
 /// Maximum tags resolved in one command. The schedule refresh task resolves the rest.
@@ -111,8 +111,8 @@ pub fn attach_resolved_tags(state: &State, mut command: Command) -> Command {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use meridian_routing::command::{NewChat, StampedCommand};
-    use meridian_routing::model::{WantedLanguage, Workspace};
+    use meridian_core::command::{NewChat, StampedCommand};
+    use meridian_core::model::{WantedLanguage, Workspace};
 
     fn chat_in_language(tag: &str) -> Command {
         Command::StartChat(NewChat {
@@ -132,7 +132,7 @@ mod tests {
         let mut state = State::default();
         let workspace = ConfigChange::PutWorkspace(Workspace {
             name: "w".into(),
-            fallbacks: vec![meridian_routing::model::LanguageFallback {
+            fallbacks: vec![meridian_core::model::LanguageFallback {
                 language: "ca".into(),
                 accept: vec!["es".into()],
             }],

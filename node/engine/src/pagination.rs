@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use meridian_base::status::invalid;
+use meridian_core::state::State;
 use meridian_proto::livechat::v1::Configuration;
-use meridian_routing::state::State;
 use prost::Message;
 use tonic::Status;
 
@@ -222,8 +222,8 @@ impl PageBudget {
 
 #[cfg(test)]
 mod tests {
-    use meridian_routing::model::*;
-    use meridian_routing::state::Entity;
+    use meridian_core::model::*;
+    use meridian_core::state::Entity;
 
     use super::*;
 

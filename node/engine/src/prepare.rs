@@ -1,9 +1,9 @@
 //! Prepares commands for the log: resolves language tags and time zones, and masks card numbers.
 
-use meridian_routing::command::Command;
-use meridian_routing::ids::RegionId;
-use meridian_routing::model::access::Digest;
-use meridian_routing::state::State;
+use meridian_core::command::Command;
+use meridian_core::ids::RegionId;
+use meridian_core::model::access::Digest;
+use meridian_core::state::State;
 
 use crate::convert::command::RequestKey;
 use crate::local_replica::LocalReplica;
@@ -75,9 +75,9 @@ impl PreparedCommand {
 
 #[cfg(test)]
 mod tests {
-    use meridian_routing::command::{ConfigChange, StampedCommand};
-    use meridian_routing::model::quality::ChatFeedback;
-    use meridian_routing::model::{Region, Schedule, Span};
+    use meridian_core::command::{ConfigChange, StampedCommand};
+    use meridian_core::model::quality::ChatFeedback;
+    use meridian_core::model::{Region, Schedule, Span};
 
     use super::*;
 

@@ -4,12 +4,12 @@ use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use meridian_core::command::StampedCommand;
+use meridian_core::ids::*;
+use meridian_core::invariants::TransitionChecker;
+use meridian_core::state::State;
 use meridian_raft::ReplayError;
 use meridian_raft::replay::ReplayLog;
-use meridian_routing::command::StampedCommand;
-use meridian_routing::ids::*;
-use meridian_routing::invariants::TransitionChecker;
-use meridian_routing::state::State;
 
 use crate::convert::{command, entity};
 use crate::driver::Driver;

@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use meridian_base::env::{ApplyEvent, ApplyObserver};
 use meridian_base::{metrics, telemetry};
+use meridian_core::command::{Command, StampedCommand};
+use meridian_core::model::effect::Effect;
+use meridian_core::state::{EntityKey, State};
 use meridian_mutants::{self as mutants, Mutant};
 use meridian_raft::{ApplyOutput, RulesId, StateMachine, WriteSet};
-use meridian_routing::command::{Command, StampedCommand};
-use meridian_routing::model::effect::Effect;
-use meridian_routing::state::{EntityKey, State};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio::time::Instant;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use meridian_routing::ids::*;
+use meridian_core::ids::*;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 

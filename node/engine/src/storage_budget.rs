@@ -8,8 +8,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_routing::ids::ChatId;
-use meridian_routing::state::{Chat, State};
+use meridian_core::ids::ChatId;
+use meridian_core::state::{Chat, State};
 use parking_lot::Mutex;
 
 /// Time between two calls of [`StorageBudget::settle_accounts`].

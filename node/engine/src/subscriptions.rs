@@ -7,8 +7,8 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
 use meridian_base::telemetry::ChatTraces;
-use meridian_routing::ids::*;
-use meridian_routing::model::effect::Effect;
+use meridian_core::ids::*;
+use meridian_core::model::effect::Effect;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
@@ -227,7 +227,7 @@ impl Subscriptions {
 #[cfg(test)]
 mod tests {
     use futures::FutureExt as _;
-    use meridian_routing::command::{Command, StampedCommand};
+    use meridian_core::command::{Command, StampedCommand};
 
     use super::*;
     use crate::convert::tests::support::Play;

@@ -4,9 +4,9 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use meridian_routing::ids::ChatId;
-use meridian_routing::model::conversation::{EntryList, Participant, Person};
-use meridian_routing::state::{Chat, State};
+use meridian_core::ids::ChatId;
+use meridian_core::model::conversation::{EntryList, Participant, Person};
+use meridian_core::state::{Chat, State};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 

@@ -5,6 +5,10 @@
 
 use std::collections::VecDeque;
 
+use meridian_core::command::NewChat;
+use meridian_core::ids::Millis;
+use meridian_core::model::{Presence, WantedLanguage};
+use meridian_core::state::State;
 use meridian_engine::convert::api::changes_from_api;
 use meridian_planning::chance::{Dice, LogNormal};
 use meridian_planning::measurement::Measurement;
@@ -15,10 +19,6 @@ use meridian_planning::simulator::{
 };
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::to_duration;
-use meridian_routing::command::NewChat;
-use meridian_routing::ids::Millis;
-use meridian_routing::model::{Presence, WantedLanguage};
-use meridian_routing::state::State;
 
 const MINUTE: Millis = 60_000;
 const HOUR: Millis = 60 * MINUTE;

@@ -4,7 +4,7 @@ use std::f64::consts::{SQRT_2, TAU};
 use std::ops::Range;
 
 use meridian_base::env::{Random as _, SeededRandom};
-use meridian_routing::ids::Millis;
+use meridian_core::ids::Millis;
 
 /// Seeded random choices.
 pub struct Dice(SeededRandom);

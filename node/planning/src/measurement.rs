@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use meridian_core::apply::Outcome;
+use meridian_core::command::{Command, StampedCommand};
+use meridian_core::ids::Millis;
+use meridian_core::limits::HOUR_MS;
+use meridian_core::model::event::Fact;
 use meridian_engine::convert::event::event_to_api;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::ToMillis as _;
-use meridian_reporting::report::{strip_subtags, tally_waits};
-use meridian_routing::apply::Outcome;
-use meridian_routing::command::{Command, StampedCommand};
-use meridian_routing::ids::Millis;
-use meridian_routing::limits::HOUR_MS;
-use meridian_routing::model::event::Fact;
+use meridian_report_store::report::{strip_subtags, tally_waits};
 
 use crate::simulator::Script;
 

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use meridian_core::ids::Millis;
+use meridian_core::model::roster::build_personal_schedule;
+use meridian_core::model::{Schedule, Span};
 use meridian_language::{LanguageError, NEAR, Variety, distance, resolve_desired, resolve_spoken};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::ToMillis as _;
-use meridian_routing::ids::Millis;
-use meridian_routing::model::roster::build_personal_schedule;
-use meridian_routing::model::{Schedule, Span};
 
 use crate::RosterError;
 

@@ -1,9 +1,9 @@
 //! Finds the coverage gaps that a change of the configuration opens.
 
+use meridian_core::model::Span;
+use meridian_core::model::roster::subtract_spans;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::ToMillis as _;
-use meridian_routing::model::Span;
-use meridian_routing::model::roster::subtract_spans;
 
 use crate::RosterError;
 use crate::coverage::{

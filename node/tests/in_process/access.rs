@@ -15,6 +15,8 @@ use meridian_admission::access::methods::{AccessRule, AccessRules};
 use meridian_base::credentials::AccessRole;
 use meridian_base::env::Environment;
 use meridian_base::settings::NodeSettings;
+use meridian_core::command::Command;
+use meridian_core::limits::TIME_MAX;
 use meridian_engine::driver::WriteOrigin;
 use meridian_node::{Node, NodeError};
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
@@ -25,8 +27,6 @@ use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::to_timestamp;
 use meridian_raft::StartError;
-use meridian_routing::command::Command;
-use meridian_routing::limits::TIME_MAX;
 use meridian_storage::StorageError;
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
@@ -97,7 +97,7 @@ impl AuthFixture {
 
     async fn put_key(&self, id: &str, role: AccessRole, subject: &str) {
         let driver = self.node.driver();
-        let key = meridian_routing::model::access::ApiKey {
+        let key = meridian_core::model::access::ApiKey {
             id: id.to_owned(),
             role: role.as_str().to_owned(),
             subject: subject.to_owned(),

@@ -7,9 +7,9 @@ use std::time::Duration;
 use clap::Parser as _;
 use meridian_base::env::Environment;
 use meridian_base::settings::NodeSettings;
+use meridian_core::command::Command;
 use meridian_node::Node;
 use meridian_raft::RaftNode;
-use meridian_routing::command::Command;
 use tokio::runtime::{Builder, Handle};
 use tokio::time::timeout;
 

@@ -3,10 +3,10 @@
 use std::cell::RefCell;
 use std::path::Path;
 
+use meridian_core::state::Entity;
 use meridian_engine::convert::entity;
 use meridian_proto::livechat::v1::create_backup_request::AsOf;
 use meridian_proto::log::v1::Family;
-use meridian_routing::state::Entity;
 use meridian_storage::snapshot::SnapshotFile;
 use serde_json::{Value, json};
 

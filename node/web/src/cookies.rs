@@ -3,7 +3,7 @@
 use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
 use cookie::time::Duration;
 use cookie::{Cookie, SameSite};
-use meridian_routing::ids::Millis;
+use meridian_core::ids::Millis;
 
 /// A response header that sets one cookie.
 pub(super) type SetCookie = [(HeaderName, String); 1];

@@ -10,11 +10,11 @@ use axum::response::Response;
 use meridian_admission::access::widget::find_widget;
 use meridian_admission::ingress::find_client_address;
 use meridian_base::status::{invalid, permission_denied};
+use meridian_core::model::Widget;
 use meridian_engine::driver::Driver;
-use meridian_features::invitations::{
+use meridian_integrations::invitations::{
     DEFAULT_QUIET_PAGES, InvitationDraw, InvitationOutcome, Inviter, RuleMatch,
 };
-use meridian_routing::model::Widget;
 use serde_json::{Value, json};
 use tonic::Status;
 

@@ -16,7 +16,7 @@ use meridian_admission::registry::RouteTable;
 use meridian_base::env::Connections;
 use meridian_base::tls::ListenerKind;
 use meridian_engine::context::NodeContext;
-use meridian_features::Features;
+use meridian_integrations::Features;
 use tower::service_fn;
 
 use crate::pages::PageServer;

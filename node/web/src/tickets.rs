@@ -9,8 +9,8 @@ use aws_lc_rs::aead::Aad;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use meridian_base::credentials::tokens::derive_cipher;
-use meridian_routing::ids::Millis;
-use meridian_routing::state::State;
+use meridian_core::ids::Millis;
+use meridian_core::state::State;
 
 /// The purpose of the cipher that encrypts a ticket.
 const TICKET_PURPOSE: &str = "ticket";
@@ -100,8 +100,8 @@ impl UsedTickets {
 
 #[cfg(test)]
 mod tests {
-    use meridian_routing::command::{Command, StampedCommand};
-    use meridian_routing::model::access::Secret;
+    use meridian_core::command::{Command, StampedCommand};
+    use meridian_core::model::access::Secret;
 
     use super::*;
 

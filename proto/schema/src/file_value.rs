@@ -106,5 +106,5 @@ impl FileFormatter {
 
 /// Formats a duration as in the configuration file: `2m40s`.
 pub fn format_duration(ms: u32) -> String {
-    meridian_duration::format_millis(ms.into())
+    meridian_time::format_millis(ms.into())
 }

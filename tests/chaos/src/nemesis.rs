@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Context as _;
-use meridian_ops::isolation::isolation_rejection_bound;
+use meridian_maintenance::isolation::isolation_rejection_bound;
 use meridian_proto::livechat::v1::GetClusterStatusResponse;
 use meridian_proto::time::ToMillis as _;
 use meridian_workload::harness::WorkloadHarness;

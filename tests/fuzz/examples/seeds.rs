@@ -6,11 +6,11 @@
 use std::path::Path;
 
 use meridian_cli::config_file::ConfigFile;
+use meridian_core::command::{Command, NewChat, StampedCommand};
+use meridian_core::model::WantedLanguage;
+use meridian_core::state::State;
 use meridian_engine::convert::{api, command, entity};
 use meridian_proto::{log::v1 as log, peer::v1 as peer};
-use meridian_routing::command::{Command, NewChat, StampedCommand};
-use meridian_routing::model::WantedLanguage;
-use meridian_routing::state::State;
 use prost::Message as _;
 
 const NOW: i64 = 1_784_000_000_000;

@@ -6,18 +6,18 @@
 use std::collections::BTreeMap;
 use std::convert::identity;
 
+use meridian_core::apply::Outcome;
+use meridian_core::command::{Command, FollowUp, StampedCommand};
+use meridian_core::ids::*;
+use meridian_core::invariants::{self, TransitionChecker};
+use meridian_core::limits::TIME_MAX;
+use meridian_core::model::access::{ApiKey, Secret};
+use meridian_core::model::block::{BlockTarget, NewBlock};
+use meridian_core::model::conversation::{Participant, Person};
+use meridian_core::model::nodes::JoinToken;
+use meridian_core::model::*;
+use meridian_core::state::{Chat, EntityKey, State};
 use meridian_engine::convert::{command as commands, entity, history};
-use meridian_routing::apply::Outcome;
-use meridian_routing::command::{Command, FollowUp, StampedCommand};
-use meridian_routing::ids::*;
-use meridian_routing::invariants::{self, TransitionChecker};
-use meridian_routing::limits::TIME_MAX;
-use meridian_routing::model::access::{ApiKey, Secret};
-use meridian_routing::model::block::{BlockTarget, NewBlock};
-use meridian_routing::model::conversation::{Participant, Person};
-use meridian_routing::model::nodes::JoinToken;
-use meridian_routing::model::*;
-use meridian_routing::state::{Chat, EntityKey, State};
 
 use crate::command_checks::{EntryChecker, check_command_fencing, check_unchanged_by_rejection};
 use crate::generators::*;

@@ -1,15 +1,15 @@
 //! Fuzzes the configuration file and the configuration message.
 
-use meridian_admin::plan::ApplyPlan;
+use meridian_admin_api::plan::ApplyPlan;
 use meridian_cli::config_file::{ConfigFile, ConfigYaml, calendar};
 use meridian_cli::error::CliError;
 use meridian_cli::output::encode_yaml;
+use meridian_core::command::{Command, ConfigChange, StampedCommand};
+use meridian_core::invariants;
+use meridian_core::model::effect::Reject;
+use meridian_core::state::State;
 use meridian_engine::convert::api as convert;
 use meridian_proto::livechat::v1 as proto;
-use meridian_routing::command::{Command, ConfigChange, StampedCommand};
-use meridian_routing::invariants;
-use meridian_routing::model::effect::Reject;
-use meridian_routing::state::State;
 use prost::Message as _;
 
 use crate::assert_names_field;

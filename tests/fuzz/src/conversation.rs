@@ -1,6 +1,6 @@
 //! Fuzzes the masking of card numbers and the event ids of streams.
 
-use meridian_chats::conversation::cursor::{apply_staff_id, format_staff_id, parse_visitor_id};
+use meridian_chat_api::conversation::cursor::{apply_staff_id, format_staff_id, parse_visitor_id};
 use meridian_engine::card_numbers::mask_text;
 use meridian_proto::livechat::v1::ConversationCursor;
 

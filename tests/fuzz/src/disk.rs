@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::executor::block_on;
 use meridian_engine::convert::entity;
 use meridian_engine::replica;
-use meridian_ops::backup::{VerifiedBackup, ensure_empty};
+use meridian_maintenance::backup::{VerifiedBackup, ensure_empty};
 use meridian_proto::log::v1 as pb;
 use meridian_raft::backup::RestoreError;
 use meridian_raft::convert;

@@ -2,9 +2,9 @@
 
 use std::convert::identity;
 
+use meridian_core::command::version::ConfigVersion;
+use meridian_core::model::effect::Reject;
 use meridian_engine::convert::{CodecError, command as commands, entity, history};
-use meridian_routing::command::version::ConfigVersion;
-use meridian_routing::model::effect::Reject;
 
 use crate::assert_names_field;
 

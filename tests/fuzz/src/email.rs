@@ -1,7 +1,7 @@
 //! Fuzzes the parser of incoming email.
 
-use meridian_features::email::incoming::{IncomingEmail, split_into_messages};
-use meridian_routing::limits::{FILE_NAME_BYTES_MAX, MESSAGE_BYTES_MAX};
+use meridian_core::limits::{FILE_NAME_BYTES_MAX, MESSAGE_BYTES_MAX};
+use meridian_integrations::email::incoming::{IncomingEmail, split_into_messages};
 
 /// Bounds the text that one byte can become, through a charset and the marks of nested quotes.
 const GROWTH_MAX: usize = 16;

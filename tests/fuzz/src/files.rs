@@ -1,13 +1,13 @@
 //! Fuzzes the inputs of attachments, transcripts and email.
 
 use meridian_base::address::parse_recipient;
+use meridian_core::model::access::Secret;
+use meridian_core::model::conversation::{Attachment, EntryList, Person};
+use meridian_core::state::{Entity, State};
 use meridian_engine::grants::{TranscriptLink, UploadScope};
-use meridian_features::attachments::file_type::*;
-use meridian_features::files::query::AttachmentQuery;
-use meridian_features::transcript::TranscriptCursor;
-use meridian_routing::model::access::Secret;
-use meridian_routing::model::conversation::{Attachment, EntryList, Person};
-use meridian_routing::state::{Entity, State};
+use meridian_integrations::attachments::file_type::*;
+use meridian_integrations::files::query::AttachmentQuery;
+use meridian_integrations::transcript::TranscriptCursor;
 
 /// Fuzzes queries, file names, addresses, page tokens, receipts and links.
 pub fn files(data: &[u8]) {

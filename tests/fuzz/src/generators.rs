@@ -2,15 +2,15 @@
 //!
 //! Names come from small sets. Numbers are mostly typical or near a limit.
 
-use meridian_routing::command::{Command, ConfigChange, NewChat, TransferTo};
-use meridian_routing::ids::*;
-use meridian_routing::model::bot::{AfterTurn, Choice, TurnAnswer};
-use meridian_routing::model::contact::{Adoption, ContactChange};
-use meridian_routing::model::conversation::*;
-use meridian_routing::model::event::SurveyKind;
-use meridian_routing::model::language::ResolvedLanguage;
-use meridian_routing::model::quality::{ChatFeedback, Feedback, Grade, Review};
-use meridian_routing::model::*;
+use meridian_core::command::{Command, ConfigChange, NewChat, TransferTo};
+use meridian_core::ids::*;
+use meridian_core::model::bot::{AfterTurn, Choice, TurnAnswer};
+use meridian_core::model::contact::{Adoption, ContactChange};
+use meridian_core::model::conversation::*;
+use meridian_core::model::event::SurveyKind;
+use meridian_core::model::language::ResolvedLanguage;
+use meridian_core::model::quality::{ChatFeedback, Feedback, Grade, Review};
+use meridian_core::model::*;
 
 use crate::source::FuzzInput;
 

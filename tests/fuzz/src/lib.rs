@@ -14,7 +14,7 @@ mod apply;
 mod archive;
 mod calendar;
 mod clients;
-#[path = "../../../node/routing/tests/support/command_checks.rs"]
+#[path = "../../../node/core/tests/support/command_checks.rs"]
 mod command_checks;
 mod configuration;
 mod conversation;

@@ -2,7 +2,7 @@
 
 use meridian_base::credentials::visitor_jwt::{parse_public_key, verify_visitor};
 use meridian_base::origins::normalize_pattern;
-use meridian_routing::model::Widget;
+use meridian_core::model::Widget;
 use meridian_web::cookies::WebPage;
 use tonic::codegen::http::{HeaderMap, HeaderValue, header};
 

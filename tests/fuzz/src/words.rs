@@ -1,12 +1,12 @@
 //! Fuzzes short text values: language tags, durations and time zones.
 
 use meridian_cli::time;
+use meridian_core::limits;
+use meridian_core::model::effect::Reject;
 use meridian_engine::convert::api;
 use meridian_language::{
     canonical, cldr_distance, distance, resolve_desired, resolve_spoken, visitor_languages,
 };
-use meridian_routing::limits;
-use meridian_routing::model::effect::Reject;
 
 use crate::assert_names_field;
 

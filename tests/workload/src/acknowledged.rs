@@ -4,8 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_routing::command::StampedCommand;
-use meridian_routing::model::effect::{Answer, Reject};
+use meridian_core::command::StampedCommand;
+use meridian_core::model::effect::{Answer, Reject};
 
 /// Actor and request id.
 type ActorRequest = (String, String);

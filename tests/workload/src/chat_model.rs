@@ -1,10 +1,10 @@
 //! A minimal sequential model of a chat: it has one owner at a time, and only an offer can be
 //! accepted.
 
+use meridian_core::command::Command;
+use meridian_core::model::Phase;
+use meridian_core::state::{Chat, State};
 use meridian_proto::livechat::v1::{ChatPhase, VisitorChat};
-use meridian_routing::command::Command;
-use meridian_routing::model::Phase;
-use meridian_routing::state::{Chat, State};
 use stateright::semantics::SequentialSpec;
 
 /// An operation on a chat.

@@ -10,9 +10,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_base::env::{ApplyEvent, ApplyObserver};
-use meridian_routing::command::Command;
-use meridian_routing::invariants::{self, TransitionChecker};
-use meridian_routing::state::EntityKey;
+use meridian_core::command::Command;
+use meridian_core::invariants::{self, TransitionChecker};
+use meridian_core::state::EntityKey;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use tonic::{Code, Status};

@@ -7,10 +7,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_routing::command::StampedCommand;
-use meridian_routing::ids::ChatId;
-use meridian_routing::model::Phase;
-use meridian_routing::state::State;
+use meridian_core::command::StampedCommand;
+use meridian_core::ids::ChatId;
+use meridian_core::model::Phase;
+use meridian_core::state::State;
 use stateright::semantics::SequentialSpec;
 
 use crate::chat_model::{ChatModel, ChatOp};

@@ -3,11 +3,11 @@
 use std::process::Stdio;
 
 use clap::Args;
+use meridian_core::limits::DAY_MS;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::event_service_client::EventServiceClient;
 use meridian_proto::time::{ToMillis as _, to_timestamp};
-use meridian_routing::limits::DAY_MS;
 use prost::Message;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{ChildStdin, ChildStdout, Command};

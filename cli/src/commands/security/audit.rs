@@ -1,11 +1,11 @@
 //! `meridian audit`: lists and verifies the audit log.
 
 use clap::{Args, Subcommand};
+use meridian_core::model::access::Digest;
+use meridian_core::model::audit::AuditEntry;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::time::ToMillis as _;
-use meridian_routing::model::access::Digest;
-use meridian_routing::model::audit::AuditEntry;
 use serde::Serialize;
 
 use crate::args::WatchArgs;

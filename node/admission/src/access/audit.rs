@@ -1,9 +1,9 @@
 //! Records in the audit log that a caller has read or passed on a conversation.
 
 use data_encoding::HEXLOWER;
+use meridian_core::command::Command;
+use meridian_core::limits::REQUEST_KEPT_MS;
 use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
-use meridian_routing::command::Command;
-use meridian_routing::limits::REQUEST_KEPT_MS;
 use sha2::{Digest as _, Sha256};
 
 /// Bytes of a digest that make a request id.

@@ -7,17 +7,17 @@ use meridian_base::identity::{join_contact_id, split_contact_id};
 use meridian_base::status::{
     invalid, not_found, permission_denied, reject_status, unauthenticated,
 };
+use meridian_core::command::Command;
+use meridian_core::ids::{AgentId, ChatId, QueueId};
+use meridian_core::limits::AUDIT_BYTES_MAX;
+use meridian_core::model::CloseTarget;
+use meridian_core::model::conversation::{EntryList, Participant, Person, VisitorProof};
+use meridian_core::model::timeline::EventKind;
+use meridian_core::state::{Chat, State};
 use meridian_engine::contacts::{find_record, is_in_thread};
 use meridian_engine::driver::Driver;
 use meridian_proto::livechat::v1::StaffMember;
-use meridian_reporting::QueueScope;
-use meridian_routing::command::Command;
-use meridian_routing::ids::{AgentId, ChatId, QueueId};
-use meridian_routing::limits::AUDIT_BYTES_MAX;
-use meridian_routing::model::CloseTarget;
-use meridian_routing::model::conversation::{EntryList, Participant, Person, VisitorProof};
-use meridian_routing::model::timeline::EventKind;
-use meridian_routing::state::{Chat, State};
+use meridian_report_store::QueueScope;
 use tonic::Status;
 
 use super::audit::record_action;

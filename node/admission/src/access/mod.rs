@@ -29,11 +29,11 @@ use meridian_base::rate_limit::RateLimiter;
 use meridian_base::status::{
     conflict, overloaded, permission_denied, starting_with_message, unauthenticated,
 };
+use meridian_core::ids::{ChatId, NodeId, QueueId};
+use meridian_core::limits::REVOCATION_KEPT_MS;
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::{Driver, WriteError};
 use meridian_engine::overload::CallSource;
-use meridian_routing::ids::{ChatId, NodeId, QueueId};
-use meridian_routing::limits::REVOCATION_KEPT_MS;
 use meridian_runtime::log_throttle::LogThrottle;
 use meridian_tls::Identity;
 use tonic::Status;

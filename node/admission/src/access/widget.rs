@@ -10,12 +10,12 @@ use meridian_base::credentials::widget_tokens::{
 use meridian_base::identity::{join_contact_id, widget_namespace};
 use meridian_base::metrics;
 use meridian_base::status::{invalid, not_found, permission_denied, unauthenticated};
+use meridian_core::ids::Millis;
+use meridian_core::model::Widget;
+use meridian_core::model::contact::{ContactChange, ContactDetails};
+use meridian_core::model::conversation::VisitorProof;
+use meridian_core::state::Chat;
 use meridian_engine::driver::{Driver, WriteError};
-use meridian_routing::ids::Millis;
-use meridian_routing::model::Widget;
-use meridian_routing::model::contact::{ContactChange, ContactDetails};
-use meridian_routing::model::conversation::VisitorProof;
-use meridian_routing::state::Chat;
 use sha2::{Digest as _, Sha256};
 use tonic::Status;
 

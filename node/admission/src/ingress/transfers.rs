@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use meridian_base::metrics;
-use meridian_routing::ids::ChatId;
+use meridian_core::ids::ChatId;
 use parking_lot::Mutex;
 
 use super::unsent::CancelHandle;

@@ -1,7 +1,7 @@
 //! The proof that a visitor was invited to chat, or left uninvited. Only the browser keeps it.
 
-use meridian_routing::ids::Millis;
-use meridian_routing::state::State;
+use meridian_core::ids::Millis;
+use meridian_core::state::State;
 use serde::{Deserialize, Serialize};
 
 use super::tokens::{sign_value, verify_value_within};

@@ -7,8 +7,8 @@
 use aws_lc_rs::aead::Aad;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use meridian_routing::ids::Millis;
-use meridian_routing::state::State;
+use meridian_core::ids::Millis;
+use meridian_core::state::State;
 use serde::{Deserialize, Serialize};
 
 use super::AccessRole;

@@ -4,9 +4,9 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use meridian_routing::ids::Millis;
-use meridian_routing::model::account::AccountRole;
-use meridian_routing::state::State;
+use meridian_core::ids::Millis;
+use meridian_core::model::account::AccountRole;
+use meridian_core::state::State;
 
 use super::tokens::{derive_secret, equals_secret};
 
@@ -52,9 +52,9 @@ pub fn verify_link(token: &str, state: &State, now: Millis) -> Option<VerifiedLi
 
 #[cfg(test)]
 mod tests {
-    use meridian_routing::command::{Command, StampedCommand};
-    use meridian_routing::model::access::Secret;
-    use meridian_routing::model::account::{AccountChange, LINK_MS};
+    use meridian_core::command::{Command, StampedCommand};
+    use meridian_core::model::access::Secret;
+    use meridian_core::model::account::{AccountChange, LINK_MS};
 
     use super::*;
     use crate::credentials::sessions::{LINK_SESSION_MS, StaffSession};

@@ -6,9 +6,9 @@ use aws_lc_rs::aead::{AES_256_GCM, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hmac::{Hmac, KeyInit as _, Mac as _};
-use meridian_routing::ids::{ChatId, Millis, NodeId};
-use meridian_routing::model::access::{ApiKey, Digest, Secret};
-use meridian_routing::state::State;
+use meridian_core::ids::{ChatId, Millis, NodeId};
+use meridian_core::model::access::{ApiKey, Digest, Secret};
+use meridian_core::state::State;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sha2::{Digest as _, Sha256};
@@ -208,8 +208,8 @@ fn signer(secret: Secret, message: &str) -> Hmac<Sha256> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use meridian_routing::command::{Command, StampedCommand};
-    use meridian_routing::model::nodes::JoinToken;
+    use meridian_core::command::{Command, StampedCommand};
+    use meridian_core::model::nodes::JoinToken;
 
     fn state_after(commands: Vec<Command>) -> State {
         let mut state = State::default();

@@ -4,9 +4,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{Algorithm, DecodingKey, Validation, decode};
-use meridian_routing::ids::Millis;
-use meridian_routing::limits::NAME_BYTES_MAX;
-use meridian_routing::model::Widget;
+use meridian_core::ids::Millis;
+use meridian_core::limits::NAME_BYTES_MAX;
+use meridian_core::model::Widget;
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair as _, UnparsedPublicKey};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use meridian_routing::ids::Millis;
-use meridian_routing::model::access::{PublicKey, Secret};
-use meridian_routing::state::State;
+use meridian_core::ids::Millis;
+use meridian_core::model::access::{PublicKey, Secret};
+use meridian_core::state::State;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -106,7 +106,7 @@ pub fn verify_visitor_value<T: DeserializeOwned>(
 
 #[cfg(test)]
 mod tests {
-    use meridian_routing::state::Entity;
+    use meridian_core::state::Entity;
 
     use super::*;
 

@@ -4,8 +4,8 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use meridian_routing::ids::Millis;
-use meridian_routing::state::{Chat, State};
+use meridian_core::ids::Millis;
+use meridian_core::state::{Chat, State};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 

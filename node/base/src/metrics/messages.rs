@@ -1,8 +1,8 @@
 //! Counts messages and records the staff's response times.
 
-use meridian_routing::apply::Outcome;
-use meridian_routing::model::conversation::{EntryList, Person, StaffResponse};
-use meridian_routing::state::State;
+use meridian_core::apply::Outcome;
+use meridian_core::model::conversation::{EntryList, Person, StaffResponse};
+use meridian_core::state::State;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Histogram, Meter};
 

@@ -10,10 +10,10 @@ mod results;
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use meridian_core::apply::Outcome;
+use meridian_core::model::event::{Event, Fact};
+use meridian_core::state::State;
 use meridian_language::{FAR, NEAR};
-use meridian_routing::apply::Outcome;
-use meridian_routing::model::event::{Event, Fact};
-use meridian_routing::state::State;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Histogram, Meter};
 use parking_lot::{Mutex, RwLock};

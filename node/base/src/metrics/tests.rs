@@ -1,11 +1,11 @@
 //! Tests the recording of first answers and slow fsyncs.
 
-use meridian_routing::command::{Command, StampedCommand};
+use meridian_core::command::{Command, StampedCommand};
 
 use super::*;
 
 #[allow(dead_code)] // The script interpreter, shared with the core's tests.
-#[path = "../../../routing/tests/support/mod.rs"]
+#[path = "../../../core/tests/support/mod.rs"]
 mod support;
 
 #[test]

@@ -1,11 +1,11 @@
 //! Tests which numbers are masked, and in which fields.
 
-use meridian_routing::command::{NewChat, TransferTo};
-use meridian_routing::model::bot::{Choice, TurnAnswer};
-use meridian_routing::model::contact::{Adoption, ContactChange, ContactDetails, ContactProfile};
-use meridian_routing::model::conversation::{Attachment, EntryList, MessageBatch, Participant};
-use meridian_routing::model::quality::ChatFeedback;
-use meridian_routing::model::{AssistPurpose, CloseTarget, Escalation};
+use meridian_core::command::{NewChat, TransferTo};
+use meridian_core::model::bot::{Choice, TurnAnswer};
+use meridian_core::model::contact::{Adoption, ContactChange, ContactDetails, ContactProfile};
+use meridian_core::model::conversation::{Attachment, EntryList, MessageBatch, Participant};
+use meridian_core::model::quality::ChatFeedback;
+use meridian_core::model::{AssistPurpose, CloseTarget, Escalation};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 

@@ -4,8 +4,8 @@ use meridian_base::address::parse_recipient;
 use meridian_base::credentials::visitor_jwt::VisitorClaims;
 use meridian_base::status::invalid;
 use meridian_base::text::truncate_text;
-use meridian_routing::limits::NAME_BYTES_MAX;
-use meridian_routing::model::contact::{
+use meridian_core::limits::NAME_BYTES_MAX;
+use meridian_core::model::contact::{
     ATTRIBUTE_NAME_BYTES_MAX, ATTRIBUTE_VALUE_BYTES_MAX, ATTRIBUTES_MAX, ContactChange,
     ContactDetails, ContactProfile,
 };

@@ -9,11 +9,11 @@ use std::sync::Arc;
 
 use meridian_base::credentials::visitor_tokens::VISITOR_TOKEN_MS_MAX;
 use meridian_base::identity::join_contact_id;
-use meridian_routing::command::{Command, NewChat};
-use meridian_routing::ids::{ChatId, Millis};
-use meridian_routing::model::contact::REPLY_NAMESPACE;
-use meridian_routing::model::conversation::VisitContext;
-use meridian_routing::state::Chat;
+use meridian_core::command::{Command, NewChat};
+use meridian_core::ids::{ChatId, Millis};
+use meridian_core::model::contact::REPLY_NAMESPACE;
+use meridian_core::model::conversation::VisitContext;
+use meridian_core::state::Chat;
 use tonic::Status;
 
 use crate::convert::command::RequestKey;

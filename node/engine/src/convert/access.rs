@@ -1,7 +1,7 @@
 //! Converts API keys, digests and revocations to and from the storage format.
 
+use meridian_core::model::access::{ApiKey, Digest, RevokedSessions};
 use meridian_proto::log::v1 as log;
-use meridian_routing::model::access::{ApiKey, Digest, RevokedSessions};
 
 use super::CodecError;
 use super::model::CodecResult;

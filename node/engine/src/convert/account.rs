@@ -1,9 +1,9 @@
 //! Converts accounts and their changes to and from the storage format.
 
+use meridian_core::command::Command;
+use meridian_core::model::account::{Account, AccountChange, SignInLink, Sponsor};
 use meridian_proto::log::v1 as log;
 use meridian_proto::log::v1::change_account::{Change, CreateLink, Empty, SignIn};
-use meridian_routing::command::Command;
-use meridian_routing::model::account::{Account, AccountChange, SignInLink, Sponsor};
 
 use super::CodecError;
 use super::model::CodecResult;

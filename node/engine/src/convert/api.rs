@@ -4,13 +4,13 @@ mod schedule;
 mod widget;
 
 use meridian_calendar as calendar;
+use meridian_core::command::{ConfigChange, TransferTo};
+use meridian_core::ids::*;
+use meridian_core::limits;
+use meridian_core::model::effect::Reject;
+use meridian_core::model::roster::RosterEntry;
+use meridian_core::model::*;
 use meridian_proto::livechat::v1 as api;
-use meridian_routing::command::{ConfigChange, TransferTo};
-use meridian_routing::ids::*;
-use meridian_routing::limits;
-use meridian_routing::model::effect::Reject;
-use meridian_routing::model::roster::RosterEntry;
-use meridian_routing::model::*;
 
 pub use schedule::resolve_schedule;
 pub use schedule::schedule_to_api;
@@ -18,8 +18,8 @@ pub use schedule::schedule_to_api;
 use self::widget::{check_image_setting, normalize_widget};
 use super::config::{ConfigValue as _, read_from_api};
 use super::time_fields::{TimeFieldError, read_duration};
+use meridian_core::model::language::UNDETERMINED;
 use meridian_language::LanguageError;
-use meridian_routing::model::language::UNDETERMINED;
 
 /// Number of days for which schedules are resolved.
 pub const HORIZON_DAYS: u32 = 366;
@@ -207,7 +207,7 @@ pub fn target_region_from_api(
 }
 
 /// Returns the current configuration as an API message.
-pub fn configuration_to_api(state: &meridian_routing::state::State) -> api::Configuration {
+pub fn configuration_to_api(state: &meridian_core::state::State) -> api::Configuration {
     let workspace = state.workspace();
     let roster = state.roster();
     api::Configuration {

@@ -1,10 +1,10 @@
 //! Converts blocks to and from the storage format, and to the public API.
 
+use meridian_core::ids::ChatId;
+use meridian_core::model::block::{BlockTarget, NewBlock, VisitorBlock};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
 use meridian_proto::time::to_timestamp;
-use meridian_routing::ids::ChatId;
-use meridian_routing::model::block::{BlockTarget, NewBlock, VisitorBlock};
 
 use super::stored::*;
 

@@ -1,9 +1,9 @@
 //! Converts the turns, answers and choices of bots for storage and for the public API.
 
+use meridian_core::model::bot::{BotTurn, ChatBotState, Choice, TurnAnswer};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
 use meridian_proto::time::to_timestamp;
-use meridian_routing::model::bot::{BotTurn, ChatBotState, Choice, TurnAnswer};
 
 use super::stored::*;
 

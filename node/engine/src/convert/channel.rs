@@ -1,12 +1,12 @@
 //! Encodes chats by messenger, and the history rows that recognize a provider's retries.
 
+use meridian_core::ids::Millis;
+use meridian_core::model::channel::*;
+use meridian_core::model::retention::{ArchivePlan, day_of};
+use meridian_core::state::{Chat, State};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
 use meridian_proto::time::to_timestamp;
-use meridian_routing::ids::Millis;
-use meridian_routing::model::channel::*;
-use meridian_routing::model::retention::{ArchivePlan, day_of};
-use meridian_routing::state::{Chat, State};
 
 use super::model::{CodecResult, require_known};
 use super::stored::*;
@@ -119,7 +119,7 @@ convert_record! {
 
 #[cfg(test)]
 mod tests {
-    use meridian_routing::model::retention::days_to_ms;
+    use meridian_core::model::retention::days_to_ms;
 
     use super::*;
 

@@ -1,12 +1,12 @@
 //! Converts chats, queue statistics and emergency closes to and from the storage format.
 
+use meridian_core::ids::*;
+use meridian_core::limits;
+use meridian_core::model::language::{AwaitedLanguage, ChatLanguage};
+use meridian_core::model::service_level::{MinuteStats, QueueStats};
+use meridian_core::model::*;
+use meridian_core::state::Chat;
 use meridian_proto::log::v1 as log;
-use meridian_routing::ids::*;
-use meridian_routing::limits;
-use meridian_routing::model::language::{AwaitedLanguage, ChatLanguage};
-use meridian_routing::model::service_level::{MinuteStats, QueueStats};
-use meridian_routing::model::*;
-use meridian_routing::state::Chat;
 
 use super::model::{
     CodecResult, read_wanted_languages, require_field, require_known, write_language_weights,

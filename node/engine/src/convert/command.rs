@@ -5,12 +5,12 @@ mod table;
 
 mod read;
 
+use meridian_core::command::*;
+use meridian_core::ids::*;
+use meridian_core::model::access::{Digest, Secret};
+use meridian_core::model::{CloseTarget, Escalation};
 use meridian_proto::log::v1 as log;
 use meridian_proto::log::v1::stamped_command::Command as Wire;
-use meridian_routing::command::*;
-use meridian_routing::ids::*;
-use meridian_routing::model::access::{Digest, Secret};
-use meridian_routing::model::{CloseTarget, Escalation};
 use prost::Message;
 use sha2::{Digest as _, Sha256};
 

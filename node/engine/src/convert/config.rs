@@ -5,13 +5,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Arguments;
 
+use meridian_core::ids::*;
+use meridian_core::model::effect::Reject;
+use meridian_core::model::*;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::{
     Duration, Timestamp, ToMillis as _, to_duration, to_nonzero_duration, to_timestamp,
 };
-use meridian_routing::ids::*;
-use meridian_routing::model::effect::Reject;
-use meridian_routing::model::*;
 
 use super::CodecError;
 use super::api::{invalid, parse_tag};
@@ -20,7 +20,7 @@ include!(concat!(env!("OUT_DIR"), "/config_conversions.rs"));
 
 // The core cannot depend on the locale data, so it repeats these distances.
 const _: () = {
-    use meridian_routing::limits::{LANGUAGE_FORM_MAX, LANGUAGE_READABLE_MAX};
+    use meridian_core::limits::{LANGUAGE_FORM_MAX, LANGUAGE_READABLE_MAX};
     assert!(LANGUAGE_FORM_MAX == meridian_language::NEAR as u32);
     assert!(LANGUAGE_READABLE_MAX == meridian_language::FAR as u32);
 };

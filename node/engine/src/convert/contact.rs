@@ -1,10 +1,10 @@
 //! Converts contacts to and from the storage format, and to the public API.
 
 use meridian_base::identity::split_contact_id;
+use meridian_core::model::contact::{Adoption, ContactChange, ContactDetails, ContactProfile};
+use meridian_core::state::Chat;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
-use meridian_routing::model::contact::{Adoption, ContactChange, ContactDetails, ContactProfile};
-use meridian_routing::state::Chat;
 
 use super::stored::*;
 

@@ -1,11 +1,11 @@
 //! Converts conversations, their entries and their commands to and from the storage format.
 
+use meridian_core::command::Command;
+use meridian_core::ids::ChatId;
+use meridian_core::model::conversation::*;
+use meridian_core::model::outbox::MailedAnswers;
+use meridian_core::model::translation::TranslationBatch;
 use meridian_proto::log::v1 as log;
-use meridian_routing::command::Command;
-use meridian_routing::ids::ChatId;
-use meridian_routing::model::conversation::*;
-use meridian_routing::model::outbox::MailedAnswers;
-use meridian_routing::model::translation::TranslationBatch;
 use prost::Message as _;
 
 use super::CodecError;

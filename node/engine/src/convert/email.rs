@@ -1,9 +1,9 @@
 //! Converts envelopes and ignored emails. The storage format uses the messages of the public API.
 
+use meridian_core::model::email::{Envelope, IgnoredEmail};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
 use meridian_proto::time::{ToMillis as _, to_timestamp};
-use meridian_routing::model::email::{Envelope, IgnoredEmail};
 
 pub(super) fn envelope_to_api(envelope: &Envelope) -> api::Envelope {
     api::Envelope {

@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use meridian_proto::log::v1 as log;
-use meridian_routing::ids::*;
-use meridian_routing::model::CloseTarget;
-use meridian_routing::model::access::Secret;
-use meridian_routing::model::audit::AuditChain;
-use meridian_routing::model::nodes::{JoinToken, NodeDrain};
-use meridian_routing::state::{
+use meridian_core::ids::*;
+use meridian_core::model::CloseTarget;
+use meridian_core::model::access::Secret;
+use meridian_core::model::audit::AuditChain;
+use meridian_core::model::nodes::{JoinToken, NodeDrain};
+use meridian_core::state::{
     AgentState, CachedRequest, Chat, Entity, EntityKey, LastAgent, Meta, Totals,
 };
+use meridian_proto::log::v1 as log;
 use prost::Message as _;
 
 use super::config::{ConfigValue as _, read_stored};

@@ -1,10 +1,10 @@
 //! Converts the entries of conversations to public API messages.
 
+use meridian_core::model::Agent;
+use meridian_core::model::conversation::{Attachment, Author, ConversationEntry, Person};
+use meridian_core::state::State;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::to_timestamp;
-use meridian_routing::model::Agent;
-use meridian_routing::model::conversation::{Attachment, Author, ConversationEntry, Person};
-use meridian_routing::state::State;
 
 use super::channel::marks_to_api;
 use super::email::envelope_to_api;

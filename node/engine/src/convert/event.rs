@@ -1,10 +1,10 @@
 //! Converts events to the public API's message, which is also their stored form.
 
+use meridian_core::model::ChatOutcome;
+use meridian_core::model::event::*;
+use meridian_core::model::tracking::{OpenHandling, OpenWait};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::{to_duration, to_timestamp};
-use meridian_routing::model::ChatOutcome;
-use meridian_routing::model::event::*;
-use meridian_routing::model::tracking::{OpenHandling, OpenWait};
 use prost::Message as _;
 
 use super::CodecError;

@@ -1,11 +1,11 @@
 //! Encodes the history: closed chats, configuration versions, audit records and cluster origins.
 
+use meridian_core::apply::Outcome;
+use meridian_core::command::version::{ConfigVersion, EditKind, UndoEntry};
+use meridian_core::ids::ChatId;
+use meridian_core::model::audit::AuditEntry;
+use meridian_core::state::Chat;
 use meridian_proto::log::v1 as log;
-use meridian_routing::apply::Outcome;
-use meridian_routing::command::version::{ConfigVersion, EditKind, UndoEntry};
-use meridian_routing::ids::ChatId;
-use meridian_routing::model::audit::AuditEntry;
-use meridian_routing::state::Chat;
 use prost::Message as _;
 
 use super::access::read_exact_digest;

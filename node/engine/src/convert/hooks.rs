@@ -1,7 +1,7 @@
 //! Encodes the cursors of hooks.
 
+use meridian_core::model::hooks::*;
 use meridian_proto::log::v1 as log;
-use meridian_routing::model::hooks::*;
 
 use super::stored::*;
 

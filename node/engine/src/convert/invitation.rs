@@ -1,10 +1,10 @@
 //! Converts the counts of invitations. The log holds them in the form of their event.
 
+use meridian_core::command::Command;
+use meridian_core::model::invitation::{InvitationCohort, InvitationCounts};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
 use meridian_proto::time::{ToMillis as _, to_timestamp};
-use meridian_routing::command::Command;
-use meridian_routing::model::invitation::{InvitationCohort, InvitationCounts};
 
 pub(super) fn counts_to_api(
     cohort: &InvitationCohort,

@@ -1,12 +1,12 @@
 //! Converts the routing model to and from the storage format.
 
+use meridian_core::ids::*;
+use meridian_core::limits::LANGUAGE_WEIGHT_MAX;
+use meridian_core::model::language::ResolvedLanguage;
+use meridian_core::model::*;
+use meridian_core::state::{AgentCounters, AgentState};
 use meridian_proto::log::v1 as log;
 use meridian_proto::log::v1::resolved_language::{GroupDistance, KeyDistance};
-use meridian_routing::ids::*;
-use meridian_routing::limits::LANGUAGE_WEIGHT_MAX;
-use meridian_routing::model::language::ResolvedLanguage;
-use meridian_routing::model::*;
-use meridian_routing::state::{AgentCounters, AgentState};
 
 use super::CodecError;
 use super::config::{ConfigValue as _, read_stored};

@@ -1,7 +1,7 @@
 //! Converts node drains, join tokens and the leadership pin to and from the storage format.
 
+use meridian_core::model::nodes::{JoinToken, LeadershipPin, NodeDrain};
 use meridian_proto::log::v1 as log;
-use meridian_routing::model::nodes::{JoinToken, LeadershipPin, NodeDrain};
 
 use super::stored::*;
 

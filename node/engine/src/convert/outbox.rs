@@ -1,9 +1,9 @@
 //! Encodes the outbox.
 
+use meridian_core::model::outbox::*;
+use meridian_core::state::{Chat, Entity, State};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
-use meridian_routing::model::outbox::*;
-use meridian_routing::state::{Chat, Entity, State};
 
 use super::CodecError;
 use super::model::require_field;

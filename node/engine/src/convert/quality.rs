@@ -1,15 +1,15 @@
 //! Converts surveys and reviews to and from the storage format, and to the public API.
 
+use meridian_core::command::Command;
+use meridian_core::ids::AgentId;
+use meridian_core::model::ScorecardQuestion;
+use meridian_core::model::event::SurveyKind;
+use meridian_core::model::quality::*;
+use meridian_core::state::{Chat, State};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
 use meridian_proto::log::v1::record_feedback::{self, Feedback as WireFeedback};
 use meridian_proto::time::to_timestamp;
-use meridian_routing::command::Command;
-use meridian_routing::ids::AgentId;
-use meridian_routing::model::ScorecardQuestion;
-use meridian_routing::model::event::SurveyKind;
-use meridian_routing::model::quality::*;
-use meridian_routing::state::{Chat, State};
 
 use super::config::{ConfigValue as _, read_stored};
 use super::model::{CodecResult, require_field};

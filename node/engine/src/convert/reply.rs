@@ -1,9 +1,9 @@
 //! Encodes and decodes the results of commands.
 
+use meridian_core::ids::*;
+use meridian_core::model::conversation::SendReceipt;
+use meridian_core::model::effect::{Answer, MessageError, Reject, UnmetPreference};
 use meridian_proto::log::v1 as log;
-use meridian_routing::ids::*;
-use meridian_routing::model::conversation::SendReceipt;
-use meridian_routing::model::effect::{Answer, MessageError, Reject, UnmetPreference};
 use prost::Message as _;
 
 use super::model::decode_message;

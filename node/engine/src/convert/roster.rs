@@ -1,9 +1,9 @@
 //! Converts teams, absences, saved replies and desk edits for the log and the disk.
 
+use meridian_core::model::roster::{DeskEdit, RosterEntry, RosterKey, RosterKind};
 use meridian_proto::log::v1 as log;
 use meridian_proto::log::v1::roster_entry::Entry;
 use meridian_proto::log::v1::roster_key::Key;
-use meridian_routing::model::roster::{DeskEdit, RosterEntry, RosterKey, RosterKind};
 
 use super::CodecError;
 use super::config::{ConfigValue as _, read_stored};

@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_routing::ids::*;
-use meridian_routing::model::Presence;
-use meridian_routing::model::account::AccountRole;
-use meridian_routing::model::bot::AfterTurn;
-use meridian_routing::model::channel::ChannelProgress;
-use meridian_routing::model::conversation::{EntryKind, OwnerSilence, ScanVerdict, VisitorProof};
-use meridian_routing::model::event::WaitCause;
-use meridian_routing::model::outbox::{AttemptResult, EmailKind};
+use meridian_core::ids::*;
+use meridian_core::model::Presence;
+use meridian_core::model::account::AccountRole;
+use meridian_core::model::bot::AfterTurn;
+use meridian_core::model::channel::ChannelProgress;
+use meridian_core::model::conversation::{EntryKind, OwnerSilence, ScanVerdict, VisitorProof};
+use meridian_core::model::event::WaitCause;
+use meridian_core::model::outbox::{AttemptResult, EmailKind};
 
 use super::CodecError;
 

@@ -3,15 +3,15 @@
 
 use std::fmt::Debug;
 
-use meridian_routing::apply::Outcome;
-use meridian_routing::command::{Command, StampedCommand};
-use meridian_routing::state::State;
+use meridian_core::apply::Outcome;
+use meridian_core::command::{Command, StampedCommand};
+use meridian_core::state::State;
 
 use super::command::RequestKey;
 use super::{CodecError, command, entity, history};
 
 #[allow(dead_code)] // The script interpreter, shared with the core's tests.
-#[path = "../../../routing/tests/support/mod.rs"]
+#[path = "../../../core/tests/support/mod.rs"]
 pub(crate) mod support;
 
 fn round_trip_command(stamped: StampedCommand) -> StampedCommand {
@@ -82,7 +82,7 @@ fn round_trip_state(state: &State) -> State {
 /// Asserts that the configuration round-trips through the API. Skips schedules, which have no
 /// source in scripts.
 fn assert_configuration_round_trips(state: &State) {
-    use meridian_routing::command::ConfigChange;
+    use meridian_core::command::ConfigChange;
     let mut shown = super::api::configuration_to_api(state);
     shown.schedules.clear();
     for change in
@@ -105,7 +105,7 @@ fn assert_configuration_round_trips(state: &State) {
 
 #[test]
 fn golden_scripts_round_trip_through_storage() {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../routing/testdata");
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../core/testdata");
     let mut commands = 0;
     for script in std::fs::read_dir(folder).expect("the scripts") {
         let path = script.expect("a script").path();
@@ -159,7 +159,7 @@ fn parses_visitor_languages_leniently() {
 
 #[test]
 fn keys_are_distinct_and_numbers_keep_their_order() {
-    use meridian_routing::state::EntityKey;
+    use meridian_core::state::EntityKey;
     let keys = [
         EntityKey::Meta,
         EntityKey::Workspace,
@@ -245,7 +245,7 @@ fn config_with_durations(
 
 #[test]
 fn config_reads_a_zero_duration_as_unset_unless_it_is_optional() {
-    use meridian_routing::command::ConfigChange;
+    use meridian_core::command::ConfigChange;
 
     let zero = config_with_durations(meridian_proto::time::to_duration(0));
     let zero = super::api::changes_from_api(&zero, 0).expect("valid");
@@ -302,7 +302,7 @@ fn config_rejects_a_negative_duration_by_field() {
 
 #[test]
 fn rejects_out_of_range_spans_by_field() {
-    let last = meridian_routing::limits::TIME_MAX;
+    let last = meridian_core::limits::TIME_MAX;
     for (from, to, field) in [
         (i64::MIN, i64::MAX, "s.spans[0].starts_at"),
         (-1, 5, "s.spans[0].starts_at"),
@@ -342,8 +342,8 @@ fn limits_the_name_of_a_schedule() {
 
 #[test]
 fn rejects_overflowing_spans_before_proposing() {
-    use meridian_routing::command::ConfigChange;
-    use meridian_routing::model::{Schedule, Span};
+    use meridian_core::command::ConfigChange;
+    use meridian_core::model::{Schedule, Span};
     let wild = Command::Configure(vec![ConfigChange::PutSchedule(Schedule {
         id: "wild".into(),
         spans: vec![Span {
@@ -451,7 +451,7 @@ fn resolves_and_validates_breaks_and_closures() {
     };
     let now = 1_767_225_600_000; // 2026-01-01, a Thursday
     let resolved = super::api::resolve_schedule("s", &given, now).expect("resolved");
-    let hours = |span: &meridian_routing::model::Span| {
+    let hours = |span: &meridian_core::model::Span| {
         ((span.start - now) / 1_800_000, (span.end - now) / 1_800_000)
     };
     let spans: Vec<_> = resolved
@@ -536,11 +536,11 @@ fn assert_same_numbers<Api: TryFrom<i32> + Debug, Core: Debug>(
 
 #[test]
 fn cast_enums_have_the_numbers_of_the_api() {
+    use meridian_core::command::version::EditKind;
+    use meridian_core::model::event::SurveyKind;
+    use meridian_core::model::timeline::EventKind;
+    use meridian_core::model::{AssistPurpose, Presence, SupervisionMode};
     use meridian_proto::livechat::v1 as api;
-    use meridian_routing::command::version::EditKind;
-    use meridian_routing::model::event::SurveyKind;
-    use meridian_routing::model::timeline::EventKind;
-    use meridian_routing::model::{AssistPurpose, Presence, SupervisionMode};
 
     assert_same_numbers::<api::ChangeKind, _>(EditKind::from_repr);
     assert_same_numbers::<api::ChatEventKind, _>(EventKind::from_repr);

@@ -1,10 +1,10 @@
 //! Converts timeline events and their candidates to and from the storage format.
 
+use meridian_core::ids::*;
+use meridian_core::model::eligibility::{HoldScope, Ineligibility};
+use meridian_core::model::reason::{Affinity, Candidate, CandidateVerdict, DecisionReason};
+use meridian_core::model::timeline::{EventKind, TimelineEvent};
 use meridian_proto::log::v1 as log;
-use meridian_routing::ids::*;
-use meridian_routing::model::eligibility::{HoldScope, Ineligibility};
-use meridian_routing::model::reason::{Affinity, Candidate, CandidateVerdict, DecisionReason};
-use meridian_routing::model::timeline::{EventKind, TimelineEvent};
 
 use super::model::{CodecResult, read_presence, require_field, require_known};
 

@@ -1,10 +1,10 @@
 //! Converts the state behind the event stream to and from the storage format.
 
+use meridian_core::model::conversation::ResponseTimes;
+use meridian_core::model::event::{AgentStatus, EventAgent};
+use meridian_core::model::tracking::{ChatTracking, OpenHandling, OpenWait};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
-use meridian_routing::model::conversation::ResponseTimes;
-use meridian_routing::model::event::{AgentStatus, EventAgent};
-use meridian_routing::model::tracking::{ChatTracking, OpenHandling, OpenWait};
 
 use super::event::agent_to_api;
 use super::stored::*;

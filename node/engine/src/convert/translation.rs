@@ -1,8 +1,8 @@
 //! Converts translations to and from the storage format, and to the public API.
 
+use meridian_core::model::translation::{LanguagePair, Translation};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
-use meridian_routing::model::translation::{LanguagePair, Translation};
 
 use super::model::CodecResult;
 use super::stored::*;

@@ -1,7 +1,7 @@
 //! Converts typing notices to and from the peer protocol.
 
+use meridian_core::model::conversation::EntryList;
 use meridian_proto::peer::v1 as peer;
-use meridian_routing::model::conversation::EntryList;
 
 use super::conversation::{read_participant, write_participant};
 use crate::typing::TypingNotice;

@@ -1,22 +1,22 @@
 //! Converts chats, agents, queues and other state to public API messages.
 
+use meridian_core::command::version::{ConfigVersion, UndoEntry};
+use meridian_core::explain::estimated_wait::WaitRange;
+use meridian_core::ids::{AgentId, Millis, NodeId};
+use meridian_core::limits::TIME_MAX;
+use meridian_core::model::access::ApiKey;
+use meridian_core::model::audit::AuditEntry;
+use meridian_core::model::conversation::{OwnerSilence, ResponseTimes};
+use meridian_core::model::effect::UnmetPreference;
+use meridian_core::model::language::LanguageOption;
+use meridian_core::model::nodes::{JoinToken, NodeDrain};
+use meridian_core::model::reason::{Candidate, DecisionRule};
+use meridian_core::model::timeline::TimelineEvent;
+use meridian_core::model::*;
+use meridian_core::state::{AgentState, Chat, State};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
 use meridian_proto::time::{to_duration, to_nonzero_duration, to_timestamp};
-use meridian_routing::command::version::{ConfigVersion, UndoEntry};
-use meridian_routing::explain::estimated_wait::WaitRange;
-use meridian_routing::ids::{AgentId, Millis, NodeId};
-use meridian_routing::limits::TIME_MAX;
-use meridian_routing::model::access::ApiKey;
-use meridian_routing::model::audit::AuditEntry;
-use meridian_routing::model::conversation::{OwnerSilence, ResponseTimes};
-use meridian_routing::model::effect::UnmetPreference;
-use meridian_routing::model::language::LanguageOption;
-use meridian_routing::model::nodes::{JoinToken, NodeDrain};
-use meridian_routing::model::reason::{Candidate, DecisionRule};
-use meridian_routing::model::timeline::TimelineEvent;
-use meridian_routing::model::*;
-use meridian_routing::state::{AgentState, Chat, State};
 
 use super::contact::details_to_api;
 use super::entry_view::format_picture_url;
@@ -294,7 +294,7 @@ pub fn wait_to_api(w: WaitRange) -> api::ExpectedWait {
 /// Returns the working periods that overlap `days`, which are counted from `now`.
 pub fn spans_to_api(
     state: &State,
-    schedule: Option<&meridian_routing::ids::ScheduleId>,
+    schedule: Option<&meridian_core::ids::ScheduleId>,
     now: Millis,
     days: std::ops::Range<i64>,
 ) -> Vec<api::UtcSpan> {
@@ -336,7 +336,7 @@ pub fn agent_state_to_api(state: &State, a: &AgentState) -> api::AgentState {
         node_id: a.node,
         shift_changes_at: schedule
             .and_then(|s| find_shift_change(s, state.meta().now))
-            .filter(|at| *at < meridian_routing::limits::TIME_MAX)
+            .filter(|at| *at < meridian_core::limits::TIME_MAX)
             .and_then(to_timestamp),
         log_index: state.meta().index,
         overtime: a.overtime,
@@ -495,7 +495,7 @@ pub fn version_to_api(version: &ConfigVersion, changed: u32) -> api::Configurati
 }
 
 fn object_change(change: &UndoEntry) -> api::ObjectChange {
-    use meridian_routing::command::ConfigChange::*;
+    use meridian_core::command::ConfigChange::*;
     let (kind, id) = match &change.undo {
         PutWorkspace(_) => ("workspace", String::new()),
         PutRegion(r) => ("region", r.id.to_string()),

@@ -1,9 +1,9 @@
 //! Presents a schedule as whole working days, so that lunch does not look like the end of a shift.
 
+use meridian_core::ids::Millis;
+use meridian_core::limits::DAY_MS;
+use meridian_core::model::Schedule;
 use meridian_proto::livechat::v1::UtcSpan;
-use meridian_routing::ids::Millis;
-use meridian_routing::limits::DAY_MS;
-use meridian_routing::model::Schedule;
 
 /// The working days of a schedule that are within 24 hours of a time.
 #[derive(Debug, Default, PartialEq)]

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use meridian_base::metrics;
-use meridian_routing::command::Command;
+use meridian_core::command::Command;
 
 use super::{Driver, WriteError, WriteOrigin};
 use crate::convert::command::RequestKey;

@@ -7,8 +7,8 @@ use meridian_base::status::{
     DISK_SUBJECT, StatusReason, conflict, limit_exceeded, rate_limited, reject_status,
     status_with_reason,
 };
+use meridian_core::model::effect::Reject;
 use meridian_raft::{MemberError, NodeId, ProposeError, ReadError};
-use meridian_routing::model::effect::Reject;
 use tonic::Status;
 
 use crate::local_replica::ReplicaError;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use meridian_duration::Backoff;
 use meridian_proto::peer::v1 as peer;
 use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
 use meridian_raft::{NodeId, RaftNode, RaftRole};
+use meridian_time::Backoff;
 use prost::Message as _;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 

@@ -1,7 +1,7 @@
 //! Explains why this node accepts no agents.
 
+use meridian_core::ids::Millis;
 use meridian_raft::ReplicaFault;
-use meridian_routing::ids::Millis;
 use tokio::sync::watch;
 
 use super::Driver;

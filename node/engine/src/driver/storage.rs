@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_base::metrics;
-use meridian_routing::command::Command;
-use meridian_routing::ids::ChatId;
-use meridian_routing::model::conversation::Person;
+use meridian_core::command::Command;
+use meridian_core::ids::ChatId;
+use meridian_core::model::conversation::Person;
 use parking_lot::Mutex;
 use rustix::fs::StatVfs;
 use tokio::time::{Instant, sleep};

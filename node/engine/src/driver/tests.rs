@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures::stream::FuturesUnordered;
 use futures::{StreamExt as _, poll};
-use meridian_routing::command::Command;
-use meridian_routing::model::effect::{Answer, Reject};
+use meridian_core::command::Command;
+use meridian_core::model::effect::{Answer, Reject};
 use tokio::time::timeout;
 use tonic::Status;
 use tonic_types::StatusExt as _;

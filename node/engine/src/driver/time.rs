@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use meridian_core::ids::Millis;
 use meridian_raft::RaftGroup;
 use meridian_raft::clocks::ClockReading;
-use meridian_routing::ids::Millis;
 use tokio::time::Instant;
 
 use super::Driver;

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use meridian_base::{metrics, telemetry};
+use meridian_core::command::Command;
+use meridian_core::model::effect::Answer;
 use meridian_proto::peer::v1::CommandResult;
-use meridian_routing::command::Command;
-use meridian_routing::model::effect::Answer;
 use tokio::time::{Instant, timeout};
 use tracing::{Instrument as _, Span};
 

@@ -4,11 +4,11 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use meridian_core::ids::ChatId;
+use meridian_core::model::retention::day_of;
+use meridian_core::state::Chat;
 use meridian_proto::log::v1 as log;
 use meridian_proto::peer::v1::CopyChatsRequest;
-use meridian_routing::ids::ChatId;
-use meridian_routing::model::retention::day_of;
-use meridian_routing::state::Chat;
 use meridian_runtime::blocking::spawn_blocking;
 use meridian_storage::StorageError;
 use meridian_storage::archive::{HistoryRecords, HistoryView};

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use meridian_routing::ids::ChatId;
-use meridian_routing::model::conversation::{ConversationEntry, EntryList};
-use meridian_routing::model::retention::day_of;
-use meridian_routing::state::Chat;
+use meridian_core::ids::ChatId;
+use meridian_core::model::conversation::{ConversationEntry, EntryList};
+use meridian_core::model::retention::day_of;
+use meridian_core::state::Chat;
 use meridian_storage::archive::{HistoryRecords, HistoryView};
 
 use super::closed_chats::read_whole_chat;

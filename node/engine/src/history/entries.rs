@@ -2,9 +2,9 @@
 
 use std::ops::RangeInclusive;
 
-use meridian_routing::ids::ChatId;
-use meridian_routing::model::channel::MessageDigest;
-use meridian_routing::model::conversation::{ConversationEntry, EntryList};
+use meridian_core::ids::ChatId;
+use meridian_core::model::channel::MessageDigest;
+use meridian_core::model::conversation::{ConversationEntry, EntryList};
 
 use super::{HistoryError, HistoryReader};
 use crate::convert::channel::digest_key;

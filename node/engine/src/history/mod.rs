@@ -11,14 +11,14 @@ mod events;
 
 use std::sync::Arc;
 
+use meridian_core::command::version::ConfigVersion;
+use meridian_core::ids::ChatId;
+use meridian_core::model::audit::AuditEntry;
+use meridian_core::model::conversation::{ConversationEntry, Person};
+use meridian_core::state::{Chat, State};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
 use meridian_raft::state_machine::StateReader;
-use meridian_routing::command::version::ConfigVersion;
-use meridian_routing::ids::ChatId;
-use meridian_routing::model::audit::AuditEntry;
-use meridian_routing::model::conversation::{ConversationEntry, Person};
-use meridian_routing::state::{Chat, State};
 use meridian_runtime::blocking::spawn_blocking;
 
 pub use self::conversations::WholeConversation;

@@ -1,4 +1,4 @@
-//! Statistics and policy for leader placement. `meridian_ops::placement` acts on them.
+//! Statistics and policy for leader placement. `meridian_maintenance::placement` acts on them.
 
 pub mod policy;
 mod writes;

@@ -1,11 +1,11 @@
-//! Plans the promotion of joining nodes. `meridian_ops::promotion` executes the plan.
+//! Plans the promotion of joining nodes. `meridian_maintenance::promotion` executes the plan.
 
 mod policy;
 
 use std::collections::BTreeMap;
 
+use meridian_core::state::State;
 use meridian_raft::{NodeId, RaftGroup, RaftMember, RaftRole, RaftStatus};
-use meridian_routing::state::State;
 use parking_lot::RwLockReadGuard;
 
 use self::policy::{MemberView, MembershipView};

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use meridian_routing::command::Command;
-use meridian_routing::state::EntityKey;
+use meridian_core::command::Command;
+use meridian_core::state::EntityKey;
 use meridian_storage::{Db, RocksStorage};
 
 use super::*;

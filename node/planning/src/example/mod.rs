@@ -15,12 +15,12 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use meridian_base::env::Environment;
 use meridian_base::settings::NodeSettings;
+use meridian_core::command::Command;
+use meridian_core::ids::Millis;
+use meridian_core::limits::DAY_MS;
 use meridian_engine::convert::command::{self, RequestKey};
 use meridian_engine::driver::{Driver, WriteError};
 use meridian_raft::ProposeError;
-use meridian_routing::command::Command;
-use meridian_routing::ids::Millis;
-use meridian_routing::limits::DAY_MS;
 use meridian_runtime::clock::Clock;
 
 use self::week::{ExampleWeek, plan_week};

@@ -2,11 +2,11 @@
 
 use std::ops::Range;
 
-use meridian_routing::command::NewChat;
-use meridian_routing::ids::{ChatId, Millis};
-use meridian_routing::model::WantedLanguage;
-use meridian_routing::model::contact::ContactDetails;
-use meridian_routing::model::conversation::VisitContext;
+use meridian_core::command::NewChat;
+use meridian_core::ids::{ChatId, Millis};
+use meridian_core::model::WantedLanguage;
+use meridian_core::model::contact::ContactDetails;
+use meridian_core::model::conversation::VisitContext;
 
 use super::texts::{Audience, TEXTS};
 use crate::chance::Dice;

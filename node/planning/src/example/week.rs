@@ -4,14 +4,14 @@
 
 use std::collections::VecDeque;
 
-use meridian_reporting::report::strip_subtags;
-use meridian_routing::apply::Outcome;
-use meridian_routing::command::{Command, StampedCommand};
-use meridian_routing::ids::{AgentId, ChatId, Epoch, Millis, NodeId};
-use meridian_routing::model::effect::Answer;
-use meridian_routing::model::quality::ChatFeedback;
-use meridian_routing::model::{Agent, Presence, Span};
-use meridian_routing::state::State;
+use meridian_core::apply::Outcome;
+use meridian_core::command::{Command, StampedCommand};
+use meridian_core::ids::{AgentId, ChatId, Epoch, Millis, NodeId};
+use meridian_core::model::effect::Answer;
+use meridian_core::model::quality::ChatFeedback;
+use meridian_core::model::{Agent, Presence, Span};
+use meridian_core::state::State;
+use meridian_report_store::report::strip_subtags;
 
 use super::texts::TEXTS;
 use super::visits::{BILLING_QUEUE, ExampleVisit, HOUR, MINUTE, SECOND, draw_visits};

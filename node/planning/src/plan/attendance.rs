@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::ops::Range;
 
+use meridian_core::ids::{AgentId, Millis};
+use meridian_core::model::{Presence, Span};
+use meridian_core::state::State;
 use meridian_proto::livechat::v1 as api;
-use meridian_routing::ids::{AgentId, Millis};
-use meridian_routing::model::{Presence, Span};
-use meridian_routing::state::State;
 
 use super::history::History;
 use crate::chance::Dice;

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use meridian_routing::ids::Millis;
+use meridian_core::ids::Millis;
 
 use crate::chance::LogNormal;
 use crate::simulator::{SLOWDOWN_DEFAULT, compute_stretch};

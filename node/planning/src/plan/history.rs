@@ -7,16 +7,16 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 
+use meridian_core::command::NewChat;
+use meridian_core::ids::{AgentId, Millis};
+use meridian_core::model::conversation::VisitorProof;
+use meridian_core::model::language::UNDETERMINED;
+use meridian_core::model::{WantedLanguage, Workspace};
 use meridian_engine::convert::api::skills_from_api;
-use meridian_features::email::EMAIL_CHANNEL;
+use meridian_integrations::email::EMAIL_CHANNEL;
 use meridian_proto::livechat::v1::event::Fact;
 use meridian_proto::livechat::v1::{self as api, HandlingResult, OfferResult, WaitResult};
 use meridian_proto::time::{Duration, ToMillis as _};
-use meridian_routing::command::NewChat;
-use meridian_routing::ids::{AgentId, Millis};
-use meridian_routing::model::conversation::VisitorProof;
-use meridian_routing::model::language::UNDETERMINED;
-use meridian_routing::model::{WantedLanguage, Workspace};
 
 use super::attendance::RecordedStatus;
 use super::fit::{Handling, PATIENCE_DEFAULT, PatienceSamples, fit_slowdown};

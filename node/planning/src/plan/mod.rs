@@ -14,10 +14,10 @@ mod variant;
 
 use std::io::{self, BufRead, Write as _};
 
+use meridian_core::model::effect::Reject;
+use meridian_core::state::State;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::{ToMillis as _, to_duration};
-use meridian_routing::model::effect::Reject;
-use meridian_routing::state::State;
 use prost::Message;
 
 use self::history::{History, HistoryBuilder};

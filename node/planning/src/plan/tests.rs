@@ -2,12 +2,12 @@
 
 use std::collections::VecDeque;
 
+use meridian_core::apply::Outcome;
+use meridian_core::command::{NewChat, StampedCommand};
+use meridian_core::ids::Millis;
+use meridian_core::model::{Presence, WantedLanguage};
 use meridian_engine::convert::event::event_to_api;
 use meridian_proto::time::to_timestamp;
-use meridian_routing::apply::Outcome;
-use meridian_routing::command::{NewChat, StampedCommand};
-use meridian_routing::ids::Millis;
-use meridian_routing::model::{Presence, WantedLanguage};
 
 use super::*;
 use crate::chance::{Dice, LogNormal};

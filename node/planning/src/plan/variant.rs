@@ -2,17 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_admin::plan::ApplyPlan;
+use meridian_admin_api::plan::ApplyPlan;
+use meridian_core::command::ConfigChange;
+use meridian_core::ids::{AgentId, Millis};
+use meridian_core::limits::{DAY_MS, HOUR_MS};
+use meridian_core::model::language::UNDETERMINED;
+use meridian_core::model::{Agent, LanguageLevel, Level, Presence, QueueAssignment};
+use meridian_core::state::State;
 use meridian_engine::convert::api::{changes_from_api, resolve_schedule};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::ToMillis as _;
-use meridian_reporting::report::strip_subtags;
-use meridian_routing::command::ConfigChange;
-use meridian_routing::ids::{AgentId, Millis};
-use meridian_routing::limits::{DAY_MS, HOUR_MS};
-use meridian_routing::model::language::UNDETERMINED;
-use meridian_routing::model::{Agent, LanguageLevel, Level, Presence, QueueAssignment};
-use meridian_routing::state::State;
+use meridian_report_store::report::strip_subtags;
 
 use super::PlanError;
 use super::attendance::{Attendance, plan_attendance};

@@ -10,14 +10,14 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use meridian_core::command::{Command, ConfigChange, StampedCommand, TransferTo};
+use meridian_core::ids::{AgentId, ChatId, Millis, NodeId};
+use meridian_core::model::conversation::{EntryList, MessageBatch, Participant, Person};
+use meridian_core::model::effect::{Effect, Reject};
+use meridian_core::model::event::{Event, Fact};
+use meridian_core::model::{DeferralReason, Phase, Presence};
+use meridian_core::state::State;
 use meridian_engine::language::attach_resolved_tags;
-use meridian_routing::command::{Command, ConfigChange, StampedCommand, TransferTo};
-use meridian_routing::ids::{AgentId, ChatId, Millis, NodeId};
-use meridian_routing::model::conversation::{EntryList, MessageBatch, Participant, Person};
-use meridian_routing::model::effect::{Effect, Reject};
-use meridian_routing::model::event::{Event, Fact};
-use meridian_routing::model::{DeferralReason, Phase, Presence};
-use meridian_routing::state::State;
 
 pub use self::people::*;
 

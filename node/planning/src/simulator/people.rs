@@ -2,10 +2,10 @@
 
 use std::collections::VecDeque;
 
-use meridian_routing::apply::Outcome;
-use meridian_routing::command::{Command, NewChat, StampedCommand};
-use meridian_routing::ids::{AgentId, Millis, QueueId};
-use meridian_routing::model::{Agent, Presence};
+use meridian_core::apply::Outcome;
+use meridian_core::command::{Command, NewChat, StampedCommand};
+use meridian_core::ids::{AgentId, Millis, QueueId};
+use meridian_core::model::{Agent, Presence};
 
 /// The slowdown of agents about whom nothing is known.
 pub const SLOWDOWN_DEFAULT: f64 = 0.3;

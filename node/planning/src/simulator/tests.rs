@@ -2,11 +2,11 @@
 
 use std::collections::VecDeque;
 
+use meridian_core::apply::Outcome;
+use meridian_core::command::NewChat;
+use meridian_core::model::WantedLanguage;
 use meridian_engine::convert::api::changes_from_api;
 use meridian_proto::livechat::v1 as api;
-use meridian_routing::apply::Outcome;
-use meridian_routing::command::NewChat;
-use meridian_routing::model::WantedLanguage;
 
 use super::*;
 use crate::measurement::Measurement;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use futures::future::join_all;
+use meridian_core::ids::ChatId;
 use meridian_proto::livechat::v1::conversation_service_client::ConversationServiceClient;
-use meridian_routing::ids::ChatId;
 use parking_lot::Mutex;
 use serde_json::json;
 use tokio::net::TcpListener;
@@ -99,7 +99,7 @@ impl<'a> StrangerChat<'a> {
         with_token(message, Some(&self.token))
     }
 
-    fn read(&self) -> Arc<meridian_routing::state::Chat> {
+    fn read(&self) -> Arc<meridian_core::state::Chat> {
         let id = ChatId::from(self.id.as_str());
         let state = self.fixture.node.driver().state();
         state.chats().get(&id).expect("a chat").clone()

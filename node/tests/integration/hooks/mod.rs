@@ -6,8 +6,8 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use data_encoding::BASE64;
+use meridian_core::model::hooks::HOOK_EVENT_NAMES;
 use meridian_proto::livechat::v1::{Hook, Queue};
-use meridian_routing::model::hooks::HOOK_EVENT_NAMES;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};

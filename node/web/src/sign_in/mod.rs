@@ -20,9 +20,9 @@ use meridian_base::credentials::sessions::{
 };
 use meridian_base::credentials::tokens::{self, API_KEY_PREFIX};
 use meridian_base::status::{permission_denied, unauthenticated};
+use meridian_core::command::Command;
+use meridian_core::ids::Millis;
 use meridian_engine::driver::{Driver, WriteError};
-use meridian_routing::command::Command;
-use meridian_routing::ids::Millis;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tonic::{Code, Status};

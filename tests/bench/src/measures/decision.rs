@@ -3,7 +3,7 @@
 //! Each size runs in its own process. Callgrind counts instructions only inside
 //! [`apply_measured_commands`]. This needs neither a second build nor `unsafe` client requests.
 
-#[path = "../../../../node/routing/benches/support/mod.rs"]
+#[path = "../../../../node/core/benches/support/mod.rs"]
 pub mod support;
 
 use std::hint::black_box;
@@ -12,8 +12,8 @@ use std::process::Stdio;
 
 use anyhow::{Context as _, ensure};
 use clap::Args;
-use meridian_routing::command::{Command, StampedCommand};
-use meridian_routing::state::State;
+use meridian_core::command::{Command, StampedCommand};
+use meridian_core::state::State;
 use serde::{Deserialize, Serialize};
 
 use self::support::{CAPACITY, World, chat_id, each};

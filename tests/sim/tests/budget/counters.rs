@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-use meridian_reporting::test_util::SQL_STATEMENTS;
+use meridian_report_store::test_util::SQL_STATEMENTS;
 use meridian_runtime::blocking::BLOCKING_CALLS;
 use meridian_sim::net::SimNetwork;
 use meridian_storage::{

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use futures::future::join;
 use meridian_client::{ChatParticipant, EntryList, MessageSender};
+use meridian_core::model::bot::CHOICE_SOLVED;
 use meridian_proto::livechat::v1::bot_service_client::BotServiceClient;
 use meridian_proto::livechat::v1::*;
-use meridian_routing::model::bot::CHOICE_SOLVED;
 use parking_lot::Mutex;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;

@@ -10,12 +10,12 @@ use meridian_blob_store::{
     ApiKeyList, BackupJob, BackupKind, BackupPart, BackupRecipient, BackupStore, BackupStoreError,
     BlobStream, WrittenBackup, stream_file,
 };
+use meridian_core::model::retention::{BACKUP_DAYS, days_to_ms};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::create_backup_request::AsOf;
 use meridian_proto::livechat::v1::create_backup_response::Part;
 use meridian_proto::time::{ToMillis as _, to_timestamp};
-use meridian_routing::model::retention::{BACKUP_DAYS, days_to_ms};
 use serde::Serialize;
 use tokio::fs::File;
 use tokio::io::{AsyncSeekExt as _, AsyncWriteExt as _};

@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 
 use meridian_calendar::{HORIZON_DAYS_MAX, Millis, Span, zone_data_version};
+use meridian_core::command::{Command, ConfigChange, StampedCommand};
+use meridian_core::ids::{RegionId, ScheduleId};
+use meridian_core::model::{Region, Schedule};
+use meridian_core::state::State;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::ToMillis as _;
 use meridian_roster::coverage::find_schedule;
 pub(super) use meridian_roster::coverage::{
     CoverageGap, LanguageCoverage, Schedules, queue_coverage,
 };
-use meridian_routing::command::{Command, ConfigChange, StampedCommand};
-use meridian_routing::ids::{RegionId, ScheduleId};
-use meridian_routing::model::{Region, Schedule};
-use meridian_routing::state::State;
 
 use crate::config_file::calendar;
 use crate::error::CliError;

@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use meridian_base::secrets::{OIDC_CLIENT_SECRET, SecretStore};
 use meridian_base::settings::web::WebSettings;
-use meridian_routing::ids::Millis;
+use meridian_core::ids::Millis;
 use reqwest::{Client, Url, header};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use meridian_base::credentials::AccessRole;
 use meridian_base::env::Network;
 use meridian_base::settings::access::OidcSettings;
-use meridian_routing::ids::Millis;
+use meridian_core::ids::Millis;
 use serde_json::{Map, Value};
 
 use self::keys::JwksCache;

@@ -6,12 +6,12 @@ use jiff::civil::{Date, DateTime, Time, Weekday};
 use meridian_calendar::{
     self as calendar, CalendarError, ClosedPeriod, WeeklyPlan, WeeklyShift, WorkingHours,
 };
+use meridian_core::ids::*;
+use meridian_core::limits;
+use meridian_core::model::effect::Reject;
+use meridian_core::model::*;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::{to_duration, to_nonzero_duration};
-use meridian_routing::ids::*;
-use meridian_routing::limits;
-use meridian_routing::model::effect::Reject;
-use meridian_routing::model::*;
 use prost::Message as _;
 
 use super::{HORIZON_DAYS, invalid};

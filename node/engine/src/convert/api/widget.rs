@@ -2,8 +2,8 @@
 
 use meridian_base::credentials::visitor_jwt::parse_public_key;
 use meridian_base::origins::normalize_website;
-use meridian_routing::model::Widget;
-use meridian_routing::model::effect::Reject;
+use meridian_core::model::Widget;
+use meridian_core::model::effect::Reject;
 
 use super::{invalid, parse_tag};
 use crate::images::check_image;

@@ -1,9 +1,9 @@
 //! Tests positions, sizes, leases and the end of streams.
 
 use meridian_base::credentials::sessions::StaffSession;
-use meridian_routing::ids::AgentId;
-use meridian_routing::limits::MESSAGE_BYTES_MAX;
-use meridian_routing::model::{PageState, Presence};
+use meridian_core::ids::AgentId;
+use meridian_core::limits::MESSAGE_BYTES_MAX;
+use meridian_core::model::{PageState, Presence};
 
 use super::*;
 use crate::support::wait_until;

@@ -5,7 +5,7 @@
 
 use anyhow::Context as _;
 use clap::Args;
-use meridian_routing::command::Command;
+use meridian_core::command::Command;
 
 use super::FootprintResult;
 use crate::machine::resident_mib;

@@ -6,16 +6,16 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context as _;
+use meridian_core::command::{Command, ConfigChange, NewChat, StampedCommand};
+use meridian_core::model::conversation::{EntryList, EntryRow, MessageBatch, Participant};
+use meridian_core::model::retention::{day_of, days_to_ms};
+use meridian_core::model::{Queue, WantedLanguage};
+use meridian_core::state::{Chat, State};
 use meridian_engine::RULES;
 use meridian_engine::convert::{archive, conversation, history};
 use meridian_engine::replica::RoutingStateMachine;
 use meridian_proto::log::v1 as log;
 use meridian_raft::state_machine::{ArchiveEditor, StateMachineStore};
-use meridian_routing::command::{Command, ConfigChange, NewChat, StampedCommand};
-use meridian_routing::model::conversation::{EntryList, EntryRow, MessageBatch, Participant};
-use meridian_routing::model::retention::{day_of, days_to_ms};
-use meridian_routing::model::{Queue, WantedLanguage};
-use meridian_routing::state::{Chat, State};
 use meridian_storage::archive::RecordBundle;
 use meridian_storage::{Db, RocksStorage};
 

@@ -1,7 +1,7 @@
 //! Tests that the staff outside a restricted queue neither changes it nor learns its secrets.
 
-use meridian_routing::command::Command;
-use meridian_routing::model::email::IgnoredEmail;
+use meridian_core::command::Command;
+use meridian_core::model::email::IgnoredEmail;
 
 use super::*;
 

@@ -1,0 +1,222 @@
+//! The account service: gives people one-time links to the desk.
+
+use std::sync::Arc;
+
+use meridian_admission::access::{AccessControl, Principal};
+use meridian_admission::registry::Registry;
+use meridian_admission::request::{audit_actor, origin_of, principal_of, request_key};
+use meridian_base::address::{normalize_address, parse_recipient};
+use meridian_base::credentials::AccessRole;
+use meridian_base::credentials::sign_in_links::format_link;
+use meridian_base::status::{invalid, permission_denied};
+use meridian_core::command::Command;
+use meridian_core::ids::Millis;
+use meridian_core::model::account::{self, AccountChange, AccountRole};
+use meridian_core::state::State;
+use meridian_engine::context::NodeContext;
+use meridian_engine::driver::Driver;
+use meridian_proto::livechat::v1::account_service_server::{AccountService, AccountServiceServer};
+use meridian_proto::livechat::v1::*;
+use meridian_proto::time::to_timestamp;
+use tonic::{Request, Response, Status};
+
+use crate::roster::list_managed_agents;
+
+/// Serves `AccountService`.
+pub(super) fn install(context: &NodeContext, access: Arc<AccessControl>, registry: &mut Registry) {
+    let handler = AccountHandler {
+        driver: context.driver.clone(),
+        access,
+        public_url: context.public_url().unwrap_or_default(),
+    };
+    registry.add_service(AccountServiceServer::new(handler));
+}
+
+/// Implements `AccountService`.
+pub struct AccountHandler {
+    driver: Arc<Driver>,
+    access: Arc<AccessControl>,
+    /// Empty if the node has no public URL.
+    public_url: String,
+}
+
+impl AccountHandler {
+    /// Returns the change that `CreateSignInLink` makes, given the rights of the caller.
+    fn plan_link(
+        &self,
+        principal: &Principal,
+        actor: &str,
+        request: &CreateSignInLinkRequest,
+    ) -> Result<AccountChange, Status> {
+        let role = parse_role(&request.role)?;
+        let email = parse_email(&request.email)?;
+        let by_operator = principal.role == AccessRole::Operator;
+        let name = request.name.as_str();
+
+        let now = self.driver.now();
+        let state = self.driver.state();
+        if !by_operator && role == Some(AccountRole::Supervisor) {
+            return Err(permission_denied(
+                "only an operator may give a supervisor a link",
+            ));
+        }
+        if !by_operator && !list_managed_agents(principal, &state).contains(name) {
+            return Err(permission_denied(format!(
+                "'{name}' is not an agent within your queues; ask an operator for their link"
+            )));
+        }
+
+        if by_operator || is_newcomer_of(actor, &state, name, now) {
+            return Ok(AccountChange::CreateLink {
+                role,
+                email,
+                by_operator,
+            });
+        }
+        let account = state.accounts().get(name);
+        if !email.is_empty() || account.is_none_or(|account| account.role.is_none()) {
+            return Err(permission_denied(format!(
+                "'{name}' is not a new person whom you have just added, so only an operator may \
+                 set their address or see their link; ask one to run `meridian accounts link`"
+            )));
+        }
+        Ok(AccountChange::EmailLink)
+    }
+
+    /// Reads the result of `CreateSignInLink`.
+    ///
+    /// It checks the right to the link again, because a late retry would find a newer link.
+    fn describe_link(
+        &self,
+        principal: &Principal,
+        actor: &str,
+        name: &str,
+    ) -> CreateSignInLinkResponse {
+        let now = self.driver.now();
+        let state = self.driver.state();
+        let account = state.accounts().get(name);
+
+        let may_see =
+            principal.role == AccessRole::Operator || is_newcomer_of(actor, &state, name, now);
+        let link = format_link(&self.public_url, name, &state, now).filter(|_| may_see);
+        let open = account.and_then(|account| account.open_link(now));
+
+        CreateSignInLinkResponse {
+            account: account.and_then(|account| account_to_api(name, account, now)),
+            link: link.unwrap_or_default(),
+            emailed: open.is_some_and(|link| link.emails > 0),
+        }
+    }
+}
+
+fn parse_role(name: &str) -> Result<Option<AccountRole>, Status> {
+    let roles = [AccountRole::Agent, AccountRole::Supervisor];
+    let role = roles.into_iter().find(|r| r.as_str() == name);
+    if role.is_none() && !name.is_empty() {
+        return Err(invalid("role", "is unknown; give agent or supervisor"));
+    }
+    Ok(role)
+}
+
+fn parse_email(text: &str) -> Result<String, Status> {
+    let address = normalize_address(text);
+    if !address.is_empty() && parse_recipient(&address).is_none() {
+        return Err(invalid("email", "is not valid; give one email address"));
+    }
+    Ok(address)
+}
+
+/// Returns true if `actor` has just added the person, and nobody else goes by their name.
+fn is_newcomer_of(actor: &str, state: &State, name: &str, now: Millis) -> bool {
+    let account = state.accounts().get(name);
+    let mut keys = state.keyring().api_keys().values();
+    let mut supervisors = state.queues().values().flat_map(|queue| &queue.supervisors);
+
+    account.is_some_and(|account| account.is_sponsored_by(actor, now))
+        && !keys.any(|key| key.subject == name || key.id == name)
+        && !supervisors.any(|supervisor| supervisor == name)
+}
+
+/// Returns `None` for a person without an account.
+fn account_to_api(name: &str, account: &account::Account, now: Millis) -> Option<Account> {
+    let link = account.open_link(now);
+    Some(Account {
+        name: name.to_owned(),
+        role: account.role?.as_str().to_owned(),
+        email: account.email.clone(),
+        link_expires_at: link.and_then(|link| to_timestamp(link.until)),
+        signed_in_at: to_timestamp(account.signed_in_at),
+    })
+}
+
+impl AccountService for AccountHandler {
+    async fn create_sign_in_link(
+        &self,
+        request: Request<CreateSignInLinkRequest>,
+    ) -> Result<Response<CreateSignInLinkResponse>, Status> {
+        let origin = origin_of(&request);
+        let principal = principal_of(&request);
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let actor = audit_actor(&principal, request.actor.clone())?;
+        self.access.check_links_allowed()?;
+
+        self.driver.wait_linearizable().await?;
+        let command = Command::ChangeAccount {
+            name: request.name.clone(),
+            change: self.plan_link(&principal, &actor, &request)?,
+        };
+        self.driver
+            .write(id, actor.clone(), origin, command)
+            .await?;
+
+        let response = self.describe_link(&principal, &actor, &request.name);
+        Ok(Response::new(response))
+    }
+
+    async fn list_accounts(
+        &self,
+        request: Request<ListAccountsRequest>,
+    ) -> Result<Response<ListAccountsResponse>, Status> {
+        let principal = principal_of(&request);
+        let actor = audit_actor(&principal, String::new())?;
+        let sees_all = principal.role != AccessRole::Supervisor;
+        self.driver.wait_linearizable().await?;
+
+        let now = self.driver.now();
+        let state = self.driver.state();
+        let managed = list_managed_agents(&principal, &state);
+        let accounts = state.accounts().iter();
+        let accounts = accounts
+            .filter(|(name, _)| sees_all || managed.contains(*name))
+            .filter_map(|(name, account)| account_to_api(name, account, now))
+            .collect();
+        let newcomers = managed
+            .into_iter()
+            .filter(|name| is_newcomer_of(&actor, &state, name, now))
+            .collect();
+
+        Ok(Response::new(ListAccountsResponse {
+            accounts,
+            newcomers,
+        }))
+    }
+
+    async fn delete_account(
+        &self,
+        request: Request<DeleteAccountRequest>,
+    ) -> Result<Response<DeleteAccountResponse>, Status> {
+        let origin = origin_of(&request);
+        let principal = principal_of(&request);
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let actor = audit_actor(&principal, request.actor)?;
+
+        let command = Command::ChangeAccount {
+            name: request.name,
+            change: AccountChange::Delete,
+        };
+        self.driver.write(id, actor, origin, command).await?;
+        Ok(Response::new(DeleteAccountResponse {}))
+    }
+}

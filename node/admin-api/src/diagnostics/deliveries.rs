@@ -1,0 +1,209 @@
+//! Checks the outbox, the mail server, the hooks and the secrets.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use meridian_base::secrets::SecretStore;
+use meridian_core::ids::Millis;
+use meridian_core::model::outbox::{Delivery, DestinationKind};
+use meridian_core::state::State;
+use meridian_engine::driver::Driver;
+use meridian_engine::grants::digest_secret;
+use meridian_integrations::Features;
+use meridian_integrations::email::smtp::{SmtpFailure, TEST_TIMEOUT};
+use meridian_integrations::secrets::list_configured_secrets;
+use meridian_proto::livechat::v1::{ChannelStatus, Finding, Severity};
+
+use super::{NodeFacts, add_findings};
+
+/// A delivery that has been due for longer is late.
+const LATE_MS: Millis = 15 * 60_000;
+/// A delivery with this many attempts is failing.
+const FAILING_ATTEMPTS: u32 = 3;
+
+/// The facts about a node's mail server, hooks and secrets.
+#[derive(Clone, Debug, Default)]
+pub struct DeliveryFacts {
+    /// The failure of a session with the SMTP server, if any.
+    pub(crate) smtp_failure: Option<SmtpFailure>,
+    /// The bots that the node cannot call, each with the reason.
+    pub(crate) unreachable_bots: Vec<String>,
+    /// The hooks and lookups that the node cannot call, each with the reason.
+    pub(crate) unreachable_hooks: Vec<String>,
+    /// The translators that fail a test call, each with its problem.
+    pub(crate) failing_translators: Vec<String>,
+    /// The channels, as their providers describe them to the node.
+    pub(crate) channels: Vec<ChannelStatus>,
+    /// The reasons that secrets cannot be read.
+    pub(crate) secret_problems: Vec<String>,
+    /// A keyed digest of each secret, by name.
+    pub(crate) secret_digests: BTreeMap<String, String>,
+}
+
+impl DeliveryFacts {
+    /// Connects to each destination, but delivers nothing.
+    pub(crate) async fn collect(
+        driver: &Driver,
+        features: &Features,
+        secrets: &SecretStore,
+    ) -> Self {
+        let translators = driver.state().workspace().translators.clone();
+        let mut facts = Self {
+            unreachable_hooks: features.hooks.list_unreachable().await,
+            failing_translators: features.translations.list_failing(&translators).await,
+            channels: features.channels.check_channels().await,
+            unreachable_bots: features.bots.list_unreachable().await,
+            ..Self::default()
+        };
+        if let Some(relay) = &features.relay {
+            facts.smtp_failure = relay.run_session(None, TEST_TIMEOUT).await.failure;
+        }
+
+        let present = secrets.list_names().await.unwrap_or_else(|error| {
+            facts.secret_problems.push(error.to_string());
+            Vec::new()
+        });
+        let mut names = list_configured_secrets(driver.state().workspace());
+        names.extend(present);
+        for name in names {
+            match secrets.read(&name).await {
+                Ok(secret) => {
+                    let digest = digest_secret(&driver.state(), &name, &secret);
+                    facts.secret_digests.extend(digest.map(|d| (name, d)));
+                }
+                Err(error) => facts.secret_problems.push(error.to_string()),
+            }
+        }
+        facts
+    }
+}
+
+pub(super) fn check_deliveries(state: &State, facts: &NodeFacts, found: &mut Vec<Finding>) {
+    check_outbox(state, found);
+    check_hooks(state, found);
+    check_channels(state, facts, found);
+
+    if let Some(failure) = &facts.deliveries.smtp_failure {
+        let what = format!(
+            "it cannot send email: {}: {}",
+            failure.step,
+            failure.describe()
+        );
+        found.push(facts.build_finding(Severity::Warning, &what, failure.fix()));
+    }
+    for problem in &facts.deliveries.unreachable_bots {
+        let what = format!("it cannot call {problem}");
+        let fix = "every node must reach the bot and have its secrets; see docs/guides/bots.md";
+        found.push(facts.build_finding(Severity::Warning, &what, fix));
+    }
+    for problem in &facts.deliveries.unreachable_hooks {
+        let what = format!("it cannot call {problem}");
+        let fix =
+            "every node must reach the receiver and have its secrets; see docs/guides/webhooks.md";
+        found.push(facts.build_finding(Severity::Warning, &what, fix));
+    }
+    for problem in &facts.deliveries.failing_translators {
+        let what = format!("it cannot use {problem}");
+        let fix =
+            "every node must reach the translator and have its key; see docs/guides/translation.md";
+        found.push(facts.build_finding(Severity::Warning, &what, fix));
+    }
+    for problem in &facts.deliveries.secret_problems {
+        let what = format!("it cannot read a secret: {problem}");
+        let fix = "give every node the same readable files in --secrets; \
+                   see docs/operate/runbooks/secret-missing.md";
+        found.push(facts.build_finding(Severity::Warning, &what, fix));
+    }
+
+    let has_email = state
+        .outbox()
+        .schedule(DestinationKind::Email)
+        .next()
+        .is_some();
+    if state.sends_email() || has_email {
+        let senders = &state.meta().outbox.email_nodes;
+        let voters = facts.members.keys().filter(|id| facts.is_voter(id));
+        let lacking = voters.filter(|id| !senders.contains(id));
+        add_findings(
+            found,
+            (Severity::Warning, "node"),
+            lacking.map(ToString::to_string).collect(),
+            "it has no SMTP server, so email waits while it leads",
+            "give all nodes --smtp",
+        );
+    }
+}
+
+/// Reports a paused, full or failing outbox.
+fn check_outbox(state: &State, found: &mut Vec<Finding>) {
+    let mut report = |severity, what: &str, fix: &str| {
+        add_findings(found, (severity, "outbox"), vec![String::new()], what, fix);
+    };
+    let now = state.meta().now;
+    let deliveries = state.outbox().deliveries().values();
+    let mut emails = deliveries.filter(|delivery| delivery.email().is_some());
+
+    if state.meta().outbox.paused {
+        report(
+            Severity::Warning,
+            "deliveries are paused, by an operator or a restore: no email or event is sent",
+            "run `meridian deliveries resume`, unless this cluster is a copy of one that still runs",
+        );
+    } else if emails.any(|delivery| is_failing(delivery, now)) {
+        report(
+            Severity::Warning,
+            "email fails or is late; it is given up after three days",
+            "run `meridian email test ADDRESS`, and search the leader's log for \"delivery failed\"",
+        );
+    }
+    if state.outbox().is_full(DestinationKind::Email) {
+        report(
+            Severity::Critical,
+            "it is full: new answers are marked as failed and not mailed",
+            "see docs/operate/runbooks/email-stuck.md",
+        );
+    }
+}
+
+/// Reports hooks that fail or have skipped events.
+fn check_hooks(state: &State, found: &mut Vec<Finding>) {
+    for (id, cursor) in state.hook_cursors() {
+        let kind = (Severity::Warning, "hook");
+        let failure = cursor.find_failure();
+        if let Some(streak) = failure.filter(|streak| streak.count >= FAILING_ATTEMPTS) {
+            let what = format!("its events fail: {}", streak.error);
+            let fix = format!("run `meridian hooks deliveries {id}`, and repair the receiver");
+            add_findings(found, kind, vec![id.clone()], &what, &fix);
+        }
+        if !cursor.skipped.is_empty() {
+            let what = "it skipped events that failed for three days";
+            let fix =
+                format!("repair the receiver, and run `meridian hooks replay {id} --skipped`");
+            add_findings(found, kind, vec![id.clone()], what, &fix);
+        }
+    }
+}
+
+/// Reports channels that this node cannot use, and those whose messages fail.
+fn check_channels(state: &State, facts: &NodeFacts, found: &mut Vec<Finding>) {
+    let kind = (Severity::Warning, "channel");
+    let fix = "run `meridian channels list`; see docs/guides/messengers.md";
+    for channel in &facts.deliveries.channels {
+        if !channel.problem.is_empty() {
+            add_findings(found, kind, vec![channel.id.clone()], &channel.problem, fix);
+        }
+    }
+
+    let deliveries = state.outbox().deliveries().iter();
+    let failing = deliveries.filter(|(_, delivery)| {
+        delivery.destination.kind() == DestinationKind::Channel
+            && delivery.attempts >= FAILING_ATTEMPTS
+    });
+    let chats = failing.filter_map(|(id, _)| state.chats().get(&id.chat));
+    let channels: BTreeSet<_> = chats.map(|chat| chat.channel.clone()).collect();
+    let what = "its messages fail; each is given up after an hour";
+    add_findings(found, kind, channels.into_iter().collect(), what, fix);
+}
+
+fn is_failing(delivery: &Delivery, now: Millis) -> bool {
+    delivery.attempts >= FAILING_ATTEMPTS || now - delivery.due > LATE_MS
+}

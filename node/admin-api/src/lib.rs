@@ -1,0 +1,41 @@
+//! The services with which operators and supervisors run a cluster and its team.
+#![recursion_limit = "256"]
+
+mod access;
+mod accounts;
+mod backup;
+mod desk_edits;
+mod diagnostics;
+mod diff;
+mod leadership;
+mod members;
+mod nodes;
+pub mod plan;
+mod privacy;
+mod roster;
+mod service;
+mod time;
+mod upgrade;
+
+use std::sync::Arc;
+
+use meridian_admission::access::AccessControl;
+use meridian_admission::registry::Registry;
+use meridian_engine::context::NodeContext;
+use meridian_integrations::Features;
+use meridian_maintenance::Backups;
+
+/// Adds the services of this crate to a node.
+pub fn install(
+    context: &NodeContext,
+    features: &Features,
+    backups: &Backups,
+    access_control: Arc<AccessControl>,
+    registry: &mut Registry,
+) {
+    access::install(context, registry);
+    accounts::install(context, access_control, registry);
+    privacy::install(context, features, registry);
+    roster::install(context, registry);
+    service::install(context, features, backups, registry);
+}

@@ -1,0 +1,506 @@
+//! Computes the effect of an `ApplyConfiguration` request before anything is written.
+
+use std::collections::BTreeSet;
+
+use meridian_base::status::{StatusReason, invalid, reject_status, status_with_reason};
+use meridian_core::command::{Command, ConfigChange};
+use meridian_core::ids::*;
+use meridian_core::model;
+use meridian_core::model::effect::Reject;
+use meridian_core::model::retention::ArchivePlan;
+use meridian_core::model::roster::{RosterEntry, RosterKind};
+use meridian_core::state::State;
+use meridian_engine::convert::command::{self, RequestKey};
+use meridian_engine::convert::{ConfigValue as _, api};
+use meridian_engine::history::HistoryReader;
+use meridian_proto::livechat::v1::*;
+use meridian_raft::group::COMMAND_BYTES_MAX;
+use meridian_roster::teams::{Removals, expand_teams, list_break_schedules};
+use tonic::Status;
+
+use crate::diff;
+
+/// A validated `ApplyConfiguration` request.
+pub struct ApplyPlan {
+    /// The changes to write: every object put, and those removed.
+    pub changes: Vec<ConfigChange>,
+    /// The changes in human-readable form, without unchanged objects.
+    pub diff: Vec<ObjectChange>,
+    /// True if anything differs from the current configuration.
+    pub has_changes: bool,
+    /// The current configuration.
+    pub(super) before: Configuration,
+    /// The objects to put, with canonical tags and defaults filled in.
+    pub(super) wanted: Configuration,
+}
+
+impl ApplyPlan {
+    /// Validates the request against the state and computes its changes.
+    pub fn from_request(
+        state: &State,
+        request: &ApplyConfigurationRequest,
+        now: Millis,
+    ) -> Result<Self, Status> {
+        if request.prune && request.put.is_none() {
+            let problem = "requires put, which lists the objects to keep; give put, or name the objects \
+                 to remove";
+            return Err(invalid("prune", problem));
+        }
+        // Check the version first, so that a version conflict takes precedence over other errors.
+        // Without one, the plan still holds only for the configuration that it was made from.
+        let version = request.if_version.unwrap_or(state.meta().version);
+        let mut changes = vec![ConfigChange::IfVersion(version)];
+        state
+            .validate_changes(&changes)
+            .map_err(|r| reject_status(&r))?;
+
+        let before = api::configuration_to_api(state);
+        let mut put = request.put.clone().unwrap_or_default();
+        let mut removed = list_removals(request, &before, &put)?;
+        let given_schedules = put.schedules.len();
+        expand_teams(&before, &mut put, &mut removed).map_err(|e| invalid(&e.field, &e.problem))?;
+
+        let converted = api::changes_from_api(&put, now);
+        let converted = converted.map_err(|r| name_break_schedule(r, &put, given_schedules));
+        changes.extend(converted.map_err(|r| reject_status(&r))?);
+        for change in &mut changes {
+            keep_resolved(state, change);
+        }
+        let wanted = normalize_configuration(&changes);
+        for (kind, ids) in &removed {
+            changes.extend(ids.iter().map(|id| removal_change(kind, id)));
+        }
+
+        state
+            .validate_changes(&changes)
+            .map_err(|r| reject_status(&r))?;
+        let has_changes = changes.iter().any(|change| changes_state(state, change));
+        let diff = diff::diff_configuration(&before, &wanted, &removed);
+        Ok(Self {
+            changes,
+            diff,
+            has_changes,
+            before,
+            wanted,
+        })
+    }
+
+    /// Adds the number of chats that a shorter retention deletes to each queue's changes.
+    ///
+    /// # Errors
+    /// Fails if chats would be deleted and `is_confirmed` is false.
+    pub async fn check_deletions(
+        &mut self,
+        history: &HistoryReader,
+        archive: &ArchivePlan,
+        now: Millis,
+        is_confirmed: bool,
+    ) -> Result<(), Status> {
+        let mut lost = Vec::new();
+        for change in &self.changes {
+            let ConfigChange::PutQueue(queue) = change else {
+                continue;
+            };
+            let days = archive.days_lost_by(&queue.id, queue.retention_days, now);
+            if !days.is_empty() {
+                lost.push((queue.id.as_str(), days));
+            }
+        }
+        if lost.is_empty() {
+            return Ok(());
+        }
+
+        let counts = history.count_packed_chats(&lost).await?;
+        let mut deletions = Vec::new();
+        for ((id, _), count) in lost.into_iter().zip(counts) {
+            if count == 0 {
+                continue;
+            }
+
+            let deletion = format!("retention_days deletes {count} of its closed chats");
+            deletions.push(format!("queue '{id}': {deletion}"));
+            let mut objects = self.diff.iter_mut();
+            if let Some(object) = objects.find(|o| o.kind == "queue" && o.id == id) {
+                object.fields.push(deletion);
+            }
+        }
+        if is_confirmed || deletions.is_empty() {
+            return Ok(());
+        }
+
+        let problem = format!("{}; confirm with delete_chats", deletions.join(", "));
+        Err(status_with_reason(StatusReason::Unconfirmed, problem))
+    }
+
+    /// Rejects a plan that is too large for one log entry.
+    pub fn check_size(&self) -> Result<(), Status> {
+        let command = Command::Configure(self.changes.clone());
+        let bytes =
+            command::encode(0, &RequestKey::default(), "", "", &command).len() + ENVELOPE_BYTES;
+        if bytes <= COMMAND_BYTES_MAX {
+            return Ok(());
+        }
+        let problem = format!(
+            "takes {bytes} bytes in the log, at most {COMMAND_BYTES_MAX} are allowed; split it over several calls"
+        );
+        Err(invalid("put", &problem))
+    }
+}
+
+/// Space reserved for the request id, actor, time, trace context and Raft framing.
+const ENVELOPE_BYTES: usize = 2_048;
+
+/// Returns the objects that the request names for removal, prunes, or removes with their agent.
+fn list_removals(
+    request: &ApplyConfigurationRequest,
+    before: &Configuration,
+    put: &Configuration,
+) -> Result<Removals, Status> {
+    let mut removed = Removals::new();
+    for (kind, field, named) in list_named_removals(request) {
+        let kept = collect_ids(put, kind);
+        let mut gone: BTreeSet<&String> = named.iter().collect();
+        if let Some(id) = gone.iter().find(|id| kept.contains(*id)) {
+            return Err(invalid(
+                field,
+                &format!("'{id}' is also put; do one or the other"),
+            ));
+        }
+        if request.prune {
+            gone.extend(collect_ids(before, kind).difference(&kept));
+        }
+        removed.insert(kind, gone.into_iter().cloned().collect());
+    }
+
+    // Break schedules come and go with their teams.
+    if let Some(schedules) = removed.get_mut("schedule") {
+        let teams = before.teams.iter().chain(&put.teams);
+        let copies: BTreeSet<_> = teams.flat_map(list_break_schedules).collect();
+        schedules.retain(|id| !copies.contains(id) || request.remove_schedules.contains(id));
+    }
+
+    let agents: BTreeSet<_> = removed
+        .get("agent")
+        .into_iter()
+        .flatten()
+        .cloned()
+        .collect();
+    let kept = collect_ids(put, "absence");
+    let absences = removed.entry("absence").or_default();
+    for absence in before.absences.iter().filter(|a| agents.contains(&a.agent)) {
+        if !kept.contains(&absence.id) && !absences.contains(&absence.id) {
+            absences.push(absence.id.clone());
+        }
+    }
+    Ok(removed)
+}
+
+/// Returns the request's lists of ids to remove, each with its kind and its field.
+pub(super) fn list_named_removals(
+    request: &ApplyConfigurationRequest,
+) -> [(&'static str, &'static str, &[String]); 7] {
+    [
+        ("agent", "remove_agents", &request.remove_agents),
+        ("queue", "remove_queues", &request.remove_queues),
+        ("region", "remove_regions", &request.remove_regions),
+        ("schedule", "remove_schedules", &request.remove_schedules),
+        ("team", "remove_teams", &request.remove_teams),
+        ("absence", "remove_absences", &request.remove_absences),
+        (
+            "saved_reply",
+            "remove_saved_replies",
+            &request.remove_saved_replies,
+        ),
+    ]
+}
+
+/// Returns the ids of the objects of one kind.
+pub(super) fn collect_ids<'a>(
+    configuration: &'a Configuration,
+    kind: &str,
+) -> BTreeSet<&'a String> {
+    match kind {
+        "agent" => configuration.agents.iter().map(|o| &o.id).collect(),
+        "queue" => configuration.queues.iter().map(|o| &o.id).collect(),
+        "region" => configuration.regions.iter().map(|o| &o.id).collect(),
+        "schedule" => configuration.schedules.iter().map(|o| &o.id).collect(),
+        "team" => configuration.teams.iter().map(|o| &o.id).collect(),
+        "absence" => configuration.absences.iter().map(|o| &o.id).collect(),
+        "saved_reply" => configuration.saved_replies.iter().map(|o| &o.id).collect(),
+        _ => BTreeSet::new(),
+    }
+}
+
+/// Names a break schedule in an error by its id, because the request does not list it.
+fn name_break_schedule(mut reject: Reject, put: &Configuration, given: usize) -> Reject {
+    if let Reject::Invalid { field, .. } = &mut reject {
+        for (i, schedule) in put.schedules.iter().enumerate().skip(given) {
+            *field = field.replace(
+                &format!("schedules[{i}]"),
+                &format!("schedules[{}]", schedule.id),
+            );
+        }
+    }
+    reject
+}
+
+fn removal_change(kind: &str, id: &str) -> ConfigChange {
+    match kind {
+        "agent" => ConfigChange::RemoveAgent(id.into()),
+        "queue" => ConfigChange::RemoveQueue(id.into()),
+        "region" => ConfigChange::RemoveRegion(id.into()),
+        "team" => ConfigChange::RemoveRoster(RosterKind::Team.key(id)),
+        "absence" => ConfigChange::RemoveRoster(RosterKind::Absence.key(id)),
+        "saved_reply" => ConfigChange::RemoveRoster(RosterKind::SavedReply.key(id)),
+        _ => ConfigChange::RemoveSchedule(id.into()),
+    }
+}
+
+/// True if two schedules have the same source. They can then differ only in horizon and time zone
+/// data.
+fn same_hours(a: &model::Schedule, b: &model::Schedule) -> bool {
+    let given = |s: &model::Schedule| s.horizon == Millis::MAX;
+    a.source == b.source && given(a) == given(b) && (!given(a) || a.spans == b.spans)
+}
+
+/// Keeps the existing spans of an unchanged schedule, because this node's time zone data may be
+/// older.
+fn keep_resolved(state: &State, change: &mut ConfigChange) {
+    if let ConfigChange::PutSchedule(new) = change
+        && let Some(present) = state.schedules().get(&new.id)
+        && same_hours(present, new)
+    {
+        *new = present.clone();
+    }
+}
+
+fn changes_state(state: &State, change: &ConfigChange) -> bool {
+    match change {
+        ConfigChange::PutWorkspace(w) => state.workspace() != w,
+        ConfigChange::PutRegion(r) => state.regions().get(&r.id) != Some(r),
+        ConfigChange::PutSchedule(s) | ConfigChange::ExtendSchedule(s) => {
+            state.schedules().get(&s.id) != Some(s)
+        }
+        ConfigChange::PutQueue(q) => state.queues().get(&q.id) != Some(q),
+        ConfigChange::PutAgent(a) => state.agents().get(&a.id).map(|s| &s.config) != Some(a),
+        ConfigChange::PutRoster(entry) => state.roster().get(&entry.key()).as_ref() != Some(entry),
+        ConfigChange::IfVersion(_) => false,
+        ConfigChange::LearnLanguage(_)
+        | ConfigChange::RemoveRoster(_)
+        | ConfigChange::RemoveRegion(_)
+        | ConfigChange::RemoveSchedule(_)
+        | ConfigChange::RemoveQueue(_)
+        | ConfigChange::RemoveAgent(_) => true,
+    }
+}
+
+/// Returns the requested configuration with canonical tags and defaults filled in.
+fn normalize_configuration(changes: &[ConfigChange]) -> Configuration {
+    let mut out = Configuration::default();
+    for change in changes {
+        match change {
+            ConfigChange::PutWorkspace(w) => out.workspace = Some(w.to_proto()),
+            ConfigChange::PutRegion(r) => out.regions.push(r.to_proto()),
+            ConfigChange::PutSchedule(s) => out.schedules.push(api::schedule_to_api(s)),
+            ConfigChange::PutQueue(q) => out.queues.push(q.to_proto()),
+            ConfigChange::PutAgent(a) => out.agents.push(a.to_proto()),
+            ConfigChange::PutRoster(RosterEntry::Team(t)) => out.teams.push(t.to_proto()),
+            ConfigChange::PutRoster(RosterEntry::Absence(a)) => out.absences.push(a.to_proto()),
+            ConfigChange::PutRoster(RosterEntry::SavedReply(r)) => {
+                out.saved_replies.push(r.to_proto())
+            }
+            _ => {}
+        }
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use meridian_core::command::StampedCommand;
+
+    use super::*;
+
+    const NOW: Millis = 1_767_225_600_000;
+
+    fn sample_configuration(holidays: usize, last: LanguageLevel) -> Configuration {
+        let language = |(tag, level): (&str, LanguageLevel)| SpokenLanguage {
+            language: tag.into(),
+            level: level.into(),
+        };
+        let fluent = ["en", "de", "fr", "pt-BR"].map(|tag| (tag, LanguageLevel::Fluent));
+        Configuration {
+            workspace: Some(Workspace {
+                name: "w".into(),
+                ..Default::default()
+            }),
+            schedules: vec![Schedule {
+                id: "day".into(),
+                time_zone: "Europe/Berlin".into(),
+                week: vec![WeeklyShift {
+                    days: vec!["mon".into(), "tue".into()],
+                    from: "09:00".into(),
+                    to: "17:00".into(),
+                }],
+                holidays: (1..=holidays).map(|d| format!("2027-01-{d:02}")).collect(),
+                ..Default::default()
+            }],
+            regions: vec![Region {
+                id: "eu".into(),
+                time_zone: "Europe/Berlin".into(),
+                schedule: "day".into(),
+                ..Default::default()
+            }],
+            queues: vec![Queue {
+                id: "q".into(),
+                ..Default::default()
+            }],
+            agents: vec![Agent {
+                id: "anna".into(),
+                name: "Anna".into(),
+                region: "eu".into(),
+                languages: fluent
+                    .into_iter()
+                    .chain([("zh-Hant", last)])
+                    .map(language)
+                    .collect(),
+                queues: vec!["q".into()],
+                capacity: 2,
+                ..Default::default()
+            }],
+            ..Default::default()
+        }
+    }
+
+    fn put_request(config: Configuration) -> ApplyConfigurationRequest {
+        ApplyConfigurationRequest {
+            put: Some(config),
+            ..Default::default()
+        }
+    }
+
+    fn expect_plan(state: &State, request: &ApplyConfigurationRequest, now: Millis) -> ApplyPlan {
+        ApplyPlan::from_request(state, request, now).unwrap_or_else(|e| panic!("{e}"))
+    }
+
+    fn state_after(request: &ApplyConfigurationRequest) -> State {
+        let mut state = State::default();
+        let outcome = state.apply(&StampedCommand {
+            index: 7,
+            at: NOW,
+            request_id: "r".into(),
+            request_digest: RequestKey::new("r", request).digest,
+            actor: "operator:ops".into(),
+            command: Command::Configure(expect_plan(&state, request, NOW).changes),
+        });
+        outcome.result.expect("applied");
+        state
+    }
+
+    #[test]
+    fn detects_changes_at_the_end_of_long_values() {
+        let state = state_after(&put_request(sample_configuration(
+            30,
+            LanguageLevel::Working,
+        )));
+        for (request, line) in [
+            (
+                sample_configuration(31, LanguageLevel::Working),
+                "holidays: + 2027-01-31",
+            ),
+            (
+                sample_configuration(30, LanguageLevel::Native),
+                "languages[zh-Hant]: working -> native",
+            ),
+        ] {
+            let plan = expect_plan(&state, &put_request(request), NOW);
+            assert!(plan.has_changes);
+            assert_eq!(plan.diff.len(), 1);
+            assert_eq!(plan.diff[0].fields, [line]);
+        }
+    }
+
+    #[test]
+    fn reapplying_later_changes_nothing() {
+        let request = put_request(sample_configuration(30, LanguageLevel::Working));
+        let state = state_after(&request);
+        let later = expect_plan(&state, &request, NOW + 90 * 86_400_000);
+        assert!(!later.has_changes && later.diff.is_empty());
+        // The existing spans also survive if the schedule is written along with another change.
+        let kept = later.changes.iter().any(|c| {
+            matches!(c, ConfigChange::PutSchedule(s) if Some(s) == state.schedules().get(&s.id))
+        });
+        assert!(kept);
+    }
+
+    #[test]
+    fn prune_requires_put() {
+        let state = state_after(&put_request(sample_configuration(
+            0,
+            LanguageLevel::Working,
+        )));
+        let mut request = ApplyConfigurationRequest {
+            prune: true,
+            ..Default::default()
+        };
+        let rejection = ApplyPlan::from_request(&state, &request, NOW)
+            .err()
+            .expect("rejected");
+        assert!(rejection.message().starts_with("prune: "), "{rejection}");
+        let mut stays = sample_configuration(0, LanguageLevel::Working);
+        stays.agents.clear();
+        request.put = Some(stays);
+        let plan = expect_plan(&state, &request, NOW);
+        assert_eq!(plan.diff.len(), 1);
+        assert_eq!(
+            plan.changes.last(),
+            Some(&ConfigChange::RemoveAgent("anna".into()))
+        );
+    }
+
+    #[test]
+    fn detects_retries_and_rejects_reused_request_ids() {
+        let request = put_request(sample_configuration(3, LanguageLevel::Working));
+        let state = state_after(&request);
+        let done = state
+            .requests()
+            .find("operator:ops", "r")
+            .expect("remembered");
+        assert_eq!(done.index, 7);
+        assert!(state.requests().find("operator:other", "r").is_none());
+        let repeat = |request: &ApplyConfigurationRequest| {
+            done.check_repeat(&RequestKey::new("r", request).digest)
+        };
+        assert_eq!(repeat(&request), Ok(()));
+        // The same number of objects, with different content.
+        let other = repeat(&put_request(sample_configuration(
+            4,
+            LanguageLevel::Working,
+        )));
+        assert!(other.is_err_and(|e| e.to_string().contains("an id of its own")));
+    }
+
+    #[test]
+    fn rejects_a_plan_larger_than_a_log_entry() {
+        let schedule = Schedule {
+            id: "s".into(),
+            spans: (0..5_000)
+                .map(|i| UtcSpan::from_millis(i * 1_000_000_000, i * 1_000_000_000 + 900_000_000))
+                .collect(),
+            ..Default::default()
+        };
+        let request = put_request(Configuration {
+            schedules: vec![schedule],
+            ..Default::default()
+        });
+        let mut plan = expect_plan(&State::default(), &request, NOW);
+        plan.check_size().expect("one schedule fits");
+
+        // Planning this many schedules would take long.
+        let change = plan.changes.pop().expect("the schedule's change");
+        plan.changes.extend(vec![change; 200]);
+        let rejection = plan.check_size().expect_err("too large");
+        assert!(rejection.message().starts_with("put: "), "{rejection}");
+        assert!(rejection.message().contains("split"), "{rejection}");
+    }
+}

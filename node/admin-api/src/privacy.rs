@@ -1,0 +1,355 @@
+//! The privacy service: exports and erases the chats of a visitor.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use futures::future::try_join_all;
+use meridian_admission::registry::Registry;
+use meridian_admission::request::{audit_actor, origin_of, principal_of};
+use meridian_base::address::normalize_address;
+use meridian_base::credentials::AccessRole;
+use meridian_base::identity::{join_contact_id, key_namespace, widget_namespace};
+use meridian_base::status::{invalid, not_found};
+use meridian_base::unboxing::{UnboxingStream, unbox_stream};
+use meridian_core::command::Command;
+use meridian_core::ids::ChatId;
+use meridian_core::limits::{AUDIT_BYTES_MAX, CHAT_ID_BYTES_MAX};
+use meridian_core::model::conversation::{EntryList, Person};
+use meridian_core::model::retention::{BACKUP_DAYS, ERASED_CHATS_MAX, LOG_DAYS, days_to_ms};
+use meridian_engine::context::NodeContext;
+use meridian_engine::convert::contact::contact_to_api;
+use meridian_engine::convert::entry_view::entry_to_api;
+use meridian_engine::convert::quality::answer_to_api;
+use meridian_engine::convert::view;
+use meridian_engine::driver::{Driver, WriteOrigin};
+use meridian_integrations::Features;
+use meridian_integrations::attachments::AttachmentStore;
+use meridian_proto::livechat::v1::privacy_service_server::{PrivacyService, PrivacyServiceServer};
+use meridian_proto::livechat::v1::*;
+use meridian_proto::time::to_timestamp;
+use meridian_runtime::spawn_task;
+use tokio::sync::mpsc;
+use tonic::{Request, Response, Status};
+
+/// Entries in one part of an export. The longest ones still fit into a gRPC message.
+const PART_ENTRIES: u32 = 100;
+const ERASED_PAGE_CHATS: usize = 10_000;
+/// Chat ids that fit into one audit record of an export.
+const AUDITED_CHATS_MAX: usize = AUDIT_BYTES_MAX / CHAT_ID_BYTES_MAX - 1;
+
+type ExportSender = mpsc::Sender<Box<Result<ExportedChat, Status>>>;
+
+/// Selected chats, each with its contact id.
+type ChatSelection = BTreeMap<ChatId, String>;
+
+/// The addresses by which a chat is selected.
+#[derive(Clone, Copy, PartialEq)]
+enum AddressMatch {
+    /// Only its present one. The owner of a mistyped address must not get the chat in an export.
+    Present,
+    /// Also its former ones, and those of its transcripts.
+    Any,
+}
+
+/// Serves `PrivacyService`.
+pub(super) fn install(context: &NodeContext, features: &Features, registry: &mut Registry) {
+    let handler = PrivacyHandler {
+        driver: context.driver.clone(),
+        attachments: features.attachments.clone(),
+    };
+    registry.add_service(PrivacyServiceServer::new(handler));
+}
+
+/// Implements `PrivacyService` for operators.
+#[derive(Clone)]
+pub struct PrivacyHandler {
+    driver: Arc<Driver>,
+    attachments: Option<Arc<AttachmentStore>>,
+}
+
+impl PrivacyHandler {
+    /// Returns the chats that one of the three fields selects. An erased chat selects nothing.
+    async fn select_chats(
+        &self,
+        visitor: &str,
+        email: &str,
+        chat: &str,
+        matching: AddressMatch,
+    ) -> Result<ChatSelection, Status> {
+        let given = [visitor, email, chat].into_iter().filter(|f| !f.is_empty());
+        if given.count() != 1 {
+            let problem = "give exactly one of visitor_id, email and chat_id";
+            return Err(invalid("visitor_id", problem));
+        }
+
+        self.driver.wait_linearizable().await?;
+        if !email.is_empty() {
+            return self.select_by_address(email, matching).await;
+        }
+        if !visitor.is_empty() {
+            let chats = self.select_by_contact(visitor).await?;
+            if chats.is_empty() {
+                self.check_namespaces(visitor).await?;
+            }
+            return Ok(chats);
+        }
+
+        let id = ChatId::from(chat);
+        match self.driver.history().find_chat(&id).await? {
+            Some(found) => Ok([(id, found.visitor.clone())].into()),
+            None if self.driver.history().is_erased(&id).await? => Ok(ChatSelection::new()),
+            None => Err(not_found("chat_id", "chat", chat)),
+        }
+    }
+
+    /// Deletes the records of the emails from an address that reached no chat.
+    async fn erase_ignored_emails(&self, email: &str) -> Result<(), Status> {
+        let address = normalize_address(email);
+        let mut records = self.driver.state().ignored_emails().clone();
+        records.retain(|_, record| !address.is_empty() && record.from == address);
+
+        let commands = records
+            .into_keys()
+            .map(|id| Command::SetIgnoredEmail { id, email: None });
+        try_join_all(commands.map(|command| self.driver.write_as_node(command))).await?;
+        Ok(())
+    }
+
+    async fn select_by_contact(&self, contact: &str) -> Result<ChatSelection, Status> {
+        // The state comes first, because chats move from there to the history.
+        let mut ids: Vec<ChatId> = {
+            let state = self.driver.state();
+            let own = state.chats_of_contact(contact);
+            // A block names the contact, and may outlive its chat.
+            let blocks = state.blocks().iter();
+            let blocks = blocks.filter(|(_, block)| block.target.visitor == contact);
+            let ids = own.map(|chat| &chat.id).chain(blocks.map(|(id, _)| id));
+            ids.cloned().collect()
+        };
+        ids.extend(self.driver.history().list_closed_chats(contact).await?);
+
+        Ok(ids.into_iter().map(|id| (id, contact.to_owned())).collect())
+    }
+
+    /// Selects the chats with an address. Only a verified one leads to its contact's other chats,
+    /// because anybody can type any address.
+    async fn select_by_address(
+        &self,
+        email: &str,
+        matching: AddressMatch,
+    ) -> Result<ChatSelection, Status> {
+        let address = normalize_address(email);
+        if !address.contains('@') {
+            let problem = "is not valid; give one address, such as ana@example.com";
+            return Err(invalid("email", problem));
+        }
+
+        let has_address = |email: &str| !email.is_empty() && normalize_address(email) == address;
+        let mut ids: BTreeSet<ChatId> = {
+            let state = self.driver.state();
+            let chats = state.chats().values();
+            let own =
+                chats.filter(|c| c.assist.is_none() && c.list_addresses().any(|a| has_address(a)));
+            own.map(|chat| chat.id.clone()).collect()
+        };
+        let history = self.driver.history();
+        ids.extend(history.list_chats_by_address(&address).await?);
+
+        let mut selection = ChatSelection::new();
+        let mut verified = BTreeSet::new();
+        for id in ids {
+            let Some(chat) = history.find_chat(&id).await? else {
+                continue;
+            };
+
+            let is_present = has_address(&chat.details.email);
+            if is_present && chat.details.email_verified && !chat.visitor.is_empty() {
+                verified.insert(chat.visitor.clone());
+            }
+            if is_present || matching == AddressMatch::Any {
+                selection.insert(id, chat.visitor.clone());
+            }
+        }
+        for contact in verified {
+            selection.extend(self.select_by_contact(&contact).await?);
+        }
+        Ok(selection)
+    }
+
+    /// Rejects an id that lacks its namespace. It never guesses, because two websites may give one
+    /// id to two people.
+    async fn check_namespaces(&self, id: &str) -> Result<(), Status> {
+        let namespaces: BTreeSet<String> = {
+            let state = self.driver.state();
+            let keys = state.keyring().api_keys().values();
+            let keys = keys.filter(|key| key.role == AccessRole::Visitor.as_str());
+            let widgets = state.workspace().widgets.iter().map(widget_namespace);
+            widgets.chain(keys.map(key_namespace)).collect()
+        };
+
+        let mut known = Vec::new();
+        for namespace in namespaces {
+            let contact = join_contact_id(&namespace, id);
+            if !self.select_by_contact(&contact).await?.is_empty() {
+                known.push(contact);
+            }
+        }
+        if known.is_empty() {
+            return Ok(());
+        }
+
+        let problem = format!("lacks its namespace; give {}", known.join(" or "));
+        Err(invalid("visitor_id", &problem))
+    }
+
+    async fn write_audited(
+        &self,
+        actor: &str,
+        origin: &WriteOrigin,
+        command: Command,
+    ) -> Result<(), Status> {
+        let id = self.driver.new_id().into();
+        self.driver
+            .write(id, actor.to_owned(), origin.clone(), command)
+            .await?;
+        Ok(())
+    }
+
+    /// Sends the parts of `chats` until the client disconnects.
+    async fn send_chats(&self, chats: Vec<ChatId>, send: &ExportSender) -> Result<(), Status> {
+        let send_part = async |part| {
+            send.send(Box::new(Ok(part)))
+                .await
+                .map_err(|_| Status::cancelled("the client has disconnected"))
+        };
+        let reader = Person::Supervisor(String::new());
+        for id in chats {
+            let Some(chat) = self.driver.history().find_chat(&id).await? else {
+                continue;
+            };
+            let events = chat.events.iter().map(|event| ChatEvent {
+                candidates: Vec::new(),
+                ..view::event_to_api(event)
+            });
+            let head = ExportedChat {
+                chat: Some(view::chat_to_api(&self.driver.state(), &chat)),
+                contact: Some(contact_to_api(&chat)),
+                rating: chat.rating,
+                comment: chat.comment.clone(),
+                survey_answer: answer_to_api(&chat),
+                events: events.collect(),
+                ..Default::default()
+            };
+            send_part(head).await?;
+            for list in [EntryList::Public, EntryList::Internal] {
+                let newest = chat.conversation.newest_number(list);
+                for first in (1..=newest).step_by(PART_ENTRIES as usize) {
+                    let numbers = first..=newest.min(first + PART_ENTRIES - 1);
+                    let history = self.driver.history();
+                    let entries = history.read_entries(&id, list, numbers).await?;
+                    let entries = entries
+                        .into_iter()
+                        .map(|entry| entry_to_api(entry, &reader))
+                        .collect();
+                    let mut part = ExportedChat::default();
+                    match list {
+                        EntryList::Public => part.messages = entries,
+                        EntryList::Internal => part.notes = entries,
+                    }
+                    send_part(part).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl PrivacyService for PrivacyHandler {
+    type ExportVisitorStream = UnboxingStream<Result<ExportedChat, Status>>;
+
+    async fn export_visitor(
+        &self,
+        request: Request<ExportVisitorRequest>,
+    ) -> Result<Response<Self::ExportVisitorStream>, Status> {
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
+        let request = request.into_inner();
+        let actor = audit_actor(&principal, request.actor)?;
+        let selection = self
+            .select_chats(
+                &request.visitor_id,
+                &request.email,
+                &request.chat_id,
+                AddressMatch::Present,
+            )
+            .await?;
+        let chats: Vec<ChatId> = selection.into_keys().collect();
+        for some in chats.chunks(AUDITED_CHATS_MAX) {
+            let ids: Vec<&str> = some.iter().map(ChatId::as_str).collect();
+            let what = format!("exported chat {}", ids.join(", "));
+            self.write_audited(&actor, &origin, Command::Record { what })
+                .await?;
+        }
+        let (send, receive) = mpsc::channel(1);
+        let handler = self.clone();
+        spawn_task(async move {
+            if let Err(error) = handler.send_chats(chats, &send).await {
+                // The client may have disconnected.
+                let _ = send.send(Box::new(Err(error))).await;
+            }
+        });
+        Ok(Response::new(unbox_stream(receive)))
+    }
+
+    async fn erase_visitor(
+        &self,
+        request: Request<EraseVisitorRequest>,
+    ) -> Result<Response<EraseVisitorResponse>, Status> {
+        let (origin, principal) = (origin_of(&request), principal_of(&request));
+        let request = request.into_inner();
+        let actor = audit_actor(&principal, request.actor)?;
+        let selection = self
+            .select_chats(
+                &request.visitor_id,
+                &request.email,
+                &request.chat_id,
+                AddressMatch::Any,
+            )
+            .await?;
+        let chats: Vec<ChatId> = selection.keys().cloned().collect();
+        for some in chats.chunks(ERASED_CHATS_MAX) {
+            let visitors: BTreeSet<_> = some.iter().map(|id| selection[id].clone()).collect();
+            let command = Command::EraseChats {
+                chats: some.to_vec(),
+                visitors: visitors.into_iter().collect(),
+            };
+            self.write_audited(&actor, &origin, command).await?;
+        }
+        self.erase_ignored_emails(&request.email).await?;
+        // The attachments must not wait for the next sweep.
+        if let Some(store) = &self.attachments {
+            for chat in &chats {
+                store.sweep_chat(chat).await;
+            }
+        }
+
+        let nodes_clean_ms = self.driver.now() + days_to_ms(LOG_DAYS);
+        Ok(Response::new(EraseVisitorResponse {
+            chat_ids: chats.into_iter().map(String::from).collect(),
+            nodes_clean_at: to_timestamp(nodes_clean_ms),
+            // Until the nodes are clean, a backup of an earlier state can still copy the data.
+            backups_clean_at: to_timestamp(nodes_clean_ms + days_to_ms(BACKUP_DAYS)),
+        }))
+    }
+
+    async fn list_erased_chats(
+        &self,
+        request: Request<ListErasedChatsRequest>,
+    ) -> Result<Response<ListErasedChatsResponse>, Status> {
+        let after = ChatId::from(request.into_inner().after_chat_id);
+        let history = self.driver.history();
+        let ids = history.list_erased_chats(&after, ERASED_PAGE_CHATS).await?;
+        Ok(Response::new(ListErasedChatsResponse {
+            chat_ids: ids.into_iter().map(String::from).collect(),
+        }))
+    }
+}

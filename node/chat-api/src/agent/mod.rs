@@ -1,0 +1,541 @@
+//! The agent service. Each stream is one session.
+//!
+//! A bidirectional stream carries both actions and events. With a server stream, the client sends
+//! actions as separate unary calls.
+
+mod sent_state;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt as _, TryStreamExt as _};
+use meridian_admission::access::Principal;
+use meridian_admission::registry::Registry;
+use meridian_admission::request::{origin_of, principal_of, request_key};
+use meridian_base::identity::format_actor;
+use meridian_base::status::{invalid, stream_ended};
+use meridian_base::telemetry;
+use meridian_base::unboxing::{UnboxingStream, unbox_stream};
+use meridian_core::command::Command;
+use meridian_core::ids::*;
+use meridian_core::limits::GRACE_MS;
+use meridian_core::model::Presence;
+use meridian_core::model::effect::Answer;
+use meridian_engine::actions::{action_to_command, execute_action};
+use meridian_engine::context::NodeContext;
+use meridian_engine::convert::command::RequestKey;
+use meridian_engine::convert::time_fields::read_duration;
+use meridian_engine::convert::view;
+use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
+use meridian_engine::overload::CallSource;
+use meridian_engine::subscriptions::ChangeSignal;
+use meridian_proto::livechat::v1::agent_action::Action;
+use meridian_proto::livechat::v1::agent_service_server::{AgentService, AgentServiceServer};
+use meridian_proto::livechat::v1::server_message::Event;
+use meridian_proto::livechat::v1::*;
+use meridian_runtime::spawn_task;
+use tokio::sync::{mpsc, oneshot};
+use tonic::{Request, Response, Status, Streaming};
+use tonic_types::StatusExt as _;
+use tracing::{Instrument as _, Span};
+
+use self::sent_state::SentState;
+use crate::drain::DrainTimer;
+
+/// Default grace period of a session, in ms.
+const DEFAULT_GRACE_MS: u32 = 15_000;
+/// Maximum wait for the hello on a new stream.
+const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
+/// Number of messages buffered for a slow client before the stream blocks.
+const CHANNEL_CAPACITY: usize = 64;
+
+/// Serves `AgentService`.
+pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
+    let handler = AgentHandler {
+        driver: context.driver.clone(),
+    };
+    registry.add_service(AgentServiceServer::new(handler));
+}
+
+/// Implements `AgentService`.
+pub struct AgentHandler {
+    driver: Arc<Driver>,
+}
+
+type ServerMessageSender = mpsc::Sender<Box<Result<ServerMessage, Status>>>;
+type ServerMessageStream = UnboxingStream<Result<ServerMessage, Status>>;
+type AgentActionStream = BoxStream<'static, Result<AgentAction, Status>>;
+type SessionCommand = (RequestKey, Command);
+
+impl AgentService for AgentHandler {
+    type WorkStream = ServerMessageStream;
+    type SubscribeStream = ServerMessageStream;
+
+    async fn work(
+        &self,
+        request: Request<Streaming<AgentAction>>,
+    ) -> Result<Response<ServerMessageStream>, Status> {
+        let origin = origin_of(&request);
+        let principal = principal_of(&request);
+        let mut messages = request.into_inner();
+
+        let first = tokio::time::timeout(HELLO_TIMEOUT, messages.message())
+            .await
+            .map_err(|_| invalid("hello", "timed out; send it as soon as the stream opens"))??
+            .ok_or_else(|| invalid("hello", "the stream ended before the first message"))?;
+        let id = request_key(&first.request_id, &first)?;
+        let Some(Action::Hello(hello)) = first.action else {
+            return Err(invalid("action", "the first message must be hello"));
+        };
+
+        self.start_session(&principal, origin, id, hello, messages.boxed())
+            .await
+    }
+
+    async fn subscribe(
+        &self,
+        request: Request<Hello>,
+    ) -> Result<Response<ServerMessageStream>, Status> {
+        let origin = origin_of(&request);
+        let principal = principal_of(&request);
+
+        let id = self.driver.new_id().into();
+        let silent = stream::pending().boxed();
+        self.start_session(&principal, origin, id, request.into_inner(), silent)
+            .await
+    }
+
+    async fn perform_action(
+        &self,
+        request: Request<PerformActionRequest>,
+    ) -> Result<Response<ActionReply>, Status> {
+        let origin = origin_of(&request);
+        let principal = principal_of(&request);
+        let request = request.into_inner();
+        principal.check_agent(&request.agent_id)?;
+
+        let agent = AgentId::from(request.agent_id);
+        let epoch = request.epoch;
+        let message = request
+            .message
+            .ok_or_else(|| invalid("message", "is missing; give the action to perform"))?;
+        let id = request_key(&message.request_id, &message)?;
+        let command = action_to_command(agent.clone(), epoch, message.action)?;
+
+        let index =
+            execute_action(&self.driver, &agent, epoch, id.clone(), origin, command).await?;
+        Ok(Response::new(success_reply(id.id, index)))
+    }
+}
+
+impl AgentHandler {
+    /// Starts a session that reads `messages`, and returns its event stream.
+    async fn start_session(
+        &self,
+        principal: &Principal,
+        origin: WriteOrigin,
+        id: RequestKey,
+        hello: Hello,
+        messages: AgentActionStream,
+    ) -> Result<Response<ServerMessageStream>, Status> {
+        if !self.driver.lifecycle().is_ready() {
+            return Err(WriteError::Starting.into());
+        }
+        if self.driver.drain_deadline().borrow().is_some() {
+            return Err(WriteError::Drained.into());
+        }
+        principal.check_agent(&hello.agent_id)?;
+        let grace_ms = read_duration("grace_period", hello.grace_period, GRACE_MS)?;
+
+        let (out, receive) = mpsc::channel(CHANNEL_CAPACITY);
+        let (opened, answer) = oneshot::channel();
+        // Use a separate task, so that a disconnect during opening cannot leave a session without a
+        // stream.
+        spawn_task(run_session(
+            self.driver.clone(),
+            PendingSession {
+                id,
+                hello,
+                grace_ms: grace_ms.unwrap_or(DEFAULT_GRACE_MS),
+                origin,
+                messages,
+                out,
+                opened,
+            },
+        ));
+
+        answer
+            .await
+            .map_err(|_| Status::internal("the session's task ended early"))??;
+        Ok(Response::new(unbox_stream(receive)))
+    }
+}
+
+/// The request and channels of a session that is not open yet.
+struct PendingSession {
+    id: RequestKey,
+    hello: Hello,
+    grace_ms: u32,
+    origin: WriteOrigin,
+    messages: AgentActionStream,
+    out: ServerMessageSender,
+    opened: oneshot::Sender<Result<(), Status>>,
+}
+
+/// Opens a session and runs it until it ends.
+async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
+    let Hello {
+        agent_id,
+        resume_epoch,
+        ..
+    } = opening.hello;
+    let agent = AgentId::from(agent_id);
+    let wake = driver.subscriptions().subscribe_agent(agent.clone());
+    let placeholder = driver.sessions().register_opening(agent.clone());
+
+    let command = Command::OpenSession {
+        agent: agent.clone(),
+        node: driver.node_id(),
+        resume: resume_epoch,
+        grace_ms: opening.grace_ms,
+    };
+    let actor = format_actor("agent", agent.as_str());
+    let origin = opening.origin;
+    let source = origin.source;
+    let written = driver.write(opening.id, actor, origin, command).await;
+
+    let epoch = match written.map(|w| w.answer) {
+        Ok(Answer::Session { epoch }) => epoch,
+        Ok(_) => {
+            let fault = Status::internal("a session was opened without an epoch");
+            return drop(opening.opened.send(Err(fault)));
+        }
+        // The write may still commit. That session has no stream, so it is later marked lost.
+        Err(e) => return drop(opening.opened.send(Err(e.into()))),
+    };
+
+    let registration = driver.sessions().register(agent.clone(), epoch);
+    drop(placeholder);
+    // If the client has disconnected, the session finds its stream closed.
+    let _ = opening.opened.send(Ok(()));
+
+    let session = StreamSession {
+        driver,
+        agent,
+        epoch,
+        source,
+        out: opening.out,
+        wake,
+        sent: SentState::default(),
+        signing_off: false,
+        in_flight: 0,
+    };
+    session.run(opening.messages).await;
+    drop(registration);
+}
+
+/// The server side of an agent's stream.
+struct StreamSession {
+    driver: Arc<Driver>,
+    agent: AgentId,
+    epoch: Epoch,
+    source: Option<CallSource>,
+    out: ServerMessageSender,
+    wake: ChangeSignal,
+    sent: SentState,
+    /// True if the agent is signing off, so the session's end needs no separate event.
+    signing_off: bool,
+    /// Number of actions that await a reply.
+    in_flight: usize,
+}
+
+/// The result of comparing the state with a session.
+enum SessionUpdate {
+    /// The session continues after these events.
+    Events(Vec<Event>),
+    /// The stream ends with this item. Boxed to keep every session's future small.
+    Last(Box<Result<ServerMessage, Status>>),
+}
+
+impl SessionUpdate {
+    fn last_event(event: Event) -> Self {
+        Self::Last(Box::new(Ok(ServerMessage { event: Some(event) })))
+    }
+}
+
+/// The reason that a session ended.
+enum StreamSessionEnd {
+    /// The stream broke, which starts the grace period.
+    Lost,
+    /// Signed off, fenced by a newer session, or lost already: nothing to report.
+    Over,
+}
+
+impl StreamSession {
+    async fn run(mut self, mut messages: AgentActionStream) {
+        let (done, mut replies) = mpsc::channel(CHANNEL_CAPACITY);
+        let (commands, pending) = mpsc::channel(CHANNEL_CAPACITY);
+        // Execute in order, so that a client can pipeline "accept" and "end".
+        spawn_task(execute_commands(
+            self.driver.clone(),
+            self.agent.clone(),
+            self.epoch,
+            self.source,
+            pending,
+            done,
+        ));
+
+        let mut end = if self.send_welcome().await {
+            None
+        } else {
+            Some(StreamSessionEnd::Lost)
+        };
+        let mut drain = DrainTimer::new(&self.driver);
+
+        while end.is_none() {
+            let busy = self.in_flight > 0 || self.sent.has_offers();
+            // Read the next message only when its command can be queued, and send replies first.
+            // This applies backpressure without deadlock.
+            let next = async {
+                let permit = commands.reserve().await;
+                (permit, messages.try_next().await)
+            };
+            tokio::select! {
+                biased;
+                () = self.out.closed() => end = Some(StreamSessionEnd::Lost),
+                () = self.driver.lifecycle().stopped() => end = self.redirect_client("the node is stopping").await,
+                () = self.driver.lifecycle().wait_not_ready() => {
+                    end = self.redirect_client("the node is isolated or lagging").await;
+                }
+                Some(reply) = replies.recv() => end = match reply {
+                    Some(reply) => {
+                        self.in_flight -= 1;
+                        self.send_event(Event::Reply(*reply)).await
+                    }
+                    None => Some(StreamSessionEnd::Over),
+                },
+                () = drain.wait_due(&self.driver, busy) => {
+                    self.redirect_client("the node is drained").await;
+                    // Do not mark the session lost, so the client can resume it elsewhere without
+                    // interruption. If it does not, the check for sessions without a stream finds
+                    // it.
+                    end = Some(StreamSessionEnd::Over);
+                }
+                () = self.wake.notified() => end = self.send_updates().await,
+                (permit, message) = next => end = match (permit, message) {
+                    (Ok(permit), Ok(Some(message))) => self.enqueue_action(message, permit).await,
+                    (Err(_), _) => Some(StreamSessionEnd::Over),
+                    // Closed without a sign-off.
+                    (_, Ok(None)) => Some(StreamSessionEnd::Lost),
+                    (_, Err(why)) => {
+                        // The stream broke or a message was rejected. Send the error in case the
+                        // client still reads.
+                        let _ = self.out.try_send(Box::new(Err(why)));
+                        Some(StreamSessionEnd::Lost)
+                    }
+                },
+            }
+        }
+
+        if let Some(StreamSessionEnd::Lost) = end {
+            self.mark_lost().await;
+        }
+    }
+
+    /// Starts the session's grace period.
+    async fn mark_lost(&mut self) {
+        let lose = Command::LoseSession {
+            agent: self.agent.clone(),
+            epoch: self.epoch,
+        };
+
+        // This is correctly rejected if a newer session has taken over. It also fails without a
+        // leader; the check for sessions without a stream then retries.
+        if let Err(e) = self.driver.write_as_node(lose).await {
+            tracing::debug!(agent = %self.agent, epoch = self.epoch, error = %e, "failed to record a lost session");
+        }
+    }
+
+    /// Ends the stream and asks the client to resume the session on another node.
+    async fn redirect_client(&mut self, why: &str) -> Option<StreamSessionEnd> {
+        let gone = stream_ended(&format!("{why}; resume the session on another node"));
+        let _ = self.out.send(Box::new(Err(gone))).await;
+        Some(StreamSessionEnd::Lost)
+    }
+
+    async fn send_event(&mut self, event: Event) -> Option<StreamSessionEnd> {
+        let message = ServerMessage { event: Some(event) };
+        let sent = self.out.send(Box::new(Ok(message))).await;
+        sent.is_err().then_some(StreamSessionEnd::Lost)
+    }
+
+    /// Sends the session's state and its offers. Returns false if the session has ended.
+    async fn send_welcome(&mut self) -> bool {
+        let welcome = self
+            .sent
+            .build_welcome(&self.driver.state(), &self.agent, self.epoch);
+
+        self.send_event(Event::Welcome(welcome)).await.is_none()
+            && self.send_updates().await.is_none()
+    }
+
+    /// Sends the client everything that changed since the last update.
+    async fn send_updates(&mut self) -> Option<StreamSessionEnd> {
+        let events = match self.compare_state() {
+            SessionUpdate::Events(events) => events,
+            SessionUpdate::Last(last) => {
+                let _ = self.out.send(last).await;
+                return Some(StreamSessionEnd::Over);
+            }
+        };
+
+        for event in events {
+            let span = self.offer_span(&event);
+            if let Some(end) = self.send_event(event).instrument(span).await {
+                return Some(end);
+            }
+        }
+        None
+    }
+
+    /// Returns the changes since the last update, or the reason that the session is over.
+    fn compare_state(&mut self) -> SessionUpdate {
+        let state = self.driver.state();
+        let Some(agent) = state.agents().get(&self.agent) else {
+            return SessionUpdate::last_event(Event::Fenced(Fenced { epoch: 0 }));
+        };
+        if agent.epoch != self.epoch {
+            return SessionUpdate::last_event(Event::Fenced(Fenced { epoch: agent.epoch }));
+        }
+
+        let current = view::agent_state_to_api(&state, agent);
+        match agent.presence {
+            // The reply already reports the sign-off.
+            Presence::Disconnected | Presence::Offline if self.signing_off => {
+                SessionUpdate::Events(Vec::new())
+            }
+            // Signed off by a unary call, or not resumed within the grace period.
+            Presence::Offline => SessionUpdate::last_event(Event::State(current)),
+            // The cluster declared this node lost. The session can resume within its grace period.
+            Presence::Disconnected => {
+                let gone = stream_ended("the session was lost for a while; resume it");
+                SessionUpdate::Last(Box::new(Err(gone)))
+            }
+            _ => SessionUpdate::Events(self.sent.build_updates(&state, &self.agent, current)),
+        }
+    }
+
+    /// Returns a span for an offer in its chat's trace. The agent's response continues that trace.
+    fn offer_span(&self, event: &Event) -> Span {
+        let Event::Offer(Offer {
+            chat: Some(chat),
+            assignment,
+            ..
+        }) = event
+        else {
+            return Span::none();
+        };
+
+        let id = chat.chat_id.as_str();
+        let span = tracing::info_span!("offer", chat = id, agent = %self.agent, assignment);
+
+        let traces = self.driver.subscriptions().traces();
+        let id = ChatId::from(id);
+        telemetry::set_parent(&span, &traces.get(&id));
+        traces.record_span(&id, &span);
+        span
+    }
+
+    /// Validates a message and queues its command without blocking the stream. The reply follows
+    /// the commit.
+    async fn enqueue_action(
+        &mut self,
+        message: AgentAction,
+        permit: mpsc::Permit<'_, Box<SessionCommand>>,
+    ) -> Option<StreamSessionEnd> {
+        let parsed = request_key(&message.request_id, &message).and_then(|id| {
+            let command = action_to_command(self.agent.clone(), self.epoch, message.action)?;
+            Ok((id, command))
+        });
+
+        match parsed {
+            Ok((id, command)) => {
+                self.signing_off |= matches!(command, Command::CloseSession { .. });
+                self.in_flight += 1;
+                permit.send(Box::new((id, command)));
+                None
+            }
+            Err(status) => {
+                self.send_event(Event::Reply(error_reply(message.request_id, &status)))
+                    .await
+            }
+        }
+    }
+}
+
+/// Writes a session's commands in order and sends each reply. Sends `None` after a sign-off.
+async fn execute_commands(
+    driver: Arc<Driver>,
+    agent: AgentId,
+    epoch: Epoch,
+    source: Option<CallSource>,
+    mut pending: mpsc::Receiver<Box<SessionCommand>>,
+    done: mpsc::Sender<Option<Box<ActionReply>>>,
+) {
+    while let Some(queued) = pending.recv().await {
+        let (id, command) = *queued;
+        let is_sign_off = matches!(command, Command::CloseSession { .. });
+        let origin = WriteOrigin {
+            source,
+            ..WriteOrigin::default()
+        };
+        let result = execute_action(&driver, &agent, epoch, id.clone(), origin, command).await;
+
+        let is_over = is_sign_off && result.is_ok();
+        let reply = match result {
+            Ok(index) => success_reply(id.id, index),
+            Err(status) => error_reply(id.id, &status),
+        };
+
+        if done.send(Some(Box::new(reply))).await.is_err() {
+            return;
+        }
+        if is_over {
+            // The session may have ended already.
+            let _ = done.send(None).await;
+            return;
+        }
+    }
+}
+
+fn success_reply(request_id: String, log_index: u64) -> ActionReply {
+    ActionReply {
+        request_id,
+        log_index,
+        ..Default::default()
+    }
+}
+
+fn error_reply(request_id: String, status: &Status) -> ActionReply {
+    let details = status.get_error_details();
+    let field = details
+        .bad_request()
+        .and_then(|b| b.field_violations.first())
+        .map(|v| v.field.clone());
+    let reason = details.error_info().map(|i| i.reason.clone());
+    let retry = details.retry_info().and_then(|r| r.retry_delay);
+
+    ActionReply {
+        request_id,
+        code: status.code().into(),
+        message: status.message().to_owned(),
+        field: field.unwrap_or_default(),
+        log_index: 0,
+        reason: reason.unwrap_or_default(),
+        retry_delay: retry.and_then(|delay| delay.try_into().ok()),
+    }
+}
+
+#[cfg(test)]
+mod tests;

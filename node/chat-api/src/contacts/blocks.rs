@@ -1,0 +1,154 @@
+//! Sets, lists and ends the blocks of visitors.
+
+use std::sync::Arc;
+
+use meridian_admission::access::Principal;
+use meridian_admission::access::chats::ChatCaller;
+use meridian_admission::request::{audit_actor, origin_of, principal_of, request_key};
+use meridian_base::identity::format_actor;
+use meridian_base::status::not_found;
+use meridian_core::command::Command;
+use meridian_core::ids::ChatId;
+use meridian_core::limits::DAY_MS;
+use meridian_core::model::block::{BLOCK_MS, BlockTarget, NewBlock, VisitorBlock};
+use meridian_core::model::contact::is_anonymous;
+use meridian_core::model::conversation::Person;
+use meridian_core::state::State;
+use meridian_engine::convert::block::block_to_api;
+use meridian_engine::convert::time_fields::read_duration;
+use meridian_proto::livechat::v1 as api;
+use tonic::{Request, Status};
+
+use super::ContactHandler;
+
+/// A staff member who manages blocks.
+struct BlockCaller {
+    principal: Arc<Principal>,
+    chat_caller: ChatCaller,
+    /// The name in blocks and in the audit log.
+    actor: String,
+    /// The name in a queue's list of supervisors.
+    name: String,
+}
+
+impl BlockCaller {
+    fn identify(
+        principal: Arc<Principal>,
+        staff: Option<api::StaffMember>,
+    ) -> Result<Self, Status> {
+        let staff = staff.unwrap_or_default();
+        let actor = match staff.agent_id.as_str() {
+            "" => audit_actor(&principal, staff.actor.clone())?,
+            agent => format_actor("agent", agent),
+        };
+
+        Ok(Self {
+            name: principal.audit_name(staff.actor.clone()),
+            chat_caller: ChatCaller::identify(principal.clone(), Some(staff))?,
+            principal,
+            actor,
+        })
+    }
+
+    /// Returns true if the caller may see and end a block.
+    fn manages(&self, state: &State, block: &VisitorBlock) -> bool {
+        let queue = block.queue.as_str();
+        match self.chat_caller.participant.person {
+            Person::Agent(_) => block.by == self.actor && self.principal.covers_queue(queue),
+            _ => self.principal.supervises_queue(state, &self.name, queue),
+        }
+    }
+}
+
+impl ContactHandler {
+    pub(super) async fn add_block(
+        &self,
+        request: Request<api::BlockVisitorRequest>,
+    ) -> Result<api::BlockVisitorResponse, Status> {
+        let origin = origin_of(&request);
+        let principal = principal_of(&request);
+        let request = request.into_inner();
+        let key = request_key(&request.request_id, &request)?;
+        let caller = BlockCaller::identify(principal, request.staff)?;
+        let duration_ms = read_duration("duration", request.duration, BLOCK_MS)?;
+
+        // A lagging replica would miss a sign-in, and block the browser alone.
+        self.driver.wait_linearizable().await?;
+        let id = ChatId::from(request.chat_id);
+        let chat = caller
+            .chat_caller
+            .authorize_proposal(&self.driver, &id)
+            .await?;
+
+        let covers_address = is_anonymous(&chat.visitor) && !request.contact_only;
+        let participant = &caller.chat_caller.participant;
+        let new = NewBlock {
+            chat: id.clone(),
+            queue: chat.queue.clone(),
+            target: BlockTarget {
+                visitor: chat.visitor.clone(),
+                source: if covers_address { chat.visit.source } else { 0 },
+            },
+            agent: match &participant.person {
+                Person::Agent(agent) => Some((agent.clone(), participant.epoch)),
+                _ => None,
+            },
+            duration_ms: duration_ms.unwrap_or(DAY_MS),
+            reason: request.reason,
+        };
+        let command = Command::BlockVisitor(Box::new(new));
+        self.driver
+            .write(key, caller.actor, origin, command)
+            .await?;
+
+        let state = self.driver.state();
+        let block = state.blocks().get(&id);
+        Ok(api::BlockVisitorResponse {
+            block: block.map(|block| block_to_api(&id, block)),
+        })
+    }
+
+    pub(super) async fn remove_block(
+        &self,
+        request: Request<api::UnblockVisitorRequest>,
+    ) -> Result<api::UnblockVisitorResponse, Status> {
+        let origin = origin_of(&request);
+        let principal = principal_of(&request);
+        let request = request.into_inner();
+        let key = request_key(&request.request_id, &request)?;
+        let caller = BlockCaller::identify(principal, request.staff)?;
+        let chat = ChatId::from(request.chat_id);
+
+        self.driver.wait_linearizable().await?;
+        {
+            let state = self.driver.state();
+            let block = state.blocks().get(&chat);
+            let is_retry = state.requests().find(&caller.actor, &key.id).is_some();
+            if !is_retry && !block.is_some_and(|block| caller.manages(&state, block)) {
+                return Err(not_found("chat_id", "block", chat.as_str()));
+            }
+        }
+
+        let command = Command::UnblockVisitor { chat };
+        self.driver
+            .write(key, caller.actor, origin, command)
+            .await?;
+        Ok(api::UnblockVisitorResponse {})
+    }
+
+    pub(super) async fn read_blocks(
+        &self,
+        request: Request<api::ListBlocksRequest>,
+    ) -> Result<api::ListBlocksResponse, Status> {
+        let principal = principal_of(&request);
+        let caller = BlockCaller::identify(principal, request.into_inner().staff)?;
+
+        self.driver.wait_linearizable().await?;
+        let state = self.driver.state();
+        let blocks = state.blocks().iter().rev();
+        let managed = blocks.filter(|(_, block)| caller.manages(&state, block));
+        Ok(api::ListBlocksResponse {
+            blocks: managed.map(|(id, block)| block_to_api(id, block)).collect(),
+        })
+    }
+}

@@ -1,0 +1,221 @@
+//! The contact service: the staff reads, edits and blocks the contact of a chat.
+
+mod blocks;
+
+use std::sync::Arc;
+
+use meridian_admission::access::chats::{ChatCaller, authorize_staff_read};
+use meridian_admission::registry::Registry;
+use meridian_admission::request::{origin_of, principal_of, request_key};
+use meridian_base::identity::format_actor;
+use meridian_base::status::{not_found, reject_status};
+use meridian_core::command::Command;
+use meridian_core::ids::ChatId;
+use meridian_core::model::contact::{ContactChange, ContactDetails};
+use meridian_core::model::conversation::EntryList;
+use meridian_core::state::Chat;
+use meridian_engine::contacts::input::{TypedDetails, merge_change};
+use meridian_engine::contacts::{THREAD_CHATS_MAX, is_in_thread, list_chats};
+use meridian_engine::context::NodeContext;
+use meridian_engine::convert::api::parse_tag;
+use meridian_engine::convert::command::RequestKey;
+use meridian_engine::convert::contact::contact_to_api;
+use meridian_engine::driver::{Driver, WriteOrigin};
+use meridian_engine::prepare::prepare_command;
+use meridian_engine::rewrite::rewrite_closed_chat;
+use meridian_integrations::language::revise_language;
+use meridian_proto::livechat::v1::contact_service_server::{ContactService, ContactServiceServer};
+use meridian_proto::livechat::v1::*;
+use tonic::{Request, Response, Status};
+
+/// Serves `ContactService`.
+pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
+    let handler = ContactHandler {
+        driver: context.driver.clone(),
+    };
+    registry.add_service(ContactServiceServer::new(handler));
+}
+
+/// Implements `ContactService`.
+pub struct ContactHandler {
+    driver: Arc<Driver>,
+}
+
+impl ContactHandler {
+    /// Returns the chats whose copy an edit changes: the named one, the newest, and those that a
+    /// link may open. A new address is mailed their links, so the editor must be a reader of each.
+    async fn list_copies(
+        &self,
+        caller: &ChatCaller,
+        named: &Arc<Chat>,
+    ) -> Result<Vec<Arc<Chat>>, Status> {
+        let chats = list_chats(&self.driver, &named.visitor, THREAD_CHATS_MAX).await?;
+        let newest = chats.first().map(|chat| chat.id.clone());
+
+        let now = self.driver.now();
+        let state = self.driver.state();
+        let others = chats.into_iter().filter(|chat| {
+            chat.id != named.id
+                && (newest.as_ref() == Some(&chat.id) || is_in_thread(chat, now))
+                && caller.may_read(&state, chat, EntryList::Public)
+        });
+        Ok(others.chain([named.clone()]).collect())
+    }
+
+    /// Changes the record of one chat, in the state or in the history.
+    async fn edit_copy(
+        &self,
+        key: &RequestKey,
+        origin: &WriteOrigin,
+        id: &ChatId,
+        command: Command,
+    ) -> Result<(), Status> {
+        let prepared = prepare_command(self.driver.replica(), command.clone());
+        let Command::UpdateContact { change, .. } = prepared.command().clone() else {
+            return Err(Status::internal("preparing changed the command type"));
+        };
+        let edit = |copy: &mut Chat| {
+            let mut details = ContactDetails::clone(&copy.details);
+            merge_change(&change, &mut details, &mut copy.profile);
+            copy.replace_details(details);
+        };
+
+        if !rewrite_closed_chat(&self.driver, id, edit).await? {
+            let actor = format_actor("contact", id.as_str());
+            self.driver
+                .write(key.clone(), actor, origin.clone(), command)
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn load_contact(&self, caller: &ChatCaller, id: &ChatId) -> Result<Contact, Status> {
+        let chat = self.driver.history().find_chat(id).await?;
+        let chat = chat.ok_or_else(|| not_found("chat_id", "chat", id.as_str()))?;
+
+        let record = caller.find_readable_record(&self.driver, chat).await?;
+        Ok(contact_to_api(&record))
+    }
+}
+
+fn parse_change(request: UpdateContactRequest) -> Result<ContactChange, Status> {
+    let language = match request.language.as_deref() {
+        None | Some("") => request.language.clone(),
+        Some(text) => {
+            let tag = parse_tag("language", text).map_err(|r| reject_status(&r))?;
+            Some(tag.into())
+        }
+    };
+    let typed = TypedDetails {
+        name: request.name,
+        email: request.email,
+        phone: request.phone,
+    };
+
+    Ok(ContactChange {
+        language,
+        set_attributes: request.set_attributes,
+        remove_attributes: request.remove_attributes,
+        ..typed.parse("")?
+    })
+}
+
+/// Rejects a change that would give a contact too many attributes.
+fn check_change(change: &ContactChange, record: &Chat) -> Result<(), Status> {
+    let mut profile = record.profile.clone();
+    change.apply_to(&mut record.details.clone(), &mut profile);
+    profile.validate().map_err(|r| reject_status(&r))
+}
+
+impl ContactService for ContactHandler {
+    async fn get_contact(
+        &self,
+        request: Request<GetContactRequest>,
+    ) -> Result<Response<GetContactResponse>, Status> {
+        let principal = principal_of(&request);
+        let request = request.into_inner();
+        let (caller, chat) = authorize_staff_read(
+            &self.driver,
+            principal,
+            request.staff,
+            request.chat_id.into(),
+        )
+        .await?;
+
+        Ok(Response::new(GetContactResponse {
+            contact: Some(self.load_contact(&caller, &chat.id).await?),
+        }))
+    }
+
+    async fn update_contact(
+        &self,
+        request: Request<UpdateContactRequest>,
+    ) -> Result<Response<UpdateContactResponse>, Status> {
+        let origin = origin_of(&request);
+        let principal = principal_of(&request);
+        let request = request.into_inner();
+        let key = request_key(&request.request_id, &request)?;
+        let id = request.chat_id.as_str().into();
+        let (caller, chat) =
+            authorize_staff_read(&self.driver, principal, request.staff.clone(), id).await?;
+
+        let change = parse_change(request)?;
+        let build_command = |copy: &Chat| Command::UpdateContact {
+            chat: copy.id.clone(),
+            change: Box::new(change.clone()),
+            all_chats: false,
+        };
+        build_command(&chat)
+            .validate()
+            .map_err(|r| reject_status(&r))?;
+        let copies = self.list_copies(&caller, &chat).await?;
+        for copy in &copies {
+            check_change(&change, copy)?;
+        }
+
+        for copy in &copies {
+            // Erasure cannot reach the audit log, so the record omits the address.
+            if let Some(address) = change
+                .email
+                .as_ref()
+                .filter(|new| **new != copy.details.email)
+            {
+                let action = "changed the email address of";
+                let occasion = format!("{} {address}", key.id);
+                caller
+                    .audit_sharing(&self.driver, copy, action, &occasion)
+                    .await?;
+            }
+            self.edit_copy(&key, &origin, &copy.id, build_command(copy))
+                .await?;
+            if change.language.is_some() {
+                revise_language(&self.driver, &origin, &copy.id, "").await;
+            }
+        }
+
+        Ok(Response::new(UpdateContactResponse {
+            contact: Some(self.load_contact(&caller, &chat.id).await?),
+        }))
+    }
+
+    async fn block_visitor(
+        &self,
+        request: Request<BlockVisitorRequest>,
+    ) -> Result<Response<BlockVisitorResponse>, Status> {
+        self.add_block(request).await.map(Response::new)
+    }
+
+    async fn unblock_visitor(
+        &self,
+        request: Request<UnblockVisitorRequest>,
+    ) -> Result<Response<UnblockVisitorResponse>, Status> {
+        self.remove_block(request).await.map(Response::new)
+    }
+
+    async fn list_blocks(
+        &self,
+        request: Request<ListBlocksRequest>,
+    ) -> Result<Response<ListBlocksResponse>, Status> {
+        self.read_blocks(request).await.map(Response::new)
+    }
+}

@@ -1,0 +1,240 @@
+//! Compares a chat with a reader's position, and reads the difference.
+
+use std::time::Duration;
+
+use meridian_admission::access::chats::{ChatCaller, foreign_chat};
+use meridian_base::status::not_found;
+use meridian_core::ids::ChatId;
+use meridian_core::model::Phase;
+use meridian_core::model::conversation::{EntryList, Person};
+use meridian_core::state::{Chat, State};
+use meridian_engine::convert::channel::channel_activity_to_api;
+use meridian_engine::convert::entry_view::pictured_author_to_api;
+use meridian_engine::convert::outbox::answer_delivery_to_api;
+use meridian_engine::convert::view;
+use meridian_engine::driver::Driver;
+use meridian_engine::history::HistoryReader;
+use meridian_proto::livechat::v1::{
+    Author, ConversationActivity, ConversationCursor, EntryBatch, VisitorChat,
+};
+use tokio::time::Instant;
+use tonic::Status;
+
+use super::list::{PAGE_SIZE, PAGE_SIZE_MAX, PageStart, read_page};
+use crate::chat_stream::choose_poll_interval;
+
+/// Time after which an idle chat gets an update. Clients expect one within 15 s.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(14);
+/// Heartbeats wait for a tick of this period, in ms. They then share wake-ups and packets.
+const HEARTBEAT_TICK_MS: u64 = 100;
+
+/// Everything that one reader may know about a chat, except its entries.
+#[derive(Default, PartialEq)]
+struct ReaderView {
+    newest_message: u32,
+    /// `None` if the reader may not read notes.
+    newest_note: Option<u32>,
+    activity: ConversationActivity,
+    typing_notes: Vec<Author>,
+    /// `None` for the staff.
+    chat: Option<VisitorChat>,
+    closed: bool,
+}
+
+/// The parts of one update.
+pub(super) struct ChatDelta {
+    pub(super) messages: EntryBatch,
+    pub(super) notes: Option<EntryBatch>,
+    pub(super) activity: ConversationActivity,
+    pub(super) typing_notes: Vec<Author>,
+    /// The visitor's chat, if it changed.
+    pub(super) chat: Option<VisitorChat>,
+}
+
+/// Follows one chat for one reader.
+pub(super) struct ChatFollower {
+    pub(super) id: ChatId,
+    sent: ReaderView,
+    heartbeat_at: Instant,
+    /// The time by which the chat needs another comparison.
+    pub(super) due: Instant,
+    /// True after the last update.
+    pub(super) finished: bool,
+}
+
+impl ChatFollower {
+    pub(super) fn new(id: ChatId) -> Self {
+        let now = Instant::now();
+        Self {
+            id,
+            sent: ReaderView::default(),
+            heartbeat_at: now,
+            due: now,
+            finished: false,
+        }
+    }
+
+    /// Returns the next update and advances `cursor`. Returns `None` if the reader is up to date.
+    ///
+    /// # Errors
+    /// PERMISSION_DENIED if the reader lost access, or NOT_FOUND if the chat was erased.
+    pub(super) async fn read_delta(
+        &mut self,
+        driver: &Driver,
+        caller: &ChatCaller,
+        cursor: &mut ConversationCursor,
+    ) -> Result<Option<ChatDelta>, Status> {
+        let (mut view, expiry) = self.load_view(driver, caller).await?;
+        let (newest_message, newest_note) = (view.newest_message, view.newest_note);
+        let is_behind = |cursor: &ConversationCursor| {
+            cursor.after_number < newest_message || Some(cursor.after_note_number) < newest_note
+        };
+        let now = Instant::now();
+        let is_current = view == self.sent && !is_behind(cursor) && now < self.heartbeat_at;
+        if !is_current {
+            let past_tick_ms = driver.wall_clock().unsigned_abs() % HEARTBEAT_TICK_MS;
+            let to_tick = Duration::from_millis(HEARTBEAT_TICK_MS - past_tick_ms);
+            self.heartbeat_at = now + HEARTBEAT_INTERVAL + to_tick;
+        }
+        self.due = expiry.map_or(self.heartbeat_at, |at| at.min(self.heartbeat_at));
+        if is_current {
+            return Ok(None);
+        }
+
+        let reader = &caller.participant.person;
+        let messages = read_batch(
+            driver.history(),
+            (&self.id, EntryList::Public),
+            &mut cursor.after_number,
+            newest_message,
+            reader,
+        )
+        .await?;
+        let notes = match newest_note {
+            Some(newest) => Some(
+                read_batch(
+                    driver.history(),
+                    (&self.id, EntryList::Internal),
+                    &mut cursor.after_note_number,
+                    newest,
+                    reader,
+                )
+                .await?,
+            ),
+            None => None,
+        };
+        if is_behind(cursor) {
+            self.due = now;
+        }
+
+        self.finished = view.closed && !is_behind(cursor);
+        if view.closed && !self.finished {
+            // A client may stop reading once it sees the closed chat.
+            view.chat = None;
+        }
+        let delta = ChatDelta {
+            messages,
+            notes,
+            activity: view.activity.clone(),
+            typing_notes: view.typing_notes.clone(),
+            chat: view
+                .chat
+                .as_ref()
+                .filter(|_| view.chat != self.sent.chat)
+                .cloned(),
+        };
+        self.sent = view;
+        Ok(Some(delta))
+    }
+
+    async fn load_view(
+        &self,
+        driver: &Driver,
+        caller: &ChatCaller,
+    ) -> Result<(ReaderView, Option<Instant>), Status> {
+        {
+            let state = driver.state();
+            if let Some(chat) = state.chats().get(&self.id) {
+                return Self::build_view(driver, caller, &state, chat);
+            }
+        }
+        // Boxed to keep every stream's future small.
+        let closed = Box::pin(driver.history().find_chat(&self.id)).await?;
+        let chat = closed.ok_or_else(|| not_found("chat_id", "chat", self.id.as_str()))?;
+        Self::build_view(driver, caller, &driver.state(), &chat)
+    }
+
+    /// Returns the reader's view, and the time at which it may change without a signal.
+    fn build_view(
+        driver: &Driver,
+        caller: &ChatCaller,
+        state: &State,
+        chat: &Chat,
+    ) -> Result<(ReaderView, Option<Instant>), Status> {
+        let reads_notes = caller.may_read(state, chat, EntryList::Internal);
+        if !reads_notes && !caller.may_read(state, chat, EntryList::Public) {
+            return Err(foreign_chat());
+        }
+        let (reader, conversation) = (&caller.participant.person, &chat.conversation);
+        let is_visitor = *reader == Person::Visitor;
+        let shown = is_visitor.then(|| view::visitor_chat_to_api(state, chat));
+        let polled = shown.as_ref().filter(|_| chat.phase == Phase::Waiting);
+        let mut expiry = polled.map(|c| Instant::now() + choose_poll_interval(Some(c.position)));
+
+        let (mut typing, mut typing_notes) = (Vec::new(), Vec::new());
+        for (notice, until) in driver.subscriptions().typing().notices_of(&chat.id) {
+            let authors = match notice.list {
+                EntryList::Public => &mut typing,
+                EntryList::Internal if reads_notes => &mut typing_notes,
+                EntryList::Internal => continue,
+            };
+            if notice.by.person != *reader && notice.is_pending(state, chat) {
+                let author = state.author_of(&notice.by.person);
+                authors.push(pictured_author_to_api(state, author, reader));
+                expiry = Some(expiry.map_or(until, |at| at.min(until)));
+            }
+        }
+
+        let answer_delivery = (!is_visitor).then(|| answer_delivery_to_api(state, chat));
+        let view = ReaderView {
+            newest_message: conversation.public_count,
+            newest_note: reads_notes.then_some(conversation.internal_count),
+            activity: ConversationActivity {
+                visitor_read_number: conversation.visitor_read,
+                agent_read_number: conversation.agent_read,
+                typing,
+                answer_delivery: answer_delivery.unwrap_or_default().into(),
+                channel: channel_activity_to_api(state, chat).filter(|_| !is_visitor),
+            },
+            typing_notes,
+            chat: shown,
+            closed: chat.is_closed(),
+        };
+        Ok((view, expiry))
+    }
+}
+
+/// Reads the entries behind `after` and advances it. A reader that is far behind skips to the
+/// newest page.
+async fn read_batch(
+    history: &HistoryReader,
+    list: (&ChatId, EntryList),
+    after: &mut u32,
+    newest_number: u32,
+    reader: &Person,
+) -> Result<EntryBatch, Status> {
+    let behind = newest_number.saturating_sub(*after);
+    let skipped = if behind > PAGE_SIZE_MAX {
+        behind - PAGE_SIZE
+    } else {
+        0
+    };
+    let numbers = after.saturating_add(skipped + 1)..=newest_number;
+    let entries = read_page(history, list, numbers, PageStart::Oldest, reader).await?;
+    *after += skipped + entries.len() as u32;
+    Ok(EntryBatch {
+        entries,
+        newest_number,
+        skipped,
+    })
+}

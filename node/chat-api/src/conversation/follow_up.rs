@@ -1,0 +1,142 @@
+//! Lets the staff write to the visitor of a closed chat.
+
+use meridian_admission::access::chats::ChatCaller;
+use meridian_admission::request::{audit_actor, origin_of, principal_of, request_key};
+use meridian_base::identity::format_actor;
+use meridian_base::status::{conflict, invalid, reject_status};
+use meridian_core::command::{Command, FollowUp, NewChat};
+use meridian_core::model::conversation::{Person, VisitorProof};
+use meridian_core::model::effect::{Answer, Reject};
+use meridian_core::model::quality::{ChatFeedback, Feedback};
+use meridian_core::state::{Chat, State};
+use meridian_engine::contacts::{continue_chat, find_record};
+use meridian_engine::convert::channel::channel_activity_to_api;
+use meridian_engine::convert::command::RequestKey;
+use meridian_engine::driver::Driver;
+use meridian_engine::rewrite::record_feedback;
+use meridian_integrations::email::EMAIL_CHANNEL;
+use meridian_proto::livechat::v1::{FollowUpChatRequest, FollowUpChatResponse};
+use tonic::{Request, Status};
+
+/// Starts a linked chat with the caller's message. A dry run only checks that it could.
+pub(super) async fn follow_up_chat(
+    driver: &Driver,
+    request: Request<FollowUpChatRequest>,
+) -> Result<FollowUpChatResponse, Status> {
+    let origin = origin_of(&request);
+    let principal = principal_of(&request);
+    let request = request.into_inner();
+    let key = request_key(&request.request_id, &request)?;
+    let staff = request.staff.unwrap_or_default();
+    let name = principal.audit_name(staff.actor.clone());
+    let actor = match staff.agent_id.as_str() {
+        "" => audit_actor(&principal, staff.actor.clone())?,
+        agent => format_actor("agent", agent),
+    };
+
+    // The core rejects the chat if an erasure or a sign-out comes after this index.
+    driver.wait_linearizable().await?;
+    let view_index = driver.state().meta().index;
+    let caller = ChatCaller::identify(principal, Some(staff))?.allow_lookup();
+    let closed = caller
+        .authorize_original(driver, request.chat_id.into())
+        .await?;
+    check_previous_chat(&driver.state(), &closed)?;
+
+    let record = find_record(driver, closed.clone()).await?;
+    check_address(&closed, &record)?;
+
+    let mut follow_up = build_follow_up(driver, &caller, &closed, &record);
+    follow_up.new.visit.view_index = view_index;
+    follow_up.text = request.text.trim().to_owned();
+    let mut response = describe_delivery(&driver.state(), &follow_up, &record);
+    if request.dry_run {
+        let admitted = driver.state().admit_follow_up(&follow_up);
+        return admitted.map(|_| response).map_err(|r| reject_status(&r));
+    }
+
+    let command = Command::FollowUpChat(Box::new(follow_up));
+    let written = driver.write(key, actor.clone(), origin.clone(), command);
+    let Answer::Chat { chat, .. } = written.await?.answer else {
+        return Err(Status::internal("a chat was started without an id"));
+    };
+    response.chat_id = chat.to_string();
+
+    // An agent must not take their own low rating off the supervisors' list.
+    let is_supervisor = matches!(caller.participant.person, Person::Supervisor(_));
+    if closed.quality.is_low() && is_supervisor && !name.is_empty() {
+        let resolution = ChatFeedback {
+            chat: closed.id.clone(),
+            feedback: Feedback::Resolution(name),
+            evicted: None,
+        };
+        record_feedback(driver, RequestKey::default(), actor, origin, resolution).await?;
+    }
+    Ok(response)
+}
+
+/// Rejects an open or blocked chat. The core sees neither if the chat has no contact.
+fn check_previous_chat(state: &State, chat: &Chat) -> Result<(), Status> {
+    if !chat.is_closed() {
+        return Err(conflict(format!("chat '{}' is open; write there", chat.id)));
+    }
+    if state.blocks().contains_key(&chat.id) {
+        return Err(reject_status(&Reject::Blocked));
+    }
+    Ok(())
+}
+
+/// Rejects a chat whose contact has changed their address, because it may be another person's.
+fn check_address(closed: &Chat, record: &Chat) -> Result<(), Status> {
+    if record.is_closed() && record.details.email != closed.details.email {
+        let problem = "has an outdated email address; follow up the visitor's newest chat";
+        return Err(invalid("chat_id", problem));
+    }
+    Ok(())
+}
+
+/// Describes a follow-up without its text. `record` is the contact's newest chat.
+fn build_follow_up(driver: &Driver, caller: &ChatCaller, closed: &Chat, record: &Chat) -> FollowUp {
+    let mut new = NewChat {
+        queue: closed.queue.clone(),
+        lease_ms: closed.lease_ms,
+        last_agent: None,
+        ..continue_chat(driver.new_id().into(), closed, record)
+    };
+
+    // A sign-out does not mark a browser's old chats, but always its newest.
+    new.visit.signed_out |= record.visit.signed_out;
+    new.visit.source = 0;
+    new.visit.invitation.clear();
+    if closed.channel != EMAIL_CHANNEL {
+        new.visit.proof = VisitorProof::Other;
+    }
+
+    // The visitor's newest chat by messenger has the current reply window.
+    let link = closed.conversation.channel.as_deref();
+    let link = link.map(|own| record.conversation.channel.as_deref().unwrap_or(own));
+    FollowUp {
+        new,
+        by: caller.participant.clone(),
+        text: String::new(),
+        recipient: link.map(|link| link.recipient.clone()).unwrap_or_default(),
+        visitor_wrote_at: link.map_or(0, |link| link.visitor_wrote_at),
+    }
+}
+
+/// Lists the ways by which a follow-up reaches its visitor.
+fn describe_delivery(state: &State, follow_up: &FollowUp, record: &Chat) -> FollowUpChatResponse {
+    let new = &follow_up.new;
+    let mut response = FollowUpChatResponse::default();
+
+    if !follow_up.recipient.is_empty() {
+        response.channel = channel_activity_to_api(state, record);
+        return response;
+    }
+
+    response.in_widget = !new.visit.widget.is_empty() && !new.visit.signed_out;
+    if state.sends_email() {
+        response.email.clone_from(&new.details.email);
+    }
+    response
+}

@@ -1,0 +1,209 @@
+//! Appends and removes messages.
+
+use meridian_admission::access::chats::ChatCaller;
+use meridian_base::address::parse_recipient;
+use meridian_base::identity::format_actor;
+use meridian_base::metrics;
+use meridian_base::status::{invalid, not_found, rate_limited, reject_status};
+use meridian_core::command::Command;
+use meridian_core::ids::ChatId;
+use meridian_core::model::conversation::*;
+use meridian_core::model::effect::{Answer, Reject};
+use meridian_core::model::email::Envelope;
+use meridian_core::state::Chat;
+use meridian_engine::convert::command::RequestKey;
+use meridian_engine::driver::{Driver, WriteOrigin};
+use meridian_engine::grants::UploadScope;
+use meridian_integrations::email::EMAIL_CHANNEL;
+use meridian_mutants::{self as mutants, Mutant};
+use meridian_proto::livechat::v1::{OutgoingMessage, RemoveMessageRequest, SendMessagesRequest};
+use tonic::Status;
+
+use super::ConversationHandler;
+use super::list::{catch_up, read_newest_number};
+
+/// Number of a chat's newest entries whose addresses may get a copy.
+const COPY_ENTRIES_MAX: u32 = 200;
+
+impl ConversationHandler {
+    /// Appends the messages of a request that are not stored yet.
+    pub(super) async fn append_messages(
+        &self,
+        caller: ChatCaller,
+        origin: WriteOrigin,
+        request: SendMessagesRequest,
+    ) -> Result<SendReceipt, Status> {
+        let id = ChatId::from(request.chat_id);
+        let chat = caller.authorize_proposal(&self.driver, &id).await?;
+        let scope = UploadScope {
+            chat: &id,
+            person: &caller.participant.person,
+            list: EntryList::from_internal(request.internal),
+        };
+        self.check_copies(&chat, scope, &request.messages).await?;
+        let batch = MessageBatch {
+            chat: id.clone(),
+            by: caller.participant.clone(),
+            list: scope.list,
+            sender: request.sender_id,
+            first_sequence: request.first_sequence,
+            by_email: false,
+            messages: request
+                .messages
+                .into_iter()
+                .map(|message| build_content(&self.driver, scope, caller.proof(), message))
+                .collect::<Result<_, _>>()?,
+        };
+        let repeat = chat.conversation.find_repeat(&batch);
+        let is_late_note = scope.list == EntryList::Internal
+            && match scope.person {
+                Person::Agent(agent) => self.driver.state().may_annotate(&chat, agent),
+                Person::Visitor | Person::Supervisor(_) => false,
+            };
+        let closed = chat.is_closed() && !is_late_note;
+        // The core would have to copy a chat that is still shared.
+        drop(chat);
+        let count = batch.messages.len() as u32;
+        let translator = self.choose_translator(&batch);
+        let command = Command::SendMessages(batch);
+        command.validate().map_err(|r| reject_status(&r))?;
+        // Both facts are final, so even a lagging replica can answer without the log.
+        match repeat {
+            Some(receipt) if !mutants::is(Mutant::MessagesRepeat) => return Ok(receipt),
+            _ if closed => return Err(reject_status(&Reject::chat_closed(&id))),
+            _ => {}
+        }
+        let sender = (id.clone(), caller.participant.person.clone());
+        if let Err(delay) = self.rate_limit.take_tokens(sender, count) {
+            metrics::observe_rejection("message", "rate_limit");
+            return Err(rate_limited(
+                "too many messages; retry shortly (--messages-per-second)",
+                delay,
+            ));
+        }
+        let written = if let Some(translator) = translator {
+            Box::pin(self.write_translated(translator, origin, command)).await?
+        } else {
+            self.driver
+                .write(RequestKey::default(), String::new(), origin, command)
+                .await?
+        };
+        match written.answer {
+            Answer::Sent(receipt) => Ok(receipt),
+            _ => Err(Status::internal("messages were stored without a receipt")),
+        }
+    }
+
+    /// Rejects copies, unless the staff answers an email that names their addresses.
+    async fn check_copies(
+        &self,
+        chat: &Chat,
+        scope: UploadScope<'_>,
+        messages: &[OutgoingMessage],
+    ) -> Result<(), Status> {
+        if messages.iter().all(|message| message.copies.is_empty()) {
+            return Ok(());
+        }
+        let is_answer = *scope.person != Person::Visitor && scope.list == EntryList::Public;
+        if !is_answer || chat.channel != EMAIL_CHANNEL {
+            let problem = "are only for the staff's answers in a chat by email";
+            return Err(invalid("copies", problem));
+        }
+
+        let last = chat.conversation.public_count;
+        let numbers = last.saturating_sub(COPY_ENTRIES_MAX) + 1..=last;
+        let history = self.driver.history();
+        // Boxed to keep the future of a message without copies small.
+        let entries = Box::pin(history.read_entries(&chat.id, scope.list, numbers)).await?;
+        let envelopes = entries
+            .iter()
+            .filter_map(|e| e.content.as_ref()?.envelope.as_ref());
+        let known: Vec<_> = envelopes
+            .flat_map(|envelope| envelope.addresses())
+            .collect();
+
+        let mut copies = messages.iter().flat_map(|message| &message.copies);
+        if copies.any(|copy| !known.contains(&copy) || parse_recipient(copy).is_none()) {
+            let problem = "has an address that is in none of the chat's emails; remove it";
+            return Err(invalid("copies", problem));
+        }
+        Ok(())
+    }
+
+    /// Removes the content of a message. Returns the newest number of its list.
+    pub(super) async fn remove_content(
+        &self,
+        caller: ChatCaller,
+        origin: WriteOrigin,
+        request: RemoveMessageRequest,
+    ) -> Result<u32, Status> {
+        let driver = &self.driver;
+        let id = ChatId::from(request.chat_id);
+        let number = request.number;
+        let list = EntryList::from_internal(request.internal);
+        let chat = caller.authorize_read(driver, &id, list).await?;
+        let newest = catch_up(driver, &chat, list, number).await?;
+        if !(1..=newest).contains(&number) {
+            let problem = format!("entry {number} does not exist; give the number of a message");
+            return Err(invalid("number", &problem));
+        }
+
+        let history = driver.history();
+        let mut stored = history.read_entries(&id, list, number..=number).await?;
+        let erased = || not_found("chat_id", "chat", id.as_str());
+        let mut entry = stored.pop().ok_or_else(erased)?;
+        if !entry.is_removed() {
+            if chat.is_closed() {
+                return Err(reject_status(&Reject::chat_closed(&id)));
+            }
+            let file = entry.content.take().and_then(|content| content.attachment);
+            // Concurrent removals share a request id, so only one appends an entry.
+            let key = format!("{}/{number}", list as u8).into();
+            let actor = format_actor("removal", id.as_str());
+            let command = Command::RemoveMessage {
+                by: caller.participant,
+                row: Box::new(EntryRow {
+                    chat: id,
+                    list,
+                    entry,
+                }),
+            };
+            driver.write(key, actor, origin, command).await?;
+            if let (Some(store), Some(file)) = (&self.attachments, file) {
+                store.delete_file(&chat.id, &file.id).await;
+            }
+        }
+        Ok(read_newest_number(driver, &chat, list))
+    }
+}
+
+fn build_content(
+    driver: &Driver,
+    scope: UploadScope<'_>,
+    proof: VisitorProof,
+    message: OutgoingMessage,
+) -> Result<MessageContent, Status> {
+    let attachment = match message.attachment_receipt.as_str() {
+        "" => None,
+        receipt => {
+            let file = scope.verify_receipt(&driver.state(), receipt);
+            let problem = "is not from your upload to this chat and list; upload the file again";
+            Some(file.ok_or_else(|| invalid("attachment_receipt", problem))?)
+        }
+    };
+    let envelope = (!message.copies.is_empty()).then(|| Envelope {
+        copies: message.copies,
+        ..Envelope::default()
+    });
+    Ok(MessageContent {
+        text: message.text,
+        translation: None,
+        choices: Vec::new(),
+        choice_id: message.choice_id,
+        quoted_text: String::new(),
+        channel_marks: None,
+        envelope: envelope.map(Box::new),
+        proof,
+        attachment,
+    })
+}

@@ -1,0 +1,162 @@
+//! A widget's thread: the chats that a visitor sees, and their sign-in.
+
+mod sign_in;
+pub(super) mod start;
+
+use std::sync::Arc;
+
+use meridian_admission::access::widget::{VisitorAccess, WidgetVisit, invalid_link};
+use meridian_base::credentials::widget_tokens::BrowserToken;
+use meridian_core::model::contact::{ContactDetails, ContactProfile};
+use meridian_core::model::conversation::EntryList;
+use meridian_core::state::Chat;
+use meridian_engine::contacts::input::{merge_change, read_claims};
+use meridian_engine::contacts::{THREAD_CHATS_MAX, THREAD_KEPT_MS, is_in_thread, list_chats};
+use meridian_engine::convert::contact::details_to_api;
+use meridian_engine::convert::view;
+use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
+use meridian_engine::history::HistoryError;
+use meridian_proto::livechat::v1::{GetWidgetResponse, VisitorChat};
+use tonic::Status;
+
+/// Maximum entries that are read to count a chat's unread messages.
+const UNREAD_MAX: u32 = 99;
+
+/// Reads and changes the thread of one call's visitor.
+#[derive(Clone, Copy)]
+pub(crate) struct VisitorThread<'a> {
+    pub(super) driver: &'a Driver,
+    pub(super) visit: &'a WidgetVisit,
+}
+
+impl VisitorThread<'_> {
+    /// Completes a sign-in, renews the cookie, and returns the visitor's part of `GetWidget`.
+    pub(super) async fn open(
+        self,
+        origin: &WriteOrigin,
+        open_chat: &str,
+    ) -> Result<GetWidgetResponse, Status> {
+        let mut response = GetWidgetResponse {
+            pre_chat_form: self.visit.widget.pre_chat_form.clone(),
+            ..Default::default()
+        };
+        let Some(access) = &self.visit.access else {
+            return Ok(response);
+        };
+
+        // A lagging replica would miss a new chat, or resume one that has ended.
+        self.driver.wait_linearizable().await?;
+        if let VisitorAccess::Signed(contact) = access {
+            self.sign_in(origin, contact, open_chat).await?;
+        }
+        let mut chats = self.list_owned_chats().await?;
+        if let VisitorAccess::Browser(token) = access {
+            let is_revoked = chats.iter().any(|chat| chat.visit.signed_out);
+            self.store_cookie(Some(token).filter(|_| !is_revoked))?;
+        }
+        chats.retain(|chat| access.covers(chat));
+
+        let (details, _) = self.build_record(chats.first());
+        response.contact_details = details_to_api(&details);
+
+        let now = self.driver.now();
+        chats.retain(|chat| is_in_thread(chat, now));
+        let shown = chats.iter().filter(|chat| !chat.is_closed());
+        let shown = shown.min_by_key(|chat| chat.id.as_str() != open_chat);
+        let shown = shown.map(|chat| chat.id.clone());
+        for chat in &chats {
+            let view = self.describe_chat(chat).await?;
+            if shown.as_ref() == Some(&chat.id) {
+                response.unread += view.unread;
+                response.chat = Some(view);
+            } else if response.earlier_chats.len() < THREAD_CHATS_MAX {
+                response.unread += view.unread;
+                response.earlier_chats.push(view);
+            }
+        }
+        Ok(response)
+    }
+
+    /// Returns the id of the visitor's contact; empty = none yet.
+    pub(super) async fn find_contact_id(self) -> Result<String, Status> {
+        Ok(match &self.visit.access {
+            None => String::new(),
+            Some(VisitorAccess::Signed(contact)) => contact.clone(),
+            Some(VisitorAccess::Browser(token)) => token.browser.clone(),
+            Some(VisitorAccess::Link(link)) => {
+                let history = self.driver.history();
+                let chat = history.find_chat(&link.chat.as_str().into()).await?;
+                chat.ok_or_else(invalid_link)?.visitor.clone()
+            }
+        })
+    }
+
+    /// Returns the chat of a link, or else the chats of the visitor's contact, newest first.
+    async fn list_owned_chats(self) -> Result<Vec<Arc<Chat>>, Status> {
+        let contact = match &self.visit.access {
+            None => return Ok(Vec::new()),
+            Some(VisitorAccess::Signed(contact)) => contact,
+            Some(VisitorAccess::Browser(token)) => &token.browser,
+            Some(access @ VisitorAccess::Link(link)) => {
+                let history = self.driver.history();
+                let chat = history.find_chat(&link.chat.as_str().into()).await?;
+                let now = self.driver.now();
+                let chat = chat.filter(|chat| access.covers(chat) && is_in_thread(chat, now));
+                return Ok(vec![chat.ok_or_else(invalid_link)?]);
+            }
+        };
+        Ok(list_chats(self.driver, contact, THREAD_CHATS_MAX).await?)
+    }
+
+    /// Returns the contact's record: that of its newest chat, with the website's claims.
+    fn build_record(self, newest: Option<&Arc<Chat>>) -> (ContactDetails, ContactProfile) {
+        let (mut details, mut profile) = copy_record(newest);
+        if let Some(claims) = &self.visit.claims {
+            merge_change(&read_claims(claims), &mut details, &mut profile);
+        }
+        (details, profile)
+    }
+
+    async fn describe_chat(self, chat: &Chat) -> Result<VisitorChat, HistoryError> {
+        let last = chat.conversation.last_staff_number;
+        let read = chat.conversation.visitor_read;
+        let first = read.max(last.saturating_sub(UNREAD_MAX)) + 1;
+
+        let mut unread = 0;
+        if first <= last {
+            let history = self.driver.history();
+            let entries = history.read_entries(&chat.id, EntryList::Public, first..=last);
+            for entry in entries.await? {
+                unread += u32::from(entry.content.is_some() && !entry.is_by_visitor());
+            }
+        }
+
+        Ok(VisitorChat {
+            unread,
+            ..view::visitor_chat_to_api(&self.driver.state(), chat)
+        })
+    }
+
+    /// Renews the cookie, or deletes it for `None`. A token for one chat never becomes a cookie.
+    fn store_cookie(self, token: Option<&BrowserToken>) -> Result<(), WriteError> {
+        let signed = match token {
+            Some(token) if token.chat.is_some() => return Ok(()),
+            Some(token) => Some(self.sign_browser(token)?),
+            None => None,
+        };
+        self.visit.new_cookie.get_or_init(|| signed);
+        Ok(())
+    }
+
+    fn sign_browser(self, token: &BrowserToken) -> Result<String, WriteError> {
+        let until = self.driver.now() + THREAD_KEPT_MS;
+        let signed = token.sign(&self.driver.state(), until);
+        signed.ok_or(WriteError::Starting)
+    }
+}
+
+/// Returns a copy of the record that a chat carries, or an empty record.
+fn copy_record(chat: Option<&Arc<Chat>>) -> (ContactDetails, ContactProfile) {
+    chat.map(|chat| ((*chat.details).clone(), (*chat.profile).clone()))
+        .unwrap_or_default()
+}

@@ -1,0 +1,148 @@
+//! Handles a website's token: adopts the tab's chat, or revokes the previous user's browser.
+
+use meridian_admission::access::widget::VisitorAccess;
+use meridian_base::credentials::widget_tokens::BrowserToken;
+use meridian_core::command::Command;
+use meridian_core::model::contact::{Adoption, ContactChange};
+use meridian_core::state::Chat;
+use meridian_engine::contacts::input::{merge_change, read_claims};
+use meridian_engine::contacts::{find_newest_chat, revoke_browser, write_idempotent};
+use meridian_engine::driver::{WriteError, WriteOrigin};
+use tonic::Status;
+
+use super::{VisitorThread, copy_record};
+
+impl VisitorThread<'_> {
+    /// Brings the browser and the open chats in line with the website's token for `contact`.
+    pub(super) async fn sign_in(
+        self,
+        origin: &WriteOrigin,
+        contact: &str,
+        open_chat: &str,
+    ) -> Result<(), Status> {
+        let Some(claims) = self.visit.claims.as_ref().map(read_claims) else {
+            return Ok(());
+        };
+
+        if let Some(token) = &self.visit.browser {
+            let signed_in = Some(token.digest_contact(contact));
+            if token.signed_in.is_some() && token.signed_in != signed_in {
+                revoke_browser(self.driver, origin, &token.browser).await?;
+                self.store_cookie(None)?;
+            } else {
+                if let Some(adoption) = self.plan_adoption(token, contact, open_chat).await? {
+                    self.adopt_chat(origin, adoption, &claims).await?;
+                }
+                self.store_cookie(Some(&BrowserToken {
+                    signed_in,
+                    ..token.clone()
+                }))?;
+            }
+        }
+
+        Ok(self.apply_new_claims(origin, contact, claims).await?)
+    }
+
+    /// Returns the adoption of the tab's chat, if that is open and belongs to the browser.
+    async fn plan_adoption(
+        self,
+        token: &BrowserToken,
+        contact: &str,
+        open_chat: &str,
+    ) -> Result<Option<Adoption>, Status> {
+        let access = VisitorAccess::Browser(token.clone());
+        let chat = self.driver.state().chats().get(&open_chat.into()).cloned();
+        let Some(chat) = chat.filter(|chat| !chat.is_closed() && access.covers(chat)) else {
+            return Ok(None);
+        };
+
+        let newest = find_newest_chat(self.driver, contact).await?;
+        let (mut details, mut profile) = copy_record(newest.as_ref());
+        // Without the previous chat, nothing tells inherited details from those of this chat.
+        let own = match chat.visit.previous_chat.as_str() {
+            "" => Some(find_own_details(&chat, None)),
+            id => {
+                let previous = self.driver.history().find_chat(&id.into()).await?;
+                previous.map(|previous| find_own_details(&chat, Some(&previous)))
+            }
+        };
+        merge_change(&own.unwrap_or_default(), &mut details, &mut profile);
+
+        Ok(Some(Adoption {
+            chat: chat.id.clone(),
+            browser: token.browser.clone(),
+            visitor: contact.to_owned(),
+            details,
+            profile,
+            previous_chat: newest.map(|chat| chat.id.to_string()).unwrap_or_default(),
+        }))
+    }
+
+    async fn adopt_chat(
+        self,
+        origin: &WriteOrigin,
+        mut adoption: Adoption,
+        claims: &ContactChange,
+    ) -> Result<(), WriteError> {
+        merge_change(claims, &mut adoption.details, &mut adoption.profile);
+
+        let command = Command::AdoptChat(Box::new(adoption));
+        ignore_rejection(write_idempotent(self.driver, origin, command).await)
+    }
+
+    /// Updates the contact's open chats if the website's claims have changed since their start.
+    async fn apply_new_claims(
+        self,
+        origin: &WriteOrigin,
+        contact: &str,
+        claims: ContactChange,
+    ) -> Result<(), WriteError> {
+        let outdated = self
+            .driver
+            .state()
+            .chats_of_contact(contact)
+            .find(|c| !c.is_closed() && Some(c.profile.claims_digest) != claims.claims_digest)
+            .map(|chat| chat.id.clone());
+        let Some(chat) = outdated else {
+            return Ok(());
+        };
+
+        let command = Command::UpdateContact {
+            chat,
+            change: Box::new(claims),
+            all_chats: true,
+        };
+        ignore_rejection(write_idempotent(self.driver, origin, command).await)
+    }
+}
+
+/// Returns the fields that were given in `chat` itself. The others came from the browser's previous
+/// chat, which may have been another person's.
+fn find_own_details(chat: &Chat, previous: Option<&Chat>) -> ContactChange {
+    let own = |field: fn(&Chat) -> &String| {
+        let is_new = previous.is_none_or(|previous| field(previous) != field(chat));
+        (is_new && !field(chat).is_empty()).then(|| field(chat).clone())
+    };
+    let mut attributes = chat.profile.attributes.clone();
+    attributes.retain(|name, value| {
+        previous.is_none_or(|previous| previous.profile.attributes.get(name) != Some(&*value))
+    });
+
+    ContactChange {
+        name: own(|chat| &chat.details.name),
+        email: own(|chat| &chat.details.email),
+        email_verified: chat.details.email_verified,
+        phone: own(|chat| &chat.details.phone),
+        language: own(|chat| &chat.profile.language),
+        set_attributes: attributes,
+        ..ContactChange::default()
+    }
+}
+
+/// A chat may close, or another tab may adopt it first. The widget must load all the same.
+fn ignore_rejection(written: Result<(), WriteError>) -> Result<(), WriteError> {
+    match written {
+        Err(WriteError::Rejected(_)) => Ok(()),
+        other => other,
+    }
+}

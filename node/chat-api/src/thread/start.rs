@@ -1,0 +1,319 @@
+//! Finds the contact of a new chat, and issues the tokens of a widget's new chat.
+
+use std::sync::Arc;
+
+use meridian_admission::access::chats::foreign_chat;
+use meridian_admission::access::widget::{VisitorAccess, WidgetVisit, invalid_link};
+use meridian_admission::access::{Principal, Scope};
+use meridian_base::credentials::AccessRole;
+use meridian_base::credentials::widget_tokens::{BrowserToken, LinkToken};
+use meridian_base::identity::{
+    UNPROVEN_VISITOR_ACTOR, browser_namespace, format_actor, is_browser, join_contact_id,
+};
+use meridian_base::status::invalid;
+use meridian_core::command::NewChat;
+use meridian_core::ids::ChatId;
+use meridian_core::model::Phase;
+use meridian_core::model::contact::ContactChange;
+use meridian_core::state::{Chat, State};
+use meridian_engine::contacts::find_newest_chat;
+use meridian_engine::contacts::input::{TypedDetails, merge_change, read_claims};
+use meridian_engine::driver::{Driver, WriteError};
+use meridian_proto::livechat::v1::StartChatRequest;
+use tonic::Status;
+
+use super::{VisitorThread, copy_record};
+
+/// Actor kind of visitors, and the whole actor of a visitor without a proven id.
+const VISITOR: &str = UNPROVEN_VISITOR_ACTOR;
+
+/// The visitor who starts a chat.
+pub(crate) struct ChatStarter {
+    /// The scope of the request id.
+    pub(crate) actor: String,
+    /// The contact id; empty = unknown.
+    contact: String,
+    /// The chat that holds the contact's record.
+    newest: Option<Arc<Chat>>,
+    /// The chat that the new one continues.
+    previous: Option<Arc<Chat>>,
+    /// A chat that another tab or device has started.
+    running: Option<ChatId>,
+    /// The details in the request.
+    typed: ContactChange,
+    /// The log index of a view that may be stale, and that the core must check; 0 = none.
+    pub(crate) view_index: u64,
+}
+
+impl ChatStarter {
+    /// Identifies the visitor of a call that comes from no widget.
+    pub(crate) async fn from_api(
+        driver: &Driver,
+        principal: &Principal,
+        request: &StartChatRequest,
+    ) -> Result<Self, Status> {
+        let may_vouch = principal.scope == Scope::Any || principal.role == AccessRole::Operator;
+        let typed = parse_details(request, may_vouch)?;
+        let contact = join_contact_id(&principal.namespace, &request.visitor_id);
+        let view_index = match request.previous_chat_id.as_str() {
+            "" => 0,
+            id => check_previous_chat(driver, principal, &contact, &ChatId::from(id)).await?,
+        };
+
+        Ok(Self {
+            actor: format_actor(VISITOR, &contact),
+            newest: find_newest_chat(driver, &contact).await?,
+            contact,
+            previous: None,
+            running: None,
+            typed,
+            view_index,
+        })
+    }
+
+    /// Returns true if only the request id proves that a retry comes from the same visitor.
+    pub(crate) fn is_unproven(&self) -> bool {
+        self.actor == VISITOR
+    }
+
+    /// Returns true if the response could tell of the view without a write that checks it.
+    ///
+    /// A running chat is resumed, and the limit on new addresses would confirm a guessed one.
+    pub(crate) fn reveals_view(&self) -> bool {
+        self.running.is_some() || self.typed.email.is_some()
+    }
+
+    /// Returns the visitor's running chat, unless the request is the retry of a start.
+    pub(crate) fn find_running(&self, driver: &Driver, request_id: &str) -> Option<&ChatId> {
+        let running = self.running.as_ref()?;
+        let state = driver.state();
+        let is_retry = state.requests().find(&self.actor, request_id).is_some();
+        (!is_retry).then_some(running)
+    }
+
+    /// Returns true if a new chat has an unverified address that its contact did not have.
+    pub(crate) fn has_new_address(&self, new: &NewChat) -> bool {
+        let known = self.newest.as_ref().map_or("", |chat| &chat.details.email);
+        !new.details.email_verified && new.details.email != known
+    }
+
+    /// Gives a new chat its contact and its place in the thread.
+    pub(crate) fn complete_chat(
+        &self,
+        state: &State,
+        new: &mut NewChat,
+        visit: Option<&WidgetVisit>,
+    ) {
+        let (mut details, mut profile) = copy_record(self.newest.as_ref());
+        // Another queue's staff may have set the address, which would get this chat's link.
+        let is_restricted = state
+            .queues()
+            .get(&new.queue)
+            .is_some_and(|q| !q.supervisors.is_empty());
+        let is_foreign = self
+            .newest
+            .as_ref()
+            .is_some_and(|chat| chat.queue != new.queue);
+        if is_restricted && is_foreign && !details.email_verified {
+            details.email.clear();
+        }
+
+        merge_change(&self.typed, &mut details, &mut profile);
+        if let Some(claims) = visit.and_then(|visit| visit.claims.as_ref()) {
+            merge_change(&read_claims(claims), &mut details, &mut profile);
+        }
+        new.visitor.clone_from(&self.contact);
+        new.visit.view_index = self.view_index;
+        *new.details = details;
+        *new.profile = profile;
+        if let Some(newest) = &self.newest {
+            new.visit.contact_chat = newest.id.to_string();
+        }
+
+        if let Some(visit) = visit {
+            let previous = self.previous.as_ref();
+            new.visit.widget.clone_from(&visit.widget.id);
+            new.visit.proof = visit
+                .access
+                .as_ref()
+                .map(VisitorAccess::proof)
+                .unwrap_or_default();
+            new.visit.previous_chat = previous.map(|c| c.id.to_string()).unwrap_or_default();
+            // A link may continue the chat of a revoked browser, which stays without access.
+            new.visit.signed_out = previous.is_some_and(|chat| chat.visit.signed_out);
+            new.last_agent = previous.and_then(|chat| chat.answered_by.clone());
+        }
+    }
+}
+
+impl VisitorThread<'_> {
+    /// Identifies the widget's visitor. A browser without a valid identity gets a new one.
+    pub(crate) async fn identify_starter(
+        self,
+        request: &StartChatRequest,
+    ) -> Result<ChatStarter, Status> {
+        self.visit.check_queue(&request.queue_id)?;
+        let namespace = browser_namespace(&self.visit.widget.id);
+        // A retry may come with or without the new cookie, so all browsers share an actor.
+        let mut starter = ChatStarter {
+            actor: VISITOR.to_owned(),
+            contact: join_contact_id(&namespace, &self.driver.new_id()),
+            newest: None,
+            previous: None,
+            running: None,
+            typed: parse_details(request, false)?,
+            view_index: 0,
+        };
+        let Some(access) = &self.visit.access else {
+            return Ok(starter);
+        };
+
+        // A stale view would reject a valid link, so no write would come to check it.
+        if access.is_link() {
+            self.driver.wait_linearizable().await?;
+        } else {
+            starter.view_index = self.driver.state().meta().index;
+        }
+
+        let chats = self.list_owned_chats().await?;
+        let mut readable = chats.iter().filter(|chat| access.covers(chat));
+        starter.previous = readable.clone().next().cloned();
+        starter.newest.clone_from(&starter.previous);
+        starter.running = readable
+            .find(|chat| !matches!(chat.phase, Phase::WrapUp { .. } | Phase::Closed(_)))
+            .map(|chat| chat.id.clone());
+
+        match access {
+            VisitorAccess::Signed(contact) => {
+                starter.actor = format_actor(VISITOR, contact);
+                starter.contact.clone_from(contact);
+            }
+            VisitorAccess::Browser(_) if chats.iter().any(|chat| chat.visit.signed_out) => {
+                starter.previous = None;
+                starter.newest = None;
+                starter.running = None;
+            }
+            VisitorAccess::Browser(token) => starter.contact.clone_from(&token.browser),
+            VisitorAccess::Link(link) => self.continue_link(access, link, &mut starter).await?,
+        }
+        Ok(starter)
+    }
+
+    /// Continues the chat of a link for the same contact, unless that has another address by now.
+    async fn continue_link(
+        self,
+        access: &VisitorAccess,
+        link: &LinkToken,
+        starter: &mut ChatStarter,
+    ) -> Result<(), Status> {
+        let linked = starter.previous.clone().ok_or_else(invalid_link)?;
+        let newest = find_newest_chat(self.driver, &linked.visitor).await?;
+        let newest = newest.unwrap_or_else(|| linked.clone());
+        if starter.running.is_none() && !link.was_sent_to(&newest.details.email) {
+            return Err(invalid_link());
+        }
+
+        starter.actor = format_actor("link", &link.chat);
+        starter.contact.clone_from(&linked.visitor);
+        starter.newest = Some(newest);
+        // The linked chat is the only one whose details the holder may learn by guessing.
+        access.check_change(&starter.typed, &linked.details)?;
+        starter.typed = ContactChange::default();
+        Ok(())
+    }
+
+    /// Sets the cookie for a chat that this call started or resumed. Returns a token for that chat
+    /// alone, or an empty one if the website's token opens it.
+    pub(crate) async fn issue_tokens(self, id: &ChatId) -> Result<String, Status> {
+        let chat = self.driver.history().find_chat(id).await?;
+        let chat = chat.ok_or_else(foreign_chat)?;
+
+        match &self.visit.access {
+            Some(VisitorAccess::Signed(_)) => Ok(String::new()),
+            Some(VisitorAccess::Link(link)) => self.issue_link_token(link, &chat),
+            Some(VisitorAccess::Browser(_)) | None => self.issue_browser_tokens(&chat),
+        }
+    }
+
+    fn issue_link_token(self, link: &LinkToken, chat: &Chat) -> Result<String, Status> {
+        if !link.was_sent_to(&chat.details.email) {
+            return Err(invalid_link());
+        }
+
+        let state = self.driver.state();
+        // A link must not extend its own life. Only the next email brings a newer one.
+        let mut next = LinkToken::new(chat, &state, link.until);
+        next.widget.clone_from(&link.widget);
+        Ok(next.sign(&state).ok_or(WriteError::Starting)?)
+    }
+
+    fn issue_browser_tokens(self, chat: &Chat) -> Result<String, Status> {
+        // A late retry must not reopen a chat after its adoption or a sign-out.
+        if !is_browser(&chat.visitor) || chat.visit.signed_out {
+            return Err(foreign_chat());
+        }
+
+        let known = self.visit.browser.clone();
+        let known = known.filter(|token| token.browser == chat.visitor);
+        let mut token = known.unwrap_or_else(|| BrowserToken {
+            browser: chat.visitor.clone(),
+            chat: None,
+            signed_in: None,
+        });
+        self.store_cookie(Some(&token))?;
+
+        token.chat = Some(chat.id.to_string());
+        Ok(self.sign_browser(&token)?)
+    }
+}
+
+/// Rejects a previous chat unless it is the same visitor's. The error hides whether it exists.
+///
+/// Returns the log index of the view that has the chat, or 0 if this replica had to catch up.
+async fn check_previous_chat(
+    driver: &Driver,
+    principal: &Principal,
+    contact: &str,
+    id: &ChatId,
+) -> Result<u64, Status> {
+    const FIELD: &str = "previous_chat_id";
+    if principal.scope == Scope::Anonymous {
+        return Err(invalid(
+            FIELD,
+            "cannot be set by anonymous visitors; leave it empty",
+        ));
+    }
+
+    let is_own = |chat: Arc<Chat>| {
+        chat.visitor == contact
+            && chat.assist.is_none()
+            && principal.covers_queue(chat.queue.as_str())
+    };
+    let view_index = driver.state().meta().index;
+    if driver.history().find_chat(id).await?.is_some_and(is_own) {
+        return Ok(view_index);
+    }
+
+    driver.wait_linearizable().await?;
+    if !driver.history().find_chat(id).await?.is_some_and(is_own) {
+        let problem = "is not a chat of this visitor; give the same visitor_id, or leave it empty";
+        return Err(invalid(FIELD, problem));
+    }
+    Ok(0)
+}
+
+/// Parses the details of a request. An empty field keeps the contact's value.
+fn parse_details(request: &StartChatRequest, may_vouch: bool) -> Result<ContactChange, Status> {
+    let given = request.contact_details.clone().unwrap_or_default();
+    if given.email_verified && !may_vouch {
+        let problem = "can be set only by the website's server; sign a token, or use an API key";
+        return Err(invalid("contact_details.email_verified", problem));
+    }
+
+    let [name, email, phone] = [given.name, given.email, given.phone]
+        .map(|text| Some(text).filter(|text| !text.trim().is_empty()));
+    Ok(ContactChange {
+        email_verified: given.email_verified,
+        ..TypedDetails { name, email, phone }.parse("contact_details.")?
+    })
+}

@@ -1,0 +1,763 @@
+//! The visitor service: starts, watches, leaves and rates chats.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use futures::StreamExt as _;
+use futures::stream::BoxStream;
+use meridian_admission::access::chats::{ChatCaller, foreign_chat};
+use meridian_admission::access::widget::WidgetVisit;
+use meridian_admission::access::{Principal, Scope};
+use meridian_admission::registry::Registry;
+use meridian_admission::request::{principal_of, request_key, visitor_origin};
+use meridian_base::credentials::{AccessRole, tokens};
+use meridian_base::identity::format_actor;
+use meridian_base::status::{conflict, invalid, permission_denied, reject_status};
+use meridian_base::text::truncate_text;
+use meridian_calendar as calendar;
+use meridian_core::command::{Command, NewChat};
+use meridian_core::explain::estimated_wait;
+use meridian_core::ids::*;
+use meridian_core::limits::{CHAT_LANGUAGES_MAX, LEASE_MS, NAME_BYTES_MAX};
+use meridian_core::model::conversation::{EntryList, VisitContext};
+use meridian_core::model::effect::{Answer, Reject, UnmetPreference};
+use meridian_core::model::event::SurveyKind;
+use meridian_core::model::quality::{ChatFeedback, Feedback};
+use meridian_engine::contacts::input::TypedDetails;
+use meridian_engine::contacts::is_in_thread;
+use meridian_engine::context::NodeContext;
+use meridian_engine::convert::command::RequestKey;
+use meridian_engine::convert::quality::read_survey;
+use meridian_engine::convert::time_fields::{read_duration, read_timestamp};
+use meridian_engine::convert::{api, view};
+use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
+use meridian_engine::language;
+use meridian_engine::rewrite::record_feedback;
+use meridian_integrations::Features;
+use meridian_integrations::email::service::{EmailCaller, EmailHandler};
+use meridian_integrations::invitations::{InvitationOutcome, Inviter, find_shown_text};
+use meridian_proto::livechat::v1::visitor_service_server::{VisitorService, VisitorServiceServer};
+use meridian_proto::livechat::v1::*;
+use meridian_proto::time::to_timestamp;
+use prost::Message as _;
+use tonic::{Request, Response, Status};
+
+use crate::chat_stream;
+use crate::source_limits::{SourceLimits, start_error_to_status};
+use crate::thread::VisitorThread;
+use crate::thread::start::ChatStarter;
+use crate::visitor_presence::VisitorPresence;
+
+/// A larger start is validated before it waits, so that the write queue holds little memory.
+const RESERVING_BYTES_MAX: usize = 16 << 10;
+/// Minimum length of an unguessable request id.
+const UNGUESSABLE_LENGTH: usize = 32;
+/// Minimum number of distinct characters of an unguessable request id.
+const UNGUESSABLE_CHARACTERS: usize = 6;
+
+/// Sets the id of an authenticated visitor. Rejects chat tokens, and privileged fields from
+/// anonymous visitors.
+fn authorize_start(
+    principal: &Principal,
+    mut request: StartChatRequest,
+) -> Result<StartChatRequest, Status> {
+    if !principal.covers_queue(&request.queue_id) {
+        return Err(permission_denied("this API key is not made for that queue"));
+    }
+
+    match &principal.scope {
+        Scope::One(name) if principal.role == AccessRole::Visitor => {
+            request.visitor_id.clone_from(name)
+        }
+        Scope::Chat(_) => {
+            return Err(permission_denied("a chat token cannot start another chat"));
+        }
+        Scope::Anonymous => check_anonymous_fields(&request)?,
+        _ => {}
+    }
+    Ok(request)
+}
+
+/// Rejects fields that would let an anonymous visitor jump the queue or discover agents' skills.
+fn check_anonymous_fields(request: &StartChatRequest) -> Result<(), Status> {
+    let given = [
+        ("priority", request.priority != 0),
+        ("vip", request.vip),
+        ("weight", request.weight != 0),
+        ("channel", !request.channel.is_empty()),
+        ("kind", !request.kind.is_empty()),
+        ("skills", !request.skills.is_empty()),
+        ("visitor_id", !request.visitor_id.is_empty()),
+        ("preferred_agent_id", !request.preferred_agent_id.is_empty()),
+    ];
+
+    match given.into_iter().find(|(_, given)| *given) {
+        Some((field, _)) => Err(invalid(
+            field,
+            "cannot be set by anonymous visitors; start the chat from the website's server, with \
+             an API key",
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Validates the request id of a visitor without an id.
+///
+/// A retry returns the chat and its token, so the request id is the only proof of ownership. An
+/// address proves nothing: phones change theirs, and offices share one.
+fn check_unguessable(id: &str) -> Result<(), Status> {
+    let seen: BTreeSet<u8> = id.bytes().collect();
+    let is_plain = seen
+        .iter()
+        .all(|c| c.is_ascii_alphanumeric() || matches!(c, b'-' | b'_'));
+    if id.len() >= UNGUESSABLE_LENGTH && seen.len() >= UNGUESSABLE_CHARACTERS && is_plain {
+        return Ok(());
+    }
+
+    let problem = format!(
+        "can be guessed, which would expose the chat; without a visitor_id, use at least \
+         {UNGUESSABLE_LENGTH} random letters, digits, - and _, for example from crypto.randomUUID()"
+    );
+    Err(invalid("request_id", &problem))
+}
+
+/// Removes unknown languages and those beyond the limit. Returns them with their reasons.
+fn remove_unusable_languages(languages: &mut Vec<String>) -> Vec<UnmetPreference> {
+    let mut ignored = Vec::new();
+    for value in std::mem::take(languages) {
+        let reason = if meridian_language::visitor_languages(&value).is_empty() {
+            "it is not a known language".to_owned()
+        } else if languages.len() >= CHAT_LANGUAGES_MAX {
+            format!("only the first {CHAT_LANGUAGES_MAX} count")
+        } else {
+            languages.push(value);
+            continue;
+        };
+        ignored.push(UnmetPreference {
+            field: "languages".to_owned(),
+            value: truncate_text(&value, NAME_BYTES_MAX),
+            reason,
+        });
+    }
+    ignored
+}
+
+/// Formats an instant as RFC 3339 with the offset of a time zone.
+fn format_local_time(at: Millis, zone: jiff::tz::TimeZone) -> Option<String> {
+    let at = jiff::Timestamp::from_millisecond(at).ok()?;
+    let local = at.to_zoned_datetime(zone);
+    Some(local.strftime("%Y-%m-%dT%H:%M:%S%:z").to_string())
+}
+
+fn availability_to_api(availability: estimated_wait::Availability) -> Availability {
+    match availability {
+        estimated_wait::Availability::Open => Availability::Open,
+        estimated_wait::Availability::Busy => Availability::Busy,
+        estimated_wait::Availability::Unstaffed => Availability::Unstaffed,
+        estimated_wait::Availability::Full => Availability::Full,
+        estimated_wait::Availability::Closed => Availability::Closed,
+    }
+}
+
+/// Serves `VisitorService`.
+pub(super) fn install(
+    context: &NodeContext,
+    features: &Features,
+    presence: Arc<VisitorPresence>,
+    registry: &mut Registry,
+) {
+    let handler = VisitorHandler {
+        driver: context.driver.clone(),
+        presence,
+        source_limits: SourceLimits::new(&context.settings),
+        email: features.email.clone(),
+        inviter: features.inviter.clone(),
+    };
+    registry.add_service(VisitorServiceServer::new(handler));
+}
+
+/// A call of `StartChat`, without its request.
+#[derive(Clone)]
+struct StartCall<'a> {
+    id: RequestKey,
+    origin: WriteOrigin,
+    caller: &'a EmailCaller,
+    visit: Option<&'a WidgetVisit>,
+    source: u64,
+}
+
+/// Implements `VisitorService`.
+pub struct VisitorHandler {
+    driver: Arc<Driver>,
+    presence: Arc<VisitorPresence>,
+    source_limits: SourceLimits,
+    email: Arc<EmailHandler>,
+    inviter: Arc<Inviter>,
+}
+
+impl VisitorHandler {
+    /// Returns true if a block covers the caller of a method that names no chat.
+    async fn is_blocked(&self, visit: Option<&WidgetVisit>, source: u64) -> Result<bool, Status> {
+        let contact = match visit {
+            Some(visit) => self.thread_of(visit).find_contact_id().await?,
+            None => String::new(),
+        };
+
+        let state = self.driver.state();
+        Ok(state.check_not_blocked(&contact, source).is_err())
+    }
+
+    /// Returns the thread of a widget's visitor.
+    fn thread_of<'a>(&'a self, visit: &'a WidgetVisit) -> VisitorThread<'a> {
+        VisitorThread {
+            driver: &self.driver,
+            visit,
+        }
+    }
+
+    async fn identify_starter(
+        &self,
+        principal: &Principal,
+        visit: Option<&WidgetVisit>,
+        request: &StartChatRequest,
+    ) -> Result<ChatStarter, Status> {
+        match visit {
+            Some(visit) => self.thread_of(visit).identify_starter(request).await,
+            None => ChatStarter::from_api(&self.driver, principal, request).await,
+        }
+    }
+
+    /// Starts or resumes a visitor's chat. Returns `None` if the core rejects a stale view.
+    async fn start_as(
+        &self,
+        starter: ChatStarter,
+        call: StartCall<'_>,
+        request: StartChatRequest,
+    ) -> Result<Option<StartChatResponse>, Status> {
+        let StartCall {
+            id,
+            origin,
+            caller,
+            visit,
+            source,
+        } = call;
+        if let Some(running) = starter.find_running(&self.driver, &id.id) {
+            return Ok(Some(StartChatResponse {
+                chat: Some(self.load_visitor_chat(running).await?),
+                token: self.issue_start_token(visit, running).await?,
+                resumed: true,
+                ..Default::default()
+            }));
+        }
+
+        if starter.is_unproven() {
+            check_unguessable(&request.request_id)?;
+        }
+        let invitation = visit.and_then(|visit| {
+            let token = self
+                .inviter
+                .verify_token(&visit.widget, &request.invitation_token)?;
+            Some((find_shown_text(&visit.widget, &token)?, token))
+        });
+        let (mut new, unreadable) = self.new_chat(request)?;
+        starter.complete_chat(&self.driver.state(), &mut new, visit);
+        new.visit.source = source;
+        if let Some((text, _)) = invitation {
+            text.clone_into(&mut new.visit.invitation);
+        }
+
+        let is_retry = self
+            .driver
+            .state()
+            .requests()
+            .find(&starter.actor, &id.id)
+            .is_some();
+        if !is_retry {
+            self.source_limits.check_daily(source)?;
+            self.source_limits
+                .check_proxy_share(source, &self.driver.state())?;
+        }
+        if starter.has_new_address(&new) && !self.email.is_retry(&starter.actor, &id).await? {
+            self.email.admit_address(caller, &new.visitor)?;
+        }
+
+        let new_id = new.chat.clone();
+        let command = Command::StartChat(new);
+        let written = self.driver.write(id, starter.actor, origin, command).await;
+        let written = match written {
+            Err(WriteError::Rejected(Reject::Conflict(_))) if starter.view_index > 0 => {
+                return Ok(None);
+            }
+            other => other.map_err(start_error_to_status)?,
+        };
+        let Answer::Chat { chat, ignored, .. } = written.answer else {
+            return Err(Status::internal("a chat was started without an id"));
+        };
+        // A retry gets the chat of its first attempt, which a lagging node may not know yet.
+        if chat == new_id {
+            self.source_limits.count_start(source);
+            if let Some((_, token)) = &invitation {
+                self.inviter
+                    .count_outcome(token, InvitationOutcome::Chatted);
+            }
+        }
+
+        Ok(Some(StartChatResponse {
+            token: self.issue_start_token(visit, &chat).await?,
+            chat: Some(self.load_visitor_chat(&chat).await?),
+            resumed: false,
+            ignored: unreadable
+                .into_iter()
+                .chain(ignored)
+                .map(view::ignored_to_api)
+                .collect(),
+        }))
+    }
+
+    /// Returns the token that `StartChat` gives for a chat. A widget also gets its cookie.
+    async fn issue_start_token(
+        &self,
+        visit: Option<&WidgetVisit>,
+        chat: &ChatId,
+    ) -> Result<String, Status> {
+        match visit {
+            Some(visit) => self.thread_of(visit).issue_tokens(chat).await,
+            None => Ok(tokens::issue_chat_token(chat, &self.driver.state()).unwrap_or_default()),
+        }
+    }
+
+    /// Converts a request to a new chat. Also returns the languages that were ignored.
+    fn new_chat(
+        &self,
+        mut request: StartChatRequest,
+    ) -> Result<(NewChat, Vec<UnmetPreference>), Status> {
+        let bytes = request.visitor_id.len();
+        if bytes > NAME_BYTES_MAX {
+            let problem = format!("has {bytes} bytes; give 0 to {NAME_BYTES_MAX}");
+            return Err(invalid("visitor_id", &problem));
+        }
+
+        let ignored = remove_unusable_languages(&mut request.languages);
+        if request.languages.is_empty() && request.accept_language.is_empty() {
+            // No language is known, so accept any.
+            request.accept_language = "*".to_owned();
+        }
+        if !request.time_zone.is_empty() && calendar::zone(&request.time_zone).is_err() {
+            request.time_zone.clear();
+        }
+
+        let new = NewChat {
+            chat: ChatId::from(self.driver.new_id()),
+            queue: QueueId::from(request.queue_id),
+            languages: api::parse_visitor_languages(&request.languages, &request.accept_language)
+                .map_err(|r| reject_status(&r))?,
+            resolved: Vec::new(),
+            language_chosen: request.language_chosen,
+            region: (!request.region_id.is_empty()).then_some(RegionId::from(request.region_id)),
+            visitor: request.visitor_id,
+            details: Box::default(),
+            profile: Box::default(),
+            last_agent: None,
+            skills: api::skills_from_api(&request.skills),
+            priority: request.priority,
+            weight: request.weight,
+            topic: request.topic,
+            vip: request.vip,
+            channel: request.channel,
+            kind: request.kind,
+            preferred_agent: (!request.preferred_agent_id.is_empty())
+                .then_some(AgentId::from(request.preferred_agent_id)),
+            lease_ms: read_duration("reconnect_timeout", request.reconnect_timeout, LEASE_MS)?
+                .unwrap_or(0),
+            by_email: false,
+            excerpt: String::new(),
+            source_waiting_max: self.source_limits.waiting_max,
+            visit: Box::new(VisitContext {
+                time_zone: request.time_zone,
+                page_url: request.page_url,
+                previous_chat: request.previous_chat_id,
+                ..VisitContext::default()
+            }),
+        };
+        Ok((new, ignored))
+    }
+
+    /// Rejects a caller without access to a chat. The error does not reveal whether the chat
+    /// exists.
+    async fn authorize_chat(&self, principal: &Arc<Principal>, id: &ChatId) -> Result<(), Status> {
+        let caller = ChatCaller::identify(principal.clone(), None)?;
+        if principal.role != AccessRole::Operator {
+            caller
+                .authorize_read(&self.driver, id, EntryList::Public)
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn load_visitor_chat(&self, id: &ChatId) -> Result<VisitorChat, Status> {
+        chat_stream::load_chat(&self.driver, id, view::visitor_chat_to_api).await
+    }
+}
+
+impl VisitorService for VisitorHandler {
+    async fn estimate_wait(
+        &self,
+        request: Request<EstimateWaitRequest>,
+    ) -> Result<Response<EstimateWaitResponse>, Status> {
+        let principal = principal_of(&request);
+        if let Scope::Chat(chat) = &principal.scope {
+            self.authorize_chat(&principal, chat).await?;
+        }
+
+        let visit = WidgetVisit::from_request(&request);
+        let source = self
+            .source_limits
+            .identify_source(&request, &self.driver.state())?;
+        let blocked = self.is_blocked(visit.as_deref(), source).await?;
+        let request = request.into_inner();
+        // Browsers send Etc/Unknown, or zones newer than this node's data.
+        let zone = calendar::zone(&request.time_zone).unwrap_or(jiff::tz::TimeZone::UTC);
+        let start = request.chat.unwrap_or_default();
+        if let Some(visit) = visit {
+            visit.check_queue(&start.queue_id)?;
+        }
+        if principal.scope == Scope::Anonymous {
+            check_anonymous_fields(&start)?;
+        }
+
+        let (new, unreadable) = self.new_chat(start)?;
+        let command = Command::StartChat(new);
+        command.validate().map_err(|r| reject_status(&r))?;
+        let Command::StartChat(new) = language::attach_resolved_tags(&self.driver.state(), command)
+        else {
+            return Err(Status::internal(
+                "language resolution changed the command type",
+            ));
+        };
+
+        let state = self.driver.state();
+        let estimate = state
+            .estimate_new_chat(&new)
+            .map_err(|r| reject_status(&r))?;
+        let languages = state
+            .estimate_languages(&new)
+            .map_err(|r| reject_status(&r))?;
+
+        let local = estimate.opens.and_then(|at| format_local_time(at, zone));
+        Ok(Response::new(EstimateWaitResponse {
+            availability: availability_to_api(estimate.availability).into(),
+            position: estimate.place,
+            bot_available: state.has_bot_for(&new),
+            expected_wait: estimate.wait.map(view::wait_to_api),
+            opens_at: estimate.opens.and_then(to_timestamp),
+            opens_local: local.unwrap_or_default(),
+            language: languages.served.unwrap_or_default().into(),
+            translated_language: languages.translated.unwrap_or_default().into(),
+            language_options: view::language_options_to_api(languages.options),
+            ignored: unreadable.into_iter().map(view::ignored_to_api).collect(),
+            blocked,
+        }))
+    }
+
+    async fn request_call_back(
+        &self,
+        request: Request<RequestCallBackRequest>,
+    ) -> Result<Response<RequestCallBackResponse>, Status> {
+        let origin = visitor_origin(&request);
+        let principal = principal_of(&request);
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let chat = ChatId::from(request.chat_id);
+        self.authorize_chat(&principal, &chat).await?;
+
+        let command = Command::RequestCallBack {
+            chat: chat.clone(),
+            at: read_timestamp("call_back_at", request.call_back_at)?,
+        };
+        let actor = format_actor("chat", chat.as_str());
+        self.driver.write(id, actor, origin, command).await?;
+
+        Ok(Response::new(RequestCallBackResponse {
+            chat: Some(self.load_visitor_chat(&chat).await?),
+        }))
+    }
+
+    async fn start_chat(
+        &self,
+        request: Request<StartChatRequest>,
+    ) -> Result<Response<StartChatResponse>, Status> {
+        let mut origin = visitor_origin(&request);
+        let principal = principal_of(&request);
+        let caller = EmailCaller::from_request(&request);
+        let visit = WidgetVisit::from_request(&request);
+        let visit = visit.as_deref();
+        let source = self
+            .source_limits
+            .identify_source(&request, &self.driver.state())?;
+        let request = authorize_start(&principal, request.into_inner())?;
+        let id = request_key(&request.request_id, &request)?;
+
+        if request.encoded_len() <= RESERVING_BYTES_MAX {
+            self.driver.reserve_new_chat(&mut origin).await?;
+        }
+        let call = StartCall {
+            id,
+            origin,
+            caller: &caller,
+            visit,
+            source,
+        };
+
+        let mut starter = self.identify_starter(&principal, visit, &request).await?;
+        if starter.view_index > 0 {
+            if starter.reveals_view() {
+                self.driver.wait_linearizable().await?;
+            } else if let Some(done) = self
+                .start_as(starter, call.clone(), request.clone())
+                .await?
+            {
+                return Ok(Response::new(done));
+            }
+            // The wait, or else the rejected write, has brought this replica up to date.
+            starter = self.identify_starter(&principal, visit, &request).await?;
+            starter.view_index = 0;
+        }
+
+        let done = self.start_as(starter, call, request).await?;
+        done.map(Response::new)
+            .ok_or_else(|| Status::internal("an unchecked view was rejected"))
+    }
+
+    type WatchChatStream = BoxStream<'static, Result<VisitorChat, Status>>;
+
+    async fn watch_chat(
+        &self,
+        request: Request<WatchChatRequest>,
+    ) -> Result<Response<Self::WatchChatStream>, Status> {
+        let principal = principal_of(&request);
+        let id = ChatId::from(request.into_inner().chat_id);
+        self.authorize_chat(&principal, &id).await?;
+
+        let pages = Some(&self.presence);
+        let stream =
+            chat_stream::stream_chat(&self.driver, pages, id.clone(), view::visitor_chat_to_api)
+                .await?;
+
+        // A sign-out or a new address may end the access while the stream runs.
+        let caller = ChatCaller::identify(principal, None)?;
+        let driver = self.driver.clone();
+        let checked = stream.map(move |update| {
+            let state = driver.state();
+            match state.chats().get(&id) {
+                Some(chat) if !caller.may_read(&state, chat, EntryList::Public) => {
+                    Err(foreign_chat())
+                }
+                _ => update,
+            }
+        });
+        Ok(Response::new(checked.boxed()))
+    }
+
+    async fn choose_language(
+        &self,
+        request: Request<ChooseLanguageRequest>,
+    ) -> Result<Response<ChooseLanguageResponse>, Status> {
+        let origin = visitor_origin(&request);
+        let principal = principal_of(&request);
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let chat = ChatId::from(request.chat_id);
+        self.authorize_chat(&principal, &chat).await?;
+
+        let language = api::parse_tag("language", &request.language);
+        let command = Command::ChooseLanguage {
+            chat: chat.clone(),
+            language: language.map_err(|r| reject_status(&r))?,
+            resolved: None,
+            inferred: false,
+        };
+        let actor = format_actor("chat", chat.as_str());
+        self.driver.write(id, actor, origin, command).await?;
+
+        Ok(Response::new(ChooseLanguageResponse {
+            chat: Some(self.load_visitor_chat(&chat).await?),
+        }))
+    }
+
+    async fn leave_chat(
+        &self,
+        request: Request<LeaveChatRequest>,
+    ) -> Result<Response<LeaveChatResponse>, Status> {
+        let origin = visitor_origin(&request);
+        let principal = principal_of(&request);
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let chat = ChatId::from(request.chat_id);
+        self.authorize_chat(&principal, &chat).await?;
+
+        let actor = format_actor("chat", chat.as_str());
+        let command = Command::LeaveChat { chat: chat.clone() };
+        self.driver.write(id, actor, origin, command).await?;
+
+        let left = self.load_visitor_chat(&chat).await?;
+        Ok(Response::new(LeaveChatResponse { chat: Some(left) }))
+    }
+
+    async fn rate_chat(
+        &self,
+        request: Request<RateChatRequest>,
+    ) -> Result<Response<RateChatResponse>, Status> {
+        let origin = visitor_origin(&request);
+        let principal = principal_of(&request);
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let chat = ChatId::from(request.chat_id);
+        self.authorize_chat(&principal, &chat).await?;
+
+        let actor = format_actor("chat", chat.as_str());
+        let kind = match request.survey {
+            0 => Some(SurveyKind::Csat),
+            number => read_survey(number),
+        };
+        let new = ChatFeedback {
+            chat: chat.clone(),
+            feedback: Feedback::Answer {
+                kind: kind.ok_or_else(|| invalid("survey", "is unknown; give the chat's"))?,
+                score: request.rating,
+                comment: request.comment,
+            },
+            evicted: None,
+        };
+        record_feedback(&self.driver, id, actor, origin, new).await?;
+
+        Ok(Response::new(RateChatResponse {
+            chat: Some(self.load_visitor_chat(&chat).await?),
+        }))
+    }
+
+    async fn set_contact_details(
+        &self,
+        request: Request<SetContactDetailsRequest>,
+    ) -> Result<Response<SetContactDetailsResponse>, Status> {
+        let caller = EmailCaller::from_request(&request);
+        let origin = visitor_origin(&request);
+        let principal = principal_of(&request);
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let chat = ChatId::from(request.chat_id);
+        self.authorize_chat(&principal, &chat).await?;
+
+        let typed = TypedDetails {
+            name: request.name,
+            email: request.email,
+            phone: request.phone,
+        };
+        let change = typed.parse("")?;
+        if let Scope::Widget(access) = &principal.scope
+            && access.is_link()
+        {
+            let linked = self.driver.history().find_chat(&chat).await?;
+            access.check_change(&change, &linked.ok_or_else(foreign_chat)?.details)?;
+        }
+
+        let actor = format_actor("chat", chat.as_str());
+        if let Some(address) = &change.email
+            && !self.email.is_retry(&actor, &id).await?
+        {
+            self.email.admit_change(&caller, &chat, address)?;
+        }
+
+        // A token for one chat must not redirect the mail of other chats.
+        let command = Command::UpdateContact {
+            chat: chat.clone(),
+            change: Box::new(change),
+            all_chats: false,
+        };
+        self.driver.write(id, actor, origin, command).await?;
+
+        Ok(Response::new(SetContactDetailsResponse {
+            chat: Some(self.load_visitor_chat(&chat).await?),
+        }))
+    }
+
+    async fn send_verification_code(
+        &self,
+        request: Request<SendVerificationCodeRequest>,
+    ) -> Result<Response<SendVerificationCodeResponse>, Status> {
+        let caller = EmailCaller::from_request(&request);
+        let chat = ChatId::from(request.get_ref().chat_id.as_str());
+        self.authorize_chat(&principal_of(&request), &chat).await?;
+
+        self.email.send_code(&caller, request.into_inner()).await?;
+        Ok(Response::new(SendVerificationCodeResponse {}))
+    }
+
+    async fn verify_email(
+        &self,
+        request: Request<VerifyEmailRequest>,
+    ) -> Result<Response<VerifyEmailResponse>, Status> {
+        let origin = visitor_origin(&request);
+        let chat = ChatId::from(request.get_ref().chat_id.as_str());
+        self.authorize_chat(&principal_of(&request), &chat).await?;
+
+        self.email.check_code(origin, request.into_inner()).await?;
+        Ok(Response::new(VerifyEmailResponse {
+            chat: Some(self.load_visitor_chat(&chat).await?),
+        }))
+    }
+
+    async fn issue_token(
+        &self,
+        request: Request<IssueTokenRequest>,
+    ) -> Result<Response<IssueTokenResponse>, Status> {
+        let principal = principal_of(&request);
+        principal.check_may_issue_token()?;
+        let chat = ChatId::from(request.into_inner().chat_id);
+        self.authorize_chat(&principal, &chat).await?;
+        self.load_visitor_chat(&chat).await?;
+        let found = self.driver.history().find_chat(&chat).await?;
+        let Some(found) = found.filter(|found| is_in_thread(found, self.driver.now())) else {
+            return Err(conflict(
+                "cannot issue a token: the chat was closed more than 30 days ago",
+            ));
+        };
+
+        let caller = ChatCaller::identify(principal, None)?;
+        let action = "issued a token for";
+        caller
+            .audit_sharing(&self.driver, &found, action, "")
+            .await?;
+
+        let issued = tokens::issue_chat_token(&chat, &self.driver.state());
+        let token = issued.ok_or(WriteError::Starting)?;
+        Ok(Response::new(IssueTokenResponse { token }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::check_unguessable;
+
+    #[test]
+    fn rejects_guessable_request_ids() {
+        for random in [
+            "9b2f6c1e-53a7-4d08-b6e4-1f7c20ad95e3".to_owned(),
+            uuid::Uuid::now_v7().to_string(),
+            "zJ3kq-9_Xw2LmN8pQrStUvBc4DfGhY71".to_owned(),
+        ] {
+            assert!(check_unguessable(&random).is_ok(), "{random}");
+        }
+        for known in [
+            "",
+            "first",
+            "4b0a3f6e7d1c4c5f9a8e2b6d0f1e3c5",
+            &"a".repeat(32),
+            &"ab-1".repeat(16),
+            "00000000-0000-4000-8000-000000000001",
+            "4b0a3f6e 7d1c 4c5f 9a8e 2b6d0f1e3c5a",
+        ] {
+            let rejection = check_unguessable(known).expect_err(known);
+            assert!(rejection.message().contains("crypto.randomUUID()"));
+        }
+    }
+}

@@ -1,0 +1,411 @@
+//! Computes the wallboard's figures, once for all screens of a node.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+use std::time::Duration;
+
+use meridian_base::status::stream_ended;
+use meridian_base::unboxing::{UnboxingStream, unbox_stream};
+use meridian_calendar::{zone_coordinates, zone_distance};
+use meridian_core::ids::{Millis, RegionId};
+use meridian_core::model::service_level::MinuteStats;
+use meridian_core::model::{CloseTarget, Phase, Presence, Region};
+use meridian_core::state::{AgentState, Chat, State};
+use meridian_engine::convert::view;
+use meridian_engine::driver::Driver;
+use meridian_proto::livechat::v1::*;
+use meridian_proto::time::{ToMillis as _, to_duration, to_nonzero_duration, to_timestamp};
+use meridian_runtime::spawn_task;
+use tokio::sync::{Mutex, mpsc};
+use tokio::time::{Instant, sleep_until};
+use tonic::Status;
+
+use crate::names::list_display_names;
+
+const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
+const QUEUES_MAX: usize = 8;
+const FLOWS_MAX: usize = 40;
+const FLOW_WINDOW_MS: Millis = 60_000;
+/// Chats read under one lock. Commands wait while the lock is held.
+const SCAN_BATCH: usize = 2_000;
+
+/// Streams the figures to wallboards.
+pub(super) struct WallboardFeed {
+    driver: Arc<Driver>,
+    /// The latest figures and their expiry.
+    latest: Mutex<Option<(Wallboard, Instant)>>,
+}
+
+impl WallboardFeed {
+    pub(super) fn new(driver: Arc<Driver>) -> Arc<Self> {
+        Arc::new(Self {
+            driver,
+            latest: Mutex::default(),
+        })
+    }
+
+    pub(super) fn stream_wallboards(self: Arc<Self>) -> UnboxingStream<Result<Wallboard, Status>> {
+        let (send, receive) = mpsc::channel(1);
+        spawn_task(async move {
+            loop {
+                let (board, expiry) = self.load_wallboard().await;
+                if send.send(Box::new(Ok(board))).await.is_err() {
+                    return;
+                }
+                tokio::select! {
+                    () = sleep_until(expiry) => {}
+                    () = self.driver.lifecycle().stopped() => break,
+                }
+            }
+            let ended = stream_ended("the node is stopping; watch on another node");
+            let _ = send.send(Box::new(Err(ended))).await;
+        });
+        unbox_stream(receive)
+    }
+
+    async fn load_wallboard(&self) -> (Wallboard, Instant) {
+        let mut latest = self.latest.lock().await;
+        if let Some(fresh) = latest
+            .as_ref()
+            .filter(|(_, expiry)| Instant::now() < *expiry)
+        {
+            return fresh.clone();
+        }
+        let (driver, now) = (&self.driver, self.driver.now());
+        let counts = count_chats(driver, now).await;
+        let mut board = summarize_queues(list_queues(&driver.state(), now), now);
+        add_regions(&mut board, &driver.state(), &counts.waiting);
+        board.workspace_name = driver.state().workspace().name.clone();
+        board.names = Some(select_names(&board, &driver.state()));
+        board.flows = select_flows(counts.answered);
+        board.nodes = list_nodes(driver);
+        let stale_ms = driver
+            .lifecycle()
+            .stale_since()
+            .map_or(0, |since| since.elapsed().as_millis() as u64);
+        board.staleness = to_nonzero_duration(stale_ms);
+        latest
+            .insert((board, Instant::now() + UPDATE_INTERVAL))
+            .clone()
+    }
+}
+
+#[derive(Default)]
+struct RegionalCounts {
+    /// Waiting chats by the visitor's region.
+    waiting: BTreeMap<RegionId, u32>,
+    /// Waiting chats without a region, by the visitor's zone.
+    waiting_by_zone: BTreeMap<String, u32>,
+    /// Recently answered chats by the visitor's zone and the agent's region.
+    answered: BTreeMap<(String, RegionId), u32>,
+}
+
+impl RegionalCounts {
+    fn add_waiting(&mut self, chat: &Chat) {
+        let zone = &chat.visit.time_zone;
+
+        match &chat.region {
+            Some(region) => *self.waiting.entry(region.clone()).or_default() += 1,
+            None => *self.waiting_by_zone.entry(zone.clone()).or_default() += 1,
+        }
+    }
+
+    /// Counts the chats without a region in the nearest one. Routing does not use this guess.
+    fn place_zones(&mut self, regions: &[Region]) {
+        for (zone, chats) in std::mem::take(&mut self.waiting_by_zone) {
+            let distances = regions
+                .iter()
+                .filter_map(|region| Some((zone_distance(&zone, &region.time_zone)?, &region.id)));
+
+            if let Some((_, nearest)) = distances.min_by(|a, b| a.0.total_cmp(&b.0)) {
+                *self.waiting.entry(nearest.clone()).or_default() += chats;
+            }
+        }
+    }
+}
+
+async fn count_chats(driver: &Driver, now: Millis) -> RegionalCounts {
+    let (mut counts, mut next) = (RegionalCounts::default(), Some(Bound::Unbounded));
+    while let Some(start) = next {
+        tokio::task::yield_now().await;
+        let state = driver.state();
+        let mut chats = state.chats().range((start, Bound::Unbounded));
+        for (_, chat) in chats
+            .by_ref()
+            .take(SCAN_BATCH)
+            .filter(|(_, chat)| chat.assist.is_none())
+        {
+            if chat.phase == Phase::Waiting && chat.visitor_present() {
+                counts.add_waiting(chat);
+            }
+            if chat.answered > now - FLOW_WINDOW_MS
+                && let Some(agent) = chat
+                    .answered_by
+                    .as_ref()
+                    .and_then(|id| state.agents().get(id))
+            {
+                let flow = (chat.visit.time_zone.clone(), agent.config.region.clone());
+                *counts.answered.entry(flow).or_default() += 1;
+            }
+        }
+        next = chats.next().map(|(id, _)| Bound::Included(id.clone()));
+    }
+
+    let regions = Vec::from_iter(driver.state().regions().values().cloned());
+    counts.place_zones(&regions);
+    counts
+}
+
+fn locate_zone(zone: &str) -> Option<Coordinates> {
+    zone_coordinates(zone).map(|(latitude, longitude)| Coordinates {
+        latitude,
+        longitude,
+    })
+}
+
+/// Returns the largest flows. It drops zones that have no place on the map.
+fn select_flows(answered: BTreeMap<(String, RegionId), u32>) -> Vec<WallboardFlow> {
+    let flows = answered.into_iter().filter_map(|((zone, region), chats)| {
+        Some(WallboardFlow {
+            place: Some(locate_zone(&zone)?),
+            time_zone: zone,
+            region_id: region.into(),
+            chats,
+        })
+    });
+    let mut flows: Vec<_> = flows.collect();
+    flows.sort_by_key(|flow| Reverse(flow.chats));
+    flows.truncate(FLOWS_MAX);
+    flows
+}
+
+/// Returns each queue's figures and service level threshold.
+fn list_queues(state: &State, now: Millis) -> Vec<(QueueState, u32)> {
+    let queues = state.queues().values();
+    queues
+        .map(|queue| {
+            (
+                view::queue_state_to_api(state, queue, now),
+                queue.service_level_threshold_ms,
+            )
+        })
+        .collect()
+}
+
+/// Returns a board with the totals of all queues, and the worst queues.
+fn summarize_queues(mut queues: Vec<(QueueState, u32)>, now: Millis) -> Wallboard {
+    let mut board = Wallboard {
+        cluster_time: to_timestamp(now),
+        ..Default::default()
+    };
+    let (mut total, mut targets, mut weights) = (MinuteStats::default(), 0, 0);
+    for (queue, _) in &queues {
+        board.waiting += queue.waiting;
+        board.backlog += queue.backlog;
+        board.pending += queue.pending;
+        total.answered += queue.answered;
+        total.in_target += queue.answered_in_target;
+        total.abandoned += queue.abandoned;
+        if queue.service_level_target > 0 {
+            let weight = u64::from(queue.answered + queue.abandoned).max(1);
+            targets += u64::from(queue.service_level_target) * weight;
+            weights += weight;
+        }
+    }
+    board.service_level = total.service_level();
+    board.service_level_target = targets.checked_div(weights).unwrap_or(0) as u32;
+    let arrivals = queues
+        .iter()
+        .map(|(queue, _)| (queue.oldest_arrived_at.to_millis(), &queue.queue_id));
+    if let Some((arrival, queue)) = arrivals.filter(|(arrival, _)| *arrival > 0).min() {
+        board.oldest_arrived_at = to_timestamp(arrival);
+        board.oldest_queue_id = queue.clone();
+    }
+    let backlogs = queues
+        .iter()
+        .filter_map(|(queue, _)| queue.oldest_backlog_at);
+    board.oldest_backlog_at = backlogs.min_by_key(|since| since.to_millis());
+    queues.sort_by_key(|(queue, target_ms)| {
+        let wait = queue
+            .oldest_arrived_at
+            .map(|arrived| now - arrived.to_millis());
+        let percent_of_target = wait.map(|wait| wait * 100 / Millis::from(*target_ms).max(1));
+        let shortfall = queue
+            .service_level_target
+            .saturating_sub(queue.service_level.unwrap_or(100));
+        Reverse((
+            percent_of_target,
+            shortfall,
+            queue.backlog,
+            queue.open,
+            queue.received,
+        ))
+    });
+    for (mut queue, service_level_threshold_ms) in queues.into_iter().take(QUEUES_MAX) {
+        // Free text could name a person.
+        queue.closed_reason.clear();
+        board.queues.push(WallboardQueue {
+            state: Some(queue),
+            service_level_threshold: to_duration(service_level_threshold_ms.into()),
+        });
+    }
+    board
+}
+
+/// Returns the names that the board shows. A team's name could name a person.
+fn select_names(board: &Wallboard, state: &State) -> DisplayNames {
+    let mut names = list_display_names(state);
+    names.teams.clear();
+    names.queues.retain(|id, _| {
+        let mut shown = board.queues.iter().flat_map(|queue| &queue.state);
+        *id == board.oldest_queue_id || shown.any(|queue| queue.queue_id == *id)
+    });
+    names
+}
+
+/// Returns true if the agent is available, or is still finishing chats.
+fn is_at_work(state: &State, agent: &AgentState) -> bool {
+    agent.presence == Presence::Available && state.is_working(agent)
+        || state.load(&agent.config.id) > 0
+}
+
+fn add_regions(board: &mut Wallboard, state: &State, waiting: &BTreeMap<RegionId, u32>) {
+    let (mut at_work, now) = (BTreeMap::new(), board.cluster_time.to_millis());
+    for agent in state
+        .agents()
+        .values()
+        .filter(|agent| !agent.config.bot && is_at_work(state, agent))
+    {
+        *at_work.entry(&agent.config.region).or_default() += 1;
+        board.agents_staffed += 1;
+        board.agents_busy += u32::from(state.load(&agent.config.id) > 0);
+    }
+    for (id, region) in state.regions() {
+        let off_duty = state
+            .schedules()
+            .get(&region.schedule)
+            .filter(|schedule| !schedule.contains(now));
+        let target = CloseTarget::Region(id.clone());
+        board.regions.push(WallboardRegion {
+            region_id: id.to_string(),
+            time_zone: region.time_zone.clone(),
+            place: locate_zone(&region.time_zone),
+            agents_staffed: at_work.get(id).copied().unwrap_or(0),
+            waiting: waiting.get(id).copied().unwrap_or(0),
+            rota: view::spans_to_api(state, Some(&region.schedule), now, -1..1),
+            opens_at: off_duty
+                .and_then(|schedule| schedule.next_start(now))
+                .and_then(to_timestamp),
+            closed: state
+                .emergency_closes()
+                .any(|(closed, _)| *closed == target),
+        });
+    }
+}
+
+fn list_nodes(driver: &Driver) -> Vec<WallboardNode> {
+    let Ok(group) = driver.group() else {
+        return Vec::new();
+    };
+    let (status, failures) = (group.status(), group.ping_failures());
+    let nodes = status.members.iter().map(|(id, member)| WallboardNode {
+        node_id: *id,
+        region_id: member.node.region.clone(),
+        leader: status.leader == Some(*id),
+        unreachable: failures.contains_key(id),
+    });
+    nodes.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn totals_cover_all_queues_but_only_the_worst_are_listed() {
+        let queues = (1..=12).map(|i| {
+            let queue = QueueState {
+                queue_id: i.to_string(),
+                waiting: 1,
+                backlog: 2,
+                oldest_backlog_at: to_timestamp(100 - i),
+                oldest_arrived_at: to_timestamp(i * 1_000),
+                answered: 3,
+                answered_in_target: 2,
+                abandoned: 1,
+                service_level_target: if i == 1 { 0 } else { 80 },
+                closed_reason: "Ana is ill".into(),
+                ..Default::default()
+            };
+            (queue, if i == 12 { 1_000 } else { 30_000 })
+        });
+        let board = summarize_queues(queues.collect(), 20_000);
+        assert_eq!(
+            (
+                board.waiting,
+                board.service_level,
+                board.service_level_target
+            ),
+            (12, Some(50), 80)
+        );
+        assert_eq!(board.oldest_queue_id, "1");
+        assert_eq!(board.backlog, 24);
+        assert_eq!(board.oldest_backlog_at.to_millis(), 88);
+        assert!(!format!("{board:?}").contains("Ana"));
+        let listed = board
+            .queues
+            .into_iter()
+            .map(|queue| queue.state.unwrap().queue_id);
+        assert_eq!(
+            Vec::from_iter(listed),
+            ["12", "1", "2", "3", "4", "5", "6", "7"]
+        );
+    }
+
+    #[test]
+    fn chats_without_a_region_count_in_the_nearest_one() {
+        let zones = [
+            ("eu", "Europe/Lisbon"),
+            ("us", "America/Denver"),
+            ("ap", "Asia/Tokyo"),
+            ("cloud", "Etc/UTC"),
+        ];
+        let regions = zones.map(|(id, zone)| Region {
+            id: id.into(),
+            time_zone: zone.into(),
+            ..Default::default()
+        });
+        let visitors = [
+            ("Europe/Berlin", 1),
+            ("America/Toronto", 2),
+            ("Pacific/Auckland", 4),
+            ("Pacific/Tongatapu", 8),
+            ("", 16),
+        ];
+        let mut counts = RegionalCounts {
+            waiting: [("eu".into(), 32)].into(),
+            waiting_by_zone: visitors
+                .map(|(zone, chats)| (zone.to_owned(), chats))
+                .into(),
+            ..Default::default()
+        };
+
+        counts.place_zones(&regions);
+
+        let expected = [("ap".into(), 12), ("eu".into(), 33), ("us".into(), 2)];
+        assert_eq!(counts.waiting, BTreeMap::from(expected));
+    }
+
+    #[test]
+    fn flows_are_bounded_and_have_known_zones() {
+        let known = (1..=60).map(|i: u32| (("Asia/Calcutta".into(), i.to_string().into()), i));
+        let flows = select_flows(
+            known
+                .chain([(("Etc/UTC".into(), "eu".into()), 99)])
+                .collect(),
+        );
+        assert_eq!((flows.len(), flows[0].chats), (FLOWS_MAX, 60));
+    }
+}

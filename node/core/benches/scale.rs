@@ -1,0 +1,147 @@
+//! Measures the median decision time at two sizes, a factor of 100 apart, and prints the ratio.
+//! With the same groups, O(log n) gives a ratio near 1.
+//!
+//! Run `cargo bench -p meridian-core --bench scale`. Arguments after `--` filter the benchmarks.
+
+mod support;
+
+use meridian_core::command::*;
+use support::{CAPACITY, World, agent_id, chat_id, each};
+
+const SAMPLE: usize = 500;
+const LATER: i64 = 40_000_000;
+
+fn chat_finds_agent(size: usize) -> f64 {
+    let mut world = World::new(size, 0);
+    for n in 0..size {
+        world.come(n);
+    }
+    each(SAMPLE, |n| world.chat(n, 1))
+}
+
+/// All agents are busy, so the chat waits and gets an estimate.
+fn chat_joins_line(size: usize) -> f64 {
+    let mut world = World::new(size, 0);
+    for n in 0..size {
+        world.come(n);
+    }
+    for n in 0..size * CAPACITY as usize * 2 {
+        world.chat(n, 1);
+    }
+    each(SAMPLE, |n| world.chat(size * CAPACITY as usize * 2 + n, 1))
+}
+
+/// The backlog has filled all slots but each agent's last one, which a present visitor gets.
+fn chat_passes_backlog(size: usize) -> f64 {
+    let mut world = World::new(SAMPLE, 0);
+    let backlog = SAMPLE * CAPACITY as usize + size / 4;
+    for n in 0..backlog {
+        let new = NewChat {
+            by_email: true,
+            ..World::new_chat(n, 1)
+        };
+        world
+            .apply(Command::StartChat(new))
+            .expect("the chat is accepted");
+    }
+    for n in 0..SAMPLE {
+        world.come(n);
+    }
+    each(SAMPLE, |n| world.chat(backlog + n, 1))
+}
+
+fn agent_finds_chats(size: usize) -> f64 {
+    let mut world = World::new(size, 0);
+    for n in 0..size {
+        world.chat(n, 1);
+    }
+    for n in 0..SAMPLE {
+        world.open(n);
+    }
+    each(SAMPLE, |n| world.be_available(n)) / f64::from(CAPACITY)
+}
+
+/// Each chat takes two of three units, so agents stay available but cannot take another.
+fn agent_finds_heavy_chats(size: usize) -> f64 {
+    let mut world = World::new(size, 0);
+    for n in 0..size {
+        world.chat(n, 2);
+    }
+    for n in 0..SAMPLE {
+        world.open(n);
+    }
+    each(SAMPLE, |n| world.be_available(n))
+}
+
+/// Measures the time per offer when all agents start their shift with as many chats waiting.
+fn shift_begins(size: usize) -> f64 {
+    let mut world = World::new(size, LATER);
+    for n in 0..size {
+        world.come(n);
+        world.chat(n, 1);
+    }
+    let tick = StampedCommand {
+        at: LATER,
+        ..world.stamped(Command::Tick)
+    };
+    let whole = each(1, |_| drop(world.state.apply(&tick)));
+    whole / world.state.meta().totals.offers as f64
+}
+
+/// Measures the position lookup of the last chat in line.
+fn place_in_line(size: usize) -> f64 {
+    let mut world = World::new(0, 0);
+    for n in 0..size {
+        world.chat(n, 1);
+    }
+    let last = &world.state.chats()[&chat_id(size - 1)];
+    let place = each(SAMPLE, |_| {
+        std::hint::black_box(world.state.position(std::hint::black_box(last)));
+    });
+    assert_eq!(world.state.position(last), Some(size as u32));
+    place
+}
+
+fn one_agent_is_configured(size: usize) -> f64 {
+    let mut world = World::new(size, 0);
+    for n in 0..size {
+        world.chat(n, 1);
+    }
+    each(20, |n| {
+        let id = agent_id(n);
+        let mut agent = world.state.agents()[&id].config.clone();
+        agent.name = "y".into();
+        world
+            .apply(Command::Configure(vec![ConfigChange::PutAgent(agent)]))
+            .expect("the agent is accepted");
+    })
+}
+
+fn main() {
+    let (few, many) = (1_000, 100_000);
+    type Measure = fn(usize) -> f64;
+    let measures: [(&str, Measure); 8] = [
+        ("a chat finds an agent", chat_finds_agent),
+        ("a chat joins the line", chat_joins_line),
+        ("a chat passes the backlog", chat_passes_backlog),
+        ("an agent finds chats, each", agent_finds_chats),
+        ("an agent finds heavy chats", agent_finds_heavy_chats),
+        ("a shift begins, per offer", shift_begins),
+        ("the last one's place in line", place_in_line),
+        ("one agent is configured", one_agent_is_configured),
+    ];
+    let filters: Vec<String> = std::env::args()
+        .skip(1)
+        .filter(|a| !a.starts_with('-'))
+        .collect();
+    for (what, measure) in measures {
+        if !filters.is_empty() && !filters.iter().any(|a| what.contains(a.as_str())) {
+            continue;
+        }
+        let (a, b) = (measure(few), measure(many));
+        println!(
+            "{what:<30} {a:>8.1} us at {few}, {b:>8.1} us at {many}, ratio {:.2}",
+            b / a
+        );
+    }
+}

@@ -1,0 +1,77 @@
+//! Formats language options and staffed hours.
+
+use meridian_core::command::Command;
+use meridian_core::ids::*;
+use meridian_core::model::Span;
+use meridian_core::model::language::LanguageOption;
+
+use super::Play;
+
+impl Play {
+    /// Lists the language of a chat and the options that its visitor sees.
+    pub(super) fn format_language_choice(&self, chat: &str) -> Vec<String> {
+        let chat = &self.state.chats()[&chat.into()];
+        let choice = self.state.language_choice(chat);
+
+        let mut lines = vec![format_served(self.state.served_language(chat))];
+        lines.extend(self.state.translated_language(chat).map(format_translated));
+        if let Some(awaited) = &chat.language.awaited {
+            let until = format_time(awaited.until);
+            lines.push(format!("  waits for {} until {until}", awaited.language));
+        }
+        if choice.is_needed {
+            lines.push("  the visitor is asked to choose".to_owned());
+        }
+        lines.extend(choice.options.iter().map(format_option));
+        lines
+    }
+
+    /// Lists the language and the options of a chat that would start now.
+    pub(super) fn format_language_estimate(&self, start: &Command) -> Vec<String> {
+        let Command::StartChat(new) = start else {
+            return Vec::new();
+        };
+        let estimate = self.state.estimate_languages(new).expect("a valid chat");
+
+        let mut lines = vec![format_served(estimate.served)];
+        lines.extend(estimate.translated.map(format_translated));
+        lines.extend(estimate.options.iter().map(format_option));
+        lines
+    }
+
+    /// Lists a queue's staffed hours from now until `end`.
+    pub(super) fn format_staffed_spans(&self, queue: &str, end: Millis) -> Vec<String> {
+        let queue = &self.state.queues()[&queue.into()];
+        let start = self.now;
+
+        let spans = self.state.staffed_spans(queue, Span { start, end });
+        spans
+            .iter()
+            .map(|span| format!("  {} to {}", format_time(span.start), format_time(span.end)))
+            .collect()
+    }
+}
+
+fn format_served(language: Option<Language>) -> String {
+    match language {
+        Some(language) => format!("  served in {language}"),
+        None => "  not served now".to_owned(),
+    }
+}
+
+fn format_translated(language: Language) -> String {
+    format!("  translated for {language}")
+}
+
+fn format_option(option: &LanguageOption) -> String {
+    let when = match option.available_at {
+        _ if option.available_now => "now".to_owned(),
+        Some(at) => format!("from {}", format_time(at)),
+        None => "later".to_owned(),
+    };
+    format!("  option: {} {when}", option.language)
+}
+
+fn format_time(at: Millis) -> String {
+    format!("{}h{:02}", at / 3_600_000, at / 60_000 % 60)
+}

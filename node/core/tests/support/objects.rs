@@ -1,0 +1,458 @@
+//! Parses script arguments into objects and commands.
+
+use std::collections::BTreeMap;
+
+use meridian_core::command::*;
+use meridian_core::ids::*;
+use meridian_core::model::language::ResolvedLanguage;
+use meridian_core::model::*;
+
+use super::millis;
+
+pub struct Args<'a> {
+    pub words: Vec<&'a str>,
+    pub named: BTreeMap<&'a str, &'a str>,
+}
+
+impl<'a> Args<'a> {
+    pub fn parse(text: &'a str) -> Self {
+        let (named, words): (Vec<_>, Vec<_>) =
+            text.split_whitespace().partition(|w| w.contains('='));
+        Self {
+            words,
+            named: named.iter().filter_map(|w| w.split_once('=')).collect(),
+        }
+    }
+    pub fn word(&self, i: usize) -> &'a str {
+        self.words
+            .get(i)
+            .copied()
+            .unwrap_or_else(|| panic!("word {i} is missing in {:?}", self.words))
+    }
+    pub fn list(&self, name: &str) -> Vec<&'a str> {
+        self.named
+            .get(name)
+            .map(|v| v.split(',').filter(|p| !p.is_empty()).collect())
+            .unwrap_or_default()
+    }
+    pub fn number(&self, name: &str, default: u64) -> u64 {
+        self.named.get(name).map_or(default, |v| {
+            v.parse()
+                .unwrap_or_else(|_| panic!("{name}={v}: no number"))
+        })
+    }
+    pub fn ms(&self, name: &str, default: u32) -> u32 {
+        self.named.get(name).map_or(default, |v| millis(v) as u32)
+    }
+}
+
+fn parse_level(text: &str) -> Level {
+    match text {
+        "native" => Level::Native,
+        "fluent" => Level::Fluent,
+        "working" => Level::Working,
+        "translated" => Level::Translated,
+        _ => panic!("unknown level '{text}'"),
+    }
+}
+
+/// Resolves a tag's locale data, as a node does before proposing.
+pub fn resolve_language(text: &str) -> Option<ResolvedLanguage> {
+    let tag = text.split_once(':').map_or(text, |(tag, _)| tag);
+    let wanted = meridian_language::resolve_desired(tag).ok()?;
+    let near = wanted.near.into_iter().map(|(key, d)| (key, d.into()));
+    let regions = wanted.regions.into_iter();
+    Some(ResolvedLanguage {
+        language: tag.into(),
+        data: meridian_language::CLDR_VERSION.into(),
+        key: wanted.variety.key,
+        region: wanted.variety.region,
+        group: wanted.variety.group.into(),
+        paradigm: wanted.variety.paradigm,
+        near: near.collect(),
+        regions: regions.map(|(g, d)| (g.into(), d.into())).collect(),
+        elsewhere: wanted.elsewhere.into(),
+    })
+}
+
+/// `pt-BR`, `es:800`.
+fn parse_wanted_language(text: &str) -> WantedLanguage {
+    let (tag, weight) = text.split_once(':').unwrap_or((text, "1000"));
+    WantedLanguage {
+        language: tag.into(),
+        weight: weight.parse().expect("a weight"),
+    }
+}
+
+fn skill(text: &str) -> SkillLevel {
+    let (skill, level) = text.split_once(':').unwrap_or((text, "1"));
+    SkillLevel {
+        skill: skill.into(),
+        level: level.parse().expect("a skill level"),
+    }
+}
+
+pub fn skills(args: &Args<'_>) -> Vec<SkillLevel> {
+    args.list("skills").into_iter().map(skill).collect()
+}
+
+/// `0s/fluent`,
+/// `30s/working/fallback/lower2/drop:billing/eu+us/nearest1/first:eu/want:billing:4/rank2/skip`.
+fn parse_step(text: &str) -> RelaxationStep {
+    let mut step = RelaxationStep::default();
+    for (i, part) in text.split('/').enumerate() {
+        let after = |prefix: &str| part.strip_prefix(prefix);
+        let number = |digits: &str| digits.parse::<u32>().ok();
+        match part {
+            _ if i == 0 => step.after_ms = millis(part) as u32,
+            "fallback" => step.fallback_languages = true,
+            "default" => step.default_language = true,
+            "exact" => step.language_match = LanguageMatch::Exact,
+            "far" => step.language_match = LanguageMatch::Far,
+            "script" => step.language_match = LanguageMatch::Script,
+            "skip" => step.skip_if_unstaffed = true,
+            "native" | "fluent" | "working" | "translated" => {
+                step.language_level = parse_level(part)
+            }
+            _ if let Some(w) = after("q").and_then(number) => step.language_weight = w / 10,
+            _ if let Some(off) = after("lower").and_then(number) => step.lower_skills_by = off,
+            _ if let Some(near) = after("nearest").and_then(number) => {
+                step.nearest_regions = Some(near)
+            }
+            _ if let Some(rank) = after("rank").and_then(number) => step.max_rank = rank,
+            _ if let Some(skills) = after("drop:") => step.drop_skills = split_plus(skills),
+            _ if let Some(regions) = after("first:") => step.prefer_regions = split_plus(regions),
+            _ if let Some(skills) = after("want:") => {
+                step.prefer_skills = skills.split('+').map(skill).collect()
+            }
+            regions => step.regions = split_plus(regions),
+        }
+    }
+    step
+}
+
+fn split_plus<T: for<'a> From<&'a str>>(text: &str) -> Vec<T> {
+    text.split('+').map(Into::into).collect()
+}
+
+/// `us@10s`, `us@10s/size5/nobody/level70`.
+fn overflow(text: &&str) -> Overflow {
+    let (queue, rest) = text.split_once('@').expect("overflow queue@after");
+    let mut parts = rest.split('/');
+    let after = parts.next().expect("a time");
+    let mut overflow = Overflow {
+        after_ms: millis(after) as u32,
+        queue: queue.into(),
+        ..Overflow::default()
+    };
+    for part in parts {
+        let number = |digits: &str| digits.parse().expect("a number");
+        match part {
+            "nobody" => overflow.no_agent = true,
+            _ if let Some(n) = part.strip_prefix("size") => overflow.min_waiting = number(n),
+            _ if let Some(n) = part.strip_prefix("level") => {
+                overflow.service_level_below = number(n)
+            }
+            part => panic!("overflow '{part}'?"),
+        }
+    }
+    overflow
+}
+
+/// `eu:480`: a region, and the minutes between its local time and the visitor's.
+fn parse_zone_distance(text: &str) -> (RegionId, u32) {
+    let (region, minutes) = text.split_once(':').expect("zone region:minutes");
+    (region.into(), minutes.parse().expect("minutes"))
+}
+
+/// `chat:1`, `chat/sales:2`, `sms:1!`.
+fn parse_capacity_cost(text: &&str) -> CapacityCost {
+    let (what, weight) = text.split_once(':').expect("load channel:weight");
+    let (channel, kind) = what.split_once('/').unwrap_or((what, ""));
+    CapacityCost {
+        channel: channel.into(),
+        kind: kind.into(),
+        weight: weight.trim_end_matches('!').parse().expect("a weight"),
+        interrupting: weight.ends_with('!'),
+    }
+}
+
+/// `q`, `q:2`, `q:1:3`: rank and most chats at a time.
+fn parse_queue_assignment(text: &str) -> QueueAssignment {
+    let mut parts = text.split(':');
+    let mut served = QueueAssignment::from(parts.next().expect("a queue"));
+    let mut number = |default| {
+        parts
+            .next()
+            .map_or(default, |n| n.parse().expect("a number"))
+    };
+    served.rank = number(1);
+    served.max_chats = number(0);
+    served
+}
+
+pub fn parse_workspace(args: &Args<'_>) -> Command {
+    let fallback = |f: &&str| {
+        let (from, to) = f.split_once(':').expect("fallback from:to+to");
+        LanguageFallback {
+            language: from.into(),
+            accept: split_plus(to),
+        }
+    };
+    let fallbacks: Vec<_> = args.list("fallbacks").iter().map(fallback).collect();
+    let default_language = args
+        .named
+        .get("default_language")
+        .map(|tag| Language::from(*tag));
+    let tags = fallbacks
+        .iter()
+        .flat_map(|f| f.accept.iter().chain([&f.language]))
+        .chain(&default_language);
+    let learn = tags.filter_map(|tag| resolve_language(tag.as_str()));
+    let mut changes: Vec<_> = learn.map(ConfigChange::LearnLanguage).collect();
+    changes.push(ConfigChange::PutWorkspace(Workspace {
+        translators: Vec::new(),
+        name: args.word(1).into(),
+        fallbacks,
+        default_language,
+        order: match args.named.get("order") {
+            Some(&"deadline") => ServingOrder::Deadline,
+            _ => ServingOrder::Arrival,
+        },
+        capacity_costs: args
+            .list("capacity_costs")
+            .iter()
+            .map(parse_capacity_cost)
+            .collect(),
+        support_addresses: Vec::new(),
+        email_unread_after_ms: args.ms("email_unread", Workspace::default().email_unread_after_ms),
+        break_after_ms: args.ms("break_after", 0),
+        min_break_ms: args.ms("min_break", 0),
+        scorecard: super::quality::parse_scorecard(args),
+        review_sample_size: 3,
+        event_retention_days: 0,
+        channels: Vec::new(),
+        hooks: Vec::new(),
+        lookups: Vec::new(),
+        bots: super::bots::parse_called_bots(args),
+        widgets: Vec::new(),
+        tags: Vec::new(),
+    }));
+    Command::Configure(changes)
+}
+
+pub fn parse_schedule(verb: &str, args: &Args<'_>) -> Command {
+    let span = |s: &&str| {
+        let (start, end) = s.split_once('-').expect("span from-to");
+        Span {
+            start: millis(start),
+            end: millis(end),
+        }
+    };
+    let spans = args.list("spans").iter().map(span).collect();
+    let named = |name: &str| args.named.get(name).copied();
+    let schedule = Schedule {
+        id: args.word(1).into(),
+        spans,
+        horizon: millis("1000h"),
+        zone_data: named("zonedata").unwrap_or("test").into(),
+        source: named("source").unwrap_or_default().into(),
+        offer_cutoff_ms: args.ms("offer_cutoff", 0),
+        handover_ms: args.ms("handover", 0),
+        requeue_on_timeout: args.words.contains(&"requeue_on_timeout"),
+    };
+    Command::Configure(vec![if verb == "extend" {
+        ConfigChange::ExtendSchedule(schedule)
+    } else {
+        ConfigChange::PutSchedule(schedule)
+    }])
+}
+
+pub fn parse_region(args: &Args<'_>) -> Command {
+    Command::Configure(vec![ConfigChange::PutRegion(Region {
+        id: args.word(1).into(),
+        name: String::new(),
+        time_zone: "Etc/UTC".into(),
+        schedule: args.word(2).into(),
+        neighbors: args.list("neighbors").into_iter().map(Into::into).collect(),
+    })])
+}
+
+pub fn parse_queue(args: &Args<'_>) -> Command {
+    let steps = args.list("steps");
+    let number = |name: &str, default| args.number(name, default) as u32;
+    let strategy = match args.named.get("strategy").copied() {
+        None | Some("least_occupied") => Strategy::LeastOccupied,
+        Some("longest_idle") => Strategy::LongestIdle,
+        Some("round_robin") => Strategy::RoundRobin,
+        Some("weighted") => Strategy::Weighted,
+        Some("most_skilled") => Strategy::MostSkilled,
+        Some(other) => panic!("strategy '{other}'?"),
+    };
+    Command::Configure(vec![ConfigChange::PutQueue(Queue {
+        id: args.word(1).into(),
+        name: String::new(),
+        schedule: args.named.get("schedule").map(|s| (*s).into()),
+        steps: steps.iter().map(|s| parse_step(s)).collect(),
+        offer_timeout_ms: args.ms("offer", 20_000),
+        simultaneous_offers: number("simultaneous_offers", 1),
+        auto_accept: args.words.contains(&"auto"),
+        decline_reasons: args.list("reasons").into_iter().map(Into::into).collect(),
+        reoffer_after_ms: args.ms("reoffer_after", 60_000),
+        max_missed_offers: number("max_missed_offers", 3),
+        idle_warning_ms: args.ms("idlewarn", 300_000),
+        idle_timeout_ms: args.ms("idleclose", 600_000),
+        pending_timeout_ms: args.ms("pending_timeout", 604_800_000),
+        backlog_target_ms: args.ms("backlog_target", 14_400_000),
+        keep_card_numbers: false,
+        survey: super::quality::parse_queue_survey(args),
+        supervisors: Vec::new(),
+        wrap_up_ms: args.ms("wrap", 0),
+        max_wait_ms: args.ms("max_wait", 900_000),
+        max_size: number("max_size", 1000),
+        priority: number("priority", 0),
+        vip_priority: number("vip", 0),
+        aging_ms: args.ms("aging", 360_000),
+        service_level_threshold_ms: args.ms("service_level_threshold", 46_000),
+        bot_turn_timeout_ms: args.ms("bot_turn_timeout", 15_000),
+        service_level_target: number("level", 0),
+        overflow: args.list("overflow").iter().map(overflow).collect(),
+        strategy,
+        sticky_ms: args.ms("sticky", 0),
+        preferred_agent_timeout_ms: args.ms("preferred_agent_timeout", 0),
+        preferred_team_timeout_ms: args.ms("preferred_team_timeout", 0),
+        min_staff: number("staff", 0),
+        retention_days: number("retention", 0),
+        languages: args.list("promises").into_iter().map(Into::into).collect(),
+    })])
+}
+
+/// Parses `absence ID AGENT FROM TO`.
+pub fn parse_absence(args: &Args<'_>) -> Command {
+    let absence = roster::RosterEntry::Absence(Absence {
+        id: args.word(1).into(),
+        agent: args.word(2).into(),
+        starts_at: millis(args.word(3)),
+        ends_at: millis(args.word(4)),
+        note: String::new(),
+    });
+    Command::Configure(vec![ConfigChange::PutRoster(absence)])
+}
+
+pub fn parse_agent(args: &Args<'_>) -> Command {
+    let language = |l: &&str| {
+        let (tag, how) = l.split_once(':').unwrap_or((l, "native"));
+        LanguageLevel {
+            language: tag.into(),
+            level: parse_level(how),
+        }
+    };
+    let ramp = |r: &&str| {
+        let (until, capacity) = r.split_once(':').expect("ramp until:capacity");
+        Ramp {
+            ends_at: millis(until),
+            capacity: capacity.parse().expect("a capacity"),
+        }
+    };
+    let learn = args.list("langs").into_iter().filter_map(resolve_language);
+    let mut changes: Vec<_> = learn.map(ConfigChange::LearnLanguage).collect();
+    changes.push(ConfigChange::PutAgent(Agent {
+        id: args.word(1).into(),
+        name: args.word(1).into(),
+        region: args.word(2).into(),
+        team: args.named.get("team").copied().unwrap_or_default().into(),
+        schedule: args.named.get("schedule").map(|s| (*s).into()),
+        languages: args.list("langs").iter().map(language).collect(),
+        skills: skills(args),
+        queues: args
+            .list("queues")
+            .into_iter()
+            .map(parse_queue_assignment)
+            .collect(),
+        capacity: args.number("cap", 1) as u32,
+        interrupt_capacity: args.number("interrupt_capacity", 0) as u32,
+        picture: String::new(),
+        ramp_up: args.list("ramp").iter().map(ramp).collect(),
+        share: args.number("share", 100) as u32,
+        bot: args.words.contains(&"bot"),
+    }));
+    Command::Configure(changes)
+}
+
+/// `queue q`, `region eu`, with `until=9h why=fire`.
+pub fn parse_emergency_close(args: &Args<'_>, until: Millis) -> Command {
+    let id = args.word(2);
+    Command::EmergencyClose {
+        target: match args.word(1) {
+            "queue" => CloseTarget::Queue(id.into()),
+            _ => CloseTarget::Region(id.into()),
+        },
+        until,
+        why: args.named.get("why").copied().unwrap_or_default().into(),
+    }
+}
+
+/// `agent=a`, `queue=q`, `skills=billing:4`, `region=us hold=1m`.
+pub fn parse_target(args: &Args<'_>) -> TransferTo {
+    let named = |name: &str| args.named.get(name).copied();
+    if let Some(agent) = named("agent") {
+        return TransferTo::Agent(agent.into());
+    }
+    if let Some(region) = named("region") {
+        return TransferTo::Region(RegionHold {
+            region: region.into(),
+            hold_ms: args.ms("hold", 60_000),
+        });
+    }
+    match named("queue") {
+        Some(queue) => TransferTo::Queue(queue.into()),
+        None => TransferTo::Skills(skills(args)),
+    }
+}
+
+pub fn parse_chat(args: &Args<'_>) -> Command {
+    let named = |name: &str| args.named.get(name).copied();
+    Command::StartChat(NewChat {
+        chat: args.word(1).into(),
+        queue: args.word(2).into(),
+        resolved: args
+            .list("langs")
+            .iter()
+            .filter_map(|l| resolve_language(l))
+            .collect(),
+        languages: args
+            .list("langs")
+            .iter()
+            .map(|l| parse_wanted_language(l))
+            .collect(),
+        language_chosen: args.words.contains(&"chosen"),
+        region: named("region").map(Into::into),
+        visitor: named("visitor").unwrap_or_default().into(),
+        details: Box::default(),
+        profile: Box::default(),
+        last_agent: named("last_agent").map(Into::into),
+        skills: skills(args),
+        priority: args.number("priority", 0) as u32,
+        vip: args.words.contains(&"vip"),
+        channel: named("channel").unwrap_or_default().into(),
+        kind: named("kind").unwrap_or_default().into(),
+        weight: args.number("weight", 0) as u32,
+        preferred_agent: named("preferred_agent").map(Into::into),
+        topic: named("topic").unwrap_or_default().into(),
+        visit: Box::new(conversation::VisitContext {
+            source: args.number("source", 0),
+            view_index: args.number("view", 0),
+            zone_distances: args
+                .list("zones")
+                .into_iter()
+                .map(parse_zone_distance)
+                .collect(),
+            invitation: named("invitation").unwrap_or_default().into(),
+            ..Default::default()
+        }),
+        source_waiting_max: args.number("source_max", 0) as u32,
+        lease_ms: args.ms("lease", 0),
+        by_email: args.named.get("via") == Some(&"email"),
+        excerpt: String::new(),
+    })
+}

@@ -1,0 +1,170 @@
+//! Deletes files that no message refers to, and checks that one cluster's nodes share the store.
+//!
+//! A sweep compares the store with the chats. Retention, erasure and crashes therefore need no list
+//! of pending deletions.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use meridian_core::ids::{ChatId, Millis, NodeId};
+use meridian_core::limits::DAY_MS;
+use meridian_core::state::Chat;
+use meridian_engine::history::HistoryReader;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{AttachmentStore, CHATS_FOLDER, chat_folder, record_store_failure};
+use crate::transcript::TranscriptReader;
+
+const CLUSTERS_FOLDER: &str = "clusters";
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(60);
+/// Time that `doctor` waits for the store.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time after its close for which sweeps read a chat's entries. Later ones only check that it
+/// exists.
+const RECENTLY_CLOSED_MS: Millis = 7 * DAY_MS as Millis;
+
+/// A problem that `doctor` reports.
+#[derive(Clone, Debug)]
+pub enum SharingProblem {
+    /// The store failed with this error.
+    Unusable(String),
+    /// This member has left no marker in the store.
+    MissingNode(NodeId),
+    /// This folder has the markers of another cluster.
+    OtherCluster(String),
+}
+
+impl AttachmentStore {
+    /// Writes this node's marker, then sweeps periodically while it leads. Runs until aborted.
+    pub(crate) async fn run_sweeps(self: Arc<Self>) {
+        let interval = Duration::from_secs(self.settings.attachment_sweep_seconds);
+        while !self.knows_cluster() {
+            sleep(POLL_INTERVAL).await;
+        }
+        while let Err(error) = self.write_marker().await {
+            record_store_failure(error);
+            sleep(RETRY_DELAY).await;
+        }
+        loop {
+            let began = Instant::now();
+            let delay = if !self.driver.is_leader() {
+                POLL_INTERVAL
+            } else if let Err(error) = self.sweep_store().await {
+                tracing::warn!(%error, "attachments were not swept; run `meridian doctor`");
+                RETRY_DELAY.min(interval)
+            } else {
+                interval.saturating_sub(began.elapsed())
+            };
+            sleep(delay).await;
+        }
+    }
+
+    async fn sweep_store(&self) -> anyhow::Result<()> {
+        // The files of another cluster would look like those of deleted chats.
+        if let Some(other) = self
+            .list_other_clusters(&self.write_marker().await?)
+            .await?
+            .first()
+        {
+            anyhow::bail!("the store also has {other}");
+        }
+        let chats = self.blobs.list_folder(CHATS_FOLDER).await?;
+        // Every listed chat began before this point, so an unknown chat is a deleted one.
+        self.driver.wait_linearizable().await?;
+        for chat in chats {
+            self.sweep_chat(&chat.into()).await;
+        }
+        Ok(())
+    }
+
+    /// Deletes the unsent files of a closed chat, or all files of a deleted one. Logs failures.
+    pub async fn sweep_chat(&self, id: &ChatId) {
+        if let Err(error) = self.delete_unused_files(id).await {
+            record_store_failure(error);
+        }
+    }
+
+    async fn delete_unused_files(&self, id: &ChatId) -> anyhow::Result<()> {
+        let recently = self.driver.now() - RECENTLY_CLOSED_MS;
+        let used = match self.driver.history().find_chat(id).await? {
+            None => BTreeSet::new(),
+            // The receipts of an open chat can still be sent.
+            Some(chat) if !chat.is_closed() || chat.closed < recently => return Ok(()),
+            Some(chat) => list_sent_ids(self.driver.history(), chat).await?,
+        };
+        let folder = chat_folder(id);
+        for file in self.blobs.list_folder(&folder).await? {
+            if !used.contains(&file) {
+                self.delete_file(id, &file).await;
+            }
+        }
+        self.blobs.prune_folder(&folder).await;
+        Ok(())
+    }
+
+    /// Checks that the store is writable, and that exactly this cluster's members use it.
+    pub async fn check_sharing(&self) -> Vec<SharingProblem> {
+        if !self.knows_cluster() {
+            return Vec::new();
+        }
+        let problems = timeout(CHECK_TIMEOUT, self.compare_markers()).await;
+        let problems = problems
+            .context("it does not answer")
+            .and_then(|problems| problems);
+        problems.unwrap_or_else(|error| vec![SharingProblem::Unusable(error.to_string())])
+    }
+
+    async fn compare_markers(&self) -> anyhow::Result<Vec<SharingProblem>> {
+        let own = self.write_marker().await?;
+        let markers = self.blobs.list_folder(&own).await?;
+        let others = self.list_other_clusters(&own).await?.into_iter();
+        let members = self.driver.group()?.status().members.into_keys();
+        let missing = members.filter(|node| !markers.contains(&node.to_string()));
+        let missing = missing.map(SharingProblem::MissingNode);
+        Ok(missing
+            .chain(others.map(SharingProblem::OtherCluster))
+            .collect())
+    }
+
+    fn knows_cluster(&self) -> bool {
+        let ready = self.driver.lifecycle().is_ready();
+        ready && self.driver.state().meta().audit.records > 0
+    }
+
+    /// Writes this node's marker and returns its folder.
+    async fn write_marker(&self) -> anyhow::Result<String> {
+        // A cluster that is formed again from the same members has the same UUID. Its first audit
+        // record has another time.
+        let records = self.driver.history().read_audit_records(1, 1).await?;
+        let began = records.first().context("the audit log is empty")?.at;
+        let status = self.driver.group()?.status();
+        let folder = format!("{CLUSTERS_FOLDER}/{}-{began}", status.cluster_uuid());
+        self.blobs
+            .put_blob(&format!("{folder}/{}", status.node_id), Vec::new())
+            .await?;
+        Ok(folder)
+    }
+
+    async fn list_other_clusters(&self, own: &str) -> anyhow::Result<Vec<String>> {
+        let names = self.blobs.list_folder(CLUSTERS_FOLDER).await?;
+        let folders = names.iter().map(|name| format!("{CLUSTERS_FOLDER}/{name}"));
+        Ok(folders.filter(|folder| folder != own).collect())
+    }
+}
+
+/// Lists the ids of the files that a chat's messages and notes refer to.
+pub async fn list_sent_ids(
+    history: &HistoryReader,
+    chat: Arc<Chat>,
+) -> anyhow::Result<BTreeSet<String>> {
+    let mut reader = TranscriptReader::for_staff(chat, Default::default());
+    let mut files = BTreeSet::new();
+    while !reader.is_finished() {
+        let lines = reader.read_page(history).await?.into_iter();
+        files.extend(lines.filter_map(|line| Some(line.entry.content?.attachment?.id)));
+    }
+    Ok(files)
+}

@@ -1,0 +1,235 @@
+//! Collects what a bot may know about a chat. It reads only the public list, so never a note.
+
+use meridian_connectors::bot::trial::build_sample_turn;
+use meridian_connectors::bot::{MessageSide, TurnMessage, TurnRequest};
+use meridian_core::command::NewChat;
+use meridian_core::explain::estimated_wait::Availability;
+use meridian_core::ids::QueueId;
+use meridian_core::model::bot::BotTurn;
+use meridian_core::model::conversation::{Author, ConversationEntry, EntryList, Person};
+use meridian_core::state::{Chat, State};
+use meridian_engine::history::HistoryError;
+
+use super::answers::{ReplyContext, ReplyLibrary};
+use super::{BotCaller, CalledBot};
+use crate::hooks::describe_contact;
+
+/// Maximum number of entries that a bot sees.
+const ENTRIES_MAX: u32 = 40;
+/// Maximum size of their texts.
+const TEXT_BYTES_MAX: usize = 32 << 10;
+/// Number of the visitor's last messages for which a language model gets saved replies.
+const MATCHED_MESSAGES: usize = 3;
+/// Maximum time of a sample turn. The command line waits longer.
+const SAMPLE_MS_MAX: u32 = 60_000;
+
+/// The input of all kinds of bots.
+pub(super) struct BotQuestion {
+    pub(super) queue: QueueId,
+    pub(super) context: ReplyContext,
+    pub(super) entries: Vec<ConversationEntry>,
+    pub(super) request: TurnRequest,
+}
+
+impl BotQuestion {
+    /// Adds the replies that fit the visitor's last messages. A follow-up rarely names its subject.
+    pub(super) fn add_saved_answers(&mut self, library: &ReplyLibrary) {
+        let newest_first = self.request.messages.iter().rev();
+        let questions = newest_first.filter(|message| message.from == MessageSide::Visitor);
+
+        let mut answers = Vec::new();
+        for question in questions.take(MATCHED_MESSAGES) {
+            for reply in library.find_replies(&question.text, &self.context) {
+                let answer = (reply.title, reply.text);
+                if !answers.contains(&answer) {
+                    answers.push(answer);
+                }
+            }
+        }
+        self.request.saved_answers = answers;
+    }
+}
+
+impl BotCaller {
+    /// Reads the conversation now, so that removal and erasure apply.
+    pub(super) async fn read_question(
+        &self,
+        bot: &CalledBot,
+        chat: &Chat,
+        turn: BotTurn,
+    ) -> Result<BotQuestion, HistoryError> {
+        let last = chat.conversation.public_count;
+        let numbers = last.saturating_sub(ENTRIES_MAX) + 1..=last;
+        let history = self.driver.history();
+        let entries = history
+            .read_entries(&chat.id, EntryList::Public, numbers)
+            .await?;
+
+        let languages = chat
+            .languages
+            .iter()
+            .map(|wanted| wanted.language.to_string());
+        let mut request = TurnRequest {
+            id: format!("{}-{}", chat.id, turn.number),
+            sent_at: self.driver.wall_clock() / 1000,
+            agent_id: bot.agent.id.to_string(),
+            chat_id: chat.id.to_string(),
+            turn: turn.number,
+            reply_within_ms: (turn.due - self.driver.now()).max(0).unsigned_abs(),
+            queue_id: chat.queue.to_string(),
+            channel: chat.channel.clone(),
+            languages: languages.collect(),
+            contact: describe_contact(chat),
+            messages: list_messages(&entries),
+            ..TurnRequest::default()
+        };
+
+        let state = self.driver.state();
+        request.availability = describe_availability(&state, chat);
+        Ok(BotQuestion {
+            queue: chat.queue.clone(),
+            context: ReplyContext::new(&state, chat, &bot.agent.name),
+            entries,
+            request,
+        })
+    }
+
+    /// Builds a question in the bot's first queue. An empty `language` means the bot's first.
+    pub(super) fn build_sample_question(
+        &self,
+        bot: &CalledBot,
+        text: &str,
+        language: &str,
+    ) -> BotQuestion {
+        let agent = &bot.agent;
+        let queue = agent.queues.first().map(|served| served.queue.clone());
+        let queue = queue.unwrap_or_default();
+        let language = match agent.languages.first() {
+            Some(spoken) if language.is_empty() => spoken.language.as_str(),
+            _ => language,
+        };
+
+        let sent_at = self.driver.wall_clock() / 1000;
+        let mut request = build_sample_turn(self.driver.new_id(), sent_at, text, language);
+        request.agent_id = agent.id.to_string();
+        request.queue_id = queue.to_string();
+
+        let message = ConversationEntry {
+            author: Some(Author {
+                person: Person::Visitor,
+                name: String::new(),
+                bot: false,
+            }),
+            content: Some(text.into()),
+            ..ConversationEntry::default()
+        };
+
+        let state = self.driver.state();
+        if let Some(queue) = state.queues().get(&queue) {
+            request.reply_within_ms = queue.bot_turn_timeout_ms.min(SAMPLE_MS_MAX).into();
+        }
+        BotQuestion {
+            queue,
+            context: ReplyContext::without_chat(&state, &agent.name)
+                .prefer_language(Some(&language.into())),
+            entries: vec![message],
+            request,
+        }
+    }
+}
+
+/// Lists the newest messages. The list ends with the visitor's, which is empty if all are removed.
+fn list_messages(entries: &[ConversationEntry]) -> Vec<TurnMessage> {
+    let mut messages: Vec<_> = entries.iter().filter_map(convert_message).collect();
+
+    // A message that came late in a turn opens the next one, but is stored before the answer.
+    let last = messages
+        .iter()
+        .rposition(|message| message.from == MessageSide::Visitor);
+    let question = last.map(|at| messages.remove(at));
+    messages.push(question.unwrap_or_default());
+
+    let mut bytes = 0;
+    let too_old = messages.iter().rposition(|message| {
+        bytes += message.text.len();
+        bytes > TEXT_BYTES_MAX
+    });
+    messages.split_off(too_old.map_or(0, |at| at + 1))
+}
+
+fn convert_message(entry: &ConversationEntry) -> Option<TurnMessage> {
+    let content = entry.content.as_ref()?;
+    let author = entry.author.as_ref()?;
+    let file = content.attachment.as_ref();
+
+    Some(TurnMessage {
+        from: match author.person {
+            Person::Visitor => MessageSide::Visitor,
+            _ if author.bot => MessageSide::Bot,
+            _ => MessageSide::Person,
+        },
+        text: content.text.clone(),
+        choice_id: content.choice_id.clone(),
+        file_name: file.map(|file| file.name.clone()).unwrap_or_default(),
+    })
+}
+
+/// Tells whether a person could take a chat over now.
+fn describe_availability(state: &State, chat: &Chat) -> &'static str {
+    let similar = NewChat {
+        queue: chat.queue.clone(),
+        languages: chat.languages.clone(),
+        region: chat.region.clone(),
+        skills: chat.skills.clone(),
+        ..NewChat::default()
+    };
+
+    match state
+        .estimate_new_chat(&similar)
+        .map(|estimate| estimate.availability)
+    {
+        Ok(Availability::Open) => "open",
+        Ok(Availability::Busy) => "busy",
+        Ok(Availability::Unstaffed) | Err(_) => "unstaffed",
+        Ok(Availability::Full) => "full",
+        Ok(Availability::Closed) => "closed",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn build_entry(person: Person, text: Option<&str>) -> ConversationEntry {
+        ConversationEntry {
+            author: Some(Author {
+                bot: person != Person::Visitor,
+                person,
+                name: String::new(),
+            }),
+            content: text.map(Into::into),
+            ..ConversationEntry::default()
+        }
+    }
+
+    #[test]
+    fn messages_are_bounded_and_end_with_the_visitors() {
+        let long = "x".repeat(TEXT_BYTES_MAX / 2);
+        let entries = [
+            build_entry(Person::Visitor, Some(&long)),
+            build_entry(Person::Visitor, Some(&long)),
+            build_entry(Person::Visitor, Some("late")),
+            build_entry(Person::Visitor, None),
+            build_entry(Person::Agent("robo".into()), Some("answer")),
+        ];
+
+        let messages = list_messages(&entries);
+        let texts: Vec<_> = messages
+            .iter()
+            .map(|message| message.text.as_str())
+            .collect();
+        assert_eq!(texts, [long.as_str(), "answer", "late"]);
+        assert_eq!(messages[1].from, MessageSide::Bot);
+        assert_eq!(list_messages(&entries[3..])[1], TurnMessage::default());
+    }
+}

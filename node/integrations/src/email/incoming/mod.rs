@@ -1,0 +1,388 @@
+//! Parses an email that a mail server has received: its recipients, text, quote and files.
+
+mod charset;
+mod html;
+mod mime;
+mod quotes;
+mod reports;
+pub(crate) mod sender;
+#[cfg(test)]
+mod tests;
+
+use data_encoding::HEXLOWER;
+use mail_parser::Message;
+use meridian_base::address::parse_recipient;
+use meridian_base::credentials::widget_tokens::LINK_TOKEN_PREFIX;
+use meridian_core::limits::{EMAIL_HEADER_BYTES_MAX, FILE_NAME_BYTES_MAX, MESSAGE_BYTES_MAX};
+use meridian_core::model::conversation::MessageContent;
+use sha2::{Digest as _, Sha256};
+
+use self::mime::{MimePart, MimeReader};
+use self::sender::SenderHeaders;
+
+/// The headers that name a recipient. Mail servers add the last three from the envelope.
+const RECIPIENT_HEADERS: [&str; 5] = ["to", "cc", "delivered-to", "x-original-to", "envelope-to"];
+/// Further recipients are ignored, because each may cost a read of the history.
+const RECIPIENTS_MAX: usize = 100;
+/// Maximum size of all text parts. It leaves room for markup and embedded pictures.
+const BODY_BYTES_MAX: usize = 8 << 20;
+/// Maximum size of the text after conversion. A chat takes far less from one email.
+const TEXT_BYTES_MAX: usize = 1 << 20;
+/// Maximum size of a text with its attached emails. Further emails stay files.
+const OPENED_BYTES_MAX: usize = 4 * MESSAGE_BYTES_MAX;
+
+/// The reason an email is not read. Its sender sees it in the bounce.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum IncomingError {
+    /// The input is not an email with a recipient.
+    #[error("names no recipient; give a whole email, with its headers")]
+    NoRecipient,
+    /// Parsing would take far more memory or time than the size suggests.
+    #[error("has too many parts or headers; send fewer files, or put them into an archive")]
+    TooComplex,
+    /// The text is far longer than a chat takes.
+    #[error("has too much text; shorten it, or attach it as a file")]
+    TooLong,
+}
+
+/// A file in a received email.
+#[derive(Debug, PartialEq, Eq)]
+pub struct IncomingFile {
+    /// The sender's name for the file.
+    pub name: String,
+    /// The decoded content.
+    pub content: Vec<u8>,
+    /// True for a picture within the text, such as a signature's logo.
+    pub is_inline: bool,
+}
+
+/// A received email.
+#[derive(Debug)]
+pub struct IncomingEmail {
+    /// Identifies the email across repeated deliveries. It is valid as a sender id.
+    pub(crate) id: String,
+    /// The address in `From`, in lower case. It proves nothing.
+    pub(crate) from: String,
+    /// The name in `From`; may be empty.
+    pub(crate) from_name: String,
+    /// The subject on one line; may be empty.
+    pub(crate) subject: String,
+    /// The `Message-ID` without brackets; empty if an answer cannot refer to it.
+    pub(crate) message_id: String,
+    /// The recipients in lower case.
+    pub(crate) recipients: Vec<String>,
+    /// The further headers that identify the sender.
+    pub(crate) headers: SenderHeaders,
+    /// True for a report of a failure, a delay, a delivery or a reading.
+    pub(crate) is_report: bool,
+    /// The sender of a forwarded or attached email, in lower case; empty = none. It proves nothing.
+    pub(crate) forwarded_from: String,
+    /// For a report of a failed delivery: the `Reply-To` of the email that failed.
+    pub(crate) bounced_reply_to: Option<String>,
+    /// The new text.
+    pub text: String,
+    /// The text of the earlier email.
+    pub quoted_text: String,
+    /// The attachments.
+    pub files: Vec<IncomingFile>,
+}
+
+impl IncomingEmail {
+    /// Parses an email in the format of RFC 5322.
+    ///
+    /// # Errors
+    /// [`IncomingError`].
+    pub fn parse(raw: &[u8]) -> Result<Self, IncomingError> {
+        let mut reader = MimeReader::default();
+        let root = reader.read_part(skip_mbox_line(raw))?;
+        let message = root.headers.clone().ok_or(IncomingError::NoRecipient)?;
+        let recipients = list_recipients(&message);
+        if recipients.is_empty() {
+            return Err(IncomingError::NoRecipient);
+        }
+
+        let from = message.from().and_then(|from| from.first()?.address());
+        let from = from.unwrap_or_default().to_lowercase();
+        let from_name = message.from().and_then(|from| from.first()?.name());
+        let message_id = message.message_id().filter(|id| is_plain_message_id(id));
+        let content = reader.read_content(root, 0)?;
+        let body = read_body(&content.texts)?;
+        let files: Vec<_> = content.files.iter().filter_map(read_file).collect();
+        let is_report = reports::is_report(&message);
+        let bounced =
+            is_report.then(|| reports::find_bounced_reply_to(&message, &body, &content.files));
+
+        let mut email = Self {
+            id: identify_email(&message, &from, &body, &files),
+            headers: SenderHeaders::read(&message),
+            is_report,
+            forwarded_from: String::new(),
+            bounced_reply_to: bounced.flatten(),
+            from,
+            from_name: join_words(from_name.unwrap_or_default()),
+            subject: join_words(message.subject().unwrap_or_default()),
+            message_id: message_id.unwrap_or_default().to_owned(),
+            recipients,
+            text: String::new(),
+            quoted_text: String::new(),
+            files: Vec::new(),
+        };
+        email.add_content(&body, files, &mut reader);
+        Ok(email)
+    }
+
+    /// Divides the body into text and quote. Forwarded and attached emails count as text.
+    fn add_content(&mut self, body: &str, files: Vec<IncomingFile>, reader: &mut MimeReader) {
+        let mut sender = None;
+        if quotes::is_forward(&self.subject, body) {
+            body.trim().clone_into(&mut self.text);
+            sender = quotes::find_sender(body);
+        } else {
+            (self.text, self.quoted_text) = quotes::split_quote(body);
+        }
+
+        for file in files {
+            match open_email(&file, reader) {
+                Some((text, inner)) if self.text.len() + text.len() <= OPENED_BYTES_MAX => {
+                    sender = sender.or_else(|| quotes::find_sender(&text));
+                    self.text = format!("{}\n\n{text}", self.text).trim().to_owned();
+                    self.files.extend(inner);
+                }
+                _ => self.files.push(file),
+            }
+        }
+        let sender = sender.filter(|address| parse_recipient(address).is_some());
+        self.forwarded_from = sender.unwrap_or_default();
+
+        if self.text.is_empty() && self.files.is_empty() {
+            // The message may be inside the quote, or in the subject.
+            std::mem::swap(&mut self.text, &mut self.quoted_text);
+            if self.text.is_empty() {
+                self.text.clone_from(&self.subject);
+            }
+        }
+    }
+
+    /// Removes the signature of a reply address that the email quotes. Its readers could otherwise
+    /// write as the visitor.
+    pub fn hide_signature(&mut self, signature: &str) {
+        for text in [&mut self.text, &mut self.quoted_text] {
+            *text = text.replace(signature, "…");
+        }
+    }
+
+    /// Removes the links that open a chat.
+    pub fn hide_chat_links(&mut self) {
+        for text in [&mut self.text, &mut self.quoted_text] {
+            *text = hide_links(text);
+        }
+    }
+
+    /// Makes the subject the first paragraph of the text.
+    pub(crate) fn prepend_subject(&mut self) {
+        if self.text != self.subject {
+            let text = format!("{}\n\n{}", self.subject, self.text);
+            text.trim().clone_into(&mut self.text);
+        }
+    }
+}
+
+/// Puts a decoded header on one line, without control characters.
+fn join_words(header: &str) -> String {
+    let words = header.split(|c: char| c.is_whitespace() || c.is_control());
+    let words: Vec<_> = words.filter(|word| !word.is_empty()).collect();
+    words.join(" ")
+}
+
+fn is_plain_message_id(id: &str) -> bool {
+    let mut bytes = id.bytes();
+    id.len() <= EMAIL_HEADER_BYTES_MAX && bytes.all(|b| b.is_ascii_graphic() && !b"<>".contains(&b))
+}
+
+/// Replaces each token of a chat link, also inside the redirects that link scanners add.
+fn hide_links(text: &str) -> String {
+    let is_token = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+    let mut parts = text.split(LINK_TOKEN_PREFIX);
+    let mut hidden = parts.next().unwrap_or_default().to_owned();
+
+    for part in parts {
+        let rest = part.trim_start_matches(is_token);
+        // Tokens are JSON in base64. Other text can have their prefix too.
+        match part.strip_prefix("Wz") {
+            Some(_) => hidden.extend(["…", rest]),
+            None => hidden.extend([LINK_TOKEN_PREFIX, part]),
+        }
+    }
+    hidden
+}
+
+/// Returns the text and the files of an attached email. The emails within it stay files.
+fn open_email(file: &IncomingFile, reader: &mut MimeReader) -> Option<(String, Vec<IncomingFile>)> {
+    if !file.name.to_lowercase().ends_with(".eml") {
+        return None;
+    }
+
+    let root = reader.read_part(skip_mbox_line(&file.content)).ok()?;
+    let message = root.headers.as_ref()?;
+    let from = message.from()?.first()?;
+    let name = from.name().unwrap_or_default();
+    let heading = [
+        format!("From: {name} <{}>", from.address()?),
+        format!("Date: {}", message.header_raw("Date").unwrap_or_default()),
+        format!("Subject: {}", message.subject().unwrap_or_default()),
+    ];
+    let heading = heading.map(|line| join_words(&line)).join("\n");
+
+    let content = reader.read_content(root, 0).ok()?;
+    let text = format!("{heading}\n\n{}", read_body(&content.texts).ok()?);
+    Some((text, content.files.iter().filter_map(read_file).collect()))
+}
+
+/// Skips the line `From SENDER DATE`, which local delivery agents put before an email.
+fn skip_mbox_line(raw: &[u8]) -> &[u8] {
+    let end = raw.iter().position(|byte| *byte == b'\n');
+    match end {
+        Some(end) if raw.starts_with(b"From ") => &raw[end + 1..],
+        _ => raw,
+    }
+}
+
+fn list_recipients(message: &Message<'_>) -> Vec<String> {
+    let headers = message.headers_raw();
+    let headers = headers.filter(|(name, _)| RECIPIENT_HEADERS.contains(&&*name.to_lowercase()));
+    let addresses = headers.flat_map(|(_, value)| split_addresses(value));
+    addresses
+        .take(RECIPIENTS_MAX)
+        .map(str::to_lowercase)
+        .collect()
+}
+
+fn split_addresses(text: &str) -> impl Iterator<Item = &str> {
+    text.split(is_address_delimiter)
+        .filter(|word| word.contains('@'))
+}
+
+fn is_address_delimiter(c: char) -> bool {
+    c.is_whitespace() || "<>,;:：\"()[]".contains(c)
+}
+
+/// Hashes what stays the same in each delivery. Some programs reuse or omit the `Message-ID`.
+fn identify_email(message: &Message<'_>, from: &str, body: &str, files: &[IncomingFile]) -> String {
+    let mut digest = Sha256::new();
+    digest.update(from);
+    digest.update(message.subject().unwrap_or_default());
+    digest.update(message.message_id().unwrap_or_default());
+    digest.update(message.header_raw("Date").unwrap_or_default().trim());
+    digest.update(body.trim_end());
+    for file in files {
+        digest.update(file.content.len().to_be_bytes());
+    }
+    format!("email-{}", HEXLOWER.encode(&digest.finalize()[..16]))
+}
+
+fn read_body(texts: &[MimePart<'_>]) -> Result<String, IncomingError> {
+    if texts.iter().map(MimePart::size).sum::<usize>() > BODY_BYTES_MAX {
+        return Err(IncomingError::TooLong);
+    }
+
+    let mut parts = Vec::new();
+    let mut bytes = 0;
+    for part in texts {
+        let text = read_text(part);
+        bytes += text.len();
+        if bytes > TEXT_BYTES_MAX {
+            return Err(IncomingError::TooLong);
+        }
+        parts.push(text.replace(['\0', '\u{feff}'], ""));
+    }
+    Ok(parts.join("\n"))
+}
+
+fn read_text(part: &MimePart<'_>) -> String {
+    let text = part.decode_text();
+    if part.media_type().1 == "html" {
+        html::convert_html(&text)
+    } else if has_parameter(part, "format", "flowed") {
+        join_flowed_lines(&text, has_parameter(part, "delsp", "yes"))
+    } else {
+        text.replace("\r\n", "\n")
+    }
+}
+
+fn has_parameter(part: &MimePart<'_>, name: &str, value: &str) -> bool {
+    let given = part.parameter(name);
+    given.is_some_and(|given| given.eq_ignore_ascii_case(value))
+}
+
+/// Undoes the wrapping of RFC 3676, in which a line that ends with a space continues.
+fn join_flowed_lines(text: &str, deletes_space: bool) -> String {
+    let mut joined = String::new();
+    let mut continued_marks = None;
+
+    for line in text.lines() {
+        let (marks, content) = line.split_at(line.len() - line.trim_start_matches('>').len());
+        let content = content.strip_prefix(' ').unwrap_or(content);
+        if continued_marks != Some(marks) {
+            joined.extend(["\n", marks, if marks.is_empty() { "" } else { " " }]);
+        }
+
+        joined += content;
+        continued_marks = (content.ends_with(' ') && content != "-- ").then_some(marks);
+        if continued_marks.is_some() && deletes_space {
+            joined.pop();
+        }
+    }
+    joined
+}
+
+fn read_file(part: &MimePart<'_>) -> Option<IncomingFile> {
+    let extension = match part.media_type().1 {
+        // The signature of a signed email is not for the reader.
+        "pkcs7-signature" | "x-pkcs7-signature" | "pgp-signature" => return None,
+        "plain" => "txt",
+        "rfc822" | "global" => "eml",
+        other => other,
+    };
+
+    // An attached email is named after its subject.
+    let mut name = join_words(part.file_name().unwrap_or("attachment")).replace(['/', '\\'], "_");
+    if !name.contains('.') || (extension == "eml" && !name.ends_with(".eml")) {
+        name.extend([".", extension]);
+    }
+
+    // A long name keeps its end, which has the extension.
+    let start = name.ceil_char_boundary(name.len().saturating_sub(FILE_NAME_BYTES_MAX));
+    Some(IncomingFile {
+        name: name[start..].to_owned(),
+        content: part.decode_bytes().into_owned(),
+        is_inline: part.is_embedded_picture(),
+    })
+}
+
+/// Divides a text and its quote among messages that respect the limit on one message.
+pub fn split_into_messages(mut text: &str, mut quote: &str) -> Vec<MessageContent> {
+    let mut messages = Vec::new();
+
+    while !text.is_empty() || !quote.is_empty() {
+        let mut message = MessageContent::from(take_part(&mut text, MESSAGE_BYTES_MAX));
+        let room = MESSAGE_BYTES_MAX - message.text.len();
+        if text.is_empty() && (quote.len() <= room || message.text.is_empty()) {
+            message.quoted_text = take_part(&mut quote, room).to_owned();
+        }
+        messages.push(message);
+    }
+    messages
+}
+
+/// Takes up to `max` bytes from the start of `text`. Ends with a line or a word if one is near.
+fn take_part<'a>(text: &mut &'a str, max: usize) -> &'a str {
+    let mut end = text.floor_char_boundary(max);
+    if end < text.len() {
+        let mut breaks = ['\n', ' '].into_iter().filter_map(|c| text[..end].rfind(c));
+        end = breaks.find(|at| *at > max / 2).map_or(end, |at| at + 1);
+    }
+
+    let (part, rest) = text.split_at(end);
+    *text = rest;
+    part
+}

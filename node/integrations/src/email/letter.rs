@@ -1,0 +1,268 @@
+//! Renders the content of an email as plain text and as HTML.
+//!
+//! The HTML has inline styles and a table, because many mail programs ignore anything else.
+
+use maud::{DOCTYPE, Markup, html};
+use meridian_core::model::conversation::Attachment;
+
+use super::words::Words;
+use crate::transcript::direction::{isolate_line, remove_direction_controls, replace_controls};
+
+const FONT: &str = "font-family:-apple-system,'Segoe UI',Roboto,Helvetica,Arial,sans-serif";
+const PARAGRAPH: &str = "margin:0 0 16px";
+const SMALL_PRINT: &str = "margin:0 0 8px;font-size:13px;color:#5c6663";
+
+/// The look of the team that writes.
+#[derive(Clone, Debug)]
+pub(super) struct Brand {
+    pub(super) team: String,
+    /// The colour as `#rrggbb`.
+    pub(super) color: String,
+    /// An https URL. Mail programs block `data:` images.
+    pub(super) logo: Option<String>,
+}
+
+/// A message of the chat in an email.
+#[derive(Clone, Debug)]
+pub(super) struct LetterMessage {
+    pub(super) author: String,
+    pub(super) by_visitor: bool,
+    pub(super) date: String,
+    pub(super) text: String,
+    /// The line that names the attached file.
+    pub(super) file: Option<String>,
+    pub(super) attachment: Option<Attachment>,
+    /// The addresses that get a copy.
+    pub(super) copies: Vec<String>,
+    /// True if a member of the staff wrote it, and not a bot.
+    pub(super) by_person: bool,
+}
+
+/// The content of an email, in the order in which it is shown.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Letter {
+    pub(super) subject: String,
+    pub(super) copies: Vec<String>,
+    pub(super) greeting: String,
+    pub(super) intro: String,
+    pub(super) code: Option<String>,
+    pub(super) messages: Vec<LetterMessage>,
+    pub(super) notes: Vec<String>,
+    /// The link that continues the chat.
+    pub(super) link: Option<String>,
+    pub(super) accepts_reply: bool,
+    /// The question of the survey, and its link.
+    pub(super) survey: Option<(String, String)>,
+    pub(super) footer: Vec<String>,
+}
+
+impl Letter {
+    /// Divides unread answers among emails, so that a copy has only the answers meant for it.
+    pub(super) fn split_by_copies(self) -> Vec<Self> {
+        let groups = self.messages.chunk_by(|a, b| a.copies == b.copies);
+        let letters = groups.map(|messages| {
+            let is_private = messages[0].copies.is_empty();
+            Self {
+                messages: messages.to_vec(),
+                copies: messages[0].copies.clone(),
+                // Both links act as the visitor.
+                link: self.link.clone().filter(|_| is_private),
+                survey: self.survey.clone().filter(|_| is_private),
+                ..self.clone()
+            }
+        });
+        letters.collect()
+    }
+
+    pub(super) fn render_text(&self, words: &Words) -> String {
+        let mut paragraphs = vec![self.greeting.clone(), self.intro.clone()];
+        paragraphs.extend(self.code.clone());
+        paragraphs.extend(self.messages.iter().map(LetterMessage::render_text));
+        paragraphs.extend(self.notes.iter().cloned());
+
+        if let Some(link) = &self.link {
+            paragraphs.push(format!("{}\n{link}", words.format("button", &[])));
+        }
+        if self.accepts_reply {
+            paragraphs.push(words.format("reply", &[]));
+        }
+        if let Some((question, link)) = &self.survey {
+            paragraphs.push(format!("{question}\n{link}"));
+        }
+
+        paragraphs.push(format!("-- \n{}\n", self.footer.join("\n")));
+        paragraphs.join("\n\n")
+    }
+
+    pub(super) fn render_html(&self, words: &Words, brand: &Brand) -> String {
+        let direction = words.direction();
+        let card = format!(
+            "padding:28px;background:#ffffff;border-top:4px solid {};border-radius:8px;{FONT};\
+             font-size:16px;line-height:1.5;color:#18211f",
+            brand.color
+        );
+
+        let page = html! {
+            (DOCTYPE)
+            html lang=(words.language()) dir=(direction) {
+                head {
+                    meta charset="utf-8";
+                    meta name="viewport" content="width=device-width, initial-scale=1";
+                    title { (self.subject) }
+                }
+                body style="margin:0;padding:24px 12px;background:#f3f4f4" {
+                    // Webmail removes the attributes of `html`.
+                    table role="presentation" lang=(words.language()) dir=(direction)
+                        align="center" width="100%" cellpadding="0" cellspacing="0"
+                        style="max-width:600px;table-layout:fixed;word-wrap:break-word" {
+                        tr { td style=(card) { (self.render_card(words, brand)) } }
+                        tr { td style={ "padding:16px 28px;" (FONT) } {
+                            @for line in &self.footer { p style=(SMALL_PRINT) { (line) } }
+                        } }
+                    }
+                }
+            }
+        };
+        page.into_string()
+    }
+
+    fn render_card(&self, words: &Words, brand: &Brand) -> Markup {
+        html! {
+            p style="margin:0 0 24px;font-size:20px;font-weight:700" {
+                @if let Some(logo) = &brand.logo {
+                    img src=(logo) alt="" height="36" style="height:36px;vertical-align:middle";
+                    "\u{a0} "
+                }
+                (isolate_line(&brand.team))
+            }
+            p style=(PARAGRAPH) { (self.greeting) }
+            p style=(PARAGRAPH) { (self.intro) }
+            @if let Some(code) = &self.code {
+                p dir="ltr" style="margin:24px 0;padding:16px;background:#f3f4f4;border-radius:8px;\
+                    font-size:32px;font-weight:700;letter-spacing:6px;text-align:center" { (code) }
+            }
+            @for message in &self.messages { (message.render_html()) }
+            @for note in &self.notes { p style=(SMALL_PRINT) { (note) } }
+            @if let Some(link) = &self.link {
+                (render_button(&words.format("button", &[]), link, &brand.color))
+            }
+            @if self.accepts_reply {
+                p style="margin:12px 0 0;color:#5c6663" { (words.format("reply", &[])) }
+            }
+            @if let Some((question, link)) = &self.survey {
+                p style="margin:24px 0 0;padding:16px 0 0;border-top:1px solid #dfe2e1" {
+                    a href=(link) style="color:#18211f;font-weight:600" { (question) }
+                }
+            }
+        }
+    }
+}
+
+impl LetterMessage {
+    fn render_text(&self) -> String {
+        let author = isolate_line(&replace_controls(&self.author));
+        let lines = self.text.lines().map(replace_controls);
+        let lines = lines.map(|line| isolate_line(&line));
+        let lines: Vec<_> = lines.chain(self.file.clone()).collect();
+
+        // The indentation keeps a message from imitating another.
+        format!("{}\n{author}: {}", self.date, lines.join("\n    "))
+    }
+
+    fn render_html(&self) -> Markup {
+        let bubble = if self.by_visitor {
+            "border:1px solid #dfe2e1"
+        } else {
+            "background:#f3f4f4"
+        };
+
+        html! {
+            p style="margin:0 0 4px;font-size:13px;color:#5c6663" {
+                b dir="auto" style="color:#18211f" { (clean_line(&self.author)) }
+                " · "
+                span dir="auto" { (self.date) }
+            }
+            div style={ "margin:0 0 16px;padding:12px 16px;border-radius:8px;" (bubble) } {
+                @for line in self.text.lines() {
+                    div dir="auto" style="white-space:pre-wrap" {
+                        @if line.is_empty() { br; } @else { (clean_line(line)) }
+                    }
+                }
+                @if let Some(file) = &self.file { div style="font-weight:600" { (file) } }
+            }
+        }
+    }
+}
+
+fn clean_line(line: &str) -> String {
+    remove_direction_controls(&replace_controls(line))
+}
+
+fn render_button(label: &str, link: &str, color: &str) -> Markup {
+    // Outlook draws the borders of a link, but not its padding.
+    let style = format!(
+        "display:inline-block;background:{color};border:solid {color};border-width:12px 24px;\
+         border-radius:8px;color:{};font-weight:600;text-decoration:none",
+        choose_label_color(color)
+    );
+    html! { p style="margin:24px 0 0" { a href=(link) style=(style) { (label) } } }
+}
+
+/// Returns black or white, whichever has more contrast with `#rrggbb`.
+pub(super) fn choose_label_color(background: &str) -> &'static str {
+    let rgb = u32::from_str_radix(background.trim_start_matches('#'), 16).unwrap_or(0);
+    let channels = rgb.to_be_bytes().into_iter().skip(1);
+    let linear = channels.map(|channel| (f64::from(channel) / 255.0).powf(2.2));
+    let weighted = linear.zip([0.2126, 0.7152, 0.0722]);
+    let luminance: f64 = weighted.map(|(channel, weight)| channel * weight).sum();
+
+    if luminance > 0.179 {
+        "#000000"
+    } else {
+        "#ffffff"
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_and_messages_cannot_leave_their_place() {
+        let letter = Letter {
+            messages: vec![LetterMessage {
+                author: "\u{202e}<i>Anna".into(),
+                by_visitor: false,
+                date: "today".into(),
+                text: "<script>\u{202e}x\nBruno: שלום".into(),
+                file: None,
+                attachment: None,
+                copies: Vec::new(),
+                by_person: true,
+            }],
+            ..Letter::default()
+        };
+        let brand = Brand {
+            team: "A&B".into(),
+            color: "#ffdd00".into(),
+            logo: Some("https://example.com/\"onload=\"x".into()),
+        };
+        let words = Words::choose(&["ar"], &[]);
+
+        let html = letter.render_html(&words, &brand);
+        assert!(html.contains(r#"lang="ar" dir="rtl""#), "{html}");
+        for raw in ["<script>", "<i>", "\"onload", "A&B", "\u{202e}"] {
+            assert!(!html.contains(raw), "{raw}");
+        }
+
+        let text = letter.render_text(&words);
+        let expected = "<i>Anna: <script>x\n    \u{2068}Bruno: שלום\u{2069}\n";
+        assert!(text.contains(expected), "{text}");
+    }
+
+    #[test]
+    fn the_button_is_readable_in_any_colour() {
+        assert_eq!(choose_label_color("#ffdd00"), "#000000");
+        assert_eq!(choose_label_color("#0b5fff"), "#ffffff");
+    }
+}

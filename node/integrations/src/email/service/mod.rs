@@ -1,0 +1,243 @@
+//! Incoming email, the verification of addresses, and the limits on email that visitors cause.
+
+mod bounce;
+mod files;
+mod ignored;
+mod limits;
+mod receive;
+mod support;
+mod survey;
+mod verification;
+
+use std::sync::Arc;
+
+use axum::extract::State;
+use axum::response::IntoResponse as _;
+use axum::routing::any;
+use lettre::Address;
+use meridian_admission::access::widget::WidgetVisit;
+use meridian_admission::access::{Principal, Scope};
+use meridian_admission::registry::Registry;
+use meridian_admission::request::{principal_of, visitor_origin};
+use meridian_base::protocol::{EMAIL_BYTES_MAX, EMAIL_PATH};
+use meridian_base::status::{invalid, overloaded, permission_denied, reject_status};
+use meridian_core::ids::ChatId;
+use meridian_core::state::Chat;
+use meridian_engine::context::NodeContext;
+use meridian_engine::convert::command::RequestKey;
+use meridian_engine::driver::{Driver, WriteOrigin};
+use meridian_proto::livechat::v1::email_service_server::{EmailService, EmailServiceServer};
+use meridian_proto::livechat::v1::{
+    ListIgnoredEmailsRequest, ListIgnoredEmailsResponse, ReceiveEmailRequest, ReceiveEmailResponse,
+};
+use tokio::sync::Semaphore;
+use tonic::codegen::http::header;
+use tonic::{Request, Response, Status};
+
+use self::limits::{EmailLimits, EmailSource};
+use crate::attachments::AttachmentStore;
+
+/// Number of received emails that are parsed and stored at once.
+const RECEIVING_MAX: usize = 4;
+
+/// Serves `EmailService`, the route that takes an email as its body, and the survey links.
+pub(crate) fn install(
+    context: &NodeContext,
+    attachments: Option<Arc<AttachmentStore>>,
+    registry: &mut Registry,
+) -> Arc<EmailHandler> {
+    let settings = &context.settings;
+    let handler = Arc::new(EmailHandler {
+        driver: context.driver.clone(),
+        attachments,
+        from: settings.email.email_from.clone().map(|from| from.email),
+        reply_to: settings.email.email_reply_to.clone(),
+        limits: EmailLimits::new(),
+        source_waiting_max: settings.access.max_anonymous_waiting,
+        receiving: Semaphore::new(RECEIVING_MAX),
+    });
+    registry.add_service(EmailServiceServer::from_arc(handler.clone()));
+    // The web layer has checked the HTTP method.
+    registry.add_route(EMAIL_PATH, any(post_email).with_state(handler.clone()));
+    survey::install(context, registry);
+    handler
+}
+
+/// Implements `EmailService`, and the parts of other services that cause email.
+pub struct EmailHandler {
+    driver: Arc<Driver>,
+    attachments: Option<Arc<AttachmentStore>>,
+    /// The sender of email; `None` if this node sends none.
+    from: Option<Address>,
+    reply_to: Option<Address>,
+    limits: EmailLimits,
+    /// Maximum places of a source in a queue's line.
+    source_waiting_max: u32,
+    receiving: Semaphore,
+}
+
+/// The caller of a method that causes email or receives it.
+pub struct EmailCaller {
+    principal: Arc<Principal>,
+    in_widget: bool,
+    origin: WriteOrigin,
+}
+
+impl EmailCaller {
+    /// Reads the caller of a request.
+    pub fn from_request<T>(request: &Request<T>) -> Self {
+        Self {
+            principal: principal_of(request),
+            in_widget: WidgetVisit::from_request(request).is_some(),
+            origin: visitor_origin(request),
+        }
+    }
+
+    fn to_source(&self, contact: &str) -> EmailSource {
+        let is_gateway = self.principal.scope == Scope::Any && !self.principal.name.is_empty();
+        let client = self.origin.source.and_then(|source| source.address);
+        EmailSource {
+            client: client.filter(|_| !is_gateway),
+            contact: contact.to_owned(),
+        }
+    }
+
+    /// Returns false if a chat's queue still exists, and the caller's key is made for others.
+    fn may_deliver_to(&self, state: &meridian_core::state::State, chat: &Chat) -> bool {
+        self.principal.covers_queue(chat.queue.as_str())
+            || !state.queues().contains_key(&chat.queue)
+    }
+
+    /// Rejects the credentials that a visitor's browser can have.
+    fn check_mail_server(&self) -> Result<(), Status> {
+        if self.in_widget || !matches!(self.principal.scope, Scope::Any | Scope::One(_)) {
+            return Err(permission_denied(
+                "only an API key or a certificate may deliver email",
+            ));
+        }
+        Ok(())
+    }
+}
+
+impl EmailHandler {
+    /// Returns true if a request has been applied already. Its retry counts against no limit.
+    ///
+    /// Fails without a leader, so that the retries during an outage use up no limit either.
+    pub async fn is_retry(&self, actor: &str, key: &RequestKey) -> Result<bool, Status> {
+        if self.from.is_some() {
+            self.driver.wait_linearizable().await?;
+        }
+
+        let state = self.driver.state();
+        Ok(state.requests().find(actor, &key.id).is_some())
+    }
+
+    /// Counts a transcript or a code that a visitor asks for.
+    pub fn admit_email(
+        &self,
+        caller: &EmailCaller,
+        chat: &Chat,
+        address: &str,
+    ) -> Result<(), Status> {
+        self.check_not_blocked(chat)?;
+        self.limits
+            .admit_sender(caller.to_source(name_contact(chat)))?;
+        self.limits.admit_recipient(address)
+    }
+
+    /// Counts a visitor's change of a chat's address.
+    pub fn admit_change(
+        &self,
+        caller: &EmailCaller,
+        chat: &ChatId,
+        address: &str,
+    ) -> Result<(), Status> {
+        let chat = self.driver.state().chats().get(chat).cloned();
+        let Some(chat) = chat.filter(|chat| !address.is_empty() && chat.details.email != address)
+        else {
+            return Ok(());
+        };
+        self.check_not_blocked(&chat)?;
+
+        // The new address gets the unread answers again.
+        let has_unread = chat.conversation.last_staff_number > chat.conversation.visitor_read;
+        if has_unread && self.from.is_some() {
+            return self.admit_email(caller, &chat, address);
+        }
+        self.admit_address(caller, name_contact(&chat))
+    }
+
+    fn check_not_blocked(&self, chat: &Chat) -> Result<(), Status> {
+        let state = self.driver.state();
+        let allowed = state.check_not_blocked(&chat.visitor, chat.visit.source);
+        allowed.map_err(|reject| reject_status(&reject))
+    }
+
+    /// Counts a new address that a visitor gives. `contact` may be empty.
+    pub fn admit_address(&self, caller: &EmailCaller, contact: &str) -> Result<(), Status> {
+        if self.from.is_none() {
+            return Ok(());
+        }
+        self.limits.admit_source(caller.to_source(contact))
+    }
+
+    async fn receive_body(
+        &self,
+        request: axum::extract::Request,
+    ) -> Result<ReceiveEmailResponse, Status> {
+        let request = Request::from_http(request);
+        let caller = EmailCaller::from_request(&request);
+        caller.check_mail_server()?;
+
+        let body = axum::body::to_bytes(request.into_inner(), EMAIL_BYTES_MAX).await;
+        let body = body.map_err(|error| {
+            if error.to_string().contains("length limit") {
+                return invalid("message", &format!("has more than {EMAIL_BYTES_MAX} bytes"));
+            }
+            overloaded("the email did not arrive whole; retry")
+        })?;
+        self.receive(&caller, &body).await
+    }
+}
+
+/// Returns the key under which a chat's visitor is limited.
+fn name_contact(chat: &Chat) -> &str {
+    match chat.visitor.as_str() {
+        "" => chat.id.as_str(),
+        contact => contact,
+    }
+}
+
+async fn post_email(
+    State(handler): State<Arc<EmailHandler>>,
+    request: axum::extract::Request,
+) -> axum::response::Response {
+    match handler.receive_body(request).await {
+        Ok(response) => {
+            let json = serde_json::to_string(&response).unwrap_or_default();
+            ([(header::CONTENT_TYPE, "application/json")], json).into_response()
+        }
+        Err(status) => status.into_http(),
+    }
+}
+
+impl EmailService for EmailHandler {
+    async fn receive_email(
+        &self,
+        request: Request<ReceiveEmailRequest>,
+    ) -> Result<Response<ReceiveEmailResponse>, Status> {
+        let caller = EmailCaller::from_request(&request);
+        caller.check_mail_server()?;
+
+        let response = self.receive(&caller, &request.get_ref().message).await?;
+        Ok(Response::new(response))
+    }
+
+    async fn list_ignored_emails(
+        &self,
+        request: Request<ListIgnoredEmailsRequest>,
+    ) -> Result<Response<ListIgnoredEmailsResponse>, Status> {
+        self.driver.wait_linearizable().await?;
+        Ok(Response::new(self.list_ignored(&principal_of(&request))))
+    }
+}

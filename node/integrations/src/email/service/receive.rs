@@ -1,0 +1,399 @@
+//! Takes an email from a mail server, and adds a reply to the chat that its address reaches.
+
+use std::sync::Arc;
+
+use meridian_base::address::{normalize_address, remove_tag};
+use meridian_base::identity::format_actor;
+use meridian_base::metrics::{Operation, count_result};
+use meridian_base::status::{StatusReason, conflict, invalid, overloaded, status_with_reason};
+use meridian_core::command::{Command, NewChat};
+use meridian_core::ids::ChatId;
+use meridian_core::limits::BATCH_MESSAGES_MAX;
+use meridian_core::model::conversation::*;
+use meridian_core::model::effect::{Answer, Reject};
+use meridian_core::state::{Chat, State};
+use meridian_engine::contacts::{continue_chat, continue_contact, list_chats};
+use meridian_engine::convert::command::RequestKey;
+use meridian_proto::livechat::v1::{EmailResult, ReceiveEmailResponse};
+use meridian_runtime::blocking::block_in_place;
+use tonic::{Code, Status};
+use tonic_types::StatusExt as _;
+
+use super::ignored::IgnoreNotice;
+use super::support::{EXCERPT_BYTES_MAX, Entrance};
+use super::{EmailCaller, EmailHandler};
+use crate::email::excerpt::mask_excerpt;
+use crate::email::incoming::sender::{EmailAuthor, IgnoreReason};
+use crate::email::incoming::{IncomingEmail, split_into_messages};
+use crate::email::reply_address::{ReplyClaim, ReplyThread};
+use crate::language::revise_language;
+
+/// Number of a contact's closed chats that are searched for a repeated email.
+const SEARCHED_CHATS_MAX: usize = 5;
+/// Number of a chat's newest entries that are searched for a repeated email.
+const SEARCHED_ENTRIES_MAX: u32 = 200;
+
+impl EmailHandler {
+    /// Stores an email once, or records why it reached no chat.
+    pub(super) async fn receive(
+        &self,
+        caller: &EmailCaller,
+        raw: &[u8],
+    ) -> Result<ReceiveEmailResponse, Status> {
+        let result = self.parse_and_route(caller, raw).await;
+        let name = match result.as_ref().map(ReceiveEmailResponse::result) {
+            Ok(EmailResult::Automatic) => "ignored",
+            Ok(EmailResult::Duplicate) => "duplicate",
+            Ok(_) => "stored",
+            Err(status) if is_bounce(status) => "refused",
+            Err(_) => "postponed",
+        };
+        count_result(Operation::EmailReceive, name);
+        result
+    }
+
+    async fn parse_and_route(
+        &self,
+        caller: &EmailCaller,
+        raw: &[u8],
+    ) -> Result<ReceiveEmailResponse, Status> {
+        if self.reply_to.is_none() {
+            return Err(conflict("this node takes no replies; set --email-reply-to"));
+        }
+
+        let _permit = self.receiving.acquire().await;
+        let email = block_in_place(|| IncomingEmail::parse(raw));
+        let email = email.map_err(|error| invalid("message", &error.to_string()))?;
+        self.driver.wait_linearizable().await?;
+
+        let entrance = self.find_entrance(caller, &email.recipients).await?;
+        let notice = IgnoreNotice::new(&email, entrance.as_ref(), self.driver.now());
+        let is_signed = entrance.as_ref().is_some_and(|e| e.chat.is_some());
+        let author = match email.identify_author(&|to| self.is_own_address(to), is_signed) {
+            Ok(author) => author,
+            Err(reason) => {
+                // The agent sees a failed answer in its chat.
+                if !self.record_bounce(caller, &email).await? {
+                    self.record_ignored(caller, notice, reason).await?;
+                }
+                return Ok(respond(EmailResult::Automatic, ""));
+            }
+        };
+
+        let result = self.route(caller, entrance, email, author).await;
+        // The sender may never see the bounce, so the staff gets a record too.
+        if result.as_ref().is_err_and(is_bounce) {
+            self.record_ignored(caller, notice, IgnoreReason::Refused)
+                .await?;
+        }
+        result
+    }
+
+    /// Adds a person's email to the chat that its reply address reaches, or else to its own.
+    async fn route(
+        &self,
+        caller: &EmailCaller,
+        entrance: Option<Entrance>,
+        mut email: IncomingEmail,
+        mut author: EmailAuthor,
+    ) -> Result<ReceiveEmailResponse, Status> {
+        let entrance = entrance.ok_or_else(unknown_address)?;
+        if let Some(chat) = &entrance.chat {
+            // Mail servers bounce this error. They would retry a failed precondition for days.
+            check_sender(&self.driver.state(), &chat.id, &continue_contact(chat)).map_err(
+                |blocked| status_with_reason(StatusReason::Unknown, blocked.to_string()),
+            )?;
+        }
+
+        email.hide_chat_links();
+        for claim in self.parse_claims(&email.recipients) {
+            email.hide_signature(&claim.signature);
+            author
+                .envelope
+                .copies
+                .retain(|copy| !copy.contains(&claim.signature));
+        }
+
+        let Some(addressed) = entrance.chat.clone() else {
+            return self
+                .receive_question(caller, &entrance, email, author)
+                .await;
+        };
+        let thread = self.list_thread(addressed).await?;
+        for chat in &thread.chats {
+            if self.has_email(chat, &email.id).await? {
+                return Ok(respond(EmailResult::Duplicate, chat.id.as_str()));
+            }
+        }
+        let Some(last) = thread.reach_chat(&author.envelope.from, self.driver.now()) else {
+            return self
+                .receive_question(caller, &entrance, email, author)
+                .await;
+        };
+
+        let messages = divide_text(&email)?;
+        // The other holders of an email must not use up the customer's limit.
+        if author.envelope.from == normalize_address(&last.details.email) {
+            self.limits.admit_reply(&last.details.email)?;
+        } else {
+            self.limits.admit_question(&author.envelope)?;
+        }
+
+        let chat = if last.is_closed() {
+            let new = NewChat {
+                queue: entrance.queue,
+                excerpt: mask_excerpt(&email.text, EXCERPT_BYTES_MAX),
+                source_waiting_max: self.source_waiting_max,
+                by_email: true,
+                ..continue_chat(self.driver.new_id().into(), last, &thread.record)
+            };
+            self.start_next_chat(caller, new).await?
+        } else {
+            last.clone()
+        };
+        self.store_email(caller, &chat, messages, email, author)
+            .await
+    }
+
+    /// Returns true for the team's addresses, with any `+tag`.
+    fn is_own_address(&self, address: &str) -> bool {
+        let state = self.driver.state();
+        let support = state.workspace().support_addresses.iter();
+        let own = self
+            .from
+            .iter()
+            .chain(&self.reply_to)
+            .map(AsRef::<str>::as_ref);
+        let mut all = own.chain(support.map(|support| support.address.as_str()));
+
+        let mailbox = remove_tag(address);
+        all.any(|own| remove_tag(own).eq_ignore_ascii_case(&mailbox))
+    }
+
+    /// Returns the recipients that have the form of a reply address.
+    pub(super) fn parse_claims(&self, recipients: &[String]) -> Vec<ReplyClaim> {
+        let parse = |to: &String| ReplyClaim::parse(self.reply_to.as_ref()?, to);
+        recipients.iter().filter_map(parse).collect()
+    }
+
+    /// Returns the chat of the first recipient that is a current reply address.
+    pub(super) async fn find_addressed_chat(
+        &self,
+        caller: &EmailCaller,
+        recipients: &[String],
+    ) -> Result<Option<Arc<Chat>>, Status> {
+        for claim in self.parse_claims(recipients) {
+            if let Some(chat) = self.driver.history().find_chat(&claim.chat).await?
+                && claim.verify(&chat, &self.driver.state())
+                && caller.may_deliver_to(&self.driver.state(), &chat)
+            {
+                return Ok(Some(chat));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn list_thread(&self, addressed: Arc<Chat>) -> Result<ReplyThread, Status> {
+        let contact = continue_contact(&addressed);
+        let chats = list_chats(&self.driver, &contact, SEARCHED_CHATS_MAX).await?;
+        Ok(ReplyThread::new(addressed, chats))
+    }
+
+    /// Returns true if a chat has this email. The core remembers only a few senders.
+    pub(super) async fn has_email(&self, chat: &Chat, id: &str) -> Result<bool, Status> {
+        let last = chat.conversation.public_count;
+        let numbers = last.saturating_sub(SEARCHED_ENTRIES_MAX) + 1..=last;
+        let history = self.driver.history();
+        let entries = history
+            .read_entries(&chat.id, EntryList::Public, numbers)
+            .await?;
+        Ok(entries
+            .iter()
+            .any(|entry| entry.by_email && entry.sender == id))
+    }
+
+    async fn start_next_chat(
+        &self,
+        caller: &EmailCaller,
+        mut new: NewChat,
+    ) -> Result<Arc<Chat>, Status> {
+        clear_blocked_source(&self.driver.state(), &mut new);
+        // Simultaneous replies share the request id, and therefore the new chat.
+        let key = RequestKey::from(new.visit.previous_chat.clone());
+        self.start_chat(caller, key, new).await
+    }
+
+    pub(super) async fn start_chat(
+        &self,
+        caller: &EmailCaller,
+        key: RequestKey,
+        new: NewChat,
+    ) -> Result<Arc<Chat>, Status> {
+        let Answer::Chat { chat, .. } = self.write(caller, key, Command::StartChat(new)).await?
+        else {
+            return Err(Status::internal("a chat was started without an id"));
+        };
+
+        self.driver.wait_linearizable().await?;
+        let chat = self.driver.history().find_chat(&chat).await?;
+        chat.ok_or_else(|| overloaded("the chat has just been deleted; retry"))
+    }
+
+    /// Appends an email's messages and files to a chat, each with the email's addresses.
+    pub(super) async fn store_email(
+        &self,
+        caller: &EmailCaller,
+        chat: &Chat,
+        messages: Vec<MessageContent>,
+        email: IncomingEmail,
+        author: EmailAuthor,
+    ) -> Result<ReceiveEmailResponse, Status> {
+        revise_language(&self.driver, &caller.origin, &chat.id, &email.text).await;
+
+        let mut messages = self.add_files(caller, chat, messages, email.files).await?;
+        for message in &mut messages {
+            message.proof = VisitorProof::Email;
+            message.envelope = Some(Box::new(author.envelope.clone()));
+        }
+
+        let command = Command::SendMessages(MessageBatch {
+            chat: chat.id.clone(),
+            by: Participant::VISITOR,
+            list: EntryList::Public,
+            sender: email.id,
+            first_sequence: 1,
+            messages,
+            by_email: true,
+        });
+
+        match self.write(caller, RequestKey::default(), command).await {
+            Ok(_) => Ok(respond(EmailResult::Stored, chat.id.as_str())),
+            // The retry starts the next chat.
+            Err(status) if status.code() == Code::FailedPrecondition => {
+                Err(overloaded("the chat has just closed; retry"))
+            }
+            Err(status) => Err(status),
+        }
+    }
+
+    pub(super) async fn write(
+        &self,
+        caller: &EmailCaller,
+        key: RequestKey,
+        command: Command,
+    ) -> Result<Answer, Status> {
+        let actor = format_actor("email", "reply");
+        let written = self
+            .driver
+            .write(key, actor, caller.origin.clone(), command);
+        Ok(written.await?.answer)
+    }
+}
+
+/// Rejects a reply if its own chat or contact is blocked. Colleagues share a blocked address.
+fn check_sender(state: &State, chat: &ChatId, contact: &str) -> Result<(), Reject> {
+    if state.blocks().contains_key(chat) {
+        return Err(Reject::Blocked);
+    }
+    state.check_not_blocked(contact, 0)
+}
+
+/// Removes a blocked source from the chat that a reply starts. The core would reject the chat.
+fn clear_blocked_source(state: &State, new: &mut NewChat) {
+    if state
+        .check_not_blocked(&new.visitor, new.visit.source)
+        .is_err()
+    {
+        new.visit.source = 0;
+    }
+}
+
+/// Returns the messages of an email's text. Rejects an email that does not fit one batch.
+pub(super) fn divide_text(email: &IncomingEmail) -> Result<Vec<MessageContent>, Status> {
+    let messages = split_into_messages(&email.text, &email.quoted_text);
+    if messages.is_empty() && email.files.is_empty() {
+        return Err(invalid(
+            "message",
+            "has neither text nor files; write your message into its body",
+        ));
+    }
+
+    // One message stays free for the names of refused files.
+    if messages.len() >= BATCH_MESSAGES_MAX {
+        let problem = "the email's text is too long; shorten it, or attach it as a file";
+        return Err(status_with_reason(StatusReason::Limit, problem));
+    }
+    Ok(messages)
+}
+
+pub(super) fn respond(result: EmailResult, chat: &str) -> ReceiveEmailResponse {
+    ReceiveEmailResponse {
+        result: result.into(),
+        chat_id: chat.to_owned(),
+    }
+}
+
+/// Returns true if a mail server bounces the email for this error, and does not retry.
+fn is_bounce(status: &Status) -> bool {
+    match status.code() {
+        Code::NotFound | Code::InvalidArgument | Code::OutOfRange => true,
+        Code::ResourceExhausted => status.get_details_retry_info().is_none(),
+        _ => false,
+    }
+}
+
+/// The sender reads this text in the bounce.
+fn unknown_address() -> Status {
+    let problem = "this address belongs to no chat; reply to the newest email, or use the website";
+    status_with_reason(StatusReason::Unknown, problem)
+}
+
+#[cfg(test)]
+mod tests {
+    use meridian_base::identity::join_contact_id;
+    use meridian_core::command::StampedCommand;
+    use meridian_core::limits::DAY_MS;
+    use meridian_core::model::block::{BlockTarget, NewBlock};
+    use meridian_core::model::contact::REPLY_NAMESPACE;
+
+    use super::*;
+
+    /// Returns a state that blocks the chat `rude`, its contact `eve` and the source 7.
+    fn build_blocked_state() -> State {
+        let block = NewBlock {
+            chat: "rude".into(),
+            queue: "q".into(),
+            target: BlockTarget {
+                visitor: "eve".into(),
+                source: 7,
+            },
+            duration_ms: DAY_MS,
+            ..NewBlock::default()
+        };
+        let stamped = StampedCommand::new(1, 0, "operator", Command::BlockVisitor(Box::new(block)));
+
+        let mut state = State::default();
+        state.apply(&stamped).result.expect("applied");
+        state
+    }
+
+    #[test]
+    fn a_block_stops_the_replies_of_its_contact_but_not_of_its_address() {
+        let state = build_blocked_state();
+        let colleague = join_contact_id(REPLY_NAMESPACE, "polite");
+
+        assert!(check_sender(&state, &"older".into(), "eve").is_err());
+        assert!(check_sender(&state, &"rude".into(), "").is_err());
+        assert!(check_sender(&state, &"polite".into(), &colleague).is_ok());
+
+        for (source, kept) in [(7, 0), (8, 8)] {
+            let mut new = NewChat {
+                visitor: colleague.clone(),
+                ..NewChat::default()
+            };
+            new.visit.source = source;
+            clear_blocked_source(&state, &mut new);
+            assert_eq!(new.visit.source, kept);
+        }
+    }
+}

@@ -1,0 +1,273 @@
+//! Starts a chat for an email that no reply address brings to one.
+//!
+//! `From` proves nothing, so each such email gets a contact of its own. The contact is named after
+//! the email's digest, which lets a repeated delivery find the chat.
+
+use std::sync::Arc;
+
+use meridian_admission::access::Principal;
+use meridian_base::address::remove_tag;
+use meridian_base::identity::join_contact_id;
+use meridian_base::status::reject_status;
+use meridian_core::command::NewChat;
+use meridian_core::ids::{ChatId, Language, QueueId};
+use meridian_core::limits::EMAIL_HEADER_BYTES_MAX;
+use meridian_core::model::contact::{ContactDetails, REPLY_NAMESPACE};
+use meridian_core::model::conversation::VisitContext;
+use meridian_core::state::{Chat, State};
+use meridian_engine::contacts::list_chats;
+use meridian_engine::convert::api::parse_visitor_languages;
+use meridian_engine::convert::command::RequestKey;
+use meridian_proto::livechat::v1::{EmailResult, ReceiveEmailResponse};
+use tonic::Status;
+
+use super::receive::{divide_text, respond};
+use super::{EmailCaller, EmailHandler};
+use crate::email::EMAIL_CHANNEL;
+use crate::email::excerpt::mask_excerpt;
+use crate::email::incoming::IncomingEmail;
+use crate::email::incoming::sender::EmailAuthor;
+use crate::language::infer_language;
+
+/// Maximum size of the start of an email that an offer shows.
+pub(super) const EXCERPT_BYTES_MAX: usize = 500;
+
+/// The place at which an email's new chat starts.
+pub(super) struct Entrance {
+    pub(super) queue: QueueId,
+    language: Option<Language>,
+    /// The chat of a valid reply address.
+    pub(super) chat: Option<Arc<Chat>>,
+}
+
+impl EmailHandler {
+    /// Returns the entrance of a reply address or a support address among the recipients.
+    pub(super) async fn find_entrance(
+        &self,
+        caller: &EmailCaller,
+        recipients: &[String],
+    ) -> Result<Option<Entrance>, Status> {
+        let chat = self.find_addressed_chat(caller, recipients).await?;
+        let state = self.driver.state();
+        let supports = state.workspace().support_addresses.iter();
+        let mut supports = supports.filter(|s| caller.principal.covers_queue(s.queue.as_str()));
+
+        // An address with a tag may have a queue of its own.
+        let spellings = recipients
+            .iter()
+            .flat_map(|to| [to.clone(), remove_tag(to)]);
+        let mut addressed = spellings.filter_map(|to| supports.clone().find(|s| s.address == to));
+        if chat.is_none()
+            && let Some(support) = addressed.next()
+        {
+            return Ok(Some(Entrance {
+                queue: support.queue.clone(),
+                language: support.language.clone(),
+                chat: None,
+            }));
+        }
+
+        // An ended reply address looks like a forged one. It counts as a support address, if the
+        // team has any. A restore ends all reply addresses.
+        let is_restored = !state.keyring().restored_keys().is_empty();
+        let takes_strangers = is_restored || supports.next().is_some();
+        if chat.is_none() && (self.parse_claims(recipients).is_empty() || !takes_strangers) {
+            return Ok(None);
+        }
+
+        let queue = choose_queue(&state, &caller.principal, chat.as_deref());
+        Ok(queue.map(|queue| Entrance {
+            queue,
+            language: None,
+            chat,
+        }))
+    }
+
+    /// Stores an email once: in the open chat of its thread, or as the start of a new chat.
+    pub(super) async fn receive_question(
+        &self,
+        caller: &EmailCaller,
+        entrance: &Entrance,
+        mut email: IncomingEmail,
+        author: EmailAuthor,
+    ) -> Result<ReceiveEmailResponse, Status> {
+        let contact = join_contact_id(REPLY_NAMESPACE, &email.id);
+        let chats = list_chats(&self.driver, &contact, usize::MAX).await?;
+        let referenced = self.find_referenced_chat(caller, &email, &author);
+        for chat in chats.iter().rev().chain(&referenced) {
+            let is_started = chat.visitor == contact && chat.conversation.last_visitor_number > 0;
+            if is_started || self.has_email(chat, &email.id).await? {
+                return Ok(respond(EmailResult::Duplicate, chat.id.as_str()));
+            }
+        }
+
+        let known = referenced
+            .as_ref()
+            .map_or("", |chat| &chat.visit.email_subject);
+        if known.is_empty() || !email.subject.ends_with(known) {
+            email.prepend_subject();
+        }
+        let messages = divide_text(&email)?;
+
+        // An earlier delivery may have failed after it started the chat.
+        let started = chats.iter().find(|chat| !chat.is_closed()).cloned();
+        if started.is_none() {
+            self.limits.admit_question(&author.envelope)?;
+        }
+        let chat = match started.or(referenced) {
+            Some(open) => open,
+            None => {
+                let id = self.driver.new_id().into();
+                let mut new = describe_chat(id, contact, entrance, &email, &author)?;
+                infer_language(&self.driver, &mut new, &email.text);
+                // Simultaneous deliveries share the request id, and therefore the chat.
+                let key = RequestKey::from(format!("{}-{}", email.id, chats.len()));
+                self.start_chat(caller, key, new).await?
+            }
+        };
+        self.store_email(caller, &chat, messages, email, author)
+            .await
+    }
+
+    /// Returns the open chat that an earlier email of the same thread and sender has started.
+    fn find_referenced_chat(
+        &self,
+        caller: &EmailCaller,
+        email: &IncomingEmail,
+        author: &EmailAuthor,
+    ) -> Option<Arc<Chat>> {
+        let from = &author.envelope.from;
+        let references = &email.headers.references;
+        if from.is_empty() || references.is_empty() {
+            return None;
+        }
+
+        let state = self.driver.state();
+        let chats = state
+            .chats()
+            .values()
+            .filter(|chat| chat.visit.email_from == *from || chat.details.email == *from);
+        let mut open = chats.filter(|chat| !chat.is_closed() && chat.assist.is_none());
+        let found = open.find(|chat| {
+            chat.channel == EMAIL_CHANNEL
+                && references.contains(&chat.visit.email_message_id)
+                && caller.principal.covers_queue(chat.queue.as_str())
+        });
+        found.cloned()
+    }
+}
+
+/// Returns a chat's queue. If that is gone, it prefers one of the chat's agent, and then one that
+/// the chat's widget or a support address leads to.
+fn choose_queue(state: &State, principal: &Principal, chat: Option<&Chat>) -> Option<QueueId> {
+    let workspace = state.workspace();
+    let agent = chat.and_then(|chat| state.agents().get(chat.answered_by.as_ref()?));
+    let mut widgets = workspace.widgets.iter();
+    let widget = widgets.find(|widget| chat.is_some_and(|chat| chat.visit.widget == widget.id));
+
+    let covered = state
+        .queues()
+        .keys()
+        .filter(|queue| principal.covers_queue(queue.as_str()));
+    let best = covered.max_by_key(|queue| {
+        let is_own = chat.is_some_and(|chat| chat.queue == **queue);
+        let is_agents = agent.is_some_and(|a| a.config.queues.iter().any(|q| q.queue == **queue));
+        let is_widgets = widget.is_some_and(|widget| widget.queues.contains(queue));
+        let has_address = workspace
+            .support_addresses
+            .iter()
+            .any(|s| s.queue == **queue);
+        let is_unrestricted = state.queues()[*queue].supervisors.is_empty();
+        (is_own, is_agents, is_widgets, has_address, is_unrestricted)
+    });
+    best.cloned()
+}
+
+fn describe_chat(
+    id: ChatId,
+    contact: String,
+    entrance: &Entrance,
+    email: &IncomingEmail,
+    author: &EmailAuthor,
+) -> Result<NewChat, Status> {
+    let language = entrance.language.as_ref().map_or("*", |tag| tag.as_str());
+    let languages = parse_visitor_languages(&[], language).map_err(|r| reject_status(&r))?;
+
+    Ok(NewChat {
+        chat: id,
+        queue: entrance.queue.clone(),
+        languages,
+        visitor: contact,
+        details: Box::new(ContactDetails {
+            name: author.name.clone(),
+            email: author.address.clone(),
+            ..ContactDetails::default()
+        }),
+        channel: EMAIL_CHANNEL.to_owned(),
+        excerpt: mask_excerpt(&email.text, EXCERPT_BYTES_MAX),
+        visit: Box::new(VisitContext {
+            email_subject: mask_excerpt(&email.subject, EMAIL_HEADER_BYTES_MAX),
+            email_message_id: email.message_id.clone(),
+            email_from: author.envelope.from.clone(),
+            ..VisitContext::default()
+        }),
+        by_email: true,
+        ..NewChat::default()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use meridian_core::command::{Command, ConfigChange, StampedCommand};
+    use meridian_core::model::{SupportAddress, Widget, Workspace};
+    use meridian_engine::test_util::{put_queue, start_chat};
+
+    use super::*;
+
+    #[test]
+    fn a_reply_finds_a_queue_after_a_rename() {
+        let workspace = Workspace {
+            name: "Acme".into(),
+            widgets: vec![Widget {
+                id: "shop".into(),
+                origins: vec!["https://shop.example".into()],
+                queues: vec!["care".into()],
+                ..Widget::default()
+            }],
+            support_addresses: vec![SupportAddress {
+                address: "help@example.com".into(),
+                queue: "mail".into(),
+                language: None,
+            }],
+            ..Workspace::default()
+        };
+        let configure = Command::Configure(vec![ConfigChange::PutWorkspace(workspace)]);
+        let queues = ["billing", "care", "mail", "q"].map(put_queue);
+        let commands = queues.into_iter().chain([configure, start_chat("c")]);
+
+        let mut state = State::default();
+        for (command, index) in commands.zip(1..) {
+            let stamped = StampedCommand::new(index, 1, "test", command);
+            state.apply(&stamped).result.expect("applied");
+        }
+
+        let all = Principal::default();
+        let billing = Principal {
+            queues: vec!["billing".into()],
+            ..Principal::default()
+        };
+        assert_eq!(choose_queue(&state, &all, None), Some("mail".into()));
+        assert_eq!(choose_queue(&state, &billing, None), Some("billing".into()));
+        for (queue, widget, chosen) in [
+            ("billing", "shop", "billing"),
+            ("support", "shop", "care"),
+            ("support", "deleted", "mail"),
+            ("support", "", "mail"),
+        ] {
+            let mut chat = Chat::clone(&state.chats()[&ChatId::from("c")]);
+            chat.queue = queue.into();
+            chat.visit.widget = widget.into();
+            assert_eq!(choose_queue(&state, &all, Some(&chat)), Some(chosen.into()));
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! Sends the code for a visitor's address, and checks guesses.
+
+use std::sync::Arc;
+
+use data_encoding::HEXLOWER;
+use meridian_admission::request::request_key;
+use meridian_base::credentials::tokens::{derive_secret, equals_secret};
+use meridian_base::identity::format_actor;
+use meridian_base::status::{conflict, invalid};
+use meridian_core::command::Command;
+use meridian_core::ids::ChatId;
+use meridian_core::state::{Chat, State};
+use meridian_engine::convert::command::RequestKey;
+use meridian_engine::driver::{WriteError, WriteOrigin};
+use meridian_proto::livechat::v1::{SendVerificationCodeRequest, VerifyEmailRequest};
+use tonic::Status;
+
+use super::{EmailCaller, EmailHandler};
+use crate::email::code::{derive_code, normalize_code};
+
+impl EmailHandler {
+    /// Queues the email with a code. The caller must have access to the chat.
+    pub async fn send_code(
+        &self,
+        caller: &EmailCaller,
+        request: SendVerificationCodeRequest,
+    ) -> Result<(), Status> {
+        let key = request_key(&request.request_id, &request)?;
+        let chat = self.find_recent_chat(&request.chat_id).await?;
+        if self.from.is_none() {
+            return Err(conflict("this node sends no email; set --smtp"));
+        }
+
+        let actor = format_actor("chat", chat.id.as_str());
+        let details = &chat.details;
+        if !details.email.is_empty()
+            && !details.email_verified
+            && !self.is_retry(&actor, &key).await?
+        {
+            self.admit_email(caller, &chat, &details.email)?;
+        }
+
+        let chat = chat.id.clone();
+        let command = Command::SendVerificationCode { chat };
+        self.driver
+            .write(key, actor, caller.origin.clone(), command)
+            .await?;
+        Ok(())
+    }
+
+    /// Verifies the address if the code is right. The caller must have access to the chat.
+    ///
+    /// It answers only after the log has counted the guess, so parallel guesses gain nothing.
+    pub async fn check_code(
+        &self,
+        origin: WriteOrigin,
+        request: VerifyEmailRequest,
+    ) -> Result<(), Status> {
+        request_key(&request.request_id, &request)?;
+        let guess = normalize_code(&request.code);
+        if guess.len() != 6 {
+            return Err(invalid(
+                "code",
+                "is not valid; give the six digits from the email",
+            ));
+        }
+
+        let chat = self.find_recent_chat(&request.chat_id).await?;
+        if chat.details.email_verified {
+            return Ok(());
+        }
+
+        let judged = judge_guess(&self.driver.state(), &chat, &request.request_id, &guess);
+        let guess = judged.ok_or(WriteError::Starting)?;
+        let command = Command::VerifyEmail {
+            chat: chat.id.clone(),
+            index: guess.index,
+            is_correct: guess.is_correct,
+        };
+        let actor = format_actor("chat", chat.id.as_str());
+        self.driver.write(guess.key, actor, origin, command).await?;
+
+        if !guess.is_correct {
+            return Err(invalid(
+                "code",
+                "is wrong; give the code from the newest email",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns a chat of the state, with every acknowledged change.
+    async fn find_recent_chat(&self, id: &str) -> Result<Arc<Chat>, Status> {
+        self.driver.wait_linearizable().await?;
+        let chat = self.driver.state().chats().get(&ChatId::from(id)).cloned();
+        chat.ok_or_else(|| {
+            conflict(format!(
+                "chat '{id}' is not open, and did not close recently; start a new one"
+            ))
+        })
+    }
+}
+
+/// A guess of a code, without the code.
+struct JudgedGuess {
+    key: RequestKey,
+    /// Identifies the verification; 0 = the chat has none.
+    index: u64,
+    is_correct: bool,
+}
+
+/// Returns `None` if the cluster has no secret yet.
+fn judge_guess(state: &State, chat: &Chat, request_id: &str, guess: &str) -> Option<JudgedGuess> {
+    let verification = chat.conversation.verification.clone().unwrap_or_default();
+    let code = derive_code(&chat.id, &verification, state)?;
+
+    // Another guess under the same request id must count too, and its digest would reveal it.
+    let subject = format!("{} {guess} {request_id}", verification.index);
+    let id = HEXLOWER.encode(&derive_secret("mguess.", &subject, state)?);
+    Some(JudgedGuess {
+        key: id.into(),
+        index: verification.index,
+        is_correct: equals_secret(&code, guess),
+    })
+}

@@ -1,0 +1,156 @@
+//! Infers the language of a chat by email or messenger, whose visitor sees no choice of languages.
+//!
+//! The visitor's own choice wins, then the contact's language, then the language of the text.
+
+use meridian_base::identity::format_actor;
+use meridian_base::protocol::EMAIL_CHANNEL;
+use meridian_core::command::{Command, NewChat};
+use meridian_core::ids::{ChatId, Language, QueueId};
+use meridian_core::model::conversation::{EntryList, MessageContent};
+use meridian_core::state::{Chat, State};
+use meridian_engine::convert::command::RequestKey;
+use meridian_engine::driver::{Driver, WriteOrigin};
+use meridian_language::detect_language;
+use tonic::Status;
+
+/// Number of a chat's first entries whose text can change its language.
+const ENTRIES_MAX: u32 = 10;
+
+/// Replaces the language of a chat that `text` starts, if a better one is known.
+pub(crate) fn infer_language(driver: &Driver, new: &mut NewChat, text: &str) {
+    if let [wanted] = new.languages.as_mut_slice()
+        && let Some(better) = find_better(
+            driver,
+            &new.queue,
+            &wanted.language,
+            &new.profile.language,
+            &[text],
+        )
+    {
+        wanted.language = better;
+    }
+}
+
+/// Changes an open chat's language if a better one is known, given the visitor's next `text`.
+/// Only logs a failure, because the next message tries again.
+pub async fn revise_language(driver: &Driver, origin: &WriteOrigin, id: &ChatId, text: &str) {
+    if let Err(error) = write_revision(driver, origin, id, text).await {
+        tracing::debug!(%error, "a chat's language was not revised");
+    }
+}
+
+async fn write_revision(
+    driver: &Driver,
+    origin: &WriteOrigin,
+    id: &ChatId,
+    text: &str,
+) -> Result<(), Status> {
+    let chat = driver.state().chats().get(id).cloned();
+    let Some(chat) = chat.filter(|chat| is_revisable(chat)) else {
+        return Ok(());
+    };
+
+    let mut texts = Vec::new();
+    if chat.conversation.public_count < ENTRIES_MAX {
+        let history = driver.history();
+        let entries = history.read_entries(id, EntryList::Public, 1..=ENTRIES_MAX);
+        let own = entries.await?.into_iter().filter(|e| e.is_by_visitor());
+        let typed = own.filter_map(|entry| entry.content.filter(is_typed));
+        texts.extend(typed.map(|content| content.text).chain([text.to_owned()]));
+    }
+
+    let texts: Vec<_> = texts.iter().map(String::as_str).collect();
+    let current = &chat.languages[0].language;
+    if let Some(language) =
+        find_better(driver, &chat.queue, current, &chat.profile.language, &texts)
+    {
+        let command = Command::ChooseLanguage {
+            chat: id.clone(),
+            language,
+            resolved: None,
+            inferred: true,
+        };
+        let actor = format_actor("chat", id.as_str());
+        let write = driver.write(RequestKey::default(), actor, origin.clone(), command);
+        write.await?;
+    }
+    Ok(())
+}
+
+/// Returns true for an open chat by email or messenger, unless its visitor chose a language. A
+/// choice keeps the former language as the second.
+fn is_revisable(chat: &Chat) -> bool {
+    let has_no_page = chat.channel == EMAIL_CHANNEL || chat.conversation.channel.is_some();
+    has_no_page && !chat.is_closed() && chat.languages.len() == 1
+}
+
+/// Returns the `noted` language, or else the served language of `texts`, unless it is `current`.
+fn find_better(
+    driver: &Driver,
+    queue: &QueueId,
+    current: &Language,
+    noted: &str,
+    texts: &[&str],
+) -> Option<Language> {
+    let found = if noted.is_empty() {
+        let texts = Vec::from_iter(texts.iter().copied().map(strip_reply_subject));
+        let detected = detect_language(&texts)?;
+        let state = driver.state();
+        let mut tags = std::iter::once(current).chain(state.languages_spoken());
+        tags.find(|tag| detected.matches(tag.as_str()) && can_reach(&state, queue, tag))?
+            .clone()
+    } else {
+        Language::from(noted)
+    };
+    (found != *current).then_some(found)
+}
+
+/// Returns false for the label of a button, and for a placeholder such as that of a sticker.
+fn is_typed(content: &MessageContent) -> bool {
+    let marks = content.channel_marks.as_ref();
+    content.choice_id.is_empty() && marks.is_none_or(|marks| marks.placeholder.is_empty())
+}
+
+/// Drops a leading subject that the visitor only repeats.
+fn strip_reply_subject(text: &str) -> &str {
+    let (first, rest) = text.split_once('\n').unwrap_or((text, ""));
+    let prefix = first.split_once(':').map_or("", |(prefix, _)| prefix);
+    let mut prefixes = ["re", "aw", "sv", "fw", "fwd", "wg"].iter();
+    if prefixes.any(|known| known.eq_ignore_ascii_case(prefix)) {
+        rest
+    } else {
+        text
+    }
+}
+
+/// Returns false if a queue has no speaker of a language, and never turns to the default language.
+fn can_reach(state: &State, queue: &QueueId, tag: &Language) -> bool {
+    let last_step = state.queues().get(queue).and_then(|q| q.steps.last());
+    let mut agents = state.agents().values().map(|agent| &agent.config);
+
+    last_step.is_none_or(|step| step.default_language)
+        || agents.any(|agent| {
+            agent.queues.iter().any(|served| served.queue == *queue)
+                && agent.languages.iter().any(|own| own.language == *tag)
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_repeated_subject_is_not_the_visitors_text() {
+        for (text, own) in [
+            (
+                "Re: Your order has shipped\n\nNo ha llegado",
+                "\nNo ha llegado",
+            ),
+            ("AW: Your order\nDanke", "Danke"),
+            ("Fwd: Invoice", ""),
+            ("Pedido: no ha llegado\nHola", "Pedido: no ha llegado\nHola"),
+        ] {
+            assert_eq!(strip_reply_subject(text), own);
+        }
+    }
+}

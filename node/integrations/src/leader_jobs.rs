@@ -1,0 +1,147 @@
+//! Runs the jobs that the replicated state asks for, while this node leads.
+//!
+//! A new leader starts them again. Most need no claim, because the core rejects a second result.
+
+use std::collections::BTreeSet;
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use meridian_admission::registry::Registry;
+use meridian_core::command::Command;
+use meridian_core::ids::Millis;
+use meridian_engine::context::NodeContext;
+use meridian_engine::driver::{Driver, WriteError};
+use meridian_raft::RaftRole;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+/// Delay after a job's write has failed.
+pub(crate) const WRITE_RETRY: Duration = Duration::from_millis(200);
+/// Maximum sleep before a due time is checked again. Cluster time may step.
+const SLEEP_MAX: Duration = Duration::from_secs(10);
+
+/// One kind of work for the leader.
+pub(crate) trait LeaderJobs: Send + Sync + 'static {
+    /// Identifies a job.
+    type Key: Ord + Clone + Send + Sync;
+
+    /// True if a job must finish after the leadership has moved or the node has begun to stop.
+    /// Otherwise it is dropped then.
+    const MUST_FINISH: bool = false;
+
+    /// Watches for new jobs.
+    fn subscribe(&self, driver: &Driver) -> watch::Receiver<()>;
+
+    /// Lists the jobs to start now. Keys in `running` are ignored.
+    fn list_due(&self, driver: &Driver, running: &BTreeSet<Self::Key>) -> Vec<Self::Key>;
+
+    /// Lists the jobs that hold a claim. They start even if this node no longer leads, or stops.
+    fn list_claimed(&self) -> Vec<Self::Key> {
+        Vec::new()
+    }
+
+    /// Waits until a job may have become due without a change that `subscribe` reports.
+    fn wait_due(
+        &self,
+        _driver: &Driver,
+        _running: &BTreeSet<Self::Key>,
+    ) -> impl Future<Output = ()> + Send {
+        pending()
+    }
+
+    /// Runs one job. It starts again at once if it is still due afterwards.
+    fn run(&self, driver: &Driver, key: Self::Key) -> impl Future<Output = ()> + Send;
+}
+
+/// Adds the task that runs `jobs` to a node.
+pub(crate) fn install(context: &NodeContext, jobs: impl LeaderJobs, registry: &mut Registry) {
+    registry.add_finishing_task(run_leader_jobs(context.driver.clone(), jobs));
+}
+
+async fn run_leader_jobs<J: LeaderJobs>(driver: Arc<Driver>, jobs: J) {
+    let mut changes = jobs.subscribe(&driver);
+    let mut running = BTreeSet::new();
+    let mut calls = FuturesUnordered::new();
+
+    loop {
+        changes.borrow_and_update();
+        let is_stopping = driver.lifecycle().is_stopping();
+        let leads = driver.is_leader() && !is_stopping;
+
+        let mut due = jobs.list_claimed();
+        if leads {
+            due.extend(jobs.list_due(&driver, &running));
+        } else if !J::MUST_FINISH {
+            running.clear();
+            calls.clear();
+        }
+        for key in due {
+            if running.insert(key.clone()) {
+                calls.push(run_job(&driver, &jobs, key));
+            }
+        }
+        if is_stopping && running.is_empty() {
+            return;
+        }
+
+        // Jobs that end together cause one listing.
+        let mut ended = calls.by_ref().ready_chunks(256);
+        let ended = tokio::select! {
+            biased;
+            () = driver.lifecycle().stopped(), if !is_stopping => Vec::new(),
+            () = wait_leadership(&driver, !leads), if !is_stopping => Vec::new(),
+            Some(keys) = ended.next() => keys,
+            _ = changes.changed(), if leads => Vec::new(),
+            () = jobs.wait_due(&driver, &running), if leads => Vec::new(),
+        };
+        for key in ended {
+            running.remove(&key);
+        }
+        tokio::task::yield_now().await;
+    }
+}
+
+async fn run_job<J: LeaderJobs>(driver: &Driver, jobs: &J, key: J::Key) -> J::Key {
+    jobs.run(driver, key.clone()).await;
+    key
+}
+
+/// Waits until this node leads, or until it does not.
+async fn wait_leadership(driver: &Driver, leads: bool) {
+    // Tasks start after Raft, and end with it.
+    if let Ok(group) = driver.group() {
+        let mut status = group.watch_status();
+        let reached = status.wait_for(|status| (status.role == RaftRole::Leader) == leads);
+        if reached.await.is_ok() {
+            return;
+        }
+    }
+    pending().await
+}
+
+/// Sleeps for the time until a job is due, or for a part of a long one. `None` sleeps forever.
+pub(crate) async fn sleep_until_due(delay: Option<Duration>) {
+    match delay {
+        Some(delay) => sleep(delay.min(SLEEP_MAX)).await,
+        None => pending().await,
+    }
+}
+
+/// Writes a job's report through any leader. Retries, because a lost report causes duplicates.
+pub(crate) async fn write_report(driver: &Driver, report: Command) {
+    loop {
+        match driver.write_as_node(report.clone()).await {
+            Ok(_) | Err(WriteError::Stopping | WriteError::Rejected(_)) => return,
+            Err(error) => tracing::debug!(%error, command = report.name(), "a job's report failed"),
+        }
+        sleep(WRITE_RETRY).await;
+    }
+}
+
+/// Converts a difference of cluster times. A negative one gives zero.
+pub(crate) fn to_duration(ms: Millis) -> Duration {
+    Duration::from_millis(ms.max(0).unsigned_abs())
+}

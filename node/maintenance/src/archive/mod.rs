@@ -1,0 +1,159 @@
+//! The daily archive run. The leader proposes its cut-offs, and every node carries them out.
+
+mod events;
+mod pack;
+mod repair;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use meridian_core::command::Command;
+use meridian_core::ids::Millis;
+use meridian_core::limits::CLOSED_KEPT_MS;
+use meridian_core::model::retention::ArchivePlan;
+use meridian_engine::driver::Driver;
+use meridian_proto::log::v1 as log;
+use meridian_raft::RaftGroup;
+use meridian_raft::state_machine::ArchiveEditor;
+use meridian_runtime::blocking::spawn_blocking;
+use meridian_storage::StorageError;
+use meridian_time::Backoff;
+use tokio::time::{sleep, timeout};
+
+pub use self::repair::{repair_files, scrub_files};
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause between checks, which grows after failed runs.
+const BACKOFF: Backoff = Backoff::new(CHECK_INTERVAL, Duration::from_secs(600));
+/// Timeout for the snapshot and the log purge together.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(3_600);
+
+/// Proposes a run after each interval of cluster time, while this node leads. Runs until aborted.
+pub async fn propose_runs(driver: Arc<Driver>, interval_ms: Millis) {
+    // A closed chat can still change while it is in the state.
+    let delay = CLOSED_KEPT_MS.min(interval_ms / 4);
+    loop {
+        sleep(CHECK_INTERVAL).await;
+        if !driver
+            .group()
+            .is_ok_and(|group| group.leader_term().is_some())
+        {
+            continue;
+        }
+        let before = (driver.now() - delay).div_euclid(interval_ms) * interval_ms;
+        let is_due = {
+            let state = driver.state();
+            let plan = &state.meta().archive;
+            let was_set_back = plan.pack_before > state.meta().now;
+            !plan.log_days.is_empty() && (before > plan.pack_before || was_set_back)
+        };
+        if is_due
+            && let Err(error) = driver
+                .propose_as_leader(Command::ArchiveChats { before })
+                .await
+        {
+            tracing::debug!(%error, "an archive run was not proposed");
+        }
+    }
+}
+
+/// Carries out the newest run whenever this node has not completed it. Runs until aborted.
+pub async fn execute_runs(driver: Arc<Driver>) {
+    let mut failures = 0;
+    loop {
+        sleep(BACKOFF.delay(failures)).await;
+        failures = match execute_run(&driver).await {
+            Ok(()) => 0,
+            Err(error) => {
+                tracing::warn!(
+                    error = format!("{error:#}"),
+                    "the archive run failed; retrying"
+                );
+                failures + 1
+            }
+        };
+    }
+}
+
+async fn execute_run(driver: &Driver) -> anyhow::Result<()> {
+    let group = driver.group()?;
+    let reader = group.state_reader().clone();
+    let (completed, generation) = reader.read_archive_progress()?;
+    let plan = Arc::new(driver.state().meta().archive.clone());
+    let run = log::CompletedRun {
+        index: plan.index,
+        generation,
+    };
+    if plan.index == 0 || run == completed {
+        return Ok(());
+    }
+    let shared = plan.clone();
+    // The other steps go on while a damaged file awaits its repair.
+    let pruned = edit_archive(group, move |editor| pack::prune_files(editor, &shared)).await;
+    let mut cursor = Some(Vec::new());
+    while let Some(after) = cursor {
+        let plan = plan.clone();
+        cursor = edit_archive(group, move |editor| pack::pack_rows(editor, &plan, after)).await?;
+    }
+    edit_archive(group, pack::delete_stale_listings).await?;
+    let shared = plan.clone();
+    edit_archive(group, move |editor| {
+        pack::delete_old_digests(editor, &shared)
+    })
+    .await?;
+    archive_events(group, &plan).await?;
+    delete_replaced_data(driver, plan.log_expired_through()).await?;
+
+    pruned?;
+    spawn_blocking(move || reader.complete_archive_run(run)).await??;
+    tracing::info!(index = run.index, "the archive run is complete");
+    Ok(())
+}
+
+/// Packs the events of a plan, and unlists the expired ones.
+async fn archive_events(group: &RaftGroup, plan: &Arc<ArchivePlan>) -> anyhow::Result<()> {
+    let mut has_more = true;
+    while has_more {
+        let plan = plan.clone();
+        has_more = edit_archive(group, move |editor| events::pack_events(editor, &plan)).await?;
+    }
+
+    let plan = plan.clone();
+    edit_archive(group, move |editor| events::expire_events(editor, &plan)).await
+}
+
+/// Deletes the files that are no longer listed, and the log through `expired`.
+async fn delete_replaced_data(driver: &Driver, expired: u64) -> anyhow::Result<()> {
+    let replaced = timeout(SNAPSHOT_TIMEOUT, replace_snapshot(driver, expired));
+    replaced
+        .await
+        .context("the snapshot or the log purge timed out")??;
+
+    edit_archive(driver.group()?, ArchiveEditor::delete_unused_files).await
+}
+
+/// Takes a snapshot without the packed and deleted data, then deletes the log through `expired`.
+async fn replace_snapshot(driver: &Driver, expired: u64) -> anyhow::Result<()> {
+    let group = driver.group()?;
+    // Raft takes only one snapshot per index.
+    let index = driver.write_as_node(Command::Tick).await?.index;
+    group
+        .watch_status()
+        .wait_for(|status| status.applied >= index)
+        .await?;
+    group.take_snapshot().await?;
+    if expired > 0 {
+        group.expire_log(expired).await?;
+    }
+    Ok(())
+}
+
+/// Runs one step on a blocking thread. An incoming snapshot goes first.
+async fn edit_archive<T: Send + 'static>(
+    group: &RaftGroup,
+    step: impl FnOnce(&ArchiveEditor) -> Result<T, StorageError> + Send + 'static,
+) -> anyhow::Result<T> {
+    let editor = group.state_reader().edit_archive().await;
+    Ok(spawn_blocking(move || step(&editor)).await??)
+}

@@ -1,0 +1,386 @@
+//! Creates backups, restores clusters from them, and salvages data after the permanent loss of a
+//! majority.
+
+mod api_keys;
+mod attachments;
+mod compatibility;
+mod erasure;
+mod pause;
+pub mod schedule;
+mod secrets;
+pub mod source;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use meridian_core::ids::{ChatId, Millis};
+use meridian_core::model::conversation::EntryList;
+use meridian_core::state::State;
+use meridian_engine::RULES;
+use meridian_engine::convert::{archive, command, conversation, entity, event, history};
+use meridian_engine::driver::Driver;
+use meridian_engine::replay::{ReplayPoint, state_at, to_stamp_time};
+use meridian_engine::replica::{self, encode_records};
+use meridian_proto::log::v1 as log;
+use meridian_raft::ReplayError;
+use meridian_raft::backup::{
+    self, HistoryFilter, OfflineStore, ReplayedState, RestoreEdits, RestoreError, SeedNode,
+    StateRecord,
+};
+use meridian_raft::machine::catch_panic;
+use meridian_storage::snapshot::{SnapshotFile, TempFile};
+use meridian_storage::{Storage, StorageError};
+use parking_lot::Mutex;
+
+pub use self::api_keys::RestoredKeys;
+pub use self::attachments::SentFile;
+pub use self::compatibility::check_data;
+pub use self::secrets::RESTORE_NOTICE;
+pub use meridian_raft::backup::ensure_empty;
+
+#[cfg(test)]
+mod tests;
+
+/// Returns the index of the last log entry that a snapshot covers.
+pub fn last_applied_index(header: &log::SnapshotHeader) -> u64 {
+    header.last_applied.map_or(0, |id| id.index)
+}
+
+/// Writes the current state, or a retained earlier one, to a temporary backup file.
+async fn create_backup(
+    driver: &Driver,
+    moment: Option<ReplayPoint>,
+) -> Result<SnapshotFile, ReplayError> {
+    let group = driver.group();
+    let group = group.map_err(|e| ReplayError::Failed(e.to_string()))?;
+    let newest = *group.watch_applied().borrow();
+    if newest == 0 {
+        return Err(ReplayError::NoState);
+    }
+    let Some(moment) = moment else {
+        let now = driver.state().meta().now;
+        let file = group
+            .write_backup(None, secrets::REMOVE_SECRETS, now)
+            .await?;
+        return Ok(file);
+    };
+    let moment = to_stamp_time(driver, moment);
+    let then = group.with_replay_log(move |past| {
+        let then = state_at(past, moment, newest)?;
+        let index = then.meta().index;
+        // Before the first command there is nothing to be backed up.
+        let position = match index {
+            0 => None,
+            index => past.log_id_at(index)?,
+        };
+        let Some(last_applied) = position else {
+            return Err(ReplayError::NotRetained(past.oldest_index()?));
+        };
+        let state: Vec<StateRecord> = encode_records(&then).collect();
+        let now = then.meta().now;
+        let former = ReplayedState {
+            last_applied,
+            hash: replica::hash_records(&state),
+            state,
+            history_filter: filter_history_at(then),
+            history: Vec::new(),
+        };
+        Ok((former, now))
+    });
+    let (former, now) = then.await?;
+    let file = group
+        .write_backup(Some(former), secrets::REMOVE_SECRETS, now)
+        .await?;
+    Ok(file)
+}
+
+/// Returns a filter for the history at the state `then`. It needs each chat's keys in order.
+fn filter_history_at(then: State) -> HistoryFilter {
+    let closed = Mutex::new(BTreeSet::new());
+    Box::new(move |key, value| {
+        let Some(id) = archive::chat_of_key(key) else {
+            return history_value_at(&then, key, value);
+        };
+        if key == history::chat_key(&id) {
+            let record = history_value_at(&then, key, value)?;
+            closed.lock().insert(id);
+            return Some(record);
+        }
+        let was_in_list = |list| {
+            let newest = then
+                .chats()
+                .get(&id)
+                .map_or(0, |chat| chat.conversation.newest_number(list));
+            let [first, last] =
+                [1, newest].map(|number| conversation::entry_key(&id, list, number));
+            (&first[..]..=&last[..]).contains(&key)
+        };
+        let existed = closed.lock().contains(&id)
+            || was_in_list(EntryList::Public)
+            || was_in_list(EntryList::Internal);
+        existed.then(|| value.to_vec())
+    })
+}
+
+/// Returns the value that a history key had at the state `then`, or `None` if it did not exist.
+fn history_value_at(then: &State, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
+    let number = |at: &[u8]| at.first_chunk().map(|n| u64::from_be_bytes(*n));
+    match key.split_first()? {
+        (b'c', _) => {
+            let Ok(chat) = history::decode_chat(value) else {
+                // A newer build wrote the record. The backup must not lose it.
+                return Some(value.to_vec());
+            };
+            let (index, now) = (then.meta().index, then.meta().now);
+            match then.chats().get(&chat.id) {
+                _ if chat.index <= index => Some(value.to_vec()),
+                // The chat was rated later.
+                Some(was) if was.is_closed() => Some(history::encode_chat(was).1),
+                Some(_) => None,
+                // The chat had been evicted from the state, or had not started yet.
+                None => (chat.closed <= now - meridian_core::limits::CLOSED_KEPT_MS)
+                    .then(|| value.to_vec()),
+            }
+        }
+        (b'v' | b'w', rest) => (number(rest)? <= then.meta().version).then(|| value.to_vec()),
+        (b'a', rest) => (number(rest)? <= then.meta().audit.records).then(|| value.to_vec()),
+        (&event::EVENT_PREFIX, rest) => {
+            (number(rest)? <= then.meta().last_event).then(|| value.to_vec())
+        }
+        // Going back in time does not undo an erasure.
+        (&archive::TOMBSTONE_PREFIX, _) => Some(value.to_vec()),
+        (&history::CLUSTER_ORIGIN_PREFIX, _) => {
+            let origin = history::decode_cluster_origin(value).ok()?;
+            (origin.log_index <= then.meta().index).then(|| value.to_vec())
+        }
+        _ => None,
+    }
+}
+
+/// Checks that every record decodes, and returns the state hash.
+fn validate_and_hash(records: &[StateRecord]) -> Result<u64, String> {
+    for (key, value) in records {
+        let name = || format!("state entry {}", String::from_utf8_lossy(key));
+        entity::decode(value).map_err(|e| format!("{}: {e}", name()))?;
+    }
+    Ok(replica::hash_records(records))
+}
+
+/// A backup that passed verification.
+pub struct VerifiedBackup {
+    file: SnapshotFile,
+    /// Number of earlier restores and recoveries in its history.
+    origin_count: u64,
+    /// The chats that were erased before the backup was written.
+    tombstones: BTreeSet<ChatId>,
+}
+
+/// Audit details of a restore or recovery.
+#[derive(Clone, Debug)]
+pub struct RestoreAudit {
+    /// The operator.
+    pub actor: String,
+    /// The backup's location as given, or the data directory of the surviving node.
+    pub from: String,
+    /// True if the operator accepted losing data that only other nodes had.
+    pub loss_accepted: bool,
+    /// Time of the restore, in UTC milliseconds.
+    pub at: Millis,
+}
+
+/// The inputs of a restore, other than the backup's file.
+pub struct RestoreInputs<'a> {
+    /// The folder that holds the backup's archive files.
+    pub archive_folder: &'a Path,
+    /// The chats on the list of erased chats.
+    pub erased: &'a BTreeSet<ChatId>,
+    /// The names of the API keys that were deleted after the backup.
+    pub deleted_keys: &'a [String],
+}
+
+impl VerifiedBackup {
+    /// Reads and verifies a backup's file.
+    ///
+    /// # Errors
+    /// [`RestoreError`].
+    pub fn open(path: &Path) -> Result<Self, RestoreError> {
+        let mut origin_count = 0;
+        let mut tombstones = BTreeSet::new();
+        let count = &mut |key: &[u8]| {
+            tombstones.extend(
+                key.strip_prefix(&[archive::TOMBSTONE_PREFIX])
+                    .map(archive::parse_chat_id),
+            );
+            origin_count += u64::from(key.first() == Some(&history::CLUSTER_ORIGIN_PREFIX));
+        };
+        let (file, _) = backup::verify_backup(path, validate_and_hash, count)?;
+        Ok(Self {
+            file,
+            origin_count,
+            tombstones,
+        })
+    }
+
+    /// Returns the backup's header.
+    pub fn header(&self) -> &log::SnapshotHeader {
+        self.file.header()
+    }
+
+    /// Creates the data directory of a new cluster's first node, and records the restore in its
+    /// history. Leaves out erased chats and deleted API keys. Pauses deliveries.
+    ///
+    /// # Errors
+    /// [`RestoreError`]. No node starts on a partly restored directory.
+    pub fn restore(
+        &self,
+        storage: &dyn Storage,
+        data: &Path,
+        first: &SeedNode,
+        audit: &RestoreAudit,
+        inputs: &RestoreInputs,
+    ) -> Result<(), RestoreError> {
+        let origin = log::ClusterOrigin {
+            at: audit.at,
+            actor: audit.actor.clone(),
+            from: audit.from.clone(),
+            loss_accepted: audit.loss_accepted,
+            cluster_uuid: first.node.cluster_uuid.clone(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            source: self.header().backup.clone(),
+            log_index: last_applied_index(self.header()),
+        };
+        let record = history::encode_cluster_origin(self.origin_count + 1, &origin);
+        let archive_folder = inputs.archive_folder;
+        let erased = inputs.erased | &self.tombstones;
+        let mut changes = erasure::erase_from_state(
+            &self.file,
+            archive_folder,
+            &erased,
+            &self.tombstones,
+            &audit.actor,
+        )?;
+        changes.history.push(record);
+        let mut state = pause::pause_deliveries(&self.file, changes.state)?;
+        let audit_records = api_keys::delete_keys(&mut state, inputs.deleted_keys, &audit.actor);
+        changes.history.extend(audit_records);
+
+        let edits = RestoreEdits {
+            state: Some(secrets::ensure_secret(state)),
+            history: changes.history,
+            archive_folder,
+            keep_row: &|key| archive::chat_of_key(key).is_none_or(|id| !erased.contains(&id)),
+            keep_bundle: &|key| !erased.contains(&archive::parse_chat_id(&key.id)),
+        };
+        backup::restore_backup(storage, &self.file, data, first, &edits)
+    }
+}
+
+/// A backup of a stopped node's data directory.
+pub struct SalvagedBackup {
+    /// The backup's temporary file.
+    pub file: SnapshotFile,
+    /// The summary's lines about discarded entries and a diverged state; empty = none.
+    pub warnings: String,
+}
+
+/// Writes a backup from the data directory of a stopped node, without changing the directory.
+///
+/// Includes every log entry, committed or not, or only those before `before_index`. Use it only if
+/// the old cluster can never run again.
+///
+/// # Errors
+/// [`RestoreError`].
+pub fn salvage(
+    storage: &dyn Storage,
+    data: &Path,
+    into: PathBuf,
+    before_index: Option<u64>,
+) -> Result<SalvagedBackup, RestoreError> {
+    let mut remains = OfflineStore::open(storage, data)?;
+    let mut warnings = match before_index {
+        Some(index) => discard_entries(&mut remains, index)?,
+        None => String::new(),
+    };
+    if remains.is_diverged()? {
+        warnings += "\nWarning: this node's state differs from the majority's. Recover from \
+                     another node or restore a backup, if you can.";
+    }
+
+    let entities = remains.read_state()?;
+    let entities = entities.iter().map(|(_, value)| entity::decode(value));
+    let entities: Result<Vec<_>, _> = entities.collect();
+    let entities = entities.map_err(|error| StorageError::NewerData {
+        place: data.display().to_string(),
+        what: error.to_string(),
+    })?;
+    let mut state = State::restore(entities);
+    let mut added: Result<BTreeMap<Vec<u8>, Vec<u8>>, StorageError> = Ok(BTreeMap::new());
+    remains.visit_unapplied(RULES, &mut |index, bytes| {
+        let Ok(rows) = &mut added else { return };
+        match apply_command(&mut state, index, bytes) {
+            // The last value of a key wins, as on disk.
+            Ok(new) => rows.extend(new),
+            Err(error) => added = Err(error),
+        }
+    })?;
+    let added = added?;
+
+    let records: Vec<StateRecord> = encode_records(&state).collect();
+    let known = added.clone();
+    let now: Millis = state.meta().now;
+    let whole = ReplayedState {
+        last_applied: remains.last_log_id(),
+        hash: replica::hash_records(&records),
+        state: records,
+        history_filter: Box::new(move |key, value| {
+            (!known.contains_key(key)).then(|| value.to_vec())
+        }),
+        history: added.into_iter().collect(),
+    };
+    let identity = remains.identity();
+    let backup = log::Backup {
+        cluster_id: identity.cluster_id.clone(),
+        cluster_uuid: remains.cluster_uuid(),
+        node_id: identity.node_id,
+        at_ms: now,
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        state_hash: 0,
+    };
+    let file = remains.write_backup(whole, secrets::KEEP_SECRETS, backup, TempFile::new(into))?;
+    Ok(SalvagedBackup { file, warnings })
+}
+
+/// Applies a logged command, and returns its history records.
+fn apply_command(
+    state: &mut State,
+    index: u64,
+    bytes: &[u8],
+) -> Result<Vec<StateRecord>, StorageError> {
+    let crashed = |what: String| StorageError::CommandCrashed {
+        index,
+        kind: command::decode_name(bytes),
+        what,
+    };
+
+    let (stamped, _) = command::decode(index, bytes).map_err(|error| crashed(error.to_string()))?;
+    let outcome = catch_panic(|| state.apply(&stamped)).map_err(crashed)?;
+    Ok(history::encode_outcome(&outcome).collect())
+}
+
+/// Makes `remains` ignore the entries from `first` on. Returns the summary's line about them.
+fn discard_entries(remains: &mut OfflineStore, first: u64) -> Result<String, RestoreError> {
+    let last = remains.last_log_id().index;
+    let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
+    remains.visit_unapplied(RULES, &mut |index, bytes| {
+        if index >= first {
+            *counts.entry(command::decode_name(bytes)).or_default() += 1;
+        }
+    })?;
+    remains.stop_before(first)?;
+
+    let counts = counts.iter().map(|(name, count)| format!("{count} {name}"));
+    Ok(format!(
+        "\nDiscarded: log entries {first} to {last}, with these commands: {}.",
+        Vec::from_iter(counts).join(", ")
+    ))
+}

@@ -1,0 +1,52 @@
+//! Pauses the deliveries in a backup's state during a restore.
+//!
+//! The original cluster may have made them already, or may still run.
+
+use meridian_core::state::Entity;
+use meridian_engine::convert::entity;
+use meridian_proto::log::v1 as log;
+use meridian_raft::backup::{RestoreError, StateRecord};
+use meridian_storage::snapshot::SnapshotFile;
+
+/// Returns the `edited` state, or else the backup's, with deliveries paused. A cluster without
+/// destinations and deliveries stays as it is.
+pub(super) fn pause_deliveries(
+    backup: &SnapshotFile,
+    edited: Option<Vec<StateRecord>>,
+) -> Result<Vec<StateRecord>, RestoreError> {
+    let mut records = match edited {
+        Some(records) => records,
+        None => read_state(backup)?,
+    };
+
+    let mut delivers = false;
+    let mut meta_record = None;
+    for (_, value) in &mut records {
+        // The verification has decoded every record.
+        match entity::decode(value) {
+            Ok(Entity::Delivery(..) | Entity::HookCursor(..)) => delivers = true,
+            Ok(Entity::Meta(meta)) => {
+                delivers |= !meta.outbox.email_nodes.is_empty();
+                meta_record = Some((value, meta));
+            }
+            _ => {}
+        }
+    }
+
+    if let Some((value, mut meta)) = meta_record.filter(|_| delivers) {
+        meta.outbox.paused = true;
+        *value = entity::encode(&Entity::Meta(meta));
+    }
+    Ok(records)
+}
+
+pub(super) fn read_state(backup: &SnapshotFile) -> Result<Vec<StateRecord>, RestoreError> {
+    let mut records = Vec::new();
+    backup.read_records(|frame| {
+        if frame.family() == log::Family::State {
+            records.extend(frame.records.into_iter().map(|r| (r.key, r.value)));
+        }
+        Ok(())
+    })?;
+    Ok(records)
+}

@@ -1,0 +1,58 @@
+//! Keeps everything that opens the live cluster out of its backups.
+//!
+//! | in the state | in a backup |
+//! |---|---|
+//! | the secret that signs tokens | the public key that verifies visitors' tokens |
+//! | request ids of unproven visitors, whose retry opens the chat | nothing |
+//! | digests of API keys and join tokens, public keys of widgets | the same; they open nothing |
+
+use meridian_base::credentials::visitor_tokens::derive_public_key;
+use meridian_base::identity::UNPROVEN_VISITOR_ACTOR;
+use meridian_core::model::access::Secret;
+use meridian_core::state::{Entity, EntityKey};
+use meridian_engine::convert::entity;
+use meridian_engine::replica::fingerprint;
+use meridian_raft::backup::{StateFilter, StateRecord};
+
+/// Tells the operator of a restore which credentials still work.
+pub const RESTORE_NOTICE: &str = "\
+A backup holds no signing secret, so this cluster has a new one.
+  Still valid: wallboards with a key, and visitors' cookies, links and chat tokens.
+  Ended: sessions at the desk (the staff signs in again), sign-in links and email codes.
+    A reply to an email already sent starts a new chat. The email's link still opens the old one.
+    Blocks of visitors now cover only their contacts, not their network addresses.
+  If you ran `meridian keys revoke-tokens` or `revoke-sessions` after the backup, run it again.";
+
+/// The filter of every backup.
+pub(super) const REMOVE_SECRETS: StateFilter = StateFilter {
+    filter: remove_secret,
+    hash: fingerprint,
+};
+
+/// The filter of a recovery, whose copy is private and temporary.
+pub(super) const KEEP_SECRETS: StateFilter = StateFilter {
+    filter: |key, value| Some((key.to_vec(), value.to_vec())),
+    hash: fingerprint,
+};
+
+fn remove_secret(key: &[u8], value: &[u8]) -> Option<StateRecord> {
+    match entity::decode(value) {
+        Ok(Entity::TokenSecret(secret)) => {
+            let public = derive_public_key(secret)?;
+            let key = entity::encode_key(&EntityKey::RestoredKey(public));
+            Some((key, entity::encode(&Entity::RestoredKey(public))))
+        }
+        Ok(Entity::Request(_, request)) if request.actor.as_str() == UNPROVEN_VISITOR_ACTOR => None,
+        _ => Some((key.to_vec(), value.to_vec())),
+    }
+}
+
+/// Adds a new signing secret to a state without one, so that the first call can be served.
+pub(super) fn ensure_secret(mut state: Vec<StateRecord>) -> Vec<StateRecord> {
+    let key = entity::encode_key(&EntityKey::TokenSecret);
+    if state.iter().all(|(other, _)| *other != key) {
+        let secret = Entity::TokenSecret(Secret(rand::random()));
+        state.push((key, entity::encode(&secret)));
+    }
+    state
+}

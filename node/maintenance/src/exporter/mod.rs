@@ -1,0 +1,235 @@
+//! Exports metrics to Prometheus and over OTLP, and serves `/healthz` and `/readyz`.
+
+use std::collections::HashSet;
+use std::future::Future;
+use std::sync::Arc;
+
+use crate::backup::schedule::BackupSchedule;
+use axum::Router;
+use axum::http::StatusCode;
+use axum::routing::get;
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use meridian_admission::ingress::PerAddressLimit;
+use meridian_admission::ingress::connection_limiter::accept_clients;
+use meridian_admission::ingress::proxies::TrustedProxies;
+use meridian_admission::ingress::serve::serve_http;
+use meridian_base::env::Connections;
+use meridian_base::metrics;
+use meridian_base::telemetry::{self, Telemetry};
+use meridian_base::tls::{ListenerKind, Tls};
+use meridian_engine::context::NodeContext;
+use meridian_engine::driver::Driver;
+use meridian_engine::gauges::register_gauge;
+use meridian_integrations::Features;
+use meridian_integrations::reporting::Reporting;
+use opentelemetry::metrics::{Meter, MeterProvider as _};
+use opentelemetry::{Key, KeyValue};
+use opentelemetry_otlp::WithTonicConfig as _;
+use opentelemetry_sdk::metrics::SdkMeterProvider;
+use prometheus::{Encoder as _, Registry, TextEncoder};
+use tonic::service::Routes;
+use tonic::transport::Channel;
+
+mod raft;
+mod routing;
+mod system;
+
+/// Registers the instruments for Prometheus, an OTLP collector, or both. The returned future serves
+/// and exports until the node stops.
+///
+/// # Errors
+/// An exporter cannot be built.
+pub fn start_exporters(
+    context: &NodeContext,
+    features: &Features,
+    backups: Option<Arc<BackupSchedule>>,
+    listener: Option<Connections>,
+    collector: Option<Channel>,
+) -> Result<BoxFuture<'static, ()>, String> {
+    let NodeContext {
+        driver, settings, ..
+    } = context;
+    let resource = Telemetry {
+        cluster: settings.cluster.clone(),
+        node_id: settings.node_id,
+        region: settings.region.clone(),
+        ..Default::default()
+    }
+    .resource();
+    let mut provider = SdkMeterProvider::builder().with_resource(resource);
+    let registry = Registry::new();
+    if listener.is_some() {
+        let exporter = opentelemetry_prometheus::exporter()
+            .with_registry(registry.clone())
+            .scope_info_enabled(false)
+            // Label every series with its node and region, so that alerts need no join.
+            .with_resource_selector(
+                telemetry::NODE_LABELS
+                    .map(Key::from_static_str)
+                    .into_iter()
+                    .collect::<HashSet<_>>(),
+            )
+            .build()
+            .map_err(|e| e.to_string())?;
+        provider = provider.with_reader(exporter);
+    }
+    let sends = collector.is_some();
+    if let Some(collector) = collector {
+        let otlp = opentelemetry_otlp::MetricExporter::builder()
+            .with_tonic()
+            .with_channel(collector)
+            .build()
+            .map_err(|e| e.to_string())?;
+        provider = provider.with_periodic_exporter(otlp);
+    }
+    let provider = provider.build();
+    let wanted = listener.is_some() || sends;
+    let leaders = wanted.then(|| {
+        let meter = provider.meter("meridian");
+        metrics::install_instruments(&meter);
+        raft::register_metrics(&meter, driver);
+        system::register_metrics(&meter, driver);
+        routing::register_metrics(&meter, driver);
+        register_store_lag(&meter, driver, features.reporting.clone());
+        meridian_integrations::hooks::register_hook_gauges(&meter, driver);
+        meridian_integrations::secrets::register_secret_gauge(&meter, context);
+        if let Some(tls) = context.tls.clone() {
+            register_certificate_expiry(&meter, tls);
+        }
+        if let Some(schedule) = backups {
+            register_backup_age(&meter, driver, schedule);
+        }
+        raft::count_leader_changes(&meter, driver)
+    });
+    let pages = listener.map(|listener| serve_endpoints(context, registry, listener));
+    let driver = driver.clone();
+    Ok(async move {
+        let work = async {
+            tokio::join!(
+                async {
+                    if let Some(pages) = pages {
+                        pages.await
+                    }
+                },
+                async {
+                    if let Some(leaders) = leaders {
+                        leaders.await
+                    }
+                },
+                driver.lifecycle().stopped(),
+            )
+        };
+        work.await;
+        let ended = match sends {
+            // Blocks until the remaining metrics are sent.
+            true => tokio::task::spawn_blocking(move || provider.shutdown()).await,
+            // Does not block. A separate thread would make the simulation nondeterministic.
+            false => Ok(provider.shutdown()),
+        };
+        if let Ok(Err(e)) = ended {
+            tracing::warn!(error = %e, "failed to flush metrics");
+        }
+    }
+    .boxed())
+}
+
+/// Serves `/metrics`, `/healthz` and `/readyz`.
+fn serve_endpoints(
+    context: &NodeContext,
+    registry: Registry,
+    connections: Connections,
+) -> impl Future<Output = ()> + Send + use<> {
+    let listener = (ListenerKind::Metrics, context.tls.clone());
+    let proxies = TrustedProxies::new(&[]);
+    let connections = accept_clients(connections, METRICS_CONNECTIONS_MAX, proxies, listener);
+
+    let driver = &context.driver;
+    let (probed, stop) = (driver.clone(), driver.clone());
+    let app = Router::new()
+        .route("/metrics", get(move || async move { scrape(&registry) }))
+        .route("/healthz", get(|| async { "ok\n" }))
+        .route(
+            "/readyz",
+            get(move || async move {
+                match probed.not_ready_reason() {
+                    None => (StatusCode::OK, "ready\n".to_owned()),
+                    Some(why) => (
+                        StatusCode::SERVICE_UNAVAILABLE,
+                        format!("not ready: {why}\n"),
+                    ),
+                }
+            }),
+        );
+    async move {
+        let stopped = async move { stop.lifecycle().stopped().await };
+        let response_limit = PerAddressLimit::new(METRICS_CONNECTIONS_MAX);
+        serve_http(
+            Routes::from(app),
+            connections,
+            response_limit,
+            None,
+            stopped,
+        )
+        .await;
+    }
+}
+
+/// Maximum concurrent connections on the metrics port. One address gets half.
+const METRICS_CONNECTIONS_MAX: usize = 200;
+
+/// Registers the gauge for certificate expiry.
+fn register_certificate_expiry(meter: &Meter, tls: Arc<Tls>) {
+    meter
+        .f64_observable_gauge("meridian_certificate_left")
+        .with_unit("s")
+        .with_description("Time until the node's certificate or its CA expires.")
+        .with_callback(move |o| {
+            o.observe(tls.expires_in().as_secs_f64(), &[]);
+            if let Some(left) = tls.public_expires_in() {
+                o.observe(
+                    left.as_secs_f64(),
+                    &[KeyValue::new("certificate", "public")],
+                );
+            }
+        })
+        .build();
+}
+
+/// Registers the gauges of scheduled backups.
+fn register_backup_age(meter: &Meter, driver: &Arc<Driver>, schedule: Arc<BackupSchedule>) {
+    let interval = schedule.interval().as_secs_f64();
+    let about = "Time between scheduled backups.";
+    let info = ("meridian_backup_interval", "s", about);
+    register_gauge(meter, driver, info, move |_, emit| emit(interval, &[]));
+
+    let about = "Current failures of this node to write, thin or update backups.";
+    let info = ("meridian_backup_failures", "{failure}", about);
+    let observed = schedule.clone();
+    register_gauge(meter, driver, info, move |_, emit| {
+        emit(observed.report_status().failures.len() as f64, &[]);
+    });
+
+    let about = "Age of the newest complete backup. Without one, the time since the node started.";
+    let info = ("meridian_backup_age", "s", about);
+    register_gauge(meter, driver, info, move |_, emit| {
+        emit(schedule.report_status().unprotected.as_secs_f64(), &[]);
+    });
+}
+
+/// Registers the gauge of the store for search and reports.
+fn register_store_lag(meter: &Meter, driver: &Arc<Driver>, reporting: Arc<Reporting>) {
+    let about = "Time since the store for search and reports was last current.";
+    let info = ("meridian.reporting.lag", "s", about);
+    register_gauge(meter, driver, info, move |_, emit| {
+        emit(reporting.report_health().lag.as_secs_f64(), &[]);
+    });
+}
+
+fn scrape(registry: &Registry) -> Result<Vec<u8>, StatusCode> {
+    let mut page = Vec::new();
+    let encoded = TextEncoder::new().encode(&registry.gather(), &mut page);
+    encoded
+        .map(|()| page)
+        .map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)
+}

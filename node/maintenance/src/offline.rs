@@ -1,0 +1,477 @@
+//! Offline commands for data directories and backups: check, verify, restore and recover.
+
+mod download;
+
+use std::collections::BTreeSet;
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+
+use crate::backup::{
+    self, RestoreAudit, RestoreInputs, RestoredKeys, VerifiedBackup, last_applied_index,
+};
+use clap::{Args, Parser};
+use futures::future::LocalBoxFuture;
+use meridian_base::env::Environment;
+use meridian_blob_store::{BackupStore, BackupStoreError};
+use meridian_core::ids::Millis;
+use meridian_core::limits;
+use meridian_proto::log::v1 as log;
+use meridian_raft::RaftNode;
+use meridian_raft::backup::{RestoreError, SeedNode};
+use meridian_runtime::blocking::spawn_blocking;
+use meridian_storage::archive;
+use meridian_tls::address::parse_address;
+use tempfile::TempDir;
+
+use self::download::DownloadedBackup;
+
+/// Maximum length of an operator's name, as elsewhere in the audit log.
+const ACTOR_BYTES_MAX: usize = limits::NAME_BYTES_MAX - "operator:".len();
+
+/// Verify data and create clusters from it. Only `check-data` works on a running node's directory.
+#[derive(Debug, Parser)]
+#[command(name = "meridian-node", version)]
+pub enum OfflineCommand {
+    /// Check that this build can use a data directory, before an upgrade or a rollback
+    ///
+    /// Changes nothing, and works while a node of another build runs on the directory.
+    CheckData {
+        /// Data directory of a node
+        #[arg(long)]
+        data_dir: PathBuf,
+    },
+    /// Check a backup or a data directory, and describe its contents
+    Verify {
+        /// A backup, a store of backups for its newest one, or the data directory of a stopped
+        /// node. For a data directory, uncommitted log entries are included
+        file: PathBuf,
+        /// Private key from `meridian backup keygen`, for an encrypted backup
+        #[arg(long, value_name = "FILE")]
+        identity: Option<PathBuf>,
+        /// For a data directory: show what `recover --before-index` would keep and discard
+        #[arg(long, value_name = "INDEX")]
+        before_index: Option<u64>,
+    },
+    /// Create the first node of a new cluster from a backup
+    ///
+    /// The original cluster is not changed. Nodes of the two clusters reject each other.
+    Restore {
+        /// The backup and the place for its attachments
+        #[command(flatten)]
+        source: RestoreSourceArgs,
+        /// The node to create
+        #[command(flatten)]
+        first: NewClusterArgs,
+    },
+    /// Create the first node of a new cluster from a surviving node, after permanently losing the
+    /// majority
+    ///
+    /// Keeps every log entry of that node, committed or not. Data that only the lost nodes had is
+    /// gone. Never start the old nodes again. Old and new nodes reject each other.
+    Recover {
+        /// Data directory of the surviving node. It is not changed
+        #[arg(long)]
+        from: PathBuf,
+        /// The node to create
+        #[command(flatten)]
+        first: NewClusterArgs,
+        /// Confirm that the majority is permanently lost, and accept losing data that only it had
+        #[arg(long)]
+        accept_loss: bool,
+        /// Discard this log entry and all later ones, because its command crashes every node
+        #[arg(long, value_name = "INDEX")]
+        before_index: Option<u64>,
+    },
+}
+
+/// The backup of a restore, and the place for its attachments.
+#[derive(Debug, Args)]
+pub struct RestoreSourceArgs {
+    /// A backup, or a directory or s3://BUCKET/PREFIX for its newest backup. For S3 credentials,
+    /// see `meridian backup create --help`
+    #[arg(long)]
+    pub from: PathBuf,
+    /// Private key from `meridian backup keygen`, for an encrypted backup
+    #[arg(long, value_name = "FILE")]
+    pub identity: Option<PathBuf>,
+    /// Put the attachments into this directory or s3://BUCKET/PREFIX, the new nodes' --attachments
+    #[arg(long, value_name = "LOCATION")]
+    pub attachments: Option<PathBuf>,
+    /// Restore the chats without their attachments
+    #[arg(long, conflicts_with = "attachments")]
+    pub skip_attachments: bool,
+}
+
+/// The first node of a new cluster.
+#[derive(Debug, Args)]
+pub struct NewClusterArgs {
+    /// Data directory of the new node. Must be empty or not exist
+    #[arg(long)]
+    pub data_dir: PathBuf,
+    /// Id of the new node, 1 or higher
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
+    pub node_id: u64,
+    /// Region of the new node
+    #[arg(long)]
+    pub region: String,
+    /// Address at which other nodes reach the new node, as HOST:PORT
+    #[arg(long, value_parser = parse_address)]
+    pub peer_address: String,
+    /// Name of the new cluster. Defaults to the name of the old one
+    #[arg(long)]
+    pub cluster: Option<String>,
+    /// Your name for the audit log. `meridian cluster status` shows it permanently
+    #[arg(
+        long,
+        value_name = "NAME",
+        env = "USER",
+        default_value = "meridian-node"
+    )]
+    pub actor: String,
+}
+
+/// An error of an offline command.
+#[derive(Debug, thiserror::Error)]
+pub enum OfflineError {
+    /// The loss was not accepted.
+    #[error(
+        "--accept-loss is missing: recovery discards data that only the lost nodes had; if they \
+         can come back, start those nodes instead"
+    )]
+    LossNotAccepted,
+    /// The chats have attachments, and no place for them was given.
+    #[error(
+        "--attachments is missing: the chats have attachments ({0}); give the new nodes' \
+         attachment store, or --skip-attachments"
+    )]
+    NoAttachmentStore(usize),
+    /// The backup has its chats, but not all of their attachments.
+    #[error("{given} has intact chats, but these attachments are missing or damaged: {files}")]
+    MissingAttachments {
+        /// The backup's location.
+        given: String,
+        /// The first files, with their chats.
+        files: String,
+    },
+    /// A flag is wrong.
+    #[error("--{flag}: {problem}")]
+    Flag {
+        /// The flag's name.
+        flag: &'static str,
+        /// The problem and its fix.
+        problem: &'static str,
+    },
+    /// The temporary directory cannot be created.
+    #[error("{}: {why}", dir.display())]
+    Directory {
+        /// The parent directory.
+        dir: PathBuf,
+        /// The cause.
+        why: std::io::Error,
+    },
+    /// The backup store failed.
+    #[error(transparent)]
+    Store(#[from] BackupStoreError),
+    /// The downloaded backup is invalid.
+    #[error("{given}: {why}")]
+    InvalidDownload {
+        /// The backup's location. The user does not know the temporary file in the cause.
+        given: String,
+        /// The cause.
+        why: RestoreError,
+    },
+    /// The task panicked or was cancelled.
+    #[error("the task failed: {0}")]
+    TaskFailed(tokio::task::JoinError),
+    /// The file or directory is unusable.
+    #[error(transparent)]
+    Restore(#[from] RestoreError),
+}
+
+impl OfflineCommand {
+    /// Names of the subcommands.
+    pub const NAMES: [&str; 4] = ["check-data", "verify", "restore", "recover"];
+
+    /// Runs the command and returns a summary with the next steps. Removes temporary copies even if
+    /// cancelled.
+    ///
+    /// # Errors
+    /// [`OfflineError`].
+    pub fn execute(
+        self,
+        env: Environment,
+    ) -> LocalBoxFuture<'static, Result<String, OfflineError>> {
+        // The box compiles the commands in this crate, not in each program.
+        Box::pin(self.run_command(env))
+    }
+
+    async fn run_command(self, env: Environment) -> Result<String, OfflineError> {
+        let near = match &self {
+            Self::CheckData { .. } | Self::Verify { .. } => std::env::temp_dir(),
+            Self::Recover {
+                accept_loss: false, ..
+            } => return Err(OfflineError::LossNotAccepted),
+            Self::Restore { first, .. } | Self::Recover { first, .. } => first.temp_parent()?,
+        };
+        // The parent of a mounted data directory is often read-only.
+        let temp_dir =
+            create_private_dir(near).or_else(|_| create_private_dir(std::env::temp_dir()))?;
+        let scratch = temp_dir.path().to_owned();
+
+        match self {
+            Self::CheckData { data_dir } => run_blocking(move || check_data(&env, &data_dir)).await,
+            Self::Verify {
+                file, before_index, ..
+            } if is_data_directory(&file).await => {
+                run_blocking(move || verify_directory(&env, &file, before_index, &scratch)).await
+            }
+            Self::Verify { file, identity, .. } => {
+                let download = DownloadedBackup::fetch(&file, identity.as_deref(), scratch).await?;
+                let files = download.verify_attachments().await?;
+                let content = describe_backup(download.backup.header());
+                Ok(format!("{} is intact: {content}{files}", download.name))
+            }
+            Self::Restore { source, first } => restore_cluster(env, source, first, scratch).await,
+            Self::Recover {
+                from,
+                first,
+                before_index,
+                ..
+            } => {
+                run_blocking(move || recover_cluster(&env, &from, before_index, &first, &scratch))
+                    .await
+            }
+        }
+    }
+}
+
+/// Creates a temporary directory that only this user can read, because copies contain chats.
+fn create_private_dir(parent: PathBuf) -> Result<TempDir, OfflineError> {
+    tempfile::Builder::new()
+        .prefix("meridian-")
+        .permissions(Permissions::from_mode(0o700))
+        .tempdir_in(&parent)
+        .map_err(|why| OfflineError::Directory { dir: parent, why })
+}
+
+/// Runs `work` on another thread, so that a signal can end the command.
+async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, OfflineError> + Send + 'static,
+) -> Result<T, OfflineError> {
+    let done = spawn_blocking(work).await;
+    done.map_err(OfflineError::TaskFailed)?
+}
+
+/// True if `path` is a directory without backups.
+async fn is_data_directory(path: &Path) -> bool {
+    match BackupStore::new(path) {
+        Ok(store) if path.is_dir() => store.list().await.unwrap_or_default().is_empty(),
+        _ => false,
+    }
+}
+
+fn check_data(env: &Environment, data: &Path) -> Result<String, OfflineError> {
+    if !backup::check_data(&*env.storage, data).map_err(RestoreError::from)? {
+        return Ok(format!("{} holds no data", data.display()));
+    }
+    Ok(format!("this build can use the data in {}", data.display()))
+}
+
+fn verify_directory(
+    env: &Environment,
+    data: &Path,
+    before_index: Option<u64>,
+    scratch: &Path,
+) -> Result<String, OfflineError> {
+    let salvaged = backup::salvage(&*env.storage, data, scratch.join("copy"), before_index)?;
+    let folder = archive::directory_in(data);
+    for file in &salvaged.file.header().archive {
+        meridian_raft::backup::visit_archive_file(&folder, file, |_, _| Ok(()))
+            .map_err(RestoreError::from)?;
+    }
+
+    let content = describe_backup(salvaged.file.header()) + &salvaged.warnings;
+    Ok(format!("{} is intact: {content}", data.display()))
+}
+
+fn recover_cluster(
+    env: &Environment,
+    from: &Path,
+    before_index: Option<u64>,
+    first: &NewClusterArgs,
+    scratch: &Path,
+) -> Result<String, OfflineError> {
+    let salvaged = backup::salvage(&*env.storage, from, scratch.join("copy"), before_index)?;
+    let backup = VerifiedBackup::open(salvaged.file.path())?;
+    let keys = backup.sort_api_keys(None)?;
+
+    let node = first.first_node(backup.header(), env.new_id());
+    let audit = first.restore_audit(from, true, env.clock.now());
+    let inputs = RestoreInputs {
+        archive_folder: &archive::directory_in(from),
+        erased: &BTreeSet::new(),
+        deleted_keys: &[],
+    };
+    backup.restore(&*env.storage, &first.data_dir, &node, &audit, &inputs)?;
+
+    let steps = first.describe_next_steps(backup.header(), &node);
+    Ok(steps + &salvaged.warnings + &describe_keys(&keys))
+}
+
+async fn restore_cluster(
+    env: Environment,
+    source: RestoreSourceArgs,
+    first: NewClusterArgs,
+    scratch: PathBuf,
+) -> Result<String, OfflineError> {
+    let identity = source.identity.as_deref();
+    let download = DownloadedBackup::fetch(&source.from, identity, scratch).await?;
+    let keys = download.sort_api_keys().await?;
+
+    // The files come first, so that a complete data directory means a complete restore.
+    let files = match (&source.attachments, download.files.len()) {
+        (_, 0) => String::new(),
+        (Some(location), _) => download.restore_attachments(location).await?,
+        (None, count) if source.skip_attachments => format!("\nAttachments: {count} skipped."),
+        (None, count) => return Err(OfflineError::NoAttachmentStore(count)),
+    };
+
+    run_blocking(move || {
+        let backup = &download.backup;
+        let node = first.first_node(backup.header(), env.new_id());
+        let audit = first.restore_audit(Path::new(&download.name), false, env.clock.now());
+        let inputs = RestoreInputs {
+            archive_folder: &download.folder,
+            erased: &download.erased,
+            deleted_keys: &keys.deleted,
+        };
+        backup.restore(&*env.storage, &first.data_dir, &node, &audit, &inputs)?;
+
+        let steps = first.describe_next_steps(backup.header(), &node);
+        let keys = describe_keys(&keys);
+        let tokens = backup::RESTORE_NOTICE;
+        Ok(format!(
+            "Restored {}.\n{steps}{files}{keys}\n{tokens}",
+            download.name
+        ))
+    })
+    .await
+}
+
+/// Returns the summary's lines about API keys.
+fn describe_keys(keys: &RestoredKeys) -> String {
+    let mut lines = String::new();
+    if !keys.deleted.is_empty() {
+        let names = keys.deleted.join(", ");
+        lines += &format!("\nAPI keys that were deleted after the backup stay deleted: {names}.");
+    }
+    if !keys.kept.is_empty() {
+        lines += &format!(
+            "\nThese API keys work in the new cluster: {}. Deletions after log index {} are \
+             unknown; repeat them with `meridian keys delete`.",
+            keys.kept.join(", "),
+            keys.known_through
+        );
+    }
+    lines
+}
+
+fn describe_backup(header: &log::SnapshotHeader) -> String {
+    let metadata = header.backup.clone().unwrap_or_default();
+    format!(
+        "cluster '{}' up to log index {} of term {}, its state {:016x} at {} ms, written by node {}",
+        metadata.cluster_id,
+        last_applied_index(header),
+        header.last_applied.map_or(0, |id| id.term),
+        metadata.state_hash,
+        metadata.at_ms,
+        metadata.node_id
+    )
+}
+
+impl NewClusterArgs {
+    /// Validates the values that are stored permanently.
+    fn validate(&self) -> Result<(), OfflineError> {
+        let reject = |flag, problem| Err(OfflineError::Flag { flag, problem });
+        if !(1..=64).contains(&self.region.len()) {
+            return reject("region", "must be 1 to 64 bytes");
+        }
+        let printable =
+            |name: &str| !name.is_empty() && name.bytes().all(|b| (32..127).contains(&b));
+        let actor = &self.actor;
+        if !(1..=ACTOR_BYTES_MAX).contains(&actor.len()) || actor.contains(char::is_control) {
+            return reject(
+                "actor",
+                "must be 1 to 119 bytes, without control characters",
+            );
+        }
+        match self.cluster.as_deref() {
+            Some(name) if !printable(name) => {
+                reject("cluster", "must be printable ASCII and not empty")
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the closest existing ancestor of the data directory, to hold a temporary copy.
+    /// Validates the arguments first, so that nothing is copied in vain.
+    fn temp_parent(&self) -> Result<PathBuf, OfflineError> {
+        self.validate()?;
+        backup::ensure_empty(&self.data_dir)?;
+        let data = self.data_dir.canonicalize();
+        let data = data.or_else(|_| std::path::absolute(&self.data_dir));
+        let data = data.unwrap_or_default();
+        let near = data.ancestors().skip(1).find(|dir| dir.is_dir());
+        Ok(near.map_or_else(std::env::temp_dir, Path::to_owned))
+    }
+
+    fn restore_audit(&self, from: &Path, loss_accepted: bool, at: Millis) -> RestoreAudit {
+        RestoreAudit {
+            actor: format!("operator:{}", self.actor),
+            from: from.display().to_string(),
+            loss_accepted,
+            at,
+        }
+    }
+
+    fn first_node(&self, header: &log::SnapshotHeader, cluster_uuid: String) -> SeedNode {
+        let metadata = header.backup.clone().unwrap_or_default();
+        SeedNode {
+            cluster_id: self.cluster.clone().unwrap_or(metadata.cluster_id),
+            node_id: self.node_id,
+            node: RaftNode {
+                address: self.peer_address.clone(),
+                region: self.region.clone(),
+                cluster_uuid,
+            },
+        }
+    }
+
+    fn describe_next_steps(&self, header: &log::SnapshotHeader, first: &SeedNode) -> String {
+        let (data, id) = (self.data_dir.display(), self.node_id);
+        let (cluster, region) = (&first.cluster_id, &self.region);
+        format!(
+            "{data} holds node {id} of the new cluster '{cluster}': {}\n\
+             Next: meridian-node --node-id {id} --region {region} --cluster {cluster} --data-dir {data} --peer-listen 0.0.0.0:{} --ca FILE --cert FILE --key FILE ...\n\
+             then add the others, each on an empty directory: meridian cluster members add-learner, then promote",
+            describe_backup(header),
+            self.peer_address
+                .rsplit_once(':')
+                .map_or("", |(_, port)| port)
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn temporary_copy_is_private() {
+        let parent = tempfile::tempdir().unwrap();
+        let room = create_private_dir(parent.path().to_owned()).unwrap();
+        let mode = room.path().metadata().unwrap().permissions().mode();
+        assert_eq!(mode & 0o777, 0o700);
+    }
+}
