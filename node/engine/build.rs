@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 const RULES_SOURCES: [&str; 15] = [
     "../core/src",
     "../time/src",
-    "../base/src/address.rs",
+    "../identity/src/address.rs",
     "src/convert",
     "src/convert.rs",
     "src/replica.rs",

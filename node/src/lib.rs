@@ -13,18 +13,18 @@ use meridian_admission::access::oidc::OidcProvider;
 use meridian_admission::access::oidc::code_flow::CodeFlow;
 use meridian_admission::ingress::peers::serve_peers;
 use meridian_admission::registry::Registry;
-use meridian_base::apply_observer::{ApplyTraceWriter, InvariantObserver};
-use meridian_base::env::{ApplyObserver, Connections, Environment, Network};
-use meridian_base::otlp;
-use meridian_base::settings::NodeSettings;
-use meridian_base::tasks::Tasks;
-use meridian_base::tls::Tls;
+use meridian_chat_api::invitations::Inviter;
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
-use meridian_integrations::FeatureError;
-use meridian_integrations::invitations::Inviter;
+use meridian_environment::apply_observer::{ApplyTraceWriter, InvariantObserver};
+use meridian_environment::env::{ApplyObserver, Connections, Environment, Network};
+use meridian_environment::otlp;
+use meridian_environment::settings::NodeSettings;
+use meridian_environment::tasks::Tasks;
+use meridian_environment::tls::Tls;
+use meridian_integrations::IntegrationError;
 use meridian_maintenance::acme::{AcmeClient, AcmeSettingsError};
-use meridian_maintenance::{OpsError, exporter};
+use meridian_maintenance::{MaintenanceError, exporter};
 use meridian_raft::{NodeId, RaftGroup, RaftRole, StartError, Timing, TimingError};
 use meridian_runtime::spawn_task;
 use meridian_tls::TlsError;
@@ -81,10 +81,10 @@ pub enum NodeError {
     },
     /// A feature's settings are invalid.
     #[error(transparent)]
-    Feature(#[from] FeatureError),
+    Feature(#[from] IntegrationError),
     /// The settings for backups or for joining are invalid.
     #[error(transparent)]
-    Ops(#[from] OpsError),
+    Ops(#[from] MaintenanceError),
     /// The OIDC settings are invalid.
     #[error("{0}")]
     Oidc(String),
@@ -150,19 +150,33 @@ impl Node {
         env.apply_observer = select_apply_observer(settings, &env)?;
         let (context, machine) = NodeContext::new(settings, env, timing, tls);
         let mut registry = Registry::default();
-        let features = meridian_integrations::install(&context, &mut registry).await?;
-        let backups =
-            meridian_maintenance::install(&context, &features, acme, peer_listen, &mut registry)?;
+        let integrations = meridian_integrations::install(&context, &mut registry).await?;
+        let reporting = meridian_reports::install(&context, &mut registry);
+        let backups = meridian_maintenance::install(
+            &context,
+            &integrations,
+            acme,
+            peer_listen,
+            &mut registry,
+        )?;
         let oidc = OidcProvider::open(&settings.access.sign_on, network, context.requires_auth());
         let oidc = oidc.map_err(NodeError::Oidc)?;
         let code_flow = CodeFlow::open(oidc.clone(), &settings.web, context.secrets.clone());
         let access = AccessControl::install(&context, oidc, &mut registry);
-        meridian_chat_api::install(&context, &features, &mut registry);
-        meridian_admin_api::install(&context, &features, &backups, access.clone(), &mut registry);
+        let inviter =
+            meridian_chat_api::install(&context, &integrations, reporting.clone(), &mut registry);
+        meridian_admin_api::install(
+            &context,
+            &integrations,
+            reporting.clone(),
+            &backups,
+            access.clone(),
+            &mut registry,
+        );
 
         let group = context.start_raft(machine).await?;
         let exporters =
-            exporter::start_exporters(&context, &features, backups.schedule, scrapes, collector);
+            exporter::start_exporters(&context, reporting, backups.schedule, scrapes, collector);
         let metrics_task = spawn_task(exporters.map_err(NodeError::Metrics)?);
 
         let parts = registry.into_parts(context.driver.clone());
@@ -180,7 +194,10 @@ impl Node {
             code_flow,
         };
         let client_runtime = context.env.client_runtime.as_ref().unwrap_or(&runtime);
-        tasks.spawn(client_runtime, serve_clients(&context, &features, port));
+        tasks.spawn(
+            client_runtime,
+            serve_clients(&context, inviter.clone(), port),
+        );
 
         log_start(&context, listen, peer_listen);
         Ok(Self {
@@ -190,7 +207,7 @@ impl Node {
             peer_listen,
             metrics_listen,
             tasks,
-            inviter: features.inviter,
+            inviter,
             finishing: parts.finishing,
             metrics_task,
         })

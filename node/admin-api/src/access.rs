@@ -6,8 +6,6 @@ use meridian_admission::registry::Registry;
 use meridian_admission::request::{
     audit_actor, origin_of, parse_digest, principal_of, request_key,
 };
-use meridian_base::credentials::AccessRole;
-use meridian_base::status::invalid;
 use meridian_core::command::Command;
 use meridian_core::limits::TIME_MAX;
 use meridian_core::model::access::{self, Secret};
@@ -17,8 +15,10 @@ use meridian_engine::convert::time_fields::read_timestamp;
 use meridian_engine::convert::view;
 use meridian_engine::driver::Driver;
 use meridian_engine::pagination::parse_page_size;
+use meridian_identity::credentials::AccessRole;
 use meridian_proto::livechat::v1::access_service_server::{AccessService, AccessServiceServer};
 use meridian_proto::livechat::v1::*;
+use meridian_rpc::status::invalid;
 use tonic::{Request, Response, Status};
 
 /// Default and maximum number of audit records per page.

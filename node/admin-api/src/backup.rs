@@ -5,15 +5,15 @@ use std::sync::Arc;
 
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
-use meridian_base::settings::NodeSettings;
-use meridian_base::status::{StatusReason, invalid, not_found, replay_status, status_with_reason};
 use meridian_blob_store::BackupPart;
 use meridian_engine::replay::ReplayPoint;
+use meridian_environment::settings::NodeSettings;
 use meridian_maintenance::backup::schedule::BackupSchedule;
 use meridian_maintenance::backup::source::{BackupSource, PreparedBackup};
 use meridian_proto::livechat::v1::create_backup_response::Part;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::to_timestamp;
+use meridian_rpc::status::{StatusReason, invalid, not_found, replay_status, status_with_reason};
 use meridian_runtime::blocking::spawn_blocking;
 use meridian_runtime::spawn_task;
 use meridian_storage::StorageError;

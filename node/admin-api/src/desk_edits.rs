@@ -2,7 +2,6 @@
 //!
 //! A record lasts until a call with `overwrite` changes its fields, or removes its object.
 
-use meridian_base::status::{StatusReason, status_with_reason};
 use meridian_core::command::ConfigChange;
 use meridian_core::ids::Millis;
 use meridian_core::limits::EDITED_FIELDS_MAX;
@@ -11,6 +10,7 @@ use meridian_core::state::State;
 use meridian_proto::livechat::v1::{
     ApplyConfigurationRequest, ChangeKind, Configuration, ObjectChange,
 };
+use meridian_rpc::status::{StatusReason, status_with_reason};
 use tonic::Status;
 
 use crate::diff::list_changed_fields;

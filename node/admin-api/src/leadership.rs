@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use meridian_base::status::invalid;
 use meridian_core::command::Command;
 use meridian_core::ids::{NodeId, RegionId};
 use meridian_core::model::nodes::LeadershipPin;
@@ -12,6 +11,7 @@ use meridian_proto::livechat::v1::*;
 use meridian_proto::peer::v1 as peer;
 use meridian_proto::time::{to_duration, to_timestamp};
 use meridian_raft::{RaftMember, RaftStatus};
+use meridian_rpc::status::invalid;
 use tonic::Status;
 
 /// Returns the leader and its placement statistics, as reported by the leader.

@@ -22,20 +22,22 @@ use std::sync::Arc;
 use meridian_admission::access::AccessControl;
 use meridian_admission::registry::Registry;
 use meridian_engine::context::NodeContext;
-use meridian_integrations::Features;
+use meridian_integrations::Integrations;
 use meridian_maintenance::Backups;
+use meridian_reports::Reporting;
 
 /// Adds the services of this crate to a node.
 pub fn install(
     context: &NodeContext,
-    features: &Features,
+    integrations: &Integrations,
+    reporting: Arc<Reporting>,
     backups: &Backups,
     access_control: Arc<AccessControl>,
     registry: &mut Registry,
 ) {
     access::install(context, registry);
     accounts::install(context, access_control, registry);
-    privacy::install(context, features, registry);
+    privacy::install(context, integrations, registry);
     roster::install(context, registry);
-    service::install(context, features, backups, registry);
+    service::install(context, integrations, reporting, backups, registry);
 }

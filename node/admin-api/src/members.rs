@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use meridian_base::dial::PeerDialer;
-use meridian_base::status::{StatusReason, conflict, invalid, status_with_reason};
 use meridian_core::ids::NodeId;
 use meridian_engine::convert::view;
 use meridian_engine::driver::{Driver, WriteError};
 use meridian_engine::replica;
+use meridian_environment::dial::PeerDialer;
 use meridian_proto::livechat::v1::*;
 use meridian_raft::{MemberError, RaftGroup, RaftMember, RaftNode, RaftStatus, ReplicaFault};
+use meridian_rpc::status::{StatusReason, conflict, invalid, status_with_reason};
 use meridian_tls::address::parse_address;
 use tokio::time::{Instant, timeout_at};
 use tonic::{Request, Status};

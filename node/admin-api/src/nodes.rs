@@ -6,19 +6,19 @@ use meridian_admission::access::Principal;
 use meridian_admission::request::{
     audit_actor, origin_of, parse_digest, principal_of, request_key,
 };
-use meridian_base::dial::PeerDialer;
-use meridian_base::status::{conflict, invalid, not_found, reject_status};
 use meridian_core::command::Command;
 use meridian_core::ids::NodeId;
 use meridian_core::limits::DRAIN_MS;
 use meridian_core::model::nodes::JoinToken;
 use meridian_engine::convert::time_fields::{read_duration, require_timestamp};
 use meridian_engine::driver::Driver;
+use meridian_environment::dial::PeerDialer;
 use meridian_proto::livechat::v1::drain_nodes_request::Target;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::peer::v1 as peer;
 use meridian_raft::clocks::{CLOCK_OFFSET_MAX, ClockReading};
 use meridian_raft::{RaftMember, RaftStatus};
+use meridian_rpc::status::{conflict, invalid, not_found, reject_status};
 use tonic::{Request, Status};
 
 use crate::members::{self, validate_member};

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use meridian_base::status::{StatusReason, invalid, reject_status, status_with_reason};
 use meridian_core::command::{Command, ConfigChange};
 use meridian_core::ids::*;
 use meridian_core::model;
@@ -16,6 +15,7 @@ use meridian_engine::history::HistoryReader;
 use meridian_proto::livechat::v1::*;
 use meridian_raft::group::COMMAND_BYTES_MAX;
 use meridian_roster::teams::{Removals, expand_teams, list_break_schedules};
+use meridian_rpc::status::{StatusReason, invalid, reject_status, status_with_reason};
 use tonic::Status;
 
 use crate::diff;

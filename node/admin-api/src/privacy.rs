@@ -6,11 +6,6 @@ use std::sync::Arc;
 use futures::future::try_join_all;
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{audit_actor, origin_of, principal_of};
-use meridian_base::address::normalize_address;
-use meridian_base::credentials::AccessRole;
-use meridian_base::identity::{join_contact_id, key_namespace, widget_namespace};
-use meridian_base::status::{invalid, not_found};
-use meridian_base::unboxing::{UnboxingStream, unbox_stream};
 use meridian_core::command::Command;
 use meridian_core::ids::ChatId;
 use meridian_core::limits::{AUDIT_BYTES_MAX, CHAT_ID_BYTES_MAX};
@@ -22,11 +17,16 @@ use meridian_engine::convert::entry_view::entry_to_api;
 use meridian_engine::convert::quality::answer_to_api;
 use meridian_engine::convert::view;
 use meridian_engine::driver::{Driver, WriteOrigin};
-use meridian_integrations::Features;
-use meridian_integrations::attachments::AttachmentStore;
+use meridian_identity::address::normalize_address;
+use meridian_identity::contact_id::{join_contact_id, key_namespace, widget_namespace};
+use meridian_identity::credentials::AccessRole;
+use meridian_integrations::Integrations;
+use meridian_integrations::attachment_store::AttachmentStore;
 use meridian_proto::livechat::v1::privacy_service_server::{PrivacyService, PrivacyServiceServer};
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::to_timestamp;
+use meridian_rpc::status::{invalid, not_found};
+use meridian_rpc::unboxing::{UnboxingStream, unbox_stream};
 use meridian_runtime::spawn_task;
 use tokio::sync::mpsc;
 use tonic::{Request, Response, Status};
@@ -52,10 +52,10 @@ enum AddressMatch {
 }
 
 /// Serves `PrivacyService`.
-pub(super) fn install(context: &NodeContext, features: &Features, registry: &mut Registry) {
+pub(super) fn install(context: &NodeContext, integrations: &Integrations, registry: &mut Registry) {
     let handler = PrivacyHandler {
         driver: context.driver.clone(),
-        attachments: features.attachments.clone(),
+        attachments: integrations.attachments.clone(),
     };
     registry.add_service(PrivacyServiceServer::new(handler));
 }

@@ -8,13 +8,6 @@ use meridian_admission::registry::Registry;
 use meridian_admission::request::{
     audit_actor, origin_of, principal_of, request_key, wait_consistent,
 };
-use meridian_base::dial::PeerDialer;
-use meridian_base::logging::{self, LogError};
-use meridian_base::protocol::ADMIN_BYTES_MAX;
-use meridian_base::secrets::SecretStore;
-use meridian_base::status::{
-    StatusReason, conflict, invalid, not_found, reject_status, status_with_reason,
-};
 use meridian_core::command::Command;
 use meridian_core::ids::{NodeId, QueueId, RegionId};
 use meridian_core::limits;
@@ -29,15 +22,23 @@ use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
 use meridian_engine::membership;
 use meridian_engine::pagination::{self, Paginator};
 use meridian_engine::replay::{ReplayPoint, check_replay};
-use meridian_integrations::Features;
+use meridian_environment::dial::PeerDialer;
+use meridian_environment::secrets::SecretStore;
+use meridian_integrations::Integrations;
 use meridian_maintenance::Backups;
 use meridian_proto::livechat::v1::admin_service_server::{AdminService, AdminServiceServer};
 use meridian_proto::livechat::v1::*;
 use meridian_proto::peer::v1::forwarded_request;
 use meridian_proto::time::{to_duration, to_nonzero_duration, to_timestamp};
 use meridian_raft::{RaftStatus, SnapshotError};
+use meridian_reports::Reporting;
+use meridian_rpc::protocol::ADMIN_BYTES_MAX;
+use meridian_rpc::status::{
+    StatusReason, conflict, invalid, not_found, reject_status, status_with_reason,
+};
 use meridian_runtime::blocking::{block_in_place, spawn_blocking};
 use meridian_runtime::spawn_task;
+use meridian_telemetry::logging::{self, LogError};
 use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::time::timeout;
@@ -65,7 +66,8 @@ const SNAPSHOT_WAIT: Duration = Duration::from_secs(60);
 /// Serves `AdminService`.
 pub(super) fn install(
     context: &NodeContext,
-    features: &Features,
+    integrations: &Integrations,
+    reporting: Arc<Reporting>,
     backups: &Backups,
     registry: &mut Registry,
 ) {
@@ -73,7 +75,8 @@ pub(super) fn install(
         driver: context.driver.clone(),
         cluster_id: context.settings.cluster.clone(),
         dial: context.dial.clone(),
-        features: features.clone(),
+        integrations: integrations.clone(),
+        reporting,
         secrets: context.secrets.clone(),
         cached_configuration: Mutex::new(None),
         diagnostics_lock: Arc::default(),
@@ -92,7 +95,8 @@ pub struct AdminHandler {
     driver: Arc<Driver>,
     cluster_id: String,
     dial: Arc<PeerDialer>,
-    features: Features,
+    integrations: Integrations,
+    reporting: Arc<Reporting>,
     secrets: SecretStore,
     /// The most recently requested past configuration.
     cached_configuration: Mutex<Option<Arc<State>>>,
@@ -717,8 +721,9 @@ impl AdminService for AdminHandler {
         let group = self.driver.group()?;
         let (now_ms, began) = (self.driver.wall_clock(), Instant::now());
         let guard = self.diagnostics_lock.clone().lock_owned().await;
-        let files = FileFacts::collect(&self.features).await;
-        let deliveries = DeliveryFacts::collect(&self.driver, &self.features, &self.secrets).await;
+        let files = FileFacts::collect(&self.integrations).await;
+        let deliveries =
+            DeliveryFacts::collect(&self.driver, &self.integrations, &self.secrets).await;
         let secret_digests = deliveries.secret_digests.clone();
         let copy = Arc::new(self.driver.state().clone());
         let log_index = copy.meta().index;
@@ -735,7 +740,7 @@ impl AdminService for AdminHandler {
             .and_then(|age| to_duration(age.as_millis() as u64));
         let facts = NodeFacts {
             backups,
-            store: self.features.reporting.report_health(),
+            store: self.reporting.report_health(),
             ..NodeFacts::collect(group, &self.dial, replayed, times, files, deliveries)
         };
         // Hold the lock until the work ends, even if the caller has disconnected.

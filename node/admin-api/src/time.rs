@@ -1,11 +1,11 @@
 //! Corrects the cluster's time.
 
-use meridian_base::status::{conflict, invalid};
 use meridian_core::command::Command;
 use meridian_core::ids::Millis;
 use meridian_engine::convert::time_fields::read_timestamp;
 use meridian_proto::livechat::v1::SetTimeRequest;
 use meridian_raft::clocks::{CLOCK_OFFSET_MAX, ClockReading};
+use meridian_rpc::status::{conflict, invalid};
 use tonic::Status;
 
 /// Builds the command that corrects the time. `clocks` is the time that a majority of voters agrees

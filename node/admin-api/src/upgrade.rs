@@ -1,9 +1,9 @@
 //! Closes the log for a build with other rules.
 
-use meridian_base::status::invalid;
 use meridian_engine::driver::Driver;
 use meridian_proto::livechat::v1::{BeginUpgradeRequest, BeginUpgradeResponse};
 use meridian_raft::RulesId;
+use meridian_rpc::status::invalid;
 use tonic::Status;
 
 /// Commits the barrier unless it is a dry run, and makes the members flush their state.

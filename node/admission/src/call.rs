@@ -3,9 +3,9 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use meridian_base::metrics::MeasuredCall;
-use meridian_base::protocol::STALE_HEADER;
 use meridian_engine::driver::Driver;
+use meridian_rpc::protocol::STALE_HEADER;
+use meridian_telemetry::metrics::MeasuredCall;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};

@@ -2,16 +2,17 @@
 
 use std::sync::Arc;
 
-use meridian_base::credentials::AccessRole;
-use meridian_base::identity::format_actor;
-use meridian_base::{status, telemetry};
 use meridian_core::limits::{NAME_BYTES_MAX, REQUEST_ID_BYTES_MAX};
 use meridian_core::model::access::Digest;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_engine::overload::CallSource;
 use meridian_engine::storage_budget::Payer;
+use meridian_identity::contact_id::format_actor;
+use meridian_identity::credentials::AccessRole;
 use meridian_proto::livechat::v1::Consistency;
+use meridian_rpc::status;
+use meridian_telemetry::traces;
 use prost::Message;
 use tonic::{Extensions, Request, Status};
 
@@ -65,9 +66,9 @@ pub fn audit_actor(principal: &Principal, given: String) -> Result<String, Statu
 ///
 /// Uses the current span if it is recorded, otherwise the caller's context, which may be empty.
 pub fn origin_of<T>(request: &Request<T>) -> WriteOrigin {
-    let here = telemetry::traceparent(&tracing::Span::current());
+    let here = traces::traceparent(&tracing::Span::current());
     let traceparent = if here.is_empty() {
-        telemetry::extract_context(|name| request.metadata().get(name)?.to_str().ok())
+        traces::extract_context(|name| request.metadata().get(name)?.to_str().ok())
     } else {
         here
     };

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_base::status::{not_found, reject_status, stream_ended};
-use meridian_base::unboxing::{UnboxingStream, unbox_stream};
 use meridian_core::command::Command;
 use meridian_core::ids::ChatId;
 use meridian_core::state::{Chat, State};
 use meridian_engine::driver::{Driver, WriteError};
 use meridian_engine::subscriptions::ChangeSignal;
+use meridian_rpc::status::{not_found, reject_status, stream_ended};
+use meridian_rpc::unboxing::{UnboxingStream, unbox_stream};
 use meridian_runtime::spawn_task;
 use tokio::sync::mpsc;
 use tonic::Status;

@@ -6,6 +6,7 @@ mod chat_stream;
 mod contacts;
 pub mod conversation;
 mod drain;
+pub mod invitations;
 mod names;
 mod pages;
 mod source_limits;
@@ -19,18 +20,27 @@ use std::sync::Arc;
 
 use meridian_admission::registry::Registry;
 use meridian_engine::context::NodeContext;
-use meridian_integrations::Features;
+use meridian_integrations::Integrations;
+use meridian_reports::Reporting;
 
+use self::invitations::Inviter;
 use self::visitor_presence::VisitorPresence;
 
-/// Adds the services of this crate to a node.
-pub fn install(context: &NodeContext, features: &Features, registry: &mut Registry) {
+/// Adds the services of this crate to a node. Returns the inviter, which the client port also uses.
+pub fn install(
+    context: &NodeContext,
+    integrations: &Integrations,
+    reporting: Arc<Reporting>,
+    registry: &mut Registry,
+) -> Arc<Inviter> {
     let presence = Arc::<VisitorPresence>::default();
+    let inviter = invitations::install(context, reporting, registry);
 
     agent::install(context, registry);
     contacts::install(context, registry);
-    conversation::install(context, features, presence.clone(), registry);
+    conversation::install(context, integrations, presence.clone(), registry);
     pages::install(context, registry);
     supervisor::install(context, registry);
-    visitor::install(context, features, presence, registry);
+    visitor::install(context, integrations, inviter.clone(), presence, registry);
+    inviter
 }

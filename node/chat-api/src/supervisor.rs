@@ -10,10 +10,6 @@ use meridian_admission::access::Principal;
 use meridian_admission::access::redaction::{redact_chat, redact_event};
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{origin_of, principal_of, request_key, wait_consistent};
-use meridian_base::identity::format_actor;
-use meridian_base::status::{
-    invalid, not_found, permission_denied, reject_status, replay_status, stream_ended,
-};
 use meridian_core::command::Command;
 use meridian_core::explain::wait::WaitExplanation;
 use meridian_core::ids::*;
@@ -29,11 +25,15 @@ use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_engine::pagination::Paginator;
 use meridian_engine::prepare::prepare_command;
 use meridian_engine::replay::{ReplayPoint, inspect_state_at};
+use meridian_identity::contact_id::format_actor;
 use meridian_proto::livechat::v1::supervisor_service_server::{
     SupervisorService, SupervisorServiceServer,
 };
 use meridian_proto::livechat::v1::{self, *};
 use meridian_proto::time::to_timestamp;
+use meridian_rpc::status::{
+    invalid, not_found, permission_denied, reject_status, replay_status, stream_ended,
+};
 use meridian_runtime::spawn_task;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;

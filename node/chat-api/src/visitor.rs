@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::invitations::{InvitationOutcome, Inviter, find_shown_text};
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use meridian_admission::access::chats::{ChatCaller, foreign_chat};
@@ -10,10 +11,6 @@ use meridian_admission::access::widget::WidgetVisit;
 use meridian_admission::access::{Principal, Scope};
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{principal_of, request_key, visitor_origin};
-use meridian_base::credentials::{AccessRole, tokens};
-use meridian_base::identity::format_actor;
-use meridian_base::status::{conflict, invalid, permission_denied, reject_status};
-use meridian_base::text::truncate_text;
 use meridian_calendar as calendar;
 use meridian_core::command::{Command, NewChat};
 use meridian_core::explain::estimated_wait;
@@ -33,12 +30,15 @@ use meridian_engine::convert::{api, view};
 use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
 use meridian_engine::language;
 use meridian_engine::rewrite::record_feedback;
-use meridian_integrations::Features;
+use meridian_identity::contact_id::format_actor;
+use meridian_identity::credentials::{AccessRole, tokens};
+use meridian_integrations::Integrations;
 use meridian_integrations::email::service::{EmailCaller, EmailHandler};
-use meridian_integrations::invitations::{InvitationOutcome, Inviter, find_shown_text};
 use meridian_proto::livechat::v1::visitor_service_server::{VisitorService, VisitorServiceServer};
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::to_timestamp;
+use meridian_rpc::status::{conflict, invalid, permission_denied, reject_status};
+use meridian_rpc::text::truncate_text;
 use prost::Message as _;
 use tonic::{Request, Response, Status};
 
@@ -162,7 +162,8 @@ fn availability_to_api(availability: estimated_wait::Availability) -> Availabili
 /// Serves `VisitorService`.
 pub(super) fn install(
     context: &NodeContext,
-    features: &Features,
+    integrations: &Integrations,
+    inviter: Arc<Inviter>,
     presence: Arc<VisitorPresence>,
     registry: &mut Registry,
 ) {
@@ -170,8 +171,8 @@ pub(super) fn install(
         driver: context.driver.clone(),
         presence,
         source_limits: SourceLimits::new(&context.settings),
-        email: features.email.clone(),
-        inviter: features.inviter.clone(),
+        email: integrations.email.clone(),
+        inviter,
     };
     registry.add_service(VisitorServiceServer::new(handler));
 }

@@ -6,8 +6,6 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_base::status::stream_ended;
-use meridian_base::unboxing::{UnboxingStream, unbox_stream};
 use meridian_calendar::{zone_coordinates, zone_distance};
 use meridian_core::ids::{Millis, RegionId};
 use meridian_core::model::service_level::MinuteStats;
@@ -17,6 +15,8 @@ use meridian_engine::convert::view;
 use meridian_engine::driver::Driver;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::{ToMillis as _, to_duration, to_nonzero_duration, to_timestamp};
+use meridian_rpc::status::stream_ended;
+use meridian_rpc::unboxing::{UnboxingStream, unbox_stream};
 use meridian_runtime::spawn_task;
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, sleep_until};

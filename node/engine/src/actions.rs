@@ -1,13 +1,13 @@
 //! Converts agent actions to routing commands and executes them.
 
-use meridian_base::identity::format_actor;
-use meridian_base::status::{invalid, reject_status};
 use meridian_core::command::{Command, TransferTo};
 use meridian_core::ids::*;
 use meridian_core::limits::{ESCALATION_MS, PATIENCE_MS};
 use meridian_core::model::{self, Escalation};
+use meridian_identity::contact_id::format_actor;
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::{AssistPurpose, Presence, transfer_chat};
+use meridian_rpc::status::{invalid, reject_status};
 use tonic::Status;
 
 use crate::convert::api;

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use meridian_base::dial::PeerDialer;
-use meridian_base::env::Environment;
-use meridian_base::metrics;
-use meridian_base::secrets::SecretStore;
-use meridian_base::settings::{LeadershipMode, NodeSettings};
-use meridian_base::tls::Tls;
 use meridian_connectors::http::{FilteredHttpClient, HttpClient};
+use meridian_environment::dial::PeerDialer;
+use meridian_environment::env::Environment;
+use meridian_environment::secrets::SecretStore;
+use meridian_environment::settings::{LeadershipMode, NodeSettings};
+use meridian_environment::tls::Tls;
 use meridian_raft::{GroupConfig, RaftGroup, StartError, Timing};
+use meridian_telemetry::metrics;
 
 use crate::driver::Driver;
 use crate::leadership::LeadershipTracker;

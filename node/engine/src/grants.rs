@@ -4,15 +4,15 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use meridian_base::credentials::tokens::{sign_value, verify_value};
-use meridian_base::credentials::visitor_tokens::{sign_visitor_value, verify_visitor_value};
-use meridian_base::credentials::widget_tokens::LinkToken;
-use meridian_base::protocol::TRANSCRIPT_PATH;
 use meridian_core::ids::{ChatId, Millis};
 use meridian_core::model::conversation::{Attachment, EntryList, Person};
 use meridian_core::model::outbox::DeliveryId;
 use meridian_core::state::{Chat, State};
+use meridian_identity::credentials::tokens::{sign_value, verify_value};
+use meridian_identity::credentials::visitor_tokens::{sign_visitor_value, verify_visitor_value};
+use meridian_identity::credentials::widget_tokens::LinkToken;
 use meridian_proto::log::v1 as log;
+use meridian_rpc::protocol::TRANSCRIPT_PATH;
 use prost::Message as _;
 
 use crate::convert::conversation::write_person;

@@ -4,9 +4,9 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use meridian_base::media_types::has_signature;
-use meridian_base::origins::is_https_url;
 use meridian_core::state::State;
+use meridian_rpc::media_types::has_signature;
+use meridian_rpc::origins::is_https_url;
 use sha2::{Digest as _, Sha256};
 
 /// The path below which every node serves the images.

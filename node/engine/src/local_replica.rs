@@ -3,9 +3,9 @@
 use std::sync::{Arc, Once, OnceLock};
 use std::time::Duration;
 
-use meridian_base::status::{StatusReason, status_with_reason};
 use meridian_core::state::State;
 use meridian_raft::RaftGroup;
+use meridian_rpc::status::{StatusReason, status_with_reason};
 use meridian_runtime::blocking::block_in_place;
 use parking_lot::RwLockReadGuard;
 use tokio::sync::Semaphore;

@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use meridian_base::status::invalid;
 use meridian_core::state::State;
 use meridian_proto::livechat::v1::Configuration;
+use meridian_rpc::status::invalid;
 use prost::Message;
 use tonic::Status;
 

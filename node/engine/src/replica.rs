@@ -5,13 +5,14 @@ use std::borrow::Borrow;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use meridian_base::env::{ApplyEvent, ApplyObserver};
-use meridian_base::{metrics, telemetry};
 use meridian_core::command::{Command, StampedCommand};
 use meridian_core::model::effect::Effect;
 use meridian_core::state::{EntityKey, State};
+use meridian_environment::env::{ApplyEvent, ApplyObserver};
 use meridian_mutants::{self as mutants, Mutant};
 use meridian_raft::{ApplyOutput, RulesId, StateMachine, WriteSet};
+use meridian_telemetry::metrics;
+use meridian_telemetry::traces;
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -242,7 +243,7 @@ impl StateMachine for RoutingStateMachine {
 
         let began = std::time::Instant::now();
         let span = tracing::info_span!("apply", index, request_id = %stamped.request_id);
-        telemetry::set_parent(&span, &traceparent);
+        traces::set_parent(&span, &traceparent);
         let _entered = span.enter();
 
         let shared = self.shared.clone();

@@ -1,11 +1,11 @@
 //! Changes the record of a closed chat that has left the state.
 
-use meridian_base::status::{not_found, reject_status};
 use meridian_core::command::Command;
 use meridian_core::ids::ChatId;
 use meridian_core::model::effect::Reject;
 use meridian_core::model::quality::{ChatFeedback, EvictedChat, Feedback};
 use meridian_core::state::Chat;
+use meridian_rpc::status::{not_found, reject_status};
 use sha2::{Digest as _, Sha256};
 use tonic::Status;
 

@@ -6,9 +6,9 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
-use meridian_base::telemetry::ChatTraces;
 use meridian_core::ids::*;
 use meridian_core::model::effect::Effect;
+use meridian_telemetry::traces::ChatTraces;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 

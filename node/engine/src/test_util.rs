@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use clap::Parser as _;
-use meridian_base::env::Environment;
-use meridian_base::settings::NodeSettings;
 use meridian_core::command::{Command, ConfigChange, NewChat, StampedCommand};
 use meridian_core::model::{Queue, WantedLanguage};
+use meridian_environment::env::Environment;
+use meridian_environment::settings::NodeSettings;
 use meridian_raft::log_store::LogStore;
 use meridian_raft::types::{Entry, LogId, Proposal};
 use meridian_raft::{RaftGroup, RaftNode, Timing};

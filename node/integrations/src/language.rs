@@ -2,15 +2,15 @@
 //!
 //! The visitor's own choice wins, then the contact's language, then the language of the text.
 
-use meridian_base::identity::format_actor;
-use meridian_base::protocol::EMAIL_CHANNEL;
 use meridian_core::command::{Command, NewChat};
 use meridian_core::ids::{ChatId, Language, QueueId};
 use meridian_core::model::conversation::{EntryList, MessageContent};
 use meridian_core::state::{Chat, State};
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::{Driver, WriteOrigin};
+use meridian_identity::contact_id::format_actor;
 use meridian_language::detect_language;
+use meridian_rpc::protocol::EMAIL_CHANNEL;
 use tonic::Status;
 
 /// Number of a chat's first entries whose text can change its language.

@@ -1,19 +1,18 @@
-//! The features that need more than the replicated state, one folder each.
+//! Connects chats to outside systems: email, messengers, bots, hooks, translators and file stores.
 //!
-//! A folder holds its feature's handlers, jobs and limits. Its `install` adds them to the node.
+//! Each folder holds one integration's handlers, jobs and limits. Its `install` adds them to the
+//! node. The clients of the outside protocols are in `meridian-connectors`.
 #![recursion_limit = "256"]
 
-pub mod attachments;
+pub mod attachment_store;
 pub mod bots;
 pub mod channels;
 pub mod email;
-pub mod files;
+pub mod file_api;
 pub mod hooks;
-pub mod invitations;
 pub mod language;
 mod leader_jobs;
 mod outbox;
-pub mod reporting;
 pub mod secrets;
 mod spending;
 pub mod transcript;
@@ -27,19 +26,17 @@ use meridian_admission::registry::Registry;
 use meridian_blob_store::BackupStoreError;
 use meridian_engine::context::NodeContext;
 
-use self::attachments::AttachmentStore;
+use self::attachment_store::AttachmentStore;
 use self::bots::BotCaller;
 use self::channels::ChannelGateway;
 use self::email::service::EmailHandler;
 use self::email::smtp::{SmtpRelay, SmtpSettingsError};
 use self::hooks::HookCaller;
-use self::invitations::Inviter;
-use self::reporting::Reporting;
 use self::translation::TranslationCaller;
 
-/// The parts of the features that other services use.
+/// The parts of the integrations that other services use.
 #[derive(Clone)]
-pub struct Features {
+pub struct Integrations {
     /// Stores files; `None` without `--attachments`.
     pub attachments: Option<Arc<AttachmentStore>>,
     /// Calls bots.
@@ -50,19 +47,15 @@ pub struct Features {
     pub email: Arc<EmailHandler>,
     /// Calls hooks and lookups.
     pub hooks: Arc<HookCaller>,
-    /// Invites visitors to chat.
-    pub inviter: Arc<Inviter>,
     /// Talks to the mail server; `None` without `--smtp`.
     pub relay: Option<Arc<SmtpRelay>>,
-    /// Answers searches and reports.
-    pub reporting: Arc<Reporting>,
     /// Calls translators.
     pub translations: Arc<TranslationCaller>,
 }
 
-/// An invalid setting of a feature.
+/// An invalid setting of an integration.
 #[derive(Debug, thiserror::Error)]
-pub enum FeatureError {
+pub enum IntegrationError {
     /// The attachment store's location is invalid.
     #[error("--attachments: {0}")]
     Attachments(BackupStoreError),
@@ -71,34 +64,31 @@ pub enum FeatureError {
     Email(#[from] SmtpSettingsError),
 }
 
-/// Adds the services, routes and tasks of all features to a node.
+/// Adds the services, routes and tasks of all integrations to a node.
 ///
 /// # Errors
-/// [`FeatureError`].
+/// [`IntegrationError`].
 pub fn install<'a>(
     context: &'a NodeContext,
     registry: &'a mut Registry,
-) -> BoxFuture<'a, Result<Features, FeatureError>> {
+) -> BoxFuture<'a, Result<Integrations, IntegrationError>> {
     let installed = async move {
         let relay = SmtpRelay::open(&context.settings, &*context.env.network).await?;
         let relay = relay.map(Arc::new);
-        let attachments = attachments::install(context, registry);
-        let attachments = attachments.map_err(FeatureError::Attachments)?;
+        let attachments = attachment_store::install(context, registry);
+        let attachments = attachments.map_err(IntegrationError::Attachments)?;
 
         let email = email::install(context, attachments.clone(), relay.clone(), registry);
-        files::install(context, attachments.clone(), email.clone(), registry);
-        let reporting = reporting::install(context, registry);
+        file_api::install(context, attachments.clone(), email.clone(), registry);
 
-        Ok(Features {
+        Ok(Integrations {
             bots: bots::install(context, registry),
             channels: channels::install(context, attachments.clone(), registry),
             hooks: hooks::install(context, registry),
-            inviter: invitations::install(context, reporting.clone(), registry),
             translations: translation::install(context, registry),
             attachments,
             email,
             relay,
-            reporting,
         })
     };
     installed.boxed()

@@ -7,8 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use meridian_admission::registry::Registry;
-use meridian_base::delivery::DeliveryError;
-use meridian_base::text::truncate_text;
 use meridian_core::command::Command;
 use meridian_core::ids::Millis;
 use meridian_core::model::channel::REASON_BYTES_MAX;
@@ -17,6 +15,8 @@ use meridian_core::model::outbox::{
 };
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
+use meridian_environment::delivery::DeliveryError;
+use meridian_rpc::text::truncate_text;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use meridian_base::secrets::SMTP_PASSWORD_SECRET;
 use meridian_core::model::Workspace;
 use meridian_engine::context::NodeContext;
 use meridian_engine::gauges::register_gauge;
+use meridian_environment::secrets::SMTP_PASSWORD_SECRET;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
 

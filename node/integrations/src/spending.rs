@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use meridian_base::metrics::{Operation, count_result};
-use meridian_base::rate_limit::RateLimiter;
 use meridian_core::ids::ChatId;
 use meridian_core::state::Chat;
+use meridian_rpc::rate_limit::RateLimiter;
+use meridian_telemetry::metrics::{Operation, count_result};
 
 const HOUR: Duration = Duration::from_hours(1);
 const DAY: Duration = Duration::from_hours(24);

@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_base::dial::PeerDialer;
-use meridian_base::settings::NodeSettings;
-use meridian_base::settings::join::JoinTokenSecret;
 use meridian_engine::driver::Driver;
+use meridian_environment::dial::PeerDialer;
+use meridian_environment::settings::NodeSettings;
+use meridian_environment::settings::join::JoinTokenSecret;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::{JoinClusterRequest, Member};
 use meridian_proto::time::to_timestamp;

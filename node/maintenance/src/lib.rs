@@ -23,7 +23,7 @@ use std::sync::Arc;
 use meridian_admission::registry::Registry;
 use meridian_blob_store::BackupStoreError;
 use meridian_engine::context::NodeContext;
-use meridian_integrations::Features;
+use meridian_integrations::Integrations;
 
 use self::acme::AcmeClient;
 use self::backup::schedule::BackupSchedule;
@@ -40,7 +40,7 @@ pub struct Backups {
 
 /// An invalid setting of a maintenance task.
 #[derive(Debug, thiserror::Error)]
-pub enum OpsError {
+pub enum MaintenanceError {
     /// The backup store's location is invalid.
     #[error("--backup-to: {0}")]
     Backups(BackupStoreError),
@@ -52,24 +52,24 @@ pub enum OpsError {
 /// Adds the maintenance tasks to a node that its peers reach at `peer_listen`.
 ///
 /// # Errors
-/// [`OpsError`].
+/// [`MaintenanceError`].
 pub fn install(
     context: &NodeContext,
-    features: &Features,
+    integrations: &Integrations,
     acme: Option<AcmeClient>,
     peer_listen: SocketAddr,
     registry: &mut Registry,
-) -> Result<Backups, OpsError> {
+) -> Result<Backups, MaintenanceError> {
     let NodeContext {
         driver,
         settings,
         timing,
         ..
     } = context;
-    let source = BackupSource::new(context, features.attachments.clone());
-    let schedule = BackupSchedule::open(&source, settings).map_err(OpsError::Backups)?;
+    let source = BackupSource::new(context, integrations.attachments.clone());
+    let schedule = BackupSchedule::open(&source, settings).map_err(MaintenanceError::Backups)?;
     let join_client =
-        JoinClient::new(settings, peer_listen, &context.dial).map_err(OpsError::Join)?;
+        JoinClient::new(settings, peer_listen, &context.dial).map_err(MaintenanceError::Join)?;
 
     registry.add_task(timers::run_ticks(driver.clone()));
     registry.add_task(timers::detect_lost_nodes(

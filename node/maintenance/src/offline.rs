@@ -12,10 +12,10 @@ use crate::backup::{
 };
 use clap::{Args, Parser};
 use futures::future::LocalBoxFuture;
-use meridian_base::env::Environment;
 use meridian_blob_store::{BackupStore, BackupStoreError};
 use meridian_core::ids::Millis;
 use meridian_core::limits;
+use meridian_environment::env::Environment;
 use meridian_proto::log::v1 as log;
 use meridian_raft::RaftNode;
 use meridian_raft::backup::{RestoreError, SeedNode};

@@ -9,12 +9,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_base::metrics;
 use meridian_core::model::nodes::LeadershipPin;
 use meridian_engine::driver::Driver;
 use meridian_engine::leadership::placement_view;
 use meridian_engine::leadership::policy::{Hysteresis, TransferCooldown};
 use meridian_raft::{NodeId, RaftGroup, RaftRole, RaftStatus};
+use meridian_telemetry::metrics;
 use tokio::time::sleep;
 
 /// Interval between placement checks. Round trips are measured at the same interval.

@@ -3,8 +3,8 @@
 use std::f64::consts::{SQRT_2, TAU};
 use std::ops::Range;
 
-use meridian_base::env::{Random as _, SeededRandom};
 use meridian_core::ids::Millis;
+use meridian_environment::env::{Random as _, SeededRandom};
 
 /// Seeded random choices.
 pub struct Dice(SeededRandom);

@@ -12,12 +12,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use meridian_admission::access::methods::{AccessRule, AccessRules};
-use meridian_base::credentials::AccessRole;
-use meridian_base::env::Environment;
-use meridian_base::settings::NodeSettings;
 use meridian_core::command::Command;
 use meridian_core::limits::TIME_MAX;
 use meridian_engine::driver::WriteOrigin;
+use meridian_environment::env::Environment;
+use meridian_environment::settings::NodeSettings;
+use meridian_identity::credentials::AccessRole;
 use meridian_node::{Node, NodeError};
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;

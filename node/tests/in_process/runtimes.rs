@@ -5,9 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::Parser as _;
-use meridian_base::env::Environment;
-use meridian_base::settings::NodeSettings;
 use meridian_core::command::Command;
+use meridian_environment::env::Environment;
+use meridian_environment::settings::NodeSettings;
 use meridian_node::Node;
 use meridian_raft::RaftNode;
 use tokio::runtime::{Builder, Handle};

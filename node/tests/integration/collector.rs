@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures::StreamExt as _;
-use meridian_base::env::IncomingConnection;
+use meridian_environment::env::IncomingConnection;
 use meridian_tls::{ServerConfig, TlsAcceptor};
 use prost::Message as _;
 use prost::bytes::Buf as _;

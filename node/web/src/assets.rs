@@ -14,7 +14,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use meridian_base::settings::web::PageFiles;
+use meridian_environment::settings::web::PageFiles;
 use sha2::{Digest as _, Sha256};
 
 use crate::failover::NodeOrigins;

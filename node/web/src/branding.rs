@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse as _, Response};
 use meridian_admission::access::widget::find_widget;
-use meridian_base::origins::normalize_website;
-use meridian_base::status::{not_found, permission_denied};
 use meridian_core::model::Widget;
 use meridian_engine::driver::Driver;
 use meridian_engine::images::{InlineImage, find_inline_image, is_remote};
+use meridian_rpc::origins::normalize_website;
+use meridian_rpc::status::{not_found, permission_denied};
 use serde_json::{Value, json};
 use tonic::Status;
 

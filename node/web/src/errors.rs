@@ -2,10 +2,10 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
-use meridian_base::protocol::{
+use meridian_proto::json::JsonMessage;
+use meridian_rpc::protocol::{
     ATTACHMENTS_PATH, CHANNELS_PATH, EMAIL_PATH, SURVEY_PATH, TRANSCRIPT_PATH,
 };
-use meridian_proto::json::JsonMessage;
 use prost::Message as _;
 use prost_reflect::DynamicMessage;
 use serde::Serialize;
@@ -133,7 +133,7 @@ pub(super) fn connect_code(code: Code) -> (&'static str, u16) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use meridian_base::status::{invalid, overloaded};
+    use meridian_rpc::status::{invalid, overloaded};
 
     #[test]
     fn an_error_names_its_reason_and_the_field_to_correct() {

@@ -9,12 +9,12 @@ use axum::http::{HeaderMap, header};
 use axum::response::Response;
 use meridian_admission::access::widget::find_widget;
 use meridian_admission::ingress::find_client_address;
-use meridian_base::status::{invalid, permission_denied};
-use meridian_core::model::Widget;
-use meridian_engine::driver::Driver;
-use meridian_integrations::invitations::{
+use meridian_chat_api::invitations::{
     DEFAULT_QUIET_PAGES, InvitationDraw, InvitationOutcome, Inviter, RuleMatch,
 };
+use meridian_core::model::Widget;
+use meridian_engine::driver::Driver;
+use meridian_rpc::status::{invalid, permission_denied};
 use serde_json::{Value, json};
 use tonic::Status;
 

@@ -8,9 +8,9 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use http_body::Frame;
-use meridian_base::credentials::tokens;
-use meridian_base::protocol::{is_json, request_bytes_max};
-use meridian_base::status::invalid;
+use meridian_identity::credentials::tokens;
+use meridian_rpc::protocol::{is_json, request_bytes_max};
+use meridian_rpc::status::invalid;
 use prost::Message as _;
 use prost_reflect::{DynamicMessage, MessageDescriptor, MethodDescriptor};
 use serde_path_to_error::{Deserializer, Track};
@@ -206,8 +206,8 @@ mod tests {
 
     use super::*;
     use http_body::Body as _;
-    use meridian_base::protocol::MESSAGE_BYTES_MAX;
     use meridian_proto::livechat::v1::StartChatRequest;
+    use meridian_rpc::protocol::MESSAGE_BYTES_MAX;
     use tonic::Code;
     use tonic_types::StatusExt as _;
 

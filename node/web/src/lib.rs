@@ -27,9 +27,9 @@ mod tickets;
 use std::sync::Arc;
 
 use futures::future::Either;
-use meridian_base::env::Network;
-use meridian_base::protocol::{CHANNELS_PATH, SURVEY_PATH, TRANSCRIPT_PATH, is_file_path, is_json};
-use meridian_base::settings::web::WebSettings;
+use meridian_environment::env::Network;
+use meridian_environment::settings::web::WebSettings;
+use meridian_rpc::protocol::{CHANNELS_PATH, SURVEY_PATH, TRANSCRIPT_PATH, is_file_path, is_json};
 use tokio::time::timeout;
 use tonic::Status;
 use tonic::body::Body;

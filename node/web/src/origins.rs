@@ -6,12 +6,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_base::env::Network;
-use meridian_base::metrics;
-use meridian_base::origins::covers_origin;
-use meridian_base::protocol::{POLL_HEADER, STALE_HEADER};
-use meridian_base::settings::web::ANY;
-use meridian_base::status::permission_denied;
+use meridian_environment::env::Network;
+use meridian_environment::settings::web::ANY;
+use meridian_rpc::origins::covers_origin;
+use meridian_rpc::protocol::{POLL_HEADER, STALE_HEADER};
+use meridian_rpc::status::permission_denied;
+use meridian_telemetry::metrics;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::uri::Authority;
@@ -125,7 +125,7 @@ fn reject_origin(why: impl Into<String>) -> Status {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use meridian_base::env::Environment;
+    use meridian_environment::env::Environment;
 
     fn admits(origins: &OriginPolicy, headers: &[(&str, &str)]) -> bool {
         let mut request = Request::post("/livechat.v1.VisitorService/StartChat");

@@ -15,16 +15,15 @@ use meridian_admission::access::parse_bearer;
 use meridian_admission::access::widget::{WidgetCredentials, WidgetVisit, find_widget};
 use meridian_admission::call::Admission;
 use meridian_admission::ingress::find_client_address;
-use meridian_base::credentials::widget_tokens::{
-    BROWSER_TOKEN_PREFIX, BrowserToken, LINK_TOKEN_PREFIX,
-};
-use meridian_base::status::{invalid, not_found, permission_denied};
+use meridian_chat_api::invitations::Inviter;
 use meridian_engine::contacts::{THREAD_KEPT_MS, revoke_browser};
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
 use meridian_engine::images::{IMAGES_PATH, is_remote};
-use meridian_integrations::Features;
-use meridian_integrations::invitations::Inviter;
+use meridian_identity::credentials::widget_tokens::{
+    BROWSER_TOKEN_PREFIX, BrowserToken, LINK_TOKEN_PREFIX,
+};
+use meridian_rpc::status::{invalid, not_found, permission_denied};
 use meridian_runtime::blocking::block_in_place;
 use parking_lot::RwLock;
 use tokio::time::timeout;
@@ -65,7 +64,7 @@ impl PageServer {
     /// Creates the server. Without `code_flow`, the staff signs in with keys only.
     pub fn new(
         context: &NodeContext,
-        features: &Features,
+        inviter: Arc<Inviter>,
         admission: Admission,
         code_flow: Option<CodeFlow>,
     ) -> Self {
@@ -89,7 +88,7 @@ impl PageServer {
             web: WebGateway::new(settings, private_network),
             admission: Arc::new(admission),
             failover: Failover::new(driver.clone(), settings),
-            inviter: features.inviter.clone(),
+            inviter,
             driver,
             assets: RwLock::new(Arc::new(Assets::new(files.unwrap_or_default()))),
             directory: settings.pages_dir.clone(),

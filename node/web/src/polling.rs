@@ -12,7 +12,7 @@ use axum::response::sse::Event;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures::{StreamExt as _, stream};
-use meridian_base::protocol::POLL_HEADER;
+use meridian_rpc::protocol::POLL_HEADER;
 use meridian_runtime::spawn_task;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout, timeout_at};

@@ -1,7 +1,7 @@
 //! Generates docs/reference/api.md from the protos and checks that it is current.
 
 use meridian_admission::access::methods::{AccessRule, AccessRules};
-use meridian_base::credentials::AccessRole;
+use meridian_identity::credentials::AccessRole;
 use meridian_schema::format_duration;
 use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
 

@@ -13,10 +13,10 @@ use meridian_admission::ingress::connection_limiter::accept_clients;
 use meridian_admission::ingress::proxies::TrustedProxies;
 use meridian_admission::ingress::serve::serve_http;
 use meridian_admission::registry::RouteTable;
-use meridian_base::env::Connections;
-use meridian_base::tls::ListenerKind;
+use meridian_chat_api::invitations::Inviter;
 use meridian_engine::context::NodeContext;
-use meridian_integrations::Features;
+use meridian_environment::env::Connections;
+use meridian_environment::tls::ListenerKind;
 use tower::service_fn;
 
 use crate::pages::PageServer;
@@ -29,7 +29,7 @@ const EXTRA_RESPONSES: usize = 10_000;
 pub struct ClientPort {
     /// The incoming connections.
     pub connections: Connections,
-    /// The services and the routes of the features.
+    /// The services and the routes of the integrations.
     pub routes: RouteTable,
     /// Checks each call.
     pub access: Arc<AccessControl>,
@@ -40,7 +40,7 @@ pub struct ClientPort {
 /// Serves the client port until the node stops.
 pub fn serve_clients(
     context: &NodeContext,
-    features: &Features,
+    inviter: Arc<Inviter>,
     port: ClientPort,
 ) -> BoxFuture<'static, ()> {
     let settings = &context.settings;
@@ -54,12 +54,7 @@ pub fn serve_clients(
         access: port.access,
         routes: port.routes,
     };
-    let pages = Arc::new(PageServer::new(
-        context,
-        features,
-        admission,
-        port.code_flow,
-    ));
+    let pages = Arc::new(PageServer::new(context, inviter, admission, port.code_flow));
     let service = service_fn(move |request| pages.clone().serve_request(request));
 
     let connections = accept_clients(

@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use aws_lc_rs::aead::Aad;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use meridian_base::credentials::tokens::derive_cipher;
 use meridian_core::ids::Millis;
 use meridian_core::state::State;
+use meridian_identity::credentials::tokens::derive_cipher;
 
 /// The purpose of the cipher that encrypts a ticket.
 const TICKET_PURPOSE: &str = "ticket";

@@ -6,10 +6,10 @@ use std::io::{ErrorKind, Read as _};
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
-use meridian_base::apply_observer::ApplyTraceRecord;
 use meridian_engine::RULES;
 use meridian_engine::replica::RoutingStateMachine;
 use meridian_engine::subscriptions::Subscriptions;
+use meridian_environment::apply_observer::ApplyTraceRecord;
 use meridian_raft::StateMachine as _;
 use meridian_workload::history_checker::HistoryChecker;
 use parking_lot::Mutex;

@@ -10,12 +10,12 @@ use std::task::{Context, Poll};
 use futures::FutureExt as _;
 use http_body::{Body as _, Frame};
 use meridian_admission::ingress::calls::CallLimits;
-use meridian_base::settings::web::WebSettings;
-use meridian_base::telemetry;
 use meridian_core::model::{Region, Workspace};
 use meridian_core::state::{Entity, State};
 use meridian_engine::pagination::{self, Paginator};
+use meridian_environment::settings::web::WebSettings;
 use meridian_proto::livechat::v1::{ApplyConfigurationRequest, StartChatRequest, WatchChatRequest};
+use meridian_telemetry::traces;
 use meridian_web::{WebGateway, transcode_request};
 use opentelemetry::trace::TracerProvider as _;
 use opentelemetry_sdk::trace::SdkTracerProvider;
@@ -154,15 +154,15 @@ pub fn trace(data: &[u8]) {
         (name, value)
     });
     let headers = BTreeMap::from(headers);
-    let carried = telemetry::extract_context(|name| headers[name].as_ref()?.to_str().ok());
+    let carried = traces::extract_context(|name| headers[name].as_ref()?.to_str().ok());
     // It goes into the log with every command.
     assert!(carried.len() <= 128 + 1 + 512 && carried.lines().count() <= 2);
     let follows = |context: &str| {
         TRACED.with(|(dispatch, _)| {
             tracing::dispatcher::with_default(dispatch, || {
                 let span = tracing::info_span!("work");
-                telemetry::set_parent(&span, context);
-                telemetry::traceparent(&span)
+                traces::set_parent(&span, context);
+                traces::traceparent(&span)
             })
         })
     };

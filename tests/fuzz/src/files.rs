@@ -1,12 +1,12 @@
 //! Fuzzes the inputs of attachments, transcripts and email.
 
-use meridian_base::address::parse_recipient;
 use meridian_core::model::access::Secret;
 use meridian_core::model::conversation::{Attachment, EntryList, Person};
 use meridian_core::state::{Entity, State};
 use meridian_engine::grants::{TranscriptLink, UploadScope};
-use meridian_integrations::attachments::file_type::*;
-use meridian_integrations::files::query::AttachmentQuery;
+use meridian_identity::address::parse_recipient;
+use meridian_integrations::attachment_store::file_type::*;
+use meridian_integrations::file_api::query::AttachmentQuery;
 use meridian_integrations::transcript::TranscriptCursor;
 
 /// Fuzzes queries, file names, addresses, page tokens, receipts and links.

@@ -1,8 +1,8 @@
 //! Fuzzes the input of the web pages: paths, cookies, origins, public keys and visitors' tokens.
 
-use meridian_base::credentials::visitor_jwt::{parse_public_key, verify_visitor};
-use meridian_base::origins::normalize_pattern;
 use meridian_core::model::Widget;
+use meridian_identity::credentials::visitor_jwt::{parse_public_key, verify_visitor};
+use meridian_rpc::origins::normalize_pattern;
 use meridian_web::cookies::WebPage;
 use tonic::codegen::http::{HeaderMap, HeaderValue, header};
 

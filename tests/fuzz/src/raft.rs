@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use futures::FutureExt as _;
-use meridian_base::env::Environment;
 use meridian_engine::RULES;
 use meridian_engine::driver::{Driver, ForwardHandler};
 use meridian_engine::leadership::LeadershipTracker;
 use meridian_engine::local_replica::LocalReplica;
 use meridian_engine::replica::RoutingStateMachine;
 use meridian_engine::subscriptions::Subscriptions;
+use meridian_environment::env::Environment;
 use meridian_proto::log::v1 as log;
 use meridian_proto::peer::v1 as peer;
 use meridian_proto::peer::v1::forwarded_request::Request;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use meridian_base::env::{ApplyEvent, ApplyObserver};
 use meridian_engine::select_rules;
+use meridian_environment::env::{ApplyEvent, ApplyObserver};
 use meridian_raft::RulesId;
 use meridian_workload::history_checker::HistoryChecker;
 use parking_lot::Mutex;

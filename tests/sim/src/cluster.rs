@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use meridian_base::env::{Environment, MailServer, Network as _, SeededRandom};
-use meridian_base::settings::NodeSettings;
-use meridian_base::settings::join::JoinSettings;
+use meridian_environment::env::{Environment, MailServer, Network as _, SeededRandom};
+use meridian_environment::settings::NodeSettings;
+use meridian_environment::settings::join::JoinSettings;
 use meridian_node::Node;
 use meridian_proto::livechat::v1::*;
 use meridian_raft::{RaftGroup, RaftRole, RaftStatus};

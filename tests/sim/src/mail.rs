@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use mail_parser::MessageParser;
-use meridian_base::delivery::DeliveryError;
-use meridian_base::env::MailServer;
+use meridian_environment::delivery::DeliveryError;
+use meridian_environment::env::MailServer;
 use meridian_workload::promises::{EmailFate, ReceivedEmail};
 use meridian_workload::trace::Trace;
 use parking_lot::Mutex;

@@ -11,7 +11,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use http_body_util::{BodyExt as _, BodyStream, Full, StreamBody};
-use meridian_base::env::{IncomingConnection, Network as _};
+use meridian_environment::env::{IncomingConnection, Network as _};
 use meridian_raft::peers;
 use parking_lot::Mutex;
 use rand::RngExt as _;

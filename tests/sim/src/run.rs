@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use meridian_base::settings::NodeSettings;
+use meridian_environment::settings::NodeSettings;
 use meridian_workload::bots::BotWorkload;
 use meridian_workload::fixture::{AGENTS, RunCalendar};
 use meridian_workload::harness::{ClientResults, RunPhase, WorkloadHarness};

@@ -9,10 +9,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_base::env::{ApplyEvent, ApplyObserver};
 use meridian_core::command::Command;
 use meridian_core::invariants::{self, TransitionChecker};
 use meridian_core::state::EntityKey;
+use meridian_environment::env::{ApplyEvent, ApplyObserver};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use tonic::{Code, Status};

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_base::secrets::SecretStore;
 use meridian_core::ids::Millis;
 use meridian_core::model::outbox::{Delivery, DestinationKind};
 use meridian_core::state::State;
 use meridian_engine::driver::Driver;
 use meridian_engine::grants::digest_secret;
-use meridian_integrations::Features;
+use meridian_environment::secrets::SecretStore;
+use meridian_integrations::Integrations;
 use meridian_integrations::email::smtp::{SmtpFailure, TEST_TIMEOUT};
 use meridian_integrations::secrets::list_configured_secrets;
 use meridian_proto::livechat::v1::{ChannelStatus, Finding, Severity};
@@ -43,18 +43,18 @@ impl DeliveryFacts {
     /// Connects to each destination, but delivers nothing.
     pub(crate) async fn collect(
         driver: &Driver,
-        features: &Features,
+        integrations: &Integrations,
         secrets: &SecretStore,
     ) -> Self {
         let translators = driver.state().workspace().translators.clone();
         let mut facts = Self {
-            unreachable_hooks: features.hooks.list_unreachable().await,
-            failing_translators: features.translations.list_failing(&translators).await,
-            channels: features.channels.check_channels().await,
-            unreachable_bots: features.bots.list_unreachable().await,
+            unreachable_hooks: integrations.hooks.list_unreachable().await,
+            failing_translators: integrations.translations.list_failing(&translators).await,
+            channels: integrations.channels.check_channels().await,
+            unreachable_bots: integrations.bots.list_unreachable().await,
             ..Self::default()
         };
-        if let Some(relay) = &features.relay {
+        if let Some(relay) = &integrations.relay {
             facts.smtp_failure = relay.run_session(None, TEST_TIMEOUT).await.failure;
         }
 

@@ -1,8 +1,8 @@
 //! Checks the attachment store.
 
 use meridian_core::ids::NodeId;
-use meridian_integrations::Features;
-use meridian_integrations::attachments::SharingProblem;
+use meridian_integrations::Integrations;
+use meridian_integrations::attachment_store::SharingProblem;
 use meridian_proto::livechat::v1::{Finding, Severity};
 
 use super::add_findings;
@@ -16,8 +16,8 @@ pub struct FileFacts {
 
 impl FileFacts {
     /// Checks that all nodes share the attachment store.
-    pub(crate) async fn collect(features: &Features) -> Self {
-        let sharing = match &features.attachments {
+    pub(crate) async fn collect(integrations: &Integrations) -> Self {
+        let sharing = match &integrations.attachments {
             Some(store) => store.check_sharing().await,
             None => Vec::new(),
         };

@@ -4,9 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use meridian_base::dial::PeerDialer;
-use meridian_base::metrics;
-use meridian_base::tls::acme_status::AcmeStatus;
 use meridian_core::command::{Command, NewChat};
 use meridian_core::ids::{Millis, NodeId, QueueId};
 use meridian_core::invariants;
@@ -14,11 +11,14 @@ use meridian_core::model::{CloseTarget, Presence, Queue, WantedLanguage};
 use meridian_core::state::State;
 use meridian_engine::language;
 use meridian_engine::replay::ReplayCheck;
-use meridian_integrations::reporting::StoreHealth;
+use meridian_environment::dial::PeerDialer;
+use meridian_environment::tls::acme_status::AcmeStatus;
 use meridian_maintenance::timers::days_left;
 use meridian_proto::livechat::v1::{Finding, Severity};
 use meridian_raft::{PingFailure, RaftGroup, Timing};
+use meridian_reports::StoreHealth;
 use meridian_storage::archive::DamageReport;
+use meridian_telemetry::metrics;
 
 mod acme;
 mod archive;

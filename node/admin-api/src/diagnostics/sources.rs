@@ -2,8 +2,8 @@
 
 use std::cmp::Reverse;
 
-use meridian_base::source::{has_claim, is_private_source};
 use meridian_core::state::State;
+use meridian_identity::source::{has_claim, is_private_source};
 use meridian_proto::livechat::v1::{Finding, Severity};
 
 use super::add_findings;

@@ -1,10 +1,10 @@
 //! Tests that each finding appears with its problem and disappears with its fix.
 
-use meridian_base::source::{add_claim, build_source};
 use meridian_core::command::{Command, ConfigChange, NewChat, StampedCommand};
 use meridian_core::model::access::ApiKey;
 use meridian_core::model::{Agent, LanguageLevel, Level, Region, Schedule, Span, WantedLanguage};
 use meridian_core::state::{Entity, State};
+use meridian_identity::source::{add_claim, build_source};
 use meridian_raft::peers::PingError;
 
 use super::*;
@@ -539,7 +539,7 @@ fn reports_expiring_api_keys() {
 
 #[test]
 fn reports_acme_certificates_that_are_missing_or_not_renewed() {
-    use meridian_base::tls::acme_status::AcmeFailure;
+    use meridian_environment::tls::acme_status::AcmeFailure;
 
     let mut world = DiagnosticsFixture::new();
     let host = "chat.example.com".to_owned();

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_admission::access::Principal;
-use meridian_base::credentials::AccessRole;
-use meridian_base::status::permission_denied;
 use meridian_core::model::account::AccountRole;
 use meridian_core::state::State;
 use meridian_engine::convert::api::configuration_to_api;
+use meridian_identity::credentials::AccessRole;
 use meridian_proto::livechat::v1::{Agent, ChangeKind, Configuration, ObjectChange, SavedReply};
 use meridian_roster::teams::list_break_schedules;
+use meridian_rpc::status::permission_denied;
 use tonic::Status;
 
 /// The queues that a caller supervises.

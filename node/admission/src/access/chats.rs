@@ -2,11 +2,6 @@
 
 use std::sync::Arc;
 
-use meridian_base::credentials::AccessRole;
-use meridian_base::identity::{join_contact_id, split_contact_id};
-use meridian_base::status::{
-    invalid, not_found, permission_denied, reject_status, unauthenticated,
-};
 use meridian_core::command::Command;
 use meridian_core::ids::{AgentId, ChatId, QueueId};
 use meridian_core::limits::AUDIT_BYTES_MAX;
@@ -16,8 +11,11 @@ use meridian_core::model::timeline::EventKind;
 use meridian_core::state::{Chat, State};
 use meridian_engine::contacts::{find_record, is_in_thread};
 use meridian_engine::driver::Driver;
+use meridian_identity::contact_id::{join_contact_id, split_contact_id};
+use meridian_identity::credentials::AccessRole;
 use meridian_proto::livechat::v1::StaffMember;
 use meridian_report_store::QueueScope;
+use meridian_rpc::status::{invalid, not_found, permission_denied, reject_status, unauthenticated};
 use tonic::Status;
 
 use super::audit::record_action;

@@ -2,9 +2,9 @@
 
 use std::collections::HashMap;
 
-use meridian_base::credentials::AccessRole;
-use meridian_base::credentials::AccessRole::*;
-use meridian_base::protocol::{
+use meridian_identity::credentials::AccessRole;
+use meridian_identity::credentials::AccessRole::*;
+use meridian_rpc::protocol::{
     ATTACHMENTS_PATH, CHANNELS_PATH, EMAIL_PATH, SURVEY_PATH, TRANSCRIPT_PATH,
 };
 

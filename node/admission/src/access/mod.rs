@@ -19,22 +19,22 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_base::credentials::AccessRole;
-use meridian_base::credentials::sessions::SESSION_ROLE_MAX;
-use meridian_base::credentials::tokens::{self, Credential};
-use meridian_base::identity::{certificate_namespace, key_namespace};
-use meridian_base::metrics;
-use meridian_base::protocol::START_CHAT_PATH;
-use meridian_base::rate_limit::RateLimiter;
-use meridian_base::status::{
-    conflict, overloaded, permission_denied, starting_with_message, unauthenticated,
-};
 use meridian_core::ids::{ChatId, NodeId, QueueId};
 use meridian_core::limits::REVOCATION_KEPT_MS;
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::{Driver, WriteError};
 use meridian_engine::overload::CallSource;
+use meridian_identity::contact_id::{certificate_namespace, key_namespace};
+use meridian_identity::credentials::AccessRole;
+use meridian_identity::credentials::sessions::SESSION_ROLE_MAX;
+use meridian_identity::credentials::tokens::{self, Credential};
+use meridian_rpc::protocol::START_CHAT_PATH;
+use meridian_rpc::rate_limit::RateLimiter;
+use meridian_rpc::status::{
+    conflict, overloaded, permission_denied, starting_with_message, unauthenticated,
+};
 use meridian_runtime::log_throttle::LogThrottle;
+use meridian_telemetry::metrics;
 use meridian_tls::Identity;
 use tonic::Status;
 use tonic::codegen::http::{HeaderValue, Request, header};

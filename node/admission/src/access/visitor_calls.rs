@@ -5,11 +5,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_base::metrics;
-use meridian_base::rate_limit::RateLimiter;
-use meridian_base::settings::access::AccessSettings;
-use meridian_base::status::overloaded;
 use meridian_engine::overload::CallSource;
+use meridian_environment::settings::access::AccessSettings;
+use meridian_rpc::rate_limit::RateLimiter;
+use meridian_rpc::status::overloaded;
+use meridian_telemetry::metrics;
 use tonic::{Extensions, Status};
 
 use super::{Principal, Scope, check_rate};

@@ -3,19 +3,19 @@
 use std::sync::{Arc, OnceLock};
 
 use data_encoding::HEXLOWER;
-use meridian_base::credentials::visitor_jwt::{VisitorClaims, verify_visitor};
-use meridian_base::credentials::widget_tokens::{
-    BrowserToken, LINK_TOKEN_PREFIX, LINK_WIDGET, LinkToken,
-};
-use meridian_base::identity::{join_contact_id, widget_namespace};
-use meridian_base::metrics;
-use meridian_base::status::{invalid, not_found, permission_denied, unauthenticated};
 use meridian_core::ids::Millis;
 use meridian_core::model::Widget;
 use meridian_core::model::contact::{ContactChange, ContactDetails};
 use meridian_core::model::conversation::VisitorProof;
 use meridian_core::state::Chat;
 use meridian_engine::driver::{Driver, WriteError};
+use meridian_identity::contact_id::{join_contact_id, widget_namespace};
+use meridian_identity::credentials::visitor_jwt::{VisitorClaims, verify_visitor};
+use meridian_identity::credentials::widget_tokens::{
+    BrowserToken, LINK_TOKEN_PREFIX, LINK_WIDGET, LinkToken,
+};
+use meridian_rpc::status::{invalid, not_found, permission_denied, unauthenticated};
+use meridian_telemetry::metrics;
 use sha2::{Digest as _, Sha256};
 use tonic::Status;
 

@@ -10,9 +10,9 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use http_body::{Body as _, Frame, SizeHint};
-use meridian_base::metrics;
-use meridian_base::protocol::{ADMIN_BYTES_MAX, ATTACHMENTS_PATH, is_file_path, is_json};
-use meridian_base::status::overloaded;
+use meridian_rpc::protocol::{ADMIN_BYTES_MAX, ATTACHMENTS_PATH, is_file_path, is_json};
+use meridian_rpc::status::overloaded;
+use meridian_telemetry::metrics;
 use parking_lot::Mutex;
 use tokio::time::{Instant, Sleep, sleep};
 use tonic::Status;

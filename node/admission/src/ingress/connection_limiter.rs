@@ -14,9 +14,9 @@ use std::time::Duration;
 
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _};
-use meridian_base::env::{Connections, IncomingConnection, client_prefix};
-use meridian_base::metrics;
-use meridian_base::tls::{ListenerKind, Tls};
+use meridian_environment::env::{Connections, IncomingConnection, client_prefix};
+use meridian_environment::tls::{ListenerKind, Tls};
+use meridian_telemetry::metrics;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 use tokio_util::task::AbortOnDropHandle;

@@ -8,8 +8,8 @@ use std::sync::LazyLock;
 use std::task::{Context, Poll, ready};
 
 use http_body::Frame;
-use meridian_base::protocol::request_bytes_max;
-use meridian_base::status::invalid;
+use meridian_rpc::protocol::request_bytes_max;
+use meridian_rpc::status::invalid;
 use meridian_schema::{Setting, find_message, list_settings};
 use prost::bytes::{Bytes, BytesMut};
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use meridian_base::env::Connections;
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::ForwardHandler;
+use meridian_environment::env::Connections;
 use meridian_raft::RaftGroup;
 
 use super::connection_limiter::accept_peers;

@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use ipnet::IpNet;
-use meridian_base::env::client_prefix;
+use meridian_environment::env::client_prefix;
 use tonic::codegen::http::HeaderMap;
 
 /// Each proxy appends its client's address to this header. Few proxies write RFC 7239's

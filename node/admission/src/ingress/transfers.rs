@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use meridian_base::metrics;
 use meridian_core::ids::ChatId;
+use meridian_telemetry::metrics;
 use parking_lot::Mutex;
 
 use super::unsent::CancelHandle;

@@ -14,7 +14,7 @@ use std::time::Duration;
 use futures::future::{AbortHandle, abortable};
 use futures::task::AtomicWaker;
 use http_body::{Frame, SizeHint};
-use meridian_base::metrics;
+use meridian_telemetry::metrics;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use tonic::Status;

@@ -13,10 +13,6 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use meridian_admission::access::Principal;
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{origin_of, principal_of, request_key};
-use meridian_base::identity::format_actor;
-use meridian_base::status::{invalid, stream_ended};
-use meridian_base::telemetry;
-use meridian_base::unboxing::{UnboxingStream, unbox_stream};
 use meridian_core::command::Command;
 use meridian_core::ids::*;
 use meridian_core::limits::GRACE_MS;
@@ -30,11 +26,15 @@ use meridian_engine::convert::view;
 use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
 use meridian_engine::overload::CallSource;
 use meridian_engine::subscriptions::ChangeSignal;
+use meridian_identity::contact_id::format_actor;
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_server::{AgentService, AgentServiceServer};
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::*;
+use meridian_rpc::status::{invalid, stream_ended};
+use meridian_rpc::unboxing::{UnboxingStream, unbox_stream};
 use meridian_runtime::spawn_task;
+use meridian_telemetry::traces;
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Request, Response, Status, Streaming};
 use tonic_types::StatusExt as _;
@@ -442,7 +442,7 @@ impl StreamSession {
 
         let traces = self.driver.subscriptions().traces();
         let id = ChatId::from(id);
-        telemetry::set_parent(&span, &traces.get(&id));
+        traces::set_parent(&span, &traces.get(&id));
         traces.record_span(&id, &span);
         span
     }

@@ -5,8 +5,6 @@ use std::sync::Arc;
 use meridian_admission::access::Principal;
 use meridian_admission::access::chats::ChatCaller;
 use meridian_admission::request::{audit_actor, origin_of, principal_of, request_key};
-use meridian_base::identity::format_actor;
-use meridian_base::status::not_found;
 use meridian_core::command::Command;
 use meridian_core::ids::ChatId;
 use meridian_core::limits::DAY_MS;
@@ -16,7 +14,9 @@ use meridian_core::model::conversation::Person;
 use meridian_core::state::State;
 use meridian_engine::convert::block::block_to_api;
 use meridian_engine::convert::time_fields::read_duration;
+use meridian_identity::contact_id::format_actor;
 use meridian_proto::livechat::v1 as api;
+use meridian_rpc::status::not_found;
 use tonic::{Request, Status};
 
 use super::ContactHandler;

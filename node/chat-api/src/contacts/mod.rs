@@ -7,8 +7,6 @@ use std::sync::Arc;
 use meridian_admission::access::chats::{ChatCaller, authorize_staff_read};
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{origin_of, principal_of, request_key};
-use meridian_base::identity::format_actor;
-use meridian_base::status::{not_found, reject_status};
 use meridian_core::command::Command;
 use meridian_core::ids::ChatId;
 use meridian_core::model::contact::{ContactChange, ContactDetails};
@@ -23,9 +21,11 @@ use meridian_engine::convert::contact::contact_to_api;
 use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_engine::prepare::prepare_command;
 use meridian_engine::rewrite::rewrite_closed_chat;
+use meridian_identity::contact_id::format_actor;
 use meridian_integrations::language::revise_language;
 use meridian_proto::livechat::v1::contact_service_server::{ContactService, ContactServiceServer};
 use meridian_proto::livechat::v1::*;
+use meridian_rpc::status::{not_found, reject_status};
 use tonic::{Request, Response, Status};
 
 /// Serves `ContactService`.

@@ -5,8 +5,8 @@
 
 use std::fmt::Write as _;
 
-use meridian_base::status::invalid;
 use meridian_proto::livechat::v1::ConversationCursor;
+use meridian_rpc::status::invalid;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
 

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use meridian_admission::access::chats::{ChatCaller, foreign_chat};
-use meridian_base::status::not_found;
 use meridian_core::ids::ChatId;
 use meridian_core::model::Phase;
 use meridian_core::model::conversation::{EntryList, Person};
@@ -17,6 +16,7 @@ use meridian_engine::history::HistoryReader;
 use meridian_proto::livechat::v1::{
     Author, ConversationActivity, ConversationCursor, EntryBatch, VisitorChat,
 };
+use meridian_rpc::status::not_found;
 use tokio::time::Instant;
 use tonic::Status;
 

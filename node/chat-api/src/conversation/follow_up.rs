@@ -2,8 +2,6 @@
 
 use meridian_admission::access::chats::ChatCaller;
 use meridian_admission::request::{audit_actor, origin_of, principal_of, request_key};
-use meridian_base::identity::format_actor;
-use meridian_base::status::{conflict, invalid, reject_status};
 use meridian_core::command::{Command, FollowUp, NewChat};
 use meridian_core::model::conversation::{Person, VisitorProof};
 use meridian_core::model::effect::{Answer, Reject};
@@ -14,8 +12,10 @@ use meridian_engine::convert::channel::channel_activity_to_api;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::Driver;
 use meridian_engine::rewrite::record_feedback;
+use meridian_identity::contact_id::format_actor;
 use meridian_integrations::email::EMAIL_CHANNEL;
 use meridian_proto::livechat::v1::{FollowUpChatRequest, FollowUpChatResponse};
+use meridian_rpc::status::{conflict, invalid, reject_status};
 use tonic::{Request, Status};
 
 /// Starts a linked chat with the caller's message. A dry run only checks that it could.

@@ -4,7 +4,6 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use meridian_admission::access::chats::ChatCaller;
-use meridian_base::status::not_found;
 use meridian_core::ids::ChatId;
 use meridian_core::model::conversation::{EntryList, Person};
 use meridian_core::state::Chat;
@@ -12,6 +11,7 @@ use meridian_engine::driver::Driver;
 use meridian_engine::history::HistoryReader;
 use meridian_engine::pagination::parse_page_size;
 use meridian_proto::livechat::v1::{ConversationEntry, ListEntriesRequest, ListEntriesResponse};
+use meridian_rpc::status::not_found;
 use tonic::Status;
 
 use super::translate::fill_translations;

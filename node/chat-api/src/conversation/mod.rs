@@ -18,19 +18,19 @@ use futures::stream::BoxStream;
 use meridian_admission::access::chats::ChatCaller;
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{origin_of, principal_of};
-use meridian_base::rate_limit::RateLimiter;
 use meridian_core::ids::ChatId;
 use meridian_core::model::conversation::{EntryList, Person};
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_engine::rewrite::rewrite_closed_chat;
-use meridian_integrations::Features;
-use meridian_integrations::attachments::AttachmentStore;
+use meridian_integrations::Integrations;
+use meridian_integrations::attachment_store::AttachmentStore;
 use meridian_integrations::translation::TranslationCaller;
 use meridian_proto::livechat::v1::conversation_service_server::{
     ConversationService, ConversationServiceServer,
 };
 use meridian_proto::livechat::v1::*;
+use meridian_rpc::rate_limit::RateLimiter;
 use tonic::{Request, Response, Status};
 
 use self::activity::ActivityBatcher;
@@ -42,7 +42,7 @@ const BURST_SECONDS: u32 = 4;
 /// Serves `ConversationService`.
 pub(super) fn install(
     context: &NodeContext,
-    features: &Features,
+    integrations: &Integrations,
     presence: Arc<VisitorPresence>,
     registry: &mut Registry,
 ) {
@@ -50,8 +50,8 @@ pub(super) fn install(
     let handler = ConversationHandler {
         driver: context.driver.clone(),
         presence,
-        attachments: features.attachments.clone(),
-        translations: features.translations.clone(),
+        attachments: integrations.attachments.clone(),
+        translations: integrations.translations.clone(),
         rate_limit: RateLimiter::new(
             per_second * BURST_SECONDS,
             Duration::from_secs(1) / per_second,

@@ -1,10 +1,6 @@
 //! Appends and removes messages.
 
 use meridian_admission::access::chats::ChatCaller;
-use meridian_base::address::parse_recipient;
-use meridian_base::identity::format_actor;
-use meridian_base::metrics;
-use meridian_base::status::{invalid, not_found, rate_limited, reject_status};
 use meridian_core::command::Command;
 use meridian_core::ids::ChatId;
 use meridian_core::model::conversation::*;
@@ -14,9 +10,13 @@ use meridian_core::state::Chat;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_engine::grants::UploadScope;
+use meridian_identity::address::parse_recipient;
+use meridian_identity::contact_id::format_actor;
 use meridian_integrations::email::EMAIL_CHANNEL;
 use meridian_mutants::{self as mutants, Mutant};
 use meridian_proto::livechat::v1::{OutgoingMessage, RemoveMessageRequest, SendMessagesRequest};
+use meridian_rpc::status::{invalid, not_found, rate_limited, reject_status};
+use meridian_telemetry::metrics;
 use tonic::Status;
 
 use super::ConversationHandler;

@@ -10,13 +10,13 @@ use futures::future::{BoxFuture, join_all};
 use futures::stream::{BoxStream, try_unfold};
 use futures::{FutureExt as _, StreamExt as _};
 use meridian_admission::access::chats::ChatCaller;
-use meridian_base::status::{invalid, stream_ended};
 use meridian_core::ids::ChatId;
 use meridian_core::model::conversation::EntryList;
 use meridian_core::state::Chat;
 use meridian_engine::driver::{Driver, WriteError};
 use meridian_engine::subscriptions::ChangeSignal;
 use meridian_proto::livechat::v1::{ConversationCursor, ConversationUpdate, StaffUpdate};
+use meridian_rpc::status::{invalid, stream_ended};
 use tokio::time::{Instant, Sleep, sleep_until};
 use tonic::{Code, Status};
 

@@ -6,7 +6,6 @@ pub(super) mod start;
 use std::sync::Arc;
 
 use meridian_admission::access::widget::{VisitorAccess, WidgetVisit, invalid_link};
-use meridian_base::credentials::widget_tokens::BrowserToken;
 use meridian_core::model::contact::{ContactDetails, ContactProfile};
 use meridian_core::model::conversation::EntryList;
 use meridian_core::state::Chat;
@@ -16,6 +15,7 @@ use meridian_engine::convert::contact::details_to_api;
 use meridian_engine::convert::view;
 use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
 use meridian_engine::history::HistoryError;
+use meridian_identity::credentials::widget_tokens::BrowserToken;
 use meridian_proto::livechat::v1::{GetWidgetResponse, VisitorChat};
 use tonic::Status;
 

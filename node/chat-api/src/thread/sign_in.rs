@@ -1,13 +1,13 @@
 //! Handles a website's token: adopts the tab's chat, or revokes the previous user's browser.
 
 use meridian_admission::access::widget::VisitorAccess;
-use meridian_base::credentials::widget_tokens::BrowserToken;
 use meridian_core::command::Command;
 use meridian_core::model::contact::{Adoption, ContactChange};
 use meridian_core::state::Chat;
 use meridian_engine::contacts::input::{merge_change, read_claims};
 use meridian_engine::contacts::{find_newest_chat, revoke_browser, write_idempotent};
 use meridian_engine::driver::{WriteError, WriteOrigin};
+use meridian_identity::credentials::widget_tokens::BrowserToken;
 use tonic::Status;
 
 use super::{VisitorThread, copy_record};

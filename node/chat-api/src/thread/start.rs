@@ -5,12 +5,6 @@ use std::sync::Arc;
 use meridian_admission::access::chats::foreign_chat;
 use meridian_admission::access::widget::{VisitorAccess, WidgetVisit, invalid_link};
 use meridian_admission::access::{Principal, Scope};
-use meridian_base::credentials::AccessRole;
-use meridian_base::credentials::widget_tokens::{BrowserToken, LinkToken};
-use meridian_base::identity::{
-    UNPROVEN_VISITOR_ACTOR, browser_namespace, format_actor, is_browser, join_contact_id,
-};
-use meridian_base::status::invalid;
 use meridian_core::command::NewChat;
 use meridian_core::ids::ChatId;
 use meridian_core::model::Phase;
@@ -19,7 +13,13 @@ use meridian_core::state::{Chat, State};
 use meridian_engine::contacts::find_newest_chat;
 use meridian_engine::contacts::input::{TypedDetails, merge_change, read_claims};
 use meridian_engine::driver::{Driver, WriteError};
+use meridian_identity::contact_id::{
+    UNPROVEN_VISITOR_ACTOR, browser_namespace, format_actor, is_browser, join_contact_id,
+};
+use meridian_identity::credentials::AccessRole;
+use meridian_identity::credentials::widget_tokens::{BrowserToken, LinkToken};
 use meridian_proto::livechat::v1::StartChatRequest;
+use meridian_rpc::status::invalid;
 use tonic::Status;
 
 use super::{VisitorThread, copy_record};

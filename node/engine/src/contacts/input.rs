@@ -1,14 +1,14 @@
 //! Turns typed details and a website's claims into changes of a contact.
 
-use meridian_base::address::parse_recipient;
-use meridian_base::credentials::visitor_jwt::VisitorClaims;
-use meridian_base::status::invalid;
-use meridian_base::text::truncate_text;
 use meridian_core::limits::NAME_BYTES_MAX;
 use meridian_core::model::contact::{
     ATTRIBUTE_NAME_BYTES_MAX, ATTRIBUTE_VALUE_BYTES_MAX, ATTRIBUTES_MAX, ContactChange,
     ContactDetails, ContactProfile,
 };
+use meridian_identity::address::parse_recipient;
+use meridian_identity::credentials::visitor_jwt::VisitorClaims;
+use meridian_rpc::status::invalid;
+use meridian_rpc::text::truncate_text;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use tonic::Status;

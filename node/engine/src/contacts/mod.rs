@@ -7,13 +7,13 @@ pub mod input;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use meridian_base::credentials::visitor_tokens::VISITOR_TOKEN_MS_MAX;
-use meridian_base::identity::join_contact_id;
 use meridian_core::command::{Command, NewChat};
 use meridian_core::ids::{ChatId, Millis};
 use meridian_core::model::contact::REPLY_NAMESPACE;
 use meridian_core::model::conversation::VisitContext;
 use meridian_core::state::Chat;
+use meridian_identity::contact_id::join_contact_id;
+use meridian_identity::credentials::visitor_tokens::VISITOR_TOKEN_MS_MAX;
 use tonic::Status;
 
 use crate::convert::command::RequestKey;

@@ -1,9 +1,9 @@
 //! Encodes the archive plan, and the history keys that find and erase closed chats.
 
-use meridian_base::address::normalize_address;
 use meridian_core::ids::ChatId;
 use meridian_core::model::retention::{ArchivePlan, QueueRetention};
 use meridian_core::state::Chat;
+use meridian_identity::address::normalize_address;
 use meridian_proto::log::v1 as log;
 pub use meridian_storage::keys::OWNER_PREFIX;
 use sha2::{Digest as _, Sha256};

@@ -1,8 +1,8 @@
 //! Converts contacts to and from the storage format, and to the public API.
 
-use meridian_base::identity::split_contact_id;
 use meridian_core::model::contact::{Adoption, ContactChange, ContactDetails, ContactProfile};
 use meridian_core::state::Chat;
+use meridian_identity::contact_id::split_contact_id;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
 

@@ -1,9 +1,9 @@
 //! Reads and checks the `Timestamp` and `Duration` fields of requests.
 
-use meridian_base::status::reject_status;
 use meridian_core::ids::Millis;
 use meridian_core::model::effect::Reject;
 use meridian_proto::time::{Duration, Timestamp, ToMillis as _};
+use meridian_rpc::status::reject_status;
 use meridian_schema::format_duration;
 use tonic::Status;
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use meridian_base::tls::challenges::{ChallengeBoard, ChallengeError};
+use meridian_environment::tls::challenges::{ChallengeBoard, ChallengeError};
 use meridian_proto::peer::v1::forwarded_request::Request;
 use meridian_proto::peer::v1::{AcmeChallenge, ForwardedRequest, ForwardedResponse};
 use meridian_raft::NodeId;

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use meridian_base::metrics;
 use meridian_core::command::Command;
+use meridian_telemetry::metrics;
 
 use super::{Driver, WriteError, WriteOrigin};
 use crate::convert::command::RequestKey;

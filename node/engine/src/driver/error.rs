@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use meridian_base::delivery::DeliveryError;
-use meridian_base::status::{
+use meridian_core::model::effect::Reject;
+use meridian_environment::delivery::DeliveryError;
+use meridian_raft::{MemberError, NodeId, ProposeError, ReadError};
+use meridian_rpc::status::{
     DISK_SUBJECT, StatusReason, conflict, limit_exceeded, rate_limited, reject_status,
     status_with_reason,
 };
-use meridian_core::model::effect::Reject;
-use meridian_raft::{MemberError, NodeId, ProposeError, ReadError};
 use tonic::Status;
 
 use crate::local_replica::ReplicaError;

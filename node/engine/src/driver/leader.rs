@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use meridian_base::{metrics, telemetry};
 use meridian_proto::peer::v1 as peer;
 use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
 use meridian_raft::{NodeId, PeerHandler, RaftGroup, RaftNode, RaftRole, RaftStatus, RulesId};
+use meridian_telemetry::metrics;
+use meridian_telemetry::traces;
 use prost::Message as _;
 use tonic::Status;
 use tracing::Span;
@@ -40,7 +41,7 @@ impl Driver {
             } else {
                 tracing::info_span!("lead", from)
             };
-            let continue_trace = |trace| telemetry::propagate_context(&span, trace);
+            let continue_trace = |trace| traces::propagate_context(&span, trace);
             match command::stamp(bytes, at, continue_trace) {
                 Ok(bytes) => stamped.push(bytes),
                 Err(error) => result.fault = error.to_string(),

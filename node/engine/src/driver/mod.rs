@@ -25,12 +25,12 @@ mod write;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use meridian_base::env::Environment;
-use meridian_base::rate_limit::RateLimiter;
-use meridian_base::tls::challenges::ChallengeBoard;
 use meridian_core::ids::ChatId;
 use meridian_core::state::State;
+use meridian_environment::env::Environment;
+use meridian_environment::tls::challenges::ChallengeBoard;
 use meridian_raft::{NodeId, RaftGroup, RaftRole, Timing};
+use meridian_rpc::rate_limit::RateLimiter;
 use meridian_runtime::log_throttle::LogThrottle;
 use parking_lot::RwLockReadGuard;
 use tokio::sync::watch;

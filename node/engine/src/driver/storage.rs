@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_base::metrics;
 use meridian_core::command::Command;
 use meridian_core::ids::ChatId;
 use meridian_core::model::conversation::Person;
+use meridian_telemetry::metrics;
 use parking_lot::Mutex;
 use rustix::fs::StatVfs;
 use tokio::time::{Instant, sleep};

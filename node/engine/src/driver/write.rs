@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use meridian_base::{metrics, telemetry};
 use meridian_core::command::Command;
 use meridian_core::model::effect::Answer;
 use meridian_proto::peer::v1::CommandResult;
+use meridian_telemetry::metrics;
+use meridian_telemetry::traces;
 use tokio::time::{Instant, timeout};
 use tracing::{Instrument as _, Span};
 
@@ -85,7 +86,7 @@ impl Driver {
         request.digest = prepared.request_digest(&request);
 
         let span = open_write_span(&request, &actor, prepared.command());
-        telemetry::set_parent(&span, &origin.traceparent);
+        traces::set_parent(&span, &origin.traceparent);
 
         let write = async move {
             let command = prepared.command();
@@ -115,7 +116,7 @@ impl Driver {
         charge.is_kept = true;
 
         // The entry carries this span's context, so that every replica's work joins the trace.
-        let traceparent = telemetry::traceparent(&Span::current());
+        let traceparent = traces::traceparent(&Span::current());
         let bytes = command::encode(0, request, actor, &traceparent, command);
         // Other writes hold their permits longer while the clients' runtime lags. That keeps a
         // flood in the fair queue, and out of the runtime's own queue.

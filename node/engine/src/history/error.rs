@@ -1,7 +1,7 @@
 //! Errors of reads from the history, and their gRPC statuses.
 
-use meridian_base::delivery::DeliveryError;
-use meridian_base::status::{StatusReason, status_with_reason};
+use meridian_environment::delivery::DeliveryError;
+use meridian_rpc::status::{StatusReason, status_with_reason};
 use meridian_storage::StorageError;
 use tokio::task::JoinError;
 use tonic::Status;

@@ -12,9 +12,9 @@ use std::net::IpAddr;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use meridian_base::metrics;
-use meridian_base::protocol::START_CHAT_PATH;
-use meridian_base::status::overloaded;
+use meridian_rpc::protocol::START_CHAT_PATH;
+use meridian_rpc::status::overloaded;
+use meridian_telemetry::metrics;
 use tonic::body::Body;
 use tonic::codegen::http::{HeaderMap, Response};
 
@@ -32,7 +32,7 @@ static REJECTION: LazyLock<HeaderMap> = LazyLock::new(|| {
 /// The address and connection of a call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CallSource {
-    /// The client's address, reduced by [`meridian_base::env::client_prefix`]. `None` on a network
+    /// The client's address, reduced by [`meridian_environment::env::client_prefix`]. `None` on a network
     /// without addresses, as in the simulation.
     pub address: Option<IpAddr>,
     /// The connection's number on this node.

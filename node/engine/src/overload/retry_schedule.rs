@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use meridian_base::status::OVERLOAD_RETRY_MS;
+use meridian_rpc::status::OVERLOAD_RETRY_MS;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 

@@ -6,8 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_base::metrics::{Operation, count_result};
-use meridian_base::text::truncate_text;
 use meridian_core::command::Command;
 use meridian_core::ids::{AgentId, ChatId};
 use meridian_core::limits::REASON_BYTES_MAX;
@@ -15,6 +13,8 @@ use meridian_core::model::BotResponder;
 use meridian_core::model::bot::{BotTurn, TurnAnswer};
 use meridian_core::state::Chat;
 use meridian_engine::driver::{Driver, WriteError};
+use meridian_rpc::text::truncate_text;
+use meridian_telemetry::metrics::{Operation, count_result};
 use meridian_time::Backoff;
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};

@@ -12,7 +12,6 @@ mod trials;
 use std::sync::Arc;
 
 use meridian_admission::registry::Registry;
-use meridian_base::secrets::{SecretError, SecretStore};
 use meridian_connectors::bot::trial::{SAMPLE_TEXT, ask_in_time, run_trial};
 use meridian_connectors::bot::{
     BotAnswer, BotEndpoint, BotError, NextStep, ask_bot, measure_prompt,
@@ -26,6 +25,7 @@ use meridian_core::state::{Chat, State};
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
 use meridian_engine::history::HistoryError;
+use meridian_environment::secrets::{SecretError, SecretStore};
 use meridian_proto::livechat::v1::TestBotResponse;
 use meridian_proto::livechat::v1::bot_service_server::BotServiceServer;
 use meridian_proto::livechat::v1::bot_test_service_server::BotTestServiceServer;

@@ -2,17 +2,17 @@
 
 use meridian_admission::access::chats::ChatCaller;
 use meridian_admission::request::{origin_of, principal_of, request_key, visitor_origin};
-use meridian_base::credentials::AccessRole;
-use meridian_base::identity::format_actor;
-use meridian_base::status::{invalid, reject_status};
 use meridian_core::command::Command;
 use meridian_core::ids::{AgentId, ChatId};
 use meridian_core::model::bot::{AfterTurn, Choice, TurnAnswer};
 use meridian_core::model::conversation::EntryList;
 use meridian_engine::actions::execute_action;
 use meridian_engine::convert::api::skills_from_api;
+use meridian_identity::contact_id::format_actor;
+use meridian_identity::credentials::AccessRole;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::bot_service_server::BotService;
+use meridian_rpc::status::{invalid, reject_status};
 use tonic::{Request, Response, Status};
 
 use super::BotCaller;

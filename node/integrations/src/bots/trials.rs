@@ -1,9 +1,9 @@
 //! The bot trial service: sends a sample turn to a configured bot.
 
-use meridian_base::status::{invalid, not_found};
 use meridian_core::ids::AgentId;
 use meridian_proto::livechat::v1::bot_test_service_server::BotTestService;
 use meridian_proto::livechat::v1::{TestBotRequest, TestBotResponse};
+use meridian_rpc::status::{invalid, not_found};
 use tonic::{Request, Response, Status};
 
 use super::{BotCaller, CalledBot};

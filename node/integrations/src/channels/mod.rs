@@ -10,8 +10,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_admission::registry::Registry;
-use meridian_base::rate_limit::RateLimiter;
-use meridian_base::secrets::{SecretError, SecretStore};
 use meridian_connectors::channel::{ChannelAdapter, ChannelError, ProviderAccount};
 use meridian_connectors::http::{HttpClient, limit_time};
 use meridian_connectors::telegram::TelegramAdapter;
@@ -20,10 +18,12 @@ use meridian_core::model::outbox::DestinationKind;
 use meridian_core::model::{ChannelProvider, MessengerChannel};
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
+use meridian_environment::secrets::{SecretError, SecretStore};
 use meridian_proto::livechat::v1::ChannelStatus;
+use meridian_rpc::rate_limit::RateLimiter;
 use tokio::sync::Semaphore;
 
-use crate::attachments::AttachmentStore;
+use crate::attachment_store::AttachmentStore;
 use crate::outbox;
 
 /// Maximum time of a call to a provider for which an operator or a webhook waits.

@@ -1,8 +1,5 @@
 //! Ties statuses, reactions and quotes to the messages that they name.
 
-use meridian_base::identity::join_contact_id;
-use meridian_base::metrics::{Operation, count_result};
-use meridian_base::text::truncate_text;
 use meridian_connectors::channel::{InboundContent, InboundMessage, MessageStatus};
 use meridian_core::command::Command;
 use meridian_core::ids::ChatId;
@@ -12,6 +9,9 @@ use meridian_core::model::effect::Reject;
 use meridian_engine::contacts::{list_chats, write_idempotent};
 use meridian_engine::driver::{WriteError, WriteOrigin};
 use meridian_engine::rewrite::rewrite_closed_chat;
+use meridian_identity::contact_id::join_contact_id;
+use meridian_rpc::text::truncate_text;
+use meridian_telemetry::metrics::{Operation, count_result};
 use sha2::{Digest as _, Sha256};
 use tonic::Status;
 

@@ -6,9 +6,6 @@
 use std::time::Duration;
 
 use data_encoding::HEXLOWER;
-use meridian_base::metrics::{Operation, count_result};
-use meridian_base::status::{StatusReason, overloaded, status_with_reason};
-use meridian_base::text::truncate_text;
 use meridian_connectors::channel::*;
 use meridian_core::command::{Command, NewChat, ReceivedMessage};
 use meridian_core::ids::ChatId;
@@ -24,13 +21,16 @@ use meridian_engine::convert::api::parse_visitor_languages;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::{WriteError, WriteOrigin};
 use meridian_engine::storage_budget::{Payer, StorageRefusal};
+use meridian_rpc::status::{StatusReason, overloaded, status_with_reason};
+use meridian_rpc::text::truncate_text;
+use meridian_telemetry::metrics::{Operation, count_result};
 use tonic::Status;
 
 use super::receipts::{digest_message, format_contact_id};
 use super::send::parse_button_id;
 use super::words::{ChannelWords, choose_channel_words};
 use super::{CALL_TIMEOUT, ChannelGateway, limit_time};
-use crate::attachments::FileRefusal;
+use crate::attachment_store::FileRefusal;
 use crate::language::{infer_language, revise_language};
 
 /// Maximum duration of a download.

@@ -3,8 +3,6 @@
 use std::sync::Arc;
 
 use futures::TryStreamExt as _;
-use meridian_base::delivery::DeliveryError;
-use meridian_base::metrics::{Operation, count_result};
 use meridian_connectors::channel::*;
 use meridian_core::ids::ChatId;
 use meridian_core::model::MessengerChannel;
@@ -14,6 +12,8 @@ use meridian_core::model::conversation::{Attachment, EntryList, MessageContent, 
 use meridian_core::model::outbox::{Delivery, DeliveryId, Destination, DestinationKind};
 use meridian_core::state::Chat;
 use meridian_engine::driver::{Driver, WriteOrigin};
+use meridian_environment::delivery::DeliveryError;
+use meridian_telemetry::metrics::{Operation, count_result};
 
 use super::ChannelGateway;
 use super::receipts::digest_message;

@@ -7,15 +7,15 @@ use axum::response::IntoResponse as _;
 use axum::routing::any;
 use meridian_admission::registry::Registry;
 use meridian_admission::request::origin_of;
-use meridian_base::metrics::{Operation, count_result};
-use meridian_base::protocol::{CHANNELS_PATH, WEBHOOK_BYTES_MAX};
-use meridian_base::status::{conflict, invalid, not_found, overloaded, unauthenticated};
 use meridian_connectors::channel::WebhookError;
 use meridian_connectors::http::parse_url;
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::{Driver, WriteError};
 use meridian_proto::livechat::v1::channel_service_server::{ChannelService, ChannelServiceServer};
 use meridian_proto::livechat::v1::*;
+use meridian_rpc::protocol::{CHANNELS_PATH, WEBHOOK_BYTES_MAX};
+use meridian_rpc::status::{conflict, invalid, not_found, overloaded, unauthenticated};
+use meridian_telemetry::metrics::{Operation, count_result};
 use tonic::codegen::http::{Method, header};
 use tonic::{Request, Response, Status};
 

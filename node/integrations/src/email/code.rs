@@ -1,10 +1,10 @@
 //! Derives the code that verifies an email address. No node stores it.
 
-use meridian_base::credentials::tokens::derive_secret;
 use meridian_core::ids::ChatId;
 use meridian_core::model::conversation::EmailVerification;
 use meridian_core::state::State;
 use meridian_engine::card_numbers::digit_value;
+use meridian_identity::credentials::tokens::derive_secret;
 
 /// Returns the six digits of a verification, or `None` if the cluster has no secret yet.
 pub(crate) fn derive_code(

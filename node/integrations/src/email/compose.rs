@@ -9,8 +9,6 @@ use jiff::tz::{TimeZone, TimeZoneDatabase};
 use lettre::message::header::{HeaderName, HeaderValue};
 use lettre::message::{Mailbox, MessageBuilder, MultiPart, SinglePart};
 use lettre::{Address, Message};
-use meridian_base::address::{normalize_address, parse_recipient};
-use meridian_base::delivery::DeliveryError;
 use meridian_core::ids::Millis;
 use meridian_core::model::outbox::{Delivery, DeliveryId, Email, EmailKind};
 use meridian_core::state::{Chat, State};
@@ -18,6 +16,8 @@ use meridian_engine::contacts::THREAD_KEPT_MS;
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::{Driver, WriteError};
 use meridian_engine::grants::{disguise_email_id, issue_chat_link};
+use meridian_environment::delivery::DeliveryError;
+use meridian_identity::address::{normalize_address, parse_recipient};
 
 use super::brand::{choose_words, find_brand};
 use super::code::derive_code;
@@ -29,7 +29,7 @@ use super::sign_in::write_sign_in_letter;
 use super::smtp::to_ascii_domain;
 use super::survey::sign_survey_link;
 use super::words::Words;
-use crate::attachments::AttachmentStore;
+use crate::attachment_store::AttachmentStore;
 use crate::transcript::direction::{remove_direction_controls, replace_controls};
 
 /// Ask for no out-of-office reply: RFC 3834, and Exchange's own header.

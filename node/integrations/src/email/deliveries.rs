@@ -6,15 +6,15 @@ use lettre::message::header::ContentType;
 use lettre::{Address, Message};
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{audit_actor, origin_of, principal_of, request_key};
-use meridian_base::address::parse_recipient;
-use meridian_base::status::{conflict, invalid};
 use meridian_core::command::Command;
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
+use meridian_identity::address::parse_recipient;
 use meridian_proto::livechat::v1::delivery_service_server::{
     DeliveryService, DeliveryServiceServer,
 };
 use meridian_proto::livechat::v1::*;
+use meridian_rpc::status::{conflict, invalid};
 use tonic::{Request, Response, Status};
 
 use super::smtp::{SmtpRelay, SmtpSession, TEST_TIMEOUT, to_ascii_domain};

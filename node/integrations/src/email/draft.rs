@@ -8,12 +8,12 @@ use std::sync::Arc;
 
 use jiff::tz::TimeZone;
 use lettre::Address;
-use meridian_base::address::normalize_address;
 use meridian_core::model::conversation::{ConversationEntry, MessageContent, ScanVerdict};
 use meridian_core::model::email::Envelope;
 use meridian_core::model::outbox::{Delivery, EmailKind};
 use meridian_core::state::Chat;
 use meridian_engine::history::{HistoryError, HistoryReader};
+use meridian_identity::address::normalize_address;
 
 use super::EMAIL_CHANNEL;
 use super::letter::{Brand, Letter, LetterMessage};

@@ -3,11 +3,11 @@
 use futures::TryStreamExt as _;
 use lettre::message::header::ContentType;
 use lettre::message::{Attachment, SinglePart};
-use meridian_base::delivery::DeliveryError;
 use meridian_core::ids::ChatId;
+use meridian_environment::delivery::DeliveryError;
 
 use super::letter::Letter;
-use crate::attachments::AttachmentStore;
+use crate::attachment_store::AttachmentStore;
 
 /// Keeps an encoded email below the 10 MB that mail servers commonly take.
 const ENCLOSED_BYTES_MAX: u32 = 7_000_000;

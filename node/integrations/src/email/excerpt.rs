@@ -1,7 +1,7 @@
 //! Shortens a text of a received email.
 
-use meridian_base::text::truncate_text;
 use meridian_engine::card_numbers::mask_text;
+use meridian_rpc::text::truncate_text;
 
 /// Returns the start of a text, without card numbers. A number that was cut first would pass.
 pub(super) fn mask_excerpt(text: &str, bytes_max: usize) -> String {

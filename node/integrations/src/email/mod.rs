@@ -20,16 +20,16 @@ pub(crate) mod words;
 use std::sync::Arc;
 
 use meridian_admission::registry::Registry;
-use meridian_base::env::MailServer;
-pub use meridian_base::protocol::EMAIL_CHANNEL;
 use meridian_engine::context::NodeContext;
+use meridian_environment::env::MailServer;
+pub use meridian_rpc::protocol::EMAIL_CHANNEL;
 
 pub(crate) use self::brand::choose_words;
 pub(crate) use self::compose::Mailer;
 use self::sender::{EmailSender, announce_email_node};
 use self::service::EmailHandler;
 use self::smtp::SmtpRelay;
-use crate::attachments::AttachmentStore;
+use crate::attachment_store::AttachmentStore;
 use crate::outbox;
 
 /// Adds the services and routes of email to a node, and the leader's deliveries.

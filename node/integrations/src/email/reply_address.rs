@@ -8,12 +8,12 @@ use std::sync::Arc;
 
 use data_encoding::BASE32_NOPAD;
 use lettre::Address;
-use meridian_base::address::normalize_address;
-use meridian_base::credentials::tokens::{derive_secret, equals_secret};
 use meridian_core::ids::{ChatId, Millis};
 use meridian_core::model::conversation::VisitorProof;
 use meridian_core::state::{Chat, State};
 use meridian_engine::contacts::is_in_thread;
+use meridian_identity::address::normalize_address;
+use meridian_identity::credentials::tokens::{derive_secret, equals_secret};
 
 /// 80 bits, which nobody guesses by sending email.
 const SIGNATURE_BYTES: usize = 10;

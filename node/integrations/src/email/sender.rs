@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_base::address::normalize_mailbox;
-use meridian_base::delivery::DeliveryError;
-use meridian_base::env::MailServer;
-use meridian_base::metrics::{Operation, count_result};
-use meridian_base::rate_limit::RateLimiter;
 use meridian_core::command::Command;
 use meridian_core::ids::{ChatId, NodeId};
 use meridian_core::model::outbox::{Delivery, DeliveryId, DestinationKind, Email, EmailKind};
 use meridian_engine::driver::Driver;
+use meridian_environment::delivery::DeliveryError;
+use meridian_environment::env::MailServer;
+use meridian_identity::address::normalize_mailbox;
+use meridian_rpc::rate_limit::RateLimiter;
+use meridian_telemetry::metrics::{Operation, count_result};
 use tokio::time::sleep;
 
 use super::Mailer;

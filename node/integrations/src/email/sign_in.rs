@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use meridian_base::credentials::sign_in_links::format_link;
-use meridian_base::text::primary_language;
 use meridian_core::ids::{AgentId, Millis};
 use meridian_core::model::account::parse_delivery_owner;
 use meridian_core::model::outbox::{DeliveryId, Email};
 use meridian_core::state::State;
+use meridian_identity::credentials::sign_in_links::format_link;
+use meridian_rpc::text::primary_language;
 
 use super::brand::DEFAULT_COLOR;
 use super::letter::{Brand, Letter};

@@ -12,10 +12,10 @@ use lettre::transport::smtp::client::{AsyncSmtpConnection, Certificate, TlsParam
 use lettre::transport::smtp::commands::{Data, Mail, Rcpt};
 use lettre::transport::smtp::extension::{ClientId, Extension, MailBodyParameter, MailParameter};
 use lettre::{Address, Message};
-use meridian_base::delivery::DeliveryError;
-use meridian_base::env::{MailServer, Network};
-use meridian_base::secrets::{SMTP_PASSWORD_SECRET, SecretError, SecretStore};
-use meridian_base::settings::NodeSettings;
+use meridian_environment::delivery::DeliveryError;
+use meridian_environment::env::{MailServer, Network};
+use meridian_environment::secrets::{SMTP_PASSWORD_SECRET, SecretError, SecretStore};
+use meridian_environment::settings::NodeSettings;
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::codegen::http::Uri;
 

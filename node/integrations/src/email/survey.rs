@@ -3,12 +3,12 @@
 //! The page is a plain form. Mail scanners open links, so only its POST stores an answer.
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
-use meridian_base::credentials::visitor_tokens::{sign_visitor_value, verify_visitor_value};
-use meridian_base::protocol::SURVEY_PATH;
 use meridian_core::ids::{ChatId, Millis};
 use meridian_core::model::event::SurveyKind;
 use meridian_core::model::quality::SURVEY_OPEN_MS;
 use meridian_core::state::{Chat, State};
+use meridian_identity::credentials::visitor_tokens::{sign_visitor_value, verify_visitor_value};
+use meridian_rpc::protocol::SURVEY_PATH;
 
 use super::brand::{DEFAULT_COLOR, choose_words, find_brand};
 use super::letter::choose_label_color;

@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use meridian_base::text::primary_language;
 use meridian_core::ids::Millis;
+use meridian_rpc::text::primary_language;
 
 use crate::transcript::direction::{isolate_line, replace_controls};
 

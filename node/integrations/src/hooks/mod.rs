@@ -12,7 +12,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_admission::registry::Registry;
-use meridian_base::secrets::{SecretError, SecretStore};
 use meridian_connectors::http::{HttpClient, HttpError, HttpRequest, HttpResponse, limit_time};
 use meridian_connectors::signature::{self, SigningKey};
 use meridian_core::model::hooks::HOOK_POLICY;
@@ -20,6 +19,7 @@ use meridian_core::model::{CustomerLookup, Hook};
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
 use meridian_engine::history::HistoryError;
+use meridian_environment::secrets::{SecretError, SecretStore};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::hook_service_server::HookServiceServer;
 

@@ -9,8 +9,6 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use meridian_base::metrics::{Operation, count_result};
-use meridian_base::text::truncate_text;
 use meridian_core::command::Command;
 use meridian_core::ids::Millis;
 use meridian_core::model::Hook;
@@ -18,6 +16,8 @@ use meridian_core::model::hooks::*;
 use meridian_engine::driver::Driver;
 use meridian_engine::history::HistoryError;
 use meridian_proto::livechat::v1::Event;
+use meridian_rpc::text::truncate_text;
+use meridian_telemetry::metrics::{Operation, count_result};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 

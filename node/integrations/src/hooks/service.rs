@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use meridian_admission::access::chats::authorize_staff_read;
 use meridian_admission::request::{audit_actor, origin_of, principal_of, request_key};
-use meridian_base::status::{invalid, not_found};
 use meridian_core::command::Command;
 use meridian_core::model;
 use meridian_core::model::hooks::HookCursor;
 use meridian_proto::livechat::v1::hook_service_server::HookService;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::{to_duration, to_timestamp};
+use meridian_rpc::status::{invalid, not_found};
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 

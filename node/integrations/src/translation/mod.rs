@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use meridian_admission::registry::Registry;
-use meridian_base::secrets::{SecretError, SecretStore};
 use meridian_connectors::http::{HttpClient, HttpError};
 use meridian_connectors::translator::{
     GOOGLE_URL, TranslationRequest, TranslatorEndpoint, TranslatorError, TranslatorProtocol,
@@ -20,6 +19,7 @@ use meridian_core::model::translation::{LanguagePair, TRANSLATION_BYTES_MAX, Tra
 use meridian_core::model::{TranslationProvider, Translator};
 use meridian_core::state::Chat;
 use meridian_engine::context::NodeContext;
+use meridian_environment::secrets::{SecretError, SecretStore};
 use meridian_runtime::log_throttle::LogThrottle;
 use tokio::time::timeout;
 

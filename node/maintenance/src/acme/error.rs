@@ -4,7 +4,7 @@ use std::error::Error;
 use std::iter::successors;
 use std::path::PathBuf;
 
-use meridian_base::tls::challenges::ChallengeError;
+use meridian_environment::tls::challenges::ChallengeError;
 use meridian_tls::TlsError;
 
 /// The prefix of ACME's problem types (RFC 8555, section 6.7).

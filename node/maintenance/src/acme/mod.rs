@@ -14,11 +14,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use meridian_base::settings::NodeSettings;
-use meridian_base::settings::acme::{AcmeSettings, certifiable_host};
-use meridian_base::tls::Tls;
-use meridian_base::tls::acme_status::{AcmeFailure, AcmeStatus};
 use meridian_engine::driver::Driver;
+use meridian_environment::settings::NodeSettings;
+use meridian_environment::settings::acme::{AcmeSettings, certifiable_host};
+use meridian_environment::tls::Tls;
+use meridian_environment::tls::acme_status::{AcmeFailure, AcmeStatus};
 use meridian_runtime::blocking::block_in_place;
 use tokio::time::sleep;
 

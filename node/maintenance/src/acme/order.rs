@@ -6,9 +6,9 @@ use instant_acme::{
     Account, AuthorizationStatus, ChallengeType, Identifier, NewAccount, NewOrder, Order,
     OrderStatus, RetryPolicy,
 };
-use meridian_base::settings::acme::AcmeSettings;
-use meridian_base::tls::challenges::{ChallengeError, RESERVATION_TIMEOUT};
 use meridian_engine::driver::Driver;
+use meridian_environment::settings::acme::AcmeSettings;
+use meridian_environment::tls::challenges::{ChallengeError, RESERVATION_TIMEOUT};
 use meridian_runtime::blocking::block_in_place;
 use meridian_tls::challenge::ChallengeDigest;
 use sha2::{Digest as _, Sha256};

@@ -8,12 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use meridian_base::settings::NodeSettings;
 use meridian_blob_store::{
     BackupId, BackupJob, BackupKind, BackupStore, BackupStoreError, stream_file,
 };
 use meridian_core::ids::Millis;
 use meridian_core::model::retention::{BACKUP_DAYS, days_to_ms};
+use meridian_environment::settings::NodeSettings;
 use meridian_time::Backoff;
 use parking_lot::Mutex;
 use tokio::fs::File;

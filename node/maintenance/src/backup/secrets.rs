@@ -6,12 +6,12 @@
 //! | request ids of unproven visitors, whose retry opens the chat | nothing |
 //! | digests of API keys and join tokens, public keys of widgets | the same; they open nothing |
 
-use meridian_base::credentials::visitor_tokens::derive_public_key;
-use meridian_base::identity::UNPROVEN_VISITOR_ACTOR;
 use meridian_core::model::access::Secret;
 use meridian_core::state::{Entity, EntityKey};
 use meridian_engine::convert::entity;
 use meridian_engine::replica::fingerprint;
+use meridian_identity::contact_id::UNPROVEN_VISITOR_ACTOR;
+use meridian_identity::credentials::visitor_tokens::derive_public_key;
 use meridian_raft::backup::{StateFilter, StateRecord};
 
 /// Tells the operator of a restore which credentials still work.

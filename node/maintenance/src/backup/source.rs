@@ -12,7 +12,7 @@ use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
 use meridian_engine::history::HistoryError;
 use meridian_engine::replay::ReplayPoint;
-use meridian_integrations::attachments::{AttachmentStore, list_sent_ids};
+use meridian_integrations::attachment_store::{AttachmentStore, list_sent_ids};
 use meridian_raft::ReplayError;
 use meridian_runtime::blocking::spawn_blocking;
 use meridian_storage::snapshot::SnapshotFile;

@@ -14,15 +14,14 @@ use meridian_admission::ingress::PerAddressLimit;
 use meridian_admission::ingress::connection_limiter::accept_clients;
 use meridian_admission::ingress::proxies::TrustedProxies;
 use meridian_admission::ingress::serve::serve_http;
-use meridian_base::env::Connections;
-use meridian_base::metrics;
-use meridian_base::telemetry::{self, Telemetry};
-use meridian_base::tls::{ListenerKind, Tls};
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
 use meridian_engine::gauges::register_gauge;
-use meridian_integrations::Features;
-use meridian_integrations::reporting::Reporting;
+use meridian_environment::env::Connections;
+use meridian_environment::tls::{ListenerKind, Tls};
+use meridian_reports::Reporting;
+use meridian_telemetry::metrics;
+use meridian_telemetry::traces::{self, Telemetry};
 use opentelemetry::metrics::{Meter, MeterProvider as _};
 use opentelemetry::{Key, KeyValue};
 use opentelemetry_otlp::WithTonicConfig as _;
@@ -42,7 +41,7 @@ mod system;
 /// An exporter cannot be built.
 pub fn start_exporters(
     context: &NodeContext,
-    features: &Features,
+    reporting: Arc<Reporting>,
     backups: Option<Arc<BackupSchedule>>,
     listener: Option<Connections>,
     collector: Option<Channel>,
@@ -65,7 +64,7 @@ pub fn start_exporters(
             .scope_info_enabled(false)
             // Label every series with its node and region, so that alerts need no join.
             .with_resource_selector(
-                telemetry::NODE_LABELS
+                traces::NODE_LABELS
                     .map(Key::from_static_str)
                     .into_iter()
                     .collect::<HashSet<_>>(),
@@ -91,7 +90,7 @@ pub fn start_exporters(
         raft::register_metrics(&meter, driver);
         system::register_metrics(&meter, driver);
         routing::register_metrics(&meter, driver);
-        register_store_lag(&meter, driver, features.reporting.clone());
+        register_store_lag(&meter, driver, reporting);
         meridian_integrations::hooks::register_hook_gauges(&meter, driver);
         meridian_integrations::secrets::register_secret_gauge(&meter, context);
         if let Some(tls) = context.tls.clone() {

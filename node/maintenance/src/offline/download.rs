@@ -7,7 +7,7 @@ use crate::backup::{RestoredKeys, SentFile, VerifiedBackup};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use meridian_blob_store::{BackupIdentity, BackupPart, BackupReader, BackupStoreError, BlobStore};
 use meridian_core::ids::ChatId;
-use meridian_integrations::attachments::file_key;
+use meridian_integrations::attachment_store::file_key;
 use meridian_raft::backup::RestoreError;
 use meridian_storage::archive;
 use sha2::{Digest as _, Sha256};

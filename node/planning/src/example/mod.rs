@@ -13,13 +13,13 @@ mod week;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use meridian_base::env::Environment;
-use meridian_base::settings::NodeSettings;
 use meridian_core::command::Command;
 use meridian_core::ids::Millis;
 use meridian_core::limits::DAY_MS;
 use meridian_engine::convert::command::{self, RequestKey};
 use meridian_engine::driver::{Driver, WriteError};
+use meridian_environment::env::Environment;
+use meridian_environment::settings::NodeSettings;
 use meridian_raft::ProposeError;
 use meridian_runtime::clock::Clock;
 

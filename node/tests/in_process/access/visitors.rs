@@ -1,6 +1,6 @@
 //! Tests the permissions of anonymous visitors, and the data that visitors and agents receive.
 
-use meridian_base::credentials::tokens;
+use meridian_identity::credentials::tokens;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use tonic::Streaming;

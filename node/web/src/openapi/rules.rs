@@ -2,8 +2,8 @@
 //!
 //! The handlers enforce them. `make test-openapi` finds those that are missing here.
 
-use meridian_base::credentials::AccessRole;
 use meridian_core::model::bot::{CHOICE_PERSON, CHOICE_SOLVED};
+use meridian_identity::credentials::AccessRole;
 use meridian_schema::{ValueFormat, list_settings};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor, OneofDescriptor};
 use serde_json::{Map, Value, json};

@@ -14,15 +14,15 @@ use cookie::SameSite;
 use meridian_admission::access::oidc::OidcError;
 use meridian_admission::access::oidc::code_flow::{CodeFlow, SignInAttempt, SignInError};
 use meridian_admission::access::{AccessControl, Principal, Scope, parse_bearer};
-use meridian_base::credentials::AccessRole;
-use meridian_base::credentials::sessions::{
-    SESSION_MS, SESSION_PREFIX, SESSION_ROLE_MAX, StaffSession,
-};
-use meridian_base::credentials::tokens::{self, API_KEY_PREFIX};
-use meridian_base::status::{permission_denied, unauthenticated};
 use meridian_core::command::Command;
 use meridian_core::ids::Millis;
 use meridian_engine::driver::{Driver, WriteError};
+use meridian_identity::credentials::AccessRole;
+use meridian_identity::credentials::sessions::{
+    SESSION_MS, SESSION_PREFIX, SESSION_ROLE_MAX, StaffSession,
+};
+use meridian_identity::credentials::tokens::{self, API_KEY_PREFIX};
+use meridian_rpc::status::{permission_denied, unauthenticated};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tonic::{Code, Status};

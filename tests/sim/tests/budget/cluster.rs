@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use clap::Parser as _;
-use meridian_base::env::{Environment, Network as _, SeededRandom};
-use meridian_base::settings::NodeSettings;
 use meridian_core::command::Command;
 use meridian_core::limits::{CLOSED_KEPT_MS, TIME_MAX};
 use meridian_core::model::access::ApiKey;
 use meridian_engine::driver::{Driver, WriteOrigin};
+use meridian_environment::env::{Environment, Network as _, SeededRandom};
+use meridian_environment::settings::NodeSettings;
 use meridian_node::Node;
 use meridian_raft::RaftNode;
 use meridian_runtime::clock::Clock;

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use meridian_base::secrets::{OIDC_CLIENT_SECRET, SecretStore};
-use meridian_base::settings::web::WebSettings;
 use meridian_core::ids::Millis;
+use meridian_environment::secrets::{OIDC_CLIENT_SECRET, SecretStore};
+use meridian_environment::settings::web::WebSettings;
 use reqwest::{Client, Url, header};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};

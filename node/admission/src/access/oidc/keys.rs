@@ -11,7 +11,7 @@ use jsonwebtoken::dangerous::insecure_decode_claims;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::jwk::{Jwk, JwkSet, KeyAlgorithm, PublicKeyUse};
 use jsonwebtoken::{AlgorithmFamily, DecodingKey, Validation, decode, decode_header};
-use meridian_base::env::Network;
+use meridian_environment::env::Network;
 use meridian_runtime::blocking::block_in_place;
 use parking_lot::RwLock;
 use reqwest::redirect::Policy;

@@ -7,10 +7,10 @@ mod tests;
 
 use std::sync::Arc;
 
-use meridian_base::credentials::AccessRole;
-use meridian_base::env::Network;
-use meridian_base::settings::access::OidcSettings;
 use meridian_core::ids::Millis;
+use meridian_environment::env::Network;
+use meridian_environment::settings::access::OidcSettings;
+use meridian_identity::credentials::AccessRole;
 use serde_json::{Map, Value};
 
 use self::keys::JwksCache;

@@ -7,8 +7,8 @@ use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, Ed2551
 use clap::Parser as _;
 use jsonwebtoken::jwk::{Jwk, JwkSet, PublicKeyUse};
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
-use meridian_base::env::Environment;
-use meridian_base::settings::NodeSettings;
+use meridian_environment::env::Environment;
+use meridian_environment::settings::NodeSettings;
 use serde_json::json;
 use tempfile::NamedTempFile;
 use tokio::time::sleep;

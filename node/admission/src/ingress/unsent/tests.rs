@@ -4,8 +4,8 @@ use std::convert::Infallible;
 
 use h2::RecvStream;
 use h2::client::SendRequest;
-use meridian_base::env::IncomingConnection;
-use meridian_base::tls::ListenerKind;
+use meridian_environment::env::IncomingConnection;
+use meridian_environment::tls::ListenerKind;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::UnboundedReceiverStream;

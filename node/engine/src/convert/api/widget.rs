@@ -1,9 +1,9 @@
 //! Checks and normalizes the settings of widgets that the routing core does not interpret.
 
-use meridian_base::credentials::visitor_jwt::parse_public_key;
-use meridian_base::origins::normalize_website;
 use meridian_core::model::Widget;
 use meridian_core::model::effect::Reject;
+use meridian_identity::credentials::visitor_jwt::parse_public_key;
+use meridian_rpc::origins::normalize_website;
 
 use super::{invalid, parse_tag};
 use crate::images::check_image;

@@ -5,9 +5,9 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use meridian_base::text::primary_language;
 use meridian_core::model::bot::{AfterTurn, CHOICE_PERSON, CHOICE_SOLVED, Choice, TurnAnswer};
 use meridian_core::model::conversation::{ConversationEntry, MessageContent, Person};
+use meridian_rpc::text::primary_language;
 use serde::Deserialize;
 
 use super::library::{FilledReply, ReplyContext, ReplyLibrary, list_versions};

@@ -1,10 +1,10 @@
 //! Indexes saved replies, chooses their language and fills in their variables.
 
-use meridian_base::text::primary_language;
 use meridian_core::ids::Language;
 use meridian_core::model::SavedReply;
 use meridian_core::model::reply_variable::{ReplyVariable, fill_variables};
 use meridian_core::state::{Chat, State};
+use meridian_rpc::text::primary_language;
 
 use super::matcher::AnswerMatcher;
 

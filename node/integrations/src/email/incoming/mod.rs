@@ -11,10 +11,10 @@ mod tests;
 
 use data_encoding::HEXLOWER;
 use mail_parser::Message;
-use meridian_base::address::parse_recipient;
-use meridian_base::credentials::widget_tokens::LINK_TOKEN_PREFIX;
 use meridian_core::limits::{EMAIL_HEADER_BYTES_MAX, FILE_NAME_BYTES_MAX, MESSAGE_BYTES_MAX};
 use meridian_core::model::conversation::MessageContent;
+use meridian_identity::address::parse_recipient;
+use meridian_identity::credentials::widget_tokens::LINK_TOKEN_PREFIX;
 use sha2::{Digest as _, Sha256};
 
 use self::mime::{MimePart, MimeReader};

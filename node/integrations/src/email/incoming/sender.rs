@@ -4,10 +4,10 @@
 //! Bots never answer it, so no loop forms.
 
 use mail_parser::Message;
-use meridian_base::address::parse_recipient;
-use meridian_base::text::truncate_text;
 use meridian_core::limits::{EMAIL_HEADER_BYTES_MAX, NAME_BYTES_MAX};
 use meridian_core::model::email::{Envelope, RECIPIENTS_SHOWN_MAX};
+use meridian_identity::address::parse_recipient;
+use meridian_rpc::text::truncate_text;
 
 use super::{IncomingEmail, join_words, split_addresses};
 use crate::email::excerpt::mask_excerpt;

@@ -1,17 +1,17 @@
 //! Stores the files of a received email.
 
-use meridian_base::text::truncate_text;
 use meridian_core::ids::ChatId;
 use meridian_core::limits::{BATCH_MESSAGES_MAX, MESSAGE_BYTES_MAX};
 use meridian_core::model::access::Digest;
 use meridian_core::model::conversation::{EntryList, MessageContent};
 use meridian_core::state::Chat;
+use meridian_rpc::text::truncate_text;
 use meridian_runtime::blocking::block_in_place;
 use sha2::{Digest as _, Sha256};
 use tonic::Status;
 
 use super::{EmailCaller, EmailHandler};
-use crate::attachments::FileRefusal;
+use crate::attachment_store::FileRefusal;
 use crate::email::choose_words;
 use crate::email::incoming::IncomingFile;
 

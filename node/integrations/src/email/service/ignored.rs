@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 
 use meridian_admission::access::Principal;
-use meridian_base::text::truncate_text;
 use meridian_core::command::Command;
 use meridian_core::ids::Millis;
 use meridian_core::limits::EMAIL_HEADER_BYTES_MAX;
@@ -11,6 +10,7 @@ use meridian_core::model::email::IgnoredEmail;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::convert::email::ignored_email_to_api;
 use meridian_proto::livechat::v1::ListIgnoredEmailsResponse;
+use meridian_rpc::text::truncate_text;
 use tonic::Status;
 
 use super::support::Entrance;

@@ -3,11 +3,11 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use meridian_base::address::normalize_mailbox;
-use meridian_base::metrics;
-use meridian_base::rate_limit::RateLimiter;
-use meridian_base::status::{StatusReason, rate_limited, status_with_reason};
 use meridian_core::model::email::Envelope;
+use meridian_identity::address::normalize_mailbox;
+use meridian_rpc::rate_limit::RateLimiter;
+use meridian_rpc::status::{StatusReason, rate_limited, status_with_reason};
+use meridian_telemetry::metrics;
 use tonic::Status;
 
 /// A token bucket per source.

@@ -19,8 +19,6 @@ use meridian_admission::access::widget::WidgetVisit;
 use meridian_admission::access::{Principal, Scope};
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{principal_of, visitor_origin};
-use meridian_base::protocol::{EMAIL_BYTES_MAX, EMAIL_PATH};
-use meridian_base::status::{invalid, overloaded, permission_denied, reject_status};
 use meridian_core::ids::ChatId;
 use meridian_core::state::Chat;
 use meridian_engine::context::NodeContext;
@@ -30,12 +28,14 @@ use meridian_proto::livechat::v1::email_service_server::{EmailService, EmailServ
 use meridian_proto::livechat::v1::{
     ListIgnoredEmailsRequest, ListIgnoredEmailsResponse, ReceiveEmailRequest, ReceiveEmailResponse,
 };
+use meridian_rpc::protocol::{EMAIL_BYTES_MAX, EMAIL_PATH};
+use meridian_rpc::status::{invalid, overloaded, permission_denied, reject_status};
 use tokio::sync::Semaphore;
 use tonic::codegen::http::header;
 use tonic::{Request, Response, Status};
 
 use self::limits::{EmailLimits, EmailSource};
-use crate::attachments::AttachmentStore;
+use crate::attachment_store::AttachmentStore;
 
 /// Number of received emails that are parsed and stored at once.
 const RECEIVING_MAX: usize = 4;

@@ -2,10 +2,6 @@
 
 use std::sync::Arc;
 
-use meridian_base::address::{normalize_address, remove_tag};
-use meridian_base::identity::format_actor;
-use meridian_base::metrics::{Operation, count_result};
-use meridian_base::status::{StatusReason, conflict, invalid, overloaded, status_with_reason};
 use meridian_core::command::{Command, NewChat};
 use meridian_core::ids::ChatId;
 use meridian_core::limits::BATCH_MESSAGES_MAX;
@@ -14,8 +10,12 @@ use meridian_core::model::effect::{Answer, Reject};
 use meridian_core::state::{Chat, State};
 use meridian_engine::contacts::{continue_chat, continue_contact, list_chats};
 use meridian_engine::convert::command::RequestKey;
+use meridian_identity::address::{normalize_address, remove_tag};
+use meridian_identity::contact_id::format_actor;
 use meridian_proto::livechat::v1::{EmailResult, ReceiveEmailResponse};
+use meridian_rpc::status::{StatusReason, conflict, invalid, overloaded, status_with_reason};
 use meridian_runtime::blocking::block_in_place;
+use meridian_telemetry::metrics::{Operation, count_result};
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
@@ -350,11 +350,11 @@ fn unknown_address() -> Status {
 
 #[cfg(test)]
 mod tests {
-    use meridian_base::identity::join_contact_id;
     use meridian_core::command::StampedCommand;
     use meridian_core::limits::DAY_MS;
     use meridian_core::model::block::{BlockTarget, NewBlock};
     use meridian_core::model::contact::REPLY_NAMESPACE;
+    use meridian_identity::contact_id::join_contact_id;
 
     use super::*;
 

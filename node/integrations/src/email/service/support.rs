@@ -6,9 +6,6 @@
 use std::sync::Arc;
 
 use meridian_admission::access::Principal;
-use meridian_base::address::remove_tag;
-use meridian_base::identity::join_contact_id;
-use meridian_base::status::reject_status;
 use meridian_core::command::NewChat;
 use meridian_core::ids::{ChatId, Language, QueueId};
 use meridian_core::limits::EMAIL_HEADER_BYTES_MAX;
@@ -18,7 +15,10 @@ use meridian_core::state::{Chat, State};
 use meridian_engine::contacts::list_chats;
 use meridian_engine::convert::api::parse_visitor_languages;
 use meridian_engine::convert::command::RequestKey;
+use meridian_identity::address::remove_tag;
+use meridian_identity::contact_id::join_contact_id;
 use meridian_proto::livechat::v1::{EmailResult, ReceiveEmailResponse};
+use meridian_rpc::status::reject_status;
 use tonic::Status;
 
 use super::receive::{divide_text, respond};

@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use data_encoding::HEXLOWER;
 use meridian_admission::request::request_key;
-use meridian_base::credentials::tokens::{derive_secret, equals_secret};
-use meridian_base::identity::format_actor;
-use meridian_base::status::{conflict, invalid};
 use meridian_core::command::Command;
 use meridian_core::ids::ChatId;
 use meridian_core::state::{Chat, State};
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::{WriteError, WriteOrigin};
+use meridian_identity::contact_id::format_actor;
+use meridian_identity::credentials::tokens::{derive_secret, equals_secret};
 use meridian_proto::livechat::v1::{SendVerificationCodeRequest, VerifyEmailRequest};
+use meridian_rpc::status::{conflict, invalid};
 use tonic::Status;
 
 use super::{EmailCaller, EmailHandler};

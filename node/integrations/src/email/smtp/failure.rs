@@ -6,7 +6,7 @@ use std::fmt;
 use lettre::transport::smtp::Error;
 use lettre::transport::smtp::authentication::Mechanism;
 use lettre::transport::smtp::extension::ServerInfo;
-use meridian_base::delivery::DeliveryError;
+use meridian_environment::delivery::DeliveryError;
 
 /// Maximum length of a server's reply in a report, in characters.
 const REPLY_CHARS_MAX: usize = 300;

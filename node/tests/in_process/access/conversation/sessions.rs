@@ -1,7 +1,7 @@
 //! Tests the end of the sessions that begin with a key.
 
-use meridian_base::credentials::sessions::{SESSION_MS, SESSION_PREFIX, StaffSession};
-use meridian_base::credentials::tokens::sign_value;
+use meridian_identity::credentials::sessions::{SESSION_MS, SESSION_PREFIX, StaffSession};
+use meridian_identity::credentials::tokens::sign_value;
 use meridian_proto::livechat::v1::page_service_client::PageServiceClient;
 
 use super::*;

@@ -1,9 +1,9 @@
 //! Tests positions, sizes, leases and the end of streams.
 
-use meridian_base::credentials::sessions::StaffSession;
 use meridian_core::ids::AgentId;
 use meridian_core::limits::MESSAGE_BYTES_MAX;
 use meridian_core::model::{PageState, Presence};
+use meridian_identity::credentials::sessions::StaffSession;
 
 use super::*;
 use crate::support::wait_until;

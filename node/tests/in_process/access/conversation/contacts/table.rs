@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use meridian_base::protocol::ATTACHMENTS_PATH;
+use meridian_rpc::protocol::ATTACHMENTS_PATH;
 
 use super::*;
 

@@ -1,0 +1,113 @@
+//! The tokens of a widget's visitors: a browser's identity, and a mail's link.
+//!
+//! They are signed, not stored. The chats that they name record their revocation.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use meridian_core::ids::Millis;
+use meridian_core::state::{Chat, State};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+use super::visitor_tokens::{VISITOR_TOKEN_MS_MAX, sign_visitor_value, verify_visitor_value};
+use crate::address::normalize_address;
+use crate::contact_id::{browser_namespace, split_contact_id};
+
+/// Prefix of browser tokens.
+pub const BROWSER_TOKEN_PREFIX: &str = "mbrowser.";
+/// Prefix of the tokens in links.
+pub const LINK_TOKEN_PREFIX: &str = "mopen.";
+/// The widget that opens the links of chats without one. No configured id starts like this.
+pub const LINK_WIDGET: &str = "_link";
+/// Bytes of a digest that a token keeps.
+const DIGEST_BYTES: usize = 12;
+
+/// The identity of a browser.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BrowserToken {
+    /// The browser's contact id.
+    pub browser: String,
+    /// The only chat that the token opens. Set unless it stays in a cookie, hidden from scripts.
+    pub chat: Option<String>,
+    /// A digest of the contact who has signed in with this browser.
+    pub signed_in: Option<String>,
+}
+
+impl BrowserToken {
+    /// Signs the token. Returns `None` until the cluster has its secret.
+    pub fn sign(&self, state: &State, until: Millis) -> Option<String> {
+        sign_visitor_value(BROWSER_TOKEN_PREFIX, self, state, until)
+    }
+
+    /// Returns `None` if a token is forged, expired or of another widget.
+    pub fn verify(token: &str, widget: &str, state: &State, now: Millis) -> Option<Self> {
+        let token: Self = verify_visitor_value(
+            BROWSER_TOKEN_PREFIX,
+            token,
+            state,
+            now,
+            VISITOR_TOKEN_MS_MAX,
+        )?;
+        (split_contact_id(&token.browser).0 == browser_namespace(widget)).then_some(token)
+    }
+
+    /// Returns the value of `signed_in` for a contact.
+    pub fn digest_contact(&self, contact: &str) -> String {
+        digest_pair(&self.browser, contact)
+    }
+}
+
+/// The permission to open one chat, while that chat keeps its email address.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LinkToken {
+    /// The widget that opens the link.
+    #[serde(rename = "w")]
+    pub widget: String,
+    /// The queue in which the chat may be continued.
+    #[serde(rename = "q")]
+    pub queue: String,
+    /// The chat.
+    #[serde(rename = "c")]
+    pub chat: String,
+    /// Expiry time.
+    #[serde(rename = "u")]
+    pub until: Millis,
+    /// A digest of the address.
+    #[serde(rename = "a")]
+    address: String,
+}
+
+impl LinkToken {
+    /// Creates the token of a chat. It names the chat's widget, if that still exists.
+    pub fn new(chat: &Chat, state: &State, until: Millis) -> Self {
+        let mut widgets = state.workspace().widgets.iter();
+        let widget = widgets.find(|widget| widget.id == chat.visit.widget);
+        Self {
+            widget: widget.map_or(LINK_WIDGET, |widget| &widget.id).to_owned(),
+            queue: chat.queue.to_string(),
+            chat: chat.id.to_string(),
+            until,
+            address: digest_pair(chat.id.as_str(), &normalize_address(&chat.details.email)),
+        }
+    }
+
+    /// Signs the token. Returns `None` until the cluster has its secret.
+    pub fn sign(&self, state: &State) -> Option<String> {
+        sign_visitor_value(LINK_TOKEN_PREFIX, self, state, self.until)
+    }
+
+    /// Returns `None` if a token is forged, expired or of another widget.
+    pub fn verify(token: &str, widget: &str, state: &State, now: Millis) -> Option<Self> {
+        verify_visitor_value(LINK_TOKEN_PREFIX, token, state, now, VISITOR_TOKEN_MS_MAX)
+            .filter(|t: &Self| t.widget == widget)
+    }
+
+    /// Returns true if the link was sent to this address.
+    pub fn was_sent_to(&self, address: &str) -> bool {
+        self.address == digest_pair(&self.chat, &normalize_address(address))
+    }
+}
+
+fn digest_pair(salt: &str, value: &str) -> String {
+    URL_SAFE_NO_PAD.encode(&Sha256::digest(format!("{salt}\0{value}"))[..DIGEST_BYTES])
+}

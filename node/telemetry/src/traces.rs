@@ -1,0 +1,256 @@
+//! Logs, traces and their context across nodes.
+
+use std::collections::{BTreeMap, HashMap};
+use std::io::IsTerminal as _;
+
+use meridian_core::ids::ChatId;
+use opentelemetry::KeyValue;
+use opentelemetry::propagation::TextMapPropagator as _;
+use opentelemetry::trace::TracerProvider as _;
+use opentelemetry_otlp::WithTonicConfig as _;
+use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::propagation::TraceContextPropagator;
+use opentelemetry_sdk::trace::SdkTracerProvider;
+use parking_lot::Mutex;
+use tonic::transport::Channel;
+use tracing::Span;
+use tracing_opentelemetry::OpenTelemetrySpanExt as _;
+use tracing_subscriber::EnvFilter;
+use tracing_subscriber::prelude::*;
+
+use crate::logging;
+
+/// Resource attributes that identify a node. Every metric has them as labels.
+pub const NODE_LABELS: [&str; 3] = ["meridian.cluster", "meridian.node", "meridian.region"];
+
+const TRACEPARENT: &str = "traceparent";
+const TRACESTATE: &str = "tracestate";
+const TRACEPARENT_MAX: usize = 128;
+const TRACESTATE_MAX: usize = 512;
+/// Maximum number of chats with a stored trace context (about 2 MB).
+const CHATS_MAX: usize = 10_000;
+
+/// Configuration of logs and traces.
+#[derive(Clone, Debug, Default)]
+pub struct Telemetry {
+    /// True to log JSON lines instead of text.
+    pub json: bool,
+    /// Channel to the trace collector, if any. See [`meridian_environment::otlp`].
+    pub collector: Option<Channel>,
+    /// Name of the cluster, in every trace and metric.
+    pub cluster: String,
+    /// Id of the node, in every trace and metric.
+    pub node_id: u64,
+    /// Region of the node, in every trace and metric.
+    pub region: String,
+}
+
+impl Telemetry {
+    /// Returns the OpenTelemetry resource that identifies this node.
+    pub fn resource(&self) -> Resource {
+        Resource::builder()
+            .with_service_name("meridian-node")
+            .with_attributes([
+                KeyValue::new("service.instance.id", self.node_id.to_string()),
+                KeyValue::new("service.version", env!("CARGO_PKG_VERSION")),
+                KeyValue::new(NODE_LABELS[0], self.cluster.clone()),
+                KeyValue::new(NODE_LABELS[1], self.node_id as i64),
+                KeyValue::new(NODE_LABELS[2], self.region.clone()),
+            ])
+            .build()
+    }
+
+    /// Starts logging, and tracing if there is a collector. Call [`TelemetryGuard::stop`] before
+    /// exiting, or the last spans are lost.
+    ///
+    /// # Errors
+    /// The OpenTelemetry environment variables are invalid, or logging has already started.
+    pub fn start(&self) -> Result<TelemetryGuard, Box<dyn std::error::Error + Send + Sync>> {
+        let mut lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
+        if !std::io::stderr().is_terminal() {
+            // Colour codes break searching in files and journals.
+            lines.set_ansi(false);
+        }
+        let lines = match self.json {
+            true => lines.json().boxed(),
+            false => lines.boxed(),
+        };
+        let traces = match &self.collector {
+            None => None,
+            Some(collector) => {
+                let exporter = opentelemetry_otlp::SpanExporter::builder()
+                    .with_tonic()
+                    .with_channel(collector.clone())
+                    .build()?;
+                Some(
+                    SdkTracerProvider::builder()
+                        .with_batch_exporter(exporter)
+                        .with_resource(self.resource())
+                        .build(),
+                )
+            }
+        };
+        let spans = traces
+            .as_ref()
+            // Trace the node's crates regardless of the log filter, and never the exporter.
+            .map(|t| {
+                tracing_opentelemetry::layer()
+                    .with_tracer(t.tracer("meridian"))
+                    .with_filter(EnvFilter::new("off,meridian_=info"))
+            });
+        let logs = tracing_subscriber::registry().with(lines.with_filter(logging::init_filter()));
+        // An empty optional layer would accept every span, which the registry then has to store.
+        match spans {
+            Some(spans) => logs.with(spans).try_init()?,
+            None => logs.try_init()?,
+        }
+        Ok(TelemetryGuard { traces })
+    }
+}
+
+/// A handle for flushing telemetry at exit.
+pub struct TelemetryGuard {
+    traces: Option<SdkTracerProvider>,
+}
+
+impl TelemetryGuard {
+    /// Flushes the remaining spans.
+    pub fn stop(self) {
+        if let Some(traces) = self.traces
+            && let Err(e) = traces.shutdown()
+        {
+            tracing::warn!(error = %e, "the last spans were not sent");
+        }
+    }
+}
+
+/// Extracts the W3C trace context from headers, or returns an empty string.
+///
+/// The result is the traceparent, optionally followed by a line feed and the tracestate. It is
+/// stored in the log, so values longer than the standard requires are dropped.
+pub fn extract_context<'a>(header: impl Fn(&'static str) -> Option<&'a str>) -> String {
+    let short = |name, max| header(name).filter(|v| (1..=max).contains(&v.len()));
+    let Some(parent) = short(TRACEPARENT, TRACEPARENT_MAX) else {
+        return String::new();
+    };
+    match short(TRACESTATE, TRACESTATE_MAX) {
+        Some(state) => format!("{parent}\n{state}"),
+        None => parent.to_owned(),
+    }
+}
+
+/// Makes `span` a child of a context from [`extract_context`]. Ignores an empty or malformed
+/// context.
+pub fn set_parent(span: &Span, context: &str) {
+    if context.is_empty() || span.is_disabled() {
+        return;
+    }
+    let (parent, state) = context.split_once('\n').unwrap_or((context, ""));
+    let carrier = HashMap::from([
+        (TRACEPARENT.to_owned(), parent.to_owned()),
+        (TRACESTATE.to_owned(), state.to_owned()),
+    ]);
+    // Fails only for a span that is not recorded and needs no parent.
+    let _ = span.set_parent(TraceContextPropagator::new().extract(&carrier));
+}
+
+/// Makes `span` a child of `given`. Returns the context to propagate: the span's if it is traced,
+/// otherwise `given`.
+pub fn propagate_context(span: &Span, given: String) -> String {
+    set_parent(span, &given);
+    let own = traceparent(span);
+    if own.is_empty() { given } else { own }
+}
+
+/// Returns a span's context in the format of [`extract_context`]. Empty if the span is not traced.
+pub fn traceparent(span: &Span) -> String {
+    if span.is_disabled() {
+        return String::new();
+    }
+    let mut carrier = HashMap::new();
+    TraceContextPropagator::new().inject_context(&span.context(), &mut carrier);
+    extract_context(|name| carrier.get(name).map(String::as_str))
+}
+
+/// The latest trace context of each traced chat on this node. Kept in memory only: without an
+/// entry, a new trace starts.
+#[derive(Default)]
+pub struct ChatTraces(Mutex<BTreeMap<ChatId, String>>);
+
+impl ChatTraces {
+    /// Returns the chat's trace context, or an empty string.
+    pub fn get(&self, chat: &ChatId) -> String {
+        self.0.lock().get(chat).cloned().unwrap_or_default()
+    }
+
+    /// Makes `span` the parent of the chat's later spans, if it is traced.
+    pub fn record_span(&self, chat: &ChatId, span: &Span) {
+        let context = traceparent(span);
+        if context.is_empty() {
+            return;
+        }
+        let mut contexts = self.0.lock();
+        contexts.insert(chat.clone(), context);
+        // Ids sort by time, so the first is the oldest chat.
+        if contexts.len() > CHATS_MAX {
+            contexts.pop_first();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PARENT: &str = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
+
+    #[test]
+    fn a_context_is_carried_through_a_span_with_its_state() {
+        let tracer = SdkTracerProvider::builder().build();
+        let spans = tracing_opentelemetry::layer().with_tracer(tracer.tracer("test"));
+        tracing::subscriber::with_default(tracing_subscriber::registry().with(spans), || {
+            let given = extract_context(|name| {
+                Some(match name {
+                    TRACEPARENT => PARENT,
+                    _ => "vendor=1",
+                })
+            });
+            let span = tracing::info_span!("work");
+            set_parent(&span, &given);
+            let propagated = traceparent(&span);
+            let (parent, state) = propagated.split_once('\n').expect("a state");
+            assert_eq!((&parent[..36], state), (&PARENT[..36], "vendor=1"));
+            assert_ne!(parent, PARENT, "the span itself is the parent");
+        });
+    }
+
+    #[test]
+    fn the_traces_of_the_newest_chats_are_known() {
+        let tracer = SdkTracerProvider::builder().build();
+        let spans = tracing_opentelemetry::layer().with_tracer(tracer.tracer("test"));
+        tracing::subscriber::with_default(tracing_subscriber::registry().with(spans), || {
+            let (traces, span) = (ChatTraces::default(), tracing::info_span!("work"));
+            let chat = |n: usize| ChatId::from(format!("{n:05}"));
+            for n in 0..=CHATS_MAX {
+                traces.record_span(&chat(n), &span);
+            }
+            assert_eq!(traces.get(&chat(0)), "");
+            assert_eq!(traces.get(&chat(1)), traceparent(&span));
+            assert_eq!(traces.get(&chat(CHATS_MAX)), traceparent(&span));
+        });
+    }
+
+    #[test]
+    fn drops_oversized_and_empty_contexts() {
+        let long = "x".repeat(513);
+        let header = |parent: &'static str| {
+            let long = long.as_str();
+            extract_context(move |name| Some(if name == TRACEPARENT { parent } else { long }))
+        };
+        assert_eq!(header(PARENT), PARENT);
+        assert_eq!(header(""), "");
+        assert_eq!(extract_context(|_| None), "");
+        // Without a subscriber no span is recorded.
+        assert_eq!(traceparent(&tracing::info_span!("nobody records this")), "");
+    }
+}
