@@ -73,7 +73,8 @@ export const namePhase = ({ phase, snoozed }) =>
   snoozed ? t("snoozed") : translateName(phase ?? "");
 
 /** Returns true if a chat is open, but needs no agent for now. @param {Api.Chat} chat */
-export const isPaused = ({ phase }) => /PENDING|ESCALATED/.test(phase ?? "");
+export const isPaused = ({ phase }) =>
+  phase === "CHAT_PHASE_PENDING" || phase === "CHAT_PHASE_ESCALATED";
 
 /** @param {Api.ConversationEntry} entry */
 export const isMessage = (entry) => entry.kind === "ENTRY_KIND_MESSAGE" && !entry.removed;
@@ -82,7 +83,8 @@ export const isMessage = (entry) => entry.kind === "ENTRY_KIND_MESSAGE" && !entr
 export const isFromVisitor = (entry) => entry.author?.role === "AUTHOR_ROLE_VISITOR";
 
 /** True if the owner is late with their first message. @param {Api.Chat} chat */
-export const hasSilentOwner = ({ ownerSilence }) => /WARNED|OVERDUE/.test(ownerSilence ?? "");
+export const hasSilentOwner = ({ ownerSilence }) =>
+  ownerSilence === "OWNER_SILENCE_WARNED" || ownerSilence === "OWNER_SILENCE_OVERDUE";
 
 /** A chat that this person owns, follows up, assists in or supervises. */
 export class DeskChat {
@@ -151,8 +153,8 @@ export class DeskChat {
 
   /** True if this agent's shift has ended, and nobody could take the chat over. */
   get isStranded() {
-    const last = this.conversation.messages.entries.value.findLast(({ kind = "" }) =>
-      /SHIFT_ENDED|JOINED/.test(kind),
+    const last = this.conversation.messages.entries.value.findLast(
+      ({ kind }) => kind === "ENTRY_KIND_SHIFT_ENDED" || kind === "ENTRY_KIND_JOINED",
     );
     return this.isOwned && last?.kind === "ENTRY_KIND_SHIFT_ENDED";
   }
@@ -185,15 +187,21 @@ export class DeskChat {
 
   get mayWriteNotes() {
     if (this.group === "gone") return this.#isJustClosed.value;
-    if (this.group === "supervised") return /WHISPER|BARGE/.test(this.supervisionMode ?? "");
+    if (this.group === "supervised") {
+      const mode = this.supervisionMode;
+      return mode === "SUPERVISION_MODE_WHISPER" || mode === "SUPERVISION_MODE_BARGE";
+    }
     return this.state.value.phase !== "CHAT_PHASE_ESCALATED";
   }
 
   get mayReply() {
-    const { phase = "", purpose } = this.state.value;
+    const { phase, purpose } = this.state.value;
     if (this.gone.value || phase === "CHAT_PHASE_WRAP_UP") return false;
     if (this.group === "supervised") return this.supervisionMode === "SUPERVISION_MODE_BARGE";
-    return /ACTIVE|PENDING/.test(phase) && purpose !== "ASSIST_PURPOSE_CONSULT";
+    return (
+      (phase === "CHAT_PHASE_ACTIVE" || phase === "CHAT_PHASE_PENDING") &&
+      purpose !== "ASSIST_PURPOSE_CONSULT"
+    );
   }
 
   get mayTag() {

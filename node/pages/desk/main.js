@@ -109,7 +109,8 @@ async function loadDesk() {
   } catch (error) {
     // Nothing of the previous person may remain for the next.
     if (isLoaded.value) return reloadPage();
-    signedOut.value = { error: /denied/.test(ApiError.from(error).code) ? "no_role" : "expired" };
+    const { code } = ApiError.from(error);
+    signedOut.value = { error: code === "permission_denied" ? "no_role" : "expired" };
     return;
   }
   problem.value = "";

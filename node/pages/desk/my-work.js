@@ -157,7 +157,8 @@ export function MyWork() {
   usePoll(refreshDirectory, DIRECTORY_POLL_MS);
   usePoll(readRecentChats, RECENT_POLL_MS, heldCount + pendingChats.value.length);
 
-  const isPaused = /BREAK|FINISHING/.test(agent.value.presence ?? "");
+  const { presence } = agent.value;
+  const isPaused = presence === "PRESENCE_BREAK" || presence === "PRESENCE_FINISHING";
   return main(
     { class: "team my-work" },
     div(

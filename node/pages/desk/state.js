@@ -6,6 +6,8 @@ import { parseTimestamp } from "../shared/time.js";
 import { setClock } from "./clock.js";
 import { t, translateName } from "./text.js";
 
+/** @typedef {"wallboard" | "agent" | "auditor" | "supervisor" | "operator"} Role As in `WhoAmI`. */
+
 /** A command that is this old would surprise its sender, so retries end. */
 const COMMAND_PATIENCE_MS = 60_000;
 
@@ -21,7 +23,10 @@ export const directory = signal(/** @type {Api.GetDeskResponse} */ ({}));
 /** The page's stopwatch at the request that `directory` answers. */
 export let directoryAskedAt = 0;
 export const fileOptions = signal(/** @type {Api.GetFileOptionsResponse} */ ({}));
-export const isSupervisor = computed(() => /supervisor|operator/.test(me.value.role ?? ""));
+export const isSupervisor = computed(() => {
+  const role = /** @type {Role | undefined} */ (me.value.role);
+  return role === "supervisor" || role === "operator";
+});
 
 const narrowWindow = matchMedia("(width < 60rem)");
 /** True if the window has room for only one column, as on a phone. */

@@ -263,8 +263,9 @@ export function Thread({ chat }) {
     .map((author) => t("typing", { name: nameAuthor(chat, author) }));
   // The bylines already mark a read answer, and a present visitor will read it.
   const { answerDelivery } = activity.value;
-  const delivery =
-    !chat.channel && !/READ$/.test(answerDelivery ?? "") && describeDelivery(answerDelivery);
+  const isPlain =
+    answerDelivery === "ANSWER_DELIVERY_READ" || answerDelivery === "ANSWER_DELIVERY_UNREAD";
+  const delivery = !chat.channel && !isPlain && describeDelivery(answerDelivery);
 
   useLayoutEffect(() => {
     if (isVisible.value) chat.markRead();

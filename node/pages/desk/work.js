@@ -238,7 +238,8 @@ function handleState(state) {
     refreshDirectory();
   }
   agent.value = state;
-  wantedPresence = /AVAILABLE|FINISHING/.test(presence) ? { presence, overtime } : undefined;
+  const isAtWork = presence === "PRESENCE_AVAILABLE" || presence === "PRESENCE_FINISHING";
+  wantedPresence = isAtWork ? { presence, overtime } : undefined;
 }
 
 /** @param {Api.Chat} state */

@@ -213,13 +213,15 @@ function isAnswered() {
 }
 
 function drawEnded() {
-  const { chatId, closeReason = "", closedAt, survey, surveyAnswered } = chat.value;
+  const { chatId, closeReason, closedAt, survey, surveyAnswered } = chat.value;
   const age = closedAt ? readClock() - parseTimestamp(closedAt) : 0;
-  if (/UNANSWERED/.test(closeReason))
+  if (closeReason === "CLOSE_REASON_UNANSWERED")
     return [p({ class: "aside" }, t("unanswered")), drawOutlook()];
 
   const restart = [p({ class: "aside" }, t("startAgain")), drawOutlook()];
-  if (!isAnswered() || /ABANDONED|DISMISSED/.test(closeReason)) return restart;
+  const isCutShort =
+    closeReason === "CLOSE_REASON_ABANDONED" || closeReason === "CLOSE_REASON_DISMISSED";
+  if (!isAnswered() || isCutShort) return restart;
 
   const isAsking = survey && !surveyAnswered && age < SURVEY_MS;
   if (isAsking) askedChat = chatId;

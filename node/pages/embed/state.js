@@ -71,9 +71,16 @@ const visible = signal(!document.hidden);
 const shownCount = signal(CHATS_PER_PAGE);
 const ticks = signal(0);
 
-export const ended = computed(() => /WRAP_UP|CLOSED/.test(chat.value.phase ?? ""));
-export const isInLine = computed(() => /WAITING|OFFERED|DEFERRED/.test(chat.value.phase ?? ""));
-export const isTeamAway = computed(() => /CLOSED|UNSTAFFED/.test(outlook.value.availability ?? ""));
+/** @param {Api.ChatPhase[]} phases */
+const isInPhase = (...phases) => phases.some((phase) => phase === chat.value.phase);
+export const ended = computed(() => isInPhase("CHAT_PHASE_WRAP_UP", "CHAT_PHASE_CLOSED"));
+export const isInLine = computed(() =>
+  isInPhase("CHAT_PHASE_WAITING", "CHAT_PHASE_OFFERED", "CHAT_PHASE_DEFERRED"),
+);
+export const isTeamAway = computed(() => {
+  const { availability } = outlook.value;
+  return availability === "AVAILABILITY_CLOSED" || availability === "AVAILABILITY_UNSTAFFED";
+});
 export const isBlocked = computed(() => !!outlook.value.blocked && !isRunning(chat.value));
 /** True if the waiting chat cannot be answered before somebody starts work. */
 export const waitsForTeam = computed(() => {
@@ -115,7 +122,7 @@ export function explain(error) {
   if (reason === "VISITOR_BLOCKED") return t("blocked");
   if (code === "resource_exhausted") return t("limited", { duration: formatDuration(retryMs) });
   if (field === "call_back_at") return t("badTime");
-  if (chatToken && /unauthenticated|permission/.test(code)) return t("lost");
+  if (chatToken && (code === "unauthenticated" || code === "permission_denied")) return t("lost");
   return t(code === "unauthenticated" ? "unverified" : "failed");
 }
 

@@ -72,7 +72,8 @@ function isShown({ entry: { kind, number }, item }) {
 function isTransfer({ store, info }, number) {
   const previous = store.messages.entries.value.find((entry) => entry.number === number - 1);
   const isEscalation = number === store.messages.last && info.value.escalationChannel;
-  return !/SHIFT_ENDED|BOT_FAILED/.test(previous?.kind ?? "") && !isEscalation;
+  const kind = previous?.kind;
+  return kind !== "ENTRY_KIND_SHIFT_ENDED" && kind !== "ENTRY_KIND_BOT_FAILED" && !isEscalation;
 }
 
 /** @param {Line} line @param {Line | undefined} next */

@@ -36,10 +36,22 @@ let pollUntil = 0;
 /** Fires "success" after each successful call. */
 const calls = new EventTarget();
 
+/**
+ * The status codes of gRPC, as the JSON API spells them.
+ * @typedef {"canceled" | "unknown" | "invalid_argument" | "deadline_exceeded" | "not_found"
+ *   | "already_exists" | "permission_denied" | "resource_exhausted" | "failed_precondition"
+ *   | "aborted" | "out_of_range" | "unimplemented" | "internal" | "unavailable" | "data_loss"
+ *   | "unauthenticated"} ErrorCode
+ */
+/** @typedef {{ code?: ErrorCode, message?: string, details?: { debug?: object }[] }} ErrorBody */
+
+/** @type {ErrorCode[]} */
+const TRANSIENT_CODES = ["unavailable", "deadline_exceeded", "canceled", "internal", "unknown"];
+/** @type {ErrorBody} */
 const TOO_LARGE = { code: "out_of_range", details: [{ debug: { reason: "FILE_TOO_LARGE" } }] };
 
 export class ApiError extends Error {
-  /** @param {{ code?: string, message?: string, details?: { debug?: object }[] }} body */
+  /** @param {ErrorBody} body */
   constructor({ code = "unavailable", message, details = [] }) {
     super(message);
     const info = Object.assign({}, ...details.map((detail) => detail.debug));
@@ -50,7 +62,7 @@ export class ApiError extends Error {
     this.field = info.fieldViolations?.[0]?.field ?? "";
     this.retryMs = parseDuration(info.retryDelay);
     /** True if the same request may succeed later. */
-    this.transient = this.retryMs > 0 || /unavailable|deadline|cancel|internal|unknown/.test(code);
+    this.transient = this.retryMs > 0 || TRANSIENT_CODES.includes(code);
   }
 
   /** Treats errors of the network or a proxy as "unavailable". @param {unknown} error */

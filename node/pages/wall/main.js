@@ -32,7 +32,7 @@ function followBoard() {
     {
       silenceMs: STALE_MS,
       onEnd(error) {
-        if (!/unauthenticated|permission/.test(error?.code ?? ""))
+        if (error?.code !== "unauthenticated" && error?.code !== "permission_denied")
           return setTimeout(followBoard, STALE_MS);
         stream.value = latest.value = undefined;
         signInError.value = t("rejected");

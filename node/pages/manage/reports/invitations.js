@@ -43,7 +43,7 @@ function renderDifference({ difference, effect }) {
   if (
     !difference ||
     !effect ||
-    /TOO_FEW/.test(effect) ||
+    effect === "INVITATION_EFFECT_TOO_FEW" ||
     effect === "INVITATION_EFFECT_UNSPECIFIED"
   )
     return td({ class: "soft" }, t("INVITATION_EFFECT_TOO_FEW"));

@@ -88,7 +88,9 @@ function renderLine(chat, line, found) {
 /** @param {Api.Chat} chat @param {Api.ChatEvent[]} events */
 function renderSummary(chat, events) {
   const { contactId, contactDetails = {}, arrivedAt, languages = [] } = chat;
-  const accepted = events.filter(({ kind = "" }) => /ACCEPTED|HANDED_OVER/.test(kind));
+  const accepted = events.filter(
+    ({ kind }) => kind === "CHAT_EVENT_KIND_ACCEPTED" || kind === "CHAT_EVENT_KIND_HANDED_OVER",
+  );
   const agentIds = new Set([...accepted.map(({ agentId }) => agentId), chat.answeredBy]);
   const agents = [...agentIds].filter(Boolean).map((agentId) => nameAgent(agentId));
   const { closeReason = "CLOSE_REASON_UNSPECIFIED" } = chat;
@@ -126,7 +128,8 @@ function findOpener({ chatId = "", phase }) {
 
 /** @param {ReturnType<typeof useLoad>} load */
 function renderProblem(load) {
-  if (!/not_found|denied/.test(load.error?.code ?? "")) return renderFailure(load);
+  const code = load.error?.code;
+  if (code !== "not_found" && code !== "permission_denied") return renderFailure(load);
   return p({ class: "banner soon", role: "alert" }, sharedText("unreadable"));
 }
 
