@@ -165,6 +165,10 @@ describe("conversations that go on for days", () => {
     await desk.submit();
     await desk.click(/The app crashes Escalated/);
     await desk.waitForText("ticket · T-7");
+    // The node allows the last agent notes here, but no reply.
+    await desk.page.getByRole("textbox", { name: "Note" }).waitFor();
+    await desk.say("Reported to the app team");
+    await desk.waitForText("the app team", desk.page.locator("[role=log] .internal"));
     await desk.click("Resolve");
     await desk.dialog.getByLabel("Outcome").fill("Fixed in 2.1");
     await desk.submit();

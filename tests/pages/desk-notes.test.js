@@ -19,6 +19,12 @@ async function expectNotes(desk, visitor, notes) {
   );
 }
 
+/** Makes a page see the updates of release 0.1. Playwright cannot rewrite a running stream. */
+function hidePermissions() {
+  const { parse } = JSON;
+  JSON.parse = (text) => parse(text, (key, value) => (key === "permissions" ? undefined : value));
+}
+
 describe("notes at the desk", () => {
   const office = new Office({
     flags: () => ["--attachments=attachments", "--messages-per-second=100"],
@@ -183,6 +189,30 @@ describe("notes at the desk", () => {
     await expectNotes(desk, visitor, ["Offer a refund"]);
   });
 
+  it("works with a node that states no permissions", async (test) => {
+    const [agent] = await office.hire("old-node", ["Bruno"], { queue: { wrap_up: "10m" } });
+    const prepare = (page) => page.addInitScript(hidePermissions);
+    const desk = await office.startWork(test, agent, { prepare });
+    const visitor = await addChat("An old node");
+    await desk.accept("An old node");
+    await desk.say("Hi");
+    visitor.said.push("Hi");
+
+    const supervisor = await office.signIn(test, "sam", { role: "supervisor", prepare });
+    await supervisor.click("An old node");
+    await supervisor.waitForThread(visitor.said);
+    assert.equal(await supervisor.field.isEditable(), false);
+    await supervisor.click("Whisper");
+    await supervisor.say("Be brief");
+    await desk.waitForText("Be brief");
+
+    await desk.click("End");
+    await desk.submit();
+    await desk.waitForText("Note down the result");
+    await desk.say("Solved");
+    await expectNotes(desk, visitor, ["Be brief", "Solved"]);
+  });
+
   it("keeps the note of a team lead who gets the chat in mid-sentence", async (test) => {
     const queue = { auto_accept: true };
     const [agent, lead] = await office.hire("lead", ["Bruno", "Lea"], { queue });
@@ -202,5 +232,10 @@ describe("notes at the desk", () => {
     await desk.page.keyboard.type(" refund this\n");
     await desk.waitForText("refund this", desk.page.getByRole("log"));
     await expectNotes(desk, visitor, ["Do not refund this"]);
+
+    // The whisperer's stream is still open, and must not take the owner's reply away.
+    await desk.click("Note");
+    await desk.say("Lea here");
+    await visitor.waitForThread([...visitor.said, "Lea here"]);
   });
 });

@@ -92,6 +92,8 @@ export class DeskChat {
   context = signal(/** @type {Api.GetChatContextResponse} */ ({}));
   explanation = signal(/** @type {Api.ExplainChatResponse} */ ({}));
   typingNotes = signal(/** @type {Api.Author[]} */ ([]));
+  /** The permissions in the stream's latest update. */
+  statedPermissions = signal(/** @type {Api.ChatPermissions | undefined} */ (undefined));
   /** True once the chat has closed or has gone to someone else. */
   gone = signal(false);
   draft = new Draft(t, () => fileOptions.value);
@@ -185,27 +187,22 @@ export class DeskChat {
     return this.state.value.supervisions?.find(({ actor }) => actor === me.value.actor)?.mode;
   }
 
+  /** The actions that this person has on the chat. @returns {Api.ChatPermissions} */
+  get permissions() {
+    const stated = this.statedPermissions.value ?? guessPermissions(this);
+    if (!this.gone.value) return stated;
+
+    // The stream may have ended before its last update, so these can be those of the open chat.
+    return this.#isJustClosed.value ? { addNotes: stated.addNotes, setTags: stated.setTags } : {};
+  }
+
   get mayWriteNotes() {
-    if (this.group === "gone") return this.#isJustClosed.value;
-    if (this.group === "supervised") {
-      const mode = this.supervisionMode;
-      return mode === "SUPERVISION_MODE_WHISPER" || mode === "SUPERVISION_MODE_BARGE";
-    }
-    return this.state.value.phase !== "CHAT_PHASE_ESCALATED";
+    return Boolean(this.permissions.addNotes);
   }
 
+  /** A reply resumes a pending chat first. */
   get mayReply() {
-    const { phase, purpose } = this.state.value;
-    if (this.gone.value || phase === "CHAT_PHASE_WRAP_UP") return false;
-    if (this.group === "supervised") return this.supervisionMode === "SUPERVISION_MODE_BARGE";
-    return (
-      (phase === "CHAT_PHASE_ACTIVE" || phase === "CHAT_PHASE_PENDING") &&
-      purpose !== "ASSIST_PURPOSE_CONSULT"
-    );
-  }
-
-  get mayTag() {
-    return this.mayWriteNotes && this.group !== "supervised" && !this.state.value.assistOf;
+    return Boolean(this.permissions.sendMessages || this.permissions.resumeChat);
   }
 
   get writesNote() {
@@ -294,6 +291,7 @@ export class DeskChat {
   receive(update) {
     const unread = this.unread;
     const { last } = this.conversation.messages;
+    this.statedPermissions.value = update.permissions;
     this.conversation.apply(update);
     this.typingNotes.value = update.typingNotes ?? [];
     if (this.channel && !messenger.value) {
@@ -336,7 +334,7 @@ export class DeskChat {
   close(/** @type {Api.Chat} */ state) {
     const wasWrapUp = this.group === "wrapUp";
     this.state.value = state;
-    this.#isJustClosed.value = !state.assistOf && state.answeredBy === me.value.agentId;
+    this.#isJustClosed.value = !state.assistOf;
     setTimeout(() => (this.#isJustClosed.value = false), AFTERWORD_MS);
 
     this.release();
@@ -360,6 +358,27 @@ export class DeskChat {
     if (wasSelected) selectedId.value = sortedChats.value[0]?.id ?? "";
     this.feed.open();
   }
+}
+
+/**
+ * Stands in for the permissions before a stream's first update, and on a node of release 0.1, which
+ * states none. It gives the field the right mode, and leaves it to the node to reject the rest.
+ * @param {DeskChat} chat
+ * @returns {Api.ChatPermissions}
+ */
+function guessPermissions({ group, state, supervisionMode }) {
+  const mode = group === "supervised" && supervisionMode;
+  if (mode === "SUPERVISION_MODE_MONITOR") return { blockVisitor: true };
+
+  const isAdvising =
+    mode === "SUPERVISION_MODE_WHISPER" || state.value.purpose === "ASSIST_PURPOSE_CONSULT";
+  return {
+    sendMessages: !isAdvising && group !== "wrapUp",
+    addNotes: true,
+    removeAnyMessage: true,
+    setTags: !mode,
+    blockVisitor: true,
+  };
 }
 
 /** Returns a text that changes whenever a chat's context does. @param {Api.Chat} chat */
@@ -411,6 +430,8 @@ export class ChatFeed {
     const isFollowed = this.chats.includes(chat);
     chat.update(state);
     if (isFollowed) return;
+
+    chat.statedPermissions.value = undefined;
     chats.value = [...chats.value.filter((other) => other !== known), chat];
     this.open();
   }
@@ -438,7 +459,11 @@ export class ChatFeed {
     this.#stream.value = watch(
       "ConversationService/WatchStaffConversations",
       buildRequest,
-      (update) => findChat(update.chatId)?.receive(update),
+      (update) => {
+        // A chat may have moved to the other feed, whose role has other permissions.
+        const chat = findChat(update.chatId);
+        if (chat?.feed === this) chat.receive(update);
+      },
       {
         onEnd: (error) => {
           if (!error || checkSignIn(error).code !== "unauthenticated") this.open(3000);

@@ -18,7 +18,7 @@ import { currentDialog, openDialog, openForm, openPicker } from "./controls.js";
 import * as dialogs from "./dialogs.js";
 import * as later from "./later.js";
 import { listPageCommands, openPage } from "./pages.js";
-import { attempt, fileOptions, isSupervisor, me, settings } from "./state.js";
+import { attempt, fileOptions, isSupervisor, me, setNoteMode, settings } from "./state.js";
 import { supervise } from "./supervision.js";
 import { joinParts, t } from "./text.js";
 import * as work from "./work.js";
@@ -74,13 +74,14 @@ export function listChatCommands(chat) {
 
 /** Lists the rarer actions, which share one button. @param {DeskChat} chat @returns {Command[]} */
 export function listMoreCommands(chat) {
-  const block = { label: t("endAndBlock"), run: () => openBlock(chat) };
-  if (chat.gone.value || chat.state.value.assistOf) return [];
-  if (!chat.isOwned) return [block];
+  const block = chat.permissions.blockVisitor
+    ? [{ label: t("endAndBlock"), run: () => openBlock(chat) }]
+    : [];
+  if (!chat.isOwned) return block;
   return [
     { label: t("askColleague"), key: "C", run: () => dialogs.openAskColleague(chat) },
     { label: t("escalate"), key: "X", run: () => later.openEscalate(chat) },
-    block,
+    ...block,
   ];
 }
 
@@ -92,11 +93,15 @@ export function listContactCommands(chat) {
 
 /** @param {DeskChat} chat @returns {Command[]} */
 export function listTagCommands(chat) {
-  return chat.mayTag ? [{ label: t("addTag"), key: "L", run: () => later.openAddTag(chat) }] : [];
+  return chat.permissions.setTags
+    ? [{ label: t("addTag"), key: "L", run: () => later.openAddTag(chat) }]
+    : [];
 }
 
 /** Saves an unfinished note, and closes the chat. @param {DeskChat} chat */
 async function finishWrapUp(chat) {
+  // The permissions come on another stream than the phase, and may still allow a reply.
+  setNoteMode(chat.id, true);
   await chat.sendDraft();
   await work.leaveChat(chat, { finishWrapUp: { chatId: chat.state.value.chatId } });
 }

@@ -145,7 +145,7 @@ function renderTags(chat) {
     return li(
       { key: tag },
       bdi({}, tag),
-      chat.mayTag && renderIconButton(CROSS, title, () => setTags(chat, others)),
+      chat.permissions.setTags && renderIconButton(CROSS, title, () => setTags(chat, others)),
     );
   });
   return items.length > 0 && ul({ class: "tags row" }, items);

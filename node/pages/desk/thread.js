@@ -78,10 +78,10 @@ function renderBubble(chat, chatId, { entry = {}, internal = false }) {
 
 /** @param {DeskChat} chat @param {Api.TranscriptLine} line */
 function renderRemoveButton(chat, { entry = {}, internal }) {
-  const moderates =
-    chat.isOwned || chat.group === "wrapUp" || chat.supervisionMode === "SUPERVISION_MODE_BARGE";
-  if (entry.removed || !chat.isHeld || !chat.mayWriteNotes || !(moderates || isMe(entry.author)))
-    return;
+  const { removeAnyMessage, removeOwnMessages } = chat.permissions;
+  const mayRemove = removeAnyMessage || (removeOwnMessages && isMe(entry.author));
+  if (entry.removed || !mayRemove) return;
+
   return renderIconButton(CROSS, t("remove"), () =>
     openForm(t("removeQuestion"), {
       fields: p(

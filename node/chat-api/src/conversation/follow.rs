@@ -14,7 +14,7 @@ use meridian_engine::convert::view;
 use meridian_engine::driver::Driver;
 use meridian_engine::history::HistoryReader;
 use meridian_proto::livechat::v1::{
-    Author, ConversationActivity, ConversationCursor, EntryBatch, VisitorChat,
+    Author, ChatPermissions, ConversationActivity, ConversationCursor, EntryBatch, VisitorChat,
 };
 use meridian_rpc::status::not_found;
 use tokio::time::Instant;
@@ -36,6 +36,8 @@ struct ReaderView {
     newest_note: Option<u32>,
     activity: ConversationActivity,
     typing_notes: Vec<Author>,
+    /// `None` for a visitor.
+    permissions: Option<ChatPermissions>,
     /// `None` for the staff.
     chat: Option<VisitorChat>,
     closed: bool,
@@ -47,6 +49,7 @@ pub(super) struct ChatDelta {
     pub(super) notes: Option<EntryBatch>,
     pub(super) activity: ConversationActivity,
     pub(super) typing_notes: Vec<Author>,
+    pub(super) permissions: Option<ChatPermissions>,
     /// The visitor's chat, if it changed.
     pub(super) chat: Option<VisitorChat>,
 }
@@ -137,6 +140,7 @@ impl ChatFollower {
             notes,
             activity: view.activity.clone(),
             typing_notes: view.typing_notes.clone(),
+            permissions: view.permissions,
             chat: view
                 .chat
                 .as_ref()
@@ -207,10 +211,28 @@ impl ChatFollower {
                 channel: channel_activity_to_api(state, chat).filter(|_| !is_visitor),
             },
             typing_notes,
+            permissions: (!is_visitor).then(|| describe_permissions(state, chat, reader)),
             chat: shown,
             closed: chat.is_closed(),
         };
         Ok((view, expiry))
+    }
+}
+
+/// Returns the actions of a staff member who may read the chat.
+///
+/// Access control has nothing to add. The roles that may open a staff stream may call each of these
+/// actions, and a credential that reads a chat also covers its commands.
+fn describe_permissions(state: &State, chat: &Chat, reader: &Person) -> ChatPermissions {
+    let allowed = state.find_permissions(chat, reader);
+    ChatPermissions {
+        send_messages: allowed.send_messages,
+        add_notes: allowed.add_notes,
+        remove_own_messages: allowed.remove_own_messages,
+        remove_any_message: allowed.remove_any_message,
+        set_tags: allowed.set_tags,
+        block_visitor: allowed.block_visitor,
+        resume_chat: allowed.resume_chat,
     }
 }
 

@@ -15,7 +15,9 @@ use meridian_core::model::conversation::EntryList;
 use meridian_core::state::Chat;
 use meridian_engine::driver::{Driver, WriteError};
 use meridian_engine::subscriptions::ChangeSignal;
-use meridian_proto::livechat::v1::{ConversationCursor, ConversationUpdate, StaffUpdate};
+use meridian_proto::livechat::v1::{
+    ChatPermissions, ConversationCursor, ConversationUpdate, StaffUpdate,
+};
 use meridian_rpc::status::{invalid, stream_ended};
 use tokio::time::{Instant, Sleep, sleep_until};
 use tonic::{Code, Status};
@@ -100,8 +102,11 @@ impl ConversationHandler {
                     update.notes = delta.notes;
                     update.activity = Some(delta.activity);
                     update.typing_notes = delta.typing_notes;
+                    update.permissions = delta.permissions;
                 }
-                Err(status) if is_unreadable(&status) => {}
+                Err(status) if is_unreadable(&status) => {
+                    update.permissions = Some(ChatPermissions::default());
+                }
                 Err(status) => return Err(status),
             }
             Ok(Some((update, watch)))

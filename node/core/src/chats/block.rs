@@ -44,7 +44,7 @@ impl State {
         self.check_visitor_chat(id)?;
 
         let chat = &self.chats[id];
-        if chat.agent() == Some(agent) || self.may_annotate(chat, agent) {
+        if self.is_in_charge(chat, agent) {
             return Ok(());
         }
         Err(Reject::Conflict(format!(

@@ -112,7 +112,7 @@ impl State {
     ) -> Result<Answer, Reject> {
         self.check_session(agent, epoch)?;
         let chat = self.chat(id)?;
-        if chat.parked_by() != Some(agent) || !matches!(chat.phase, Phase::Pending { .. }) {
+        if !chat.is_pending_with(agent) {
             return Err(Reject::Conflict(format!(
                 "chat '{id}' is not pending with agent '{agent}'; look at the chat again"
             )));

@@ -16,7 +16,7 @@ impl State {
         self.check_session(agent, epoch)?;
         self.check_visitor_chat(id)?;
         let chat = self.chat(id)?;
-        if chat.agent() != Some(agent) && !self.may_annotate(chat, agent) {
+        if !self.is_in_charge(chat, agent) {
             return Err(Reject::Conflict(format!(
                 "chat '{id}' is not with agent '{agent}'; look at the chat again"
             )));

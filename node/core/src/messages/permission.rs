@@ -12,7 +12,7 @@ use meridian_mutants::{self as mutants, Mutant};
 
 use crate::ids::AgentId;
 use crate::limits::CLOSED_KEPT_MS;
-use crate::model::conversation::{EntryList, EntryRow, Participant, Person};
+use crate::model::conversation::{ChatPermissions, EntryList, EntryRow, Participant, Person};
 use crate::model::effect::{MessageError, Reject};
 use crate::model::{AssistPurpose, Phase, SupervisionMode};
 use crate::state::{Chat, State};
@@ -28,6 +28,15 @@ enum ChatRole {
     Adviser,
 }
 
+/// The reason why a person may not act. Unlike a [`Reject`], it needs no allocation.
+enum Denial {
+    Closed,
+    /// The person must resume their pending chat first.
+    Pending,
+    /// The person's part in the chat does not allow it. The text says what to do.
+    Role(&'static str),
+}
+
 impl State {
     /// Checks that a participant may append to a list now.
     ///
@@ -39,19 +48,43 @@ impl State {
         by: &Participant,
         list: EntryList,
     ) -> Result<(), Reject> {
-        if let Person::Agent(agent) = &by.person
+        self.enforce_decision(chat, by, self.decide_write(chat, &by.person, list))
+    }
+
+    /// Returns the actions that a person has on a chat, given a current session.
+    ///
+    /// Streams call this at every change of the chat, so it must not allocate.
+    pub fn find_permissions(&self, chat: &Chat, person: &Person) -> ChatPermissions {
+        let role = self.find_role(chat, person).ok();
+        let (in_charge, may_resume) = match person {
+            Person::Agent(agent) => (self.is_in_charge(chat, agent), chat.is_pending_with(agent)),
+            Person::Visitor | Person::Supervisor(_) => (false, false),
+        };
+
+        ChatPermissions {
+            send_messages: self.decide_write(chat, person, EntryList::Public).is_ok(),
+            add_notes: self.decide_write(chat, person, EntryList::Internal).is_ok(),
+            remove_own_messages: role.is_some(),
+            remove_any_message: role == Some(ChatRole::Moderator),
+            set_tags: in_charge,
+            block_visitor: in_charge || matches!(person, Person::Supervisor(_)),
+            resume_chat: may_resume,
+        }
+    }
+
+    /// Looks a person up in the table at the top of this file.
+    fn decide_write(&self, chat: &Chat, person: &Person, list: EntryList) -> Result<(), Denial> {
+        if let Person::Agent(agent) = person
             && self.may_annotate(chat, agent)
         {
             match (list, &chat.phase) {
-                (EntryList::Internal, _) => return self.check_session(agent, by.epoch),
-                (_, Phase::Pending { .. }) => {
-                    return Err(not_participant(chat, "it is pending; resume it first"));
-                }
+                (EntryList::Internal, _) => return Ok(()),
+                (_, Phase::Pending { .. }) => return Err(Denial::Pending),
                 _ => {}
             }
         }
 
-        let problem = match (self.find_role(chat, by)?, list) {
+        let problem = match (self.find_role(chat, person)?, list) {
             (ChatRole::Visitor, EntryList::Internal) => {
                 "a visitor cannot write notes; send a message"
             }
@@ -62,7 +95,34 @@ impl State {
             }
             _ => return Ok(()),
         };
-        Err(not_participant(chat, problem))
+        Err(Denial::Role(problem))
+    }
+
+    /// Turns a decision into a command's result, and checks an agent's session.
+    fn enforce_decision<T>(
+        &self,
+        chat: &Chat,
+        by: &Participant,
+        decision: Result<T, Denial>,
+    ) -> Result<T, Reject> {
+        // A new session would not help with a closed or pending chat, so those come first.
+        let decision = match decision {
+            Err(Denial::Closed) => return Err(Reject::chat_closed(&chat.id)),
+            Err(Denial::Pending) => {
+                return Err(not_participant(chat, "it is pending; resume it first"));
+            }
+            Err(Denial::Role(problem)) => Err(not_participant(chat, problem)),
+            Ok(allowed) => Ok(allowed),
+        };
+        if let Person::Agent(agent) = &by.person {
+            self.check_session(agent, by.epoch)?;
+        }
+        decision
+    }
+
+    /// Returns true if the agent owns a chat, or may still annotate it.
+    pub(crate) fn is_in_charge(&self, chat: &Chat, agent: &AgentId) -> bool {
+        chat.agent() == Some(agent) || self.may_annotate(chat, agent)
     }
 
     /// Returns true if the agent owned a pending, escalated or recently closed chat last.
@@ -84,7 +144,8 @@ impl State {
     ) -> Result<(), Reject> {
         let author = row.entry.author.as_ref();
         let is_author = author.is_some_and(|author| author.person == by.person);
-        if self.find_role(chat, by)? == ChatRole::Moderator || is_author {
+        let role = self.enforce_decision(chat, by, self.find_role(chat, &by.person))?;
+        if role == ChatRole::Moderator || is_author {
             return Ok(());
         }
         Err(not_participant(
@@ -93,14 +154,13 @@ impl State {
         ))
     }
 
-    fn find_role(&self, chat: &Chat, by: &Participant) -> Result<ChatRole, Reject> {
+    fn find_role(&self, chat: &Chat, person: &Person) -> Result<ChatRole, Denial> {
         if chat.is_closed() {
-            return Err(Reject::chat_closed(&chat.id));
+            return Err(Denial::Closed);
         }
-        let role = match &by.person {
+        let role = match person {
             Person::Visitor => return Ok(ChatRole::Visitor),
             Person::Agent(agent) => {
-                self.check_session(agent, by.epoch)?;
                 if chat.agent() == Some(agent) || mutants::is(Mutant::FormerOwnerWrites) {
                     return Ok(ChatRole::Moderator);
                 }
@@ -119,9 +179,9 @@ impl State {
                 })
             }
         };
-        role.ok_or_else(|| {
-            not_participant(chat, "you do not take part now; accept or join it first")
-        })
+        role.ok_or(Denial::Role(
+            "you do not take part now; accept or join it first",
+        ))
     }
 }
 

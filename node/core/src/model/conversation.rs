@@ -134,6 +134,25 @@ impl Participant {
     };
 }
 
+/// The actions that the routing state allows a person on a chat.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ChatPermissions {
+    /// Append to the public list.
+    pub send_messages: bool,
+    /// Append to the internal list.
+    pub add_notes: bool,
+    /// Remove their own messages and notes.
+    pub remove_own_messages: bool,
+    /// Remove anybody's messages and notes.
+    pub remove_any_message: bool,
+    /// Change the tags.
+    pub set_tags: bool,
+    /// Block the visitor.
+    pub block_visitor: bool,
+    /// Take the pending chat back.
+    pub resume_chat: bool,
+}
+
 /// The content of a message: text, an attachment, or both.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MessageContent {

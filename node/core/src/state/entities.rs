@@ -425,6 +425,10 @@ impl Chat {
         let parked = matches!(self.phase, Phase::Pending { .. } | Phase::Escalated { .. });
         self.answered_by.as_ref().filter(|_| parked)
     }
+    /// Returns true if the chat is pending, and the agent owned it last.
+    pub fn is_pending_with(&self, agent: &AgentId) -> bool {
+        self.parked_by() == Some(agent) && matches!(self.phase, Phase::Pending { .. })
+    }
     /// Returns true if the chat can be offered. A chat past the maximum wait stays in line.
     pub fn in_line(&self) -> bool {
         let waited = self.deferred() == Some(DeferralReason::MaxWait)

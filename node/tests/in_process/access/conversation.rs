@@ -1,5 +1,6 @@
 //! Tests the conversation service on a real node that requires authentication.
 
+mod actions;
 mod contacts;
 mod events;
 mod invitations;
