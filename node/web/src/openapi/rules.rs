@@ -1,6 +1,6 @@
 //! Rules of requests that the options of a single field cannot express.
 //!
-//! The handlers enforce them. `make test-openapi` finds those that are missing here.
+//! The handlers enforce them. `tests/openapi/run.sh` finds those that are missing here.
 
 use meridian_core::model::bot::{CHOICE_PERSON, CHOICE_SOLVED};
 use meridian_identity::credentials::AccessRole;
@@ -10,6 +10,10 @@ use serde_json::{Map, Value, json};
 
 /// The pattern of a text without control characters.
 const ONE_LINE: &str = r"^[^\x00-\x1f\x7f-\x9f]*$";
+
+/// The characters that `str::trim` removes, for use in a pattern's brackets. `\s` differs between
+/// the engines that read the schema.
+const SPACES: &str = r"\x09-\x0d \x85\xa0\u1680\u2000-\u200a\u2028\u2029\u202f\u205f\u3000";
 
 /// Returns the rules that a message follows in every request.
 pub(super) fn list_message_rules(message: &MessageDescriptor) -> Vec<Value> {
@@ -117,8 +121,9 @@ fn find_special_rule(fields: &FieldRules) -> Option<Value> {
             ],
         ),
         "SavedReply" => {
-            let each = fields.restrict_value("translations", json!({"items": set("title")}));
-            json!({"anyOf": [{"allOf": [set("title"), each]}, unset("public")]})
+            let titled = json!({"allOf": [set("title"), like("title", &format!("[^{SPACES}]"))]});
+            let each = fields.restrict_value("translations", json!({"items": titled}));
+            json!({"anyOf": [{"allOf": [titled, each]}, unset("public")]})
         }
         "Schedule" => {
             let no_plan =
@@ -129,6 +134,12 @@ fn find_special_rule(fields: &FieldRules) -> Option<Value> {
             "presence",
             &["PRESENCE_AVAILABLE", "PRESENCE_BREAK", "PRESENCE_FINISHING"],
         ),
+        "SetTags" => {
+            let inner = r"[^\x00-\x1f\x7f-\x9f]";
+            let end = format!(r"[^\x00-\x1f\x7f-\x9f{SPACES}]");
+            let tag = json!({"pattern": format!("^{end}({inner}*{end})?$")});
+            fields.restrict_value("tags", json!({"items": tag}))
+        }
         "Team" => json!({"anyOf": [set("schedule"), unset("breaks")]}),
         "UpdateContactRequest" => {
             let keys = json!({"propertyNames": {"minLength": 1, "maxLength": 64}});
