@@ -580,13 +580,14 @@ fn root_cause(error: &dyn std::error::Error) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use meridian_local_cluster::PATIENCE;
     use std::collections::HashMap;
     use tonic::Code;
     use tonic_health::pb::health_client::HealthClient;
     use tonic_types::{ErrorDetails, StatusExt as _};
 
     fn cluster(url: &str, trust: &CredentialArgs) -> Result<ClusterClient, CliError> {
-        ClusterClient::new(&[url.to_owned()], trust, Duration::from_secs(1), false)
+        ClusterClient::new(&[url.to_owned()], trust, PATIENCE, false)
     }
 
     fn endpoint_error(url: &str) -> String {
@@ -656,7 +657,7 @@ mod tests {
         let reject =
             async |_: &mut HealthClient<Channel>, _: Request<()>| -> Result<Response<()>, Status> {
                 attempts.set(attempts.get() + 1);
-                let delay = ErrorDetails::with_retry_info(Some(Duration::from_millis(950)));
+                let delay = ErrorDetails::with_retry_info(Some(PATIENCE - ROUND_TIME_MIN / 2));
                 Err(Status::with_error_details(Code::Unavailable, "no", delay))
             };
         let called = client.call((), reject).await;

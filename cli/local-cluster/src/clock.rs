@@ -23,7 +23,8 @@ impl FakeClock<'_> {
     /// libfaketime is not installed.
     pub fn apply_to(self, command: &mut Command) -> io::Result<()> {
         let debian = format!("/usr/lib/{}-linux-gnu", std::env::consts::ARCH);
-        let library = [debian.as_str(), "/usr/lib"]
+        // tests/scripts/install-tools.sh searches the same directories.
+        let library = [debian.as_str(), "/usr/lib64", "/usr/lib", "/usr/local/lib"]
             .into_iter()
             .map(|dir| Path::new(dir).join(LIBRARY))
             .find(|path| path.is_file())

@@ -10,6 +10,7 @@ mod ports;
 mod process;
 
 use std::path::Path;
+use std::time::Duration;
 
 pub use clock::{FakeClock, write_clock_offset};
 pub use error::ClusterError;
@@ -17,6 +18,16 @@ pub use nodes::{Distance, LocalCluster, LocalNode, NodePlacement, fetch_status};
 pub use ports::free_ports;
 pub use process::{NodeChild, NodeFlags, read_log_tail, send_signal};
 pub use rustix::process::Signal;
+
+/// The limit of a test's wait for an event. Only a failing test reaches it, so it allows for a busy
+/// machine.
+pub const PATIENCE: Duration = Duration::from_secs(90);
+
+/// Node flags for tests that do not measure a failover.
+///
+/// By default, nodes on one machine take a pause of half a second for a failure. A busy machine
+/// would then cause elections and end sessions.
+pub const STEADY_FLAGS: [&str; 2] = ["--fsync-p999-ms=500", "--round-trip-ms=250"];
 
 /// Returns the shell code blocks of a documentation page, so that tests can run them.
 pub fn shell_blocks(page: &str) -> impl Iterator<Item = &str> {

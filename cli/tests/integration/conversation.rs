@@ -1,11 +1,10 @@
 //! Runs `meridian agents work` and `meridian chats watch` during conversations on real nodes.
 
 use std::process::Stdio;
-use std::time::Duration;
 
 use meridian_client::EntryList::{Internal, Public};
 use meridian_client::{ChatParticipant, MessageSender, NodeRotation};
-use meridian_local_cluster::{Distance, LocalCluster, NodePlacement};
+use meridian_local_cluster::{Distance, LocalCluster, NodePlacement, PATIENCE};
 use meridian_proto::livechat::v1 as api;
 use meridian_wan_proxy::Geography;
 use rustix::process::{Pid, Signal, kill_process};
@@ -16,8 +15,6 @@ use tonic::transport::Endpoint;
 
 use crate::support::real::node_binary;
 use crate::support::{command, err, meridian, out};
-
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A cluster with one node per region and the example team.
 struct TeamCluster {

@@ -19,8 +19,12 @@ struct DrillTestCluster {
 
 impl DrillTestCluster {
     async fn start() -> Self {
+        Self::start_with(RealNode::start_as).await
+    }
+
+    async fn start_with(start_node: fn(u64, &str) -> RealNode) -> Self {
         let places = [(1, "eu"), (2, "us"), (3, "us")];
-        let nodes = places.map(|(id, place)| RealNode::start_as(id, place));
+        let nodes = places.map(|(id, place)| start_node(id, place));
         let member =
             |((id, place), node): (_, &RealNode)| format!("--member={id}={place}@{}", node.peer);
         let members: Vec<String> = places.into_iter().zip(&nodes).map(member).collect();
@@ -344,7 +348,7 @@ async fn slow_interrupted_drill_rolls_back() {
 /// After Ctrl-C during a drain drill, the region accepts clients again.
 #[tokio::test(flavor = "multi_thread")]
 async fn interrupted_drain_rolls_back() {
-    let cluster = DrillTestCluster::start().await;
+    let cluster = DrillTestCluster::start_with(RealNode::start_steady).await;
     let drill = cluster.start_drain_drill("region", "eu").await;
     send_signal(drill.id(), Signal::INT).unwrap();
     let ended = tokio::task::spawn_blocking(|| drill.wait_with_output());

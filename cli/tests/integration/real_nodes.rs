@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, Read as _};
 use std::process::Command;
-use std::time::Duration;
 
+use meridian_local_cluster::PATIENCE;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use crate::support::real::RealNode;
-use crate::support::{command, err, meridian, out, read_u64, run, test_config_path};
+use crate::support::real::{RealNode, steady_node_command};
+use crate::support::{command, err, meridian, out, read_u64, repeat_until, run, test_config_path};
 
 fn parse_json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|e| panic!("{e}: {text}"))
@@ -257,7 +257,7 @@ async fn agent_can_accept_a_requeued_chat() {
                 }
             }
         };
-        let heard = tokio::time::timeout(Duration::from_secs(30), line).await;
+        let heard = tokio::time::timeout(PATIENCE, line).await;
         heard.unwrap_or_else(|_| panic!("'{words}' never came"));
     };
 
@@ -436,7 +436,7 @@ async fn cluster_init_respects_the_timeout() {
 #[tokio::test(flavor = "multi_thread")]
 async fn cluster_has_a_leader_after_init() {
     let dir = tempfile::tempdir().unwrap();
-    let first = RealNode::start();
+    let first = RealNode::start_steady(1, "eu-west");
     let other = meridian_local_cluster::free_ports(2).unwrap();
     let members = [
         format!("--member=1=eu-west@{}", first.peer),
@@ -451,17 +451,17 @@ async fn cluster_has_a_leader_after_init() {
         ];
         meridian(&args.concat()).await
     };
-    // The short timeouts below must not include the node's start.
-    let started = std::process::Command::new("curl")
-        .args(["--silent", "--retry-connrefused", "--retry", "6"])
-        .arg(format!("{url}/healthz"))
-        .output();
-    assert!(started.unwrap().status.success());
 
     // The second member is not running, or its address is wrong.
     let wrong = ["cluster", "init", "--timeout", "1s", "--endpoint", &url];
     let wrong = [&wrong[..], &[&members[0], "--member=2=us@localhost:9"]].concat();
-    for refused in [init("2s", &url).await, meridian(&wrong).await] {
+    let names_cause = |output: &std::process::Output| {
+        output.status.success() || err(output).contains("node 2 at ")
+    };
+    for refused in [
+        repeat_until(async || init("2s", &url).await, names_cause).await,
+        repeat_until(async || meridian(&wrong).await, names_cause).await,
+    ] {
         assert_eq!(refused.status.code(), Some(3), "{}", err(&refused));
         let printed = err(&refused);
         assert!(printed.contains("nothing was changed"), "{printed}");
@@ -469,7 +469,13 @@ async fn cluster_has_a_leader_after_init() {
         assert!(printed.contains("refused"), "{printed}");
     }
 
-    let _second = RealNode::start_at(2, "us", dir.path(), (other[0], other[1]));
+    let _second = RealNode::start_command(
+        steady_node_command(),
+        2,
+        "us",
+        dir.path(),
+        (other[0], other[1]),
+    );
     // Both members report success and are ready for the next command.
     for url in [&url, &late] {
         let formed = init("30s", url).await;

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::support;
 use crate::support::real::{RealNode, node_binary};
-use crate::support::{command, err, meridian, out, test_config_path};
+use crate::support::{command, err, meridian, out, repeat_until, test_config_path};
 
 pub fn parse_json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|e| panic!("{e}: {text}"))
@@ -262,10 +262,14 @@ async fn an_isolated_node_gives_a_backup_only_on_request() {
 
     let alone = format!("--endpoint={}", first.url());
     let alone = [&create[..], &[&alone, "--timeout=2s"]].concat();
-    let refused = meridian(&alone).await;
+    let is_decided = |output: &std::process::Output| {
+        output.status.success() || err(output).contains("--allow-stale")
+    };
+    let refused = repeat_until(async || meridian(&alone).await, is_decided).await;
     assert!(!refused.status.success(), "{}", out(&refused));
     assert!(err(&refused).contains("--allow-stale"), "{}", err(&refused));
-    let stale = meridian(&[&alone[..], &["--allow-stale"]].concat()).await;
+    let insist = async || meridian(&[&alone[..], &["--allow-stale"]].concat()).await;
+    let stale = repeat_until(insist, |output| output.status.success()).await;
     assert!(stale.status.success(), "{}", err(&stale));
     let stale = parse_json(&out(&stale));
     assert_eq!(stale["stale"], true);

@@ -6,7 +6,7 @@ use meridian_mock_node::{MockNode, Script, dead_url};
 use meridian_proto::livechat::v1::*;
 use serde_json::Value;
 
-use crate::support::{command, err, meridian, out, run};
+use crate::support::{command, err, meridian, out, repeat_until, run};
 
 fn parse_json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|e| panic!("{e}: {text}"))
@@ -160,16 +160,15 @@ async fn completes_existing_names_and_hides_errors() {
 async fn wait_timeout_has_its_own_exit_code() {
     let node = start_mock().await;
     let url = node.url();
-    let wait = async |args: &[&str]| {
-        let common = ["--endpoint", &url, "--timeout", "700ms"];
-        meridian(&[&["wait"], args, &common].concat()).await
-    };
+    let wait =
+        async |args: &[&str]| meridian(&[&["wait"], args, &["--endpoint", &url]].concat()).await;
     let leader = wait(&["cluster", "--for", "leader"]).await;
     assert_eq!(
         (leader.status.code(), err(&leader).as_str()),
         (Some(0), "node 1 leads\n")
     );
-    let late = wait(&["cluster", "--for", "members=3"]).await;
+    let in_vain = async || wait(&["cluster", "--for", "members=3", "--timeout", "700ms"]).await;
+    let late = repeat_until(in_vain, |output| err(output).contains("members")).await;
     assert_eq!(late.status.code(), Some(7));
     assert_eq!(
         err(&late),

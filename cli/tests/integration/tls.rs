@@ -31,10 +31,10 @@ use tonic::transport::Endpoint;
 
 use crate::support;
 use crate::support::real::{RealNode, node_binary};
-use crate::support::{err, meridian, out, test_config_path};
+use crate::support::{err, meridian, out, repeat_until, test_config_path};
 
 /// Maximum wait for a log line or response.
-const TIMEOUT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = meridian_local_cluster::PATIENCE;
 
 /// Certificates created by `meridian certs`.
 struct Certs(tempfile::TempDir);
@@ -513,9 +513,15 @@ async fn rejects_and_logs_untrusted_clients() {
         "--member",
         &members[1],
     ];
-    let formed = certs
-        .run_cli(&node.url(), &[&init[..], &["--timeout", "2s"]].concat())
-        .await;
+    let init = [&init[..], &["--timeout", "2s"]].concat();
+    let form = async || certs.run_cli(&node.url(), &init).await;
+    let formed = repeat_until(form, |_| {
+        node.real
+            .process
+            .read_log()
+            .contains("a node is not trusted")
+    })
+    .await;
     assert_ne!(formed.status.code(), Some(2), "{}", err(&formed));
     let words = [
         "WARN",

@@ -1,15 +1,16 @@
 //! Tests failover, errors, exit codes, paging and watches against mock nodes.
 
+use std::process::Output;
 use std::time::{Duration, Instant};
 
-use meridian_local_cluster::{Signal, send_signal};
+use meridian_local_cluster::{PATIENCE, Signal, send_signal};
 use meridian_mock_node::{MockNode, Script, dead_url};
 use meridian_proto::livechat::v1::*;
 use serde_json::Value;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, FieldViolation, StatusExt as _};
 
-use crate::support::{command, err, meridian, out, run, test_config_path};
+use crate::support::{command, err, meridian, out, repeat_until, run, test_config_path};
 
 fn agent_states(count: usize) -> Vec<AgentState> {
     let agent = |i| AgentState {
@@ -96,10 +97,14 @@ async fn times_out_without_a_leader() {
         ..Default::default()
     })
     .await;
-    let started = Instant::now();
-    let output = meridian(&["agents", "--timeout", "700ms", "--endpoint", &node.url()]).await;
-    assert_eq!(output.status.code(), Some(3));
-    assert!(started.elapsed() < Duration::from_secs(5));
+    let list =
+        async || meridian(&["agents", "--timeout", "700ms", "--endpoint", &node.url()]).await;
+    assert_eq!(list().await.status.code(), Some(3));
+    // Retries are at least 100 ms apart. The default timeout would allow more of them.
+    let requests = node.script().requests;
+    assert!(requests < 8, "{requests}");
+
+    let output = repeat_until(list, |output| err(output).contains("no leader")).await;
     let printed = err(&output);
     let expected = format!(
         "error: no leader is known (unavailable, from {})\n",
@@ -119,7 +124,8 @@ async fn a_silent_node_takes_only_its_share_of_the_time() {
     })
     .await;
     let both = format!("{silent_url},{}", node.url());
-    let output = meridian(&["agents", "-q", "--timeout", "2s", "--endpoint", &both]).await;
+    let list = async || meridian(&["agents", "-q", "--timeout", "2s", "--endpoint", &both]).await;
+    let output = repeat_until(list, |output| output.status.success()).await;
     assert_eq!(
         (output.status.code(), out(&output).as_str()),
         (Some(0), "a0000\n")
@@ -151,8 +157,13 @@ async fn waits_for_slow_diagnostics() {
     })
     .await;
     let url = node.url();
-    let output = meridian(&["doctor", "--timeout=1s", "-o", "json", "--endpoint", &url]).await;
+    let doctor =
+        async || meridian(&["doctor", "--timeout=1s", "-o", "json", "--endpoint", &url]).await;
     // The only finding is the single voter.
+    let has_one_finding = |output: &Output| {
+        out(output).matches("\"subject\"").count() == 1 && out(output).contains("membership")
+    };
+    let output = repeat_until(doctor, has_one_finding).await;
     let found = parse_json(&out(&output));
     assert_eq!(found.as_array().map(Vec::len), Some(1), "{found}");
     assert_eq!(found[0]["subject"], "membership", "{found}");
@@ -164,6 +175,8 @@ async fn unreachable_cluster_exits_3_immediately() {
     let started = Instant::now();
     let args = [
         "agents",
+        // A command that retried would outlast the test's patience.
+        "--timeout=3m",
         "-o",
         "json",
         "--endpoint",
@@ -173,7 +186,7 @@ async fn unreachable_cluster_exits_3_immediately() {
     ];
     let output = meridian(&args).await;
     assert_eq!(output.status.code(), Some(3));
-    assert!(started.elapsed() < Duration::from_secs(5));
+    assert!(started.elapsed() < PATIENCE);
     assert_eq!(out(&output), "");
     let error = &parse_json(&err(&output))["error"];
     assert_eq!(

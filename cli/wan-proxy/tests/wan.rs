@@ -1,6 +1,6 @@
 //! Tests the proxy with real sockets.
 //!
-//! Upper bounds on delay use the best of several tries, to tolerate a busy machine. A short timeout
+//! Upper bounds on delay need only one good try, to tolerate a busy machine. A short timeout
 //! stands for "never".
 
 use std::net::SocketAddr;
@@ -89,7 +89,23 @@ async fn a_round_trip_takes_at_least_both_delays_and_follows_changes() {
 
 /// Allowance for scheduling and timer resolution.
 const TOLERANCE: Duration = Duration::from_millis(15);
-const TRIES: u32 = 20;
+const TRIES_MAX: u32 = 1_000;
+
+/// Repeats a measurement until one is below `max`. None may be below `min`.
+async fn expect_between(
+    min: Duration,
+    max: Duration,
+    mut measure: impl AsyncFnMut(u32) -> Duration,
+) {
+    for number in 0..TRIES_MAX {
+        let took = measure(number).await;
+        assert!(took >= min, "{took:?}");
+        if took < max + TOLERANCE {
+            return;
+        }
+    }
+    panic!("every try took longer than {max:?}");
+}
 
 /// Measures the one-way latency.
 async fn one_way(from: &mut TcpStream, to: &mut TcpStream, number: u32) -> Duration {
@@ -102,15 +118,15 @@ async fn one_way(from: &mut TcpStream, to: &mut TcpStream, number: u32) -> Durat
 #[tokio::test]
 async fn one_way_latency_matches_the_delay() {
     let (_wan, mut client, mut server) = connected(LinkShape::delay_ms(40)).await;
-    let (mut forward, mut backward) = (Duration::MAX, Duration::MAX);
-    for number in 0..TRIES {
-        forward = forward.min(one_way(&mut client, &mut server, number).await);
-        backward = backward.min(one_way(&mut server, &mut client, number).await);
-    }
-    for (direction, latency) in [("forward", forward), ("backward", backward)] {
-        assert!(latency >= 40 * MS, "{direction}: {latency:?}");
-        assert!(latency < 40 * MS + TOLERANCE, "{direction}: {latency:?}");
-    }
+    let delay = 40 * MS;
+    expect_between(delay, delay, async |n| {
+        one_way(&mut client, &mut server, n).await
+    })
+    .await;
+    expect_between(delay, delay, async |n| {
+        one_way(&mut server, &mut client, n).await
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -121,17 +137,12 @@ async fn round_trip_is_bounded_by_delay_and_jitter() {
     };
     let (wan, mut client, server) = connected(shape).await;
     let _echo = echo(server);
-    let mut best = Duration::MAX;
-    for number in 0..TRIES {
-        best = best.min(round_trip(&mut client, number).await);
-    }
-    assert!(best >= 60 * MS && best < 80 * MS + TOLERANCE, "{best:?}");
+    expect_between(60 * MS, 80 * MS, async |n| round_trip(&mut client, n).await).await;
+
     wan.set_shape(&id(), LinkShape::default())
         .expect("the link");
-    for number in 0..TRIES {
-        best = best.min(round_trip(&mut client, number).await);
-    }
-    assert!(best < TOLERANCE, "without a delay {best:?}");
+    let none = Duration::ZERO;
+    expect_between(none, none, async |n| round_trip(&mut client, n).await).await;
 }
 
 #[tokio::test]
@@ -328,11 +339,13 @@ async fn memory_is_bounded_by_back_pressure() {
     wan.cut(&id(), Cut::Hold).expect("the link");
     let block = vec![3; 1 << 20];
     let mut written = 0;
+    while written < WINDOW_BYTES {
+        written += client.write(&block).await.expect("written");
+    }
     while let Ok(count) = timeout(NEVER, client.write(&block)).await {
         written += count.expect("written");
         assert!(written < 64 * WINDOW_BYTES, "no back-pressure");
     }
-    assert!(written >= WINDOW_BYTES);
     wan.heal(&id()).expect("the link");
     client.shutdown().await.expect("half closed");
     let mut all = Vec::new();

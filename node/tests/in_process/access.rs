@@ -36,8 +36,9 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
 use crate::curl::curl;
+use crate::support::wait_until;
 
-const TIMEOUT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = meridian_local_cluster::PATIENCE;
 
 struct AuthFixture {
     node: Node,
@@ -126,7 +127,7 @@ impl AuthFixture {
         let codec = tonic_prost::ProstCodec::<(), ()>::default();
         let result = client.server_streaming(with_token((), token), path, codec);
         let answered = async { result.await?.into_inner().message().await };
-        match timeout(Duration::from_secs(5), answered).await {
+        match timeout(TIMEOUT, answered).await {
             Ok(Err(status)) => status.code(),
             // The call succeeded, or its stream is still open.
             _ => Code::Ok,
@@ -277,7 +278,10 @@ async fn each_method_allows_only_its_roles() {
                 } else {
                     role.as_str()
                 };
-                let code = fixture.call_status(&path, Some(key)).await;
+                // An allowed stream may stay silent. Only a rejection is worth a long wait.
+                let limit = if may { Duration::from_secs(5) } else { TIMEOUT };
+                let call = fixture.call_status(&path, Some(key));
+                let code = timeout(limit, call).await.unwrap_or(Code::Ok);
                 let rejected = matches!(code, Code::PermissionDenied | Code::Unauthenticated);
                 assert_eq!(!rejected, may, "{path} by {}: {code:?}", role.as_str());
                 *counts.entry((role.as_str(), may)).or_insert(0) += 1;
@@ -655,12 +659,14 @@ async fn audit_log_records_the_authenticated_actor() {
 async fn rate_limit_is_per_principal() {
     let fixture = AuthFixture::new(&["--calls-per-second=5"]).await;
     let path = "/livechat.v1.AccessService/ListApiKeys";
-    let mut codes = Vec::new();
-    for _ in 0..40 {
-        codes.push(fixture.call_status(path, Some("auditor")).await);
-    }
-    assert_eq!(codes[0], Code::Ok);
-    assert!(codes.contains(&Code::ResourceExhausted), "{codes:?}");
+    assert_eq!(fixture.call_status(path, Some("auditor")).await, Code::Ok);
+    // Calls in turn would stay below the rate on a busy machine.
+    wait_until("the rate is limited", async || {
+        let calls = (0..40).map(|_| fixture.call_status(path, Some("auditor")));
+        let codes = futures::future::join_all(calls).await;
+        codes.contains(&Code::ResourceExhausted)
+    })
+    .await;
     assert_eq!(fixture.call_status(path, Some("operator")).await, Code::Ok);
     fixture.node.stop().await;
 }

@@ -8,7 +8,7 @@ use meridian_proto::time::to_nonzero_duration;
 use tokio::process::Command;
 
 use crate::cluster::world::{always_open, apply_config, support_agent};
-use crate::cluster::{Process, start_cluster};
+use crate::cluster::{Process, start_steady_cluster};
 
 fn project(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
@@ -45,7 +45,7 @@ async fn shell(dir: &Path, script: &str) -> String {
 
 /// Starts a cluster with offline agents who speak the language of the examples.
 async fn start_example_cluster(dir: &Path) -> Vec<Process> {
-    let nodes = start_cluster(dir).await;
+    let nodes = start_steady_cluster(dir, &[]).await;
     let agents = ["anna", "bruno"].map(|id| support_agent(id, "r1", "pt-BR", 1));
     apply_config(&nodes, always_open(Queue::default(), agents.into())).await;
     nodes

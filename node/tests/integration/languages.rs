@@ -8,7 +8,7 @@ use tonic::{Code, Streaming};
 
 use crate::cluster::desktop::Desktop;
 use crate::cluster::world::{always_open, apply_config, support_agent};
-use crate::cluster::{Process, start_cluster};
+use crate::cluster::{Process, start_cluster, start_steady_cluster};
 
 const HOUR_MS: i64 = 3_600_000;
 
@@ -79,7 +79,7 @@ fn list_options(options: &[LanguageOption]) -> Vec<(&str, bool, i64)> {
 #[tokio::test(flavor = "multi_thread")]
 async fn any_browser_reaches_an_english_speaker_and_is_told_so() {
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = start_cluster(dir.path()).await;
+    let nodes = start_steady_cluster(dir.path(), &[]).await;
     let monday = jiff::Timestamp::now().as_millisecond() + 60 * HOUR_MS;
     apply_team(&nodes, &[(monday, monday + HOUR_MS)]).await;
     let _ben = start_work(&nodes[0], "ben").await;

@@ -16,7 +16,9 @@ use tonic_types::StatusExt as _;
 
 use crate::cluster::desktop::{Desktop, start_chat};
 use crate::cluster::world::{anna_state, apply_anna_config};
-use crate::cluster::{Process, retry_on_nodes, spawn_node, start_cluster, wait_until};
+use crate::cluster::{
+    Process, retry_on_nodes, spawn_node, start_cluster, start_steady_cluster, wait_until,
+};
 
 /// Invites a node to replace another. The secret is not checked, because authentication is off.
 async fn invite(channels: &[Channel], node_id: u64, replaces_node_id: u64) {
@@ -225,7 +227,7 @@ async fn slow_chats_survive_node_replacement_and_drain() {
 async fn invited_node_keeps_its_id_until_removed() {
     let (dir, other_dir) = (tempfile::tempdir(), tempfile::tempdir());
     let (dir, other_dir) = (dir.expect("a directory"), other_dir.expect("a directory"));
-    let nodes = start_cluster(dir.path()).await;
+    let nodes = start_steady_cluster(dir.path(), &[]).await;
     apply_anna_config(&nodes).await;
     let channels: Vec<Channel> = nodes.iter().map(|node| node.channel.clone()).collect();
     invite(&channels, 4, 0).await;

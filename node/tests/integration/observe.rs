@@ -17,7 +17,7 @@ use tonic_types::StatusExt as _;
 
 use crate::cluster::{Process, spawn_node, wait_ready, wait_until};
 
-const TIMEOUT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = meridian_local_cluster::PATIENCE;
 
 struct SingleNodeFixture {
     node: Process,

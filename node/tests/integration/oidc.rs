@@ -2,14 +2,13 @@
 
 mod sign_in;
 
-use std::time::Duration;
-
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair};
 use axum::Router;
 use axum::routing::get;
 use jsonwebtoken::jwk::{Jwk, JwkSet};
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode, get_current_timestamp};
+use meridian_local_cluster::PATIENCE;
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::agent_action::Action;
@@ -200,7 +199,7 @@ async fn oidc_token_is_the_only_credential_needed() {
         .await
         .unwrap();
     let ended = async { while let Ok(Some(_)) = stream.message().await {} };
-    timeout(Duration::from_secs(30), ended).await.unwrap();
+    timeout(PATIENCE, ended).await.unwrap();
     let rejected = pages.watch_wallboard(watch(&bruno)).await.unwrap_err();
     assert!(rejected.message().contains("revoked"), "{rejected}");
     let mut claims = claims_for("bruno", "helpers");

@@ -8,12 +8,12 @@ use serde_json::json;
 use crate::browser::Browser;
 use crate::cluster::desktop::Desktop;
 use crate::cluster::world::{always_open, apply_config, leader_index, support_agent};
-use crate::cluster::{start_cluster, wait_until};
+use crate::cluster::{start_steady_cluster, wait_until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn desk_and_board_describe_a_returning_visitors_chat() {
     let dir = tempfile::tempdir().unwrap();
-    let mut nodes = start_cluster(dir.path()).await;
+    let mut nodes = start_steady_cluster(dir.path(), &[]).await;
     let agents = ["anna", "offline"].map(|id| support_agent(id, "r2", "pt", 1));
     let queue = Queue {
         decline_reasons: vec!["busy".into()],

@@ -10,7 +10,7 @@ use meridian_proto::time::to_duration;
 use crate::archive::call_node;
 use crate::cluster::desktop::{Desktop, start_chat};
 use crate::cluster::world::{always_open, apply_config, support_agent};
-use crate::cluster::{Process, start_cluster, wait_until};
+use crate::cluster::{Process, start_steady_cluster, wait_until};
 
 async fn apply_team(nodes: &[Process]) {
     let bot = Agent {
@@ -111,7 +111,7 @@ async fn fetch_report(node: &Process, by: ReportDimension) -> GetReportResponse 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_node_reports_the_chats_and_opens_their_figures() {
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = start_cluster(dir.path()).await;
+    let nodes = start_steady_cluster(dir.path(), &[]).await;
     apply_team(&nodes).await;
     let abandoned = play_chats(&nodes[0]).await;
 

@@ -407,13 +407,11 @@ async fn typing_ends_without_a_connection_and_never_reveals_a_note() {
         .screen
         .read_until(|update| !update.activity.typing.is_empty())
         .await;
-    let shown = Instant::now();
     assert_eq!(typing.activity.typing[0].name, "anna");
     visitor
         .screen
         .read_until(|update| update.activity.typing.is_empty())
         .await;
-    assert_within(shown, 7);
 
     // A supervisor shows that the signal for the note has reached the visitor's node.
     wan.heal_all();

@@ -19,12 +19,12 @@ use crate::cluster::world::{
     agent_state, always_open, anna_state, apply_anna_config, apply_config, leader_index,
     support_agent, waiting_chats,
 };
-use crate::cluster::{start_cluster, wait_until};
+use crate::cluster::{start_cluster, start_steady_cluster, wait_until};
 
 #[tokio::test]
 async fn sessions_of_a_frozen_node_resume_elsewhere() {
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = start_cluster(dir.path()).await;
+    let nodes = start_steady_cluster(dir.path(), &[]).await;
     apply_anna_config(&nodes).await;
     let frozen = (leader_index(&nodes).await + 1) % 3;
     let mut there = Desktop::open(&nodes[frozen], 0).await.expect("a session");
@@ -235,7 +235,7 @@ async fn slow_isolated_node_disconnects_agents_until_it_rejoins() {
 #[tokio::test]
 async fn graceful_shutdown_moves_agents_and_leadership() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut nodes = start_cluster(dir.path()).await;
+    let mut nodes = start_steady_cluster(dir.path(), &[]).await;
     apply_anna_config(&nodes).await;
     let stops = leader_index(&nodes).await;
     let mut desktop = Desktop::open(&nodes[stops], 0).await.expect("a session");
@@ -264,7 +264,7 @@ async fn graceful_shutdown_moves_agents_and_leadership() {
 #[tokio::test]
 async fn disconnect_during_hello_leaks_no_session() {
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = start_cluster(dir.path()).await;
+    let nodes = start_steady_cluster(dir.path(), &[]).await;
     apply_anna_config(&nodes).await;
     for _ in 0..20 {
         // Cancel at some point between the first byte and the welcome.

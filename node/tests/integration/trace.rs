@@ -57,7 +57,7 @@ fn documented_tree() -> &'static str {
 async fn exports_metrics_and_one_trace_per_chat() {
     let mut collector = Collector::start(None).await;
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = cluster::start_cluster_with(dir.path(), &["--otlp", &collector.address]).await;
+    let nodes = cluster::start_steady_cluster(dir.path(), &["--otlp", &collector.address]).await;
     apply_anna_config(&nodes).await;
     let leads = leader_index(&nodes).await;
     let (visitor_node, agent_node) = ((leads + 1) % 3, (leads + 2) % 3);

@@ -15,7 +15,7 @@ use tonic::Streaming;
 
 use crate::cluster::desktop::Desktop;
 use crate::cluster::world::{apply_anna_config, leader_index};
-use crate::cluster::{Process, retry_on_nodes, start_cluster, wait_until};
+use crate::cluster::{Process, retry_on_nodes, start_cluster, start_steady_cluster, wait_until};
 
 /// The minimum lease.
 const LEASE_MS: u32 = 5_000;
@@ -110,7 +110,7 @@ async fn wait_one_lease(node: &Process, request_id: &str) {
 #[tokio::test]
 async fn live_chat_expires_one_lease_after_its_last_watcher() {
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = start_cluster(dir.path()).await;
+    let nodes = start_steady_cluster(dir.path(), &[]).await;
     apply_anna_config(&nodes).await;
     let chat = start_chat(&nodes[0], "followed", LEASE_MS).await;
     let old = open_page(&nodes[1], &chat).await;
@@ -171,7 +171,7 @@ async fn slow_live_chat_survives_killed_and_frozen_nodes() {
 #[tokio::test]
 async fn wait_estimate_matches_routing_and_emergency_closes() {
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = start_cluster(dir.path()).await;
+    let nodes = start_steady_cluster(dir.path(), &[]).await;
     apply_anna_config(&nodes).await;
     let node = &nodes[0];
     let estimate = async || {

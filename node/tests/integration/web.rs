@@ -7,7 +7,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::process::{Child, ChildStdout, Command};
 
 use crate::cluster::world::apply_anna_config;
-use crate::cluster::{Process, spawn_node, start_cluster_with, wait_until};
+use crate::cluster::{Process, spawn_node, start_steady_cluster, wait_until};
 use crate::curl::{CurlResponse, curl};
 
 const JSON: &str = "content-type: application/json";
@@ -37,7 +37,7 @@ fn detail(answer: &CurlResponse, name: &str) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn curl_can_do_what_grpc_can() {
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = start_cluster_with(dir.path(), &[]).await;
+    let nodes = start_steady_cluster(dir.path(), &[]).await;
     apply_anna_config(&nodes).await;
     let node = &nodes[0];
 
@@ -163,7 +163,7 @@ impl CurlSession {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_agent_can_work_by_curl_and_act_at_any_node() {
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = start_cluster_with(dir.path(), &[]).await;
+    let nodes = start_steady_cluster(dir.path(), &[]).await;
     apply_anna_config(&nodes).await;
     let link = method_url(&nodes[0], "AgentService/Subscribe?message=%7B%7D");
     let got = curl(&[&link]).await;
@@ -218,7 +218,7 @@ async fn an_agent_can_work_by_curl_and_act_at_any_node() {
 #[tokio::test(flavor = "multi_thread")]
 async fn only_allowed_origins_may_call() {
     let dir = tempfile::tempdir().expect("a directory");
-    let nodes = start_cluster_with(dir.path(), &["--web-origins", PAGE]).await;
+    let nodes = start_steady_cluster(dir.path(), &["--web-origins", PAGE]).await;
     apply_anna_config(&nodes).await;
     let node = &nodes[0];
     let method = "SupervisorService/ListQueues";

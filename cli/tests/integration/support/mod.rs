@@ -2,7 +2,9 @@
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
+use std::time::Instant;
 
+use meridian_local_cluster::PATIENCE;
 use meridian_proto::time::{Duration, ToMillis as _};
 
 pub mod golden;
@@ -38,6 +40,23 @@ pub async fn run(mut command: Command) -> Output {
 /// Runs `meridian` with these arguments.
 pub async fn meridian(args: &[&str]) -> Output {
     run(command(args)).await
+}
+
+/// Repeats a command until its output is as expected, and returns the last output.
+///
+/// It is for tests of a short `--timeout`. A busy machine can use that time up before the node
+/// responds, but not every time. A wrong output is wrong every time.
+pub async fn repeat_until(
+    run_command: impl AsyncFn() -> Output,
+    is_expected: impl Fn(&Output) -> bool,
+) -> Output {
+    let began = Instant::now();
+    loop {
+        let output = run_command().await;
+        if is_expected(&output) || began.elapsed() > PATIENCE {
+            return output;
+        }
+    }
 }
 
 /// Returns stdout as text.

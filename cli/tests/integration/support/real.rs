@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use meridian_local_cluster::{NodeChild, NodeFlags, free_ports};
+use meridian_local_cluster::{NodeChild, NodeFlags, STEADY_FLAGS, free_ports};
 use tempfile::{NamedTempFile, TempDir};
 
 /// Returns the path of the node binary, next to the CLI binary. Cargo does not build it for this
@@ -17,6 +17,13 @@ pub fn node_binary() -> PathBuf {
         binary.display()
     );
     binary
+}
+
+/// Returns the command of a node that takes no pause of a busy machine for a failure.
+pub fn steady_node_command() -> Command {
+    let mut command = Command::new(node_binary());
+    command.args(STEADY_FLAGS);
+    command
 }
 
 /// A node process, killed when dropped.
@@ -39,8 +46,19 @@ impl RealNode {
 
     /// Starts a node with this id and region.
     pub fn start_as(id: u64, region: &str) -> Self {
+        Self::start_fresh(Command::new(node_binary()), id, region)
+    }
+
+    /// Starts a node with [`steady_node_command`].
+    pub fn start_steady(id: u64, region: &str) -> Self {
+        Self::start_fresh(steady_node_command(), id, region)
+    }
+
+    fn start_fresh(command: Command, id: u64, region: &str) -> Self {
         let data = tempfile::tempdir().unwrap();
-        let mut started = Self::start_on(id, region, data.path());
+        let ports = free_ports(2).unwrap();
+        let mut started =
+            Self::start_command(command, id, region, data.path(), (ports[0], ports[1]));
         started._data = Some(data);
         started
     }

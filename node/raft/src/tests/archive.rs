@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 use std::time::Duration;
 
+use meridian_local_cluster::PATIENCE;
 use meridian_proto::log::v1 as pb;
 use meridian_storage::archive::{ArchiveDir, ArchiveWriter, HistoryRecords, RecordBundle};
 use meridian_storage::{Batch, Db, MemoryStorage, StorageError, keys};
@@ -325,11 +326,6 @@ async fn few_large_commands_trigger_a_snapshot() {
     }
     let mut status = cluster.group(1).watch_status();
     let taken = status.wait_for(|now| now.snapshot > 0);
-    assert!(
-        tokio::time::timeout(Duration::from_secs(60), taken)
-            .await
-            .unwrap()
-            .is_ok()
-    );
+    assert!(tokio::time::timeout(PATIENCE, taken).await.unwrap().is_ok());
     cluster.shutdown().await;
 }

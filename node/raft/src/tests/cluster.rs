@@ -6,7 +6,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_local_cluster::free_ports;
+use meridian_local_cluster::{PATIENCE, free_ports};
 use meridian_storage::RocksStorage;
 use parking_lot::Mutex;
 use tempfile::TempDir;
@@ -22,12 +22,15 @@ use crate::{
 /// The UUID of every test cluster.
 const CLUSTER_UUID: &str = "f";
 
-/// Timeout for expected events.
-pub(super) const TEST_TIMEOUT: Duration = Duration::from_secs(15);
+/// Returns timeouts that outlast the pauses of a busy machine, so that only a test's own faults
+/// cause elections. Derived ones would give a heartbeat on loopback less than a tenth of a second.
+pub(super) fn steady_timing() -> Timing {
+    Timing::new((5, 500), 400, (1_100, 1_500)).unwrap()
+}
 
 /// Awaits `event`. Panics with `what` on timeout.
 pub(super) async fn expect_soon<T>(what: &str, event: impl Future<Output = T>) -> T {
-    match tokio::time::timeout(TEST_TIMEOUT, event).await {
+    match tokio::time::timeout(PATIENCE, event).await {
         Ok(value) => value,
         Err(_) => panic!("this did not happen: {what}"),
     }
@@ -100,7 +103,7 @@ pub(super) struct RaftTestCluster {
 impl RaftTestCluster {
     /// Starts and initializes `voters` nodes, and waits for a leader.
     pub(super) async fn new(voters: u64) -> Self {
-        let cluster = Self::uninitialized(voters, Timing::derive(5, 50).unwrap(), Some(100)).await;
+        let cluster = Self::uninitialized(voters, steady_timing(), Some(100)).await;
         cluster.initialize().await;
         cluster
     }

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use meridian_local_cluster::PATIENCE;
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::VoteRequest;
 
 use super::add_command;
-use super::cluster::{RaftTestCluster, expect_soon};
+use super::cluster::{RaftTestCluster, expect_soon, steady_timing};
 use super::proxy::ProxyNetwork;
 use crate::DirectConnector;
 use crate::MemberError;
@@ -31,7 +32,7 @@ async fn pre_vote_requires_an_up_to_date_log() {
         1,
         candidate,
         std::sync::Arc::new(DirectConnector),
-        Timing::derive(5, 50).unwrap(),
+        steady_timing(),
     )
     .unwrap();
     let dir = tempfile::tempdir().unwrap();
@@ -42,7 +43,7 @@ async fn pre_vote_requires_an_up_to_date_log() {
     let before = cluster.group(voter).status();
     let whole = Some(LogId::new(before.term.into(), before.last_log));
     let ask = |last_log_id| VoteRequest::new(Vote::new(before.term + 1, candidate), last_log_id);
-    let option = RPCOption::new(Duration::from_secs(2));
+    let option = RPCOption::new(PATIENCE);
 
     let denied = peer.pre_vote(ask(whole), option.clone()).await.unwrap();
     assert!(!denied.vote_granted, "the leader is alive");
@@ -84,7 +85,8 @@ async fn isolated_node_rejoins_without_an_election() {
     cluster.isolate(isolated, true);
     cluster.kill(isolated).await;
     cluster.start(isolated).await;
-    let campaigns = cluster.group(isolated).timing().failover_bound() * 2;
+    // The lease and the longest random wait take two election timeouts.
+    let campaigns = cluster.group(isolated).timing().election_max() * 3;
     let candidate = cluster.group(isolated).watch_status();
     let grown = async move {
         let mut watch = candidate;
@@ -162,7 +164,7 @@ async fn leadership_moves_on_request_and_nothing_is_lost() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stalled_transfer_tries_the_next_voter() {
-    let cluster = RaftTestCluster::uninitialized(3, Timing::derive(5, 50).unwrap(), None).await;
+    let cluster = RaftTestCluster::uninitialized(3, steady_timing(), None).await;
     let network = ProxyNetwork::with_delay(&cluster, Duration::ZERO).await;
     cluster.initialize().await;
     let (index, _) = cluster.propose(&add_command("a", 1)).await;
@@ -195,7 +197,7 @@ async fn stalled_transfer_tries_the_next_voter() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn transfer_skips_unresponsive_voters() {
-    let cluster = RaftTestCluster::uninitialized(3, Timing::derive(5, 50).unwrap(), None).await;
+    let cluster = RaftTestCluster::uninitialized(3, steady_timing(), None).await;
     let network = ProxyNetwork::with_delay(&cluster, Duration::ZERO).await;
     cluster.initialize().await;
     let (index, _) = cluster.propose(&add_command("a", 1)).await;
@@ -207,8 +209,12 @@ async fn transfer_skips_unresponsive_voters() {
     let third = (1..=3).find(|id| *id != old && *id != silent).unwrap();
 
     network.isolate(silent, true);
-    // There is no event to wait for.
-    tokio::time::sleep(group.timing().silence_max()).await;
+    expect_soon("the leader notices the silence", async {
+        while group.transfer_candidates() != [third] {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    })
+    .await;
     let error = group.transfer_leader(silent).await.unwrap_err();
     let says = matches!(error, MemberError::Unresponsive { id, .. } if id == silent);
     assert!(says, "{error}");

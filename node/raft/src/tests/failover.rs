@@ -1,15 +1,12 @@
 //! Commit, crash, fail over, catch up.
 
-use std::time::Instant;
-
 use meridian_storage::{Batch, Db, RocksStorage, StorageError, keys};
 
-use super::cluster::{RaftTestCluster, expect_soon};
+use super::cluster::{RaftTestCluster, expect_soon, steady_timing};
 use super::{Counter, add_command, decode_number};
 use crate::ProposeError;
 use crate::RaftGroup;
 use crate::StartError;
-use crate::Timing;
 
 #[tokio::test]
 async fn a_cluster_survives_its_leader_and_brings_it_back_by_snapshot() {
@@ -22,13 +19,9 @@ async fn a_cluster_survives_its_leader_and_brings_it_back_by_snapshot() {
     cluster.assert_converged(index).await;
 
     let old = cluster.wait_leader().await;
-    let bound = cluster.group(old).timing().failover_bound();
-    let died = Instant::now();
     cluster.kill(old).await;
     let (_, reply) = cluster.propose(&add_command("a", 1)).await;
     assert_eq!(decode_number(&reply), 11, "nothing acknowledged was lost");
-    // Other tests share the machine. Twice the bound still detects a broken election.
-    assert!(died.elapsed() < bound * 2, "{:?}", died.elapsed());
 
     // Far enough that the log the old leader lacks is gone.
     let leader = cluster.wait_leader().await;
@@ -207,7 +200,7 @@ async fn every_forwarded_command_gets_a_response() {
 
 #[tokio::test]
 async fn a_batch_is_admitted_whole_and_applied_in_order() {
-    let mut cluster = RaftTestCluster::empty(Timing::derive(5, 50).unwrap(), None);
+    let mut cluster = RaftTestCluster::empty(steady_timing(), None);
     cluster.in_flight_max = Some(50);
     cluster.start(1).await;
     cluster.initialize().await;

@@ -8,13 +8,12 @@ use openraft::raft::AppendEntriesRequest;
 use openraft::{ChangeMembers, EntryPayload};
 
 use super::add_command;
-use super::cluster::{RaftTestCluster, expect_soon};
+use super::cluster::{RaftTestCluster, expect_soon, steady_timing};
 use super::proxy::ProxyNetwork;
 use crate::MemberError;
 use crate::ProposeError;
 use crate::RaftRole;
 use crate::RaftStatus;
-use crate::Timing;
 use crate::types::{Entry, LogId, Membership, Vote};
 
 #[tokio::test]
@@ -69,7 +68,7 @@ async fn a_node_joins_as_a_learner_votes_and_leaves() {
 
 #[tokio::test]
 async fn learner_is_confirmed_after_commit() {
-    let mut cluster = RaftTestCluster::empty(Timing::derive(5, 50).unwrap(), None);
+    let mut cluster = RaftTestCluster::empty(steady_timing(), None);
     cluster.start(1).await;
     let raft = cluster.group(1).raft.clone();
     // Simulate a leader that adds this node, before and after the commit.
@@ -172,7 +171,7 @@ async fn learner_replaces_a_lost_voter_and_quorum_is_protected() {
 async fn rejects_promoting_a_node_of_another_cluster() {
     let cluster = RaftTestCluster::new(1).await;
     cluster.propose(&add_command("a", 1)).await;
-    let other = RaftTestCluster::uninitialized(2, Timing::derive(5, 50).unwrap(), None).await;
+    let other = RaftTestCluster::uninitialized(2, steady_timing(), None).await;
     let members = BTreeMap::from([(1, other.node(1)), (2, other.node(2))]);
     other.group(1).initialize(members, "other").await.unwrap();
     let knows = |status: &RaftStatus| status.members.len() == 2;
@@ -295,7 +294,7 @@ async fn leader_completes_a_joint_change() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cancelled_commands_count_as_in_flight() {
-    let mut cluster = RaftTestCluster::empty(Timing::derive(5, 50).unwrap(), None);
+    let mut cluster = RaftTestCluster::empty(steady_timing(), None);
     cluster.in_flight_max = Some(4);
     for id in 1..=3 {
         cluster.start(id).await;

@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
 use futures::{Stream, StreamExt};
+use meridian_local_cluster::PATIENCE;
 use meridian_proto::peer::v1 as pb;
 use meridian_proto::peer::v1::peer_server::{self, PeerServer};
 use openraft::EntryPayload;
@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
 use tonic::{Request, Response, Status, Streaming};
 
-use super::cluster::expect_soon;
+use super::cluster::{expect_soon, steady_timing};
 use crate::network::PeerNetwork;
 use crate::peers::Peers;
 use crate::types::{Config, Entry, LogId, RaftNode, Vote};
@@ -166,7 +166,7 @@ async fn stalled_stream_stops_pulling_and_bounds_reconnects() {
             },
         )
         .await;
-    let option = RPCOption::new(Duration::from_millis(50));
+    let option = RPCOption::new(steady_timing().heartbeat());
 
     let (requests, first) = appends(10);
     let mut replies = peer.stream_append(requests, option.clone()).await.unwrap();
@@ -205,7 +205,9 @@ async fn stalled_stream_stops_pulling_and_bounds_reconnects() {
 
     drop((unread, again));
     let (requests, _) = appends(40);
-    let mut replies = peer.stream_append(requests, option.clone()).await.unwrap();
+    // Only the stalled streams above are meant to reach their limit.
+    let patient = RPCOption::new(PATIENCE);
+    let mut replies = peer.stream_append(requests, patient).await.unwrap();
     let follower = async {
         let (mut requests, answers) = opened.recv().await.unwrap();
         let request = requests.message().await.unwrap().unwrap();

@@ -1,16 +1,15 @@
 //! Tests lost data directories and crashes of the Raft core.
 
 use std::sync::Arc;
-use std::time::Duration;
 
+use meridian_local_cluster::PATIENCE;
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::VoteRequest;
 
-use super::cluster::{RaftTestCluster, expect_soon};
+use super::cluster::{RaftTestCluster, expect_soon, steady_timing};
 use super::{add_command, decode_number};
 use crate::DirectConnector;
 use crate::RaftRole;
-use crate::Timing;
 use crate::network::PeerNetwork;
 use crate::peers::Peers;
 use crate::types::{LogId, Vote};
@@ -56,7 +55,7 @@ async fn wiped_voter_neither_stops_the_leader_nor_votes() {
     // An up-to-date candidate requests a vote as part of a leadership transfer.
     let asker = (1..=3).find(|id| *id != leader && *id != emptied).unwrap();
     let connector = Arc::new(DirectConnector);
-    let peers = Peers::new("test", 1, asker, connector, Timing::derive(5, 50).unwrap()).unwrap();
+    let peers = Peers::new("test", 1, asker, connector, steady_timing()).unwrap();
     let node = cluster.node(emptied);
     let dir = tempfile::tempdir().unwrap();
     let (_, store) = super::store::open_store(dir.path());
@@ -66,7 +65,7 @@ async fn wiped_voter_neither_stops_the_leader_nor_votes() {
     let whole = Some(LogId::new(term.into(), status.last_log));
     let mut request = VoteRequest::new(Vote::new(term + 1, asker), whole);
     request.leadership_transfer = true;
-    let option = RPCOption::new(Duration::from_secs(2));
+    let option = RPCOption::new(PATIENCE);
     let answer = peer.vote(request.clone(), option.clone()).await.unwrap();
     assert!(!answer.vote_granted, "it may have acknowledged more");
     assert_eq!(cluster.group(emptied).status().term, term);
@@ -119,13 +118,13 @@ async fn rebuilding_voter_keeps_its_term_and_denies_shorter_logs() {
     assert!(kept.is_dir());
 
     let connector = Arc::new(DirectConnector);
-    let peers = Peers::new("test", 1, asker, connector, Timing::derive(5, 50).unwrap()).unwrap();
+    let peers = Peers::new("test", 1, asker, connector, steady_timing()).unwrap();
     let dir = tempfile::tempdir().unwrap();
     let (_, store) = super::store::open_store(dir.path());
     let mut peer = PeerNetwork(peers, store.reader())
         .new_client(rebuilt, &cluster.node(rebuilt))
         .await;
-    let option = RPCOption::new(Duration::from_secs(2));
+    let option = RPCOption::new(PATIENCE);
     for (last, is_granted) in [(LogId::new(term.into(), index + 4), false), (floor, true)] {
         let mut request = VoteRequest::new(Vote::new(term + 100, asker), Some(last));
         request.leadership_transfer = true;

@@ -1,10 +1,12 @@
 //! Tests Raft with wide-area latency between the nodes.
+//!
+//! The `slow_` tests put limits on real time, so they need a quiet machine.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::cluster::{RaftTestCluster, expect_soon};
+use super::cluster::{RaftTestCluster, expect_soon, steady_timing};
 use super::proxy::ProxyNetwork;
 use super::{add_command, decode_number, large_command};
 use crate::MemberError;
@@ -15,7 +17,7 @@ use crate::group::COMMAND_BYTES_MAX;
 const ROUND_TRIP: Duration = Duration::from_millis(220);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn commits_take_one_round_trip_are_pipelined_and_fail_over_in_time() {
+async fn slow_commits_take_one_round_trip_are_pipelined_and_fail_over_in_time() {
     let timing = Timing::derive(ROUND_TRIP.as_millis() as u64, 50).unwrap();
     let bound = timing.failover_bound();
     let mut cluster = RaftTestCluster::uninitialized(3, timing, None).await;
@@ -92,7 +94,7 @@ async fn commits_take_one_round_trip_are_pipelined_and_fail_over_in_time() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn next_leader_replicates_the_largest_command() {
-    let timing = Timing::derive(ROUND_TRIP.as_millis() as u64, 50).unwrap();
+    let timing = Timing::derive(ROUND_TRIP.as_millis() as u64, 500).unwrap();
     let mut cluster = RaftTestCluster::uninitialized(3, timing, None).await;
     let _network = ProxyNetwork::with_delay(&cluster, ROUND_TRIP / 2).await;
     cluster.initialize().await;
@@ -131,7 +133,7 @@ async fn next_leader_replicates_the_largest_command() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn largest_command_commits_over_a_slow_link() {
-    let cluster = RaftTestCluster::uninitialized(3, Timing::derive(5, 50).unwrap(), None).await;
+    let cluster = RaftTestCluster::uninitialized(3, steady_timing(), None).await;
     let rate = COMMAND_BYTES_MAX as u64 / 4;
     let _network = ProxyNetwork::with_bandwidth(&cluster, Duration::ZERO, rate).await;
     cluster.initialize().await;
@@ -162,7 +164,7 @@ async fn a_node_too_far_away_gets_no_vote() {
     let leader = cluster.wait_leader().await;
     cluster.start(4).await;
     let max = cluster.group(leader).timing().round_trip_max();
-    let _network = ProxyNetwork::with_delay(&cluster, max).await;
+    let _network = ProxyNetwork::with_delay(&cluster, max * 2 / 3).await;
     let group = cluster.group(leader).clone();
     group.add_learner(4, cluster.node(4)).await.unwrap();
     let error = expect_soon("it is measured and refused", async {
@@ -186,7 +188,7 @@ async fn a_node_too_far_away_gets_no_vote() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leader_that_cannot_receive_is_replaced_in_time() {
+async fn slow_leader_that_cannot_receive_is_replaced_in_time() {
     let cluster = RaftTestCluster::uninitialized(3, Timing::derive(5, 50).unwrap(), None).await;
     let network = ProxyNetwork::with_delay(&cluster, Duration::ZERO).await;
     cluster.initialize().await;
@@ -230,23 +232,22 @@ async fn leader_that_cannot_receive_is_replaced_in_time() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn follower_that_cannot_send_causes_no_election() {
-    let cluster = RaftTestCluster::uninitialized(3, Timing::derive(5, 50).unwrap(), None).await;
+    let cluster = RaftTestCluster::uninitialized(3, steady_timing(), None).await;
     let network = ProxyNetwork::with_delay(&cluster, Duration::ZERO).await;
     cluster.initialize().await;
     cluster.propose(&add_command("a", 1)).await;
     let leader = cluster.wait_leader().await;
     let mute = (1..=3).find(|id| *id != leader).unwrap();
-    let (term, bound) = {
-        let group = cluster.group(leader);
-        (group.status().term, group.timing().failover_bound())
-    };
+    let term = cluster.group(leader).status().term;
+    // The lease and the longest random wait take two election timeouts.
+    let campaigns = cluster.group(leader).timing().election_max() * 3;
 
     for other in (1..=3).filter(|id| *id != mute) {
         network.cut_link(mute, other, true);
     }
     let mut watch = cluster.group(leader).watch_status();
     let disturbed = watch.wait_for(|status| status.term > term || status.role != RaftRole::Leader);
-    let waited = tokio::time::timeout(bound * 2, disturbed).await.is_err();
+    let waited = tokio::time::timeout(campaigns, disturbed).await.is_err();
     assert!(waited, "the leader was disturbed");
     cluster
         .group(leader)

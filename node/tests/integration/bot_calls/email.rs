@@ -52,7 +52,7 @@ async fn no_bot_mails_a_visitors_text_to_an_unverified_address() {
     let flags = smtp.node_flags("smtp");
     let mut flags = Vec::from_iter(flags.iter().map(String::as_str));
     flags.push("--allow-private-destinations=127.0.0.1");
-    let nodes = start_cluster_with(dir.path(), &flags).await;
+    let nodes = crate::cluster::start_steady_cluster(dir.path(), &flags).await;
 
     let mut server = BotServer::start().await;
     let own = BotResponder {

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use meridian_local_cluster::PATIENCE;
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
 use meridian_proto::livechat::v1::server_message::Event;
@@ -122,9 +123,7 @@ impl Desktop {
                 self.buffered.push_back(event);
             }
         };
-        timeout(Duration::from_secs(30), found)
-            .await
-            .expect("an event within 30 s")
+        timeout(PATIENCE, found).await.expect("an event in time")
     }
 
     pub async fn reply(&mut self) -> ActionReply {

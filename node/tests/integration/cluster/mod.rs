@@ -9,8 +9,8 @@ use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
 use meridian_local_cluster::{
-    FakeClock, NodeChild, NodeFlags, Signal, fetch_status, free_ports, read_log_tail, send_signal,
-    write_clock_offset,
+    FakeClock, NodeChild, NodeFlags, PATIENCE, STEADY_FLAGS, Signal, fetch_status, free_ports,
+    read_log_tail, send_signal, write_clock_offset,
 };
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::*;
@@ -55,7 +55,7 @@ impl Process {
 
     /// Waits for the process to end by itself.
     pub async fn exit(&mut self) -> ExitStatus {
-        match timeout(Duration::from_secs(20), self.child.wait_exit()).await {
+        match timeout(PATIENCE, self.child.wait_exit()).await {
             Ok(status) => status.expect("a child"),
             Err(_) => panic!("node {} did not exit: {}", self.id, self.log_tail()),
         }
@@ -146,9 +146,7 @@ pub fn spawn_node(
     arguments.extend(more.iter().map(|argument| (*argument).to_owned()));
 
     let endpoint = Endpoint::from_shared(format!("http://{listen}")).expect("an address");
-    let channel = endpoint
-        .connect_timeout(Duration::from_millis(500))
-        .connect_lazy();
+    let channel = endpoint.connect_timeout(PATIENCE).connect_lazy();
     Process {
         id,
         child: spawn_child(dir, id, &arguments, 0),
@@ -161,6 +159,12 @@ pub fn spawn_node(
     }
 }
 
+/// Starts three nodes that take no pause of a busy machine for a failure.
+pub async fn start_steady_cluster(dir: &Path, more: &[&str]) -> Vec<Process> {
+    start_cluster_with(dir, &[&STEADY_FLAGS, more].concat()).await
+}
+
+/// Starts three nodes with the default timeouts, which replace a failed leader quickly.
 pub async fn start_cluster(dir: &Path) -> Vec<Process> {
     start_cluster_with(dir, &[]).await
 }

@@ -35,7 +35,9 @@ use tonic_types::StatusExt as _;
 
 use crate::cluster::desktop::Desktop;
 use crate::cluster::world::{anna_state, apply_anna_config};
-use crate::cluster::{Process, start_cluster, start_cluster_with, wait_until};
+use crate::cluster::{
+    Process, start_cluster, start_cluster_with, start_steady_cluster, wait_until,
+};
 
 /// Long enough for anything on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -408,7 +410,7 @@ async fn slow_unread_responses_count_until_dropped() {
 async fn one_address_gets_half_of_the_connections_and_of_the_calls() {
     let dir = tempfile::tempdir().expect("a directory");
     let limits = ["--max-connections", "40", "--max-calls", "20"];
-    let nodes = start_cluster_with(dir.path(), &limits).await;
+    let nodes = start_steady_cluster(dir.path(), &limits).await;
     apply_anna_config(&nodes).await;
     let to = nodes[0].listen;
 

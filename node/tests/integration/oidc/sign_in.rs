@@ -16,7 +16,7 @@ use tokio::sync::watch;
 
 use super::{ProviderSigningKey, start_provider};
 use crate::browser::{Browser, header_text};
-use crate::cluster::{start_cluster, wait_until};
+use crate::cluster::{start_steady_cluster, wait_until};
 
 const REDIRECT_URI: &str = "https://chat.example/sign-in/callback";
 
@@ -55,7 +55,7 @@ async fn sign_in_is_bound_to_one_browser_but_to_no_node() {
     let dir = tempfile::tempdir().unwrap();
     let secrets = tempfile::tempdir().unwrap();
     std::fs::write(secrets.path().join("oidc-client-secret"), "s+3\n").unwrap();
-    let mut nodes = start_cluster(dir.path()).await;
+    let mut nodes = start_steady_cluster(dir.path(), &[]).await;
     let flags = [
         "--require-auth",
         "--oidc-issuer",
