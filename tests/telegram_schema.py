@@ -5,6 +5,12 @@ Usage: telegram_schema.py SCHEMA TRAFFIC
 
 SCHEMA is api.json of github.com/PaulSonOfLars/telegram-bot-api-spec. Each line of TRAFFIC is
 {"update": …} or {"method": …, "request": …, "response": …}. An uploaded file is {"upload": NAME}.
+
+Record the traffic and check it:
+
+    rm -f /tmp/telegram.jsonl
+    TELEGRAM_RECORD=/tmp/telegram.jsonl CHANNEL_SENDERS=50 make test-pages PAGES=channels.test.js
+    python3 tests/telegram_schema.py SCHEMA /tmp/telegram.jsonl
 """
 
 import collections

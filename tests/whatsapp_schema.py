@@ -1,10 +1,16 @@
 #!/usr/bin/env python3
-"""Checks the recorded traffic of the WhatsApp stub against Meta's schema, for `make test-whatsapp`.
+"""Checks the recorded traffic of the WhatsApp stub against Meta's schema.
 
 Usage: whatsapp_schema.py SCHEMA RECORD
 
 SCHEMA is business-messaging-api_v23.0.yaml in https://github.com/facebook/openapi.
 As published, it accepts no text message in either direction. `repair_schema` lists the corrections.
+
+Record the traffic and check it:
+
+    rm -f /tmp/whatsapp.jsonl
+    WHATSAPP_RECORD=/tmp/whatsapp.jsonl CHANNEL_SENDERS=50 make test-pages PAGES=channels.test.js
+    target/tools/clients/python/bin/python tests/whatsapp_schema.py SCHEMA /tmp/whatsapp.jsonl
 """
 
 import json

@@ -43,7 +43,10 @@ jobs:
         uses: azure/setup-helm@v4
         with:
           version: v4.2.0
-      - run: make test-dist
+      - run: git config --global --add safe.directory "$PWD"
+      - run: make test-release ARGS=dist
+      - if: failure()
+        run: tail -n 200 target/test-release/*.log
       - uses: actions/upload-artifact@v4
         with:
           name: dist-${{ runner.arch }}

@@ -33,15 +33,16 @@ jobs:
           persist-credentials: false
           # A pull request is tested as a merge, whose first parent is its base.
           fetch-depth: 2
+      - run: git config --global --add safe.directory "$PWD"
       - name: Check that the samples and protos of releases are unchanged
         if: github.event_name == 'pull_request'
-        run: |
-          git config --global --add safe.directory "$PWD"
-          git diff --exit-code --stat --no-renames --diff-filter=a HEAD^ HEAD -- 'tests/samples/*/*'
+        run: git diff --exit-code --stat --no-renames --diff-filter=a HEAD^ HEAD -- 'tests/samples/*/*'
       # The scripts find their own helm only on x86-64.
       - if: runner.arch != 'X64'
         uses: azure/setup-helm@v4
         with:
           version: v4.2.0
       - run: .ci/run
-      - run: make test-acme PROFILE=ci
+      - run: make test-release ARGS=acme PROFILE=ci
+      - if: failure()
+        run: tail -n 200 target/test-release/*.log

@@ -12,15 +12,7 @@ cd "$ROOT"
   echo "test-deploy: only root can boot machines" >&2
   exit 1
 }
-need=()
-command -v debootstrap >/dev/null || need+=(debootstrap)
-command -v systemd-nspawn >/dev/null || need+=(systemd-container)
-command -v dpkg-shlibdeps >/dev/null || need+=(dpkg-dev)
-command -v podman >/dev/null || need+=(podman)
-command -v runc >/dev/null || need+=(runc)
-[ -x /usr/lib/podman/aardvark-dns ] || need+=(netavark aardvark-dns)
-install_packages "${need[@]}"
-bash tests/scripts/install-tools.sh pebble seaweedfs pages browser
+bash tests/scripts/install-tools.sh machines podman namespaces pebble seaweedfs pages browser
 PATH="$(bash tests/deploy/tools.sh):$TOOLS/seaweedfs/bin:$PATH"
 
 # Build the base image once, from the OS release on which the binaries were linked.

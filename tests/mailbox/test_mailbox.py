@@ -1,4 +1,4 @@
-"""Tests docs/guides/mailbox.md against Dovecot. `make test-mailbox` runs it."""
+"""Tests docs/guides/mailbox.md against Dovecot. `make test-release ARGS=mailbox` runs it."""
 
 import concurrent.futures
 import contextlib

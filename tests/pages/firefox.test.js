@@ -11,7 +11,7 @@ import { TIMEOUT_MS, eventually } from "./harness/wait.js";
 async function launchFirefox(test) {
   const browser = await puppeteer.launch({
     browser: "firefox",
-    executablePath: findProgram("firefox-esr"),
+    executablePath: findProgram("firefox-esr", "firefox"),
     acceptInsecureCerts: true,
     timeout: TIMEOUT_MS,
     extraPrefsFirefox: {

@@ -216,7 +216,7 @@ def main():
 
     for directory in plays.values():
         if not (directory / "config.json").exists():
-            sys.exit(f"{directory} holds no finished play; run without PLAN_ONLY")
+            sys.exit(f"{directory} holds no finished play; run without --plan-only")
 
     print("seed" + "".join(f"{name:>11}" for name in ("was", "replayed", "predicted", "truth")))
     error = statistics.median(

@@ -5,22 +5,37 @@
 set -euo pipefail
 . "$(dirname "$0")/common.sh"
 
-# Installs the system packages that `cargo test` uses.
+# Installs the system packages that the quick Rust tests use.
 install_system() {
   local packages=()
-  # The example clients and the docs' commands.
-  has_command npm || packages+=(npm)
+  # The docs' commands.
   has_command curl || packages+=(curl)
-  has_command jq || packages+=(jq)
-  python3 -c 'import ensurepip, venv' 2>/dev/null || packages+=(python3-venv)
+  has_command openssl || packages+=(openssl)
   # A real SMTP server.
   /usr/bin/python3 -c 'import aiosmtpd' 2>/dev/null || packages+=(python3-aiosmtpd)
-  # Signals, network namespaces and skewed clocks.
+  # A terminal, and skewed clocks.
+  has_command script || packages+=(bsdutils)
+  has_faketime || packages+=(libfaketime)
+
+  install_packages "${packages[@]}"
+}
+
+# cli/local-cluster/src/clock.rs searches the same directories.
+has_faketime() {
+  local directory
+  for directory in /usr/lib/*-linux-gnu /usr/lib64 /usr/lib /usr/local/lib; do
+    [ ! -e "$directory/faketime/libfaketimeMT.so.1" ] || return 0
+  done
+  return 1
+}
+
+# Installs the tools that give nodes networks of their own, and stop them.
+install_namespaces() {
+  local packages=()
   type -P kill >/dev/null || packages+=(procps)
   has_command unshare || packages+=(util-linux)
   has_command ip || packages+=(iproute2)
   has_command iptables || packages+=(iptables)
-  compgen -G '/usr/lib/*/faketime/libfaketimeMT.so.1' >/dev/null || packages+=(libfaketime)
 
   install_packages "${packages[@]}"
 }
@@ -30,12 +45,17 @@ install_nextest() {
   has_command cargo-nextest || try_install_from_conda "$TOOLS/nextest" cargo-nextest || true
 }
 
-# Unpacks Prometheus and promtool from Debian's package, for the tests of deploy/observe.
+# Unpacks Prometheus and promtool from Debian's packages, for the tests of deploy/observe.
 install_prometheus() (
   local tools="$TOOLS/prometheus"
   [ -x "$tools/usr/bin/promtool" ] && return
+  if has_command prometheus && has_command promtool; then
+    mkdir -p "$tools/usr/bin"
+    ln -sf "$(command -v prometheus)" "$(command -v promtool)" "$tools/usr/bin"
+    return
+  fi
   has_command apt-get || {
-    echo "setup: put prometheus and promtool into $tools/usr/bin" >&2
+    echo "setup: put prometheus and promtool on the PATH" >&2
     exit 1
   }
 
@@ -49,6 +69,11 @@ install_prometheus() (
     apt-get download prometheus >/dev/null
   }
   dpkg-deb --extract prometheus_*.deb unpacked
+  # Since Debian 13, promtool has a package of its own.
+  if [ ! -x unpacked/usr/bin/promtool ]; then
+    apt-get download promtool >/dev/null
+    dpkg-deb --extract promtool_*.deb unpacked
+  fi
 
   # Move the complete directory, so that a partial installation is never visible.
   rm -rf "$tools" && mkdir -p "$TOOLS" && mv unpacked "$tools"
@@ -58,6 +83,9 @@ install_prometheus() (
 install_clients() {
   local clients="$ROOT/docs/guides/clients" tools="$TOOLS/clients" validator=openapi-spec-validator==0.9.0
   local wanted receiver=(standardwebhooks==1.4.2 cloudevents==1.12.0)
+  has_command npm || install_packages npm
+  has_command jq || install_packages jq
+  install_venv
   wanted="$validator ${receiver[*]} $(cat "$clients/python/requirements.txt" "$clients/typescript/package.json")"
   [ "$(cat "$tools/installed" 2>/dev/null)" = "$wanted" ] && return
 
@@ -87,14 +115,55 @@ install_pages() {
   ln -sfn "$tools/node_modules" "$pages/node_modules"
 }
 
-# Installs Chromium, its fonts, HAProxy and nginx, for the browser tests.
+# Installs Chromium, unless it or Chrome is there.
 install_browser() {
-  local packages=() fonts
-  has_command chromium || packages+=(chromium chromium-sandbox)
-  has_command firefox-esr || packages+=(firefox-esr)
+  has_browser && return
+
+  if is_ubuntu; then
+    try_install_packages chromium-browser || true
+  else
+    try_install_packages chromium chromium-sandbox || true
+  fi
+  has_browser && return
+
+  echo "setup: install Chromium or Chrome, or set CHROME to the path of one." >&2
+  if is_ubuntu; then
+    echo "As root, run: snap install chromium"
+  elif has_command apt-get; then
+    echo "As root, run: apt-get install chromium chromium-sandbox"
+  elif has_command dnf; then
+    echo "As root, run: dnf install chromium"
+  fi >&2
+  exit 1
+}
+
+has_browser() {
+  bash "$ROOT/tests/scripts/find-browser.sh" >/dev/null
+}
+
+# Ubuntu ships its browsers as snaps, under other package names than Debian.
+is_ubuntu() {
+  grep -qsE '^ID(_LIKE)?=.*ubuntu' /etc/os-release
+}
+
+install_firefox() {
+  has_command firefox-esr || has_command firefox && return
+
+  if is_ubuntu; then install_packages firefox; else install_packages firefox-esr; fi
+}
+
+# Installs the reverse proxies of deploy/examples.
+install_proxies() {
+  local packages=()
   has_command haproxy || packages+=(haproxy)
   has_command nginx || packages+=(nginx)
-  # The tests show Arabic, Hebrew and Japanese. Other systems than Debian use their own fonts.
+
+  install_packages "${packages[@]}"
+}
+
+# Installs fonts for Arabic, Hebrew and Japanese. Systems without dpkg use their own.
+install_fonts() {
+  local packages=() fonts
   for fonts in fonts-noto-core fonts-noto-cjk; do
     ! has_command dpkg || dpkg -s "$fonts" &>/dev/null || packages+=("$fonts")
   done
@@ -156,11 +225,35 @@ install_cyclonedx() {
   local tools="$TOOLS/cyclonedx" wanted='cyclonedx-python-lib[json-validation]==11.12.0'
   [ "$(cat "$tools/installed" 2>/dev/null)" = "$wanted" ] && return
 
-  python3 -c 'import ensurepip, venv' 2>/dev/null || install_packages python3-venv
+  install_venv
   echo "setup: installing the CycloneDX validator into $tools"
   python3 -m venv --clear "$tools"
   "$tools/bin/pip" install --quiet --disable-pip-version-check --only-binary :all: "$wanted"
   echo "$wanted" >"$tools/installed"
+}
+
+# Installs schemathesis, which generates requests from an OpenAPI schema.
+install_schemathesis() {
+  local tools="$TOOLS/schemathesis" wanted=schemathesis==4.32.5
+  [ "$(cat "$tools/installed" 2>/dev/null)" = "$wanted" ] && return
+
+  install_venv
+  echo "setup: installing $wanted into $tools"
+  python3 -m venv --clear "$tools"
+  "$tools/bin/pip" install --quiet --disable-pip-version-check --only-binary :all: "$wanted"
+  echo "$wanted" >"$tools/installed"
+}
+
+# Installs the tools that make and boot clean machines, and connect containers.
+install_machines() {
+  local packages=()
+  has_command debootstrap || packages+=(debootstrap)
+  has_command systemd-nspawn || packages+=(systemd-container)
+  has_command dpkg-shlibdeps || packages+=(dpkg-dev)
+  has_command runc || packages+=(runc)
+  [ -x /usr/lib/podman/aardvark-dns ] || packages+=(netavark aardvark-dns)
+
+  install_packages "${packages[@]}"
 }
 
 # Installs a Kubernetes API server with its controllers, its store and kubectl.
@@ -200,6 +293,10 @@ install_seaweedfs() {
 
   echo "setup: install micromamba or conda, or put weed into $TOOLS/seaweedfs/bin and create $TOOLS/seaweedfs/installed" >&2
   exit 1
+}
+
+install_venv() {
+  python3 -c 'import ensurepip, venv' 2>/dev/null || install_packages python3-venv
 }
 
 install_npm_packages() { # DIRECTORY

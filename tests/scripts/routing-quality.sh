@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Usage: routing-quality.sh CARGO_FLAG...
+# Usage: routing-quality.sh [CARGO_FLAG...]
 # Runs the benchmark of routing quality, and writes its tables into its page.
 set -euo pipefail
 cd "$(dirname "$0")/../.."

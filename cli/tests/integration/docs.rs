@@ -347,9 +347,7 @@ impl PageHarness {
         let from = transcript.rfind("\n$ ").unwrap_or(0);
         let failure = &transcript[from..];
         if failure.contains("command not found") {
-            return Err(format!(
-                "{failure}A tool is missing: run `make setup-tests`"
-            ));
+            return Err(format!("{failure}A tool is missing: run `make setup-slow`"));
         }
         Err(format!("{ended:?}{failure}"))
     }

@@ -2,6 +2,10 @@
 //!
 //! The directory has one file for each language, such as `de.txt`, with one sentence in each line.
 //! Each is `testdata/sentences.txt` of a crate such as `lingua-german-language-model`.
+//!
+//! ```sh
+//! SENTENCES=$PWD/sentences cargo test --test sentences -- --ignored --nocapture
+//! ```
 
 use std::path::Path;
 
@@ -34,7 +38,7 @@ impl Tally {
 }
 
 #[test]
-#[ignore = "needs the sentences: make test-languages SENTENCES=DIRECTORY"]
+#[ignore = "by hand: needs the sentences; see the top of this file"]
 fn public_sentences_get_their_language() {
     let directory = std::env::var("SENTENCES").expect("SENTENCES names a directory");
     let files = Path::new(&directory).read_dir().expect("a directory");

@@ -1,4 +1,5 @@
 //! Times search and reports over a year of closed chats. Fails if a figure exceeds its limit.
+//! Run it with `cargo bench -p meridian-report-store --bench history`.
 //!
 //! `HISTORY_CHATS` sets the number of chats. The searches time the index alone: a node also reads
 //! each hit from its history.

@@ -96,7 +96,7 @@ async fn slow_reports_equal_the_books_of_a_short_day() {
 }
 
 #[tokio::test]
-#[ignore = "takes minutes; run `make test-books`"]
+#[ignore = "make test-release ARGS=books"]
 async fn reports_equal_the_books_of_a_long_day() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = start_cluster(dir.path()).await;
@@ -107,5 +107,6 @@ async fn reports_equal_the_books_of_a_long_day() {
         node.arguments.retain(|flag| flag != "--check-invariants");
         node.restart();
     }
-    check_day(dir.path(), nodes, 3_000).await;
+    let chats = std::env::var("BOOKS_CHATS").map_or(Ok(3_000), |text| text.parse());
+    check_day(dir.path(), nodes, chats.expect("BOOKS_CHATS is a number")).await;
 }

@@ -14,7 +14,7 @@ fn project(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
 }
 
-/// Returns a path in the tools directory that `make setup-tests` installs.
+/// Returns a path in the tools directory that `make setup-slow` installs.
 pub fn tools(path: &str) -> PathBuf {
     let target = Path::new(env!("CARGO_BIN_EXE_meridian-node"))
         .ancestors()
@@ -22,7 +22,7 @@ pub fn tools(path: &str) -> PathBuf {
     let tools = target.expect("a target directory").join("tools/clients");
     assert!(
         tools.join("installed").is_file(),
-        "{} is missing: run `make setup-tests`",
+        "{} is missing: run `make setup-slow`",
         tools.display()
     );
     tools.join(path)
@@ -38,7 +38,7 @@ async fn shell(dir: &Path, script: &str) -> String {
     let [out, err] =
         [&ran.stdout, &ran.stderr].map(|output| String::from_utf8_lossy(output).into_owned());
     let is_tool_missing = err.contains("command not found");
-    assert!(!is_tool_missing, "{err}run `make setup-tests`");
+    assert!(!is_tool_missing, "{err}run `make setup-slow`");
     assert!(ran.status.success(), "{script}\n{out}{err}");
     out
 }

@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::cluster::wait_until;
 
-/// Returns the path of a binary that `make setup-tests` unpacked from the Debian package.
+/// Returns the path of a binary that `make setup-slow` unpacked from the Debian package.
 fn prometheus_binary(name: &str) -> PathBuf {
     let target = Path::new(env!("CARGO_BIN_EXE_meridian-node"))
         .ancestors()
@@ -21,7 +21,7 @@ fn prometheus_binary(name: &str) -> PathBuf {
     let program = tools.join(name);
     assert!(
         program.is_file(),
-        "{} is missing: run `make setup-tests`",
+        "{} is missing: run `make setup-slow`",
         program.display()
     );
     program

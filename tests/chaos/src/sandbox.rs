@@ -78,7 +78,7 @@ pub fn enter_namespaces() -> anyhow::Result<SandboxKind> {
     let tried = unshare_command()
         .args(["ip", "tuntap", "add", "dev", "tried", "mode", "tun"])
         .output();
-    let tried = tried.context("unshare is missing: run `make setup-tests`")?;
+    let tried = tried.context("unshare is missing: run `make setup-slow`")?;
     if !tried.status.success() {
         let why = String::from_utf8_lossy(&tried.stderr);
         let why = why.trim();
@@ -255,7 +255,7 @@ impl Sandbox {
         let mut restore = Command::new("nsenter");
         restore.arg(format!("--net=/run/netns/{}", namespace_name(node)));
         restore.args(["--", "iptables-restore", "--wait", "--noflush"]);
-        let describe = || format!("iptables of node {node}: is it installed (make setup-tests)?");
+        let describe = || format!("iptables of node {node}: is it installed (make setup-slow)?");
         let mut child = restore
             .stdin(Stdio::piped())
             .spawn()
@@ -303,7 +303,7 @@ fn run_command(program: &str, arguments: &[&str]) -> anyhow::Result<()> {
     let describe = || format!("{program} {}", arguments.join(" "));
     let output = Command::new(program).args(arguments).output();
     let output =
-        output.with_context(|| format!("{}: is it installed (make setup-tests)?", describe()))?;
+        output.with_context(|| format!("{}: is it installed (make setup-slow)?", describe()))?;
     if !output.status.success() {
         let why = String::from_utf8_lossy(&output.stderr);
         bail!("{}: {}", describe(), why.trim());

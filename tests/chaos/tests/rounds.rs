@@ -51,8 +51,9 @@ fn slow_invariants_hold_under_every_fault() {
     assert_eq!(rejections, splits, "{report}");
 }
 
+/// This is in the slow tier for its tools: network namespaces need `ip` and `iptables`.
 #[test]
-fn failed_run_saves_node_logs() {
+fn slow_failed_run_saves_node_logs() {
     let out = tempfile::tempdir().expect("a directory");
     // `cat` is not a node, and logs an error about the node's flags.
     let run = Command::new(env!("CARGO_BIN_EXE_chaos"))

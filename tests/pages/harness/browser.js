@@ -1,7 +1,9 @@
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { X509Certificate, createHash } from "node:crypto";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
+import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
 import { chromium } from "playwright-core";
 import { chromiumSwitches } from "../node_modules/playwright-core/lib/server/chromium/chromiumSwitches.js";
@@ -18,10 +20,18 @@ export const NETWORK_ERRORS = /net::ERR_|status of 50[34]/;
 /** Each window would load the address bar's popups, which cost more than most tests. */
 const UNUSED_FEATURES = ["WebUIOmniboxPopup", "WebUIOmniboxAimPopup"];
 
-/** Returns the path of a program in PATH. */
-export function findProgram(name) {
-  const candidates = process.env.PATH.split(delimiter).map((folder) => join(folder, name));
-  return candidates.find(existsSync) ?? assert.fail(`${name} is missing: run \`make test-pages\``);
+/** Returns the path of a program in PATH, by the first of its names that is there. */
+export function findProgram(...names) {
+  const folders = process.env.PATH.split(delimiter);
+  const paths = names.flatMap((name) => folders.map((folder) => join(folder, name)));
+  return paths.find(existsSync) ?? assert.fail(`${names[0]} is missing: run \`make setup-slow\``);
+}
+
+/** Returns the path of Chromium or Chrome. The installer looks for it with the same script. */
+export function findBrowser() {
+  const script = fileURLToPath(new URL("../../scripts/find-browser.sh", import.meta.url));
+  const { stdout } = spawnSync("bash", [script], { encoding: "utf8" });
+  return stdout.trim() || assert.fail("Chromium or Chrome is missing: run `make setup-tests`");
 }
 
 /** Starts Chromium with an empty profile. It trusts the keys of the cluster's nodes. */
@@ -54,7 +64,7 @@ function describeLaunch(cluster) {
   // Chromium reads only the last such switch, so it must repeat Playwright's features.
   const disableFeatures = chromiumSwitches().find((name) => name.startsWith("--disable-features="));
   return {
-    executablePath: findProgram("chromium"),
+    executablePath: findBrowser(),
     chromiumSandbox: process.getuid?.() !== 0,
     args: [
       ...["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking"],

@@ -1,4 +1,4 @@
-// A stub of Telegram's Bot API. `make test-telegram` checks its traffic against the published schema.
+// A stub of Telegram's Bot API. tests/telegram_schema.py checks its traffic against the schema.
 import { once } from "node:events";
 import { appendFileSync } from "node:fs";
 import { createServer } from "node:http";

@@ -1,4 +1,4 @@
-// A stub of the WhatsApp Cloud API. `make test-whatsapp` checks its traffic against Meta's schema.
+// A stub of the WhatsApp Cloud API. tests/whatsapp_schema.py checks its traffic against the schema.
 import assert from "node:assert/strict";
 import { createHash, createHmac } from "node:crypto";
 import { once } from "node:events";

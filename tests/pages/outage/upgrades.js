@@ -1,5 +1,6 @@
 // Measures the pause in a chat while its cluster switches between two builds with other rules. The
-// steps are those of `meridian deploy --package`. Run it with `make test-upgrade`.
+// steps are those of `meridian deploy --package`.
+// Run it with `make test-release ARGS=upgrade`.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";

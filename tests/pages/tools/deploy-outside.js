@@ -11,7 +11,7 @@ import net from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { chromium } from "playwright-core";
-import { findProgram } from "../harness/browser.js";
+import { findBrowser } from "../harness/browser.js";
 import { Visitor } from "../harness/shop.js";
 import { TIMEOUT_MS } from "../harness/wait.js";
 
@@ -77,7 +77,7 @@ const actions = {
   async signIn(output) {
     const rules = [...hosts].map(([host, ip]) => `MAP ${host} ${ip}`);
     browser = await chromium.launch({
-      executablePath: findProgram("chromium"),
+      executablePath: findBrowser(),
       args: [
         ...["--disable-gpu", "--no-proxy-server", "--disable-site-isolation-trials"],
         `--host-resolver-rules=${rules.join(", ")}, MAP * ~NOTFOUND`,

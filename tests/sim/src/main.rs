@@ -48,8 +48,9 @@ struct SimOptions {
     /// Enable a mutant (a deliberate bug) by name
     #[arg(long, value_parser = meridian_sim::mutation::parse_mutant)]
     mutant: Option<meridian_mutants::Mutant>,
-    /// Find the first seed that catches each mutant, trying at most this many seeds
-    #[arg(long, value_name = "SEEDS", conflicts_with_all = ["trace", "seeds", "shrink", "mutant"])]
+    /// Find the first seed that catches each mutant, trying at most this many seeds; with
+    /// --mutant, only that one
+    #[arg(long, value_name = "SEEDS", conflicts_with_all = ["trace", "seeds", "shrink"])]
     mutants: Option<u64>,
 }
 
@@ -68,7 +69,10 @@ fn main() -> ExitCode {
     let seed = options.seed.unwrap_or_else(|| rand::random::<u64>() >> 32);
     let config = || BatchConfig::new(options.minutes, options.faults());
     if let Some(most) = options.mutants {
-        return meridian_sim::mutation::catch_mutants(seed, most, &config());
+        let mutants = options
+            .mutant
+            .map_or(meridian_mutants::ALL.to_vec(), |one| vec![one]);
+        return meridian_sim::mutation::catch_mutants(&mutants, seed, most, &config());
     }
     if let Some(mutant) = options.mutant {
         meridian_mutants::choose(mutant);

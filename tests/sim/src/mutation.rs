@@ -25,10 +25,10 @@ pub fn parse_mutant(name: &str) -> Result<Mutant, String> {
 /// Runs up to `most` seeds per mutant and prints the number needed to catch it.
 ///
 /// Aborts if a run also fails without the mutant.
-pub fn catch_mutants(first: u64, most: u64, config: &BatchConfig) -> ExitCode {
+pub fn catch_mutants(mutants: &[Mutant], first: u64, most: u64, config: &BatchConfig) -> ExitCode {
     let mut unseen = Vec::new();
     let mut table = Vec::new();
-    for mutant in ALL {
+    for &mutant in mutants {
         let with = config.clone().with_mutant(mutant);
         let failure = match mutant {
             Mutant::DivergenceIgnored => fail_divergence_scenario(first),

@@ -39,7 +39,7 @@ fn spawn_quietly(command: &mut Command) -> Child {
 
     command
         .spawn()
-        .expect("pebble is missing: run `make test-acme`")
+        .expect("pebble is missing: run `make test-release ARGS=acme`")
 }
 
 /// Runs curl and returns its output, or its error.
@@ -204,7 +204,7 @@ fn kill_node(node: TlsTestNode) -> tempfile::TempDir {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs pebble: make test-acme"]
+#[ignore = "make test-release ARGS=acme"]
 async fn a_node_without_a_cluster_obtains_certificates_and_keeps_them() {
     let mut world = AcmeWorld::new(1).await;
     world.point_host(SHARED, 1).await;
@@ -243,7 +243,7 @@ async fn a_node_without_a_cluster_obtains_certificates_and_keeps_them() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs pebble: make test-acme"]
+#[ignore = "make test-release ARGS=acme"]
 async fn one_node_answers_the_simultaneous_challenges_of_the_others() {
     let mut world = AcmeWorld::new(4).await;
     world.point_host(SHARED, 3).await;
@@ -279,7 +279,7 @@ async fn one_node_answers_the_simultaneous_challenges_of_the_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs pebble: make test-acme"]
+#[ignore = "make test-release ARGS=acme"]
 async fn renews_before_the_expiry_even_if_the_ca_lost_the_account() {
     let mut world = AcmeWorld::new(1).await;
     world.start_ca(15).await;
@@ -298,7 +298,7 @@ async fn renews_before_the_expiry_even_if_the_ca_lost_the_account() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs pebble: make test-acme"]
+#[ignore = "make test-release ARGS=acme"]
 async fn doctor_explains_a_wrong_dns_record_and_a_restart_retries() {
     let mut world = AcmeWorld::new(1).await;
     world.point_host(&host_of(1), 9).await;

@@ -1,4 +1,4 @@
-//! Tests the parts of the ACME client that need no CA. `make test-acme` tests the rest.
+//! Tests the parts of the ACME client that need no CA. `make test-release` tests the rest.
 
 use std::time::Duration;
 

@@ -7,7 +7,7 @@ use super::cluster::RaftTestCluster;
 use crate::Timing;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "a measurement, nothing can fail"]
+#[ignore = "by hand: a measurement, in which nothing can fail"]
 async fn speed_of_commits() {
     for nodes in [1, 3] {
         let cluster =

@@ -1,4 +1,11 @@
-//! Lets a real language model answer turns. `make test-bot-model` runs it.
+//! Lets a real language model answer turns.
+//!
+//! `MODEL` is a base URL, or the absolute path of a GGUF file. The latter needs `llama-server`.
+//!
+//! ```sh
+//! MODEL=http://127.0.0.1:8080/v1 \
+//!   cargo test --test integration bot_calls::model -- --ignored --nocapture
+//! ```
 
 use std::process::Stdio;
 
@@ -46,7 +53,7 @@ async fn start_model_server(http: &FilteredHttpClient) -> (String, Option<Child>
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a language model; run make test-bot-model"]
+#[ignore = "by hand: needs a language model; see the top of this file"]
 async fn a_real_model_gives_valid_turns_and_an_invalid_one_leads_to_a_person() {
     let http = FilteredHttpClient::new(&["127.0.0.1/32".parse().unwrap()]);
     let (url, _server) = start_model_server(&http).await;

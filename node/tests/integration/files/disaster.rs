@@ -267,7 +267,7 @@ async fn slow_a_directory_brings_back_chats_and_files() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs an S3 server: make test-backup-s3"]
+#[ignore = "make test-release ARGS=backup-s3"]
 async fn a_real_s3_server_brings_back_chats_and_files() {
     let dir = tempfile::tempdir().unwrap();
     let location = "s3://meridian/backups".to_owned();

@@ -1,4 +1,4 @@
-//! Runs all attacks of anonymous visitors at once, beside an honest chat: `make test-flood`.
+//! Runs all attacks of anonymous visitors at once, beside an honest chat.
 //!
 //! The bounds are those of docs/operate/limits.md.
 
@@ -413,7 +413,7 @@ fn read_duration() -> Duration {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "takes five minutes; run `make test-flood`"]
+#[ignore = "make test-release ARGS=flood"]
 async fn an_honest_chat_goes_on_during_all_attacks() {
     let duration = read_duration();
     let dir = tempfile::tempdir().expect("a directory");

@@ -1,6 +1,10 @@
 //! Measures the answer bot on banking77, a public set of questions to a bank.
 //!
 //! The files are in `banking_data` of <https://github.com/PolyAI-LDN/task-specific-datasets>.
+//!
+//! ```sh
+//! BANKING77=$PWD/banking_data cargo test --lib answers::banking77_tests -- --ignored --nocapture
+//! ```
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -66,7 +70,7 @@ fn draw_library(training: &[(String, String)], seed: u64) -> ReplyLibrary {
 }
 
 #[test]
-#[ignore = "needs the questions: make test-answers BANKING77=DIRECTORY"]
+#[ignore = "by hand: needs the questions; see the top of this file"]
 fn the_right_answer_is_among_three() {
     let training = read_questions("train.csv");
     let questions = read_questions("test.csv");

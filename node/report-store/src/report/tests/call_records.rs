@@ -1,4 +1,10 @@
 //! Compares the reports of real calls with an independent calculation.
+//!
+//! `tests/call_records.py` says where the file comes from.
+//!
+//! ```sh
+//! CALLS=$PWD/calls.txt cargo test --lib report::tests::call_records -- --ignored --nocapture
+//! ```
 
 use std::process::Command;
 
@@ -53,7 +59,7 @@ fn format_figures(name: &str, m: api::ReportMetrics) -> String {
 }
 
 #[test]
-#[ignore = "needs the call records: make test-call-records CALLS=FILE"]
+#[ignore = "by hand: needs the call records; see the top of this file"]
 fn call_records_equal_an_independent_calculation() {
     let path = std::env::var("CALLS").expect("CALLS names the file of call records");
     let february = ["1999-02-01", "1999-02-28", "Asia/Jerusalem"];

@@ -1,4 +1,12 @@
 //! Measures the parser on public collections of email, which the project does not include.
+//!
+//! `EMAILS` is a directory of emails from mikel/mail. `REPORTS` is `maildir/bsd` of
+//! sisimai/set-of-emails.
+//!
+//! ```sh
+//! EMAILS=$PWD/emails REPORTS=$PWD/bsd \
+//!   cargo test --lib incoming::tests::collections -- --ignored --nocapture --test-threads=1
+//! ```
 
 use std::path::{Path, PathBuf};
 
@@ -128,13 +136,13 @@ fn shows_as_failed(raw: &[u8]) -> Option<bool> {
 }
 
 #[test]
-#[ignore = "needs the emails: make test-emails EMAILS=DIRECTORY REPORTS=DIRECTORY"]
+#[ignore = "by hand: needs the emails; see the top of this file"]
 fn whole_emails_keep_their_text_and_files() {
     assert!(measure_share("EMAILS", judge_whole_email) >= 0.98);
 }
 
 #[test]
-#[ignore = "needs the emails: make test-emails EMAILS=DIRECTORY REPORTS=DIRECTORY"]
+#[ignore = "by hand: needs the emails; see the top of this file"]
 fn failure_reports_show_as_failed() {
     println!("Reports of no failure that fail nothing:");
     measure_share("REPORTS", |path, raw| {

@@ -1,0 +1,57 @@
+# Runs `make test-release` once a week. A job may take six hours at most, so each part gets its own.
+name: weekly
+
+on:
+  schedule:
+    - cron: "17 2 * * 6"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  list:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      parts: ${{ steps.list.outputs.parts }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - id: list
+        shell: bash
+        run: |
+          parts="$(make test-release ARGS=--list | jq -Rnc '[inputs | split(" ")[0]]')"
+          echo "parts=$parts" >>"$GITHUB_OUTPUT"
+
+  part:
+    needs: list
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(needs.list.outputs.parts) }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    container:
+      image: rust:1-bookworm
+      # The parts create network namespaces, and run containers.
+      options: --privileged --init
+    env:
+      STORAGE_DRIVER: vfs
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      # Kubernetes, SeaweedFS and actionlint come from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+          micromamba-binary-path: /usr/local/bin/micromamba
+      - run: git config --global --add safe.directory "$PWD"
+      - run: make test-release ARGS=${{ matrix.part }}
+      - if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: log-${{ matrix.part }}
+          path: target/test-release/*.log

@@ -1,0 +1,228 @@
+"""The parts of `make test-release`. A new proof needs one entry in `list_parts`, and nothing else."""
+
+import os
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True)
+class Need:
+    """A condition of a part. The part is not run, for this reason, if the probe fails."""
+
+    reason: str
+    probe: str
+
+
+@dataclass(frozen=True)
+class Part:
+    """A proof: a bash command that runs in the repository's root.
+
+    The Makefile sets CARGO_FLAGS, and BIN to the directory of their programs. The time limit
+    includes a first build on two cores.
+    """
+
+    name: str
+    about: str
+    command: str
+    needs: tuple[Need, ...] = ()
+    minutes_max: float = 60
+    builds_release: bool = False
+
+
+def need_tools(groups):
+    return Need(f"cannot install: {groups}", f"bash tests/scripts/install-tools.sh {groups}")
+
+
+def format_ignored_tests(program, name):
+    return f"cargo test $CARGO_FLAGS --test {program} {name} -- --ignored --nocapture"
+
+
+COMPILER = Need("cannot install the build's tools", "bash tests/scripts/setup.sh")
+RUST_TESTS = (COMPILER, need_tools("system"))
+BROWSER = (COMPILER, need_tools("pages browser"))
+NAMESPACES = (
+    need_tools("namespaces"),
+    Need("cannot create network namespaces", "unshare --map-root-user --net true"),
+)
+ROOT_USER = Need("needs root", '[ "$(id -u)" = 0 ]')
+DEBIAN = Need("needs Debian's package tools", "command -v dpkg-deb")
+
+TOOLS = '"${CARGO_TARGET_DIR:-$PWD/target}"/tools'
+OUTPUT = '"${CARGO_TARGET_DIR:-$PWD/target}"'
+# Builds meridian and meridian-node, unless MERIDIAN_BIN has them, and puts them on the PATH.
+PROGRAMS = """
+    [ -n "${MERIDIAN_BIN:-}" ] || make build
+    export MERIDIAN_BIN="$(realpath "${MERIDIAN_BIN:-$BIN}")"
+    PATH="$MERIDIAN_BIN:$PATH"
+"""
+DEV_SIM = 'cargo build $CARGO_FLAGS --bin sim && "$BIN/sim"'
+
+
+def list_parts(is_smallest):
+    """Returns the parts in the order of a run. The smallest size only shows that each one works."""
+
+    def size(full, smallest):
+        return smallest if is_smallest else full
+
+    ships_own_build = not os.environ.get("MERIDIAN_BIN")
+    return [
+        Part(
+            "advisories",
+            "no crate has a known vulnerability; ADVISORY_DB names a local clone",
+            "make deny",
+            (Need("no advisory database", "bash tests/scripts/deny.sh --find-database"),),
+        ),
+        Part(
+            "workflows",
+            "the forge's workflows pass their linter",
+            f"{TOOLS}/actionlint/bin/actionlint .github/workflows/*.yml",
+            (need_tools("actionlint"),),
+        ),
+        Part(
+            "kubernetes",
+            "the chart installs and upgrades on a real API server",
+            "make test-kubernetes",
+            (need_tools("kubernetes"),),
+        ),
+        Part(
+            "openapi",
+            "a node accepts the requests that its schema allows",
+            PROGRAMS + "bash tests/openapi/run.sh " + size("--seed $RANDOM", "--only StartChat"),
+            (COMPILER, need_tools("schemathesis")),
+            minutes_max=180,
+        ),
+        Part(
+            "mailbox",
+            "the mailbox guide works with a Dovecot that takes only OAuth",
+            PROGRAMS + f"{TOOLS}/mailbox/bin/python -m unittest discover -v -s tests/mailbox",
+            (COMPILER, need_tools("mailbox")),
+        ),
+        Part(
+            "apertium",
+            "two people talk through a real translator",
+            PROGRAMS + "cd tests/pages && node run.js apertium/talk.js",
+            (*BROWSER, need_tools("apertium")),
+        ),
+        Part(
+            "failover",
+            "messages flow again in time after the loss of a region",
+            "make test-failover " + size("ROUNDS=10 FAULTS=", "ROUNDS=1 FAULTS=killed"),
+            (*BROWSER, *NAMESPACES),
+        ),
+        Part(
+            "plan",
+            "`meridian plan` predicts a real smaller team",
+            PROGRAMS + f"python3 tests/plan/truth.py {OUTPUT}/plan" + size("", " --seeds 1 --hours 1"),
+            (COMPILER,),
+        ),
+        Part(
+            "acme",
+            "nodes obtain and renew certificates from a real CA",
+            "make build && " + format_ignored_tests("integration", "tls::acme::"),
+            (*RUST_TESTS, need_tools("pebble")),
+        ),
+        Part(
+            "backup-s3",
+            "a real S3 server brings back a destroyed cluster",
+            "bash tests/scripts/with-s3.sh " + format_ignored_tests("integration", "files::disaster::"),
+            (*RUST_TESTS, need_tools("seaweedfs")),
+        ),
+        Part(
+            "books",
+            "the reports of a long day equal the test's own books",
+            f"BOOKS_CHATS={size(3000, 88)} " + format_ignored_tests("integration", "books::"),
+            RUST_TESTS,
+        ),
+        Part(
+            "flood",
+            "an honest chat goes on during all attacks, in bounded memory and disk",
+            f"FLOOD_SECONDS={size(300, 90)} " + format_ignored_tests("integration", "hostile::flood::"),
+            RUST_TESTS,
+        ),
+        Part(
+            "dead-bot",
+            "the benchmark of a dead bot still runs",
+            # Only the whole workspace includes the benchmarks.
+            "make build && cargo test ${CARGO_FLAGS/--workspace} --workspace --test smoke -- --ignored",
+            (COMPILER,),
+        ),
+        Part(
+            "million",
+            "the invariants hold after each of a million random commands",
+            size(
+                "PROPTEST_CASES=5000 cargo test --locked --profile ci --workspace --test random",
+                "PROPTEST_CASES=5 cargo test $CARGO_FLAGS --test random",
+            ),
+            (COMPILER,),
+            minutes_max=120,
+        ),
+        Part(
+            "sim",
+            "simulated clusters survive faults",
+            size('make sim SIM="--seeds 1000"', f"{DEV_SIM} --seeds 2"),
+            (COMPILER,),
+            minutes_max=120,
+            builds_release=not is_smallest,
+        ),
+        Part(
+            "mutants",
+            "the simulation catches each deliberate bug",
+            size(
+                'make sim SIM="--seed 1 --mutants 1000"',
+                f"{DEV_SIM} --seed 1 --mutants 10 --mutant Uncounted",
+            ),
+            (COMPILER,),
+            minutes_max=120,
+            builds_release=not is_smallest,
+        ),
+        Part(
+            "chaos",
+            "real nodes survive faults",
+            size(
+                'make chaos CHAOS="--rounds 50"',
+                'make build && cargo build $CARGO_FLAGS --bin chaos && "$BIN/chaos" --rounds 1',
+            ),
+            (*RUST_TESTS, *NAMESPACES),
+            minutes_max=180,
+            builds_release=not is_smallest,
+        ),
+        Part(
+            "upgrade",
+            "a chat goes on during upgrades; MERIDIAN_NEXT_BIN saves the second build",
+            PROGRAMS
+            + f"""
+            if [ -z "${{MERIDIAN_NEXT_BIN:-}}" ]; then
+              bash tests/upgrade/build.sh "${{BIN##*/}}" cargo build $CARGO_FLAGS --bin meridian --bin meridian-node
+              MERIDIAN_NEXT_BIN={OUTPUT}/next/"${{BIN##*/}}"
+            fi
+            export MERIDIAN_NEXT_BIN="$(realpath "$MERIDIAN_NEXT_BIN")" ROUNDS={size(5, 1)}
+            cd tests/pages
+            unshare --map-root-user --net node --test --test-reporter=spec outage/upgrades.js
+            """,
+            (*BROWSER, *NAMESPACES),
+            minutes_max=90,
+        ),
+        Part(
+            "fuzz",
+            "no input makes a parser or a decoder panic",
+            "make fuzz " + size("SECONDS=60 FUZZ=", "SECONDS=1 FUZZ=apply"),
+            (COMPILER, need_tools("fuzz")),
+            minutes_max=120,
+            builds_release=True,
+        ),
+        Part(
+            "dist",
+            "the files of a release are complete, and their programs run",
+            "make dist && bash tests/deploy/dist.sh",
+            (COMPILER, DEBIAN, need_tools("podman cyclonedx")),
+            minutes_max=120,
+            builds_release=ships_own_build,
+        ),
+        Part(
+            "deploy",
+            "the quick start and the runbooks work on clean machines",
+            "make test-deploy DEPLOY=" + size("", "single"),
+            (ROOT_USER, DEBIAN, *BROWSER, need_tools("machines podman pebble seaweedfs")),
+            minutes_max=180,
+            builds_release=ships_own_build,
+        ),
+    ]
