@@ -3,15 +3,12 @@
 
     tests/style.py            measure the working tree; fail if a figure exceeds its limit
     tests/style.py --list     also list every finding
-    tests/style.py REVISION   print the figures of a git revision beside today's
 """
 
 import argparse
-import io
 import re
 import subprocess
 import sys
-import tarfile
 from collections import defaultdict
 from pathlib import Path
 
@@ -27,12 +24,6 @@ def read_working_tree():
     paths = (p for top in ("proto", "node", "cli", "tests") for p in (ROOT / top).rglob("*"))
     paths = (p.relative_to(ROOT) for p in paths if p.suffix in SUFFIXES)
     return {str(p): (ROOT / p).read_text("utf-8") for p in paths if "target" not in p.parts}
-
-
-def read_revision(revision):
-    with tarfile.open(fileobj=io.BytesIO(run_git("archive", revision))) as tar:
-        members = (m for m in tar if m.name.endswith(SUFFIXES))
-        return {m.name: tar.extractfile(m).read().decode() for m in members}
 
 
 def select_product(sources):
@@ -137,6 +128,15 @@ def find_broken_links():
     return findings
 
 
+def find_unknown_targets():
+    """Finds commands such as `make test` whose target the Makefile lacks."""
+    targets = re.findall(r"^([a-z][a-z0-9-]*):", (ROOT / "Makefile").read_text(), re.M)
+    # The changelog speaks of earlier releases.
+    search = ["grep", "-IoE", "(`|run: )make [a-z][a-z0-9-]*", "--", ".", ":!CHANGELOG.md"]
+    mentions = run_git(*search).decode().splitlines()
+    return [mention for mention in mentions if mention.split()[-1] not in targets]
+
+
 def measure(sources):
     """Returns rows of title, figure, limit and findings."""
     rust = {path: text for path, text in sources.items() if path.endswith(".rs")}
@@ -151,34 +151,29 @@ def measure(sources):
         # Tables and links cannot be wrapped.
         if len(line) > 100 and re.match(r" *//(?![/!]? \||.*://)", line)
     ]
-    setting = [path for path, text in product.items() if "auto_accept" in text]
     counted = [
+        ("broken links in Markdown", 0, find_broken_links()),
+        ("mentions of make targets that do not exist", 0, find_unknown_targets()),
         ("comment lines over 100 columns", 0, wide),
-        ("type names in three or more files", 30, find_repeated_types(rust)),
+        ("type names in three or more files", 0, find_repeated_types(rust)),
         ("product modules in import cycles", 0, find_import_cycles(product)),
-        ("product files with auto_accept", 3, setting),
     ]
     percent = round(100 * len(questions) / len(docs), 1)
     return [
         ("doc comments that begin with What, Who, Where, How (%)", percent, 1, questions),
         *((title, len(findings), limit, findings) for title, limit, findings in counted),
-        ("lines of Rust", sum(text.count("\n") for text in rust.values()), None, []),
     ]
 
 
 def main():
     parser = argparse.ArgumentParser(usage=__doc__)
-    parser.add_argument("revision", nargs="?")
     parser.add_argument("--list", action="store_true")
     args = parser.parse_args()
-    before = dict(row[:2] for row in measure(read_revision(args.revision))) if args.revision else {}
     failed = False
-    print(f"{'':56}{'before' if before else '':>8}{'now':>8}{'limit':>8}")
-    links = find_broken_links()
-    rows = [("broken links in Markdown", len(links), 0, links), *measure(read_working_tree())]
-    for title, figure, limit, findings in rows:
-        print(f"{title:56}{before.get(title, ''):>8}{figure:>8}{'' if limit is None else limit:>8}")
-        exceeded = limit is not None and figure > limit
+    print(f"{'':56}{'now':>8}{'limit':>8}")
+    for title, figure, limit, findings in measure(read_working_tree()):
+        print(f"{title:56}{figure:>8}{limit:>8}")
+        exceeded = figure > limit
         failed |= exceeded
         if exceeded or args.list:
             for finding in sorted(findings):
