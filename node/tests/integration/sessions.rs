@@ -257,7 +257,7 @@ async fn graceful_shutdown_moves_agents_and_leadership() {
         nodes[stops].exit().await.success(),
         "the node exits cleanly"
     );
-    let now = nodes[other].status().await.expect("a status").leader_id;
+    let now = nodes[other].wait_status().await.leader_id;
     assert_ne!(now, nodes[stops].id, "another leads");
 }
 

@@ -95,6 +95,19 @@ impl Process {
     pub async fn status(&self) -> Option<GetClusterStatusResponse> {
         fetch_status(self.channel.clone()).await.ok()
     }
+
+    /// Waits for a status that names a leader. [`Process::status`] gives up after a short time.
+    pub async fn wait_status(&self) -> GetClusterStatusResponse {
+        let polling = async {
+            loop {
+                match self.status().await {
+                    Some(status) if status.leader_id != 0 => return status,
+                    _ => sleep(Duration::from_millis(20)).await,
+                }
+            }
+        };
+        timeout(PATIENCE, polling).await.expect("a leader in time")
+    }
 }
 
 fn log_path(dir: &Path, id: u64) -> PathBuf {

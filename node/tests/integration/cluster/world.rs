@@ -91,7 +91,7 @@ pub async fn apply_anna_config(nodes: &[Process]) {
 
 /// Returns the leader's index in `nodes`.
 pub async fn leader_index(nodes: &[Process]) -> usize {
-    let leader = nodes[0].status().await.expect("a status").leader_id;
+    let leader = nodes[0].wait_status().await.leader_id;
     nodes.iter().position(|n| n.id == leader).expect("a leader")
 }
 

@@ -28,7 +28,7 @@ struct DisasterFixture {
 
 /// Waits for a scheduled backup of all that `node` has applied, and returns its full name.
 async fn wait_for_backup(store: &BackupStore, node: &Process) -> String {
-    let applied = node.status().await.unwrap().applied_index;
+    let applied = node.wait_status().await.applied_index;
     let find = async || {
         let backups = store.list().await.unwrap_or_default();
         backups.into_iter().find(|backup| {

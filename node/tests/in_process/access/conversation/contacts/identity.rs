@@ -140,11 +140,19 @@ async fn streams_end_when_the_websites_token_expires() {
     let mut alice = site.sign_in(&site.open_browser(), json!({"sub": "alice"}));
     let chat = start_chat(&mut alice, json!({})).await;
 
-    // The node allows 30 seconds of clock skew.
-    let exp = site.fixture.node.driver().now() / 1_000 - 25;
-    let mut alice = site.sign_in(&alice, json!({"sub": "alice", "exp": exp}));
+    // On a busy machine, the shorter token may expire before the streams are open.
+    let mut streams = None;
+    for lifetime_s in [5, 40] {
+        // The node allows 30 seconds of clock skew.
+        let exp = site.fixture.node.driver().now() / 1_000 - 30 + lifetime_s;
+        let mut alice = site.sign_in(&alice, json!({"sub": "alice", "exp": exp}));
+        streams = try_watch_chat(&mut alice, &chat).await;
+        if streams.is_some() {
+            break;
+        }
+    }
 
-    for stream in watch_chat(&mut alice, &chat).await {
+    for stream in streams.expect("open streams") {
         let rest = stream.text().await.unwrap();
         assert!(rest.contains("unauthenticated"), "{rest}");
     }

@@ -189,6 +189,11 @@ async fn can_open(browser: &Browser, page: &str, chat: &Value) -> bool {
 
 /// Opens both streams of a chat, and reads their first updates.
 async fn watch_chat(browser: &mut Browser, chat: &Value) -> Vec<reqwest::Response> {
+    try_watch_chat(browser, chat).await.expect("an update")
+}
+
+/// Opens a chat's streams. Returns `None` if one ends before its first update.
+async fn try_watch_chat(browser: &mut Browser, chat: &Value) -> Option<Vec<reqwest::Response>> {
     let mut streams = Vec::new();
     for method in [
         "VisitorService/WatchChat",
@@ -198,9 +203,9 @@ async fn watch_chat(browser: &mut Browser, chat: &Value) -> Vec<reqwest::Respons
         let mut stream = browser.post(&path, json!({"chatId": chat})).await;
         let mut text = String::new();
         while !text.contains("CHAT_PHASE") {
-            text += &String::from_utf8_lossy(&stream.chunk().await.unwrap().expect("an update"));
+            text += &String::from_utf8_lossy(&stream.chunk().await.unwrap()?);
         }
         streams.push(stream);
     }
-    streams
+    Some(streams)
 }
