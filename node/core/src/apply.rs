@@ -1,4 +1,29 @@
 //! Applies one ordered command and returns its answer, its effects and the entities to persist.
+//!
+//! # Problem
+//! Every replica must reach the same state from the same log, also when it replays that log later.
+//! Yet routing depends on timeouts, and a retried command may be in the log twice.
+//!
+//! # Idea
+//! Time is an input. It moves only with the leader's stamp on a command, and a timeout is a row in
+//! an index of deadlines. If a deadline is due, the leader proposes a `Tick`, which only carries a
+//! stamp. [`State::apply`] takes the same steps for every command:
+//!
+//! 1. Advance the time, and fire the deadlines that are due.
+//! 2. Answer a retry from the request cache, and stop.
+//! 3. Execute the command. It checks before it changes, because nothing is rolled back.
+//! 4. Match waiting chats with agents.
+//! 5. Audit the command and cache its answer, unless it was rejected.
+//!
+//! The steps note their changes in `State::work`, which becomes the [`Outcome`]. The caller does
+//! all IO. It must also store the outcome of a rejected command, because of step 1.
+//!
+//! # Rejected alternatives
+//! - Timers on each node. Replicas would disagree on whether an accept came before its timeout.
+//! - A command for each timeout. It could be stale when it is applied, and a late accept could
+//!   overtake it.
+//! - Firing a missed deadline at its own time. After an outage, the timeouts that it starts would
+//!   be over before any client could act.
 
 use std::sync::Arc;
 

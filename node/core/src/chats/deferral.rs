@@ -1,11 +1,28 @@
-//! Deferred chats: their visitor was given the out-of-hours answer. They keep their place by their
-//! arrival. The chat of an absent visitor is deferred only for a call-back.
+//! Defers chats that no agent can take soon, and brings them back.
 //!
-//! | why | returns to the line |
+//! # Problem
+//! A present visitor must learn that no answer is coming soon. Their question must still reach the
+//! team (invariant 16), ahead of those that were asked later (invariant 4).
+//!
+//! # Idea
+//! A deferred chat is one whose visitor was given the out-of-hours answer. It keeps the start of
+//! its wait, and thus its place. The reason decides whether agents can get it meanwhile:
+//!
+//! | reason | returns to the line |
 //! |---|---|
-//! | the queue is closed | when it opens |
+//! | the queue and all its overflow queues are closed | when one opens |
 //! | it waited too long | it stays in line |
 //! | the visitor asked for a later call | at that time |
+//!
+//! Each deferred chat has a due time, at which it is examined again (invariant 9). That is the
+//! requested call, the next opening, or an eligible agent's next shift. Otherwise it is a plain
+//! delay, which grows while the agents are busy. A chat past [`CHAT_AGE_MS_MAX`] expires instead.
+//!
+//! # Rejected alternatives
+//! - Taking a chat out of the line after its maximum wait. It would stay deferred beside a free
+//!   agent, and newer chats would pass it.
+//! - Deferring the chats of absent visitors too. Each would cause work at every due time. They
+//!   join the [backlog](super::backlog) instead, and are deferred only for a call-back.
 
 use meridian_mutants::{self as mutants, Mutant};
 

@@ -1,11 +1,31 @@
 //! Matches waiting chats with available agents.
 //!
-//! A free agent checks the head of each eligible chat group. A chat checks the head of each
-//! eligible agent group. Each lookup is O(log n).
+//! # Problem
+//! After each command, no chat may wait while an eligible agent is free (invariant 5). Matching
+//! runs inside every command on every replica, so it cannot compare all chats with all agents.
+//!
+//! # Idea
+//! Agents that are equal for routing form an agent group, and equal chats form a chat group.
+//! Eligibility is cached per pair of groups, and each group keeps its members sorted.
+//!
+//! A change that may enable a match marks the affected groups in `State::work`. Matching takes the
+//! first chat of each marked chat group, in serving order. That chat compares the first agents of
+//! its eligible agent groups, and is offered to the best by [`AgentRank`]. Each lookup is O(log n).
+//! If no agent has capacity for a chat, the rest of its group is skipped.
+//!
+//! Matching never looks at an unmarked group. A new rule that holds a chat back must therefore
+//! mark its group when it stops applying. `invariants::matched` finds a forgotten mark.
 //!
 //! The only scans skip excluded pairs, and they are bounded. A chat keeps at most
 //! [`crate::limits::EXCLUSIONS_MAX`] exclusions, and an agent can decline only what was offered.
 //! A crowded source has a limited number of waiting chats.
+//!
+//! # Rejected alternatives
+//! - Letting each free agent pick a chat. If a shift starts, the first agent would take a chat
+//!   that a colleague fits better.
+//! - Matching periodically. A chat would wait beside a free agent until the next round.
+//!
+//! `docs/internals/routing.md` has the reasons for single rules.
 
 pub mod chat_groups;
 mod default_language;

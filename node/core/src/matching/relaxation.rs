@@ -1,5 +1,28 @@
 //! Resolves a queue's relaxation steps, holds and overflow rules into one sequence of steps. Also
 //! evaluates their dynamic conditions.
+//!
+//! # Problem
+//! Three kinds of rules widen a chat's choice of agents as it waits. Relaxation steps lower the
+//! requirements, holds for an agent, team or region end, and overflow adds other queues. Some also
+//! depend on the moment: the agents at work, the length of a line, or a service level.
+//!
+//! # Idea
+//! The part that depends on the waiting time is resolved once per chat group. Each time at which
+//! any rule changes starts a [`ResolvedStep`], and a deadline moves a chat to the next one. A
+//! resolved step lists everything that could apply, so its eligible agent groups can be cached:
+//!
+//! - Its *tiers* are sets of agents, in fallback order. The holds come first, then the current
+//!   relaxation step, then the later ones to which an unstaffed step skips.
+//! - Its *reach* is the queue and its overflow queues, each with the conditions along its path.
+//!
+//! The part that depends on the moment is evaluated for each match, as [`Conditions`]. They only
+//! filter the cached groups. A busy agent still staffs a tier, so the chat waits for them.
+//!
+//! # Rejected alternatives
+//! - Resolving the conditions too. Each sign-on or arrival could then invalidate the cached
+//!   eligibility.
+//! - Moving a chat to the overflow queue. The agents of its own queue could no longer take it.
+//!   A chat moves there only if its own queue is closed; see `chats::deferral`.
 
 use std::sync::LazyLock;
 

@@ -1,4 +1,25 @@
 //! Caches the answers to recent requests, so that a retry never acts twice.
+//!
+//! # Problem
+//! A caller whose write times out cannot know whether it was committed, so it retries, perhaps on
+//! another node. Both copies may reach the log, in any order and with other commands between them.
+//!
+//! # Idea
+//! The cache is part of the replicated state, so every replica recognises the same retries. The
+//! key is the caller and its request id. A digest of the content tells a retry from a reused id.
+//!
+//! Answers are evicted in the order of the log, after [`REQUEST_KEPT_MS`] or beyond
+//! [`REQUESTS_MAX`]. A copy that arrives after the eviction counts as a new request. Each insertion
+//! evicts a few answers, so no command pays for many.
+//!
+//! Erasing a chat removes the caller and the answer of its requests, but keeps their ids and
+//! digests. A late copy of the start would otherwise bring the chat back.
+//!
+//! # Rejected alternatives
+//! - A cache on the node that takes the call. A retry on another node would miss it.
+//! - Keeping only each caller's last request. A late copy of an earlier one would act again.
+//! - The request id alone as the key. One caller could then receive another's answer.
+//! - Caching rejections. They change nothing, so a retry is safe, and it may succeed by then.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

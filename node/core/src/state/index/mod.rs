@@ -1,7 +1,27 @@
 //! Indexes derived from the entities, so that no decision scans all agents or chats.
 //!
-//! They are updated incrementally. `reindex` rebuilds them, and [`crate::invariants`] compares the
-//! two results.
+//! # Problem
+//! A command needs the next deadline, the head of a line or an agent's load at once. Yet a replica
+//! that has just restarted must decide exactly as one that has run for weeks.
+//!
+//! # Idea
+//! Only entities are stored and hashed. `reindex` derives the [`Index`] from them, and commands
+//! update it incrementally. [`crate::invariants`] compares the two results.
+//!
+//! `edit_chat` removes a chat's rows, applies the change, and adds the rows again. `edit_agent`
+//! compares an agent's new row with the old one. Both mark the groups that need matching. Use them
+//! for every field that an index depends on. Deadlines are rows too, so a chat that leaves a phase
+//! loses that phase's timer.
+//!
+//! The ids of groups are not derived from the entities. They follow the order of creation, and so
+//! differ between replicas. No decision may depend on an id, or on the order of ids. Order groups
+//! by their keys instead.
+//!
+//! # Rejected alternatives
+//! - Storing the indexes. Each command would write more, and their layout would become a format
+//!   that every later release must read.
+//! - Updating single rows in each command. Each transition would have to know every index, and a
+//!   forgotten row would make a running replica differ from a restarted one.
 
 pub(crate) mod available_agents;
 mod compare;
