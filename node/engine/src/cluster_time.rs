@@ -1,11 +1,29 @@
 //! Cluster time, which the leader stamps on commands.
 //!
-//! It continues from the last command in the log at the pace of the monotonic clock. Wall clocks
-//! count only as far as a majority of the voters agrees; see [`meridian_raft::clocks`].
+//! # Problem
+//! Every deadline follows the stamps in the log, and the core's time never runs backwards by
+//! itself. One stamp that is hours ahead would thus fire all deadlines at once. Yet shifts and
+//! opening hours need the real time of day.
 //!
-//! Time never runs backwards by itself. If the clocks are behind, it runs 10% slower. If they are
-//! ahead, it runs 10% faster. It steps forward for a new leader, or after the machines were
-//! suspended.
+//! # Idea
+//! Time continues from the last command in the log, at the pace of the leader's monotonic clock.
+//! Wall clocks only steer it, and only as far as a majority of the voters agrees; see
+//! [`meridian_raft::clocks`].
+//!
+//! | the majority's clocks are | cluster time |
+//! |---|---|
+//! | behind | runs up to 10% slower |
+//! | ahead | runs up to 10% faster |
+//! | ahead, under a new leader | steps forward, because the cluster may have been off |
+//! | far ahead for a while | steps forward, because the machines may have been suspended |
+//!
+//! Only an operator's `SetTime` moves it backwards. That command shifts the running timeouts too.
+//!
+//! # Rejected alternatives
+//! - The leader's wall clock. One wrong clock would fire all deadlines, and then freeze the time
+//!   until the right clocks had caught up.
+//! - The monotonic clock alone. It drifts, and misses the time for which the cluster was off.
+//! - Stopping the time while the clocks are behind. No offer would time out meanwhile.
 
 use std::time::Duration;
 

@@ -1,5 +1,26 @@
 //! The routing core as a Raft state machine: decodes commands, applies them, and notifies
 //! subscribers.
+//!
+//! # Problem
+//! Raft knows only bytes, and the core does no IO. The state between them must reach the disk and
+//! the streams, and be comparable between replicas. None of that may cost a pass over the state.
+//!
+//! # Idea
+//! The core names the entities that a command has changed, and this module collects their keys. It
+//! encodes an entity only when Raft flushes the state or a hash is needed. Many changes to one chat
+//! thus cost one encoding. Effects wait until the end of Raft's batch, and then wake the streams.
+//!
+//! The state hash is the sum of one fingerprint per entity. A sum has no order, so a change
+//! subtracts the old fingerprint and adds the new one. It detects accidents, not attacks.
+//!
+//! Busy replicas are rarely at the same index. So each keeps its hash from the end of the last
+//! minute, as a [`HashCheckpoint`]. The stamps in the log define that minute, so all choose the
+//! same index. `docs/internals/cluster.md` says what happens if the hashes differ.
+//!
+//! # Rejected alternatives
+//! - Hashing the whole state for each comparison. No command could be applied meanwhile.
+//! - Skipping a command that does not decode. This replica would silently differ from the others,
+//!   so it stops instead.
 
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, HashMap};

@@ -1,7 +1,24 @@
 //! Wakes this node's streams when their data changes.
 //!
-//! Nothing is queued: a woken stream compares the state with what it last sent. So a slow client
-//! costs no memory and misses nothing.
+//! # Problem
+//! Thousands of streams follow chats and agents, and some clients read slowly or not at all.
+//! Applying the log must never wait for them, and they must still reach the latest state.
+//!
+//! # Idea
+//! A signal carries no data, and nothing is queued. A woken stream compares the state with what it
+//! last sent, and sends the difference. A slow client thus skips intermediate states, and costs no
+//! memory here.
+//!
+//! Signals merge, and one that precedes the wait is kept. A stream must therefore subscribe first,
+//! then read the state, then wait. A needless signal costs one comparison, but a missing one leaves
+//! a client out of date.
+//!
+//! The maps hold weak references, so a stream unsubscribes by dropping its [`ChangeSignal`].
+//!
+//! # Rejected alternatives
+//! - A queue of events per stream. For a slow client, it must grow, drop events or block the log.
+//!   Reconnects and installed snapshots have no events, and would need the comparison anyway.
+//! - One signal for all streams. Each command would wake every stream on the node.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};

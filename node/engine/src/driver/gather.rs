@@ -1,7 +1,23 @@
 //! Gathers this node's writes into batches, and sends each batch to the leader.
 //!
-//! A batch's packets, wake-ups and fsyncs cost more than several commands. So new writes wait while
-//! earlier batches are in flight. The pause is limited, so that batches overlap on a long link.
+//! # Problem
+//! A batch's packets, wake-ups and fsyncs cost more than several commands, so a busy node needs
+//! large batches. But a write on a quiet node should not wait for others.
+//!
+//! # Idea
+//! One task sends all queued writes as a batch, and then pauses while new ones gather. The pause
+//! ends once all batches in flight are answered, or at a time limit. So a lone write leaves at
+//! once, and batches grow with the load. The limit is longer under [`WritePressure`].
+//!
+//! A batch is forwarded, stamped, proposed and retried as one. It is not a transaction: each
+//! command has its own log entry and its own result. A retry may commit a command again, so each
+//! needs a request id or must be idempotent. Concurrent writes have no fixed order.
+//!
+//! # Rejected alternatives
+//! - Sending at fixed ticks. A write would wait for the tick even if nothing is in flight.
+//! - One batch in flight at a time. On a long link, a write would wait up to a round trip before
+//!   it leaves.
+//! - Gathering again on the leader. A forwarded write would pause twice.
 
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;

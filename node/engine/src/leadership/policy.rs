@@ -1,8 +1,28 @@
 //! Decides which voter should lead. Pure: uses no clock or network.
 //!
+//! # Problem
+//! Raft elects any voter, wherever the writes come from. Their origin also moves around the world
+//! during a day. A transfer can follow it, but pauses all writes for a few round trips.
+//!
+//! # Idea
 //! A write costs one round trip to the leader, plus one from the leader to its nearest majority.
-//! Write counts and round trips thus predict the mean latency under each voter. A transfer pauses
-//! writes for a few round trips, so it needs a large and lasting gain.
+//! Write counts and round trips thus predict the mean latency under each voter.
+//!
+//! Both inputs are noisy, so a transfer needs a large and lasting gain:
+//!
+//! - The best voter of another region must save both [`GAIN_PERCENT`] and [`GAIN_US`].
+//! - Its region must win [`STABLE_CHECKS`] checks in a row.
+//! - The leader must have led for the [`TransferCooldown`].
+//!
+//! Few writes or missing round trips cause no transfer. `meridian_maintenance::placement` runs the
+//! checks, and puts drains and an operator's pin first.
+//!
+//! # Rejected alternatives
+//! - Leading from the region with the most writes. It may be far from every majority, and each
+//!   write pays that distance.
+//! - Moving by the time of day. The clock says neither where the writes enter nor which links are
+//!   slow.
+//! - Always moving to the best voter. Two similar regions would pass the leadership back and forth.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

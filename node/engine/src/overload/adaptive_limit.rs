@@ -1,8 +1,12 @@
 //! Limits the writes in flight and in the queue, so that each accepted write completes soon.
 //!
-//! The writes of all nodes share one queue at the leader. By Little's law, its length is throughput
-//! times latency. So each node sets its limit to its recent throughput times the target latency.
-//! Nodes need no coordination.
+//! # Problem
+//! The writes of all nodes share one queue at the leader, which knows no priorities. Too many
+//! writes in flight delay every message there. Too few leave the cluster idle.
+//!
+//! # Idea
+//! By Little's law, the length of that queue is throughput times latency. So each node sets its
+//! limit to its recent throughput times the target latency. Nodes need no coordination.
 //!
 //! The limit is higher than the measured throughput needs, so that load can grow. In a flood, the
 //! extra writes wait at the leader and delay messages. So new chats then get a lower limit.
@@ -14,6 +18,12 @@
 //! rejected. Throughput shows the cluster's capacity only while writes are queued. So this limit
 //! applies only after a whole window with a backlog. It rejects nothing new while no write
 //! completes, as during a failover.
+//!
+//! # Rejected alternatives
+//! - A fixed limit. The right number depends on the disks, the links and the other nodes' load.
+//! - A fixed target latency in a flood. A slow link would look like a queue, and the limit would
+//!   shrink in every window. So the target stays above the time of the fastest recent new chat.
+//! - A short local queue at all times. It would reject bursts that the cluster can absorb.
 
 use std::time::Duration;
 

@@ -1,13 +1,27 @@
-//! Fair queueing of writes.
+//! Decides which write goes next, and which is rejected, while a node has too many.
 //!
-//! Writes beyond the in-flight limit wait in one queue per connection. Queues are served
-//! round-robin by address, then by connection.
+//! # Problem
+//! Any stranger can start chats faster than the cluster commits them. Agents and open
+//! conversations must keep working meanwhile, and other visitors must still get their turn.
+//!
+//! # Idea
+//! A write needs a [`WritePermit`], and [`AdaptiveLimit`] sets their number. Further writes wait
+//! in one queue per priority and connection. Queues are served round-robin by address, then by
+//! connection. If too many wait, a new write is rejected, or evicts one from a much longer queue.
 //!
 //! Staff go first, because each sends one write at a time. Open conversations follow, so that they
-//! continue under overload. New chats go last. [`AdaptiveLimit`] sets the limits.
+//! continue under overload. New chats go last.
 //!
 //! Messages also have permits of their own, outside that limit. Otherwise they would wait for the
 //! commits of a flood. A rejection would save little, because people retry until they succeed.
+//!
+//! # Rejected alternatives
+//! - One queue in order of arrival. A flood would fill it, and all others would wait behind it.
+//! - Turns by connection alone. A client could multiply its share by opening connections.
+//! - Strict priorities. A flood of a higher priority would lock out the lower ones, so each of
+//!   those keeps a [`RESERVED_SHARE`].
+//!
+//! `docs/internals/overload.md` shows how this queue works with the other defences.
 
 use std::sync::Arc;
 use std::time::Duration;
