@@ -1,15 +1,25 @@
 //! Orders election campaigns after the leader goes silent.
 //!
-//! After the leader's lease expires, openraft waits a random time to avoid split votes. On a
-//! wide-area network that wait is a large part of a failover. With a bare majority, votes still
-//! split at times.
+//! # Problem
+//! No write commits until a new leader is elected. Voters deny their votes until the old leader's
+//! lease has expired. If two of them then campaign together, they may split the votes.
 //!
-//! Instead, the voters agree on an order while the lease runs out. A voter that misses two
-//! heartbeats requests the others' last log index and last leader contact. The one with the longest
-//! log campaigns as soon as all leases have expired. The next one campaigns only if that fails.
+//! # Idea
+//! The voters agree on an order while the lease runs out. A voter that misses two heartbeats
+//! requests the others' last log index and last leader contact. The one with the longest log
+//! campaigns as soon as all leases have expired. The next one campaigns a slot later, unless a
+//! leader or a new term has appeared.
 //!
-//! openraft's random timeout remains as a fallback. These campaigns are safe: they start with a
+//! Each voter computes its own rank, so lost responses can give two voters the same slot. That
+//! costs only time, because Raft's rules still decide the election. A campaign starts with a
 //! pre-vote, which is denied while a leader is alive.
+//!
+//! # Rejected alternatives
+//! - openraft's random wait alone. On a wide-area network it is a large part of a failover. With a
+//!   bare majority, votes still split at times. It remains as a fallback.
+//! - A fixed order by node id. The first voter may lack entries, and then cannot win.
+//! - Repeating a campaign quickly. On slow disks, each would cancel the one before it, and no
+//!   voter would ever win.
 
 use std::cmp::Reverse;
 use std::convert::Infallible;

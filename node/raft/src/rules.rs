@@ -1,8 +1,28 @@
 //! Lets only one set of rules apply each log entry (invariant 20).
 //!
-//! Two builds may decide the same command differently, so each command names its rules. The log is
-//! open under one set at a time. A barrier closes it, and a later entry opens it under the next.
-//! Every build evaluates these entries alike.
+//! # Problem
+//! Two builds may decide the same command differently. During an upgrade, both run in one cluster.
+//! A restarted node also applies old entries again, perhaps with a newer build.
+//!
+//! # Idea
+//! Each command names the rules of the build that proposed it. The log is open under one set of
+//! rules at a time. A barrier closes it, and a later entry opens it under the next.
+//!
+//! The [`RulesGate`] depends only on the log, so every build evaluates these entries alike. A
+//! command meets one of three fates:
+//!
+//! - The log is closed, or open under other rules than the command's. Every node skips it, and its
+//!   writer retries.
+//! - The gate admits it, and it names this build's rules. This node applies it.
+//! - The gate admits it, but it names other rules. This node stops before it.
+//!
+//! # Rejected alternatives
+//! - A version check around each change of behaviour. It needs no pause, but one forgotten check
+//!   lets replicas diverge.
+//! - Checking only when a command is proposed. A barrier may enter the log just ahead of it.
+//! - Reopening the log after a timeout. That would race the restarts.
+//!
+//! `docs/internals/cluster.md` describes a whole upgrade.
 
 use std::str::FromStr;
 

@@ -1,8 +1,25 @@
 //! Writes snapshots from the database and installs them into it.
 //!
-//! An install writes the next generation of keys, then switches to it with one synced record. A
-//! crash leaves either the old state or the new one. The unused generation is deleted at the next
-//! start.
+//! # Problem
+//! A snapshot holds the state and the history at one index, so it may be very large.
+//! Writing one must not stop the log. Installing one replaces all data, and a crash may interrupt
+//! that at any point.
+//!
+//! # Idea
+//! A snapshot is streamed from a consistent view of the database. Applying pauses only to flush the
+//! state and take that view. Each record's checksum is verified on the way, so damage does not
+//! spread to other nodes. Archive files never change, so the header only lists them.
+//!
+//! Every key of the state and the history contains a *generation*. An install writes the next
+//! generation beside the live one, then switches to it with one synced record. A crash leaves
+//! either the old state or the new one. The next start deletes the unused generation.
+//!
+//! # Rejected alternatives
+//! - Encoding the state in memory. It lacks the history, and applying would wait for the encoding.
+//! - Installing over the live keys. A crash would leave a mix of two states.
+//! - Installing in one atomic batch. The whole snapshot would have to fit in memory.
+//! - Stopping the node if a routine snapshot cannot be written. The log still has every entry, so
+//!   the snapshot is only postponed.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,5 +1,29 @@
 //! Adapts the caller's state machine to openraft: applies batches, persists the state and takes
 //! snapshots.
+//!
+//! # Problem
+//! The state lives in memory, and a restart must find it on disk. Writing it for each command
+//! would repeat the log's work, and write a busy chat many times.
+//!
+//! # Idea
+//! The log already holds every applied entry, so the state on disk may lag behind. Changes
+//! collect in memory. A flush writes them in one atomic batch, together with the applied index.
+//! After a crash, the disk thus holds the state at some earlier index, and openraft applies the
+//! rest again. Readers of the history see the unflushed rows through a [`HistoryBuffer`].
+//!
+//! A routine flush needs no fsync. The state and the log share one write-ahead log, so a crash
+//! cannot keep a later purge and lose the flush.
+//!
+//! The first failed write or panic is final, and nothing is flushed after it. The memory may hold
+//! half a command, but the disk still has a state from before it.
+//!
+//! # Rejected alternatives
+//! - Writing the applied index apart from the state. A crash between the two would apply commands
+//!   twice, or skip them.
+//! - Persisting the state only in snapshots. A restart would apply the whole log since the last
+//!   one, and the history would stay in memory until the next.
+//!
+//! [`crate::snapshots`] explains snapshots, and `docs/internals/storage.md` the formats.
 
 mod archive;
 mod reader;

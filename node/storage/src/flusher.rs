@@ -1,11 +1,25 @@
 //! Group commit: one thread syncs the write-ahead log.
 //!
+//! # Problem
+//! Raft may acknowledge a vote or an entry only once it is durable (invariant 3). An fsync blocks
+//! its thread, and takes about as long for one entry as for many.
+//!
+//! # Idea
 //! Writers put a batch into the engine's buffer, then queue a callback. The thread drains the
 //! queue, syncs once, and runs the callbacks in order. One fsync covers them all, because each
 //! batch is written before its callback is queued. Raft relies on this order for votes and log
 //! entries.
 //!
+//! Callbacks that arrive during an fsync share the next one, so groups grow with the load. After
+//! each fsync, a [`SyncWatermark`] records how far the log is durable.
+//!
 //! A simulated disk uses a task instead, which sleeps for the fsync latency on the runtime's clock.
+//!
+//! # Rejected alternatives
+//! - An fsync in each write. It would block Raft's task, and allow only one append per fsync.
+//! - Waiting for a group to fill. A lone write would pay for that wait.
+//! - Retrying a failed fsync. The kernel may have dropped the pages, so a later success proves
+//!   nothing. Every later callback gets the first error.
 
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, OnceLock};

@@ -1,7 +1,26 @@
 //! Gives unsent responses a memory budget and a deadline.
 //!
+//! # Problem
+//! A client can request large responses and never read them. They then stay in the connection's
+//! buffers, after their handlers have returned. A limit on calls does not bound those bytes.
+//!
+//! # Idea
+//! Each chunk of a response is wrapped in a [`MeteredChunk`], which the connection drops after
+//! sending it. The ledger thus knows the unsent bytes of each response and each address. A response
+//! with many unsent bytes produces no more, and one that makes no progress misses its deadline.
+//!
 //! A full budget rejects no request. It cancels the oldest response of the address that holds the
 //! most, so clients that stop reading cannot displace others.
+//!
+//! Cancelling aborts the task of one HTTP/2 stream, which resets that stream. A stalled connection
+//! may keep the chunks even so. It is closed if it still holds them after a grace period.
+//!
+//! # Rejected alternatives
+//! - Rejecting requests while the budget is full. Clients that do not read would lock out all
+//!   others.
+//! - A fixed share for each address. A few addresses could take the whole budget.
+//! - Closing the connection at once. A proxy's connection carries many clients. Only HTTP/1.1
+//!   leaves no other way.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;

@@ -1,4 +1,28 @@
 //! The daily archive run. The leader proposes its cut-offs, and every node carries them out.
+//!
+//! # Problem
+//! Closed chats must leave the database, or snapshots would grow without end. Expired and erased
+//! chats must leave the disk altogether. That work is slow, and a crash or an incoming snapshot may
+//! interrupt it. Replicas must give the same answers throughout.
+//!
+//! # Idea
+//! The log carries only the decision: an [`ArchivePlan`] with cut-offs, and a tombstone for each
+//! erased chat. Readers obey both at once. Moving rows into files then changes no answer, so each
+//! node does it at its own pace, like a compaction.
+//!
+//! Each step compares the disk with the plan, and is safe to repeat. A node records only that a
+//! whole run is complete, and otherwise starts the newest one from its beginning.
+//!
+//! The order of the steps protects the data. A packed row is deleted only after its file is durable
+//! and has been read back. A file stays while the manifest or the snapshot names it.
+//!
+//! # Rejected alternatives
+//! - Naming the files in the replicated state. A slow node would have to stop applying until its
+//!   file was ready.
+//! - Deleting the rows alone. Their text would remain in the log, the snapshot and the database's
+//!   files. So a run also replaces the snapshot, purges old entries and compacts the database.
+//!
+//! `docs/internals/archive.md` lists the steps.
 
 mod events;
 mod pack;
