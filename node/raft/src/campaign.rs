@@ -100,27 +100,35 @@ pub(crate) async fn run_campaigns(
     timing: Timing,
 ) -> Infallible {
     loop {
+        // Without a leader to miss, as after a start, openraft's own timeout elects one.
         let Some(heard) = leader_contact.last_contact() else {
             leader_contact.reset_and_wait().await;
             continue;
         };
+
+        // Heartbeats do not wake this task. It sleeps, and then looks for a newer contact.
         let noticed = heard + timing.heartbeat() * 2;
         if Instant::now() < noticed {
             sleep_until(noticed).await;
             continue;
         }
+
+        // A node that is being rebuilt could elect itself under a membership that it replays.
         let now = status.borrow().clone();
         let voter = now.is_voter(now.node_id) && !peers.is_rebuilding(now.node_id);
         if !voter || matches!(now.role, RaftRole::Leader | RaftRole::Stopped) {
             leader_contact.reset_and_wait().await;
             continue;
         }
+
         let others = poll_candidates(&peers, &now, &timing).await;
         let own = CampaignCandidate {
             id: now.node_id,
             last_log: status.borrow().last_log,
             last_contact: Some(heard),
         };
+
+        // Each voter denies its vote until its own lease ends, so the latest contact counts.
         let heard_by_any = others
             .iter()
             .filter_map(|candidate| candidate.last_contact)
@@ -133,11 +141,13 @@ pub(crate) async fn run_campaigns(
             lease_end.max(Instant::now()) + timing.campaign_slot() * campaign_rank(&own, &others),
         )
         .await;
+
         // Yield to a live leader or to another node's campaign.
         if leader_contact.last_contact() != Some(heard) || status.borrow().term != term {
             sleep_until(Instant::now() + timing.heartbeat()).await;
             continue;
         }
+
         tracing::debug!(term, "the leader is silent; starting a campaign");
         if raft.trigger().elect(true).await.is_err() {
             leader_contact.reset_and_wait().await;
@@ -162,6 +172,7 @@ async fn poll_candidates(
         let sent = Instant::now();
         let answer = timeout(timing.campaign_slot(), peers.query_state(id, &member.node)).await;
         let (reply, half_way) = (answer.ok()?.ok()?, sent.elapsed() / 2);
+        // The reply gives an age, so no clocks are compared. It dates from about half way.
         let ago = reply.led_ms_ago.map(Duration::from_millis);
         Some(CampaignCandidate {
             id,

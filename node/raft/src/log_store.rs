@@ -198,11 +198,14 @@ impl LogStore {
         if to.is_some_and(|to| to <= start) {
             return Ok(Vec::new());
         }
+
         let cache = self.cache.lock();
         if let Some(entries) = cache.read_entries(start, to.unwrap_or(u64::MAX), bytes_max) {
             return Ok(entries);
         }
         drop(cache);
+
+        // Purged entries may still be on disk for replay, but Raft must not see them.
         let from = start.max(self.first_index()?);
         if to.is_some_and(|to| to <= from) {
             return Ok(Vec::new());
@@ -211,6 +214,7 @@ impl LogStore {
             || keys::log_end(self.group).to_vec(),
             |to| keys::log(self.group, to).to_vec(),
         );
+
         let mut entries: Vec<Entry> = Vec::new();
         let mut bytes = 0;
         for item in self.db.range(keys::LOG, &keys::log(self.group, from), &end) {
@@ -230,6 +234,7 @@ impl LogStore {
             }
             entries.push(entry);
         }
+
         // Read the purge point last, so that concurrently purged entries do not count as missing.
         // Entry 0 is checked only at startup, because openraft's test suite omits it.
         if let Some(first) = entries.first().map(|entry| entry.log_id.index)
@@ -257,6 +262,7 @@ impl LogStore {
                 purged.index
             )));
         }
+
         let mut last = purged;
         let mut last_command = None;
         let end = keys::log_end(self.group);
@@ -284,6 +290,7 @@ impl LogStore {
                     id.index
                 )));
             }
+
             last = Some(id);
             let is_command = matches!(
                 entry.payload,
@@ -442,12 +449,14 @@ impl RaftLogStorage<Config> for LogStore {
             self.db
                 .put_meta(&mut batch, self.group, MetaKey::Committed, &id);
         }
+
         self.db.write(batch)?;
         self.cache.lock().append(entries);
         if mutants::is(Mutant::AckBeforeSync) {
             callback.io_completed(Ok(()));
             return Ok(());
         }
+        // Queue the callback only after the write, so that the next fsync covers the entries.
         self.db.on_synced(Box::new(move |result| {
             callback.io_completed(result.map_err(io::Error::from));
         }));
@@ -480,6 +489,7 @@ impl RaftLogStorage<Config> for LogStore {
         {
             return Ok(());
         }
+
         // If the log has this exact entry, the earlier ones were applied and may be retained.
         // Otherwise a snapshot was installed, and the local entries may never have been committed.
         let mut own = false;
@@ -488,6 +498,7 @@ impl RaftLogStorage<Config> for LogStore {
             own
         });
         let own = own && result.is_ok();
+
         self.cache.lock().purge(log_id.index);
         let _deleting = self.delete_lock.lock();
         let keep_after = self.keep_after.load(Ordering::SeqCst);

@@ -20,26 +20,35 @@ const PING_FLOOR: Duration = Duration::from_secs(1);
 /// starts.
 const FAILURES_REPORTED: u32 = 2;
 
-/// Keeps connections to all members open, so that an election does not first have to make them.
-/// Ends with the group.
+/// Pings all members in rounds. Ends with the group.
+///
+/// The pings keep connections open, so that an election does not first have to make them. Their
+/// replies also supply the round trips, the clocks and the state hashes of the other nodes.
 pub(crate) async fn probe_members(
     peers: Peers,
     mut status: watch::Receiver<RaftStatus>,
     timing: Timing,
 ) {
     let time_limit = timing.election_max().max(PING_FLOOR);
+    // Only changes are logged, so these remember the silent members and the distant ones.
     let (mut failures, mut far) = (BTreeMap::new(), BTreeSet::new());
     let mut lag_monitors: BTreeMap<NodeId, AbortOnDropHandle<()>> = BTreeMap::new();
+
     loop {
         let (own, members) = {
             let status = status.borrow_and_update();
             (status.node_id, status.members.clone())
         };
+
+        // All pings run together, so that a dead member delays the round by only one timeout.
         let others = || members.iter().filter(|(id, _)| **id != own);
         let pings = others().map(|(id, member)| peers.ping(*id, &member.node, time_limit));
         let answers = futures::future::join_all(pings).await;
+
         lag_monitors.retain(|_, monitor| !monitor.is_finished());
         for ((&id, member), answer) in others().zip(answers) {
+            // A timeout cannot tell a dead link from a lagging one. The monitor waits much longer,
+            // so it runs beside the rounds.
             if answer.is_err() && !lag_monitors.contains_key(&id) {
                 let monitor = peers
                     .clone()
@@ -54,6 +63,8 @@ pub(crate) async fn probe_members(
             log_reachability(id, failure.as_ref(), &mut failures);
             peers.set_ping_failure(id, failure);
         }
+
+        // Only voters take part in elections, so a distant learner needs no warning.
         let max = timing.round_trip_max();
         for (id, _) in others().filter(|(_, member)| member.voter) {
             let Some(measured) = peers.round_trip(*id) else {
@@ -78,6 +89,9 @@ pub(crate) async fn probe_members(
                 );
             }
         }
+
+        // A new member or address ends the pause, so that its connections and round trip are ready
+        // before they are needed.
         let changed = status.wait_for(|status| {
             status.role == RaftRole::Stopped || !same_nodes(&status.members, &members)
         });

@@ -116,7 +116,9 @@ impl RulesGate {
                 self.rules = Some(rules);
                 return Ok(Some(bytes));
             }
+            // The check at a start must not expect this command in the state.
             Proposal::Command { .. } => self.skipped = index,
+            // A repeated request must not close the log again after its upgrade.
             Proposal::Close { next } if self.is_open_under(next) => {}
             Proposal::Close { next } => {
                 // Naming other rules for a closed log does not move the barrier.
@@ -128,6 +130,7 @@ impl RulesGate {
                 require_rules(rules, own)?;
                 self.rules = self.next.take();
             }
+            // A repeated opening, or one that a cancellation has overtaken.
             Proposal::Open { .. } => {}
         }
         Ok(None)

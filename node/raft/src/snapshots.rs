@@ -98,6 +98,7 @@ impl SnapshotDir {
                 _ => {}
             }
         }
+
         let Some(path) = newest else {
             return Ok(None);
         };
@@ -141,6 +142,7 @@ impl SnapshotDir {
         if file.path() == target {
             return Ok(file.clone());
         }
+
         let own = file
             .temporary()
             .filter(|own| own.path().parent() == Some(&self.path));
@@ -205,6 +207,7 @@ pub fn write_snapshot(
         gate: applied.gate,
         archive: live_manifest(db, view, group)?.list_files(view)?,
     };
+
     let index = applied.last_applied.map_or(0, |id| id.index);
     let mut writer = SnapshotWriter::create(&dir.snapshot_path(index), dir.temp_file(), &header)?;
     visit_records(db, view, group, &mut |family, data_key, payload| {
@@ -250,6 +253,7 @@ pub(crate) fn visit_family(
         for item in view.range(name, &from, &to) {
             let (key, value) = item.map_err(|e| db.engine_error(e))?;
             let data_key = keys::data_key(&key);
+            // The manifest travels in the header, where a receiver can read it first.
             if family == pb::Family::History && data_key.starts_with(MANIFEST_PREFIX) {
                 continue;
             }
@@ -272,12 +276,14 @@ pub fn load_generation(
 ) -> Result<(), StorageError> {
     // An earlier attempt may have left something.
     delete_generations(db, group, generation, generation + 1)?;
+
     let manifest = Manifest {
         db,
         group,
         generation,
     };
     manifest.replace_files(&[], &file.header().archive)?;
+
     file.read_records(|records| {
         let name = FAMILIES
             .iter()
@@ -313,6 +319,7 @@ pub fn switch_generation(
         generation,
         gate: header.gate,
     };
+
     let mut batch = Batch::default();
     db.put_meta(&mut batch, group, MetaKey::Applied, &applied);
     db.write(batch)?;

@@ -165,10 +165,12 @@ impl StateMachineStore {
         let membership = convert::decode_stored_membership(applied.membership)
             .map_err(|MalformedMessage(what)| corrupt(what))?;
         let last_applied = convert::decode_log_id_opt(applied.last_applied.as_ref());
+
         let dir = SnapshotDir::new(snapshot_dir, group, db.files().clone());
         let current = dir.open_newest()?;
         let summary = LogStore::new(db.clone(), group).check_integrity(last_applied)?;
         let end = summary.last;
+
         // The state is ahead of the log only between a snapshot install and the following purge.
         let installed = current.as_ref().map(|file| file.header().last_applied);
         let is_ahead = last_applied.map(|id| id.index) > end.map(|id| id.index);
@@ -179,6 +181,7 @@ impl StateMachineStore {
                 end.map_or(0, |id| id.index),
             )));
         }
+
         let archive = ArchiveDir::open(db.clone())?;
         let pacer = Arc::new(SnapshotPacer::default());
         pacer.set_snapshot_bytes(current.as_ref().map_or(0, SnapshotFile::length));
@@ -208,11 +211,13 @@ impl StateMachineStore {
             db,
             group,
         });
+
         let generation = applied.generation;
         // Clean up after an install that a crash interrupted.
         snapshots::delete_other_generations(&shared.db, group, generation)?;
         let gate = RulesGate::decode(applied.gate);
         shared.restore_generation(generation, last_applied, membership, gate)?;
+
         // A log that a snapshot has overtaken may end in commands that never took effect.
         let has_effect = |index: &u64| !is_ahead && *index != gate.skipped;
         shared.check_state(summary.last_command.filter(has_effect))?;
@@ -259,9 +264,12 @@ impl StateMachineStore {
                 shared.flush_state(&mut live)?;
             }
         }
+
+        // Publish before responding, so that a caller can read its own write.
         live.machine.publish_effects();
         shared.publish_position(&live);
         drop(live);
+
         for (responder, reply) in answers {
             responder.send(Reply(reply));
         }
@@ -276,6 +284,8 @@ impl StoreInner {
         let command = match live.gate.pass_entry(self.rules, &entry) {
             Ok(command) => command,
             Err(needed) => {
+                // Flush first: the next build cannot apply the earlier entries, and nothing is
+                // flushed after the stop.
                 self.flush_state(live)?;
                 return Err(self.stop_for_rules(needed));
             }
@@ -316,6 +326,7 @@ impl StoreInner {
         let Some(last) = live.last_applied.filter(|_| live.unflushed.entries > 0) else {
             return Ok(());
         };
+
         let history: WriteSet = self.history.lock().view().list_changes(&[], &[]);
         let mut batch = Batch::default();
         let families = [
@@ -332,6 +343,7 @@ impl StoreInner {
                 }
             }
         }
+
         let applied = pb::Applied {
             last_applied: Some(convert::encode_log_id(&last)),
             membership: Some(convert::encode_stored_membership(&live.membership)),
@@ -342,9 +354,12 @@ impl StoreInner {
             self.db
                 .put_meta(&mut batch, self.group, MetaKey::Applied, &applied);
         }
+
         let written = self.db.write(batch);
         written.inspect_err(|error| self.record_failure(&error.to_string()))?;
         self.db.flush_to_os();
+
+        // Clear the buffer only after the write, or a reader could find a row in neither place.
         *self.history.lock() = HistoryBuffer::default();
         live.unflushed = FlushBacklog::default();
         Ok(())
@@ -370,6 +385,7 @@ impl StoreInner {
             .to_vec();
             entries.push((data_key, value));
         }
+
         let mut live = self.live.lock();
         live.machine
             .restore(entries)
@@ -467,6 +483,7 @@ impl RaftStateMachine<Config> for StateMachineStore {
         if let Some(what) = self.shared.failure.get() {
             return Err(StorageError::WriteFailed { what: what.clone() }.into());
         }
+
         let mut entries = entries.fuse();
         while let Some(first) = entries.next().await {
             let first = first?;
@@ -518,6 +535,7 @@ impl RaftStateMachine<Config> for StateMachineStore {
                     what: "it does not match the leader's snapshot metadata".to_owned(),
                 });
             }
+
             let next = {
                 // Flush first, so that no pending write can overwrite the snapshot's data.
                 let mut live = shared.live.lock();
@@ -527,10 +545,14 @@ impl RaftStateMachine<Config> for StateMachineStore {
             if mutants::is(Mutant::InstalledInPieces) {
                 snapshots::switch_generation(&shared.db, &file, shared.group, next)?;
             }
+
             // Loading verifies the whole file before it gets its final name.
             snapshots::load_generation(&shared.db, &file, shared.group, next)?;
+            // The file must be durable before the switch. A start accepts a state that is ahead of
+            // the log only if it finds that snapshot.
             let file = shared.dir.persist_file(&file)?;
             snapshots::switch_generation(&shared.db, &file, shared.group, next)?;
+
             // The next build starts from this snapshot. This one may be unable to read it.
             if foreign.is_some() {
                 return Ok(());

@@ -129,6 +129,9 @@ impl ArchiveDir {
             Ok(())
         })?;
         temporary.rename(&self.file_path(&digest))?;
+
+        // The file's marker comes last, so a crash never leaves a partial index that counts as
+        // complete.
         let blocks = blocks
             .iter()
             .map(|(offset, keys)| index_keys(&digest, *offset, keys));
@@ -139,6 +142,7 @@ impl ArchiveDir {
             }
             self.db.write(batch)?;
         }
+
         // After a power loss, a start may install a snapshot that names this file. Nothing would
         // index it again.
         self.db.sync_blocking()?;
@@ -297,6 +301,7 @@ impl ArchiveDir {
     /// # Errors
     /// [`StorageError`].
     pub fn delete_file(&self, digest: &[u8]) -> Result<(), StorageError> {
+        // The marker goes first, so that a half-deleted file never counts as present.
         self.delete_index_keys(vec![index_prefix(FILE, digest)])?;
         let path = self.file_path(digest);
         let unindexed = read_blocks(&path, |offset, block| {

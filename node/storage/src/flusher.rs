@@ -137,6 +137,7 @@ impl Drop for Flusher {
     fn drop(&mut self) {
         match self {
             Self::Thread { queue, thread } => {
+                // Closing the queue ends the thread, so it must precede the join.
                 *queue = None;
                 if let Some(thread) = thread.take() {
                     let _ = thread.join();
@@ -257,6 +258,8 @@ impl WalSyncer {
 
 fn run_flush_thread(mut syncer: WalSyncer, jobs: &Receiver<FlushJob>) {
     while let Ok(first) = jobs.recv() {
+        // Drain the queue before the fsync. A callback that arrives later may follow a write that
+        // this fsync misses.
         let mut waiting = Vec::new();
         for job in std::iter::once(first).chain(jobs.try_iter()) {
             if let FlushJob::Sync(on_synced) = job {

@@ -65,6 +65,8 @@ pub async fn propose_runs(driver: Arc<Driver>, interval_ms: Millis) {
         {
             continue;
         }
+
+        // Rounding gives every leader the same cut-off, so a failover causes no second run.
         let before = (driver.now() - delay).div_euclid(interval_ms) * interval_ms;
         let is_due = {
             let state = driver.state();
@@ -72,6 +74,7 @@ pub async fn propose_runs(driver: Arc<Driver>, interval_ms: Millis) {
             let was_set_back = plan.pack_before > state.meta().now;
             !plan.log_days.is_empty() && (before > plan.pack_before || was_set_back)
         };
+
         if is_due
             && let Err(error) = driver
                 .propose_as_leader(Command::ArchiveChats { before })
@@ -105,6 +108,7 @@ async fn execute_run(driver: &Driver) -> anyhow::Result<()> {
     let reader = group.state_reader().clone();
     let (completed, generation) = reader.read_archive_progress()?;
     let plan = Arc::new(driver.state().meta().archive.clone());
+    // An installed snapshot starts a new generation, whose rows may need the same run again.
     let run = log::CompletedRun {
         index: plan.index,
         generation,
@@ -112,14 +116,18 @@ async fn execute_run(driver: &Driver) -> anyhow::Result<()> {
     if plan.index == 0 || run == completed {
         return Ok(());
     }
+
     let shared = plan.clone();
     // The other steps go on while a damaged file awaits its repair.
     let pruned = edit_archive(group, move |editor| pack::prune_files(editor, &shared)).await;
+
+    // Each step releases the editor, so that an incoming snapshot need not wait for the whole run.
     let mut cursor = Some(Vec::new());
     while let Some(after) = cursor {
         let plan = plan.clone();
         cursor = edit_archive(group, move |editor| pack::pack_rows(editor, &plan, after)).await?;
     }
+
     edit_archive(group, pack::delete_stale_listings).await?;
     let shared = plan.clone();
     edit_archive(group, move |editor| {

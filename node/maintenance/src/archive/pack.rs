@@ -37,6 +37,7 @@ pub(super) fn prune_files(editor: &ArchiveEditor, plan: &ArchivePlan) -> Result<
             affected.insert(file.digest);
         }
     }
+
     // A damaged file must not keep the erased and expired chats of the others.
     let mut outcome = Ok(());
     for file in view.list_files()? {
@@ -81,6 +82,7 @@ pub(super) fn pack_rows(
             cursor = Some(key);
         }
     }
+
     for ((day, queue), keys) in files {
         let mut file = log::ArchiveFile {
             queue: queue.into(),

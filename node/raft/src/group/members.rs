@@ -128,6 +128,7 @@ impl RaftGroup {
         for id in ids {
             self.probe_learner(&status, *id).await?;
         }
+
         let before = voter_ids(&status);
         let mut after = &before | ids;
         if let Some(old) = replaces
@@ -140,6 +141,7 @@ impl RaftGroup {
         if after == before {
             return Ok(());
         }
+
         let change = ChangeMembers::ReplaceAllVoters(after);
         self.change_membership(guard, change, false).await
     }
@@ -242,6 +244,7 @@ impl RaftGroup {
                 needed,
             });
         }
+
         let time_limit = self.timing.node_lost_after();
         let answers = |id: NodeId| async move {
             let Some(member) = status.members.get(&id) else {
@@ -317,12 +320,14 @@ impl RaftGroup {
         // Covers the request, the vote, log matching and the first append. The target may also have
         // to write missing entries.
         let time_limit = self.timing.election_max() + 5 * self.timing.worst_round_trip();
+
         let mut successor = to;
         loop {
             self.raft.trigger().transfer_leader(successor).await?;
             if self.wait_new_leader(status.term, time_limit).await {
                 break;
             }
+
             let now = self.status();
             let others = if (now.role, now.term) == (RaftRole::Leader, status.term) {
                 &mut others
@@ -342,6 +347,7 @@ impl RaftGroup {
             );
             successor = next;
         }
+
         let leader = self.status().leader_node();
         if leader.as_ref().is_some_and(|(id, _)| *id == to) {
             return Ok(());
@@ -393,6 +399,9 @@ impl RaftGroup {
         if !responded_within(member, max) {
             return Err(MemberError::Unresponsive { id, max });
         }
+
+        // The target must reach the end that the log had at the call. Under load it might never
+        // reach the current end.
         let acknowledges = |now: &RaftStatus| {
             let matched = now.members.get(&id).and_then(|member| member.matched);
             now.role != RaftRole::Leader || matched >= Some(status.last_log)
@@ -458,6 +467,8 @@ impl RaftGroup {
             if !status.joint {
                 return Ok((guard, status));
             }
+
+            // Completing the change consumes the guard, so the next round locks and checks again.
             self.change_membership(guard, leave_joint_change(), false)
                 .await?;
         }

@@ -65,6 +65,8 @@ pub(super) fn begin_rebuild(config: &GroupConfig) -> Result<(), StorageError> {
     let old = Db::open(storage, &old_dir)?;
     old.claim(&config.identity())?;
     let vote: Option<log_pb::Vote> = old.get_meta(group, MetaKey::Vote)?;
+    // The leader's log covers entries that a rolled-back directory has forgotten. An earlier floor
+    // still holds if that rebuild did not finish.
     let floor = LogStore::new(old.clone(), group)
         .last_log_id()?
         .max(read_log_id(&old, group, MetaKey::RebuildOrder)?)
@@ -99,6 +101,7 @@ pub(super) async fn finish_rebuild(
     let Some(floor) = peers.vote_floor() else {
         return;
     };
+
     let mut applied = reader.watch_applied();
     while reader.last_applied() < Some(floor) {
         if applied.changed().await.is_err() {
