@@ -145,6 +145,7 @@ impl RoutingStateMachine {
     fn refresh_hash(&mut self, state: &State) -> u64 {
         let mut changed = std::mem::take(&mut self.changed);
         for (key, hashed) in &mut changed {
+            // The key stays in `changed`, because the next flush must still write it.
             if !std::mem::replace(hashed, true) {
                 let value = state.entity(key).map(|e| entity::encode(&e));
                 self.put_hash(&entity::encode_key(key), value.as_deref());
@@ -201,6 +202,7 @@ impl RoutingStateMachine {
             correction: state.meta().correction,
             applied: before.applied,
         };
+        // Cluster time continues from `applied`. Renewing it without a new time would lose time.
         if log_time != before || before.applied.is_none() {
             log_time.applied = Some(Instant::now());
         }
@@ -260,6 +262,7 @@ impl StateMachine for RoutingStateMachine {
         if mutants::is(Mutant::ReplicasDiffer) {
             stamped.at += self.node as i64;
         }
+        // A minute is known to be over only at the next one's first command, so hash before it.
         self.checkpoint_hash(index, stamped.at);
 
         let began = std::time::Instant::now();
@@ -374,6 +377,7 @@ impl StateMachine for RoutingStateMachine {
         self.checkpoint = None;
         *self.shared.write() = state;
 
+        // The effects describe the replaced state, and any stream's data may have changed.
         self.pending.clear();
         self.subscriptions.notify_all();
         self.publish_progress();

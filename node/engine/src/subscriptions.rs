@@ -81,6 +81,7 @@ fn has_subscriber(list: &[Weak<Notify>]) -> bool {
 
 fn notify_every_key<K>(map: &HashMap<K, Vec<Weak<Notify>>>) {
     for wake in map.values().flatten().filter_map(Weak::upgrade) {
+        // Unlike `notify_waiters`, this keeps the signal for a stream that is not waiting yet.
         wake.notify_one();
     }
 }

@@ -165,6 +165,8 @@ impl SendLedger {
     fn add_chunk(&mut self, exchange: &Arc<Exchange>, bytes: usize) {
         let backlog = self.by_address.entry(exchange.permit.address).or_default();
         let mut turn = exchange.turn.load(Ordering::Relaxed);
+        // A response that had sent everything counts as new. An old stream whose client keeps up is
+        // thus not the first victim.
         if !backlog.responses.contains_key(&turn) {
             self.last_turn += 1;
             turn = self.last_turn;
@@ -199,6 +201,7 @@ impl SendLedger {
         };
 
         response.bytes -= bytes;
+        // Progress renews the deadline, so a slow reader survives and a stalled one does not.
         response.due = Instant::now() + exchange.timeout + time_to_send(response.bytes);
         backlog.bytes -= bytes;
         self.bytes -= bytes;
@@ -231,6 +234,8 @@ impl SendLedger {
             exchange.abort();
         }
 
+        // The bytes have left the budget, but the connection may still hold them. They count
+        // against a second limit until the grace period ends.
         response.due = Instant::now() + CANCEL_GRACE;
         self.cancelled_bytes += response.bytes;
         self.cancelled.push_back(response);
@@ -246,6 +251,7 @@ impl SendLedger {
         };
 
         self.cancelled_bytes -= response.bytes;
+        // Each chunk keeps its exchange alive, so a dead one proves that the memory is free.
         if let Some(exchange) = response.exchange.upgrade() {
             exchange.connection.abort();
         }

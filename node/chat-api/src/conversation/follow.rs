@@ -92,6 +92,7 @@ impl ChatFollower {
         let is_behind = |cursor: &ConversationCursor| {
             cursor.after_number < newest_message || Some(cursor.after_note_number) < newest_note
         };
+
         let now = Instant::now();
         let is_current = view == self.sent && !is_behind(cursor) && now < self.heartbeat_at;
         if !is_current {
@@ -126,6 +127,8 @@ impl ChatFollower {
             ),
             None => None,
         };
+
+        // An update holds one page. No signal will announce the rest, so it is due at once.
         if is_behind(cursor) {
             self.due = now;
         }
@@ -135,6 +138,7 @@ impl ChatFollower {
             // A client may stop reading once it sees the closed chat.
             view.chat = None;
         }
+
         let delta = ChatDelta {
             messages,
             notes,

@@ -170,6 +170,8 @@ impl Driver {
                     Ok(Err(AttemptError::NotLeader(next))) => {
                         reason = format!("node {leader} is not the leader");
                         hint = next.filter(|n| *n != leader);
+                        // Follow only the first hint at once. Nodes with stale views could name
+                        // each other in a circle.
                         if hint.is_some() && retries == 0 {
                             retries += 1;
                             continue;

@@ -104,6 +104,7 @@ async fn gather_batches<F: Future<Output = ()>>(
     let mut in_flight = FuturesUnordered::<F>::new();
 
     loop {
+        // The batches in flight are futures of this task, so it must poll them while it waits.
         let first = tokio::select! {
             biased;
             Some(()) = in_flight.next() => continue,

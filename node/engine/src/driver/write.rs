@@ -113,6 +113,7 @@ impl Driver {
                     .await?,
             ),
         };
+        // From here on the command may commit, so a caller that disconnects gets no refund.
         charge.is_kept = true;
 
         // The entry carries this span's context, so that every replica's work joins the trace.

@@ -122,6 +122,8 @@ impl PlacementView {
             .collect();
         let mut round_trips = round_trips?;
         round_trips.sort_unstable();
+
+        // Silent voters still count towards the size of a majority.
         round_trips.get(self.voters.len() / 2).copied()
     }
 
@@ -156,11 +158,13 @@ impl PlacementView {
         if self.writes.values().sum::<u64>() < WRITES_MIN || !self.all_reported() {
             return None;
         }
+
         let now_us = self.expected_latency(self.leader)?;
         let elsewhere = |v: &Voter| v.eligible && v.region != self.leader_region();
         let others = self.voters.iter().filter(|(_, v)| elsewhere(v));
         let expected = others.filter_map(|(id, _)| Some((self.expected_latency(*id)?, *id)));
         let (then_us, to) = expected.min()?;
+
         let clear = then_us.saturating_mul(100) <= now_us.saturating_mul(100 - GAIN_PERCENT)
             && then_us.saturating_add(GAIN_US) <= now_us;
         clear.then_some(TransferPlan {
@@ -209,6 +213,8 @@ impl Hysteresis {
             *self = Self::default();
             return None;
         };
+
+        // The count follows the region, because noise may alternate between its voters.
         if region != self.region {
             *self = Self { region, times: 0 };
         }

@@ -204,6 +204,7 @@ impl AdaptiveLimit {
         let exceeds = |factor| rejection_rate > self.peak_new_chat_rate.0 * factor;
 
         self.flooded_at.take_if(|at| at.elapsed() > PRESSURE_LINGER);
+        // Without a lasting backlog, the rejections came from a burst.
         if self.is_saturated && exceeds(FLOOD_REJECTIONS) {
             self.flooded_at = Some(Instant::now());
         }
@@ -222,6 +223,8 @@ impl AdaptiveLimit {
             self.base_latency = Some((fastest, Instant::now()));
         }
 
+        // An expired base serves once more. Forgetting it lets the next one be higher, in case the
+        // link has become slower.
         let base = self.base_latency.map(|(base, _)| base.mul_f64(BASE_FACTOR));
         let expired = self
             .base_latency
@@ -230,6 +233,7 @@ impl AdaptiveLimit {
             return usize::MAX;
         }
 
+        // A light flood follows the peak rate, so that one slow window does not lower the limit.
         let (rate, factor) = if self.is_flood_heavy {
             (rate, 1.0)
         } else {

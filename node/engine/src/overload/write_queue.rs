@@ -108,6 +108,7 @@ impl WriteBacklog {
     fn pop_next(&mut self) -> Option<(WritePriority, oneshot::Sender<WritePermit>)> {
         use WritePriority::{Conversation, NewChat, Staff};
 
+        // Each lower priority goes first once per cycle. A turn that it cannot use passes on.
         let turn = (self.turn + 1) % RESERVED_SHARE;
         let order = match turn {
             0 => [NewChat, Staff, Conversation],
@@ -164,10 +165,12 @@ impl WriteBacklog {
             self.new_chats_in_flight -= 1;
             self.limit.record_new_chat(took);
         }
+
         if !self.limit.record_completion(self.count()) {
             return;
         }
 
+        // The limits were just recomputed, and may now be below the queues' lengths.
         for priority in [
             WritePriority::Staff,
             WritePriority::Conversation,
@@ -218,6 +221,7 @@ impl FairWriteQueue {
                 priority = WritePriority::Conversation;
             }
 
+            // A free permit must not let this write pass those of its priority that wait.
             let has_capacity = waiting.has_capacity(*self.0.in_flight.borrow());
             let is_first = waiting.queues_of(priority).waiting() == 0;
             if has_capacity && is_first && waiting.may_start(priority) {
@@ -230,6 +234,7 @@ impl FairWriteQueue {
             receiver
         };
 
+        // The queue rejects a write by dropping its sender, on arrival or later.
         let permit = receiver.await;
         if permit.is_err() && priority == WritePriority::NewChat {
             self.0.waiting.lock().limit.record_rejected_chat();
@@ -317,6 +322,7 @@ impl FairWriteQueue {
                 };
                 (self.grant_permit(&mut waiting, priority), waiter)
             };
+
             if let Err(mut permit) = waiter.send(permit) {
                 // The waiter was cancelled. Disarm the permit, or dropping it would recurse.
                 permit.queue = None;
