@@ -59,6 +59,7 @@ impl State {
         for id in &waiting {
             self.unindex_chat(id);
         }
+
         let index = &mut self.index;
         index.chat_group_ids.clear();
         index.chat_groups.clear();
@@ -71,7 +72,9 @@ impl State {
         for agent_group in &mut index.agent_groups {
             agent_group.chat_groups.clear();
         }
+        // The marks hold old ids. Indexing each chat marks its new group.
         self.work.chat_groups.clear();
+
         for id in &waiting {
             self.index_chat(id);
         }
@@ -108,6 +111,8 @@ impl State {
         let since = chat.since;
         let order = self.sort_key(chat);
         let (queue, key) = (chat.queue.clone(), self.chat_group_key(chat));
+
+        // The end of an exclusion changes no entity, so only a deadline can restart matching.
         let refused = chat.exclusions.iter().chain(&chat.transferred_by);
         let refused = refused.filter(|(_, until)| *until > now);
         deadlines.extend(refused.map(|(_, until)| (*until, Deadline::Reoffer(id.clone()))));
@@ -116,6 +121,7 @@ impl State {
             let arrival = (chat.waiting_since, id.clone());
             self.index.arrivals_mut(chat).insert(arrival);
         }
+
         let at = self.intern_chat_group(key);
         let index = &mut self.index;
         let rows = &mut index.chat_groups[at];
@@ -124,6 +130,8 @@ impl State {
         if let Some(next) = rows.steps.get(step + 1) {
             deadlines.push((since + next.after, Deadline::NextStep(id.clone())));
         }
+
+        // Agents link only to steps that have chats, so a free agent never visits an empty one.
         if rows.waiting[step].is_empty() {
             for row in &rows.fits[step] {
                 match rows.held_for(step, row) {
@@ -142,6 +150,7 @@ impl State {
                 index.heavy.insert((at, step));
             }
         }
+
         rows.waiting[step].insert((order, id.clone()));
         let is_first = rows.waiting[step].first().is_some_and(|(_, c)| c == id);
         let order_of_queue = index.order.entry(queue).or_default();
@@ -193,6 +202,7 @@ impl State {
         if !rows.waiting[step].is_empty() {
             return;
         }
+
         for row in &rows.fits[step] {
             match rows.held_for(step, row) {
                 Some(agent) => remove_member(&mut index.held, agent, &(chat_group, step)),
@@ -204,6 +214,7 @@ impl State {
             }
         }
         index.heavy.remove(&(chat_group, step));
+
         if index.chat_group_ids.len() > CHAT_GROUPS_MAX
             && rows.waiting.iter().all(BTreeSet::is_empty)
         {
@@ -236,6 +247,7 @@ impl State {
         if let Some(id) = self.index.chat_group_ids.get(&key) {
             return *id;
         }
+
         let rows = self.build_chat_group_rows(key.clone());
         let index = &mut self.index;
         let id = match index.free_chat_group_ids.pop() {
@@ -248,6 +260,7 @@ impl State {
                 index.chat_groups.len() - 1
             }
         };
+
         for condition in index.chat_groups[id]
             .steps
             .iter()

@@ -134,6 +134,7 @@ impl State {
     /// Visits the chats of all affected groups in serving order. Each gets the best of all
     /// available agents.
     pub(crate) fn match_waiting_chats(&mut self) {
+        // An offer can mark further groups, for example by ending a reservation.
         loop {
             let mut heads = self.take_affected_heads();
             if heads.is_empty() {
@@ -183,6 +184,7 @@ impl State {
                 let to = self.offer_recipients(&context, chosen, sun);
                 self.make_offer(chat, &to, &detail, candidates);
             }
+            // Exclusions belong to one chat, so the next one may still get these agents.
             MatchResult::AllExcluded => {}
             // The remaining chats of this group would not find an agent either.
             MatchResult::NoCapacity => return None,
@@ -261,6 +263,7 @@ impl State {
         taken: &[AgentRank],
     ) -> MatchResult {
         let conditions = &context.conditions;
+        // The chat's own agent beats every rank, if they are eligible and free.
         if taken.is_empty()
             && let Some(agent) = context.chat.first_choice_agent()
             && let Some(agent_group) = self.index.agent_group_of(agent)
@@ -277,6 +280,7 @@ impl State {
         let mut best: Option<AgentRank> = None;
         let mut excluded = false;
         for row in context.fits() {
+            // Rows are sorted by fit, which ranks before load. So no later row can win.
             let is_outranked = best.as_ref().is_some_and(|b| b.fit < row.entry.fit);
             if is_outranked || row.entry.fit.tier > conditions.tier {
                 break;
@@ -316,6 +320,7 @@ impl State {
         let chat = context.chat;
         let strategy = context.strategy;
 
+        // A hold admits one member of the group, who need not be its first.
         if let Some(agent) = context.rows.held_for(context.step, row) {
             if is_taken(taken, agent) {
                 return MatchResult::NoCapacity;
@@ -419,6 +424,7 @@ impl State {
         key: ReadyKey,
     ) -> AgentRank {
         let group = &self.index.agent_groups[row.agent_group].key;
+        // A strategy that takes turns must not skip scarce speakers or ending shifts.
         let spares = !matches!(context.strategy, Strategy::RoundRobin | Strategy::Weighted);
         let strategy_key = self.strategy_key(context.strategy, row.agent_group, load, &key);
         let (value, idle_since, agent) = key;

@@ -121,6 +121,7 @@ impl State {
         };
         let default_language = self.default_language_in_use(chat_group);
         let translatable = self.is_translatable(chat_group);
+
         let mut times: Vec<Millis> = queue
             .effective_steps()
             .iter()
@@ -130,6 +131,7 @@ impl State {
         times.extend(holds.iter().map(|(_, until)| *until));
         times.sort_unstable();
         times.dedup();
+
         let step = |after| ResolvedStep {
             after,
             tiers: tiers_at(
@@ -181,6 +183,9 @@ impl State {
             after: 0,
             conditions: Vec::new(),
         }];
+
+        // A breadth-first search with `reach` as its queue. It keeps every path to a queue, because
+        // each has its own delay and conditions.
         let mut next = 0;
         while let Some(from) = reach.get(next).cloned() {
             next += 1;
@@ -223,6 +228,7 @@ impl State {
             let open = reach.conditions.iter().all(|g| self.condition_holds(g));
             blocked |= u64::from(!open) << n;
         }
+
         // The first tier with an agent at work disables all later tiers.
         let last = at.tiers.len() as u16 - 1;
         let tier = (0..last).find(|way| self.is_tier_staffed(rows, step, *way, blocked));
@@ -332,6 +338,7 @@ fn tiers_at(
         .iter()
         .rposition(|s| queue.step_start(s) <= after)
         .unwrap_or(0);
+
     let held = holds.iter().filter(|(_, until)| *until > after);
     let mut tiers: Vec<Tier> = held
         .map(|(only, _)| Tier {
@@ -348,6 +355,8 @@ fn tiers_at(
         only: HoldScope::Anyone,
         translated: false,
     });
+
+    // The steps to which an unstaffed one skips follow as tiers, so skipping needs no timer.
     let skips = |step: &usize| steps[*step].skip_if_unstaffed && step + 1 < steps.len();
     let mut at = step;
     while steps.get(at).is_some() && skips(&at) {
