@@ -20,6 +20,7 @@ impl State {
         };
         self.work.agent_groups.clear();
         self.work.chat_groups.clear();
+
         let now = self.meta.now;
         for schedule in self.schedules.values() {
             if let Some(edge) = schedule.next_change(now) {
@@ -47,10 +48,13 @@ impl State {
         for id in self.queues.keys().cloned().collect::<Vec<_>>() {
             self.schedule_window_slide(&id);
         }
+
         for id in self.chats.keys().cloned().collect::<Vec<_>>() {
             self.index_chat(&id);
             self.index_visitor(&id);
         }
+
+        // The agents were indexed before their chats, and so without any load.
         let holders: Vec<AgentId> = self.index.holdings.keys().cloned().collect();
         for id in &holders {
             self.refresh_agent(id);
@@ -71,6 +75,7 @@ impl State {
         let Some(agent) = self.agents.get(id) else {
             return;
         };
+
         let load = self.load(id);
         let at_work = agent.presence == Presence::Available && self.takes_chats(agent);
         let more = u32::from(mutants::is(Mutant::OverCapacity));
@@ -98,6 +103,7 @@ impl State {
         let break_reminder = self.break_reminder_at(agent);
         let grace = (agent.presence == Presence::Disconnected).then_some(agent.grace_until);
         let node = agent.node;
+
         let index = &mut self.index;
         let Some(row) = index.agents.get_mut(id) else {
             return;
@@ -120,6 +126,7 @@ impl State {
             }
             row.ready = ready;
         }
+
         let due = &mut index.deadlines;
         let before = std::mem::replace(&mut row.grace, grace);
         move_deadline(due, before, grace, || Deadline::Grace(id.clone()));
@@ -147,6 +154,7 @@ impl State {
         if row.at_work == at_work {
             return;
         }
+
         row.at_work = at_work;
         let agent_group = &mut index.agent_groups[row.agent_group];
         let key = agent_group.key.clone();
@@ -154,6 +162,7 @@ impl State {
             agent_group.at_work += 1;
         } else {
             agent_group.at_work -= 1;
+            // An agent who leaves can enable a match: a tier without staff opens the next.
             let held = index.held.get(id).into_iter().flatten();
             self.work.chat_groups.extend(held);
             if agent_group.at_work == 0 {
@@ -165,6 +174,7 @@ impl State {
                     .extend(agent_group.chat_groups.iter().filter(tiers));
             }
         }
+
         let mut left = Vec::new();
         // A bot must not keep a queue without people from overflowing.
         for served in key.queues.iter().filter(|_| !key.bot) {
@@ -182,11 +192,13 @@ impl State {
         for queue in left {
             self.recheck_overflow(queue);
         }
+
         if at_work {
             // The agent may end an overflow, staff an earlier tier or activate a transfer's
             // exclusion.
             self.recheck_reservations(|_| true);
         } else {
+            // A transferred chat may return to its previous agent once no other is at work.
             let transferred = self.index.transferred.iter();
             let chat_groups = transferred.filter_map(|chat| self.index.chat_group_of(chat));
             self.work.chat_groups.extend(chat_groups);

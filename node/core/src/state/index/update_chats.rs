@@ -54,6 +54,7 @@ impl Index {
 impl State {
     /// Changes a chat and its rows together. A change of agent becomes a conversation entry.
     pub(crate) fn edit_chat(&mut self, id: &ChatId, change: impl FnOnce(&mut Chat)) {
+        // The rows are found by the chat's old values, so they must go before it changes.
         let before = self.unindex_chat(id);
         let mut after = Vec::new();
         if let Some(chat) = self.chats.get_mut(id).map(Arc::make_mut) {
@@ -77,6 +78,7 @@ impl State {
             }
             self.work.dirty.push(EntityKey::Chat(id.clone()));
         }
+
         // Refresh agents last, so that none appears to gain capacity in between.
         for agent in before
             .iter()
@@ -111,6 +113,7 @@ impl State {
         let Some((row, chat)) = self.index.chats.remove(id).zip(self.chats.get(id)) else {
             return Vec::new();
         };
+
         let index = &mut self.index;
         index.update_counts(chat, false);
         for deadline in &row.deadlines {
@@ -133,6 +136,7 @@ impl State {
         }
         index.transferred.remove(id);
         index.untranslated.remove(id);
+
         let holders = chat.holders().to_vec();
         for agent in &holders {
             if let Some(holding) = index.holdings.get_mut(agent) {
@@ -143,6 +147,7 @@ impl State {
                 }
             }
         }
+
         if let Some((chat_group, step, order)) = row.chat_group {
             let key = (order, id.clone());
             if let Some(set) = index.order.get_mut(&chat.queue) {
@@ -152,6 +157,7 @@ impl State {
             index.arrivals_mut(chat).remove(&arrival);
             let queue = chat.queue.clone();
             self.leave_chat_group(chat_group, step, &key);
+            // A shorter line may end an overflow, and with it a heavy chat's reservation.
             if !self.index.heavy.is_empty() {
                 let length = self.index.line_length(&queue);
                 self.recheck_reservations(|step| {
@@ -169,6 +175,7 @@ impl State {
             return Vec::new();
         };
         let chat = Arc::clone(chat);
+
         let mut deadlines = Vec::new();
         match &chat.phase {
             Phase::Waiting | Phase::Active { .. } => {}
@@ -201,6 +208,7 @@ impl State {
         if chat.yields_to_live() {
             deadlines.push((chat.backlog_due, Deadline::Backlog(id.clone())));
         }
+
         let waits = chat.in_line();
         let chat_group = waits.then(|| self.join_chat_group(id, &mut deadlines));
         let index = &mut self.index;
@@ -209,6 +217,7 @@ impl State {
         if let Some(due) = chat.conversation.idle_deadline() {
             index.deadlines.insert((due, Deadline::Idle(id.clone())));
         }
+
         index.update_counts(&chat, true);
         let holders = chat.holders().to_vec();
         for agent in &holders {
@@ -226,6 +235,8 @@ impl State {
         if chat.awaits_translation() {
             index.untranslated.insert(id.clone());
         }
+
+        // A line grows by one chat at a time, so it cannot pass a threshold without meeting it.
         let sizes = index.overflow_thresholds.get(&chat.queue);
         let grown = waits && sizes.is_some_and(|s| s.contains(&index.line_length(&chat.queue)));
         if let Some((of, _)) = &chat.assist {
