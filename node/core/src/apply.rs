@@ -85,6 +85,7 @@ impl State {
         self.advance_to(stamped);
         self.fire_due_deadlines();
 
+        // A retry has advanced the time too, so its outcome carries the deadlines' changes.
         if let Some(cached) = self.cached_answer(stamped) {
             return self.take_outcome(cached);
         }
@@ -346,6 +347,7 @@ impl State {
     /// step.
     pub(crate) fn fire_due_deadlines(&mut self) {
         let mut changed_schedules = Vec::new();
+        // A deadline may add or remove others, so each round reads the first one again.
         while let Some((at, deadline)) = self.index.deadlines.first().cloned() {
             if at > self.meta.now {
                 break;

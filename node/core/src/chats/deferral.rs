@@ -64,6 +64,7 @@ impl State {
         if closed_until == Some(TIME_MAX) {
             return None;
         }
+
         let schedule = queue.schedule.as_ref().map(|s| self.schedules.get(s));
         match (schedule, closed_until) {
             (None, at) => at,
@@ -193,6 +194,7 @@ impl State {
     /// Handles the end of the maximum wait: offers the chat if an agent is free, otherwise defers
     /// it. A chat of the backlog expires instead.
     pub(crate) fn on_max_wait(&mut self, id: &ChatId) {
+        // Deadlines fire before matching, and an earlier one may have freed an agent.
         self.match_waiting_chats();
 
         // An accepted handover no longer exists.
@@ -231,6 +233,7 @@ impl State {
         if self.chats[id].assist.is_some() {
             return self.end_assist(id, "no agent accepted in time");
         }
+
         let chat = &self.chats[id];
         // A repeated deferral for the same reason only moves the due time.
         let already_deferred = chat.deferred() == Some(why);
@@ -243,6 +246,7 @@ impl State {
             ReturnTime::Busy => self.meta.now + DEFER_BUSY_MS * times,
             ReturnTime::Unknown => self.meta.now + DEFER_UNKNOWN_MS,
         };
+
         let event =
             (!already_deferred).then(|| self.unserved_event(id, EventKind::Deferred, detail));
         self.edit_chat(id, |c| {
@@ -271,6 +275,7 @@ impl State {
             let next = self.next_opening(queue);
             return next.map_or(ReturnTime::Unknown, ReturnTime::At);
         }
+
         let Some((chat_group, _)) = self.index.chat_group_of(id) else {
             return ReturnTime::Busy;
         };
@@ -317,6 +322,7 @@ impl State {
             .flatten()
             .map(|r| r.agent_group);
         let schedules = agent_groups.flat_map(|b| self.index.agent_groups[b].schedules.keys());
+
         let mut next = ReturnTime::Unknown;
         for schedule in schedules {
             let schedule = schedule.as_ref().map(|id| self.find_schedule(id));
@@ -435,6 +441,7 @@ impl State {
             Phase::Deferred { due, why } => Some((c, due, why)),
             _ => None,
         });
+
         let mut sooner = Vec::new();
         for (chat, due, why) in deferred {
             let Some(queue) = self.queues.get(&chat.queue) else {
@@ -458,6 +465,7 @@ impl State {
                 sooner.push((chat.id.clone(), Phase::Deferred { due: next, why }));
             }
         }
+
         for (id, phase) in sooner {
             self.edit_chat(&id, |c| c.phase = phase);
         }
