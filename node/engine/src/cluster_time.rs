@@ -97,6 +97,8 @@ impl ClusterTime {
             *base = None;
             return estimate_time(at, log, clocks);
         };
+
+        // Other leaders may have stamped commands since an earlier term, so its base is void.
         let Some(mut last) = base.filter(|base| base.term == term) else {
             let now = estimate_time(at, log, clocks);
             // A new cluster has no time before its clocks are known.
@@ -109,6 +111,7 @@ impl ClusterTime {
             });
             return now;
         };
+
         let passed = at.saturating_duration_since(last.at);
         let elapsed = millis(passed);
         let unadjusted = last.time_at(at, log);
@@ -117,6 +120,8 @@ impl ClusterTime {
             -clocks.offset_of(&ClockReading::exact(unadjusted))
         });
         let mut now = unadjusted + offset.clamp(-elapsed / 10, elapsed / 10);
+
+        // A step cannot be undone, so one wrong reading must not cause it.
         let persists = if offset < STEP_MS {
             last.behind_since = None;
             false
@@ -135,6 +140,7 @@ impl ClusterTime {
                 "the cluster's time steps to that of the voters' clocks"
             );
         }
+
         // This node may have become leader before it applied the whole log.
         let lags = now < log.now;
         now = now.max(log.now);
