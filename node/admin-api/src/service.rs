@@ -12,6 +12,7 @@ use meridian_core::command::Command;
 use meridian_core::ids::{NodeId, QueueId, RegionId};
 use meridian_core::limits;
 use meridian_core::model::CloseTarget;
+use meridian_core::model::conflict::Conflict;
 use meridian_core::model::effect::Reject;
 use meridian_core::state::State;
 use meridian_engine::context::NodeContext;
@@ -176,7 +177,9 @@ impl AdminHandler {
             .write(id.clone(), actor.to_owned(), origin, command)
             .await
         {
-            Err(WriteError::Rejected(Reject::Conflict(_))) if request.if_version.is_none() => {
+            Err(WriteError::Rejected(Reject::Conflict(Conflict::StaleVersion { .. })))
+                if request.if_version.is_none() =>
+            {
                 return Ok(None);
             }
             written => written?,

@@ -16,6 +16,7 @@ use meridian_core::command::{Command, NewChat};
 use meridian_core::explain::estimated_wait;
 use meridian_core::ids::*;
 use meridian_core::limits::{CHAT_LANGUAGES_MAX, LEASE_MS, NAME_BYTES_MAX};
+use meridian_core::model::conflict::Conflict;
 use meridian_core::model::conversation::{EntryList, VisitContext};
 use meridian_core::model::effect::{Answer, Reject, UnmetPreference};
 use meridian_core::model::event::SurveyKind;
@@ -286,7 +287,7 @@ impl VisitorHandler {
         let command = Command::StartChat(new);
         let written = self.driver.write(id, starter.actor, origin, command).await;
         let written = match written {
-            Err(WriteError::Rejected(Reject::Conflict(_))) if starter.view_index > 0 => {
+            Err(WriteError::Rejected(Reject::Conflict(Conflict::ContactChanged))) => {
                 return Ok(None);
             }
             other => other.map_err(start_error_to_status)?,

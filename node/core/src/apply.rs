@@ -38,6 +38,7 @@ use crate::ids::{AgentId, ChatId, Epoch, Millis, NodeId};
 use crate::limits::*;
 use crate::model::audit::AuditEntry;
 use crate::model::channel::MessageDigest;
+use crate::model::conflict::Conflict;
 use crate::model::conversation::{EntryRow, StaffResponse};
 use crate::model::effect::{Answer, Effect, Reject};
 use crate::model::event::Event;
@@ -423,8 +424,7 @@ impl State {
             .requests
             .is_erased(&stamped.request_id, &stamped.request_digest)
         {
-            let problem = "the chat of this request was erased; start with a new request id";
-            return Some(Err(Reject::Conflict(problem.into())));
+            return Some(Err(Reject::Conflict(Conflict::RequestErased)));
         }
 
         let request = self.requests.find(&stamped.actor, &stamped.request_id)?;

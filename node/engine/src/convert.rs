@@ -12,6 +12,7 @@ pub mod channel;
 mod chat;
 pub mod command;
 mod config;
+mod conflict;
 pub mod contact;
 pub mod conversation;
 pub mod email;

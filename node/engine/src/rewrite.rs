@@ -2,6 +2,7 @@
 
 use meridian_core::command::Command;
 use meridian_core::ids::ChatId;
+use meridian_core::model::conflict::Conflict;
 use meridian_core::model::effect::Reject;
 use meridian_core::model::quality::{ChatFeedback, EvictedChat, Feedback};
 use meridian_core::state::Chat;
@@ -142,7 +143,7 @@ async fn record_late_feedback(
 
 /// Writes a changed copy of a stored chat, with the command that `build` makes from its record.
 ///
-/// Returns false if another rewrite of the same version came first.
+/// Returns false if another rewrite of the same version came first, or the chat is in the state.
 async fn replace_record(
     driver: &Driver,
     origin: WriteOrigin,
@@ -162,7 +163,42 @@ async fn replace_record(
     let command = build(record);
     match driver.write(key, actor, origin, command).await {
         Ok(_) => Ok(true),
-        Err(WriteError::Rejected(Reject::Conflict(_))) => Ok(false),
+        Err(WriteError::Rejected(Reject::Conflict(
+            Conflict::RequestIdReused { .. } | Conflict::ChatInState { .. },
+        ))) => Ok(false),
         Err(error) => Err(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_util::{TestNode, put_queue, start_chat};
+
+    async fn replace(driver: &Driver, changed: &Chat) -> Result<bool, WriteError> {
+        let build = |record| Command::RewriteClosedChat {
+            chat: changed.id.clone(),
+            queue: changed.queue.clone(),
+            record,
+        };
+        replace_record(driver, WriteOrigin::default(), changed.clone(), build).await
+    }
+
+    #[tokio::test]
+    async fn only_the_first_rewrite_of_a_version_outside_the_state_is_written() {
+        let node = TestNode::start().await;
+        let driver = node.context.driver.clone();
+        driver.write_as_node(put_queue("q")).await.unwrap();
+        driver.write_as_node(start_chat("c1")).await.unwrap();
+        let mut chat = Chat::clone(&driver.state().chats()[&ChatId::from("c1")]);
+
+        assert!(!replace(&driver, &chat).await.unwrap());
+
+        chat.id = "evicted".into();
+        assert!(replace(&driver, &chat).await.unwrap());
+
+        chat.topic = "another edit".into();
+        assert!(!replace(&driver, &chat).await.unwrap());
+        node.stop().await;
     }
 }

@@ -243,7 +243,7 @@ pub fn reject_status(reject: &Reject) -> Status {
                 d.set_error_info(StatusReason::SessionFenced.name(), DOMAIN, epoch);
             })
         }
-        Reject::Conflict(text) => conflict(text),
+        Reject::Conflict(_) => conflict(message),
         Reject::Blocked => status_with_reason(StatusReason::VisitorBlocked, message),
         Reject::Message(error, _) => status_with_reason(StatusReason::Message(*error), message),
         Reject::Full {
@@ -340,6 +340,8 @@ pub fn permission_denied(message: impl Into<String>) -> Status {
 
 #[cfg(test)]
 mod tests {
+    use meridian_core::model::conflict::Conflict;
+
     use super::*;
 
     #[test]
@@ -351,9 +353,12 @@ mod tests {
         });
         let details = fenced.get_error_details();
         assert_eq!(details.error_info().expect("info").metadata["epoch"], "7");
-        let text =
-            "offer 1 of chat 'c3' is no longer open to agent 'anna'; wait for the next offer";
-        let details = reject_status(&Reject::Conflict(text.into())).get_error_details();
+        let late = Conflict::OfferOver {
+            assignment: 1,
+            chat: "c3".into(),
+            agent: "anna".into(),
+        };
+        let details = reject_status(&Reject::Conflict(late)).get_error_details();
         let object = details.resource_info().expect("an object");
         assert_eq!(
             (object.resource_type.as_str(), object.resource_name.as_str()),

@@ -9,6 +9,7 @@
 use std::sync::Arc;
 
 use crate::ids::{Millis, ScheduleId};
+use crate::model::conflict::Conflict;
 use crate::model::effect::{Answer, Reject};
 use crate::model::{PageState, shift_time};
 use crate::state::{AgentState, Chat, Meta, State};
@@ -141,8 +142,7 @@ impl State {
     /// Marks the history until a time as generated. Rejects it if there has been a chat or a mark.
     pub(crate) fn mark_example(&mut self, until: Millis) -> Result<Answer, Reject> {
         if self.meta.totals.received > 0 || self.meta.example_until != 0 {
-            let problem = "this cluster has a history; generate an example in a new one";
-            return Err(Reject::Conflict(problem.into()));
+            return Err(Reject::Conflict(Conflict::HistoryExists));
         }
 
         self.meta.example_until = until;

@@ -1,6 +1,7 @@
 //! Reminds agents of breaks and enforces minimum staffing.
 
 use crate::ids::*;
+use crate::model::conflict::Conflict;
 use crate::model::effect::Reject;
 use crate::state::{AgentState, State};
 
@@ -61,10 +62,10 @@ impl State {
         let short = needed.find(|q| self.index.queue_at_work(&q.id) <= q.min_staff as usize);
         match short {
             None => Ok(()),
-            Some(queue) => Err(Reject::Conflict(format!(
-                "queue '{}' needs {} at work; take the break when another is back",
-                queue.id, queue.min_staff
-            ))),
+            Some(queue) => Err(Reject::Conflict(Conflict::BelowMinStaff {
+                queue: queue.id.clone(),
+                min_staff: queue.min_staff,
+            })),
         }
     }
 }

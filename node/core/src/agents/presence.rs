@@ -6,6 +6,7 @@ use std::sync::Arc;
 use meridian_mutants::{self as mutants, Mutant};
 
 use crate::ids::*;
+use crate::model::conflict::Conflict;
 use crate::model::conversation::Person;
 use crate::model::effect::{Answer, Effect, Reject};
 use crate::model::timeline::EventKind;
@@ -48,9 +49,9 @@ impl State {
     ) -> Result<Answer, Reject> {
         let agent = self.agent(id)?;
         if agent.called {
-            return Err(Reject::Conflict(format!(
-                "the cluster calls bot '{id}'; remove it from the workspace's bots to connect it"
-            )));
+            return Err(Reject::Conflict(Conflict::BotIsCalled {
+                agent: id.clone(),
+            }));
         }
 
         let live = !matches!(agent.presence, Presence::Offline | Presence::Disconnected);

@@ -4,6 +4,7 @@ use crate::command::ConfigChange;
 use crate::ids::*;
 use crate::matching::{MatchContext, MatchResult};
 use crate::model::bot::FAILED_TURNS_MAX;
+use crate::model::conflict::Conflict;
 use crate::model::effect::{Answer, Reject};
 use crate::model::{Agent, Presence};
 use crate::state::{AgentState, State};
@@ -93,9 +94,9 @@ impl State {
     /// Makes a called bot available again.
     pub(crate) fn restore_bot(&mut self, id: &AgentId) -> Result<Answer, Reject> {
         if !self.agents.get(id).is_some_and(|bot| bot.called) {
-            return Err(Reject::Conflict(format!(
-                "the cluster does not call agent '{id}'; it must set its own presence"
-            )));
+            return Err(Reject::Conflict(Conflict::AgentNotCalled {
+                agent: id.clone(),
+            }));
         }
 
         self.count_answered_turn(id);

@@ -6,6 +6,7 @@ use meridian_mutants::{self as mutants, Mutant};
 
 use crate::ids::*;
 use crate::model::bot::*;
+use crate::model::conflict::Conflict;
 use crate::model::conversation::MessageContent;
 use crate::model::effect::{Answer, Effect, Reject};
 use crate::model::timeline::EventKind;
@@ -261,7 +262,8 @@ impl ChatBotState {
 }
 
 fn turn_is_over(chat: &ChatId, number: u32) -> Reject {
-    Reject::Conflict(format!(
-        "turn {number} of chat '{chat}' is not open; drop the answer and wait for the next turn"
-    ))
+    Reject::Conflict(Conflict::TurnOver {
+        turn: number,
+        chat: chat.clone(),
+    })
 }

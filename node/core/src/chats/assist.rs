@@ -10,6 +10,7 @@ use crate::command::TransferTo;
 use crate::ids::*;
 use crate::limits::*;
 use crate::model::bot::ChatBotState;
+use crate::model::conflict::Conflict;
 use crate::model::conversation::{Conversation, EntryKind, OwnerSilence};
 use crate::model::effect::{Answer, Reject};
 use crate::model::event::HandlingResult;
@@ -76,30 +77,28 @@ impl State {
             ));
         }
         if params.purpose.takes_over() && self.handover_pending(id) {
-            return Err(Reject::Conflict(format!(
-                "chat '{id}' is being handed over already; wait for that to end"
-            )));
+            return Err(Reject::Conflict(Conflict::HandoverPending {
+                chat: id.clone(),
+            }));
         }
         let to = self.resolve_target(id, params.to, Some(agent))?;
         if let ResolvedTarget::Queue { place: None } = &to {
-            return Err(Reject::Conflict(
-                "the queue is closed now; choose another queue or an agent".into(),
-            ));
+            return Err(Reject::Conflict(Conflict::QueueClosed));
         }
         if let ResolvedTarget::Agent(other) = &to
             && self.is_bot(other)
         {
-            return Err(Reject::Conflict(format!(
-                "agent '{other}' is a bot, and cannot assist; choose a person"
-            )));
+            return Err(Reject::Conflict(Conflict::BotCannotAssist {
+                agent: other.clone(),
+            }));
         }
         if let ResolvedTarget::Agent(other) = &to
             && self.takes_part(id, other, None)
         {
-            return Err(Reject::Conflict(format!(
-                "agent '{other}' already assists with chat '{id}', or has an offer to; transfer \
-                 the chat to make them its owner"
-            )));
+            return Err(Reject::Conflict(Conflict::AssistsAlready {
+                agent: other.clone(),
+                chat: id.clone(),
+            }));
         }
         let assist = self.start_assist(params, to, agent);
         if self.chats.contains_key(&assist) {

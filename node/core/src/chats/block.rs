@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::ids::*;
 use crate::model::Party;
 use crate::model::block::NewBlock;
+use crate::model::conflict::Conflict;
 use crate::model::effect::{Answer, Reject};
 use crate::state::State;
 
@@ -47,9 +48,10 @@ impl State {
         if self.is_in_charge(chat, agent) {
             return Ok(());
         }
-        Err(Reject::Conflict(format!(
-            "chat '{id}' is not with agent '{agent}'; ask a supervisor to block its visitor"
-        )))
+        Err(Reject::Conflict(Conflict::BlockByOtherAgent {
+            chat: id.clone(),
+            agent: agent.clone(),
+        }))
     }
 
     fn list_covered_chats(&self, new: &NewBlock) -> BTreeSet<ChatId> {

@@ -3,6 +3,7 @@
 use meridian_mutants::{self as mutants, Mutant};
 
 use crate::ids::*;
+use crate::model::conflict::Conflict;
 use crate::model::conversation::EntryKind;
 use crate::model::effect::{Answer, Reject};
 use crate::model::event::Fact;
@@ -28,7 +29,9 @@ impl State {
     ) -> Result<Answer, Reject> {
         self.check_visitor_chat(id)?;
         if self.chats[id].is_closed() {
-            return Err(Reject::Conflict(format!("chat '{id}' is closed already")));
+            return Err(Reject::Conflict(Conflict::ClosedAlready {
+                chat: id.clone(),
+            }));
         }
 
         let detail = match reason {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::ids::{ChatId, QueueId};
+use crate::model::conflict::Conflict;
 use crate::model::contact::{Adoption, ContactChange, ContactDetails};
 use crate::model::conversation::Conversation;
 use crate::model::effect::{Answer, Reject};
@@ -132,8 +133,9 @@ impl State {
         self.check_visitor_chat(id)?;
         let chat = &self.chats[id];
         if chat.visitor != adoption.browser || chat.visit.signed_out || chat.is_closed() {
-            let problem = format!("chat '{id}' is not an open chat of this browser");
-            return Err(Reject::Conflict(problem));
+            return Err(Reject::Conflict(Conflict::NotBrowsersChat {
+                chat: id.clone(),
+            }));
         }
         self.check_not_blocked(&adoption.visitor, 0)?;
 
@@ -166,8 +168,7 @@ impl State {
         record: &[u8],
     ) -> Result<Answer, Reject> {
         if self.chats.contains_key(id) {
-            let problem = format!("chat '{id}' is not in the history alone; change it directly");
-            return Err(Reject::Conflict(problem));
+            return Err(Reject::Conflict(Conflict::ChatInState { chat: id.clone() }));
         }
 
         self.meta.untracked_change = self.meta.index;

@@ -29,6 +29,7 @@ use meridian_mutants::{self as mutants, Mutant};
 use crate::ids::*;
 use crate::limits::*;
 use crate::model::channel::ChannelNotice;
+use crate::model::conflict::Conflict;
 use crate::model::conversation::{EntryKind, Person};
 use crate::model::effect::{Answer, Reject};
 use crate::model::event::WaitCause;
@@ -404,10 +405,9 @@ impl State {
             Phase::Waiting | Phase::Offered { .. } | Phase::Deferred { .. }
         );
         if !waits {
-            return Err(Reject::Conflict(format!(
-                "chat '{}' does not wait for an agent; write a message instead",
-                chat.id
-            )));
+            return Err(Reject::Conflict(Conflict::NotWaiting {
+                chat: chat.id.clone(),
+            }));
         }
         let Some(at) = at else { return Ok(()) };
 

@@ -1,6 +1,7 @@
 //! Escalation to external channels. An escalated chat stays open until it is resolved.
 
 use crate::ids::*;
+use crate::model::conflict::Conflict;
 use crate::model::effect::{Answer, Reject};
 use crate::model::timeline::EventKind;
 use crate::model::*;
@@ -51,16 +52,17 @@ impl State {
         if let Some((agent, epoch)) = agent {
             self.check_session(agent, *epoch)?;
             if self.chat(id)?.parked_by() != Some(agent) {
-                return Err(Reject::Conflict(format!(
-                    "chat '{id}' was not escalated by agent '{agent}'; ask a supervisor"
-                )));
+                return Err(Reject::Conflict(Conflict::EscalatedByOtherAgent {
+                    chat: id.clone(),
+                    agent: agent.clone(),
+                }));
             }
         }
         self.check_visitor_chat(id)?;
         let Phase::Escalated { .. } = self.chat(id)?.phase else {
-            return Err(Reject::Conflict(format!(
-                "chat '{id}' is not escalated; look at the chat again"
-            )));
+            return Err(Reject::Conflict(Conflict::NotEscalated {
+                chat: id.clone(),
+            }));
         };
 
         let event = self.new_event(EventKind::Ended, None, &format!("by {actor}: {outcome}"));

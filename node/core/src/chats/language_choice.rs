@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use crate::ids::*;
 use crate::limits::{CHAT_LANGUAGES_MAX, LANGUAGE_WEIGHT_MAX};
+use crate::model::conflict::Conflict;
 use crate::model::effect::{Answer, Reject};
 use crate::model::language::ResolvedLanguage;
 use crate::model::timeline::EventKind;
@@ -26,9 +27,9 @@ impl State {
             self.chats[id].phase,
             Phase::WrapUp { .. } | Phase::Closed(_)
         ) {
-            return Err(Reject::Conflict(format!(
-                "chat '{id}' has ended; give the language when you start another chat"
-            )));
+            return Err(Reject::Conflict(Conflict::LanguageAfterEnd {
+                chat: id.clone(),
+            }));
         }
 
         if resolved.is_some_and(|resolved| self.store_language(resolved)) {

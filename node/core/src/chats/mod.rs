@@ -26,6 +26,7 @@ use crate::command::{NewChat, ReceivedMessage};
 use crate::ids::*;
 use crate::limits::*;
 use crate::model::bot::ChatBotState;
+use crate::model::conflict::Conflict;
 use crate::model::conversation::{Conversation, VisitorProof};
 use crate::model::effect::{Answer, Reject, UnmetPreference};
 use crate::model::event::WaitCause;
@@ -172,13 +173,12 @@ impl State {
         let view = new.visit.view_index;
         let has_newer = || self.chats_of_contact(&new.visitor).any(|c| c.index > view);
         if view > 0 && (self.meta.untracked_change > view || has_newer()) {
-            return Err(Reject::Conflict("the contact has changed; retry".into()));
+            return Err(Reject::Conflict(Conflict::ContactChanged));
         }
         if self.chats.contains_key(&new.chat) {
-            return Err(Reject::Conflict(format!(
-                "chat '{}' exists already; choose another id",
-                new.chat
-            )));
+            return Err(Reject::Conflict(Conflict::ChatExists {
+                chat: new.chat.clone(),
+            }));
         }
         self.check_not_blocked(&new.visitor, new.visit.source)
     }
@@ -357,7 +357,7 @@ impl State {
         epoch: Epoch,
         id: &ChatId,
         phase: impl Fn(&Phase) -> bool,
-        wanted: &str,
+        conflict: impl Fn(ChatId, AgentId) -> Conflict,
     ) -> Result<(), Reject> {
         self.check_session(agent, epoch)?;
 
@@ -365,9 +365,7 @@ impl State {
         if chat.holders().contains(agent) && phase(&chat.phase) {
             return Ok(());
         }
-        Err(Reject::Conflict(format!(
-            "chat '{id}' is not {wanted} with agent '{agent}'; look at the chat again"
-        )))
+        Err(Reject::Conflict(conflict(id.clone(), agent.clone())))
     }
 
     /// Checks that the agent's current session is talking to the chat's visitor.
@@ -377,7 +375,9 @@ impl State {
         epoch: Epoch,
         id: &ChatId,
     ) -> Result<(), Reject> {
-        self.check_owner(agent, epoch, id, is_active, "active")
+        self.check_owner(agent, epoch, id, is_active, |chat, agent| {
+            Conflict::NotActive { chat, agent }
+        })
     }
 
     pub(crate) fn end_chat(
@@ -413,7 +413,9 @@ impl State {
         epoch: Epoch,
         id: &ChatId,
     ) -> Result<Answer, Reject> {
-        self.check_owner(agent, epoch, id, is_in_wrap_up, "in wrap-up")?;
+        self.check_owner(agent, epoch, id, is_in_wrap_up, |chat, agent| {
+            Conflict::NotInWrapUp { chat, agent }
+        })?;
 
         self.complete_wrap_up(id);
         Ok(self.chat_answer(id))

@@ -9,6 +9,7 @@
 
 use crate::ids::*;
 use crate::limits::{RETURN_HOLD_ABSENT_MS, RETURN_HOLD_MS, SNOOZE_MS_MAX};
+use crate::model::conflict::Conflict;
 use crate::model::conversation::{EntryKind, Person};
 use crate::model::effect::{Answer, Reject};
 use crate::model::timeline::EventKind;
@@ -28,9 +29,7 @@ impl State {
         self.check_active_owner(agent, epoch, id)?;
         self.check_visitor_chat(id)?;
         if self.chats[id].bot.turn.is_some() {
-            return Err(Reject::Conflict(format!(
-                "chat '{id}' has an open turn; answer it first"
-            )));
+            return Err(Reject::Conflict(Conflict::TurnOpen { chat: id.clone() }));
         }
         let now = self.meta.now;
         if snooze_until.is_some_and(|until| until <= now || until > now + SNOOZE_MS_MAX) {
@@ -113,23 +112,25 @@ impl State {
         self.check_session(agent, epoch)?;
         let chat = self.chat(id)?;
         if !chat.is_pending_with(agent) {
-            return Err(Reject::Conflict(format!(
-                "chat '{id}' is not pending with agent '{agent}'; look at the chat again"
-            )));
+            return Err(Reject::Conflict(Conflict::NotPending {
+                chat: id.clone(),
+                agent: agent.clone(),
+            }));
         }
         if chat.people_only && self.is_bot(agent) {
-            return Err(Reject::Conflict(format!(
-                "chat '{id}' needs a person; leave it"
-            )));
+            return Err(Reject::Conflict(Conflict::ResumeNeedsPerson {
+                chat: id.clone(),
+            }));
         }
         let now = self.meta.now;
         let room = self.agents[agent]
             .config
             .load_limit_at(now, chat.interrupting);
         if self.load(agent) + chat.weight > room {
-            return Err(Reject::Conflict(format!(
-                "agent '{agent}' has no free slot for chat '{id}'; finish another chat first"
-            )));
+            return Err(Reject::Conflict(Conflict::NoFreeSlot {
+                agent: agent.clone(),
+                chat: id.clone(),
+            }));
         }
 
         let event = self.new_event(EventKind::Resumed, Some(agent), "by the agent");

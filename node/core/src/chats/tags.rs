@@ -1,6 +1,7 @@
 //! The staff's tags on a chat.
 
 use crate::ids::*;
+use crate::model::conflict::Conflict;
 use crate::model::effect::{Answer, Reject};
 use crate::state::State;
 
@@ -17,9 +18,10 @@ impl State {
         self.check_visitor_chat(id)?;
         let chat = self.chat(id)?;
         if !self.is_in_charge(chat, agent) {
-            return Err(Reject::Conflict(format!(
-                "chat '{id}' is not with agent '{agent}'; look at the chat again"
-            )));
+            return Err(Reject::Conflict(Conflict::TagsByOtherAgent {
+                chat: id.clone(),
+                agent: agent.clone(),
+            }));
         }
 
         self.edit_chat(id, |c| c.tags = tags.to_vec());

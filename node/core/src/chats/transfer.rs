@@ -6,6 +6,7 @@ use crate::command::TransferTo;
 use crate::ids::*;
 use crate::limits::*;
 use crate::matching::AgentRank;
+use crate::model::conflict::Conflict;
 use crate::model::conversation::{EntryKind, Person};
 use crate::model::effect::{Answer, Reject};
 use crate::model::eligibility::AgentGroup;
@@ -111,15 +112,15 @@ impl State {
             AgentGroup::from_agent(&state.config, self.meta.now).load_limit(chat.interrupting);
         let room = self.load(other) + chat.weight <= most;
         if Some(other) == from || !room || self.index.ready_row(other).is_none() {
-            return Err(Reject::Conflict(format!(
-                "agent '{other}' cannot take a chat now; choose another agent or a queue"
-            )));
+            return Err(Reject::Conflict(Conflict::TargetUnavailable {
+                agent: other.clone(),
+            }));
         }
         if state.config.bot && (chat.people_only || from.is_some_and(|from| self.is_bot(from))) {
-            return Err(Reject::Conflict(format!(
-                "chat '{}' needs a person, and '{other}' is a bot; choose a person or a queue",
-                chat.id
-            )));
+            return Err(Reject::Conflict(Conflict::TransferNeedsPerson {
+                chat: chat.id.clone(),
+                agent: other.clone(),
+            }));
         }
         Ok(ResolvedTarget::Agent(other.clone()))
     }
@@ -187,9 +188,9 @@ impl State {
         let chat = self.chat(id)?;
         self.check_visitor_chat(id)?;
         if matches!(chat.phase, Phase::WrapUp { .. } | Phase::Closed(_)) {
-            return Err(Reject::Conflict(format!(
-                "chat '{id}' is over, so it cannot be moved"
-            )));
+            return Err(Reject::Conflict(Conflict::MoveAfterEnd {
+                chat: id.clone(),
+            }));
         }
         let from = chat.active_agent().cloned();
         let was_parked = matches!(chat.phase, Phase::Pending { .. } | Phase::Escalated { .. });
@@ -225,9 +226,9 @@ impl State {
         let chat = self.chat(id)?;
         self.check_visitor_chat(id)?;
         if chat.is_closed() {
-            return Err(Reject::Conflict(format!(
-                "chat '{id}' is over; there is nothing to follow"
-            )));
+            return Err(Reject::Conflict(Conflict::SupervisionAfterEnd {
+                chat: id.clone(),
+            }));
         }
         let there = chat
             .supervisions

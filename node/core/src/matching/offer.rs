@@ -7,6 +7,7 @@ use meridian_mutants::{self as mutants, Mutant};
 use crate::ids::*;
 use crate::limits::*;
 use crate::matching::AgentRank;
+use crate::model::conflict::Conflict;
 use crate::model::effect::{Answer, Effect, Reject};
 use crate::model::event::OfferResult;
 use crate::model::reason::Candidate;
@@ -317,9 +318,11 @@ impl State {
             {
                 Ok(())
             }
-            _ => Err(Reject::Conflict(format!(
-                "offer {assignment} of chat '{chat}' is no longer open to agent '{agent}'; wait for the next offer"
-            ))),
+            _ => Err(Reject::Conflict(Conflict::OfferOver {
+                assignment,
+                chat: chat.clone(),
+                agent: agent.clone(),
+            })),
         }
     }
 

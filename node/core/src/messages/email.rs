@@ -4,6 +4,7 @@ use meridian_mutants::{self as mutants, Mutant};
 
 use crate::ids::{ChatId, Millis, NodeId};
 use crate::limits::CLOSED_KEPT_MS;
+use crate::model::conflict::Conflict;
 use crate::model::effect::{Answer, Reject};
 use crate::model::outbox::*;
 use crate::state::{Chat, State};
@@ -91,8 +92,7 @@ impl State {
         let conversation = &self.chat(id)?.conversation;
         // Otherwise a visitor could cause email without any part of the staff.
         if conversation.last_staff_number == 0 {
-            let problem = format!("chat '{id}' has no reply yet; ask again after the first reply");
-            return Err(Reject::Conflict(problem));
+            return Err(Reject::Conflict(Conflict::NoReplyYet { chat: id.clone() }));
         }
         if conversation.transcript_emails >= TRANSCRIPT_EMAILS_MAX {
             return Err(Reject::full(

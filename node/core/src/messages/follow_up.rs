@@ -4,6 +4,7 @@ use crate::command::FollowUp;
 use crate::limits::TEXT_BYTES_MAX;
 use crate::model::PageState;
 use crate::model::channel::ChannelLink;
+use crate::model::conflict::Conflict;
 use crate::model::conversation::*;
 use crate::model::effect::{Answer, Reject};
 use crate::state::{Chat, State};
@@ -22,11 +23,11 @@ impl State {
                 self.check_session(agent, by.epoch)?;
                 Some(agent.clone())
             }
-            _ => return Err(Reject::Conflict("only staff members follow up".into())),
+            _ => return Err(Reject::Conflict(Conflict::FollowUpNotByStaff)),
         };
         self.check_may_start(new)?;
         if self.chats_of_contact(&new.visitor).any(|c| !c.is_closed()) {
-            return Err(Reject::Conflict("the visitor has an open chat".into()));
+            return Err(Reject::Conflict(Conflict::VisitorHasOpenChat));
         }
 
         let mut chat = self.admit(new)?.chat;

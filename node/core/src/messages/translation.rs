@@ -10,6 +10,7 @@ use super::entries::extend_checksum;
 use crate::ids::ChatId;
 use crate::limits::BATCH_MESSAGES_MAX;
 use crate::model::Translator;
+use crate::model::conflict::Conflict;
 use crate::model::conversation::*;
 use crate::model::effect::{Answer, Reject};
 use crate::model::timeline::EventKind;
@@ -102,15 +103,16 @@ impl State {
             .first()
             .map_or(batch.last_number, |e| e.number);
         if first <= conversation.translated_number {
-            return Err(Reject::Conflict(format!(
-                "entry {first} of chat '{id}' is translated already"
-            )));
+            return Err(Reject::Conflict(Conflict::TranslatedAlready {
+                number: first,
+                chat: id.clone(),
+            }));
         }
         // The entries would otherwise bring a removed text back.
         if batch.last_removal != conversation.last_removal {
-            return Err(Reject::Conflict(format!(
-                "a message of chat '{id}' was removed meanwhile; read the entries again"
-            )));
+            return Err(Reject::Conflict(Conflict::RemovedMeanwhile {
+                chat: id.clone(),
+            }));
         }
 
         for entry in &batch.entries {

@@ -4,6 +4,7 @@
 //! guesses, so that their limit holds across nodes.
 
 use crate::ids::{ChatId, Millis};
+use crate::model::conflict::Conflict;
 use crate::model::conversation::EmailVerification;
 use crate::model::effect::{Answer, Reject};
 use crate::model::outbox::{Email, EmailKind};
@@ -30,8 +31,9 @@ impl State {
         let chat = self.chat(id)?;
         let address = chat.details.email.clone();
         if address.is_empty() {
-            let problem = format!("chat '{id}' has no email address; set it first");
-            return Err(Reject::Conflict(problem));
+            return Err(Reject::Conflict(Conflict::NoEmailAddress {
+                chat: id.clone(),
+            }));
         }
         if chat.details.email_verified {
             return Ok(Answer::Done);
@@ -76,10 +78,10 @@ impl State {
         if !verification
             .is_some_and(|v| v.index == index && v.is_open(&details.email, self.meta.now))
         {
-            return Err(Reject::Conflict(format!(
-                "chat '{id}' has no valid code: it expired, or was guessed wrong \
-                 {WRONG_CODES_MAX} times; ask for a new one"
-            )));
+            return Err(Reject::Conflict(Conflict::NoValidCode {
+                chat: id.clone(),
+                guesses_max: WRONG_CODES_MAX,
+            }));
         }
 
         self.edit_conversation(id, |c| match &mut c.verification {

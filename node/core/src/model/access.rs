@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::{Millis, QueueId};
 use crate::limits::{API_KEYS_MAX, REVOCATION_KEPT_MS, SIGN_OUTS_MAX, TIME_MAX};
+use crate::model::conflict::Conflict;
 use crate::model::effect::Reject;
 use crate::model::shift_time;
 use crate::model::validate::{check_not_expired, unknown_object};
@@ -118,10 +119,9 @@ impl Keyring {
             if *known == repeated {
                 return Ok(false);
             }
-            return Err(Reject::Conflict(format!(
-                "API key '{}' already exists; delete it first, or choose another name",
-                known.id
-            )));
+            return Err(Reject::Conflict(Conflict::ApiKeyExists {
+                name: known.id.to_string(),
+            }));
         }
         if self.api_keys.len() >= API_KEYS_MAX {
             return Err(Reject::full("api_keys", API_KEYS_MAX as u64, 0));

@@ -1,6 +1,7 @@
 //! The results of `apply`: effects, answers and rejections.
 
 use crate::ids::*;
+use crate::model::conflict::Conflict;
 use crate::model::conversation::SendReceipt;
 use crate::model::*;
 
@@ -128,8 +129,8 @@ pub enum Reject {
         current: Epoch,
     },
     /// The object is not in a state that allows it.
-    #[error("{0}")]
-    Conflict(String),
+    #[error(transparent)]
+    Conflict(Conflict),
     /// The conversation does not accept the message.
     #[error("{1}")]
     Message(MessageError, String),

@@ -8,6 +8,7 @@ pub mod audit;
 pub mod block;
 pub mod bot;
 pub mod channel;
+pub mod conflict;
 pub mod contact;
 pub mod conversation;
 pub mod effect;

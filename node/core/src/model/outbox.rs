@@ -12,6 +12,7 @@ use meridian_time::Backoff;
 use crate::ids::{ChatId, Millis, NodeId};
 use crate::limits::DAY_MS;
 use crate::model::channel::ChannelItem;
+use crate::model::conflict::Conflict;
 use crate::model::effect::Reject;
 
 /// Maximum number of deliveries that one command claims or finishes.
@@ -242,8 +243,7 @@ impl OutboxControl {
 
     pub(crate) fn check_not_paused(&self) -> Result<(), Reject> {
         if self.paused {
-            let problem = "deliveries are paused; run `meridian deliveries resume`";
-            return Err(Reject::Conflict(problem.into()));
+            return Err(Reject::Conflict(Conflict::DeliveriesPaused));
         }
         Ok(())
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::ids::{AgentId, Millis};
 use crate::model::account::*;
+use crate::model::conflict::Conflict;
 use crate::model::effect::{Answer, Reject};
 use crate::model::outbox::{Email, EmailKind};
 use crate::model::validate::unknown_object;
@@ -85,9 +86,9 @@ impl Accounts {
         if by_operator {
             account.sponsor = None;
         } else if is_supervisor || !account.is_sponsored_by(actor, context.meta.now) {
-            return Err(Reject::Conflict(format!(
-                "only an operator may give '{name}' a link; ask one to run `meridian accounts link`"
-            )));
+            return Err(Reject::Conflict(Conflict::LinkNeedsOperator {
+                name: name.to_owned(),
+            }));
         }
         Ok(account)
     }
@@ -101,8 +102,7 @@ impl Accounts {
     ) -> Result<Account, Reject> {
         let mut account = self.find_account(name)?;
         if account.open_link(now).is_none_or(|open| open.index != link) {
-            let problem = "the link is used or has expired; ask for a new one";
-            return Err(Reject::Conflict(problem.into()));
+            return Err(Reject::Conflict(Conflict::LinkExpired));
         }
 
         account.link = None;
@@ -220,15 +220,14 @@ impl AccountContext<'_> {
     fn email_link(&mut self, name: &str, mut account: Account) -> Result<Account, Reject> {
         let now = self.meta.now;
         if !self.meta.outbox.sends_email() || account.email.is_empty() {
-            return Err(Reject::Conflict(format!(
-                "'{name}' has no address, or no node sends email; ask an operator to run \
-                 `meridian accounts link`"
-            )));
+            return Err(Reject::Conflict(Conflict::LinkUndeliverable {
+                name: name.to_owned(),
+            }));
         }
         if !account.may_email_link(now) {
-            return Err(Reject::Conflict(format!(
-                "'{name}' has a valid link in their mailbox; use that, or try again later"
-            )));
+            return Err(Reject::Conflict(Conflict::LinkSentAlready {
+                name: name.to_owned(),
+            }));
         }
 
         let mut link = account.reusable_link(now).unwrap_or(self.issue_link());

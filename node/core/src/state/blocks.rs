@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::ids::{ChatId, Millis};
 use crate::model::block::{BLOCKS_MAX, NewBlock, VisitorBlock};
+use crate::model::conflict::Conflict;
 use crate::model::effect::{Answer, Reject};
 use crate::model::shift_time;
 use crate::model::validate::unknown_object;
@@ -28,9 +29,9 @@ impl Blocks {
         if self.by_chat.get(id).is_none_or(|block| block.by == actor) {
             return Ok(());
         }
-        Err(Reject::Conflict(format!(
-            "the visitor of chat '{id}' is already blocked; ask a supervisor to change the block"
-        )))
+        Err(Reject::Conflict(Conflict::BlockedAlready {
+            chat: id.clone(),
+        }))
     }
 
     /// Adds or replaces the block of a chat. Rejects a new one if there are too many.

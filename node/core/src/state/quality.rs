@@ -1,6 +1,7 @@
 //! The rules for a chat's survey, low rating and reviews.
 
 use crate::ids::{AgentId, Millis};
+use crate::model::conflict::Conflict;
 use crate::model::effect::Reject;
 use crate::model::event::SurveyKind;
 use crate::model::quality::*;
@@ -131,18 +132,16 @@ fn add_answer(
 }
 
 fn check_survey_open(chat: &Chat, kind: SurveyKind, now: Millis) -> Result<(), Reject> {
-    let id = &chat.id;
-    let problem = match (&chat.phase, chat.asked_survey()) {
-        _ if chat.quality.score.is_some() => format!("chat '{id}' is rated already"),
+    let id = chat.id.clone();
+    let conflict = match (&chat.phase, chat.asked_survey()) {
+        _ if chat.quality.score.is_some() => Conflict::RatedAlready { chat: id },
         (Phase::WrapUp { .. } | Phase::Closed(ChatOutcome::Answered), None) => {
-            format!("the queue of chat '{id}' has no survey")
+            Conflict::NoSurvey { chat: id }
         }
-        (Phase::Closed(_), None) => {
-            format!("no agent answered chat '{id}', so there is nothing to rate")
-        }
-        (_, None) => format!("chat '{id}' is not over; rate it once it has ended"),
+        (Phase::Closed(_), None) => Conflict::NothingToRate { chat: id },
+        (_, None) => Conflict::RatingBeforeEnd { chat: id },
         _ if chat.is_closed() && now >= chat.closed + SURVEY_OPEN_MS => {
-            format!("the survey of chat '{id}' ended seven days after the chat")
+            Conflict::SurveyOver { chat: id }
         }
         (_, Some(asked)) if asked != kind => {
             let problem = format!("the chat asks for {}", asked.abbreviation());
@@ -150,13 +149,14 @@ fn check_survey_open(chat: &Chat, kind: SurveyKind, now: Millis) -> Result<(), R
         }
         (_, Some(_)) => return Ok(()),
     };
-    Err(Reject::Conflict(problem))
+    Err(Reject::Conflict(conflict))
 }
 
 fn resolve_low_rating(chat: &Chat, name: &str) -> Result<Option<Chat>, Reject> {
     if !chat.quality.is_low() {
-        let problem = format!("chat '{}' has no low rating", chat.id);
-        return Err(Reject::Conflict(problem));
+        return Err(Reject::Conflict(Conflict::NoLowRating {
+            chat: chat.id.clone(),
+        }));
     }
     if !chat.quality.resolved_by.is_empty() {
         return Ok(None);
@@ -170,8 +170,9 @@ fn resolve_low_rating(chat: &Chat, name: &str) -> Result<Option<Chat>, Reject> {
 fn add_review(chat: &Chat, review: &Review, now: Millis) -> Result<Option<Chat>, Reject> {
     let id = &chat.id;
     if !chat.is_closed() {
-        let problem = format!("chat '{id}' is open; review it once it has closed");
-        return Err(Reject::Conflict(problem));
+        return Err(Reject::Conflict(Conflict::ReviewBeforeClose {
+            chat: id.clone(),
+        }));
     }
     if !chat.list_owners().contains(&&review.agent) {
         let problem = format!("'{}' did not handle chat '{id}'", review.agent);
@@ -185,10 +186,11 @@ fn add_review(chat: &Chat, review: &Review, now: Millis) -> Result<Option<Chat>,
 
     match chat.quality.find_review(review.agent.as_str()) {
         Some(earlier) if earlier.repeats(review) => Ok(None),
-        Some(earlier) => Err(Reject::Conflict(format!(
-            "{} has reviewed agent '{}' in chat '{id}' already",
-            earlier.reviewer, review.agent
-        ))),
+        Some(earlier) => Err(Reject::Conflict(Conflict::ReviewedAlready {
+            reviewer: earlier.reviewer.to_string(),
+            agent: review.agent.clone(),
+            chat: id.clone(),
+        })),
         None => {
             let mut chat = chat.clone();
             chat.quality.reviews.push(Review {

@@ -30,6 +30,7 @@ use crate::ids::Millis;
 use crate::ids::name::Name;
 use crate::limits::{REQUEST_KEPT_MS, REQUESTS_MAX};
 use crate::model::access::Digest;
+use crate::model::conflict::Conflict;
 use crate::model::effect::{Answer, Reject};
 use crate::model::shift_time;
 
@@ -58,15 +59,14 @@ impl CachedRequest {
     /// Rejects a request that reuses the id with different content, so that the answer cannot leak.
     ///
     /// # Errors
-    /// [`Reject::Conflict`].
+    /// [`Conflict::RequestIdReused`].
     pub fn check_repeat(&self, digest: &Digest) -> Result<(), Reject> {
         if self.digest == *digest || mutants::is(Mutant::RepeatsUncompared) {
             return Ok(());
         }
-        Err(Reject::Conflict(format!(
-            "request id '{}' was used for a request with other content; give each request an id of its own",
-            self.id
-        )))
+        Err(Reject::Conflict(Conflict::RequestIdReused {
+            request_id: self.id.to_string(),
+        }))
     }
 
     fn is_expired(&self, now: Millis) -> bool {

@@ -6,7 +6,8 @@ use meridian_core::model::effect::{Answer, MessageError, Reject, UnmetPreference
 use meridian_proto::log::v1 as log;
 use prost::Message as _;
 
-use super::model::decode_message;
+use super::conflict::{read_conflict, write_conflict};
+use super::model::{decode_message, require_field};
 use super::stored::*;
 use super::{CodecError, chat};
 
@@ -71,7 +72,7 @@ pub(super) fn write_reply(result: &Result<Answer, Reject>) -> log::Reply {
                     current,
                 }),
                 Reject::Blocked => Reason::Blocked(log::Done {}),
-                Reject::Conflict(text) => Reason::Conflict(text),
+                Reject::Conflict(conflict) => Reason::NamedConflict(write_conflict(&conflict)),
                 Reject::Message(MessageError::OutOfOrder, text) => Reason::OutOfOrder(text),
                 Reject::Message(MessageError::NotParticipant, text) => Reason::NotParticipant(text),
                 Reject::Message(MessageError::ChatClosed, text) => Reason::ChatClosed(text),
@@ -148,7 +149,10 @@ pub(super) fn read_reply(reply: log::Reply) -> Result<Result<Answer, Reject>, Co
                     current: r.current,
                 },
                 Reason::Blocked(_) => Reject::Blocked,
-                Reason::Conflict(text) => Reject::Conflict(text),
+                Reason::NamedConflict(named) => {
+                    Reject::Conflict(require_field(read_conflict(named), "reply.conflict")?)
+                }
+                Reason::Conflict(_) => return Err(CodecError::Missing("reply.conflict")),
                 Reason::OutOfOrder(text) => Reject::Message(MessageError::OutOfOrder, text),
                 Reason::NotParticipant(text) => Reject::Message(MessageError::NotParticipant, text),
                 Reason::ChatClosed(text) => Reject::Message(MessageError::ChatClosed, text),

@@ -18,6 +18,7 @@ use meridian_time::format_millis;
 use crate::command::ConfigChange;
 use crate::ids::*;
 use crate::limits::*;
+use crate::model::conflict::Conflict;
 use crate::model::effect::Reject;
 use crate::model::roster::{RosterEntry, RosterKey};
 use crate::model::validate::*;
@@ -236,9 +237,10 @@ impl<'a> PendingConfig<'a> {
         if made_from == now {
             return Ok(());
         }
-        Err(Reject::Conflict(format!(
-            "the configuration is at version {now}, not {made_from}; read it again and repeat the change"
-        )))
+        Err(Reject::Conflict(Conflict::StaleVersion {
+            current: now,
+            given: made_from,
+        }))
     }
 
     /// Rejects the removal of an object that is still in use, and checks the region limit.
