@@ -13,6 +13,7 @@ pub mod hooks;
 pub mod language;
 mod leader_jobs;
 mod outbox;
+mod request_body;
 pub mod secrets;
 mod spending;
 pub mod transcript;

@@ -20,6 +20,7 @@ use tonic::codegen::http::{Method, header};
 use tonic::{Request, Response, Status};
 
 use super::ChannelGateway;
+use crate::request_body::is_too_large;
 
 /// Serves `ChannelService` and the webhooks.
 pub(super) fn install(
@@ -100,7 +101,7 @@ async fn serve_webhook(
 async fn read_body(body: axum::body::Body) -> Result<axum::body::Bytes, Status> {
     let read = axum::body::to_bytes(body, WEBHOOK_BYTES_MAX).await;
     read.map_err(|error| {
-        if error.to_string().contains("length limit") {
+        if is_too_large(&error) {
             return invalid("body", &format!("has more than {WEBHOOK_BYTES_MAX} bytes"));
         }
         overloaded("the webhook did not arrive whole; retry")

@@ -36,6 +36,7 @@ use tonic::{Request, Response, Status};
 
 use self::limits::{EmailLimits, EmailSource};
 use crate::attachment_store::AttachmentStore;
+use crate::request_body::is_too_large;
 
 /// Number of received emails that are parsed and stored at once.
 const RECEIVING_MAX: usize = 4;
@@ -191,7 +192,7 @@ impl EmailHandler {
 
         let body = axum::body::to_bytes(request.into_inner(), EMAIL_BYTES_MAX).await;
         let body = body.map_err(|error| {
-            if error.to_string().contains("length limit") {
+            if is_too_large(&error) {
                 return invalid("message", &format!("has more than {EMAIL_BYTES_MAX} bytes"));
             }
             overloaded("the email did not arrive whole; retry")
