@@ -180,7 +180,7 @@ impl AccountService for AccountHandler {
     ) -> Result<Response<ListAccountsResponse>, Status> {
         let principal = principal_of(&request);
         let actor = audit_actor(&principal, String::new())?;
-        let sees_all = principal.role != AccessRole::Supervisor;
+        let sees_all = matches!(principal.role, AccessRole::Operator | AccessRole::Auditor);
         self.driver.wait_linearizable().await?;
 
         let now = self.driver.now();

@@ -58,6 +58,10 @@ const UNGUESSABLE_CHARACTERS: usize = 6;
 
 /// Sets the id of an authenticated visitor. Rejects chat tokens, and privileged fields from
 /// anonymous visitors.
+#[deny(
+    clippy::wildcard_enum_match_arm,
+    clippy::match_wildcard_for_single_variants
+)]
 fn authorize_start(
     principal: &Principal,
     mut request: StartChatRequest,
@@ -74,7 +78,7 @@ fn authorize_start(
             return Err(permission_denied("a chat token cannot start another chat"));
         }
         Scope::Anonymous => check_anonymous_fields(&request)?,
-        _ => {}
+        Scope::Any | Scope::One(_) | Scope::Widget(_) => {}
     }
     Ok(request)
 }

@@ -118,6 +118,10 @@ impl State {
         self.work.dirty.push(EntityKey::Meta);
     }
 
+    #[deny(
+        clippy::wildcard_enum_match_arm,
+        clippy::match_wildcard_for_single_variants
+    )]
     fn execute(&mut self, stamped: &StampedCommand) -> Result<Answer, Reject> {
         check_length("request_id", &stamped.request_id, 0, REQUEST_ID_BYTES_MAX)?;
         check_length("actor", &stamped.actor, 0, ACTOR_BYTES_MAX)?;
@@ -417,12 +421,10 @@ impl State {
         }
 
         // A late copy of a start would bring the erased chat back.
-        if matches!(
-            stamped.command,
-            Command::StartChat(_) | Command::FollowUpChat(_) | Command::ReceiveMessage(_)
-        ) && self
-            .requests
-            .is_erased(&stamped.request_id, &stamped.request_digest)
+        if stamped.command.may_start_chat()
+            && self
+                .requests
+                .is_erased(&stamped.request_id, &stamped.request_digest)
         {
             return Some(Err(Reject::Conflict(Conflict::RequestErased)));
         }

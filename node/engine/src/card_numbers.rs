@@ -37,6 +37,10 @@ enum TextOwner<'a> {
 /// Masks the card numbers in a command's free text, unless its queue keeps them.
 ///
 /// Returns a digest of the masked text if there is a card number. It locks the state only then.
+#[deny(
+    clippy::wildcard_enum_match_arm,
+    clippy::match_wildcard_for_single_variants
+)]
 pub fn mask_command<S: Deref<Target = State>>(
     command: &mut Command,
     lock_state: impl FnOnce() -> S,

@@ -252,6 +252,123 @@ pub fn fingerprint(key: &[u8], value: &[u8]) -> u64 {
     hash ^ (hash >> 33)
 }
 
+/// Wakes the tasks that a command concerns, although it has no [`Effect`] for them.
+///
+/// Open streams check their credentials again when woken.
+#[deny(
+    clippy::wildcard_enum_match_arm,
+    clippy::match_wildcard_for_single_variants
+)]
+fn notify_command(subscriptions: &Subscriptions, command: &Command) {
+    match command {
+        Command::PutApiKey(_)
+        | Command::RemoveApiKey { .. }
+        | Command::SignTokens { .. }
+        | Command::RevokeSessions { .. }
+        | Command::ChangeAccount { .. } => subscriptions.notify_credentials(),
+        Command::PauseDeliveries { .. } => subscriptions.notify_outbox(),
+        Command::Configure(_)
+        | Command::StartChat(_)
+        | Command::FollowUpChat(_)
+        | Command::ReceiveMessage(_)
+        | Command::RecordChannelReceipt(_)
+        | Command::LeaveChat { .. }
+        | Command::RecordFeedback(_)
+        | Command::ChooseLanguage { .. }
+        | Command::OpenSession { .. }
+        | Command::LoseSession { .. }
+        | Command::CloseSession { .. }
+        | Command::NodeLost { .. }
+        | Command::SetPresence { .. }
+        | Command::AcceptOffer { .. }
+        | Command::DeclineOffer { .. }
+        | Command::EndChat { .. }
+        | Command::FinishWrapUp { .. }
+        | Command::TransferChat { .. }
+        | Command::RequestAssist { .. }
+        | Command::VisitorSeen { .. }
+        | Command::VisitorGone { .. }
+        | Command::RequestCallBack { .. }
+        | Command::SetPending { .. }
+        | Command::ResumeChat { .. }
+        | Command::SetTags { .. }
+        | Command::CloseChat { .. }
+        | Command::Escalate { .. }
+        | Command::ResolveEscalation { .. }
+        | Command::EmergencyClose { .. }
+        | Command::Supervise { .. }
+        | Command::MoveChat { .. }
+        | Command::SendMessages(_)
+        | Command::RecordTranslations(_)
+        | Command::RemoveMessage { .. }
+        | Command::EmailTranscript { .. }
+        | Command::ClaimDeliveries(_)
+        | Command::ReportAttempts(_)
+        | Command::ClaimHook { .. }
+        | Command::ReportHookRound(_)
+        | Command::ReplayHook { .. }
+        | Command::SetEmailNode { .. }
+        | Command::MarkRead(_)
+        | Command::ArchiveChats { .. }
+        | Command::EraseChats { .. }
+        | Command::SendVerificationCode { .. }
+        | Command::VerifyEmail { .. }
+        | Command::BounceEmail { .. }
+        | Command::SetIgnoredEmail { .. }
+        | Command::AnswerTurn(_)
+        | Command::FailTurn { .. }
+        | Command::RequestPerson { .. }
+        | Command::RestoreBot { .. }
+        | Command::UpdateContact { .. }
+        | Command::BlockVisitor(_)
+        | Command::UnblockVisitor { .. }
+        | Command::AdoptChat(_)
+        | Command::RevokeBrowser { .. }
+        | Command::RewriteClosedChat { .. }
+        | Command::Tick
+        | Command::PinLeader { .. }
+        | Command::CountInvitations(..)
+        | Command::MarkExample { .. }
+        | Command::Record { .. }
+        | Command::DrainNodes { .. }
+        | Command::SetNodeUrl { .. }
+        | Command::CreateJoinToken { .. }
+        | Command::DeleteJoinToken { .. }
+        | Command::SetTime { .. } => {}
+    }
+}
+
+/// Returns true if a change to the entity can give the senders of the outbox or the hooks work.
+#[deny(
+    clippy::wildcard_enum_match_arm,
+    clippy::match_wildcard_for_single_variants
+)]
+fn concerns_outbox(key: &EntityKey) -> bool {
+    match key {
+        EntityKey::Delivery(_) | EntityKey::HookCursor(_) => true,
+        EntityKey::Meta
+        | EntityKey::Workspace
+        | EntityKey::Region(_)
+        | EntityKey::Schedule(_)
+        | EntityKey::Queue(_)
+        | EntityKey::Roster(_)
+        | EntityKey::Agent(_)
+        | EntityKey::Chat(_)
+        | EntityKey::Visitor(_)
+        | EntityKey::Request(_)
+        | EntityKey::Language(_)
+        | EntityKey::Stats(_)
+        | EntityKey::EmergencyClose(_)
+        | EntityKey::Block(_)
+        | EntityKey::ApiKey(_)
+        | EntityKey::TokenSecret
+        | EntityKey::RestoredKey(_)
+        | EntityKey::RevokedSessions(_)
+        | EntityKey::Account(_)
+        | EntityKey::IgnoredEmail(_) => false,
+    }
+}
+
 impl StateMachine for RoutingStateMachine {
     fn rules(&self) -> RulesId {
         self.rules
@@ -299,24 +416,12 @@ impl StateMachine for RoutingStateMachine {
         }
         drop(state);
 
-        if let Command::PutApiKey(_)
-        | Command::RemoveApiKey { .. }
-        | Command::SignTokens { .. }
-        | Command::RevokeSessions { .. }
-        | Command::ChangeAccount { .. } = stamped.command
-        {
-            self.subscriptions.notify_credentials();
-        }
+        notify_command(&self.subscriptions, &stamped.command);
         // The removal of an agent ends their sessions.
         if outcome.version.is_some() {
             self.subscriptions.notify_credentials();
         }
-        if matches!(stamped.command, Command::PauseDeliveries { .. })
-            || outcome
-                .dirty
-                .iter()
-                .any(|key| matches!(key, EntityKey::Delivery(_) | EntityKey::HookCursor(_)))
-        {
+        if outcome.dirty.iter().any(concerns_outbox) {
             self.subscriptions.notify_outbox();
         }
 

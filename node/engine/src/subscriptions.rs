@@ -205,6 +205,10 @@ impl Subscriptions {
     }
 
     /// Wakes the subscribers that the effects concern.
+    #[deny(
+        clippy::wildcard_enum_match_arm,
+        clippy::match_wildcard_for_single_variants
+    )]
     pub fn notify_effects(&self, effects: &[Effect]) {
         if effects.is_empty() {
             return;

@@ -101,7 +101,7 @@ impl HistoryService for Reporting {
         let scope = authorize_search(&principal, &self.driver.state(), &request)?;
         let mut search =
             ChatSearch::parse(&request, scope, self.driver.now()).map_err(store_status)?;
-        search.hides_feedback = principal.role == AccessRole::Agent;
+        search.hides_feedback = !may_see_feedback(principal.role);
         let mut hits = self
             .find_hits(&view, Arc::new(search), before, size + 1)
             .await?;
@@ -150,14 +150,36 @@ fn is_own_list(principal: &Principal, request: &SearchChatsRequest) -> bool {
         && *request == list
 }
 
+/// Returns true if a role that may search also sees the ratings of the chats that it finds.
+#[deny(
+    clippy::wildcard_enum_match_arm,
+    clippy::match_wildcard_for_single_variants
+)]
+fn may_see_feedback(role: AccessRole) -> bool {
+    match role {
+        AccessRole::Auditor | AccessRole::Supervisor | AccessRole::Operator => true,
+        AccessRole::Node | AccessRole::Visitor | AccessRole::Wallboard | AccessRole::Agent => false,
+    }
+}
+
 /// Returns the queues that a search may cover.
+#[deny(
+    clippy::wildcard_enum_match_arm,
+    clippy::match_wildcard_for_single_variants
+)]
 fn authorize_search(
     principal: &Principal,
     state: &State,
     request: &SearchChatsRequest,
 ) -> Result<QueueScope, Status> {
-    if principal.role != AccessRole::Agent {
-        return Ok(principal.queue_scope(state));
+    match principal.role {
+        AccessRole::Agent => {}
+        AccessRole::Node
+        | AccessRole::Visitor
+        | AccessRole::Wallboard
+        | AccessRole::Auditor
+        | AccessRole::Supervisor
+        | AccessRole::Operator => return Ok(principal.queue_scope(state)),
     }
 
     if request.report.is_some() || request.min_rating > 0 || request.max_rating > 0 {

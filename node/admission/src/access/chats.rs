@@ -1,4 +1,8 @@
 //! The permission to read a conversation. The routing core decides the permission to write.
+#![deny(
+    clippy::wildcard_enum_match_arm,
+    clippy::match_wildcard_for_single_variants
+)]
 
 use std::sync::Arc;
 
@@ -43,10 +47,10 @@ impl Principal {
 
     /// Rejects a widget's proof. A chat token would outlast its sign-out or its link.
     pub fn check_may_issue_token(&self) -> Result<(), Status> {
-        if matches!(self.scope, Scope::Widget(_)) {
-            return Err(permission_denied("a widget cannot issue tokens"));
+        match self.scope {
+            Scope::Widget(_) => Err(permission_denied("a widget cannot issue tokens")),
+            Scope::Any | Scope::One(_) | Scope::Chat(_) | Scope::Anonymous => Ok(()),
         }
-        Ok(())
     }
 
     /// Checks that the principal, acting under `name`, may close or reopen a queue or a region.
@@ -68,7 +72,12 @@ impl Principal {
             AccessRole::Operator => return Ok(()),
             _ if !is_supervised => "you do not supervise",
             _ if is_locked => "an operator has closed",
-            _ => return Ok(()),
+            AccessRole::Node
+            | AccessRole::Visitor
+            | AccessRole::Wallboard
+            | AccessRole::Agent
+            | AccessRole::Auditor
+            | AccessRole::Supervisor => return Ok(()),
         };
         Err(permission_denied(format!(
             "{problem} {target}; ask an operator"
@@ -80,8 +89,14 @@ impl Principal {
         match self.role {
             AccessRole::Operator => QueueScope::All,
             AccessRole::Supervisor => QueueScope::Only(self.list_supervised_queues(state)),
-            _ if self.queues.is_empty() => QueueScope::All,
-            _ => {
+            AccessRole::Node
+            | AccessRole::Visitor
+            | AccessRole::Wallboard
+            | AccessRole::Agent
+            | AccessRole::Auditor => {
+                if self.queues.is_empty() {
+                    return QueueScope::All;
+                }
                 let all = state.queues().keys().map(ToString::to_string);
                 QueueScope::Only(all.filter(|queue| self.covers_queue(queue)).collect())
             }
@@ -201,7 +216,7 @@ impl ChatCaller {
     pub fn proof(&self) -> VisitorProof {
         match &self.principal.scope {
             Scope::Widget(access) => access.proof(),
-            _ => VisitorProof::Other,
+            Scope::Any | Scope::One(_) | Scope::Chat(_) | Scope::Anonymous => VisitorProof::Other,
         }
     }
 
@@ -342,7 +357,10 @@ impl ChatCaller {
         list: EntryList,
     ) -> Result<Arc<Chat>, Status> {
         let now = driver.now();
-        let expires = matches!(self.principal.scope, Scope::Chat(_) | Scope::Widget(_));
+        let expires = match self.principal.scope {
+            Scope::Chat(_) | Scope::Widget(_) => true,
+            Scope::Any | Scope::One(_) | Scope::Anonymous => false,
+        };
         let check = |state: &State, chat: &Chat| {
             require_access(self.may_read(state, chat, list))?;
             if expires && !is_in_thread(chat, now) {
@@ -485,7 +503,34 @@ fn is_last_owner(chat: &Chat, agent: &AgentId) -> bool {
     let is_kept = events.find_map(|event| match event.kind {
         EventKind::Accepted | EventKind::HandedOver => Some(true),
         EventKind::Transferred | EventKind::Moved => Some(false),
-        _ => None,
+        EventKind::Arrived
+        | EventKind::Offered
+        | EventKind::Declined
+        | EventKind::OfferTimedOut
+        | EventKind::OfferWithdrawn
+        | EventKind::Deferred
+        | EventKind::Returned
+        | EventKind::AgentLost
+        | EventKind::Ended
+        | EventKind::WrappedUp
+        | EventKind::Abandoned
+        | EventKind::Expired
+        | EventKind::Rated
+        | EventKind::Overflowed
+        | EventKind::Asked
+        | EventKind::Joined
+        | EventKind::AssistLeft
+        | EventKind::Unassisted
+        | EventKind::Supervised
+        | EventKind::ShiftOver
+        | EventKind::LanguageChanged
+        | EventKind::VisitorGone
+        | EventKind::VisitorReturned
+        | EventKind::Pending
+        | EventKind::CallBackRequested
+        | EventKind::Escalated
+        | EventKind::Overdue
+        | EventKind::Resumed => None,
     });
     chat.answered_by.as_ref() == Some(agent) && is_kept == Some(true)
 }

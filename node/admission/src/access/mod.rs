@@ -94,11 +94,15 @@ impl Default for Principal {
 impl Principal {
     /// Returns the name for the audit log. Ignores `given` if the principal is bound to one
     /// identity.
+    #[deny(
+        clippy::wildcard_enum_match_arm,
+        clippy::match_wildcard_for_single_variants
+    )]
     pub fn audit_name(&self, given: String) -> String {
         match &self.scope {
             Scope::One(name) => name.clone(),
             _ if given.is_empty() => self.name.clone(),
-            _ => given,
+            Scope::Any | Scope::Chat(_) | Scope::Widget(_) | Scope::Anonymous => given,
         }
     }
 
@@ -106,6 +110,10 @@ impl Principal {
     ///
     /// # Errors
     /// PERMISSION_DENIED.
+    #[deny(
+        clippy::wildcard_enum_match_arm,
+        clippy::match_wildcard_for_single_variants
+    )]
     pub fn check_agent(&self, id: &str) -> Result<(), Status> {
         match &self.scope {
             Scope::One(name) if self.role != AccessRole::Operator && name != id => {
@@ -117,7 +125,9 @@ impl Principal {
             Scope::Any if !self.queues.is_empty() => Err(permission_denied(
                 "a key with --queue cannot work as any agent; create it with --for",
             )),
-            _ => Ok(()),
+            Scope::Any | Scope::One(_) | Scope::Chat(_) | Scope::Widget(_) | Scope::Anonymous => {
+                Ok(())
+            }
         }
     }
 
@@ -125,12 +135,18 @@ impl Principal {
     ///
     /// # Errors
     /// PERMISSION_DENIED.
+    #[deny(
+        clippy::wildcard_enum_match_arm,
+        clippy::match_wildcard_for_single_variants
+    )]
     pub fn check_node(&self, id: NodeId) -> Result<(), Status> {
         match &self.scope {
             Scope::One(name) if self.role == AccessRole::Node && *name != id.to_string() => Err(
                 permission_denied(format!("the join token is for node {name}, not node {id}")),
             ),
-            _ => Ok(()),
+            Scope::Any | Scope::One(_) | Scope::Chat(_) | Scope::Widget(_) | Scope::Anonymous => {
+                Ok(())
+            }
         }
     }
 
@@ -387,6 +403,10 @@ impl AccessControl {
     }
 
     /// Returns the principal of a token from this cluster or from the OIDC provider.
+    #[deny(
+        clippy::wildcard_enum_match_arm,
+        clippy::match_wildcard_for_single_variants
+    )]
     pub fn authenticate_token(&self, token: &str) -> Result<Principal, Status> {
         if let Some(oidc) = &self.oidc
             && !tokens::is_cluster_token(token)
@@ -399,7 +419,7 @@ impl AccessControl {
         credential
             .filter(|found| match found {
                 Credential::Session(session) => session.by_link == self.oidc.is_none(),
-                _ => true,
+                Credential::Key(_) | Credential::Node(_) | Credential::Chat(_) => true,
             })
             .and_then(Principal::from_credential)
             .ok_or_else(|| self.reject_cluster_token())

@@ -38,19 +38,26 @@ impl VisitorCallLimits {
     }
 
     /// Counts an authorized call. Returns no permit for the staff and for gateways.
+    #[deny(
+        clippy::wildcard_enum_match_arm,
+        clippy::match_wildcard_for_single_variants
+    )]
     pub fn admit_call(&self, extensions: &Extensions) -> Result<Option<Permit>, Status> {
         let principal = extensions.get::<Arc<Principal>>();
         let source = extensions.get::<CallSource>();
         let address = source.and_then(|source| source.address);
 
-        match principal.map(|principal| &principal.scope) {
-            Some(Scope::Anonymous) => check_rate(
+        let Some(principal) = principal else {
+            return Ok(None);
+        };
+        match principal.scope {
+            Scope::Anonymous => check_rate(
                 &self.anonymous_rate,
                 address,
                 "too many calls from your address; retry shortly (--calls-per-second)",
             )?,
-            Some(Scope::Chat(_) | Scope::Widget(_)) => {}
-            _ => return Ok(None),
+            Scope::Chat(_) | Scope::Widget(_) => {}
+            Scope::Any | Scope::One(_) => return Ok(None),
         }
 
         self.open_calls.try_acquire(address).map(Some).map_err(|_| {

@@ -224,11 +224,16 @@ impl WidgetVisit {
     }
 
     /// Returns the expiry of the website's token or the link.
+    #[deny(
+        clippy::wildcard_enum_match_arm,
+        clippy::match_wildcard_for_single_variants
+    )]
     pub(super) fn find_expiry(&self) -> Option<Millis> {
-        match &self.access {
-            Some(VisitorAccess::Link(link)) => Some(link.until),
-            _ => self.claims.as_ref().map(VisitorClaims::expiry),
-        }
+        let of_link = self.access.as_ref().and_then(|access| match access {
+            VisitorAccess::Link(link) => Some(link.until),
+            VisitorAccess::Signed(_) | VisitorAccess::Browser(_) => None,
+        });
+        of_link.or_else(|| self.claims.as_ref().map(VisitorClaims::expiry))
     }
 
     /// Returns the visit of a call that came from a widget.

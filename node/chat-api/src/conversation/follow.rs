@@ -184,7 +184,7 @@ impl ChatFollower {
             return Err(foreign_chat());
         }
         let (reader, conversation) = (&caller.participant.person, &chat.conversation);
-        let is_visitor = *reader == Person::Visitor;
+        let is_visitor = !reader.is_staff();
         let shown = is_visitor.then(|| view::visitor_chat_to_api(state, chat));
         let polled = shown.as_ref().filter(|_| chat.phase == Phase::Waiting);
         let mut expiry = polled.map(|c| Instant::now() + choose_poll_interval(Some(c.position)));

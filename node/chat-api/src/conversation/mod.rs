@@ -166,7 +166,7 @@ impl ConversationService for ConversationHandler {
     ) -> Result<Response<RemoveMessageResponse>, Status> {
         let caller = caller_of(&request, &request.get_ref().staff)?;
         let origin = WriteOrigin {
-            visitor: caller.participant.person == Person::Visitor,
+            visitor: !caller.participant.person.is_staff(),
             ..origin_of(&request)
         };
         let newest_number = self
@@ -184,7 +184,7 @@ impl ConversationService for ConversationHandler {
         let chat = caller
             .authorize_read(&self.driver, &request.chat_id.into(), EntryList::Public)
             .await?;
-        let by_visitor = caller.participant.person == Person::Visitor;
+        let by_visitor = !caller.participant.person.is_staff();
         self.activity
             .store_read_mark(&chat, caller.participant, request.number)
             .await?;

@@ -107,9 +107,14 @@ impl State {
 }
 
 /// Returns true if a request is about one of the chats, or was made with the token of one.
+#[deny(
+    clippy::wildcard_enum_match_arm,
+    clippy::match_wildcard_for_single_variants
+)]
 fn concerns_any(request: &CachedRequest, chats: &BTreeSet<&ChatId>) -> bool {
-    if let Answer::Chat { chat, .. } = &request.answer {
-        return chats.contains(chat);
+    match &request.answer {
+        Answer::Chat { chat, .. } => return chats.contains(chat),
+        Answer::Done | Answer::Sent(_) | Answer::Session { .. } => {}
     }
 
     let chat = request.actor.as_str().strip_prefix("chat:");

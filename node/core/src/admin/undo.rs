@@ -1,4 +1,8 @@
 //! Records the changes that undo a configuration version.
+#![deny(
+    clippy::wildcard_enum_match_arm,
+    clippy::match_wildcard_for_single_variants
+)]
 
 use std::sync::Arc;
 
@@ -19,7 +23,9 @@ impl State {
             PutQueue(queue) => Some(RemoveQueue(queue.id.clone())),
             PutAgent(agent) => Some(RemoveAgent(agent.id.clone())),
             PutRoster(entry) => Some(RemoveRoster(entry.key())),
-            _ => None,
+            PutWorkspace(_) | ExtendSchedule(_) | LearnLanguage(_) | IfVersion(_)
+            | RemoveRegion(_) | RemoveSchedule(_) | RemoveQueue(_) | RemoveAgent(_)
+            | RemoveRoster(_) => None,
         };
 
         let is_put = removal.is_some() || matches!(change, PutWorkspace(_));
@@ -42,7 +48,8 @@ impl State {
             RemoveQueue(id) => PutQueue(self.queues.get(id)?.clone()),
             RemoveAgent(id) => PutAgent(self.agents.get(id)?.config.clone()),
             RemoveRoster(key) => PutRoster(self.roster.get(key)?),
-            _ => return None,
+            PutRegion(_) | PutSchedule(_) | ExtendSchedule(_) | PutQueue(_) | PutAgent(_)
+            | LearnLanguage(_) | IfVersion(_) | PutRoster(_) => return None,
         })
     }
 

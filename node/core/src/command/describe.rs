@@ -1,4 +1,8 @@
 //! Describes commands in the words of the audit log.
+#![deny(
+    clippy::wildcard_enum_match_arm,
+    clippy::match_wildcard_for_single_variants
+)]
 
 use crate::command::version::{ConfigVersion, EditKind, UndoEntry};
 use crate::command::{Command, ConfigChange, StampedCommand};
@@ -95,17 +99,73 @@ pub(crate) fn describe_command(
         Command::PauseDeliveries { paused: false } => "resumed deliveries".to_owned(),
         Command::SetTime { to } => format!("set the cluster's time to {to}"),
         Command::Record { what } => what.clone(),
-        _ => return None,
+        // Not audited. A new command belongs above if it uses the authority of an operator or a
+        // supervisor.
+        Command::SignTokens { replace: false, .. }
+        | Command::RevokeSessions {
+            session: Some(_), ..
+        }
+        | Command::StartChat(_)
+        | Command::ReceiveMessage(_)
+        | Command::RecordChannelReceipt(_)
+        | Command::LeaveChat { .. }
+        | Command::ChooseLanguage { .. }
+        | Command::OpenSession { .. }
+        | Command::LoseSession { .. }
+        | Command::CloseSession { .. }
+        | Command::NodeLost { .. }
+        | Command::SetPresence { .. }
+        | Command::AcceptOffer { .. }
+        | Command::DeclineOffer { .. }
+        | Command::EndChat { .. }
+        | Command::FinishWrapUp { .. }
+        | Command::TransferChat { .. }
+        | Command::RequestAssist { .. }
+        | Command::VisitorSeen { .. }
+        | Command::VisitorGone { .. }
+        | Command::RequestCallBack { .. }
+        | Command::SetPending { .. }
+        | Command::ResumeChat { .. }
+        | Command::SetTags { .. }
+        | Command::Escalate { .. }
+        | Command::ResolveEscalation { .. }
+        | Command::SendMessages(_)
+        | Command::RecordTranslations(_)
+        | Command::RemoveMessage { .. }
+        | Command::EmailTranscript { .. }
+        | Command::ClaimDeliveries(_)
+        | Command::ReportAttempts(_)
+        | Command::ClaimHook { .. }
+        | Command::ReportHookRound(_)
+        | Command::SetEmailNode { .. }
+        | Command::MarkRead(_)
+        | Command::ArchiveChats { .. }
+        | Command::SendVerificationCode { .. }
+        | Command::VerifyEmail { .. }
+        | Command::BounceEmail { .. }
+        | Command::SetIgnoredEmail { .. }
+        | Command::AnswerTurn(_)
+        | Command::FailTurn { .. }
+        | Command::RequestPerson { .. }
+        | Command::RestoreBot { .. }
+        | Command::UpdateContact { .. }
+        | Command::AdoptChat(_)
+        | Command::RevokeBrowser { .. }
+        | Command::RewriteClosedChat { .. }
+        | Command::Tick
+        | Command::CountInvitations(..)
+        | Command::SetNodeUrl { .. } => return None,
     })
 }
 
 /// Returns the actor that the audit log names for a command.
 pub(crate) fn find_audited_actor(stamped: &StampedCommand) -> &str {
-    let evicted = match &stamped.command {
-        Command::RecordFeedback(new) => new.evicted.as_ref(),
-        _ => None,
-    };
-    evicted.map_or(&stamped.actor, |evicted| &evicted.actor)
+    if let Command::RecordFeedback(new) = &stamped.command
+        && let Some(evicted) = &new.evicted
+    {
+        return &evicted.actor;
+    }
+    &stamped.actor
 }
 
 fn describe_feedback(new: &ChatFeedback) -> Option<String> {

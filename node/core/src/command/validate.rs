@@ -1,4 +1,8 @@
 //! Validates commands without the state.
+#![deny(
+    clippy::wildcard_enum_match_arm,
+    clippy::match_wildcard_for_single_variants
+)]
 
 use crate::command::{Command, NewChat, TransferTo, count_requested_changes};
 use crate::ids::*;

@@ -1,4 +1,8 @@
 //! Validates the parts of conversation commands without the state.
+#![deny(
+    clippy::wildcard_enum_match_arm,
+    clippy::match_wildcard_for_single_variants
+)]
 
 use super::FollowUp;
 use crate::limits::*;

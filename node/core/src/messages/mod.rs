@@ -263,10 +263,14 @@ impl State {
 
 impl Conversation {
     /// Rejects further messages once a limit is reached. A visitor cannot use up the staff's room.
+    #[deny(
+        clippy::wildcard_enum_match_arm,
+        clippy::match_wildcard_for_single_variants
+    )]
     fn check_size(&self, person: &Person, list: EntryList) -> Result<(), Reject> {
         let (entries_max, bytes_max) = match person {
             Person::Visitor => (VISITOR_ENTRIES_MAX, VISITOR_TEXT_BYTES_MAX),
-            _ => (STAFF_ENTRIES_MAX, STAFF_TEXT_BYTES_MAX),
+            Person::Agent(_) | Person::Supervisor(_) => (STAFF_ENTRIES_MAX, STAFF_TEXT_BYTES_MAX),
         };
 
         let (field, limit) = if self.newest_number(list) >= entries_max {

@@ -7,6 +7,10 @@
 //! | pending, escalated | messages | the last agent: notes | messages, notes | notes |
 //! | other open phases | messages | | messages, notes | notes |
 //! | recently closed | | the last agent: notes | | |
+#![deny(
+    clippy::wildcard_enum_match_arm,
+    clippy::match_wildcard_for_single_variants
+)]
 
 use meridian_mutants::{self as mutants, Mutant};
 
@@ -84,16 +88,21 @@ impl State {
             }
         }
 
-        let problem = match (self.find_role(chat, person)?, list) {
-            (ChatRole::Visitor, EntryList::Internal) => {
-                "a visitor cannot write notes; send a message"
-            }
-            (ChatRole::Visitor, _) | (_, EntryList::Internal) => return Ok(()),
-            (ChatRole::Adviser, _) => "an adviser cannot write to the visitor; send a note",
-            _ if matches!(chat.phase, Phase::WrapUp { .. }) => {
+        let is_note = match list {
+            EntryList::Internal => true,
+            EntryList::Public => false,
+        };
+        let problem = match self.find_role(chat, person)? {
+            ChatRole::Visitor if is_note => "a visitor cannot write notes; send a message",
+            ChatRole::Adviser if !is_note => "an adviser cannot write to the visitor; send a note",
+            ChatRole::Moderator | ChatRole::JoinedAgent
+                if !is_note && matches!(chat.phase, Phase::WrapUp { .. }) =>
+            {
                 "the conversation has ended; send a note"
             }
-            _ => return Ok(()),
+            ChatRole::Visitor | ChatRole::Adviser | ChatRole::Moderator | ChatRole::JoinedAgent => {
+                return Ok(());
+            }
         };
         Err(Denial::Role(problem))
     }

@@ -153,6 +153,10 @@ impl AccountChange {
     }
 
     /// Describes the change for the audit log. Omits the address, which would stay for good.
+    #[deny(
+        clippy::wildcard_enum_match_arm,
+        clippy::match_wildcard_for_single_variants
+    )]
     pub(crate) fn describe(&self, name: &str) -> Option<String> {
         Some(match self {
             Self::CreateLink { role, email, .. } => {

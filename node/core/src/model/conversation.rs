@@ -106,6 +106,20 @@ pub enum Person {
     Supervisor(String),
 }
 
+impl Person {
+    /// Returns true for agents, bots and supervisors. Others see less, and have tighter limits.
+    #[deny(
+        clippy::wildcard_enum_match_arm,
+        clippy::match_wildcard_for_single_variants
+    )]
+    pub fn is_staff(&self) -> bool {
+        match self {
+            Self::Visitor => false,
+            Self::Agent(_) | Self::Supervisor(_) => true,
+        }
+    }
+}
+
 /// The author of an entry, as configured at that time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Author {

@@ -268,6 +268,10 @@ pub enum Feedback {
 
 impl Feedback {
     /// Returns the free texts.
+    #[deny(
+        clippy::wildcard_enum_match_arm,
+        clippy::match_wildcard_for_single_variants
+    )]
     pub fn texts_mut(&mut self) -> Vec<&mut String> {
         match self {
             Self::Answer { comment, .. } => vec![comment],

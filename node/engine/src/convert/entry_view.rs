@@ -18,12 +18,12 @@ pub fn entry_to_api(entry: ConversationEntry, reader: &Person) -> api::Conversat
         .author
         .as_ref()
         .is_some_and(|author| author.person == *reader);
-    let (sender_id, sequence) = match is_own || *reader != Person::Visitor {
+    let (sender_id, sequence) = match is_own || reader.is_staff() {
         true => (entry.sender, entry.sequence),
         false => Default::default(),
     };
     let content = entry.content.unwrap_or_default();
-    let is_staff = *reader != Person::Visitor;
+    let is_staff = reader.is_staff();
     let envelope = content.envelope.as_deref().filter(|_| is_staff);
     api::ConversationEntry {
         number: entry.number,
@@ -57,7 +57,7 @@ pub fn author_to_api(author: Author, reader: &Person) -> api::Author {
         Person::Agent(id) => (api::AuthorRole::Agent, id.as_str()),
         Person::Supervisor(actor) => (api::AuthorRole::Supervisor, actor.as_str()),
     };
-    let id = if *reader == Person::Visitor { "" } else { id };
+    let id = if reader.is_staff() { id } else { "" };
     api::Author {
         role: role.into(),
         id: id.to_owned(),

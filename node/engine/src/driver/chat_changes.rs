@@ -19,6 +19,10 @@ pub(super) const CHANGE_INTERVAL: Duration = Duration::from_mins(2);
 
 impl Driver {
     /// Counts a visitor's change to a chat. Retries are free.
+    #[deny(
+        clippy::wildcard_enum_match_arm,
+        clippy::match_wildcard_for_single_variants
+    )]
     pub(super) fn admit_change(
         &self,
         request: &RequestKey,
@@ -31,7 +35,77 @@ impl Driver {
             Command::RecordFeedback(new) => &new.chat,
             // The website's claims are not the visitor's choice.
             Command::UpdateContact { chat, change, .. } if change.claims_digest.is_none() => chat,
-            _ => return Ok(()),
+            Command::Configure(_)
+            | Command::StartChat(_)
+            | Command::FollowUpChat(_)
+            | Command::ReceiveMessage(_)
+            | Command::RecordChannelReceipt(_)
+            | Command::LeaveChat { .. }
+            | Command::OpenSession { .. }
+            | Command::LoseSession { .. }
+            | Command::CloseSession { .. }
+            | Command::NodeLost { .. }
+            | Command::SetPresence { .. }
+            | Command::AcceptOffer { .. }
+            | Command::DeclineOffer { .. }
+            | Command::EndChat { .. }
+            | Command::FinishWrapUp { .. }
+            | Command::TransferChat { .. }
+            | Command::RequestAssist { .. }
+            | Command::VisitorSeen { .. }
+            | Command::VisitorGone { .. }
+            | Command::SetPending { .. }
+            | Command::ResumeChat { .. }
+            | Command::SetTags { .. }
+            | Command::CloseChat { .. }
+            | Command::Escalate { .. }
+            | Command::ResolveEscalation { .. }
+            | Command::EmergencyClose { .. }
+            | Command::Supervise { .. }
+            | Command::MoveChat { .. }
+            | Command::SendMessages(_)
+            | Command::RecordTranslations(_)
+            | Command::RemoveMessage { .. }
+            | Command::EmailTranscript { .. }
+            | Command::ClaimDeliveries(_)
+            | Command::ReportAttempts(_)
+            | Command::ClaimHook { .. }
+            | Command::ReportHookRound(_)
+            | Command::ReplayHook { .. }
+            | Command::PauseDeliveries { .. }
+            | Command::SetEmailNode { .. }
+            | Command::MarkRead(_)
+            | Command::ArchiveChats { .. }
+            | Command::EraseChats { .. }
+            | Command::SendVerificationCode { .. }
+            | Command::VerifyEmail { .. }
+            | Command::BounceEmail { .. }
+            | Command::SetIgnoredEmail { .. }
+            | Command::AnswerTurn(_)
+            | Command::FailTurn { .. }
+            | Command::RequestPerson { .. }
+            | Command::RestoreBot { .. }
+            | Command::UpdateContact { .. }
+            | Command::BlockVisitor(_)
+            | Command::UnblockVisitor { .. }
+            | Command::AdoptChat(_)
+            | Command::RevokeBrowser { .. }
+            | Command::RewriteClosedChat { .. }
+            | Command::Tick
+            | Command::PinLeader { .. }
+            | Command::PutApiKey(_)
+            | Command::RemoveApiKey { .. }
+            | Command::SignTokens { .. }
+            | Command::RevokeSessions { .. }
+            | Command::ChangeAccount { .. }
+            | Command::CountInvitations(..)
+            | Command::MarkExample { .. }
+            | Command::Record { .. }
+            | Command::DrainNodes { .. }
+            | Command::SetNodeUrl { .. }
+            | Command::CreateJoinToken { .. }
+            | Command::DeleteJoinToken { .. }
+            | Command::SetTime { .. } => return Ok(()),
         };
         if origin.payer == Payer::Exempt || self.is_retry(request, actor) {
             return Ok(());

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use meridian_core::command::Command;
 use meridian_core::ids::ChatId;
-use meridian_core::model::conversation::Person;
 use meridian_telemetry::metrics;
 use parking_lot::Mutex;
 use rustix::fs::StatVfs;
@@ -140,6 +139,10 @@ impl Driver {
     }
 
     /// Charges a visitor's command that stores text. Other commands and retries are free.
+    #[deny(
+        clippy::wildcard_enum_match_arm,
+        clippy::match_wildcard_for_single_variants
+    )]
     pub(super) fn admit_text(
         &self,
         request: &RequestKey,
@@ -160,7 +163,7 @@ impl Driver {
                     None => (&new.chat, new.visitor.as_str(), CHAT_OVERHEAD_BYTES),
                 }
             }
-            Command::SendMessages(batch) if batch.by.person == Person::Visitor => {
+            Command::SendMessages(batch) if !batch.by.person.is_staff() => {
                 (&batch.chat, "", batch.messages.len() * ENTRY_OVERHEAD_BYTES)
             }
             _ if !origin.visitor => return Ok(StorageCharge::default()),
@@ -170,7 +173,77 @@ impl Driver {
             Command::UpdateContact { chat, change, .. } if change.claims_digest.is_none() => {
                 (chat, "", 0)
             }
-            _ => return Ok(StorageCharge::default()),
+            Command::Configure(_)
+            | Command::FollowUpChat(_)
+            | Command::RecordChannelReceipt(_)
+            | Command::LeaveChat { .. }
+            | Command::ChooseLanguage { .. }
+            | Command::OpenSession { .. }
+            | Command::LoseSession { .. }
+            | Command::CloseSession { .. }
+            | Command::NodeLost { .. }
+            | Command::SetPresence { .. }
+            | Command::AcceptOffer { .. }
+            | Command::DeclineOffer { .. }
+            | Command::EndChat { .. }
+            | Command::FinishWrapUp { .. }
+            | Command::TransferChat { .. }
+            | Command::RequestAssist { .. }
+            | Command::VisitorSeen { .. }
+            | Command::VisitorGone { .. }
+            | Command::RequestCallBack { .. }
+            | Command::SetPending { .. }
+            | Command::ResumeChat { .. }
+            | Command::SetTags { .. }
+            | Command::CloseChat { .. }
+            | Command::Escalate { .. }
+            | Command::ResolveEscalation { .. }
+            | Command::EmergencyClose { .. }
+            | Command::Supervise { .. }
+            | Command::MoveChat { .. }
+            | Command::SendMessages(_)
+            | Command::RecordTranslations(_)
+            | Command::RemoveMessage { .. }
+            | Command::EmailTranscript { .. }
+            | Command::ClaimDeliveries(_)
+            | Command::ReportAttempts(_)
+            | Command::ClaimHook { .. }
+            | Command::ReportHookRound(_)
+            | Command::ReplayHook { .. }
+            | Command::PauseDeliveries { .. }
+            | Command::SetEmailNode { .. }
+            | Command::MarkRead(_)
+            | Command::ArchiveChats { .. }
+            | Command::EraseChats { .. }
+            | Command::SendVerificationCode { .. }
+            | Command::VerifyEmail { .. }
+            | Command::BounceEmail { .. }
+            | Command::SetIgnoredEmail { .. }
+            | Command::AnswerTurn(_)
+            | Command::FailTurn { .. }
+            | Command::RequestPerson { .. }
+            | Command::RestoreBot { .. }
+            | Command::UpdateContact { .. }
+            | Command::BlockVisitor(_)
+            | Command::UnblockVisitor { .. }
+            | Command::AdoptChat(_)
+            | Command::RevokeBrowser { .. }
+            | Command::RewriteClosedChat { .. }
+            | Command::Tick
+            | Command::PinLeader { .. }
+            | Command::PutApiKey(_)
+            | Command::RemoveApiKey { .. }
+            | Command::SignTokens { .. }
+            | Command::RevokeSessions { .. }
+            | Command::ChangeAccount { .. }
+            | Command::CountInvitations(..)
+            | Command::MarkExample { .. }
+            | Command::Record { .. }
+            | Command::DrainNodes { .. }
+            | Command::SetNodeUrl { .. }
+            | Command::CreateJoinToken { .. }
+            | Command::DeleteJoinToken { .. }
+            | Command::SetTime { .. } => return Ok(StorageCharge::default()),
         };
         if self.is_retry(request, actor) {
             return Ok(StorageCharge::default());

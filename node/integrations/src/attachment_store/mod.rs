@@ -190,7 +190,7 @@ impl AttachmentStore {
         payer: Payer,
         length: u64,
     ) -> Result<StorageCharge, Status> {
-        if *scope.person != Person::Visitor {
+        if scope.person.is_staff() {
             return Ok(StorageCharge::default());
         }
 

@@ -13,7 +13,7 @@ use meridian_admission::registry::Registry;
 use meridian_admission::request::{origin_of, principal_of, request_key};
 use meridian_core::command::Command;
 use meridian_core::ids::{ChatId, Millis};
-use meridian_core::model::conversation::{EntryList, Person};
+use meridian_core::model::conversation::EntryList;
 use meridian_core::state::Chat;
 use meridian_engine::context::NodeContext;
 use meridian_engine::convert::entry_view::entry_to_api;
@@ -221,7 +221,7 @@ impl FileService for FileHandler {
             )));
         }
         let origin = WriteOrigin {
-            visitor: caller.participant.person == Person::Visitor,
+            visitor: !caller.participant.person.is_staff(),
             ..origin
         };
         let actor = format_actor("chat", chat.as_str());

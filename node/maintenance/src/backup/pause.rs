@@ -10,6 +10,10 @@ use meridian_storage::snapshot::SnapshotFile;
 
 /// Returns the `edited` state, or else the backup's, with deliveries paused. A cluster without
 /// destinations and deliveries stays as it is.
+#[deny(
+    clippy::wildcard_enum_match_arm,
+    clippy::match_wildcard_for_single_variants
+)]
 pub(super) fn pause_deliveries(
     backup: &SnapshotFile,
     edited: Option<Vec<StateRecord>>,
@@ -23,13 +27,34 @@ pub(super) fn pause_deliveries(
     let mut meta_record = None;
     for (_, value) in &mut records {
         // The verification has decoded every record.
-        match entity::decode(value) {
-            Ok(Entity::Delivery(..) | Entity::HookCursor(..)) => delivers = true,
-            Ok(Entity::Meta(meta)) => {
+        let Ok(entity) = entity::decode(value) else {
+            continue;
+        };
+        match entity {
+            Entity::Delivery(..) | Entity::HookCursor(..) => delivers = true,
+            Entity::Meta(meta) => {
                 delivers |= !meta.outbox.email_nodes.is_empty();
                 meta_record = Some((value, meta));
             }
-            _ => {}
+            Entity::Workspace(_)
+            | Entity::Region(_)
+            | Entity::Schedule(_)
+            | Entity::Queue(_)
+            | Entity::Roster(_)
+            | Entity::Agent(_)
+            | Entity::Chat(_)
+            | Entity::Visitor(..)
+            | Entity::Request(..)
+            | Entity::Language(_)
+            | Entity::Stats(..)
+            | Entity::EmergencyClose(..)
+            | Entity::Block(..)
+            | Entity::ApiKey(_)
+            | Entity::TokenSecret(_)
+            | Entity::RestoredKey(_)
+            | Entity::RevokedSessions(..)
+            | Entity::Account(..)
+            | Entity::IgnoredEmail(..) => {}
         }
     }
 

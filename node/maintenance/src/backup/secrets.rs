@@ -35,15 +35,44 @@ pub(super) const KEEP_SECRETS: StateFilter = StateFilter {
     hash: fingerprint,
 };
 
+#[deny(
+    clippy::wildcard_enum_match_arm,
+    clippy::match_wildcard_for_single_variants
+)]
 fn remove_secret(key: &[u8], value: &[u8]) -> Option<StateRecord> {
-    match entity::decode(value) {
-        Ok(Entity::TokenSecret(secret)) => {
+    let unchanged = || Some((key.to_vec(), value.to_vec()));
+    let Ok(entity) = entity::decode(value) else {
+        return unchanged();
+    };
+
+    match entity {
+        Entity::TokenSecret(secret) => {
             let public = derive_public_key(secret)?;
             let key = entity::encode_key(&EntityKey::RestoredKey(public));
             Some((key, entity::encode(&Entity::RestoredKey(public))))
         }
-        Ok(Entity::Request(_, request)) if request.actor.as_str() == UNPROVEN_VISITOR_ACTOR => None,
-        _ => Some((key.to_vec(), value.to_vec())),
+        Entity::Request(_, request) if request.actor.as_str() == UNPROVEN_VISITOR_ACTOR => None,
+        Entity::Meta(_)
+        | Entity::Workspace(_)
+        | Entity::Region(_)
+        | Entity::Schedule(_)
+        | Entity::Queue(_)
+        | Entity::Roster(_)
+        | Entity::Agent(_)
+        | Entity::Chat(_)
+        | Entity::Visitor(..)
+        | Entity::Request(..)
+        | Entity::Language(_)
+        | Entity::Stats(..)
+        | Entity::EmergencyClose(..)
+        | Entity::Block(..)
+        | Entity::Delivery(..)
+        | Entity::HookCursor(..)
+        | Entity::ApiKey(_)
+        | Entity::RestoredKey(_)
+        | Entity::RevokedSessions(..)
+        | Entity::Account(..)
+        | Entity::IgnoredEmail(..) => unchanged(),
     }
 }
 

@@ -220,6 +220,10 @@ impl SignIn {
         }
     }
 
+    #[deny(
+        clippy::wildcard_enum_match_arm,
+        clippy::match_wildcard_for_single_variants
+    )]
     async fn open_session(
         &self,
         page: WebPage<'_>,
@@ -233,7 +237,7 @@ impl SignIn {
         let role = match page {
             // An unattended screen must not hold the person's own role.
             WebPage::Wall => AccessRole::Wallboard,
-            _ => principal.role.min(SESSION_ROLE_MAX),
+            WebPage::Desk | WebPage::Embed(_) => principal.role.min(SESSION_ROLE_MAX),
         };
         let session = StaffSession::new(principal.name, role, &self.driver.state());
         let token = self.sign_token(SESSION_PREFIX, &session, SESSION_MS)?;

@@ -1,4 +1,8 @@
 //! Validates a set of configuration changes against the configuration that would result.
+#![deny(
+    clippy::wildcard_enum_match_arm,
+    clippy::match_wildcard_for_single_variants
+)]
 
 mod agent;
 mod channels;
@@ -217,7 +221,12 @@ impl<'a> PendingConfig<'a> {
             ConfigChange::PutQueue(queue) => self.check_queue(queue, &format!("queues[{place}]")),
             ConfigChange::PutAgent(agent) => self.check_agent(agent, &format!("agents[{place}]")),
             ConfigChange::PutRoster(entry) => self.check_roster_entry(entry, place),
-            _ => Ok(()),
+            // `check_removals` and `check_roster` check what the removals leave.
+            ConfigChange::RemoveRegion(_)
+            | ConfigChange::RemoveSchedule(_)
+            | ConfigChange::RemoveQueue(_)
+            | ConfigChange::RemoveAgent(_)
+            | ConfigChange::RemoveRoster(_) => Ok(()),
         }
     }
 

@@ -17,7 +17,10 @@ pub(super) fn check_translators(workspace: &Workspace) -> CheckResult {
                 let field = format!("{at}.model");
                 return Err(invalid(field, "is missing", "name the endpoint's model"));
             }
-            _ => {}
+            TranslationProvider::Libretranslate
+            | TranslationProvider::Apertium
+            | TranslationProvider::Google
+            | TranslationProvider::Openai => {}
         }
     }
     Ok(())
