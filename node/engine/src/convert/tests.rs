@@ -10,6 +10,7 @@ use meridian_core::state::State;
 use super::command::RequestKey;
 use super::{CodecError, command, entity, history};
 
+mod numbers;
 #[allow(dead_code)] // The script interpreter, shared with the core's tests.
 #[path = "../../../core/tests/support/mod.rs"]
 pub(crate) mod support;

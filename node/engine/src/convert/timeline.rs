@@ -60,7 +60,7 @@ fn read_candidate(c: log::Candidate) -> CodecResult<Candidate> {
 }
 
 /// Returns the stored number, numeric arguments and name of a reason. Numbers must never be reused.
-fn write_reason(reason: &DecisionReason) -> (u32, Vec<u64>, &str) {
+pub(super) fn write_reason(reason: &DecisionReason) -> (u32, Vec<u64>, &str) {
     let plain = |number| (number, Vec::new(), "");
     let with = |number, figure| (number, vec![figure], "");
     match reason {
@@ -108,7 +108,7 @@ fn write_reason(reason: &DecisionReason) -> (u32, Vec<u64>, &str) {
         DecisionReason::Id => plain(29),
     }
 }
-fn read_reason(number: u32, figures: &[u64], name: String) -> Option<DecisionReason> {
+pub(super) fn read_reason(number: u32, figures: &[u64], name: String) -> Option<DecisionReason> {
     let figure = |n: usize| figures.get(n).copied();
     let first = figure(0);
     let short = || u32::try_from(first?).ok();
