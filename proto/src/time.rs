@@ -1,10 +1,11 @@
-//! Converts between integer milliseconds and the `Timestamp` and `Duration` of the public API.
+//! Converts between milliseconds and the `Timestamp` and `Duration` of the public API.
 //!
 //! The `to_…` functions return the value of a message field, which is an `Option`.
 //! [`ToMillis`] reads such a field.
 
 use std::fmt;
 
+use meridian_time::{Millis, UtcTime};
 pub use prost_types::{Duration, Timestamp};
 
 use crate::livechat::v1::UtcSpan;
@@ -18,34 +19,77 @@ const DURATION_MS_MAX: u64 = 315_576_000_000_000;
 const NANOS_PER_MS: i32 = 1_000_000;
 const NANOS_PER_SECOND: i32 = 1_000_000_000;
 
-/// Converts UTC milliseconds since 1970 to a field. Leaves it unset for 0 or less.
+/// An instant that a [`Timestamp`] can hold. Clients give plain milliseconds since 1970.
+pub trait TimestampValue {
+    /// Returns the milliseconds since 1970, or 0 for no instant.
+    fn epoch_millis(self) -> i64;
+}
+
+impl TimestampValue for i64 {
+    fn epoch_millis(self) -> i64 {
+        self
+    }
+}
+
+impl TimestampValue for UtcTime {
+    fn epoch_millis(self) -> i64 {
+        self.as_millis()
+    }
+}
+
+impl TimestampValue for Option<UtcTime> {
+    fn epoch_millis(self) -> i64 {
+        self.map_or(0, UtcTime::as_millis)
+    }
+}
+
+/// A length of time that a [`Duration`] can hold. Clients give plain milliseconds.
+pub trait DurationValue {
+    /// Returns the milliseconds, or 0 for a negative length.
+    fn length_millis(self) -> u64;
+}
+
+impl DurationValue for u64 {
+    fn length_millis(self) -> u64 {
+        self
+    }
+}
+
+impl DurationValue for Millis {
+    fn length_millis(self) -> u64 {
+        self.to_u64()
+    }
+}
+
+/// Converts an instant to a field. Leaves it unset for `None`, and up to the start of 1970.
 ///
 /// Saturates at [`TIMESTAMP_MS_MAX`], because JSON cannot express a later time.
-pub fn to_timestamp(ms: i64) -> Option<Timestamp> {
-    let ms = ms.min(TIMESTAMP_MS_MAX);
+pub fn to_timestamp(time: impl TimestampValue) -> Option<Timestamp> {
+    let ms = time.epoch_millis().min(TIMESTAMP_MS_MAX);
     (ms > 0).then(|| Timestamp {
         seconds: ms / 1_000,
         nanos: (ms % 1_000) as i32 * NANOS_PER_MS,
     })
 }
 
-/// Converts milliseconds to a field that is set, even for 0. Saturates at 10,000 years.
-pub fn to_duration(ms: u64) -> Option<Duration> {
-    let ms = ms.min(DURATION_MS_MAX);
+/// Converts a length to a field that is set, even for 0. Saturates at 10,000 years.
+pub fn to_duration(length: impl DurationValue) -> Option<Duration> {
+    let ms = length.length_millis().min(DURATION_MS_MAX);
     Some(Duration {
         seconds: (ms / 1_000) as i64,
         nanos: (ms % 1_000) as i32 * NANOS_PER_MS,
     })
 }
 
-/// Converts milliseconds to a field. Leaves it unset for 0.
-pub fn to_nonzero_duration(ms: u64) -> Option<Duration> {
+/// Converts a length to a field. Leaves it unset for 0.
+pub fn to_nonzero_duration(length: impl DurationValue) -> Option<Duration> {
+    let ms = length.length_millis();
     to_duration(ms).filter(|_| ms > 0)
 }
 
 impl UtcSpan {
-    /// Creates a span from UTC milliseconds since 1970.
-    pub fn from_millis(start: i64, end: i64) -> Self {
+    /// Creates a span from its first instant, and the first one after it.
+    pub fn from_millis<T: TimestampValue>(start: T, end: T) -> Self {
         Self {
             starts_at: to_timestamp(start),
             ends_at: to_timestamp(end),
@@ -84,22 +128,22 @@ impl std::error::Error for TimeError {}
 /// A timestamp rounds down. A duration rounds up, so that a short one does not become "none".
 pub trait ToMillis {
     /// `i64` for a timestamp, and `u64` for a duration.
-    type Millis: Default;
+    type Number: Default;
 
     /// Returns the milliseconds of a value from a request.
     ///
     /// # Errors
     /// Fails if the value is malformed, negative or out of range.
-    fn try_to_millis(&self) -> Result<Self::Millis, TimeError>;
+    fn try_to_millis(&self) -> Result<Self::Number, TimeError>;
 
     /// Returns the milliseconds of a trusted value, such as a node's response; 0 if it is invalid.
-    fn to_millis(&self) -> Self::Millis {
+    fn to_millis(&self) -> Self::Number {
         self.try_to_millis().unwrap_or_default()
     }
 }
 
 impl ToMillis for Timestamp {
-    type Millis = i64;
+    type Number = i64;
 
     fn try_to_millis(&self) -> Result<i64, TimeError> {
         if !(0..NANOS_PER_SECOND).contains(&self.nanos) {
@@ -114,7 +158,7 @@ impl ToMillis for Timestamp {
 }
 
 impl ToMillis for Duration {
-    type Millis = u64;
+    type Number = u64;
 
     fn try_to_millis(&self) -> Result<u64, TimeError> {
         if self.seconds < 0 || self.nanos < 0 {
@@ -134,12 +178,12 @@ impl ToMillis for Duration {
 }
 
 impl<T: ToMillis> ToMillis for Option<T> {
-    type Millis = T::Millis;
+    type Number = T::Number;
 
-    fn try_to_millis(&self) -> Result<T::Millis, TimeError> {
+    fn try_to_millis(&self) -> Result<T::Number, TimeError> {
         match self {
             Some(value) => value.try_to_millis(),
-            None => Ok(T::Millis::default()),
+            None => Ok(T::Number::default()),
         }
     }
 }

@@ -65,7 +65,7 @@ describe("the widget on a bad network", () => {
     await visitor.waitForThread(listNumbers(2));
   });
 
-  it("delays its return from a crowded node until the visitor writes", async (test) => {
+  it("delays its return from a busy node until the visitor writes", async (test) => {
     await shop.openQueue();
     const visitor = await shop.visit(test, faulty);
     await visitor.frame.evaluate(() => {
@@ -100,7 +100,7 @@ describe("the widget on a bad network", () => {
     assert.equal(await visitor.frame.evaluate(() => streams[0].aborted), false);
   });
 
-  it("does not take a crowded node's slow start for a buffering proxy", async (test) => {
+  it("does not take a busy node's slow start for a buffering proxy", async (test) => {
     await shop.openQueue();
     const visitor = await shop.visit(test, faulty);
     await visitor.frame.evaluate(() => {

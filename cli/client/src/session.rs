@@ -35,7 +35,7 @@ impl SessionClient {
             hello: api::Hello {
                 agent_id,
                 resume_epoch: 0,
-                grace_period: to_nonzero_duration(grace_ms.into()),
+                grace_period: to_nonzero_duration(u64::from(grace_ms)),
             },
             request_prefix,
             requests: 0,

@@ -7,6 +7,7 @@ use meridian_admission::request::{
     audit_actor, origin_of, parse_digest, principal_of, request_key,
 };
 use meridian_core::command::Command;
+use meridian_core::ids::non_empty;
 use meridian_core::limits::TIME_MAX;
 use meridian_core::model::access::{self, Secret};
 use meridian_core::state::State;
@@ -19,6 +20,7 @@ use meridian_identity::credentials::AccessRole;
 use meridian_proto::livechat::v1::access_service_server::{AccessService, AccessServiceServer};
 use meridian_proto::livechat::v1::*;
 use meridian_rpc::status::invalid;
+use meridian_time::UtcTime;
 use tonic::{Request, Response, Status};
 
 /// Default and maximum number of audit records per page.
@@ -58,20 +60,20 @@ fn new_key(request: &CreateApiKeyRequest) -> Result<access::ApiKey, Status> {
     Ok(access::ApiKey {
         id: key.api_key_id,
         role: key.role,
-        subject: key.subject,
-        namespace: key.namespace,
+        subject: non_empty(key.subject),
+        namespace: non_empty(key.namespace),
         queues: key.queue_ids.into_iter().map(Into::into).collect(),
         secret,
         until: read_timestamp("api_key.expires_at", key.expires_at)?.unwrap_or(TIME_MAX),
-        by: String::new(),
-        at: 0,
+        by: Default::default(),
+        at: UtcTime::EPOCH,
     })
 }
 
 /// Lists the keys with which a person can sign in again.
 fn describe_person(state: &State, name: &str) -> RevokeSessionsResponse {
     let keys = state.keyring().api_keys().values();
-    let own = keys.filter(|key| key.subject == name || key.subject.is_empty() && key.id == name);
+    let own = keys.filter(|key| key.subject.as_ref().unwrap_or(&key.id) == name);
     let api_key_ids: Vec<_> = own.map(|key| key.id.clone()).collect();
 
     let mut supervisors = state.queues().values().flat_map(|queue| &queue.supervisors);

@@ -6,7 +6,7 @@ use meridian_admission::access::{AccessControl, Principal};
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{audit_actor, origin_of, principal_of, request_key};
 use meridian_core::command::Command;
-use meridian_core::ids::Millis;
+use meridian_core::ids::{Actor, OrEmpty, non_empty};
 use meridian_core::model::account::{self, AccountChange, AccountRole};
 use meridian_core::state::State;
 use meridian_engine::context::NodeContext;
@@ -18,6 +18,7 @@ use meridian_proto::livechat::v1::account_service_server::{AccountService, Accou
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::to_timestamp;
 use meridian_rpc::status::{invalid, permission_denied};
+use meridian_time::UtcTime;
 use tonic::{Request, Response, Status};
 
 use crate::roster::list_managed_agents;
@@ -45,7 +46,7 @@ impl AccountHandler {
     fn plan_link(
         &self,
         principal: &Principal,
-        actor: &str,
+        actor: &Actor,
         request: &CreateSignInLinkRequest,
     ) -> Result<AccountChange, Status> {
         let role = parse_role(&request.role)?;
@@ -69,7 +70,7 @@ impl AccountHandler {
         if by_operator || is_newcomer_of(actor, &state, name, now) {
             return Ok(AccountChange::CreateLink {
                 role,
-                email,
+                email: non_empty(email),
                 by_operator,
             });
         }
@@ -89,7 +90,7 @@ impl AccountHandler {
     fn describe_link(
         &self,
         principal: &Principal,
-        actor: &str,
+        actor: &Actor,
         name: &str,
     ) -> CreateSignInLinkResponse {
         let now = self.driver.now();
@@ -127,23 +128,23 @@ fn parse_email(text: &str) -> Result<String, Status> {
 }
 
 /// Returns true if `actor` has just added the person, and nobody else goes by their name.
-fn is_newcomer_of(actor: &str, state: &State, name: &str, now: Millis) -> bool {
+fn is_newcomer_of(actor: &Actor, state: &State, name: &str, now: UtcTime) -> bool {
     let account = state.accounts().get(name);
     let mut keys = state.keyring().api_keys().values();
     let mut supervisors = state.queues().values().flat_map(|queue| &queue.supervisors);
 
     account.is_some_and(|account| account.is_sponsored_by(actor, now))
-        && !keys.any(|key| key.subject == name || key.id == name)
+        && !keys.any(|key| key.subject.as_deref() == Some(name) || key.id == name)
         && !supervisors.any(|supervisor| supervisor == name)
 }
 
 /// Returns `None` for a person without an account.
-fn account_to_api(name: &str, account: &account::Account, now: Millis) -> Option<Account> {
+fn account_to_api(name: &str, account: &account::Account, now: UtcTime) -> Option<Account> {
     let link = account.open_link(now);
     Some(Account {
         name: name.to_owned(),
         role: account.role?.as_str().to_owned(),
-        email: account.email.clone(),
+        email: account.email.or_empty().into(),
         link_expires_at: link.and_then(|link| to_timestamp(link.until)),
         signed_in_at: to_timestamp(account.signed_in_at),
     })

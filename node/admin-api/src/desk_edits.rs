@@ -3,7 +3,7 @@
 //! A record lasts until a call with `overwrite` changes its fields, or removes its object.
 
 use meridian_core::command::ConfigChange;
-use meridian_core::ids::Millis;
+use meridian_core::ids::Actor;
 use meridian_core::limits::EDITED_FIELDS_MAX;
 use meridian_core::model::roster::{DeskEdit, RosterEntry, RosterKind};
 use meridian_core::state::State;
@@ -11,6 +11,7 @@ use meridian_proto::livechat::v1::{
     ApplyConfigurationRequest, ChangeKind, Configuration, ObjectChange,
 };
 use meridian_rpc::status::{StatusReason, status_with_reason};
+use meridian_time::UtcTime;
 use tonic::Status;
 
 use crate::diff::list_changed_fields;
@@ -34,8 +35,8 @@ impl ApplyPlan {
         &mut self,
         state: &State,
         given: &Configuration,
-        actor: &str,
-        now: Millis,
+        actor: &Actor,
+        now: UtcTime,
     ) {
         for change in &self.diff {
             let object = name_object(&change.kind, &change.id);
@@ -67,7 +68,7 @@ impl ApplyPlan {
                 self.changes.push(store_edit(DeskEdit {
                     object,
                     fields,
-                    by: actor.to_owned(),
+                    by: actor.clone(),
                     at: now,
                 }));
             }
@@ -82,7 +83,7 @@ impl ApplyPlan {
         &mut self,
         state: &State,
         request: &ApplyConfigurationRequest,
-        now: Millis,
+        now: UtcTime,
     ) -> Result<(), Status> {
         let mut undone = Vec::new();
         for change in &mut self.diff {
@@ -131,7 +132,7 @@ fn is_expected_removal(
     state: &State,
     request: &ApplyConfigurationRequest,
     change: &ObjectChange,
-    now: Millis,
+    now: UtcTime,
 ) -> bool {
     let mut named = list_named_removals(request).into_iter();
     let absence = state.roster().absences().get(&change.id);
@@ -150,7 +151,7 @@ fn describe_edit(edit: &DeskEdit, lost: &[String]) -> String {
         Some(whole) => whole.clone(),
         None => format!("the change of {}", join_first(lost, ", ")),
     };
-    let at = jiff::Timestamp::from_millisecond(edit.at).unwrap_or_default();
+    let at = jiff::Timestamp::from_millisecond(edit.at.as_millis()).unwrap_or_default();
     format!(
         "{what} (last edit by {} at {})",
         edit.by,

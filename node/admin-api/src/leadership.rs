@@ -60,7 +60,7 @@ fn leadership_to_api(
         follows_sun: report.as_ref().is_some_and(|report| report.follows),
         pin: pin.map(|pin| LeaderPin {
             region_id: pin.region.to_string(),
-            by: pin.by,
+            by: pin.by.into(),
             created_at: to_timestamp(pin.at),
         }),
         writes: stats.values().map(|n| n.writes).sum(),
@@ -186,6 +186,7 @@ mod tests {
     use super::*;
     use meridian_core::model::nodes::NodeDrain;
     use meridian_raft::{RaftMember, RaftNode, RaftRole};
+    use meridian_time::UtcTime;
 
     /// Returns a status with leader 1 in eu, voter 2 in us and learner 3 in ap.
     fn three_region_status() -> RaftStatus {
@@ -254,7 +255,10 @@ mod tests {
     fn transfer_and_removal_respect_pins_and_drains() {
         let mut meta = Meta::default();
         assert!(check_transfer_target(&meta, &three_region_status(), 1).is_ok());
-        let (by, at) = ("operator:ann".to_owned(), 0);
+        let (by, at) = (
+            meridian_core::ids::Actor::from("operator:ann"),
+            UtcTime::EPOCH,
+        );
         meta.pin = Some(LeadershipPin {
             region: "us".into(),
             by: by.clone(),
@@ -274,7 +278,16 @@ mod tests {
             rejection.message().contains("no other voter"),
             "{rejection:?}"
         );
-        meta.drains = [(2, NodeDrain { until: 0, by, at })].into_iter().collect();
+        meta.drains = [(
+            2,
+            NodeDrain {
+                until: UtcTime::EPOCH,
+                by,
+                at,
+            },
+        )]
+        .into_iter()
+        .collect();
         let rejection =
             check_transfer_target(&meta, &three_region_status(), 2).expect_err("rejected");
         assert!(rejection.message().contains("is drained"), "{rejection:?}");

@@ -19,12 +19,13 @@ use meridian_proto::peer::v1 as peer;
 use meridian_raft::clocks::{CLOCK_OFFSET_MAX, ClockReading};
 use meridian_raft::{RaftMember, RaftStatus};
 use meridian_rpc::status::{conflict, invalid, not_found, reject_status};
+use meridian_time::{Millis, UtcTime};
 use tonic::{Request, Status};
 
 use crate::members::{self, validate_member};
 
 /// Default duration of a drain, in ms.
-const DEFAULT_DRAIN_MS: u32 = 300_000;
+const DEFAULT_DRAIN_MS: Millis = Millis::from_mins(5);
 
 /// Builds the command for a join token. A retry skips the voter checks, because the node may have
 /// joined already.
@@ -57,8 +58,8 @@ pub(super) fn build_join_token_command(
         secret: parse_digest("secret_sha256", &request.secret_sha256)?,
         until: require_timestamp("expires_at", request.expires_at)?,
         replaces,
-        by: String::new(),
-        at: 0,
+        by: Default::default(),
+        at: UtcTime::EPOCH,
     };
     Ok(Command::CreateJoinToken { node, join_token })
 }

@@ -16,6 +16,7 @@ use meridian_proto::livechat::v1::*;
 use meridian_raft::group::COMMAND_BYTES_MAX;
 use meridian_roster::teams::{Removals, expand_teams, list_break_schedules};
 use meridian_rpc::status::{StatusReason, invalid, reject_status, status_with_reason};
+use meridian_time::UtcTime;
 use tonic::Status;
 
 use crate::diff;
@@ -39,7 +40,7 @@ impl ApplyPlan {
     pub fn from_request(
         state: &State,
         request: &ApplyConfigurationRequest,
-        now: Millis,
+        now: UtcTime,
     ) -> Result<Self, Status> {
         if request.prune && request.put.is_none() {
             let problem = "requires put, which lists the objects to keep; give put, or name the objects \
@@ -93,7 +94,7 @@ impl ApplyPlan {
         &mut self,
         history: &HistoryReader,
         archive: &ArchivePlan,
-        now: Millis,
+        now: UtcTime,
         is_confirmed: bool,
     ) -> Result<(), Status> {
         let mut lost = Vec::new();
@@ -135,8 +136,15 @@ impl ApplyPlan {
     /// Rejects a plan that is too large for one log entry.
     pub fn check_size(&self) -> Result<(), Status> {
         let command = Command::Configure(self.changes.clone());
-        let bytes =
-            command::encode(0, &RequestKey::default(), "", "", &command).len() + ENVELOPE_BYTES;
+        let bytes = command::encode(
+            UtcTime::EPOCH,
+            &RequestKey::default(),
+            &Actor::default(),
+            "",
+            &command,
+        )
+        .len()
+            + ENVELOPE_BYTES;
         if bytes <= COMMAND_BYTES_MAX {
             return Ok(());
         }
@@ -259,7 +267,7 @@ fn removal_change(kind: &str, id: &str) -> ConfigChange {
 /// True if two schedules have the same source. They can then differ only in horizon and time zone
 /// data.
 fn same_hours(a: &model::Schedule, b: &model::Schedule) -> bool {
-    let given = |s: &model::Schedule| s.horizon == Millis::MAX;
+    let given = |s: &model::Schedule| s.horizon == UtcTime::MAX;
     a.source == b.source && given(a) == given(b) && (!given(a) || a.spans == b.spans)
 }
 
@@ -318,10 +326,11 @@ fn normalize_configuration(changes: &[ConfigChange]) -> Configuration {
 #[cfg(test)]
 mod tests {
     use meridian_core::command::StampedCommand;
+    use meridian_time::Millis;
 
     use super::*;
 
-    const NOW: Millis = 1_767_225_600_000;
+    const NOW: UtcTime = UtcTime::from_millis(1_767_225_600_000);
 
     fn sample_configuration(holidays: usize, last: LanguageLevel) -> Configuration {
         let language = |(tag, level): (&str, LanguageLevel)| SpokenLanguage {
@@ -379,7 +388,7 @@ mod tests {
         }
     }
 
-    fn expect_plan(state: &State, request: &ApplyConfigurationRequest, now: Millis) -> ApplyPlan {
+    fn expect_plan(state: &State, request: &ApplyConfigurationRequest, now: UtcTime) -> ApplyPlan {
         ApplyPlan::from_request(state, request, now).unwrap_or_else(|e| panic!("{e}"))
     }
 
@@ -388,7 +397,7 @@ mod tests {
         let outcome = state.apply(&StampedCommand {
             index: 7,
             at: NOW,
-            request_id: "r".into(),
+            request_id: Some("r".into()),
             request_digest: RequestKey::new("r", request).digest,
             actor: "operator:ops".into(),
             command: Command::Configure(expect_plan(&state, request, NOW).changes),
@@ -424,7 +433,7 @@ mod tests {
     fn reapplying_later_changes_nothing() {
         let request = put_request(sample_configuration(30, LanguageLevel::Working));
         let state = state_after(&request);
-        let later = expect_plan(&state, &request, NOW + 90 * 86_400_000);
+        let later = expect_plan(&state, &request, NOW + Millis::new(90 * 86_400_000));
         assert!(!later.has_changes && later.diff.is_empty());
         // The existing spans also survive if the schedule is written along with another change.
         let kept = later.changes.iter().any(|c| {
@@ -464,10 +473,15 @@ mod tests {
         let state = state_after(&request);
         let done = state
             .requests()
-            .find("operator:ops", "r")
+            .find(&"operator:ops".into(), "r")
             .expect("remembered");
         assert_eq!(done.index, 7);
-        assert!(state.requests().find("operator:other", "r").is_none());
+        assert!(
+            state
+                .requests()
+                .find(&"operator:other".into(), "r")
+                .is_none()
+        );
         let repeat = |request: &ApplyConfigurationRequest| {
             done.check_repeat(&RequestKey::new("r", request).digest)
         };

@@ -7,10 +7,10 @@ use futures::future::try_join_all;
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{audit_actor, origin_of, principal_of};
 use meridian_core::command::Command;
-use meridian_core::ids::ChatId;
+use meridian_core::ids::{Actor, ChatId, ContactId};
 use meridian_core::limits::{AUDIT_BYTES_MAX, CHAT_ID_BYTES_MAX};
 use meridian_core::model::conversation::{EntryList, Person};
-use meridian_core::model::retention::{BACKUP_DAYS, ERASED_CHATS_MAX, LOG_DAYS, days_to_ms};
+use meridian_core::model::retention::{BACKUP_DAYS, ERASED_CHATS_MAX, LOG_DAYS};
 use meridian_engine::context::NodeContext;
 use meridian_engine::convert::contact::contact_to_api;
 use meridian_engine::convert::entry_view::entry_to_api;
@@ -18,7 +18,7 @@ use meridian_engine::convert::quality::answer_to_api;
 use meridian_engine::convert::view;
 use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_identity::address::normalize_address;
-use meridian_identity::contact_id::{join_contact_id, key_namespace, widget_namespace};
+use meridian_identity::contact_id::{key_namespace, widget_namespace};
 use meridian_identity::credentials::AccessRole;
 use meridian_integrations::Integrations;
 use meridian_integrations::attachment_store::AttachmentStore;
@@ -28,6 +28,7 @@ use meridian_proto::time::to_timestamp;
 use meridian_rpc::status::{invalid, not_found};
 use meridian_rpc::unboxing::{UnboxingStream, unbox_stream};
 use meridian_runtime::spawn_task;
+use meridian_time::Millis;
 use tokio::sync::mpsc;
 use tonic::{Request, Response, Status};
 
@@ -40,7 +41,7 @@ const AUDITED_CHATS_MAX: usize = AUDIT_BYTES_MAX / CHAT_ID_BYTES_MAX - 1;
 type ExportSender = mpsc::Sender<Box<Result<ExportedChat, Status>>>;
 
 /// Selected chats, each with its contact id.
-type ChatSelection = BTreeMap<ChatId, String>;
+type ChatSelection = BTreeMap<ChatId, Option<ContactId>>;
 
 /// The addresses by which a chat is selected.
 #[derive(Clone, Copy, PartialEq)]
@@ -87,7 +88,7 @@ impl PrivacyHandler {
             return self.select_by_address(email, matching).await;
         }
         if !visitor.is_empty() {
-            let chats = self.select_by_contact(visitor).await?;
+            let chats = self.select_by_contact(&visitor.into()).await?;
             if chats.is_empty() {
                 self.check_namespaces(visitor).await?;
             }
@@ -115,20 +116,23 @@ impl PrivacyHandler {
         Ok(())
     }
 
-    async fn select_by_contact(&self, contact: &str) -> Result<ChatSelection, Status> {
+    async fn select_by_contact(&self, contact: &ContactId) -> Result<ChatSelection, Status> {
         // The state comes first, because chats move from there to the history.
         let mut ids: Vec<ChatId> = {
             let state = self.driver.state();
-            let own = state.chats_of_contact(contact);
+            let own = state.chats_of_contact(Some(contact));
             // A block names the contact, and may outlive its chat.
             let blocks = state.blocks().iter();
-            let blocks = blocks.filter(|(_, block)| block.target.visitor == contact);
+            let blocks = blocks.filter(|(_, block)| block.target.visitor.as_ref() == Some(contact));
             let ids = own.map(|chat| &chat.id).chain(blocks.map(|(id, _)| id));
             ids.cloned().collect()
         };
         ids.extend(self.driver.history().list_closed_chats(contact).await?);
 
-        Ok(ids.into_iter().map(|id| (id, contact.to_owned())).collect())
+        Ok(ids
+            .into_iter()
+            .map(|id| (id, Some(contact.clone())))
+            .collect())
     }
 
     /// Selects the chats with an address. Only a verified one leads to its contact's other chats,
@@ -163,8 +167,8 @@ impl PrivacyHandler {
             };
 
             let is_present = has_address(&chat.details.email);
-            if is_present && chat.details.email_verified && !chat.visitor.is_empty() {
-                verified.insert(chat.visitor.clone());
+            if is_present && chat.details.email_verified {
+                verified.extend(chat.visitor.clone());
             }
             if is_present || matching == AddressMatch::Any {
                 selection.insert(id, chat.visitor.clone());
@@ -189,9 +193,9 @@ impl PrivacyHandler {
 
         let mut known = Vec::new();
         for namespace in namespaces {
-            let contact = join_contact_id(&namespace, id);
+            let contact = ContactId::new(&namespace, id);
             if !self.select_by_contact(&contact).await?.is_empty() {
-                known.push(contact);
+                known.push(contact.to_string());
             }
         }
         if known.is_empty() {
@@ -204,13 +208,13 @@ impl PrivacyHandler {
 
     async fn write_audited(
         &self,
-        actor: &str,
+        actor: &Actor,
         origin: &WriteOrigin,
         command: Command,
     ) -> Result<(), Status> {
         let id = self.driver.new_id().into();
         self.driver
-            .write(id, actor.to_owned(), origin.clone(), command)
+            .write(id, actor.clone(), origin.clone(), command)
             .await?;
         Ok(())
     }
@@ -222,7 +226,7 @@ impl PrivacyHandler {
                 .await
                 .map_err(|_| Status::cancelled("the client has disconnected"))
         };
-        let reader = Person::Supervisor(String::new());
+        let reader = Person::Supervisor(Actor::default());
         for id in chats {
             let Some(chat) = self.driver.history().find_chat(&id).await? else {
                 continue;
@@ -234,7 +238,7 @@ impl PrivacyHandler {
             let head = ExportedChat {
                 chat: Some(view::chat_to_api(&self.driver.state(), &chat)),
                 contact: Some(contact_to_api(&chat)),
-                rating: chat.rating,
+                rating: chat.rating.map_or(0, u32::from),
                 comment: chat.comment.clone(),
                 survey_answer: answer_to_api(&chat),
                 events: events.collect(),
@@ -317,7 +321,8 @@ impl PrivacyService for PrivacyHandler {
             .await?;
         let chats: Vec<ChatId> = selection.keys().cloned().collect();
         for some in chats.chunks(ERASED_CHATS_MAX) {
-            let visitors: BTreeSet<_> = some.iter().map(|id| selection[id].clone()).collect();
+            let visitors: BTreeSet<_> =
+                some.iter().filter_map(|id| selection[id].clone()).collect();
             let command = Command::EraseChats {
                 chats: some.to_vec(),
                 visitors: visitors.into_iter().collect(),
@@ -332,12 +337,12 @@ impl PrivacyService for PrivacyHandler {
             }
         }
 
-        let nodes_clean_ms = self.driver.now() + days_to_ms(LOG_DAYS);
+        let nodes_clean_ms = self.driver.now() + Millis::from_days(LOG_DAYS);
         Ok(Response::new(EraseVisitorResponse {
             chat_ids: chats.into_iter().map(String::from).collect(),
             nodes_clean_at: to_timestamp(nodes_clean_ms),
             // Until the nodes are clean, a backup of an earlier state can still copy the data.
-            backups_clean_at: to_timestamp(nodes_clean_ms + days_to_ms(BACKUP_DAYS)),
+            backups_clean_at: to_timestamp(nodes_clean_ms + Millis::from_days(BACKUP_DAYS)),
         }))
     }
 

@@ -9,7 +9,7 @@ use meridian_admission::request::{
     audit_actor, origin_of, principal_of, request_key, wait_consistent,
 };
 use meridian_core::command::Command;
-use meridian_core::ids::{NodeId, QueueId, RegionId};
+use meridian_core::ids::{Actor, NodeId, QueueId, RegionId};
 use meridian_core::limits;
 use meridian_core::model::CloseTarget;
 use meridian_core::model::conflict::Conflict;
@@ -40,6 +40,7 @@ use meridian_rpc::status::{
 use meridian_runtime::blocking::{block_in_place, spawn_blocking};
 use meridian_runtime::spawn_task;
 use meridian_telemetry::logging::{self, LogError};
+use meridian_time::Millis;
 use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::time::timeout;
@@ -132,7 +133,7 @@ impl AdminHandler {
         &self,
         request: &ApplyConfigurationRequest,
         id: &RequestKey,
-        actor: &str,
+        actor: &Actor,
         origin: WriteOrigin,
     ) -> Result<Option<ApplyConfigurationResponse>, Status> {
         self.driver.wait_linearizable().await?;
@@ -174,7 +175,7 @@ impl AdminHandler {
         let command = Command::Configure(plan.changes);
         let written = match self
             .driver
-            .write(id.clone(), actor.to_owned(), origin, command)
+            .write(id.clone(), actor.clone(), origin, command)
             .await
         {
             Err(WriteError::Rejected(Reject::Conflict(Conflict::StaleVersion { .. })))
@@ -321,12 +322,11 @@ impl AdminService for AdminHandler {
         };
         let ends_at = read_timestamp("ends_at", request.ends_at)?;
         let until = match (request.open, ends_at) {
-            (true, None) => 0,
+            (true, None) => None,
             (true, _) => {
                 return Err(invalid("ends_at", "cannot be combined with open; omit one"));
             }
-            (false, None) => limits::TIME_MAX,
-            (false, Some(until)) => until,
+            (false, until) => until.or(Some(limits::TIME_MAX)),
         };
         self.driver.wait_linearizable().await?;
         let name = principal.audit_name(request.actor);
@@ -633,7 +633,7 @@ impl AdminService for AdminHandler {
         let response = upgrade::prepare_upgrade(&self.driver, &request).await?;
         // The audit log is part of the closed log, so only the node's own log can record this.
         tracing::info!(
-            actor = audit_actor(&principal, String::new())?,
+            actor = audit_actor(&principal, String::new())?.as_str(),
             rules = request.rules,
             dry_run = request.dry_run,
             "an upgrade was requested"
@@ -699,8 +699,8 @@ impl AdminService for AdminHandler {
     ) -> Result<Response<SetLogFilterResponse>, Status> {
         let principal = principal_of(&request);
         let request = request.into_inner();
-        let lasts = read_duration("duration", request.duration, (1, limits::DAY_MS))?;
-        let lasts = lasts.map_or(LOG_FILTER_TTL, |ms| Duration::from_millis(ms.into()));
+        let lasts = read_duration("duration", request.duration, (Millis::ONE, Millis::DAY))?;
+        let lasts = lasts.map_or(LOG_FILTER_TTL, Millis::to_std);
         let logged = log_filter_to_api(logging::extend_filter(&request.filter, lasts))?;
         tracing::info!(
             filter = request.filter,

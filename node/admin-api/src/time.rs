@@ -1,11 +1,11 @@
 //! Corrects the cluster's time.
 
 use meridian_core::command::Command;
-use meridian_core::ids::Millis;
 use meridian_engine::convert::time_fields::read_timestamp;
 use meridian_proto::livechat::v1::SetTimeRequest;
 use meridian_raft::clocks::{CLOCK_OFFSET_MAX, ClockReading};
 use meridian_rpc::status::{conflict, invalid};
+use meridian_time::Millis;
 use tonic::Status;
 
 /// Builds the command that corrects the time. `clocks` is the time that a majority of voters agrees
@@ -38,7 +38,11 @@ pub(super) fn set_time_command(
         Some(to) => match clocks.offset_of(&ClockReading::exact(to)) {
             off if off.abs() <= CLOCK_OFFSET_MAX => to,
             off => {
-                let side = if off > 0 { "ahead of" } else { "behind" };
+                let side = if off > Millis::ZERO {
+                    "ahead of"
+                } else {
+                    "behind"
+                };
                 let problem = format!(
                     "is {} s {side} the clocks of a majority of the voters; omit it, or fix those \
                      clocks first",
@@ -51,32 +55,30 @@ pub(super) fn set_time_command(
     Ok(Command::SetTime { to })
 }
 
-fn seconds(ms: Millis) -> u64 {
-    ms.unsigned_abs() / 1_000
+fn seconds(offset: Millis) -> i64 {
+    offset.abs().as_secs()
 }
 
 #[cfg(test)]
 mod tests {
     use meridian_proto::time::to_timestamp;
+    use meridian_time::UtcTime;
 
     use super::*;
 
-    const HOUR: Millis = 3_600_000;
+    const HOUR: i64 = 3_600_000;
 
-    fn try_set_time(
-        to_ms: Option<Millis>,
-        clocks: Option<(Millis, Millis)>,
-    ) -> Result<Millis, String> {
+    fn try_set_time(to_ms: Option<i64>, clocks: Option<(i64, i64)>) -> Result<i64, String> {
         let request = SetTimeRequest {
             cluster_time: to_ms.and_then(to_timestamp),
             ..Default::default()
         };
         let clocks = clocks.map(|(least, most)| ClockReading {
-            earliest: least,
-            latest: most,
+            earliest: UtcTime::from_millis(least),
+            latest: UtcTime::from_millis(most),
         });
         match set_time_command(&request, clocks) {
-            Ok(Command::SetTime { to }) => Ok(to),
+            Ok(Command::SetTime { to }) => Ok(to.as_millis()),
             Ok(other) => panic!("{other:?}"),
             Err(status) => Err(status.message().to_owned()),
         }

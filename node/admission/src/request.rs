@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use meridian_core::ids::Actor;
 use meridian_core::limits::{NAME_BYTES_MAX, REQUEST_ID_BYTES_MAX};
 use meridian_core::model::access::Digest;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_engine::overload::CallSource;
-use meridian_engine::storage_budget::Payer;
-use meridian_identity::contact_id::format_actor;
+use meridian_engine::storage_budget::BudgetScope;
 use meridian_identity::credentials::AccessRole;
 use meridian_proto::livechat::v1::Consistency;
 use meridian_rpc::status;
@@ -50,7 +50,7 @@ pub fn principal_of<T>(request: &Request<T>) -> Arc<Principal> {
 const ACTOR_NAME_BYTES_MAX: usize = NAME_BYTES_MAX - "operator:".len();
 
 /// Returns the actor for the audit log. `given` is the name that the caller supplied.
-pub fn audit_actor(principal: &Principal, given: String) -> Result<String, Status> {
+pub fn audit_actor(principal: &Principal, given: String) -> Result<Actor, Status> {
     let name = principal.audit_name(given);
     if name.len() > ACTOR_NAME_BYTES_MAX {
         let problem = format!(
@@ -59,7 +59,7 @@ pub fn audit_actor(principal: &Principal, given: String) -> Result<String, Statu
         );
         return Err(status::invalid("actor", &problem));
     }
-    Ok(format_actor(principal.role.as_str(), &name))
+    Ok(Actor::new(principal.role.as_str(), &name))
 }
 
 /// Returns a request's source and the W3C trace context for its write.
@@ -77,7 +77,7 @@ pub fn origin_of<T>(request: &Request<T>) -> WriteOrigin {
         // Requests without a connection share one write queue.
         source: Some(source.unwrap_or_default()),
         visitor: false,
-        payer: payer_of(request.extensions()),
+        budget_scope: budget_scope_of(request.extensions()),
         traceparent,
         reservation: None,
     }
@@ -92,14 +92,14 @@ pub fn visitor_origin<T>(request: &Request<T>) -> WriteOrigin {
 }
 
 /// Returns the party whose budget pays for the data of a request with these extensions.
-pub fn payer_of(extensions: &Extensions) -> Payer {
+pub fn budget_scope_of(extensions: &Extensions) -> BudgetScope {
     let principal = extensions.get::<Arc<Principal>>();
     let visitor = principal.filter(|principal| principal.role == AccessRole::Visitor);
 
     match visitor.map(|visitor| &visitor.scope) {
-        None => Payer::Exempt,
-        Some(Scope::Any | Scope::One(_)) => Payer::Contact,
-        Some(_) => Payer::Address(extensions.get::<CallSource>().and_then(|s| s.address)),
+        None => BudgetScope::Exempt,
+        Some(Scope::Any | Scope::One(_)) => BudgetScope::Contact,
+        Some(_) => BudgetScope::Address(extensions.get::<CallSource>().and_then(|s| s.address)),
     }
 }
 

@@ -2,8 +2,8 @@
 
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::TimeZone;
-use meridian_core::ids::Millis;
 use meridian_core::model::Span;
+use meridian_time::{Millis, UtcTime};
 
 use crate::{
     CalendarError, MINUTES_A_WEEK, SHIFTS_MAX, WeeklyPlan, WeeklyShift, Window, add_days,
@@ -105,19 +105,20 @@ impl WorkingHours {
             (format!("breaks[{i}]"), start, end)
         };
         let breaks: Vec<_> = self.breaks.iter().enumerate().map(named).collect();
+        let to_time = |minute| UtcTime::from_period(minute, Millis::MINUTE);
         // Cover two weeks, so that Sunday night and Monday morning merge into one span.
         let shifts = self.plan.week.iter().flat_map(|s| {
             let (start, end) = s.minutes();
             [0, MINUTES_A_WEEK].map(|week| Span {
-                start: start + week,
-                end: end + week,
+                start: to_time(start + week),
+                end: to_time(end + week),
             })
         });
         let shifts = merge_spans(shifts.collect());
         for (field, start, end) in &breaks {
             let within = |week: i64| {
                 let mut shifts = shifts.iter();
-                shifts.any(|s| s.start <= start + week && end + week <= s.end)
+                shifts.any(|s| s.start <= to_time(start + week) && to_time(end + week) <= s.end)
             };
             if !(within(0) || within(MINUTES_A_WEEK)) {
                 let field = field.clone();
@@ -132,7 +133,7 @@ impl WorkingHours {
     ///
     /// # Errors
     /// See [`WorkingHours::validate`]; `days` must be 1 to [`crate::HORIZON_DAYS_MAX`].
-    pub fn resolve(&self, from: Millis, days: u32) -> Result<Vec<Span>, CalendarError> {
+    pub fn resolve(&self, from: UtcTime, days: u32) -> Result<Vec<Span>, CalendarError> {
         self.collect_spans(from, days, |day| day.open)
     }
 
@@ -140,7 +141,7 @@ impl WorkingHours {
     ///
     /// # Errors
     /// See [`WorkingHours::resolve`].
-    pub fn resolve_shifts(&self, from: Millis, days: u32) -> Result<Vec<Span>, CalendarError> {
+    pub fn resolve_shifts(&self, from: UtcTime, days: u32) -> Result<Vec<Span>, CalendarError> {
         self.collect_spans(from, days, |day| [day.open, day.breaks].concat())
     }
 
@@ -148,13 +149,13 @@ impl WorkingHours {
     ///
     /// # Errors
     /// See [`WorkingHours::resolve`].
-    pub fn resolve_breaks(&self, from: Millis, days: u32) -> Result<Vec<Span>, CalendarError> {
+    pub fn resolve_breaks(&self, from: UtcTime, days: u32) -> Result<Vec<Span>, CalendarError> {
         self.collect_spans(from, days, |day| day.breaks)
     }
 
     fn collect_spans(
         &self,
-        from: Millis,
+        from: UtcTime,
         days: u32,
         pick: impl Fn(DaySpans) -> Vec<Span>,
     ) -> Result<Vec<Span>, CalendarError> {

@@ -26,9 +26,9 @@ use std::sync::LazyLock;
 use jiff::civil::{Date, DateTime, Time, Weekday};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use jiff::{Timestamp, ToSpan as _};
-pub use meridian_core::ids::Millis;
 pub use meridian_core::model::Span;
 use meridian_core::model::merge_spans;
+use meridian_time::{Millis, UtcTime};
 
 /// Maximum number of days resolved at once.
 pub const HORIZON_DAYS_MAX: u32 = 400;
@@ -229,7 +229,7 @@ impl WeeklyPlan {
     ///
     /// # Errors
     /// See [`WeeklyPlan::validate`]; `days` must be 1 to [`HORIZON_DAYS_MAX`].
-    pub fn resolve(&self, from: Millis, days: u32) -> Result<Vec<Span>, CalendarError> {
+    pub fn resolve(&self, from: UtcTime, days: u32) -> Result<Vec<Span>, CalendarError> {
         let zone = self.validate()?;
         let window = Window::new(&zone, from, days)?;
         let mut spans = Vec::new();
@@ -260,21 +260,21 @@ impl WeeklyPlan {
 
 /// A requested time range and the local dates whose shifts may overlap it.
 struct Window {
-    from: Millis,
-    until: Millis,
+    from: UtcTime,
+    until: UtcTime,
     first: Date,
     days: u32,
 }
 
 impl Window {
-    fn new(zone: &TimeZone, from: Millis, days: u32) -> Result<Self, CalendarError> {
+    fn new(zone: &TimeZone, from: UtcTime, days: u32) -> Result<Self, CalendarError> {
         check_bounds("days", u64::from(days), 1, u64::from(HORIZON_DAYS_MAX))?;
         let out_of_range = |_| CalendarError::OutOfRange;
-        let start = Timestamp::from_millisecond(from).map_err(out_of_range)?;
+        let start = Timestamp::from_millisecond(from.as_millis()).map_err(out_of_range)?;
         let today = start.to_zoned_datetime(zone.clone()).date();
         Ok(Self {
             from,
-            until: from.saturating_add(i64::from(days) * MINUTES_A_DAY * 60_000),
+            until: from.saturating_add(Millis::from_days(days.into())),
             // Yesterday's shift may run past midnight. Go back two days in case the zone skipped a
             // date.
             first: today.checked_sub(2.days()).map_err(out_of_range)?,
@@ -375,8 +375,9 @@ fn resolve_local(zone: &TimeZone, local: DateTime) -> Result<Timestamp, Calendar
     at.map_err(|_| CalendarError::OutOfRange)
 }
 
-fn local_to_millis(zone: &TimeZone, date: Date, time: Time) -> Result<Millis, CalendarError> {
-    Ok(resolve_local(zone, date.to_datetime(time))?.as_millisecond())
+fn local_to_millis(zone: &TimeZone, date: Date, time: Time) -> Result<UtcTime, CalendarError> {
+    let resolved = resolve_local(zone, date.to_datetime(time))?;
+    Ok(UtcTime::from_millis(resolved.as_millisecond()))
 }
 
 #[cfg(test)]

@@ -3,8 +3,8 @@
 use jiff::civil::{Date, DateTime};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan as _};
-use meridian_core::ids::Millis;
 use meridian_core::model::Span;
+use meridian_time::{Millis, UtcTime};
 
 use crate::{
     CalendarError, HORIZON_DAYS_MAX, WorkingHours, add_days, check_bounds, merge_spans,
@@ -43,7 +43,7 @@ pub enum DayNote {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClockChange {
     /// Time of the change, in UTC milliseconds.
-    pub at: Millis,
+    pub at: UtcTime,
     /// The local time of the change by the old offset.
     pub from: DateTime,
     /// The local time of the change by the new offset.
@@ -141,7 +141,7 @@ pub fn clock_changes(
         // Some transitions change only the abbreviation.
         if before != after {
             changes.push(ClockChange {
-                at: at.as_millisecond(),
+                at: UtcTime::from_millis(at.as_millisecond()),
                 from: before.to_datetime(at),
                 to: after.to_datetime(at),
             });

@@ -1,12 +1,14 @@
+use meridian_time::{Millis, UtcTime};
+
 use super::*;
 
 mod interruptions;
 mod zones;
 
-const HOUR: i64 = 3_600_000;
+const HOUR: Millis = Millis::HOUR;
 
-fn at(text: &str) -> Millis {
-    text.parse::<Timestamp>().unwrap().as_millisecond()
+fn at(text: &str) -> UtcTime {
+    UtcTime::from_millis(text.parse::<Timestamp>().unwrap().as_millisecond())
 }
 
 fn time(text: &str) -> Time {
@@ -169,12 +171,15 @@ fn wrong_plans_name_the_field() {
 
     let plan = daily("Europe/Lisbon", "09:00", "17:00");
     assert!(matches!(
-        plan.resolve(0, 0),
+        plan.resolve(UtcTime::EPOCH, 0),
         Err(CalendarError::OutOfBounds { .. })
     ));
     assert!(matches!(
-        plan.resolve(0, 401),
+        plan.resolve(UtcTime::EPOCH, 401),
         Err(CalendarError::OutOfBounds { .. })
     ));
-    assert_eq!(plan.resolve(i64::MAX, 1), Err(CalendarError::OutOfRange));
+    assert_eq!(
+        plan.resolve(UtcTime::MAX, 1),
+        Err(CalendarError::OutOfRange)
+    );
 }

@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
-use meridian_core::ids::Millis;
 use meridian_engine::driver::Driver;
+use meridian_time::UtcTime;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
@@ -17,7 +17,7 @@ const SPREAD: (u32, Duration) = (10, Duration::from_secs(10));
 
 /// Decides when one stream ends on a drained node.
 pub struct DrainTimer {
-    drained: watch::Receiver<Option<Millis>>,
+    drained: watch::Receiver<Option<UtcTime>>,
     /// The time to end the stream if it is idle, and the time to end it regardless.
     deadlines: Option<(Instant, Instant)>,
 }
@@ -60,9 +60,9 @@ impl DrainTimer {
 }
 
 /// Returns the idle and the final deadline of one stream, for a drain that ends at `until`.
-fn pick_deadlines(driver: &Driver, until: Millis) -> (Instant, Instant) {
-    let left = u64::try_from(until - driver.now()).unwrap_or(0);
-    let (left, now) = (Duration::from_millis(left), Instant::now());
+fn pick_deadlines(driver: &Driver, until: UtcTime) -> (Instant, Instant) {
+    let left = until.since(driver.now()).to_std();
+    let now = Instant::now();
     let (part, most) = SPREAD;
     let spread = (left / part).min(most);
     (now + spread.mul_f64(rand::random()), now + left)

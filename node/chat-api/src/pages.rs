@@ -8,7 +8,7 @@ use meridian_admission::access::chats::ChatCaller;
 use meridian_admission::access::widget::WidgetVisit;
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{principal_of, visitor_origin};
-use meridian_core::ids::{AgentId, ChatId, QueueId};
+use meridian_core::ids::{Actor, AgentId, ChatId, QueueId};
 use meridian_core::model::conversation::EntryList;
 use meridian_core::model::reason::{CandidateVerdict, DecisionReason};
 use meridian_core::model::{CloseTarget, Phase, Presence};
@@ -21,7 +21,6 @@ use meridian_engine::convert::view;
 use meridian_engine::convert::working_days::list_working_days;
 use meridian_engine::driver::Driver;
 use meridian_engine::images::format_image_url;
-use meridian_identity::contact_id::format_actor;
 use meridian_identity::credentials::AccessRole;
 use meridian_integrations::bots::answers::{ReplyAudience, ReplyContext, ReplyIndex};
 use meridian_proto::livechat::v1::page_service_server::{PageService, PageServiceServer};
@@ -29,6 +28,7 @@ use meridian_proto::livechat::v1::*;
 use meridian_proto::time::{to_duration, to_timestamp};
 use meridian_rpc::status::{conflict, not_found};
 use meridian_rpc::unboxing::UnboxingStream;
+use meridian_time::UtcTime;
 use tonic::{Request, Response, Status};
 
 use crate::names::list_display_names;
@@ -64,7 +64,7 @@ fn list_served_queues<'a>(state: &'a State, agent_id: &str) -> BTreeSet<&'a Queu
     assignments.map(|assignment| &assignment.queue).collect()
 }
 
-fn list_colleagues(state: &State, request: &GetDeskRequest, now: i64) -> Vec<Colleague> {
+fn list_colleagues(state: &State, request: &GetDeskRequest, now: UtcTime) -> Vec<Colleague> {
     let served = list_served_queues(state, &request.agent_id);
     let search = request.search.to_lowercase();
     let agents = state.agents().iter().filter(|(id, agent)| {
@@ -268,7 +268,7 @@ impl PageService for PageHandler {
             .unwrap_or_default();
         Ok(Response::new(WhoAmIResponse {
             role: principal.role.as_str().to_owned(),
-            actor: format_actor("supervisor", &name),
+            actor: Actor::new("supervisor", &name).into(),
             name,
             agent_id,
             agent_name,
@@ -317,7 +317,7 @@ impl PageService for PageHandler {
             oldest_backlog_at: state.oldest_in_backlog(id).and_then(to_timestamp),
             served: served.contains(id),
             decline_reasons: queue.decline_reasons.clone(),
-            offer_timeout: to_duration(queue.offer_timeout_ms.into()),
+            offer_timeout: to_duration(queue.offer_timeout_ms),
         });
         Ok(Response::new(GetDeskResponse {
             queues: queues.collect(),
@@ -358,9 +358,14 @@ impl PageService for PageHandler {
         let named = self.driver.state().chats().get(&id).cloned();
         let chat = named.unwrap_or(original);
         let history = self.driver.history();
-        let earlier = history
-            .read_visitor_chats(&visitor_id, EARLIER_CHATS_MAX)
-            .await?;
+        let earlier = match &visitor_id {
+            Some(contact) => {
+                history
+                    .read_visitor_chats(contact, EARLIER_CHATS_MAX)
+                    .await?
+            }
+            None => Vec::new(),
+        };
         let (offer, now_ms) = (explain_offer(&chat, &request.agent_id), self.driver.now());
         let state = self.driver.state();
         let agent = request.agent_id.into();

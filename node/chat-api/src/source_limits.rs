@@ -11,6 +11,7 @@ use std::time::Duration;
 use meridian_admission::access::Scope;
 use meridian_admission::ingress::proxies::parse_hop;
 use meridian_admission::request::principal_of;
+use meridian_core::ids::SourceDigest;
 use meridian_core::limits::SOURCE_FIELD;
 use meridian_core::model::Phase;
 use meridian_core::model::effect::Reject;
@@ -23,6 +24,7 @@ use meridian_identity::source::{add_claim, build_source, has_claim, strip_claim}
 use meridian_rpc::rate_limit::RateLimiter;
 use meridian_rpc::status::rate_limited;
 use meridian_telemetry::metrics;
+use meridian_time::Millis;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Status};
 
@@ -35,7 +37,7 @@ const PROXY_HEADERS: [&str; 2] = ["x-forwarded-for", "forwarded"];
 /// All clients behind an unnamed proxy together get this many times the limits of one source.
 const PROXY_FACTOR: u32 = 5;
 /// Suggested delay before a client behind a proxy with too many waiting chats retries.
-const PROXY_RETRY_MS: u32 = 60_000;
+const PROXY_RETRY_MS: Millis = Millis::MINUTE;
 
 /// The limits on the chats of one network address.
 pub(super) struct SourceLimits {
@@ -83,7 +85,9 @@ impl SourceLimits {
         // A blocked address must not return as a proxy.
         let may_be_proxy = !self.trusts_proxies
             && (is_private(address) || is_loopback(address))
-            && state.check_not_blocked("", source).is_ok();
+            && state
+                .check_not_blocked(None, SourceDigest::new(source))
+                .is_ok();
         let client = find_claimed_client(request.metadata()).filter(|_| may_be_proxy);
         let claim = client.and_then(|client| derive_secret("mclient.", &client, state));
         Ok(claim.map_or(source, |claim| add_claim(source, &claim)))
@@ -98,7 +102,11 @@ impl SourceLimits {
         let address = strip_claim(source);
         let chats = state.chats().values();
         let waiting = chats
-            .filter(|chat| strip_claim(chat.visit.source) == address)
+            .filter(|chat| {
+                chat.visit
+                    .source
+                    .is_some_and(|own| strip_claim(own.get()) == address)
+            })
             .filter(|chat| {
                 matches!(
                     chat.phase,
@@ -148,12 +156,12 @@ pub(super) fn start_error_to_status(error: WriteError) -> Status {
     }
 }
 
-fn reject_waiting(retry_ms: u32) -> Status {
+fn reject_waiting(retry_ms: Millis) -> Status {
     metrics::observe_rejection("call", "waiting_limit");
     rate_limited(
         "too many chats from your address are waiting; retry when one is answered \
          (--max-anonymous-waiting)",
-        Duration::from_millis(retry_ms.into()),
+        retry_ms.to_std(),
     )
 }
 

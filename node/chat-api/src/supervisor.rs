@@ -25,7 +25,6 @@ use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_engine::pagination::Paginator;
 use meridian_engine::prepare::prepare_command;
 use meridian_engine::replay::{ReplayPoint, inspect_state_at};
-use meridian_identity::contact_id::format_actor;
 use meridian_proto::livechat::v1::supervisor_service_server::{
     SupervisorService, SupervisorServiceServer,
 };
@@ -35,6 +34,7 @@ use meridian_rpc::status::{
     invalid, not_found, permission_denied, reject_status, replay_status, stream_ended,
 };
 use meridian_runtime::spawn_task;
+use meridian_time::UtcTime;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
@@ -122,7 +122,7 @@ impl SupervisorHandler {
             );
             return Err(invalid("supervisor_id", &problem));
         }
-        let actor = format_actor("supervisor", supervisor);
+        let actor = Actor::new("supervisor", supervisor);
         if !self.is_foreign_chat(principal, supervisor, &chat).await? {
             self.driver.write(id, actor, origin, command).await?;
         } else if !self.is_completed(&actor, &id, command) {
@@ -158,7 +158,7 @@ impl SupervisorHandler {
     /// Returns true if this request has succeeded, perhaps by moving its chat to a foreign queue.
     ///
     /// Such a retry must not be proposed. It would run if its cached answer expired meanwhile.
-    fn is_completed(&self, actor: &str, request: &RequestKey, command: Command) -> bool {
+    fn is_completed(&self, actor: &Actor, request: &RequestKey, command: Command) -> bool {
         let digest = prepare_command(self.driver.replica(), command).request_digest(request);
         let state = self.driver.state();
         state
@@ -485,7 +485,7 @@ impl SupervisorService for SupervisorHandler {
             move |then, complete_index| {
                 let was = then.chats().get(&id);
                 // A chat that closed long before that time was no longer in the state.
-                let over = chat.closed != 0 && chat.closed <= then.meta().now;
+                let over = chat.closed.is_some_and(|closed| closed <= then.meta().now);
                 let past = was.or(over.then_some(&chat)).ok_or(chat.arrived)?;
                 let mut explained = build_explanation(then, past, REPLAY_CANDIDATES_MAX);
                 // A replay must not bring back a removed message.
@@ -500,7 +500,7 @@ impl SupervisorService for SupervisorHandler {
             },
         );
         let explained = explained.await.map_err(|e| replay_status(&e))?;
-        explained.map(respond).map_err(|arrived: i64| {
+        explained.map(respond).map_err(|arrived: UtcTime| {
             let field = match moment {
                 ReplayPoint::At(_) => "at_time",
                 ReplayPoint::Index(_) => "at_index",

@@ -1,6 +1,7 @@
 //! The visitor service: starts, watches, leaves and rates chats.
 
 use std::collections::BTreeSet;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use crate::invitations::{InvitationOutcome, Inviter, find_shown_text};
@@ -31,7 +32,6 @@ use meridian_engine::convert::{api, view};
 use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
 use meridian_engine::language;
 use meridian_engine::rewrite::record_feedback;
-use meridian_identity::contact_id::format_actor;
 use meridian_identity::credentials::{AccessRole, tokens};
 use meridian_integrations::Integrations;
 use meridian_integrations::email::service::{EmailCaller, EmailHandler};
@@ -40,6 +40,7 @@ use meridian_proto::livechat::v1::*;
 use meridian_proto::time::to_timestamp;
 use meridian_rpc::status::{conflict, invalid, permission_denied, reject_status};
 use meridian_rpc::text::truncate_text;
+use meridian_time::UtcTime;
 use prost::Message as _;
 use tonic::{Request, Response, Status};
 
@@ -148,8 +149,8 @@ fn remove_unusable_languages(languages: &mut Vec<String>) -> Vec<UnmetPreference
 }
 
 /// Formats an instant as RFC 3339 with the offset of a time zone.
-fn format_local_time(at: Millis, zone: jiff::tz::TimeZone) -> Option<String> {
-    let at = jiff::Timestamp::from_millisecond(at).ok()?;
+fn format_local_time(at: UtcTime, zone: jiff::tz::TimeZone) -> Option<String> {
+    let at = jiff::Timestamp::from_millisecond(at.as_millis()).ok()?;
     let local = at.to_zoned_datetime(zone);
     Some(local.strftime("%Y-%m-%dT%H:%M:%S%:z").to_string())
 }
@@ -206,11 +207,13 @@ impl VisitorHandler {
     async fn is_blocked(&self, visit: Option<&WidgetVisit>, source: u64) -> Result<bool, Status> {
         let contact = match visit {
             Some(visit) => self.thread_of(visit).find_contact_id().await?,
-            None => String::new(),
+            None => None,
         };
 
         let state = self.driver.state();
-        Ok(state.check_not_blocked(&contact, source).is_err())
+        Ok(state
+            .check_not_blocked(contact.as_ref(), SourceDigest::new(source))
+            .is_err())
     }
 
     /// Returns the thread of a widget's visitor.
@@ -267,9 +270,9 @@ impl VisitorHandler {
         });
         let (mut new, unreadable) = self.new_chat(request)?;
         starter.complete_chat(&self.driver.state(), &mut new, visit);
-        new.visit.source = source;
+        new.visit.source = SourceDigest::new(source);
         if let Some((text, _)) = invitation {
-            text.clone_into(&mut new.visit.invitation);
+            new.visit.invitation = non_empty(text);
         }
 
         let is_retry = self
@@ -284,7 +287,7 @@ impl VisitorHandler {
                 .check_proxy_share(source, &self.driver.state())?;
         }
         if starter.has_new_address(&new) && !self.email.is_retry(&starter.actor, &id).await? {
-            self.email.admit_address(caller, &new.visitor)?;
+            self.email.admit_address(caller, new.visitor.or_empty())?;
         }
 
         let new_id = new.chat.clone();
@@ -360,28 +363,27 @@ impl VisitorHandler {
             resolved: Vec::new(),
             language_chosen: request.language_chosen,
             region: (!request.region_id.is_empty()).then_some(RegionId::from(request.region_id)),
-            visitor: request.visitor_id,
+            visitor: non_empty(request.visitor_id),
             details: Box::default(),
             profile: Box::default(),
             last_agent: None,
             skills: api::skills_from_api(&request.skills),
             priority: request.priority,
-            weight: request.weight,
+            weight: NonZeroU32::new(request.weight),
             topic: request.topic,
             vip: request.vip,
-            channel: request.channel,
-            kind: request.kind,
+            channel: non_empty(request.channel),
+            kind: non_empty(request.kind),
             preferred_agent: (!request.preferred_agent_id.is_empty())
                 .then_some(AgentId::from(request.preferred_agent_id)),
-            lease_ms: read_duration("reconnect_timeout", request.reconnect_timeout, LEASE_MS)?
-                .unwrap_or(0),
+            lease_ms: read_duration("reconnect_timeout", request.reconnect_timeout, LEASE_MS)?,
             by_email: false,
             excerpt: String::new(),
-            source_waiting_max: self.source_limits.waiting_max,
+            source_waiting_max: NonZeroU32::new(self.source_limits.waiting_max),
             visit: Box::new(VisitContext {
-                time_zone: request.time_zone,
+                time_zone: non_empty(request.time_zone),
                 page_url: request.page_url,
-                previous_chat: request.previous_chat_id,
+                previous_chat: non_empty(request.previous_chat_id),
                 ..VisitContext::default()
             }),
         };
@@ -480,7 +482,7 @@ impl VisitorService for VisitorHandler {
             chat: chat.clone(),
             at: read_timestamp("call_back_at", request.call_back_at)?,
         };
-        let actor = format_actor("chat", chat.as_str());
+        let actor = Actor::new("chat", chat.as_str());
         self.driver.write(id, actor, origin, command).await?;
 
         Ok(Response::new(RequestCallBackResponse {
@@ -582,7 +584,7 @@ impl VisitorService for VisitorHandler {
             resolved: None,
             inferred: false,
         };
-        let actor = format_actor("chat", chat.as_str());
+        let actor = Actor::new("chat", chat.as_str());
         self.driver.write(id, actor, origin, command).await?;
 
         Ok(Response::new(ChooseLanguageResponse {
@@ -601,7 +603,7 @@ impl VisitorService for VisitorHandler {
         let chat = ChatId::from(request.chat_id);
         self.authorize_chat(&principal, &chat).await?;
 
-        let actor = format_actor("chat", chat.as_str());
+        let actor = Actor::new("chat", chat.as_str());
         let command = Command::LeaveChat { chat: chat.clone() };
         self.driver.write(id, actor, origin, command).await?;
 
@@ -620,7 +622,7 @@ impl VisitorService for VisitorHandler {
         let chat = ChatId::from(request.chat_id);
         self.authorize_chat(&principal, &chat).await?;
 
-        let actor = format_actor("chat", chat.as_str());
+        let actor = Actor::new("chat", chat.as_str());
         let kind = match request.survey {
             0 => Some(SurveyKind::Csat),
             number => read_survey(number),
@@ -666,7 +668,7 @@ impl VisitorService for VisitorHandler {
             access.check_change(&change, &linked.ok_or_else(foreign_chat)?.details)?;
         }
 
-        let actor = format_actor("chat", chat.as_str());
+        let actor = Actor::new("chat", chat.as_str());
         if let Some(address) = &change.email
             && !self.email.is_retry(&actor, &id).await?
         {

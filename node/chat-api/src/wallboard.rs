@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_calendar::{zone_coordinates, zone_distance};
-use meridian_core::ids::{Millis, RegionId};
+use meridian_core::ids::{OrEmpty, RegionId};
 use meridian_core::model::service_level::MinuteStats;
 use meridian_core::model::{CloseTarget, Phase, Presence, Region};
 use meridian_core::state::{AgentState, Chat, State};
@@ -18,6 +18,7 @@ use meridian_proto::time::{ToMillis as _, to_duration, to_nonzero_duration, to_t
 use meridian_rpc::status::stream_ended;
 use meridian_rpc::unboxing::{UnboxingStream, unbox_stream};
 use meridian_runtime::spawn_task;
+use meridian_time::{Millis, UtcTime};
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
@@ -27,7 +28,7 @@ use crate::names::list_display_names;
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 const QUEUES_MAX: usize = 8;
 const FLOWS_MAX: usize = 40;
-const FLOW_WINDOW_MS: Millis = 60_000;
+const FLOW_WINDOW_MS: Millis = Millis::MINUTE;
 /// Chats read under one lock. Commands wait while the lock is held.
 const SCAN_BATCH: usize = 2_000;
 
@@ -104,11 +105,11 @@ struct RegionalCounts {
 
 impl RegionalCounts {
     fn add_waiting(&mut self, chat: &Chat) {
-        let zone = &chat.visit.time_zone;
+        let zone = chat.visit.time_zone.or_empty();
 
         match &chat.region {
             Some(region) => *self.waiting.entry(region.clone()).or_default() += 1,
-            None => *self.waiting_by_zone.entry(zone.clone()).or_default() += 1,
+            None => *self.waiting_by_zone.entry(zone.to_owned()).or_default() += 1,
         }
     }
 
@@ -126,7 +127,7 @@ impl RegionalCounts {
     }
 }
 
-async fn count_chats(driver: &Driver, now: Millis) -> RegionalCounts {
+async fn count_chats(driver: &Driver, now: UtcTime) -> RegionalCounts {
     let (mut counts, mut next) = (RegionalCounts::default(), Some(Bound::Unbounded));
     while let Some(start) = next {
         tokio::task::yield_now().await;
@@ -140,13 +141,16 @@ async fn count_chats(driver: &Driver, now: Millis) -> RegionalCounts {
             if chat.phase == Phase::Waiting && chat.visitor_present() {
                 counts.add_waiting(chat);
             }
-            if chat.answered > now - FLOW_WINDOW_MS
+            if chat.answered.is_some_and(|at| at > now - FLOW_WINDOW_MS)
                 && let Some(agent) = chat
                     .answered_by
                     .as_ref()
                     .and_then(|id| state.agents().get(id))
             {
-                let flow = (chat.visit.time_zone.clone(), agent.config.region.clone());
+                let flow = (
+                    chat.visit.time_zone.or_empty().to_owned(),
+                    agent.config.region.clone(),
+                );
                 *counts.answered.entry(flow).or_default() += 1;
             }
         }
@@ -182,7 +186,7 @@ fn select_flows(answered: BTreeMap<(String, RegionId), u32>) -> Vec<WallboardFlo
 }
 
 /// Returns each queue's figures and service level threshold.
-fn list_queues(state: &State, now: Millis) -> Vec<(QueueState, u32)> {
+fn list_queues(state: &State, now: UtcTime) -> Vec<(QueueState, Millis)> {
     let queues = state.queues().values();
     queues
         .map(|queue| {
@@ -195,7 +199,7 @@ fn list_queues(state: &State, now: Millis) -> Vec<(QueueState, u32)> {
 }
 
 /// Returns a board with the totals of all queues, and the worst queues.
-fn summarize_queues(mut queues: Vec<(QueueState, u32)>, now: Millis) -> Wallboard {
+fn summarize_queues(mut queues: Vec<(QueueState, Millis)>, now: UtcTime) -> Wallboard {
     let mut board = Wallboard {
         cluster_time: to_timestamp(now),
         ..Default::default()
@@ -230,8 +234,8 @@ fn summarize_queues(mut queues: Vec<(QueueState, u32)>, now: Millis) -> Wallboar
     queues.sort_by_key(|(queue, target_ms)| {
         let wait = queue
             .oldest_arrived_at
-            .map(|arrived| now - arrived.to_millis());
-        let percent_of_target = wait.map(|wait| wait * 100 / Millis::from(*target_ms).max(1));
+            .map(|arrived| now - UtcTime::from_millis(arrived.to_millis()));
+        let percent_of_target = wait.map(|wait| wait * 100 / (*target_ms).max(Millis::ONE));
         let shortfall = queue
             .service_level_target
             .saturating_sub(queue.service_level.unwrap_or(100));
@@ -248,7 +252,7 @@ fn summarize_queues(mut queues: Vec<(QueueState, u32)>, now: Millis) -> Wallboar
         queue.closed_reason.clear();
         board.queues.push(WallboardQueue {
             state: Some(queue),
-            service_level_threshold: to_duration(service_level_threshold_ms.into()),
+            service_level_threshold: to_duration(service_level_threshold_ms),
         });
     }
     board
@@ -286,7 +290,7 @@ fn add_regions(board: &mut Wallboard, state: &State, waiting: &BTreeMap<RegionId
         let off_duty = state
             .schedules()
             .get(&region.schedule)
-            .filter(|schedule| !schedule.contains(now));
+            .filter(|schedule| !schedule.contains(UtcTime::from_millis(now)));
         let target = CloseTarget::Region(id.clone());
         board.regions.push(WallboardRegion {
             region_id: id.to_string(),
@@ -294,9 +298,14 @@ fn add_regions(board: &mut Wallboard, state: &State, waiting: &BTreeMap<RegionId
             place: locate_zone(&region.time_zone),
             agents_staffed: at_work.get(id).copied().unwrap_or(0),
             waiting: waiting.get(id).copied().unwrap_or(0),
-            rota: view::spans_to_api(state, Some(&region.schedule), now, -1..1),
+            rota: view::spans_to_api(
+                state,
+                Some(&region.schedule),
+                UtcTime::from_millis(now),
+                -1..1,
+            ),
             opens_at: off_duty
-                .and_then(|schedule| schedule.next_start(now))
+                .and_then(|schedule| schedule.next_start(UtcTime::from_millis(now)))
                 .and_then(to_timestamp),
             closed: state
                 .emergency_closes()
@@ -341,7 +350,10 @@ mod tests {
             };
             (queue, if i == 12 { 1_000 } else { 30_000 })
         });
-        let board = summarize_queues(queues.collect(), 20_000);
+        let board = summarize_queues(
+            queues.map(|(queue, ms)| (queue, Millis::new(ms))).collect(),
+            UtcTime::from_millis(20_000),
+        );
         assert_eq!(
             (
                 board.waiting,

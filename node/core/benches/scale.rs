@@ -6,6 +6,7 @@
 mod support;
 
 use meridian_core::command::*;
+use meridian_time::UtcTime;
 use support::{CAPACITY, World, agent_id, chat_id, each};
 
 const SAMPLE: usize = 500;
@@ -81,7 +82,7 @@ fn shift_begins(size: usize) -> f64 {
         world.chat(n, 1);
     }
     let tick = StampedCommand {
-        at: LATER,
+        at: UtcTime::from_millis(LATER),
         ..world.stamped(Command::Tick)
     };
     let whole = each(1, |_| drop(world.state.apply(&tick)));

@@ -25,16 +25,18 @@
 //! - Firing a missed deadline at its own time. After an outage, the timeouts that it starts would
 //!   be over before any client could act.
 
+use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use meridian_mutants::{self as mutants, Mutant};
+use meridian_time::{Millis, UtcTime};
 
 use crate::chats::assist::AssistParams;
 use crate::command::describe::{describe_command, find_audited_actor};
 use crate::command::version::ConfigVersion;
 use crate::command::{Command, StampedCommand};
 use crate::ids::name::Name;
-use crate::ids::{AgentId, ChatId, Epoch, Millis, NodeId};
+use crate::ids::{AgentId, ChatId, Epoch, NodeId, OrEmpty};
 use crate::limits::*;
 use crate::model::audit::AuditEntry;
 use crate::model::channel::MessageDigest;
@@ -43,7 +45,6 @@ use crate::model::conversation::{EntryRow, StaffResponse};
 use crate::model::effect::{Answer, Effect, Reject};
 use crate::model::event::Event;
 use crate::model::nodes::LeadershipPin;
-use crate::model::service_level::MINUTE_MS;
 use crate::model::validate::check_length;
 use crate::state::index::Deadline;
 use crate::state::{CachedRequest, Chat, EntityKey, State};
@@ -74,7 +75,7 @@ pub struct Outcome {
     /// The encoded record of an evicted chat, to write to the history.
     pub rewritten: Option<Vec<u8>>,
     /// The digest of a received message and the time, to write to the history.
-    pub received: Option<(MessageDigest, Millis)>,
+    pub received: Option<(MessageDigest, UtcTime)>,
 }
 
 impl State {
@@ -105,7 +106,7 @@ impl State {
     fn advance_to(&mut self, stamped: &StampedCommand) {
         let at = self.meta.time_of(stamped.at);
         // A flood thus causes one event per queue and minute, with a time in that minute.
-        if at / MINUTE_MS > self.meta.now / MINUTE_MS {
+        if at.period(Millis::MINUTE) > self.meta.now.period(Millis::MINUTE) {
             self.emit_rejected_arrivals();
         }
 
@@ -123,11 +124,12 @@ impl State {
         clippy::match_wildcard_for_single_variants
     )]
     fn execute(&mut self, stamped: &StampedCommand) -> Result<Answer, Reject> {
-        check_length("request_id", &stamped.request_id, 0, REQUEST_ID_BYTES_MAX)?;
-        check_length("actor", &stamped.actor, 0, ACTOR_BYTES_MAX)?;
+        let request_id = stamped.request_id.or_empty();
+        check_length("request_id", request_id, 0, REQUEST_ID_BYTES_MAX)?;
+        check_length("actor", stamped.actor.as_str(), 0, ACTOR_BYTES_MAX)?;
         stamped.command.validate()?;
 
-        let actor = stamped.actor.as_str();
+        let actor = &stamped.actor;
         let now = self.meta.now;
         let dirty = &mut self.work.dirty;
         match &stamped.command {
@@ -149,7 +151,7 @@ impl State {
                 node,
                 resume,
                 grace_ms,
-            } => self.open_session(agent, *node, *resume, *grace_ms),
+            } => self.open_session(agent, *node, resume.map(NonZeroU64::get), *grace_ms),
             Command::LoseSession { agent, epoch } => self.lose_session(agent, *epoch),
             Command::CloseSession { agent, epoch } => self.close_session(agent, *epoch),
             Command::NodeLost { node } => self.node_lost(*node),
@@ -289,7 +291,7 @@ impl State {
             Command::PinLeader { region } => {
                 self.meta.pin = region.clone().map(|region| LeadershipPin {
                     region,
-                    by: actor.to_owned(),
+                    by: actor.clone(),
                     at: now,
                 });
                 Ok(Answer::Done)
@@ -416,20 +418,18 @@ impl State {
     /// Returns the cached answer to a repeated request. Rejects a request id reused with different
     /// content.
     fn cached_answer(&self, stamped: &StampedCommand) -> Option<Result<Answer, Reject>> {
-        if !self.requests.has_id(&stamped.request_id) || mutants::is(Mutant::RequestsRepeat) {
+        let id = stamped.request_id.as_deref()?;
+        if !self.requests.has_id(id) || mutants::is(Mutant::RequestsRepeat) {
             return None;
         }
 
         // A late copy of a start would bring the erased chat back.
-        if stamped.command.may_start_chat()
-            && self
-                .requests
-                .is_erased(&stamped.request_id, &stamped.request_digest)
+        if stamped.command.may_start_chat() && self.requests.is_erased(id, &stamped.request_digest)
         {
             return Some(Err(Reject::Conflict(Conflict::RequestErased)));
         }
 
-        let request = self.requests.find(&stamped.actor, &stamped.request_id)?;
+        let request = self.requests.find(&stamped.actor, id)?;
         if mutants::is(Mutant::LastRequestAlone) {
             let mut newest = self.requests.by_number().values().rev();
             let last = newest.find(|r| r.actor == request.actor);
@@ -460,19 +460,19 @@ impl State {
             return false;
         }
 
-        self.check_session(agent, epoch).is_err() || self.agents[agent].node != node
+        self.check_session(agent, epoch).is_err() || self.agents[agent].node != Some(node)
     }
 
     fn cache_answer(&mut self, stamped: &StampedCommand, answer: &Answer) {
-        if stamped.request_id.is_empty() {
+        let Some(id) = stamped.request_id.as_deref() else {
             return;
-        }
+        };
 
         let number = self.meta.request_next;
         self.meta.request_next += 1;
         let request = CachedRequest {
-            actor: Name::from(stamped.actor.as_str()),
-            id: Name::from(stamped.request_id.as_str()),
+            actor: stamped.actor.clone(),
+            id: Name::from(id),
             digest: stamped.request_digest,
             at: self.meta.now,
             index: stamped.index,

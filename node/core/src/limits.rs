@@ -3,10 +3,10 @@
 //! Limits are part of the rules, so they are never a node's setting. A rejection names the field,
 //! the limit and the fix.
 
-use crate::ids::Millis;
+use meridian_time::{Millis, UtcTime};
 
 /// Retention of cached answers. Longer than any client keeps retrying.
-pub const REQUEST_KEPT_MS: Millis = 600_000;
+pub const REQUEST_KEPT_MS: Millis = Millis::from_mins(10);
 /// Maximum cached answers; the oldest are evicted early. Bounds memory and covers 1,600 requests
 /// per second for [`REQUEST_KEPT_MS`].
 pub const REQUESTS_MAX: usize = 1_000_000;
@@ -49,18 +49,18 @@ pub const LANGUAGE_WEIGHT_MAX: u32 = 1_000;
 pub const LANGUAGE_BYTES_MAX: usize = 35;
 /// A chat waits for a language only if a speaker's shift starts within a week. The answer then
 /// comes before the chat expires.
-pub const LANGUAGE_HORIZON_MS: Millis = 604_800_000;
+pub const LANGUAGE_HORIZON_MS: Millis = Millis::from_days(7);
 /// Time for which a chat still waits for a language after a speaker's shift has started: a day, in
 /// case the speakers are ill.
-pub const LANGUAGE_OVERDUE_MS: Millis = 86_400_000;
+pub const LANGUAGE_OVERDUE_MS: Millis = Millis::DAY;
 /// Time for which a chat waits for a language whose speakers are on shift or have no schedule: a
 /// long weekend.
-pub const LANGUAGE_WAIT_MS: Millis = 345_600_000;
+pub const LANGUAGE_WAIT_MS: Millis = Millis::from_days(4);
 
 /// Maximum API keys. Guards against accidental creation, since the list is not paginated.
 pub const API_KEYS_MAX: usize = 1_000;
 /// Time for which a revocation of sessions is kept: longer than any accepted token lives.
-pub const REVOCATION_KEPT_MS: Millis = 3 * 86_400_000;
+pub const REVOCATION_KEPT_MS: Millis = Millis::from_days(3);
 /// Sign-outs that are kept for one person. One more ends all of that person's sessions.
 pub const SIGN_OUTS_MAX: usize = 64;
 /// Maximum role name length in bytes.
@@ -76,7 +76,7 @@ pub const AUDIT_BYTES_MAX: usize = 512;
 pub const NODES_MAX: usize = 64;
 /// Range of the drain time. The minimum allows answering an offer; within an hour, clients move
 /// without noticing.
-pub const DRAIN_MS: (u32, u32) = (1_000, HOUR_MS);
+pub const DRAIN_MS: (Millis, Millis) = (Millis::SECOND, Millis::HOUR);
 
 /// Maximum changes in one `Configure`: twice an organisation of 100,000 agents. The command must
 /// still fit one peer message.
@@ -92,25 +92,25 @@ pub const REACH_MAX: usize = 64;
 /// Maximum concurrent assists per chat. More participants are impractical.
 pub const ASSISTS_MAX: usize = 8;
 /// Range of an assist's maximum wait: from the time to see an offer to the longest queue wait.
-pub const PATIENCE_MS: (u32, u32) = (1_000, 86_400_000);
+pub const PATIENCE_MS: (Millis, Millis) = (Millis::SECOND, Millis::DAY);
 /// The default maximum wait of an assist.
-pub const PATIENCE_DEFAULT_MS: u32 = 120_000;
+pub const PATIENCE_DEFAULT_MS: Millis = Millis::from_mins(2);
 /// Range of a visitor's lease. It outlasts a page reload on a phone, without keeping an agent
 /// waiting too long.
-pub const LEASE_MS: (u32, u32) = (5_000, 600_000);
+pub const LEASE_MS: (Millis, Millis) = (Millis::from_secs(5), Millis::from_mins(10));
 /// The lease of a chat that starts by email. It applies once the visitor opens the chat's link.
-pub const LEASE_DEFAULT_MS: u32 = 30_000;
+pub const LEASE_DEFAULT_MS: Millis = Millis::from_secs(30);
 /// Time for which an agent keeps a chat after answering an absent visitor. A second message or a
 /// file can follow.
-pub const ABSENT_GRACE_MS: u32 = 60_000;
+pub const ABSENT_GRACE_MS: Millis = Millis::MINUTE;
 /// Time for an owner's first message to a present visitor. Then the chat is offered to others.
-pub const SILENCE_MS: u32 = 180_000;
+pub const SILENCE_MS: Millis = Millis::from_mins(3);
 /// Time for which a present visitor's reply waits for its last agent, if they are at work.
-pub const RETURN_HOLD_MS: u32 = 60_000;
+pub const RETURN_HOLD_MS: Millis = Millis::MINUTE;
 /// Time for which an absent visitor's reply waits for its last agent: about one chat's length.
-pub const RETURN_HOLD_ABSENT_MS: u32 = 900_000;
+pub const RETURN_HOLD_ABSENT_MS: Millis = Millis::from_mins(15);
 /// Maximum length of a snooze: 30 days, like an escalation.
-pub const SNOOZE_MS_MAX: Millis = 2_592_000_000;
+pub const SNOOZE_MS_MAX: Millis = Millis::from_days(30);
 /// Size of a queue's backlog at which new chats are rejected. Every node keeps it in memory.
 pub const BACKLOG_MAX: u32 = 50_000;
 /// A source may have this many times its places in one line waiting in all lines and backlogs.
@@ -124,10 +124,10 @@ pub const TAGS_MAX: usize = 10;
 /// Maximum length of a tag in bytes: a few words in any script.
 pub const TAG_BYTES_MAX: usize = 64;
 /// Maximum lead time of a call back: two weeks, the maximum age of a chat.
-pub const CALLBACK_MS_MAX: Millis = 1_209_600_000;
+pub const CALLBACK_MS_MAX: Millis = Millis::from_days(14);
 /// Range of the time allowed for resolving an escalated chat: a minute to 30 days. Older work is
 /// effectively abandoned.
-pub const ESCALATION_MS: (u32, u32) = (60_000, 2_592_000_000);
+pub const ESCALATION_MS: (Millis, Millis) = (Millis::MINUTE, Millis::from_days(30));
 /// Longest contact or reference, in bytes: the longest email address has 254.
 pub const CONTACT_BYTES_MAX: usize = 256;
 /// Maximum supervisors per chat. The list is sent to every agent client of the chat.
@@ -157,43 +157,39 @@ pub const PRIORITY_MAX: u32 = 9;
 /// Maximum capacity units one chat takes: a percent of an agent is fine enough.
 pub const WEIGHT_MAX: u32 = 100;
 
-/// A day, the longest duration a queue may name.
-pub const DAY_MS: u32 = 86_400_000;
-/// Longest offer timeout and wrap-up: an hour, past which the agent is not there.
-pub const HOUR_MS: u32 = 3_600_000;
 /// Range of a lost session's grace: from a page reload to longer than a visitor would wait.
-pub const GRACE_MS: (u32, u32) = (1_000, 600_000);
+pub const GRACE_MS: (Millis, Millis) = (Millis::SECOND, Millis::from_mins(10));
 
 /// Default number of consecutive missed offers that marks an agent as not responding. One or two
 /// may be accidental.
 pub const MAX_MISSED_OFFERS_DEFAULT: u32 = 3;
 /// A deadline that fires later than this was missed for lack of a leader. Client timeouts then
 /// restart.
-pub const OVERDUE_MS: Millis = 2_000;
+pub const OVERDUE_MS: Millis = Millis::from_secs(2);
 /// Wait after which agents reserve capacity for a chat of several units.
-pub const HEAVY_WAITS_MS: Millis = 30_000;
+pub const HEAVY_WAITS_MS: Millis = Millis::from_secs(30);
 /// Time before the end of their working day in which an agent ranks behind equally suitable ones.
-pub const SHIFT_ENDING_MS: u32 = 600_000;
+pub const SHIFT_ENDING_MS: Millis = Millis::from_mins(10);
 /// Latest time a leader may stamp: the end of the year 9999. Later ones count as this.
-pub const TIME_MAX: Millis = 253_402_300_799_999;
+pub const TIME_MAX: UtcTime = UtcTime::from_millis(253_402_300_799_999);
 /// Default time for which an agent is excluded from a chat they declined, missed or transferred.
-pub const REOFFER_AFTER_MS: u32 = 60_000;
+pub const REOFFER_AFTER_MS: Millis = Millis::MINUTE;
 /// Maximum exclusions per chat; the oldest is dropped first. They are scanned for every offer.
 pub const EXCLUSIONS_MAX: usize = 32;
 /// Deferral time if agents are on shift but busy. Grows linearly with each deferral, up to
 /// [`DEFER_BUSY_TIMES_MAX`] times.
-pub const DEFER_BUSY_MS: Millis = 900_000;
+pub const DEFER_BUSY_MS: Millis = Millis::from_mins(15);
 /// Maximum multiple of [`DEFER_BUSY_MS`]: four hours, so that a chat is retried twice per working
 /// day.
 pub const DEFER_BUSY_TIMES_MAX: u32 = 16;
 /// Deferral time if no opening is known: four hours, since a schedule may be added meanwhile.
-pub const DEFER_UNKNOWN_MS: Millis = 14_400_000;
+pub const DEFER_UNKNOWN_MS: Millis = Millis::from_hours(4);
 /// A chat that has waited for two weeks closes as unanswered. The visitor no longer expects an
 /// answer.
-pub const CHAT_AGE_MS_MAX: Millis = 1_209_600_000;
+pub const CHAT_AGE_MS_MAX: Millis = Millis::from_days(14);
 /// Time for which a closed chat stays in the state to be rated and read. Afterwards only the
 /// history has it.
-pub const CLOSED_KEPT_MS: Millis = 600_000;
+pub const CLOSED_KEPT_MS: Millis = Millis::from_mins(10);
 /// Maximum timeline events per chat, to keep it readable and bound memory. The oldest except the
 /// first is dropped.
 pub const EVENTS_MAX: usize = 64;

@@ -11,6 +11,7 @@ use meridian_core::ids::*;
 use meridian_core::invariants;
 use meridian_core::model::{Phase, Presence};
 use meridian_core::state::{EntityKey, State};
+use meridian_time::{Millis, UtcTime};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use support::Play;
@@ -453,7 +454,7 @@ proptest! {
 }
 
 /// The clock error in the time correction test.
-const CLOCK_ERROR_MS: Millis = 8 * 3_600_000;
+const CLOCK_ERROR_MS: Millis = Millis::from_hours(8);
 
 /// Formats every entity except the metadata.
 fn dump_without_meta(state: &State) -> Vec<String> {
@@ -474,7 +475,7 @@ proptest! {
         // User-chosen times do not shift, so skip commands that depend on them.
         let chosen = |line: &str| ["schedule", "absence", "clock", "emergency-close queue", "settime"].iter().any(|word| line.starts_with(word));
         let (mut right, mut wrong) = (Play::default(), Play::default());
-        right.now = 100 * 3_600_000;
+        right.now = UtcTime::from_millis(100 * 3_600_000);
         wrong.now = right.now + CLOCK_ERROR_MS;
         for line in CONFIG.lines().map(str::to_owned).chain(extra_agents()) {
             let line = match line.split_once(" spans=") {
@@ -523,12 +524,12 @@ fn tick(play: &mut Play) -> Outcome {
 #[test]
 fn time_never_runs_backwards() {
     let mut play = Play::default();
-    play.now = 1_000;
+    play.now = UtcTime::from_millis(1_000);
     tick(&mut play);
-    play.now = 500;
+    play.now = UtcTime::from_millis(500);
     tick(&mut play);
-    let now: Millis = play.state.meta().now;
-    assert_eq!(now, 1_000, "whatever a leader stamps");
+    let now: UtcTime = play.state.meta().now;
+    assert_eq!(now, UtcTime::from_millis(1_000), "whatever a leader stamps");
 }
 
 /// Recorded candidates are a sample of the agent groups. A restarted replica must take the same

@@ -4,10 +4,10 @@ use meridian_core::command::{Command, TransferTo};
 use meridian_core::ids::*;
 use meridian_core::limits::{ESCALATION_MS, PATIENCE_MS};
 use meridian_core::model::{self, Escalation};
-use meridian_identity::contact_id::format_actor;
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::{AssistPurpose, Presence, transfer_chat};
 use meridian_rpc::status::{invalid, reject_status};
+use meridian_time::Millis;
 use tonic::Status;
 
 use crate::convert::api;
@@ -16,7 +16,7 @@ use crate::convert::time_fields::{read_duration, read_timestamp};
 use crate::driver::{Driver, WriteOrigin};
 
 /// Default time until an escalated chat is due, in ms: one day.
-const DEFAULT_ESCALATION_DUE_MS: u32 = 86_400_000;
+const DEFAULT_ESCALATION_DUE_MS: Millis = Millis::DAY;
 
 /// Returns the command for an action in the given session.
 pub fn action_to_command(
@@ -95,7 +95,7 @@ pub fn action_to_command(
             chat: ChatId::from(a.chat_id),
             purpose: parse_purpose(a.purpose)?,
             to: api::destination_from_api(a.to.as_ref()).map_err(|r| reject_status(&r))?,
-            patience_ms: read_duration("max_wait", a.max_wait, PATIENCE_MS)?.unwrap_or(0),
+            patience_ms: read_duration("max_wait", a.max_wait, PATIENCE_MS)?,
             note: a.note,
         },
         Action::Escalate(e) => Command::Escalate {
@@ -176,8 +176,8 @@ pub async fn execute_action(
 
 /// Returns the actor of a session. Request ids are scoped to it, so each session can restart its
 /// numbering.
-fn session_actor(agent: &AgentId, epoch: Epoch) -> String {
-    format_actor("agent", &format!("{agent}/{epoch}"))
+fn session_actor(agent: &AgentId, epoch: Epoch) -> Actor {
+    Actor::new("agent", &format!("{agent}/{epoch}"))
 }
 
 /// Attaches the response to an offer to the chat's trace, if that is known.

@@ -221,14 +221,11 @@ fn list_message_texts(message: &mut MessageContent) -> impl Iterator<Item = &mut
     let file_name = message.attachment.as_mut().map(|file| &mut file.name);
     let translation = message.translation.as_mut().and_then(|t| t.text.as_mut());
 
-    [
-        &mut message.text,
-        &mut message.quoted_text,
-        &mut message.choice_id,
-    ]
-    .into_iter()
-    .chain(file_name)
-    .chain(translation)
+    [&mut message.text, &mut message.quoted_text]
+        .into_iter()
+        .chain(&mut message.choice_id)
+        .chain(file_name)
+        .chain(translation)
 }
 
 /// Replaces all but the last four digits of each card number by `*`. Returns `None` if there is

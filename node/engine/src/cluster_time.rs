@@ -27,15 +27,15 @@
 
 use std::time::Duration;
 
-use meridian_core::ids::Millis;
 use meridian_raft::clocks::ClockReading;
+use meridian_time::{Millis, UtcTime};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// A new leader steps forward immediately during this period, because some voters report late.
 const SETTLE_PERIOD: Duration = Duration::from_secs(30);
 /// Offsets below this are slewed.
-const STEP_MS: Millis = 60_000;
+const STEP_MS: Millis = Millis::MINUTE;
 /// A large offset must persist this long before the time steps.
 const STEP_AFTER: Duration = Duration::from_secs(30);
 /// Interval for moving the base, so that slewing depends on elapsed time and not on the number of
@@ -46,7 +46,7 @@ const REBASE_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogTime {
     /// The time of the last command; 0 = there is none.
-    pub now: Millis,
+    pub now: UtcTime,
     /// Sum of the operators' corrections, which is added to stamps.
     pub correction: Millis,
     /// The instant at which this replica applied the last command.
@@ -63,21 +63,17 @@ struct TimeBase {
     term: u64,
     began: Instant,
     /// Stored without the correction, so that a new correction also moves it.
-    stamp: Millis,
+    stamp: UtcTime,
     at: Instant,
     behind_since: Option<Instant>,
 }
 
 impl TimeBase {
     /// Returns the time at `at`, at the pace of the monotonic clock.
-    fn time_at(&self, at: Instant, log: LogTime) -> Millis {
-        let elapsed = millis(at.saturating_duration_since(self.at));
+    fn time_at(&self, at: Instant, log: LogTime) -> UtcTime {
+        let elapsed = Millis::from_std(at.saturating_duration_since(self.at));
         self.stamp.saturating_add(log.correction) + elapsed
     }
-}
-
-fn millis(duration: Duration) -> Millis {
-    Millis::try_from(duration.as_millis()).unwrap_or(Millis::MAX)
 }
 
 impl ClusterTime {
@@ -91,7 +87,7 @@ impl ClusterTime {
         at: Instant,
         log: LogTime,
         clocks: Option<ClockReading>,
-    ) -> Millis {
+    ) -> UtcTime {
         let mut base = self.0.lock();
         let Some(term) = leader_term else {
             *base = None;
@@ -102,7 +98,7 @@ impl ClusterTime {
         let Some(mut last) = base.filter(|base| base.term == term) else {
             let now = estimate_time(at, log, clocks);
             // A new cluster has no time before its clocks are known.
-            *base = (now > 0).then_some(TimeBase {
+            *base = (now > UtcTime::EPOCH).then_some(TimeBase {
                 term,
                 began: at,
                 stamp: now - log.correction,
@@ -113,10 +109,10 @@ impl ClusterTime {
         };
 
         let passed = at.saturating_duration_since(last.at);
-        let elapsed = millis(passed);
+        let elapsed = Millis::from_std(passed);
         let unadjusted = last.time_at(at, log);
         // Positive if the clocks are ahead of the cluster time.
-        let offset = clocks.map_or(0, |clocks| {
+        let offset = clocks.map_or(Millis::ZERO, |clocks| {
             -clocks.offset_of(&ClockReading::exact(unadjusted))
         });
         let mut now = unadjusted + offset.clamp(-elapsed / 10, elapsed / 10);
@@ -128,13 +124,13 @@ impl ClusterTime {
         } else {
             at - *last.behind_since.get_or_insert(at) >= STEP_AFTER
         };
-        let steps = persists || offset > 0 && at - last.began < SETTLE_PERIOD;
+        let steps = persists || offset > Millis::ZERO && at - last.began < SETTLE_PERIOD;
         if steps {
             now = unadjusted + offset;
             last.behind_since = None;
         }
         if offset >= STEP_MS && steps {
-            let behind_ms = offset;
+            let behind_ms = offset.as_millis();
             tracing::warn!(
                 behind_ms,
                 "the cluster's time steps to that of the voters' clocks"
@@ -153,13 +149,13 @@ impl ClusterTime {
 }
 
 /// Returns the later of the log's time and the clocks' time.
-fn estimate_time(at: Instant, log: LogTime, clocks: Option<ClockReading>) -> Millis {
+fn estimate_time(at: Instant, log: LogTime, clocks: Option<ClockReading>) -> UtcTime {
     let since = log
         .applied
         .map(|applied| at.saturating_duration_since(applied));
     let logged = match log.now {
-        0 => 0,
-        now => now + since.map_or(0, millis),
+        UtcTime::EPOCH => UtcTime::EPOCH,
+        now => now + since.map_or(Millis::ZERO, Millis::from_std),
     };
     clocks.map_or(logged, |clocks| clocks.earliest.max(logged))
 }
@@ -168,7 +164,7 @@ fn estimate_time(at: Instant, log: LogTime, clocks: Option<ClockReading>) -> Mil
 mod tests {
     use super::*;
 
-    const HOUR: Millis = 3_600_000;
+    const HOUR: i64 = 3_600_000;
 
     /// A node whose monotonic clock starts at 0.
     struct TimeFixture {
@@ -179,21 +175,21 @@ mod tests {
 
     impl TimeFixture {
         /// Creates a node that applied a command stamped `now` at instant 0.
-        fn new(now: Millis) -> Self {
+        fn new(now: i64) -> Self {
             let began = Instant::now();
             let log = LogTime {
-                now,
-                correction: 0,
+                now: UtcTime::from_millis(now),
+                correction: Millis::ZERO,
                 applied: Some(began),
             };
             let time = ClusterTime::default();
             Self { time, began, log }
         }
         /// The time at `ms`, if a majority of clocks shows `clocks`.
-        fn time_at(&self, leads: Option<u64>, ms: u64, clocks: Option<Millis>) -> Millis {
-            let clocks = clocks.map(ClockReading::exact);
+        fn time_at(&self, leads: Option<u64>, ms: u64, clocks: Option<i64>) -> i64 {
+            let clocks = clocks.map(UtcTime::from_millis).map(ClockReading::exact);
             let at = self.began + Duration::from_millis(ms);
-            self.time.now(leads, at, self.log, clocks)
+            self.time.now(leads, at, self.log, clocks).as_millis()
         }
     }
 
@@ -214,7 +210,7 @@ mod tests {
     fn lagging_leader_continues_from_the_end_of_the_log() {
         let mut node = TimeFixture::new(HOUR);
         assert_eq!(node.time_at(Some(1), 0, None), HOUR);
-        node.log.now = 2 * HOUR;
+        node.log.now = UtcTime::from_millis(2 * HOUR);
         assert_eq!(node.time_at(Some(1), 1_000, None), 2 * HOUR);
         assert_eq!(node.time_at(Some(1), 3_000, None), 2 * HOUR + 2_000);
     }
@@ -278,8 +274,8 @@ mod tests {
             9 * HOUR + 9_000,
             "deadlines fall due, a tenth slower"
         );
-        node.log.correction = -8 * HOUR;
-        node.log.now = HOUR + 9_000;
+        node.log.correction = Millis::from_hours(-8);
+        node.log.now = UtcTime::from_millis(HOUR + 9_000);
         let corrected = node.time_at(Some(1), 10_000, Some(HOUR + 10_000));
         assert_eq!(corrected, HOUR + 10_000);
         let follower = node.time_at(None, 10_000, None);
@@ -292,12 +288,12 @@ mod tests {
         node.time_at(Some(1), 0, Some(HOUR));
         node.time_at(Some(1), 40_000, Some(HOUR + 40_000));
         for ms in 40_001..=60_000 {
-            let clocks = HOUR + ms as Millis + 50_000;
+            let clocks = HOUR + ms as i64 + 50_000;
             let now = node.time_at(Some(1), ms, Some(clocks));
-            assert!(now >= node.log.now, "never backwards");
-            node.log.now = now;
+            assert!(now >= node.log.now.as_millis(), "never backwards");
+            node.log.now = UtcTime::from_millis(now);
         }
-        let gained = node.log.now - HOUR - 60_000;
+        let gained = node.log.now.as_millis() - HOUR - 60_000;
         assert!((1_900..=2_100).contains(&gained), "{gained}");
     }
 }

@@ -4,7 +4,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
-use meridian_core::ids::{ChatId, Millis};
+use meridian_core::ids::ChatId;
 use meridian_core::model::conversation::{Attachment, EntryList, Person};
 use meridian_core::model::outbox::DeliveryId;
 use meridian_core::state::{Chat, State};
@@ -13,13 +13,14 @@ use meridian_identity::credentials::visitor_tokens::{sign_visitor_value, verify_
 use meridian_identity::credentials::widget_tokens::LinkToken;
 use meridian_proto::log::v1 as log;
 use meridian_rpc::protocol::TRANSCRIPT_PATH;
+use meridian_time::{Millis, UtcTime};
 use prost::Message as _;
 
 use crate::convert::conversation::write_person;
 use crate::convert::stored::Stored as _;
 
 /// The longest lifetime of a transcript link: seven days.
-pub const LINK_LIFETIME_MS: u32 = 604_800_000;
+pub const LINK_LIFETIME_MS: Millis = Millis::from_days(7);
 const RECEIPT_PREFIX: &str = "mfile.";
 const LINK_PREFIX: &str = "mlink.";
 
@@ -40,12 +41,18 @@ impl UploadScope<'_> {
         let file: log::Attachment = file.to_stored();
         let file = BASE64.encode(file.encode_to_vec());
         // Receipts are always verified for the time 0.
-        sign_value(RECEIPT_PREFIX, &(self.to_claim(), file), state, 1)
+        sign_value(
+            RECEIPT_PREFIX,
+            &(self.to_claim(), file),
+            state,
+            UtcTime::from_millis(1),
+        )
     }
 
     /// Returns the attachment of a receipt, or `None` if it is forged or has another scope.
     pub fn verify_receipt(self, state: &State, receipt: &str) -> Option<Attachment> {
-        let (scope, file): (String, String) = verify_value(RECEIPT_PREFIX, receipt, state, 0)?;
+        let (scope, file): (String, String) =
+            verify_value(RECEIPT_PREFIX, receipt, state, UtcTime::EPOCH)?;
         let file = log::Attachment::decode(&BASE64.decode(file).ok()?[..]).ok()?;
         Attachment::from_stored(file, "attachment")
             .ok()
@@ -61,7 +68,7 @@ impl UploadScope<'_> {
 /// Returns the path and fragment that open one chat on any device.
 ///
 /// Mail it only to the chat's own address. It stops working when that address changes.
-pub fn issue_chat_link(chat: &Chat, state: &State, until: Millis) -> Option<String> {
+pub fn issue_chat_link(chat: &Chat, state: &State, until: UtcTime) -> Option<String> {
     let link = LinkToken::new(chat, state, until);
     Some(format!("/embed/{}#link={}", link.widget, link.sign(state)?))
 }
@@ -77,7 +84,7 @@ pub struct TranscriptLink {
 
 impl TranscriptLink {
     /// Returns the signed link below `public_url`, which has no trailing slash.
-    pub fn sign_url(&self, state: &State, public_url: &str, until: Millis) -> Option<String> {
+    pub fn sign_url(&self, state: &State, public_url: &str, until: UtcTime) -> Option<String> {
         let token = sign_visitor_value(
             LINK_PREFIX,
             &(self.chat.as_str(), self.last_number),
@@ -88,13 +95,13 @@ impl TranscriptLink {
     }
 
     /// Verifies the query of a link. Returns `None` if it is forged, revoked or expired.
-    pub fn from_query(state: &State, query: &str, now: Millis) -> Option<Self> {
+    pub fn from_query(state: &State, query: &str, now: UtcTime) -> Option<Self> {
         // Mail programs may append parameters of their own.
         let token = query
             .split('&')
             .find_map(|pair| pair.strip_prefix("token="))?;
         let (chat, last_number): (String, u32) =
-            verify_visitor_value(LINK_PREFIX, token, state, now, LINK_LIFETIME_MS.into())?;
+            verify_visitor_value(LINK_PREFIX, token, state, now, LINK_LIFETIME_MS)?;
         Some(Self {
             chat: chat.into(),
             last_number,
@@ -104,12 +111,17 @@ impl TranscriptLink {
 
 /// Returns a digest of a secret that only nodes of this cluster can compute.
 pub fn digest_secret(state: &State, name: &str, secret: &str) -> Option<String> {
-    let token = sign_value("msecret.", &(name, secret), state, 0)?;
+    let token = sign_value("msecret.", &(name, secret), state, UtcTime::EPOCH)?;
     token.rsplit('.').next().map(str::to_owned)
 }
 
 /// Returns a stable name for an email that hides its log index, and thus the cluster's traffic.
 pub fn disguise_email_id(state: &State, id: &DeliveryId) -> Option<String> {
-    let token = sign_value("mmail.", &(id.chat.as_str(), id.index), state, 0)?;
+    let token = sign_value(
+        "mmail.",
+        &(id.chat.as_str(), id.index),
+        state,
+        UtcTime::EPOCH,
+    )?;
     token.rsplit('.').next().map(str::to_owned)
 }

@@ -113,6 +113,7 @@ mod tests {
     use super::*;
     use meridian_core::command::{NewChat, StampedCommand};
     use meridian_core::model::{WantedLanguage, Workspace};
+    use meridian_time::UtcTime;
 
     fn chat_in_language(tag: &str) -> Command {
         Command::StartChat(NewChat {
@@ -122,7 +123,7 @@ mod tests {
                 language: tag.into(),
                 weight: 1_000,
             }],
-            weight: 1,
+            weight: std::num::NonZeroU32::new(1),
             ..NewChat::default()
         })
     }
@@ -144,7 +145,12 @@ mod tests {
             panic!("still a change of configuration");
         };
         assert_eq!(changes.len(), 3, "ca and es are explained");
-        let outcome = state.apply(&StampedCommand::new(1, 1, "", extended));
+        let outcome = state.apply(&StampedCommand::new(
+            1,
+            UtcTime::from_millis(1),
+            "",
+            extended,
+        ));
         assert!(outcome.result.is_ok(), "{:?}", outcome.result);
         assert_eq!(attach_resolved_tags(&state, plain.clone()), plain);
         assert_eq!(resolve_missing(&state), []);

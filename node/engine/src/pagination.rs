@@ -224,6 +224,7 @@ impl PageBudget {
 mod tests {
     use meridian_core::model::*;
     use meridian_core::state::Entity;
+    use meridian_time::{Millis, UtcTime};
 
     use super::*;
 
@@ -272,11 +273,11 @@ mod tests {
             Entity::Schedule(Schedule {
                 id: id.into(),
                 spans: Vec::new(),
-                horizon: 1,
+                horizon: UtcTime::from_millis(1),
                 zone_data: String::new(),
                 source: source.encode_to_vec(),
-                offer_cutoff_ms: 0,
-                handover_ms: 0,
+                offer_cutoff_ms: Millis::ZERO,
+                handover_ms: None,
                 requeue_on_timeout: false,
             })
         };

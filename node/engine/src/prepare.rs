@@ -21,9 +21,9 @@ pub struct PreparedCommand {
 pub fn prepare_command(replica: &LocalReplica, command: Command) -> PreparedCommand {
     let mut command = language::attach_resolved_tags(&replica.lock_state(), command);
     if let Command::StartChat(new) = &mut command
-        && !new.visit.time_zone.is_empty()
+        && let Some(zone) = &new.visit.time_zone
     {
-        new.visit.zone_distances = measure_zones(&replica.lock_state(), &new.visit.time_zone);
+        new.visit.zone_distances = measure_zones(&replica.lock_state(), zone);
     }
     let masked_digest = card_numbers::mask_command(&mut command, || replica.lock_state());
 
@@ -54,7 +54,7 @@ fn measure_zones(state: &State, zone: &str) -> Vec<(RegionId, u32)> {
 
 /// Returns a zone's offset from UTC at the state's time.
 fn find_offset_minutes(state: &State, zone: &str) -> Option<i32> {
-    let now = jiff::Timestamp::from_millisecond(state.meta().now).ok()?;
+    let now = jiff::Timestamp::from_millisecond(state.meta().now.as_millis()).ok()?;
     let offset = meridian_calendar::zone(zone).ok()?.to_offset(now);
     Some(offset.seconds() / 60)
 }
@@ -78,6 +78,7 @@ mod tests {
     use meridian_core::command::{ConfigChange, StampedCommand};
     use meridian_core::model::quality::ChatFeedback;
     use meridian_core::model::{Region, Schedule, Span};
+    use meridian_time::{Millis, UtcTime};
 
     use super::*;
 
@@ -93,14 +94,14 @@ mod tests {
         let mut changes = vec![ConfigChange::PutSchedule(Schedule {
             id: "day".into(),
             spans: vec![Span {
-                start: JANUARY_2026,
-                end: JANUARY_2026 + 1_000,
+                start: UtcTime::from_millis(JANUARY_2026),
+                end: UtcTime::from_millis(JANUARY_2026 + 1_000),
             }],
-            horizon: JANUARY_2026 + 1_000,
+            horizon: UtcTime::from_millis(JANUARY_2026 + 1_000),
             zone_data: "test".into(),
             source: Vec::new(),
-            offer_cutoff_ms: 0,
-            handover_ms: 0,
+            offer_cutoff_ms: Millis::ZERO,
+            handover_ms: None,
             requeue_on_timeout: false,
         })];
         for (id, zone) in [("ap", "Australia/Sydney"), ("eu", "Europe/Berlin")] {
@@ -113,7 +114,12 @@ mod tests {
             }));
         }
         let mut state = State::default();
-        let configure = StampedCommand::new(1, JANUARY_2026, "", Command::Configure(changes));
+        let configure = StampedCommand::new(
+            1,
+            UtcTime::from_millis(JANUARY_2026),
+            "",
+            Command::Configure(changes),
+        );
         assert!(state.apply(&configure).result.is_ok());
 
         for (zone, ap, eu) in [

@@ -10,6 +10,7 @@ use meridian_core::invariants::TransitionChecker;
 use meridian_core::state::State;
 use meridian_raft::ReplayError;
 use meridian_raft::replay::ReplayLog;
+use meridian_time::UtcTime;
 
 use crate::convert::{command, entity};
 use crate::driver::Driver;
@@ -39,7 +40,7 @@ pub struct ReplayCheck {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReplayPoint {
     /// The last state at or before this time.
-    At(Millis),
+    At(UtcTime),
     /// The state right after this log index.
     Index(u64),
 }
@@ -212,7 +213,7 @@ fn replay_range(
 ///
 /// A binary search finds a nearby base state. A linear replay follows, because stamps may be
 /// slightly out of order.
-fn state_at_time(store: &ReplayLog, at: Millis, newest: u64) -> Result<State, ReplayError> {
+fn state_at_time(store: &ReplayLog, at: UtcTime, newest: u64) -> Result<State, ReplayError> {
     let Some(oldest) = store.oldest_index()? else {
         return Err(ReplayError::NotRetained(None));
     };

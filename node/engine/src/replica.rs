@@ -27,6 +27,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use meridian_core::command::{Command, StampedCommand};
+use meridian_core::ids::OrEmpty;
 use meridian_core::model::effect::Effect;
 use meridian_core::state::{EntityKey, State};
 use meridian_environment::env::{ApplyEvent, ApplyObserver};
@@ -34,6 +35,7 @@ use meridian_mutants::{self as mutants, Mutant};
 use meridian_raft::{ApplyOutput, RulesId, StateMachine, WriteSet};
 use meridian_telemetry::metrics;
 use meridian_telemetry::traces;
+use meridian_time::{Millis, UtcTime};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -80,7 +82,7 @@ pub struct ReplicaProgress {
     /// Last index applied.
     pub index: u64,
     /// Time of the earliest deadline.
-    pub next_deadline: Option<i64>,
+    pub next_deadline: Option<UtcTime>,
     /// The time of the last command.
     pub log_time: LogTime,
     /// The hash to compare with other replicas. `None` until a minute has ended since this replica
@@ -98,8 +100,6 @@ pub struct HashCheckpoint {
     /// The hash.
     pub hash: u64,
 }
-
-const MINUTE_MS: i64 = 60_000;
 
 impl RoutingStateMachine {
     /// Creates an empty state machine.
@@ -156,8 +156,8 @@ impl RoutingStateMachine {
     }
 
     /// Records the hash before the command at `index`, if that is the first of a new minute.
-    fn checkpoint_hash(&mut self, index: u64, at: i64) {
-        let minute = at.div_euclid(MINUTE_MS);
+    fn checkpoint_hash(&mut self, index: u64, at: UtcTime) {
+        let minute = at.period(Millis::MINUTE);
         if minute <= self.minute {
             return;
         }
@@ -377,13 +377,13 @@ impl StateMachine for RoutingStateMachine {
     fn apply(&mut self, index: u64, bytes: &[u8]) -> ApplyOutput {
         let (mut stamped, traceparent) = self.decode_or_panic(index, bytes);
         if mutants::is(Mutant::ReplicasDiffer) {
-            stamped.at += self.node as i64;
+            stamped.at += Millis::new(self.node as i64);
         }
         // A minute is known to be over only at the next one's first command, so hash before it.
         self.checkpoint_hash(index, stamped.at);
 
         let began = std::time::Instant::now();
-        let span = tracing::info_span!("apply", index, request_id = %stamped.request_id);
+        let span = tracing::info_span!("apply", index, request_id = %stamped.request_id.or_empty());
         traces::set_parent(&span, &traceparent);
         let _entered = span.enter();
 
@@ -478,7 +478,7 @@ impl StateMachine for RoutingStateMachine {
         let state = State::restore(entities);
         // Use the leaders' stamps, which a time correction does not set back.
         let last = state.meta().stamp_of(state.meta().now);
-        self.minute = last.div_euclid(MINUTE_MS);
+        self.minute = last.period(Millis::MINUTE);
         self.checkpoint = None;
         *self.shared.write() = state;
 

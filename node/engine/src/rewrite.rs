@@ -1,7 +1,7 @@
 //! Changes the record of a closed chat that has left the state.
 
 use meridian_core::command::Command;
-use meridian_core::ids::ChatId;
+use meridian_core::ids::{Actor, ChatId};
 use meridian_core::model::conflict::Conflict;
 use meridian_core::model::effect::Reject;
 use meridian_core::model::quality::{ChatFeedback, EvictedChat, Feedback};
@@ -67,7 +67,7 @@ pub async fn rewrite_closed_chat(
 pub async fn record_feedback(
     driver: &Driver,
     key: RequestKey,
-    actor: String,
+    actor: Actor,
     origin: WriteOrigin,
     new: ChatFeedback,
 ) -> Result<(), Status> {
@@ -96,7 +96,7 @@ pub async fn record_feedback(
 
 async fn record_late_feedback(
     driver: &Driver,
-    actor: &str,
+    actor: &Actor,
     origin: WriteOrigin,
     id: &ChatId,
     mut feedback: Feedback,
@@ -122,7 +122,11 @@ async fn record_late_feedback(
         let subject = changed.feedback_subject();
         // A visitor's answer is not audited, and their id stays out of the command.
         let is_answer = matches!(feedback, Feedback::Answer { .. });
-        let actor = if is_answer { "" } else { actor }.to_owned();
+        let actor = if is_answer {
+            Actor::default()
+        } else {
+            actor.clone()
+        };
         let build = |record| {
             Command::RecordFeedback(Box::new(ChatFeedback {
                 chat: id.clone(),
@@ -159,7 +163,7 @@ async fn replace_record(
         id: version.to_string(),
         digest: Sha256::digest(&record).into(),
     };
-    let actor = format!("rewrite:{}", changed.id);
+    let actor = Actor::new("rewrite", changed.id.as_str());
     let command = build(record);
     match driver.write(key, actor, origin, command).await {
         Ok(_) => Ok(true),

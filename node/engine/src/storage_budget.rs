@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_core::ids::ChatId;
+use meridian_core::ids::{ChatId, OrEmpty};
 use meridian_core::state::{Chat, State};
 use parking_lot::Mutex;
 
@@ -19,7 +19,7 @@ const SETTLEMENTS_PER_BUDGET: u64 = 24 * 60;
 
 /// The party whose budget pays for a visitor's write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Payer {
+pub enum BudgetScope {
     /// The staff, operators and the node itself have no budget.
     #[default]
     Exempt,
@@ -131,17 +131,17 @@ impl StorageBudget {
         &self,
         state: &State,
         nodes: usize,
-        payer: Payer,
+        budget_scope: BudgetScope,
         claim: StorageClaim<'_>,
     ) -> Result<StorageCharge, StorageRefusal> {
         let chat = state.chats().get(claim.chat);
-        let contact = chat.map_or(claim.contact, |chat| chat.visitor.as_str());
-        let source = match payer {
+        let contact = chat.map_or(claim.contact, |chat| chat.visitor.or_empty());
+        let source = match budget_scope {
             _ if chat.is_some_and(|chat| is_answered(state, chat)) => None,
-            Payer::Exempt => None,
-            Payer::Address(address) => Some(Source::Address(address)),
-            Payer::Contact if contact.is_empty() => Some(Source::Chat(claim.chat.clone())),
-            Payer::Contact => Some(Source::Contact(contact.to_owned())),
+            BudgetScope::Exempt => None,
+            BudgetScope::Address(address) => Some(Source::Address(address)),
+            BudgetScope::Contact if contact.is_empty() => Some(Source::Chat(claim.chat.clone())),
+            BudgetScope::Contact => Some(Source::Contact(contact.to_owned())),
         };
         let Some(source) = source else {
             return Ok(StorageCharge::default());
@@ -229,7 +229,7 @@ mod tests {
     use super::*;
     use crate::convert::tests::support::Play;
 
-    const OFFICE: Payer = Payer::Address(None);
+    const OFFICE: BudgetScope = BudgetScope::Address(None);
 
     fn start_chats() -> Play {
         let mut play = Play::default();
@@ -247,7 +247,12 @@ mod tests {
     }
 
     /// Stores text in pieces until a node of four refuses it. Returns the stored bytes.
-    fn fill_chat(budget: &StorageBudget, state: &State, payer: Payer, chat: &str) -> u64 {
+    fn fill_chat(
+        budget: &StorageBudget,
+        state: &State,
+        budget_scope: BudgetScope,
+        chat: &str,
+    ) -> u64 {
         let claim = StorageClaim {
             chat: &chat.into(),
             contact: "",
@@ -255,7 +260,7 @@ mod tests {
             bytes: 1_000,
         };
 
-        let charges = (0..10_000).map_while(|_| budget.charge(state, 4, payer, claim).ok());
+        let charges = (0..10_000).map_while(|_| budget.charge(state, 4, budget_scope, claim).ok());
         let kept = charges.map(|mut charge| {
             charge.is_kept = true;
             claim.bytes
@@ -281,7 +286,10 @@ mod tests {
         let budget = StorageBudget::default();
 
         for chat in ["c1", "c2"] {
-            assert_eq!(fill_chat(&budget, &state, Payer::Contact, chat), 1_500_000);
+            assert_eq!(
+                fill_chat(&budget, &state, BudgetScope::Contact, chat),
+                1_500_000
+            );
         }
     }
 

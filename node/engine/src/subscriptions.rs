@@ -26,6 +26,7 @@ use std::sync::{Arc, Weak};
 use meridian_core::ids::*;
 use meridian_core::model::effect::Effect;
 use meridian_telemetry::traces::ChatTraces;
+use meridian_time::UtcTime;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
@@ -39,7 +40,7 @@ pub struct Subscriptions {
     agents: Mutex<HashMap<AgentId, Vec<Weak<Notify>>>>,
     changes: watch::Sender<()>,
     /// The deadline for streams to end, while this node is drained.
-    drained: watch::Sender<Option<Millis>>,
+    drained: watch::Sender<Option<UtcTime>>,
     turns: watch::Sender<()>,
     credentials: watch::Sender<()>,
     outbox: watch::Sender<()>,
@@ -159,12 +160,12 @@ impl Subscriptions {
     }
 
     /// Watches the drain deadline, in cluster time. `None` if the node is not drained.
-    pub fn drain_deadline(&self) -> watch::Receiver<Option<Millis>> {
+    pub fn drain_deadline(&self) -> watch::Receiver<Option<UtcTime>> {
         self.drained.subscribe()
     }
 
     /// Sets or clears the drain deadline.
-    pub fn set_drain_deadline(&self, until: Option<Millis>) {
+    pub fn set_drain_deadline(&self, until: Option<UtcTime>) {
         let changed = self
             .drained
             .send_if_modified(|known| std::mem::replace(known, until) != until);

@@ -11,6 +11,7 @@ use meridian_raft::log_store::LogStore;
 use meridian_raft::types::{Entry, LogId, Proposal};
 use meridian_raft::{RaftGroup, RaftNode, Timing};
 use meridian_storage::Db;
+use meridian_time::{Millis, UtcTime};
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry as _;
 use openraft::storage::{IOFlushed, RaftLogStorage as _};
@@ -60,7 +61,7 @@ impl TestNode {
 pub fn put_queue(id: &str) -> Command {
     Command::Configure(vec![ConfigChange::PutQueue(Queue {
         id: id.into(),
-        max_wait_ms: 86_400_000,
+        max_wait_ms: Millis::DAY,
         ..Queue::default()
     })])
 }
@@ -85,7 +86,13 @@ pub async fn write_log(db: Arc<Db>, commands: Vec<Command>) -> (LogStore, Vec<St
     let (mut entries, mut read) = (vec![entry(0, EntryPayload::Blank)], Vec::new());
     for (index, command) in (1_u64..).zip(commands) {
         let request = format!("r{index}").into();
-        let bytes = command::encode(1_000, &request, "tester", "", &command);
+        let bytes = command::encode(
+            UtcTime::from_millis(1_000),
+            &request,
+            &"tester".into(),
+            "",
+            &command,
+        );
         read.push(command::decode(index, &bytes).expect("a command").0);
         let payload = EntryPayload::Normal(Proposal::Command {
             rules: RULES,

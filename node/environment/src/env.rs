@@ -14,6 +14,7 @@ use futures::{Stream, StreamExt as _};
 use meridian_connectors::http::HttpClient;
 use meridian_runtime::clock::{Clock, WallClock};
 use meridian_storage::Storage;
+use meridian_time::UtcTime;
 use meridian_tls::Identity;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpSocket, TcpStream};
@@ -223,7 +224,7 @@ impl Environment {
     ///
     /// It has 23 characters of a-z and 0-9, the most that the routing core stores inline.
     pub fn new_id(&self) -> String {
-        let time = u128::from(self.clock.now().max(0).unsigned_abs()) & ((1 << 45) - 1);
+        let time = u128::from(self.clock.now().since(UtcTime::EPOCH).to_u64()) & ((1 << 45) - 1);
         let bits = (time << 70)
             | (u128::from(self.random.next()) << 6)
             | u128::from(self.random.next() & 0x3f);
@@ -319,7 +320,6 @@ impl Random for SeededRandom {
 
 #[cfg(test)]
 mod tests {
-    use meridian_core::ids::Millis;
 
     use super::*;
 
@@ -355,9 +355,9 @@ mod tests {
 
     #[test]
     fn ids_sort_by_time_and_a_seed_decides_the_rest() {
-        struct FixedClock(Millis);
+        struct FixedClock(UtcTime);
         impl Clock for FixedClock {
-            fn now(&self) -> Millis {
+            fn now(&self) -> UtcTime {
                 self.0
             }
         }
@@ -375,9 +375,18 @@ mod tests {
             }
             .new_id()
         };
-        assert_eq!(at(1_700_000_000_000, 7), at(1_700_000_000_000, 7));
-        assert_ne!(at(1_700_000_000_000, 7), at(1_700_000_000_000, 8));
-        assert!(at(1_700_000_000_000, 9) < at(1_700_000_000_001, 1));
-        assert_eq!(at(5, 5).len(), 23);
+        assert_eq!(
+            at(UtcTime::from_millis(1_700_000_000_000), 7),
+            at(UtcTime::from_millis(1_700_000_000_000), 7)
+        );
+        assert_ne!(
+            at(UtcTime::from_millis(1_700_000_000_000), 7),
+            at(UtcTime::from_millis(1_700_000_000_000), 8)
+        );
+        assert!(
+            at(UtcTime::from_millis(1_700_000_000_000), 9)
+                < at(UtcTime::from_millis(1_700_000_000_001), 1)
+        );
+        assert_eq!(at(UtcTime::from_millis(5), 5).len(), 23);
     }
 }

@@ -3,12 +3,11 @@
 //! The visitor's own choice wins, then the contact's language, then the language of the text.
 
 use meridian_core::command::{Command, NewChat};
-use meridian_core::ids::{ChatId, Language, QueueId};
+use meridian_core::ids::{Actor, ChatId, Language, QueueId};
 use meridian_core::model::conversation::{EntryList, MessageContent};
 use meridian_core::state::{Chat, State};
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::{Driver, WriteOrigin};
-use meridian_identity::contact_id::format_actor;
 use meridian_language::detect_language;
 use meridian_rpc::protocol::EMAIL_CHANNEL;
 use tonic::Status;
@@ -23,7 +22,7 @@ pub(crate) fn infer_language(driver: &Driver, new: &mut NewChat, text: &str) {
             driver,
             &new.queue,
             &wanted.language,
-            &new.profile.language,
+            new.profile.language.as_ref(),
             &[text],
         )
     {
@@ -61,16 +60,20 @@ async fn write_revision(
 
     let texts: Vec<_> = texts.iter().map(String::as_str).collect();
     let current = &chat.languages[0].language;
-    if let Some(language) =
-        find_better(driver, &chat.queue, current, &chat.profile.language, &texts)
-    {
+    if let Some(language) = find_better(
+        driver,
+        &chat.queue,
+        current,
+        chat.profile.language.as_ref(),
+        &texts,
+    ) {
         let command = Command::ChooseLanguage {
             chat: id.clone(),
             language,
             resolved: None,
             inferred: true,
         };
-        let actor = format_actor("chat", id.as_str());
+        let actor = Actor::new("chat", id.as_str());
         let write = driver.write(RequestKey::default(), actor, origin.clone(), command);
         write.await?;
     }
@@ -80,7 +83,7 @@ async fn write_revision(
 /// Returns true for an open chat by email or messenger, unless its visitor chose a language. A
 /// choice keeps the former language as the second.
 fn is_revisable(chat: &Chat) -> bool {
-    let has_no_page = chat.channel == EMAIL_CHANNEL || chat.conversation.channel.is_some();
+    let has_no_page = chat.channel.as_str() == EMAIL_CHANNEL || chat.conversation.channel.is_some();
     has_no_page && !chat.is_closed() && chat.languages.len() == 1
 }
 
@@ -89,18 +92,18 @@ fn find_better(
     driver: &Driver,
     queue: &QueueId,
     current: &Language,
-    noted: &str,
+    noted: Option<&Language>,
     texts: &[&str],
 ) -> Option<Language> {
-    let found = if noted.is_empty() {
+    let found = if let Some(noted) = noted {
+        noted.clone()
+    } else {
         let texts = Vec::from_iter(texts.iter().copied().map(strip_reply_subject));
         let detected = detect_language(&texts)?;
         let state = driver.state();
         let mut tags = std::iter::once(current).chain(state.languages_spoken());
         tags.find(|tag| detected.matches(tag.as_str()) && can_reach(&state, queue, tag))?
             .clone()
-    } else {
-        Language::from(noted)
     };
     (found != *current).then_some(found)
 }
@@ -108,7 +111,7 @@ fn find_better(
 /// Returns false for the label of a button, and for a placeholder such as that of a sticker.
 fn is_typed(content: &MessageContent) -> bool {
     let marks = content.channel_marks.as_ref();
-    content.choice_id.is_empty() && marks.is_none_or(|marks| marks.placeholder.is_empty())
+    content.choice_id.is_none() && marks.is_none_or(|marks| marks.placeholder.is_none())
 }
 
 /// Drops a leading subject that the visitor only repeats.

@@ -11,7 +11,6 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use meridian_admission::registry::Registry;
 use meridian_core::command::Command;
-use meridian_core::ids::Millis;
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::{Driver, WriteError};
 use meridian_raft::RaftRole;
@@ -139,9 +138,4 @@ pub(crate) async fn write_report(driver: &Driver, report: Command) {
         }
         sleep(WRITE_RETRY).await;
     }
-}
-
-/// Converts a difference of cluster times. A negative one gives zero.
-pub(crate) fn to_duration(ms: Millis) -> Duration {
-    Duration::from_millis(ms.max(0).unsigned_abs())
 }

@@ -4,11 +4,11 @@
 //! repeat a call in flight. Only a failure between the call and its report causes a duplicate.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU64;
 use std::time::Duration;
 
 use meridian_admission::registry::Registry;
 use meridian_core::command::Command;
-use meridian_core::ids::Millis;
 use meridian_core::model::channel::REASON_BYTES_MAX;
 use meridian_core::model::outbox::{
     AttemptReport, AttemptResult, Delivery, DeliveryId, DeliveryPolicy, DestinationKind,
@@ -17,16 +17,15 @@ use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
 use meridian_environment::delivery::DeliveryError;
 use meridian_rpc::text::truncate_text;
+use meridian_time::{Millis, UtcTime};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::leader_jobs::{
-    self, LeaderJobs, WRITE_RETRY, sleep_until_due, to_duration, write_report,
-};
+use crate::leader_jobs::{self, LeaderJobs, WRITE_RETRY, sleep_until_due, write_report};
 
 /// Maximum delay before an unavailable destination is tried again.
-const UNAVAILABLE_MS_MAX: Millis = 30_000;
+const UNAVAILABLE_MS_MAX: Millis = Millis::from_secs(30);
 
 /// Calls one kind of destination.
 pub(crate) trait DeliverySender: Send + Sync + 'static {
@@ -61,7 +60,7 @@ enum OutboxJob {
     /// Claims as many deliveries as there are free calls.
     Claim,
     /// Attempts a delivery under the claim with this log index.
-    Call(DeliveryId, u64),
+    Call(DeliveryId, Option<NonZeroU64>),
 }
 
 /// The leader's work for one kind of destination.
@@ -126,7 +125,9 @@ impl<S: DeliverySender> OutboxJobs<S> {
             return None;
         }
 
-        let ready_in = to_duration(find_ready_time(driver, S::KIND)? - driver.now());
+        let ready_in = find_ready_time(driver, S::KIND)?
+            .since(driver.now())
+            .to_std();
         Some(ready_in.max(self.backoff.lock().time_left()))
     }
 }
@@ -140,7 +141,7 @@ struct DeliveryClaim {
 }
 
 /// Returns the time of the next attempt, unless deliveries are paused.
-fn find_ready_time(driver: &Driver, kind: DestinationKind) -> Option<Millis> {
+fn find_ready_time(driver: &Driver, kind: DestinationKind) -> Option<UtcTime> {
     let state = driver.state();
     let (at, _) = state.outbox().schedule(kind).next()?;
     (!state.meta().outbox.paused).then_some(*at)
@@ -162,7 +163,7 @@ async fn claim_ready(driver: &Driver, kind: DestinationKind, max: usize) -> Vec<
     }
 
     // The claim starts later than this, so the call ends first however slow the commit is.
-    let deadline = Instant::now() + to_duration(kind.policy().timeout_ms);
+    let deadline = Instant::now() + kind.policy().timeout_ms.to_std();
     let command = Command::ClaimDeliveries(ids.clone());
     let index = match driver.propose_as_leader(command).await {
         Ok(outcome) => outcome.index,
@@ -176,7 +177,7 @@ async fn claim_ready(driver: &Driver, kind: DestinationKind, max: usize) -> Vec<
     let state = driver.state();
     let claims = ids.into_iter().filter_map(|id| {
         let delivery = state.outbox().deliveries().get(&id)?.clone();
-        (delivery.claim == index).then_some(DeliveryClaim {
+        (delivery.claim == NonZeroU64::new(index)).then_some(DeliveryClaim {
             id,
             delivery,
             deadline,
@@ -218,8 +219,8 @@ async fn attempt_delivery<S: DeliverySender>(
         claim: delivery.claim,
         result,
         retry_after_ms: match sent {
-            Err(DeliveryError::Throttled(ms)) => ms,
-            _ => 0,
+            Err(DeliveryError::Throttled(ms)) => Millis::from(ms),
+            _ => Millis::ZERO,
         },
         reason,
     };
@@ -267,7 +268,7 @@ impl DestinationBackoff {
 
         self.failures = self.failures.saturating_add(1);
         let delay = policy.backoff_ms(self.failures).min(UNAVAILABLE_MS_MAX);
-        self.until = Some(Instant::now() + to_duration(delay));
+        self.until = Some(Instant::now() + delay.to_std());
     }
 }
 

@@ -18,23 +18,22 @@ pub fn list_configured_secrets(workspace: &Workspace) -> BTreeSet<String> {
     let lookups = workspace.lookups.iter().map(CallTarget::from);
     let bots = workspace.bots.iter().map(CallTarget::from);
     for target in hooks.chain(lookups).chain(bots) {
-        names.push(target.url_secret);
+        names.extend(target.url_secret);
         names.extend(target.signing_secrets.iter().map(String::as_str));
     }
 
     for bot in &workspace.bots {
-        names.push(bot.api_key_secret.as_str());
+        names.extend(bot.api_key_secret.as_deref());
     }
     for translator in &workspace.translators {
-        names.push(translator.api_key_secret.as_str());
+        names.extend(translator.api_key_secret.as_deref());
     }
     for channel in &workspace.channels {
         names.push(channel.token_secret.as_str());
-        names.push(channel.app_secret.as_str());
-        names.push(channel.verify_token_secret.as_str());
+        names.extend(channel.app_secret.as_deref());
+        names.extend(channel.verify_token_secret.as_deref());
     }
 
-    names.retain(|name| !name.is_empty());
     names.into_iter().map(str::to_owned).collect()
 }
 
@@ -72,22 +71,22 @@ mod tests {
                 ..Hook::default()
             }],
             lookups: vec![CustomerLookup {
-                url_secret: "c".into(),
+                url_secret: Some("c".into()),
                 ..CustomerLookup::default()
             }],
             bots: vec![BotResponder {
-                url_secret: "d".into(),
-                api_key_secret: "e".into(),
+                url_secret: Some("d".into()),
+                api_key_secret: Some("e".into()),
                 ..BotResponder::default()
             }],
             translators: vec![Translator {
-                api_key_secret: "f".into(),
+                api_key_secret: Some("f".into()),
                 ..Translator::default()
             }],
             channels: vec![MessengerChannel {
                 token_secret: "g".into(),
-                app_secret: "h".into(),
-                verify_token_secret: "i".into(),
+                app_secret: Some("h".into()),
+                verify_token_secret: Some("i".into()),
                 ..MessengerChannel::default()
             }],
             ..Workspace::default()

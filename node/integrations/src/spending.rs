@@ -56,10 +56,10 @@ impl SpendingBudget {
 
     /// Pays for a call that a chat's visitor causes. Without a chat, only the daily limit applies.
     pub(crate) fn charge(&self, chat: Option<&Chat>, bytes: usize) -> Result<(), SpendingLimit> {
-        let visitor = chat.map(|chat| match chat.visit.source {
-            0 if chat.visitor.is_empty() => (&chat.id, format!("chat:{}", chat.id)),
-            0 => (&chat.id, format!("contact:{}", chat.visitor)),
-            address => (&chat.id, address.to_string()),
+        let visitor = chat.map(|chat| match (chat.visit.source, &chat.visitor) {
+            (None, None) => (&chat.id, format!("chat:{}", chat.id)),
+            (None, Some(contact)) => (&chat.id, format!("contact:{contact}")),
+            (Some(address), _) => (&chat.id, address.to_string()),
         });
         let charged = self.take_units(visitor, bytes);
 

@@ -102,7 +102,7 @@ impl JoinClient {
             }
             let attempt = timeout(
                 JOIN_TIMEOUT,
-                self.send_join_request(channel, driver.wall_clock()),
+                self.send_join_request(channel, driver.wall_clock().as_millis()),
             );
             match attempt
                 .await

@@ -24,6 +24,7 @@ use meridian_admission::registry::Registry;
 use meridian_blob_store::BackupStoreError;
 use meridian_engine::context::NodeContext;
 use meridian_integrations::Integrations;
+use meridian_time::Millis;
 
 use self::acme::AcmeClient;
 use self::backup::schedule::BackupSchedule;
@@ -84,7 +85,7 @@ pub fn install(
     registry.add_task(orphans::reap_orphans(driver.clone()));
     registry.add_task(archive::propose_runs(
         driver.clone(),
-        settings.archive_interval_ms,
+        Millis::new(settings.archive_interval_ms),
     ));
     registry.add_task(archive::execute_runs(driver.clone()));
     registry.add_task(archive::scrub_files(driver.clone()));

@@ -13,7 +13,7 @@ use crate::backup::{
 use clap::{Args, Parser};
 use futures::future::LocalBoxFuture;
 use meridian_blob_store::{BackupStore, BackupStoreError};
-use meridian_core::ids::Millis;
+use meridian_core::ids::Actor;
 use meridian_core::limits;
 use meridian_environment::env::Environment;
 use meridian_proto::log::v1 as log;
@@ -21,6 +21,7 @@ use meridian_raft::RaftNode;
 use meridian_raft::backup::{RestoreError, SeedNode};
 use meridian_runtime::blocking::spawn_blocking;
 use meridian_storage::archive;
+use meridian_time::UtcTime;
 use meridian_tls::address::parse_address;
 use tempfile::TempDir;
 
@@ -426,9 +427,9 @@ impl NewClusterArgs {
         Ok(near.map_or_else(std::env::temp_dir, Path::to_owned))
     }
 
-    fn restore_audit(&self, from: &Path, loss_accepted: bool, at: Millis) -> RestoreAudit {
+    fn restore_audit(&self, from: &Path, loss_accepted: bool, at: UtcTime) -> RestoreAudit {
         RestoreAudit {
-            actor: format!("operator:{}", self.actor),
+            actor: Actor::new("operator", &self.actor),
             from: from.display().to_string(),
             loss_accepted,
             at,

@@ -93,8 +93,7 @@ async fn check_placement(
             tracing::info!(
                 to,
                 from_region = view.leader_region(),
-                to_region = %region,
-                by,
+                to_region = %region, by = by.as_str(),
                 write_ms_now = view.expected_latency(status.node_id).map(|us| us / 1_000),
                 write_ms_then = view.expected_latency(to).map(|us| us / 1_000),
                 led_s = led.as_secs(),

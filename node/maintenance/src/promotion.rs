@@ -8,11 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_core::command::Command;
-use meridian_core::ids::Millis;
 use meridian_core::model::nodes::JoinToken;
 use meridian_engine::driver::Driver;
 use meridian_engine::membership::membership_view;
 use meridian_raft::{NodeId, RaftGroup, RaftRole, RaftStatus};
+use meridian_time::UtcTime;
 
 /// Interval at which the leader checks join tokens and joining nodes poll their status.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -78,7 +78,7 @@ fn join_token_end_reason(
     status: &RaftStatus,
     node: NodeId,
     join_token: &JoinToken,
-    now: Millis,
+    now: UtcTime,
 ) -> Option<&'static str> {
     let votes = |id: NodeId| status.members.get(&id).map(|member| member.voter);
     match votes(node) {

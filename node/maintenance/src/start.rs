@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_core::command::Command;
+use meridian_core::ids::Actor;
 use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
 
 /// Delay between attempts to announce this node's start.
@@ -16,7 +17,7 @@ pub(crate) async fn announce_start(driver: Arc<Driver>) {
     let id = driver.new_id();
     let mut last_error = String::new();
     loop {
-        let actor = format!("node:{node}");
+        let actor = Actor::from_node(node);
         let command = Command::NodeLost { node };
         let written = driver.write(id.clone().into(), actor, WriteOrigin::default(), command);
         tokio::select! {

@@ -15,6 +15,7 @@ use meridian_engine::driver::Driver;
 use meridian_engine::language;
 use meridian_proto::livechat::v1 as pb;
 use meridian_raft::RaftRole;
+use meridian_time::{Millis, UtcTime};
 use prost::Message as _;
 use tokio::time::{Instant, sleep};
 
@@ -23,10 +24,9 @@ const SECRET_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Interval for refreshing schedules.
 const SCHEDULE_REFRESH_INTERVAL: Duration = Duration::from_secs(3_600);
 /// A schedule with fewer days left is reported.
-const ALARM_DAYS_LEFT: Millis = 30;
+const ALARM_DAYS_LEFT: i64 = 30;
 /// Schedules are resolved again in commands of about this many bytes.
 const CHUNK_BYTES: usize = 1 << 20;
-const DAY_MS: Millis = 86_400_000;
 /// Maximum sleep before rechecking a deadline. Cluster time may step after the machines were
 /// suspended.
 const SLEEP_MAX: Duration = Duration::from_secs(10);
@@ -39,8 +39,7 @@ pub async fn run_ticks(driver: Arc<Driver>) {
         let wait = async {
             match due {
                 Some(at) => loop {
-                    let left = at.saturating_sub(driver.now()).max(0).unsigned_abs();
-                    let left = Duration::from_millis(left);
+                    let left = at.since(driver.now()).to_std();
                     if left.is_zero() {
                         break;
                     }
@@ -202,21 +201,21 @@ pub async fn create_token_secret(driver: Arc<Driver>) {
 
 /// Returns true if a schedule's horizon is near or its time zone data is older than ours. Schedules
 /// with newer data are left alone.
-fn is_stale(s: &Schedule, now: Millis, zone_data: &str) -> bool {
-    let near = now + Millis::from(api::HORIZON_DAYS_LEFT) * DAY_MS;
+fn is_stale(s: &Schedule, now: UtcTime, zone_data: &str) -> bool {
+    let near = now + Millis::from_days(api::HORIZON_DAYS_LEFT.into());
     let older = s.zone_data.as_str() < zone_data;
-    s.horizon != Millis::MAX && (older || s.horizon < near && s.zone_data == zone_data)
+    s.horizon != UtcTime::MAX && (older || s.horizon < near && s.zone_data == zone_data)
 }
 
 /// Returns the days until a schedule's horizon, if there are few enough to report.
-pub fn days_left(s: &Schedule, now: Millis) -> Option<Millis> {
-    let left = s.horizon.saturating_sub(now) / DAY_MS;
+pub fn days_left(s: &Schedule, now: UtcTime) -> Option<i64> {
+    let left = (s.horizon - now) / Millis::DAY;
     (left < ALARM_DAYS_LEFT).then_some(left)
 }
 
 /// Resolves a schedule from `now`. The change applies only if the schedule's source is still the
 /// same.
-fn extend_schedule(present: &Schedule, now: Millis) -> Result<ConfigChange, Reject> {
+fn extend_schedule(present: &Schedule, now: UtcTime) -> Result<ConfigChange, Reject> {
     let source = pb::Schedule::decode(&present.source[..]).map_err(|e| {
         let fix = "apply the schedule again";
         api::invalid("source", format!("does not decode: {e}"), fix)
@@ -232,7 +231,14 @@ fn split_changes(changes: Vec<ConfigChange>) -> Vec<Vec<ConfigChange>> {
     let (mut chunks, mut chunk, mut bytes) = (Vec::new(), Vec::new(), 0);
     for change in changes {
         let one = Command::Configure(vec![change.clone()]);
-        let length = command::encode(0, &command::RequestKey::default(), "", "", &one).len();
+        let length = command::encode(
+            UtcTime::EPOCH,
+            &command::RequestKey::default(),
+            &Actor::default(),
+            "",
+            &one,
+        )
+        .len();
         if bytes + length > CHUNK_BYTES && !chunk.is_empty() {
             chunks.push(std::mem::take(&mut chunk));
             bytes = 0;
@@ -253,9 +259,9 @@ mod tests {
 
     use super::*;
 
-    const NOW: Millis = 1_767_225_600_000;
+    const NOW: UtcTime = UtcTime::from_millis(1_767_225_600_000);
 
-    fn resolved(id: usize, week: usize, now: Millis) -> Schedule {
+    fn resolved(id: usize, week: usize, now: UtcTime) -> Schedule {
         let days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
         let source = pb::Schedule {
             id: format!("s{id}"),
@@ -277,15 +283,15 @@ mod tests {
         let data = calendar::zone_data_version();
         let mut s = resolved(1, 1, NOW);
         assert!(!is_stale(&s, NOW, data));
-        assert!(is_stale(&s, NOW + 20 * DAY_MS, data));
+        assert!(is_stale(&s, NOW + Millis::from_days(20), data));
         s.zone_data = "1999a".into();
         assert!(is_stale(&s, NOW, data));
         s.zone_data = "2999a".into();
-        assert!(!is_stale(&s, NOW + 300 * DAY_MS, data));
+        assert!(!is_stale(&s, NOW + Millis::from_days(300), data));
         assert_eq!(days_left(&s, NOW), None);
-        assert_eq!(days_left(&s, NOW + 340 * DAY_MS), Some(19));
+        assert_eq!(days_left(&s, NOW + Millis::from_days(340)), Some(19));
         // Schedules planned externally are never resolved.
-        s.horizon = Millis::MAX;
+        s.horizon = UtcTime::MAX;
         s.zone_data = String::new();
         assert!(!is_stale(&s, NOW, data));
         assert_eq!(days_left(&s, NOW), None);
@@ -293,7 +299,7 @@ mod tests {
 
     #[test]
     fn every_stale_schedule_is_extended_in_commands_that_can_be_proposed() {
-        let later = NOW + 100 * DAY_MS;
+        let later = NOW + Millis::from_days(100);
         let mut state = State::default();
         let mut index = 0;
         let mut apply = |state: &mut State, at, changes| {
@@ -332,7 +338,14 @@ mod tests {
         for chunk in chunks {
             let command = Command::Configure(chunk.clone());
             assert!(
-                command::encode(0, &command::RequestKey::default(), "", "", &command).len()
+                command::encode(
+                    UtcTime::EPOCH,
+                    &command::RequestKey::default(),
+                    &Actor::default(),
+                    "",
+                    &command
+                )
+                .len()
                     <= CHUNK_BYTES
             );
             apply(&mut state, later, chunk);

@@ -81,7 +81,7 @@ function backOff(attempt, error, wakeUp) {
 }
 
 /**
- * Spreads the return of a crowded node's widgets. A successful call or `signal` ends the wait.
+ * Spreads the return of a busy node's widgets. A successful call or `signal` ends the wait.
  * @param {number} spreadMs
  * @param {AbortSignal} signal
  */
@@ -215,7 +215,7 @@ export function watch(method, buildRequest, onMessage, { onEnd, silenceMs = 20_0
   }
 
   async function follow() {
-    // Crowded nodes make returning widgets wait.
+    // Busy nodes make returning widgets wait.
     let patienceMs = 0;
 
     for (let attempt = 0, ticket = ""; !isEnded(); attempt++) {

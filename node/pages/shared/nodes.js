@@ -49,7 +49,7 @@ let callsInFlight = 0;
 /** The functions that reconnect the open streams. @type {Set<() => void>} */
 const streams = new Set();
 let silenceTimer = 0;
-/** The time by which a crowded node stretches the interval between its events. */
+/** The time by which a busy node stretches the interval between its events. */
 let slackMs = 0;
 let isChecking = false;
 /** True if all nodes were compared, and the page has not had to move since. */

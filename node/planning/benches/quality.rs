@@ -6,7 +6,6 @@
 use std::collections::VecDeque;
 
 use meridian_core::command::NewChat;
-use meridian_core::ids::Millis;
 use meridian_core::model::{Presence, WantedLanguage};
 use meridian_core::state::State;
 use meridian_engine::convert::api::changes_from_api;
@@ -19,15 +18,13 @@ use meridian_planning::simulator::{
 };
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::to_duration;
+use meridian_time::{Millis, UtcTime};
 
-const MINUTE: Millis = 60_000;
-const HOUR: Millis = 60 * MINUTE;
-const DAY: Millis = 24 * HOUR;
 /// A Monday's midnight in UTC.
-const START: Millis = 1_767_571_200_000;
+const START: UtcTime = UtcTime::from_millis(1_767_571_200_000);
 
 /// Shifts and breaks are planned in half hours.
-const SLOT: Millis = 30 * MINUTE;
+const SLOT: Millis = Millis::from_mins(30);
 const SLOTS: usize = 48;
 const SHIFT_SLOTS: usize = 17;
 /// The slots of a shift in which its break may lie.
@@ -170,7 +167,7 @@ fn draw_spoken(dice: &Dice, office: &Office) -> Vec<api::SpokenLanguage> {
 }
 
 /// Draws an organisation without a queue, and its people. Shifts begin a day before the visitors.
-fn draw_organisation(seed: u64, days: Millis) -> (api::Configuration, People) {
+fn draw_organisation(seed: u64, days: i64) -> (api::Configuration, People) {
     let dice = Dice::new(seed);
     let mut config = api::Configuration::default();
     for office in &OFFICES {
@@ -197,7 +194,7 @@ fn draw_organisation(seed: u64, days: Millis) -> (api::Configuration, People) {
         let id = format!("agent-{number}");
         let mut spans = Vec::new();
         for day in -1..=days {
-            let at = |slot: usize| START + day * DAY + (shift.start + slot) as Millis * SLOT;
+            let at = |slot: usize| START + day * Millis::DAY + (shift.start + slot) as i64 * SLOT;
             spans.push(api::UtcSpan::from_millis(at(0), at(shift.pause)));
             spans.push(api::UtcSpan::from_millis(
                 at(shift.pause + 1),
@@ -233,10 +230,10 @@ fn draw_organisation(seed: u64, days: Millis) -> (api::Configuration, People) {
 }
 
 /// Draws Poisson arrivals by local hour, with noise by day and by hour.
-fn draw_visits(dice: &Dice, days: Millis) -> Vec<Visit> {
-    let worked = (AGENTS_PER_OFFICE * (SHIFT_SLOTS - 1)) as f64 * SLOT as f64;
+fn draw_visits(dice: &Dice, days: i64) -> Vec<Visit> {
+    let worked = (AGENTS_PER_OFFICE * (SHIFT_SLOTS - 1)) as f64 * SLOT.as_millis() as f64;
     let speed = f64::from(CAPACITY) / compute_stretch(SLOWDOWN_DEFAULT, CAPACITY as usize);
-    let daily_chats = LOAD * worked * speed / (6 * MINUTE) as f64;
+    let daily_chats = LOAD * worked * speed / Millis::from_mins(6).as_millis() as f64;
 
     let mut visits = Vec::new();
     for office in &OFFICES {
@@ -249,7 +246,11 @@ fn draw_visits(dice: &Dice, days: Millis) -> Vec<Visit> {
 
                 let mut passed = -dice.draw_fraction().ln() / chats;
                 while passed < 1.0 {
-                    let arrival = START + day * DAY + ((hour as f64 + passed) * HOUR as f64) as i64;
+                    let arrival = START
+                        + day * Millis::DAY
+                        + Millis::new(
+                            ((hour as f64 + passed) * Millis::HOUR.as_millis() as f64) as i64,
+                        );
                     let language = dice.pick(&languages);
                     visits.push(draw_visit(dice, visits.len(), arrival, language));
                     passed -= dice.draw_fraction().ln() / chats;
@@ -260,7 +261,7 @@ fn draw_visits(dice: &Dice, days: Millis) -> Vec<Visit> {
     visits
 }
 
-fn draw_visit(dice: &Dice, number: usize, arrival: Millis, language: &str) -> Visit {
+fn draw_visit(dice: &Dice, number: usize, arrival: UtcTime, language: &str) -> Visit {
     let mut tags = vec![(language, 1_000)];
     if language != "en" && dice.draw_chance(60) {
         tags.push(("en", 800));
@@ -337,7 +338,7 @@ const HEADINGS: [&str; 4] = [
 ];
 
 /// Plays one policy, and returns the figures of [`HEADINGS`] in percent.
-fn measure(mut config: api::Configuration, people: People, days: Millis) -> [f64; 4] {
+fn measure(mut config: api::Configuration, people: People, days: i64) -> [f64; 4] {
     config.workspace = Some(api::Workspace {
         name: "Benchmark".into(),
         ..Default::default()
@@ -346,9 +347,9 @@ fn measure(mut config: api::Configuration, people: People, days: Millis) -> [f64
     let changes = changes_from_api(&config, START).unwrap();
     configure_state(&mut state, START, changes).unwrap();
 
-    let end = START + days * DAY;
+    let end = START + days * Millis::DAY;
     let mut measurement = Measurement::new(START..end);
-    simulate(state, 1, people, end + HOUR, &mut measurement);
+    simulate(state, 1, people, end + Millis::HOUR, &mut measurement);
 
     let all = measurement.tally_all();
     let languages = measurement.tally_languages();
@@ -373,7 +374,7 @@ fn print_row(title: &str, rows: &[[f64; 4]], is_change: bool) {
 fn main() {
     let mut numbers = std::env::args().filter_map(|argument| argument.parse().ok());
     let organisations: u64 = numbers.next().unwrap_or(20);
-    let days = numbers.next().unwrap_or(5) as Millis;
+    let days = numbers.next().unwrap_or(5) as i64;
     println!("{organisations} organisations of {days} days each. Figures are in percent.");
 
     for (target_s, note) in [(46, ", the default"), (30, "")] {

@@ -3,8 +3,8 @@
 use std::f64::consts::{SQRT_2, TAU};
 use std::ops::Range;
 
-use meridian_core::ids::Millis;
 use meridian_environment::env::{Random as _, SeededRandom};
+use meridian_time::Millis;
 
 /// Seeded random choices.
 pub struct Dice(SeededRandom);
@@ -18,6 +18,11 @@ impl Dice {
     /// Draws a number from a range that is not empty.
     pub fn draw(&self, range: Range<i64>) -> i64 {
         range.start + (self.0.next() >> 1) as i64 % (range.end - range.start)
+    }
+
+    /// Draws a duration from a range that is not empty.
+    pub fn draw_millis(&self, range: Range<Millis>) -> Millis {
+        Millis::new(self.draw(range.start.as_millis()..range.end.as_millis()))
     }
 
     /// Draws a number above 0, and at most 1.
@@ -53,7 +58,7 @@ pub struct LogNormal {
 impl LogNormal {
     /// Draws a duration.
     pub fn draw(self, dice: &Dice) -> Millis {
-        (self.median * (self.sigma * dice.draw_normal()).exp()) as Millis
+        Millis::new((self.median * (self.sigma * dice.draw_normal()).exp()) as i64)
     }
 
     /// Draws a duration that is known to exceed `least`.

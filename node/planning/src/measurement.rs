@@ -5,13 +5,13 @@ use std::ops::Range;
 
 use meridian_core::apply::Outcome;
 use meridian_core::command::{Command, StampedCommand};
-use meridian_core::ids::Millis;
-use meridian_core::limits::HOUR_MS;
+use meridian_core::ids::OrEmpty;
 use meridian_core::model::event::Fact;
 use meridian_engine::convert::event::event_to_api;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::ToMillis as _;
 use meridian_report_store::report::{strip_subtags, tally_waits};
+use meridian_time::{Millis, UtcTime};
 
 use crate::simulator::Script;
 
@@ -20,11 +20,11 @@ pub(crate) const UNCOUNTED_PREFIX: &str = "uncounted-";
 
 /// The waits and the staffed time of a period.
 pub struct Measurement {
-    period: Range<Millis>,
+    period: Range<UtcTime>,
     /// The waits for a person that began in the period, by their numbers.
     waits: BTreeMap<u64, api::ChatWait>,
     /// The time since which each agent is available and on shift.
-    staffed_since: BTreeMap<String, Millis>,
+    staffed_since: BTreeMap<String, UtcTime>,
     staffed_ms: Millis,
     /// The number of chats that could not start.
     pub turned_away: u32,
@@ -32,12 +32,12 @@ pub struct Measurement {
 
 impl Measurement {
     /// Starts to measure a period.
-    pub fn new(period: Range<Millis>) -> Self {
+    pub fn new(period: Range<UtcTime>) -> Self {
         Self {
             period,
             waits: BTreeMap::new(),
             staffed_since: BTreeMap::new(),
-            staffed_ms: 0,
+            staffed_ms: Millis::ZERO,
             turned_away: 0,
         }
     }
@@ -49,18 +49,23 @@ impl Measurement {
                 self.waits.remove(&wait.start_number);
             }
             Some(api::event::Fact::WaitStarted(wait) | api::event::Fact::WaitEnded(wait))
-                if self.period.contains(&wait.started_at.to_millis()) =>
+                if self
+                    .period
+                    .contains(&UtcTime::from_millis(wait.started_at.to_millis())) =>
             {
                 self.waits.insert(wait.start_number, wait.clone());
             }
             Some(api::event::Fact::AgentChanged(changed)) => {
-                self.count_staffed_time(event.occurred_at.to_millis(), changed);
+                self.count_staffed_time(
+                    UtcTime::from_millis(event.occurred_at.to_millis()),
+                    changed,
+                );
             }
             _ => {}
         }
     }
 
-    fn count_staffed_time(&mut self, at: Millis, changed: &api::AgentChanged) {
+    fn count_staffed_time(&mut self, at: UtcTime, changed: &api::AgentChanged) {
         let Some(agent) = changed.agent.as_ref().filter(|agent| !agent.bot) else {
             return;
         };
@@ -76,8 +81,8 @@ impl Measurement {
 
     /// Returns the hours for which agents were available and on shift.
     pub fn sum_staff_hours(&self) -> f64 {
-        let open = self.staffed_since.values().map(|at| self.period.end - at);
-        (self.staffed_ms + open.sum::<Millis>()) as f64 / f64::from(HOUR_MS)
+        let open = self.staffed_since.values().map(|at| self.period.end - *at);
+        (self.staffed_ms + open.sum()).as_millis() as f64 / Millis::HOUR.as_millis() as f64
     }
 
     /// Returns the figures of all waits.
@@ -93,7 +98,7 @@ impl Measurement {
     /// Returns the figures of the waits of each language and UTC hour of the day.
     pub fn tally_language_hours(&self) -> BTreeMap<(String, u32), api::ReportMetrics> {
         self.tally_by(|wait| {
-            let hour = wait.started_at.to_millis() / Millis::from(HOUR_MS) % 24;
+            let hour = wait.started_at.to_millis() / Millis::HOUR.as_millis() % 24;
             (strip_subtags(&wait.language), hour as u32)
         })
     }
@@ -122,7 +127,7 @@ impl Script for Measurement {
             if matches!(
                 event.fact,
                 Fact::WaitStarted(_) | Fact::WaitEnded(..) | Fact::AgentChanged(_)
-            ) && !event.chat.as_str().starts_with(UNCOUNTED_PREFIX)
+            ) && !event.chat.or_empty().starts_with(UNCOUNTED_PREFIX)
             {
                 self.add(&event_to_api(event));
             }

@@ -1,23 +1,22 @@
 //! The time that a majority of clocks agrees on.
 
-/// Milliseconds since 1970, or the difference of two such times.
-pub type Millis = i64;
+use meridian_time::{Millis, UtcTime};
 
 /// A clock further than this from the majority counts as wrong, not merely drifting.
-pub const CLOCK_OFFSET_MAX: Millis = 5_000;
+pub const CLOCK_OFFSET_MAX: Millis = Millis::from_secs(5);
 
-/// A reading of one or more clocks, in UTC ms. It is an interval because of network delay.
+/// A reading of one or more clocks. It is an interval because of network delay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClockReading {
     /// The lower bound.
-    pub earliest: Millis,
+    pub earliest: UtcTime,
     /// The upper bound.
-    pub latest: Millis,
+    pub latest: UtcTime,
 }
 
 impl ClockReading {
     /// Creates a reading without uncertainty, as of a local clock.
-    pub fn exact(time: Millis) -> Self {
+    pub fn exact(time: UtcTime) -> Self {
         Self {
             earliest: time,
             latest: time,
@@ -27,14 +26,14 @@ impl ClockReading {
     /// Returns the minimum amount by which `other` is ahead. Negative if it is behind, 0 if the
     /// intervals overlap.
     pub fn offset_of(&self, other: &Self) -> Millis {
-        let ahead = other.earliest.saturating_sub(self.latest).max(0);
-        let behind = self.earliest.saturating_sub(other.latest).max(0);
+        let ahead = other.earliest.since(self.latest);
+        let behind = self.earliest.since(other.latest);
         ahead - behind
     }
 
     /// Returns true if the interval is narrow. A wide one means that the clocks disagree.
     pub fn is_certain(&self) -> bool {
-        self.latest.saturating_sub(self.earliest) <= CLOCK_OFFSET_MAX
+        self.latest.since(self.earliest) <= CLOCK_OFFSET_MAX
     }
 }
 
@@ -48,8 +47,8 @@ impl ClockReading {
 /// See Marzullo and Owicki, "Maintaining the Time in a Distributed System" (1983). NTP intersects
 /// intervals too (RFC 5905, section 11.2.1).
 pub fn majority_time(voters: usize, readings: &[ClockReading]) -> Option<ClockReading> {
-    let mut earliest: Vec<Millis> = readings.iter().map(|r| r.earliest).collect();
-    let mut latest: Vec<Millis> = readings.iter().map(|r| r.latest).collect();
+    let mut earliest: Vec<UtcTime> = readings.iter().map(|r| r.earliest).collect();
+    let mut latest: Vec<UtcTime> = readings.iter().map(|r| r.latest).collect();
     earliest.sort_unstable_by(|a, b| b.cmp(a));
     latest.sort_unstable();
     Some(ClockReading {
@@ -62,15 +61,19 @@ pub fn majority_time(voters: usize, readings: &[ClockReading]) -> Option<ClockRe
 mod tests {
     use super::*;
 
-    const HOUR: Millis = 3_600_000;
+    const HOUR: i64 = 3_600_000;
 
-    fn exact(time: Millis) -> ClockReading {
-        ClockReading::exact(time)
+    fn exact(time: i64) -> ClockReading {
+        ClockReading::exact(UtcTime::from_millis(time))
     }
 
-    fn agreed(voters: usize, clocks: &[Millis]) -> Option<(Millis, Millis)> {
+    fn bounds(reading: ClockReading) -> (i64, i64) {
+        (reading.earliest.as_millis(), reading.latest.as_millis())
+    }
+
+    fn agreed(voters: usize, clocks: &[i64]) -> Option<(i64, i64)> {
         let clocks: Vec<_> = clocks.iter().copied().map(exact).collect();
-        majority_time(voters, &clocks).map(|r| (r.earliest, r.latest))
+        majority_time(voters, &clocks).map(bounds)
     }
 
     #[test]
@@ -105,14 +108,14 @@ mod tests {
     #[test]
     fn a_slow_answer_widens_the_time_and_does_not_move_it() {
         let slow = ClockReading {
-            earliest: 900,
-            latest: 2_900,
+            earliest: UtcTime::from_millis(900),
+            latest: UtcTime::from_millis(2_900),
         };
         let both = majority_time(3, &[exact(1_000), slow]).expect("a majority");
-        assert_eq!((both.earliest, both.latest), (900, 2_900));
+        assert_eq!(bounds(both), (900, 2_900));
         let all = majority_time(3, &[exact(1_000), slow, exact(1_010)]).expect("all");
-        assert_eq!((all.earliest, all.latest), (1_000, 1_010));
+        assert_eq!(bounds(all), (1_000, 1_010));
         let off = [990, 1_005, 1_020].map(|time| all.offset_of(&exact(time)));
-        assert_eq!(off, [-10, 0, 10]);
+        assert_eq!(off, [-10, 0, 10].map(Millis::new));
     }
 }

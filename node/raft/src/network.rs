@@ -12,6 +12,7 @@ use std::time::Duration;
 use futures::{Stream, StreamExt};
 use meridian_proto::peer::v1::peer_client::PeerClient;
 use meridian_storage::snapshot::SnapshotFile;
+use meridian_time::UtcTime;
 use openraft::OptionalSend;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{
@@ -268,7 +269,8 @@ impl RaftNetworkV2<Config> for Peer {
         let reply = self
             .call_with_timeout(RPCTypes::Vote, option.soft_ttl(), call)
             .await?;
-        self.peers.record_clock(self.target, reply.clock_ms, sent);
+        self.peers
+            .record_clock(self.target, UtcTime::from_millis(reply.clock_ms), sent);
         let committed = convert::decode_log_id_opt(reply.committed.as_ref());
         self.peers.record_committed(self.target, term, committed);
         wire::decode_vote_reply(&reply).map_err(malformed)
@@ -288,7 +290,8 @@ impl RaftNetworkV2<Config> for Peer {
         let reply = self
             .call_with_timeout(RPCTypes::Vote, option.soft_ttl(), call)
             .await?;
-        self.peers.record_clock(self.target, reply.clock_ms, sent);
+        self.peers
+            .record_clock(self.target, UtcTime::from_millis(reply.clock_ms), sent);
         let committed = convert::decode_log_id_opt(reply.committed.as_ref());
         self.peers.record_committed(self.target, term, committed);
         wire::decode_vote_reply(&reply).map_err(malformed)

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use meridian_proto::peer::v1 as pb;
 use meridian_proto::peer::v1::peer_client::PeerClient;
+use meridian_time::{Millis, UtcTime};
 use openraft::raft::{StreamAppendError, StreamAppendResult};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -21,7 +22,7 @@ use tonic::transport::{Channel, Endpoint, Server};
 use self::health::OwnHealth;
 use self::lag::LinkLags;
 pub use self::ping::{PingError, PingFailure};
-use crate::clocks::{ClockReading, Millis};
+use crate::clocks::ClockReading;
 use crate::progress::{PeerProgress, RoundTrips, in_term};
 use crate::timing::Timing;
 use crate::types::{Config, LogId, NodeId, RaftNode};
@@ -96,7 +97,7 @@ pub enum Lane {
 /// A peer's clock, read between `sent` and `received`.
 #[derive(Clone, Copy)]
 struct ClockSample {
-    clock_ms: Millis,
+    clock_ms: UtcTime,
     sent: Instant,
     received: Instant,
 }
@@ -318,7 +319,7 @@ impl Peers {
     }
 
     /// Records the clock that `id` reported for a request sent at `sent`.
-    pub fn record_clock(&self, id: NodeId, clock_ms: Millis, sent: Instant) {
+    pub fn record_clock(&self, id: NodeId, clock_ms: UtcTime, sent: Instant) {
         let sample = ClockSample {
             clock_ms,
             sent,
@@ -330,7 +331,7 @@ impl Peers {
     /// Estimates the current time on `id`. Returns `None` without a recent sample.
     pub fn estimate_clock(&self, id: NodeId) -> Option<ClockReading> {
         let sample = *self.0.clocks.lock().get(&id)?;
-        let since = |at: Instant| at.elapsed().as_millis() as Millis;
+        let since = |at: Instant| Millis::from_std(at.elapsed());
         (sample.received.elapsed() <= CLOCK_SAMPLE_TTL).then(|| ClockReading {
             earliest: sample.clock_ms + since(sample.received),
             latest: sample.clock_ms + since(sample.sent),

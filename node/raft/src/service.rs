@@ -124,7 +124,7 @@ impl PeerService {
         response: &VoteResponse<Config>,
         committed: Option<LogId>,
     ) -> Response<pb::VoteReply> {
-        let reply = wire::encode_vote_reply(response, committed, self.clock.now());
+        let reply = wire::encode_vote_reply(response, committed, self.clock.now().as_millis());
         Response::new(reply)
     }
 
@@ -414,7 +414,7 @@ impl peer_server::Peer for PeerService {
             last_log: last_log.unwrap_or(0),
             led_ms_ago: ago.and_then(|ago| ago.try_into().ok()),
             round_trips: self.peers.median_round_trips(),
-            clock_ms: self.clock.now(),
+            clock_ms: self.clock.now().as_millis(),
             state_hashes: self.peers.state_hashes(self.peers.node_id()),
             rebuilding: self.peers.is_rebuilding(self.peers.node_id()),
             diverged: self.peers.is_diverged(self.peers.node_id()),

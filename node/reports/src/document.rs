@@ -1,5 +1,6 @@
 //! Converts a chat to its searchable form.
 
+use meridian_core::ids::OrEmpty;
 use meridian_core::model::conversation::ConversationEntry;
 use meridian_core::state::Chat;
 use meridian_engine::convert::view::{close_reason, phase_to_api};
@@ -73,16 +74,19 @@ fn build_hit(chat: &Chat) -> ChatHit {
         phase: phase_to_api(&chat.phase).into(),
         close_reason: close_reason(chat).into(),
         agent_ids: chat.list_owners().iter().map(ToString::to_string).collect(),
-        contact_id: chat.visitor.clone(),
+        contact_id: chat.visitor.or_empty().into(),
         contact_details: Some(ContactDetails {
             name: chat.details.name.clone(),
             email: chat.details.email.clone(),
             email_verified: chat.details.email_verified,
             phone: chat.details.phone.clone(),
         }),
-        language: chat.first_language(),
+        language: chat
+            .first_language()
+            .map(ToString::to_string)
+            .unwrap_or_default(),
         tags: chat.tags.clone(),
-        rating: chat.rating,
+        rating: chat.rating.map_or(0, u32::from),
         comment: chat.comment.clone(),
         snippet: None,
     }

@@ -99,8 +99,8 @@ impl HistoryService for Reporting {
         };
 
         let scope = authorize_search(&principal, &self.driver.state(), &request)?;
-        let mut search =
-            ChatSearch::parse(&request, scope, self.driver.now()).map_err(store_status)?;
+        let mut search = ChatSearch::parse(&request, scope, self.driver.now().as_millis())
+            .map_err(store_status)?;
         search.hides_feedback = !may_see_feedback(principal.role);
         let mut hits = self
             .find_hits(&view, Arc::new(search), before, size + 1)

@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use meridian_core::ids::ChatId;
-use meridian_core::model::retention::{ArchivePlan, days_to_ms};
+use meridian_core::model::retention::ArchivePlan;
 use meridian_engine::driver::WriteError;
 use meridian_engine::history::HistoryError;
 use meridian_engine::overload::WritePressure;
@@ -21,7 +21,7 @@ use meridian_proto::livechat::v1::Event;
 use meridian_proto::livechat::v1::event::Fact;
 use meridian_report_store::{Cursor, Cutoffs, Store, StoreError};
 use meridian_runtime::blocking::spawn_blocking;
-use meridian_time::Backoff;
+use meridian_time::{Backoff, Millis, UtcTime};
 use tokio::task::JoinError;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -408,9 +408,14 @@ impl Reporting {
         let queues = plan.queues.iter();
         let cutoffs = Cutoffs {
             chats: queues
-                .map(|(queue, retention)| (queue.to_string(), days_to_ms(retention.first_day)))
+                .map(|(queue, retention)| {
+                    (
+                        queue.to_string(),
+                        UtcTime::from_period(retention.first_day, Millis::DAY).as_millis(),
+                    )
+                })
                 .collect(),
-            facts: days_to_ms(plan.first_event_day),
+            facts: UtcTime::from_period(plan.first_event_day, Millis::DAY).as_millis(),
         };
 
         self.grow_store(move |store| store.begin_purge(&cutoffs))

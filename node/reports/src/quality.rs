@@ -8,8 +8,7 @@ use std::sync::Arc;
 use meridian_admission::access::chats::ChatCaller;
 use meridian_admission::access::{Principal, Scope};
 use meridian_admission::request::{audit_actor, origin_of, principal_of};
-use meridian_core::ids::{AgentId, ChatId, Millis};
-use meridian_core::limits::DAY_MS;
+use meridian_core::ids::{Actor, AgentId, ChatId, OrEmpty};
 use meridian_core::model::conversation::EntryList;
 use meridian_core::model::quality::{
     ChatFeedback, Feedback, Grade, MessageComment, Review, digest_scorecard,
@@ -28,12 +27,13 @@ use meridian_proto::time::to_timestamp;
 use meridian_report_store::quality::start_of_week;
 use meridian_report_store::{QueueScope, Store, StoreError};
 use meridian_rpc::status::{conflict, invalid, starting_with_message};
+use meridian_time::Millis;
 use tonic::{Request, Response, Status};
 
 use super::Reporting;
 
 /// An unresolved low rating is listed for this long.
-const LOW_RATING_KEPT_MS: Millis = 30 * DAY_MS as Millis;
+const LOW_RATING_KEPT_MS: Millis = Millis::from_days(30);
 /// Low ratings in a response.
 const LOW_RATINGS_MAX: usize = 50;
 /// Low ratings that one call examines. Those of expired chats are left out.
@@ -50,7 +50,7 @@ struct Reviewer {
     principal: Arc<Principal>,
     name: String,
     /// The actor of the caller's commands.
-    actor: String,
+    actor: Actor,
     origin: WriteOrigin,
 }
 
@@ -178,8 +178,9 @@ impl QualityService for Reporting {
         let reviewer = Reviewer::identify(&request, &request.get_ref().actor)?;
         let scope = reviewer.principal.queue_scope(&self.driver.state());
         let since = self.driver.now() - LOW_RATING_KEPT_MS;
-        let query =
-            move |store: &Store| store.list_low_ratings(&scope, since, LOW_RATINGS_READ_MAX);
+        let query = move |store: &Store| {
+            store.list_low_ratings(&scope, since.as_millis(), LOW_RATINGS_READ_MAX)
+        };
         let (ids, status) = self.query_store(query).await?;
 
         let mut response = api::ListLowRatingsResponse {
@@ -188,7 +189,7 @@ impl QualityService for Reporting {
         };
         for id in ids {
             let chat = self.find_supervised_chat(&reviewer, &id).await?;
-            let Some(chat) = chat.filter(|chat| chat.quality.resolved_by.is_empty()) else {
+            let Some(chat) = chat.filter(|chat| chat.quality.resolved_by.is_none()) else {
                 continue;
             };
             if response.ratings.len() == LOW_RATINGS_MAX {
@@ -245,7 +246,7 @@ impl QualityService for Reporting {
         let review = Review {
             agent,
             reviewer: reviewer.name.clone(),
-            at: 0,
+            at: None,
             grades,
             comments: comments.collect(),
             summary: request.summary,
@@ -308,8 +309,8 @@ impl QualityService for Reporting {
             return Err(invalid("weeks_ago", &problem));
         }
 
-        let back = Millis::from(request.weeks_ago) * 7 * Millis::from(DAY_MS);
-        let week = start_of_week(self.driver.now() - back);
+        let back = i64::from(request.weeks_ago) * Millis::from_days(7);
+        let week = start_of_week((self.driver.now() - back).as_millis());
         let scope = reviewer.principal.queue_scope(&self.driver.state());
         let size = self.driver.state().workspace().review_sample_size as usize;
         let query = move |store: &Store| store.list_review_sample(&scope, week, size);
@@ -406,7 +407,7 @@ fn quality_to_api(state: &State, chat: &Chat, reviewer: &str) -> api::ChatQualit
     let scorecard = state.workspace().current_scorecard();
     api::ChatQuality {
         answer: answer_to_api(chat),
-        resolved_by: chat.quality.resolved_by.clone(),
+        resolved_by: chat.quality.resolved_by.or_empty().into(),
         reviews: reviews.collect(),
         candidates,
         scorecard: scorecard.iter().map(ScorecardQuestion::to_proto).collect(),

@@ -2,12 +2,12 @@
 
 use meridian_admission::access::Principal;
 use meridian_admission::request::principal_of;
-use meridian_core::model::retention::days_to_ms;
 use meridian_proto::livechat::v1::report_service_server::ReportService;
 use meridian_proto::livechat::v1::*;
 use meridian_report_store::report::mark_expired_days;
 use meridian_report_store::{QueueScope, Store, StoreError};
 use meridian_rpc::status::{StatusReason, not_found, permission_denied, status_with_reason};
+use meridian_time::{Millis, UtcTime};
 use tonic::{Request, Response, Status};
 
 use super::Reporting;
@@ -86,7 +86,7 @@ impl Reporting {
         let scope = principal.queue_scope(&self.driver.state());
         let status = view.status;
         let now = self.driver.now();
-        view.read(move |store| query(store, &request, &scope, &status, now))
+        view.read(move |store| query(store, &request, &scope, &status, now.as_millis()))
             .await
     }
 }
@@ -100,8 +100,11 @@ impl ReportService for Reporting {
             .await?;
 
         let mut report = self.run_query(request, Store::compute_report).await?;
-        let kept_from = days_to_ms(self.driver.state().meta().archive.first_event_day);
-        mark_expired_days(&mut report, kept_from);
+        let kept_from = UtcTime::from_period(
+            self.driver.state().meta().archive.first_event_day,
+            Millis::DAY,
+        );
+        mark_expired_days(&mut report, kept_from.as_millis());
         Ok(Response::new(report))
     }
 

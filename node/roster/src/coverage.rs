@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_core::ids::Millis;
 use meridian_core::model::roster::build_personal_schedule;
 use meridian_core::model::{Schedule, Span};
 use meridian_language::{LanguageError, NEAR, Variety, distance, resolve_desired, resolve_spoken};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::ToMillis as _;
+use meridian_time::{Millis, UtcTime};
 
 use crate::RosterError;
 
@@ -25,8 +25,8 @@ pub fn subtract_absences(
     let mut absences = BTreeMap::<_, Vec<Span>>::new();
     for absence in &configuration.absences {
         absences.entry(&absence.agent).or_default().push(Span {
-            start: absence.starts_at.to_millis(),
-            end: absence.ends_at.to_millis(),
+            start: UtcTime::from_millis(absence.starts_at.to_millis()),
+            end: UtcTime::from_millis(absence.ends_at.to_millis()),
         });
     }
 
@@ -98,7 +98,7 @@ pub struct CoverageGap<'a> {
     /// The only agent on shift, if any.
     pub only: Option<&'a str>,
     /// The start of the next shift, and its agent.
-    pub next: Option<(Millis, &'a api::Agent)>,
+    pub next: Option<(UtcTime, &'a api::Agent)>,
 }
 
 /// The minimum coverage in a time slot. If the queue is open for part of it, only that part counts.
@@ -217,7 +217,7 @@ impl<'a> LanguageCoverage<'a> {
             );
         }
         if let Some(open) = open {
-            change(open.clip_spans(window, 0), 0);
+            change(open.clip_spans(window, Millis::ZERO), 0);
         }
         let ends = changes.keys().skip(1).copied().collect::<Vec<_>>();
         let mut agents = 0;
@@ -260,7 +260,7 @@ impl<'a> LanguageCoverage<'a> {
         let length = (window.end - window.start) / count;
         let stretches = self.intervals(open, window);
         let slot = |n| {
-            let start = window.start + n * length;
+            let start = window.start + length * n;
             let within = stretches
                 .iter()
                 .filter(|s| s.span.start < start + length && s.span.end > start);
@@ -280,7 +280,7 @@ impl<'a> LanguageCoverage<'a> {
     }
 
     /// Returns the lowest id among the agents on shift at `at`.
-    fn on_shift(&self, at: Millis) -> Option<&'a str> {
+    fn on_shift(&self, at: UtcTime) -> Option<&'a str> {
         let shifts = self
             .shifts
             .values()
@@ -290,7 +290,7 @@ impl<'a> LanguageCoverage<'a> {
     }
 
     /// Returns the first shift start after `at` and its agent, ignoring the agent `only`.
-    fn next_shift(&self, at: Millis, only: Option<&str>) -> Option<(Millis, &'a api::Agent)> {
+    fn next_shift(&self, at: UtcTime, only: Option<&str>) -> Option<(UtcTime, &'a api::Agent)> {
         let starts = self.shifts.values().filter_map(|(schedule, agents)| {
             let others = agents.iter().filter(|a| Some(a.id.as_str()) != only);
             Some((schedule.next_start(at)?, *others.min_by_key(|a| &a.id)?))

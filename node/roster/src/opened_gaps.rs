@@ -4,6 +4,7 @@ use meridian_core::model::Span;
 use meridian_core::model::roster::subtract_spans;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::ToMillis as _;
+use meridian_time::UtcTime;
 
 use crate::RosterError;
 use crate::coverage::{
@@ -54,8 +55,8 @@ impl StaffPlan {
                 .iter()
                 .filter(|a| a.agent == *agent);
             let absences = absences.map(|absence| Span {
-                start: absence.starts_at.to_millis(),
-                end: absence.ends_at.to_millis(),
+                start: UtcTime::from_millis(absence.starts_at.to_millis()),
+                end: UtcTime::from_millis(absence.ends_at.to_millis()),
             });
             let present = subtract_spans(&[window], &absences.collect::<Vec<_>>());
             gaps = subtract_spans(&gaps, &present);

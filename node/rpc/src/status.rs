@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use meridian_core::model::effect::{MessageError, Reject};
 use meridian_raft::ReplayError;
+use meridian_time::Millis;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
@@ -252,8 +253,8 @@ pub fn reject_status(reject: &Reject) -> Status {
             retry_ms,
         } => status_with_details(StatusReason::Limit, message, |d| {
             d.add_quota_failure_violation(field, format!("limit of {limit} reached"));
-            if *retry_ms > 0 {
-                d.set_retry_info(Some(Duration::from_millis((*retry_ms).into())));
+            if *retry_ms > Millis::ZERO {
+                d.set_retry_info(Some(retry_ms.to_std()));
             }
         }),
     }

@@ -2,20 +2,22 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use meridian_time::{Millis, UtcTime};
+
 /// A wall clock.
 pub trait Clock: Send + Sync + 'static {
-    /// UTC milliseconds since 1970.
-    fn now(&self) -> i64;
+    /// Returns the current time.
+    fn now(&self) -> UtcTime;
 }
 
 /// The clock of this machine.
 pub struct WallClock;
 
 impl Clock for WallClock {
-    fn now(&self) -> i64 {
+    fn now(&self) -> UtcTime {
         let since = SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .unwrap_or_default();
-        i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
+        UtcTime::EPOCH + Millis::from_std(since)
     }
 }

@@ -28,6 +28,7 @@ use meridian_proto::livechat::v1::*;
 use meridian_proto::time::to_timestamp;
 use meridian_raft::StartError;
 use meridian_storage::StorageError;
+use meridian_time::{Millis, UtcTime};
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
 use tokio::time::{sleep, timeout};
@@ -101,13 +102,13 @@ impl AuthFixture {
         let key = meridian_core::model::access::ApiKey {
             id: id.to_owned(),
             role: role.as_str().to_owned(),
-            subject: subject.to_owned(),
-            namespace: String::new(),
+            subject: meridian_core::ids::non_empty(subject),
+            namespace: None,
             queues: Vec::new(),
             secret: Sha256::digest("secret").into(),
             until: TIME_MAX,
-            by: String::new(),
-            at: 0,
+            by: Default::default(),
+            at: UtcTime::EPOCH,
         };
         let command = Command::PutApiKey(key);
         let (id, operator) = (driver.new_id().into(), "operator:test".into());
@@ -679,7 +680,7 @@ async fn join_token_allows_only_joining() {
     let invite = CreateJoinTokenRequest {
         request_id: "invite".into(),
         node_id: 4,
-        expires_at: to_timestamp(driver.now() + 60_000),
+        expires_at: to_timestamp(driver.now() + Millis::MINUTE),
         secret_sha256: Sha256::digest("secret").to_vec(),
         ..Default::default()
     };
@@ -703,17 +704,22 @@ async fn join_token_allows_only_joining() {
         (5, 0, "mjoin.4.secret", Code::PermissionDenied),
         (4, 60_000, "mjoin.4.secret", Code::InvalidArgument),
     ] {
-        let result = admin.join_cluster(with_token(join(node_id, ahead_ms), Some(token)));
+        let result = admin.join_cluster(with_token(
+            join(node_id, Millis::new(ahead_ms)),
+            Some(token),
+        ));
         assert_eq!(error_code(result.await), code, "{node_id} by {token}");
     }
     let token = Some("mjoin.4.secret");
     let elsewhere = JoinClusterRequest {
         cluster_id: "other".to_owned(),
-        ..join(4, 0)
+        ..join(4, Millis::ZERO)
     };
     let result = admin.join_cluster(with_token(elsewhere, token));
     assert_eq!(error_code(result.await), Code::InvalidArgument);
-    let joined = admin.join_cluster(with_token(join(4, 0), token)).await;
+    let joined = admin
+        .join_cluster(with_token(join(4, Millis::ZERO), token))
+        .await;
     let members = joined.expect("it is invited").into_inner().members;
     let known = members.iter().map(|m| (m.node_id, m.voter));
     assert_eq!(known.collect::<Vec<_>>(), [(1, true), (4, false)]);

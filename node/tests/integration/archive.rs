@@ -293,7 +293,8 @@ async fn slow_erased_word_is_in_no_file_and_no_restored_backup() {
     download_backup(&nodes[0], None, &after).await;
     download_backup(&nodes[0], Some(AsOf::AtIndex(index)), &rewound).await;
 
-    let hours = ((erased.nodes_clean_at.to_millis() - WallClock.now()) / HOUR_MS) as u32;
+    let hours =
+        ((erased.nodes_clean_at.to_millis() - WallClock.now().as_millis()) / HOUR_MS) as u32;
     jump_ahead(&mut nodes[..2], 49).await;
     jump_ahead(&mut nodes[..2], hours).await;
     for data in ["1", "2"] {

@@ -20,7 +20,7 @@ async fn set_filter(
     let filter = filter.to_owned();
     let set = admin.set_log_filter(SetLogFilterRequest {
         filter,
-        duration: to_nonzero_duration(for_ms.into()),
+        duration: to_nonzero_duration(u64::from(for_ms)),
     });
     set.await
         .expect("set")
@@ -73,7 +73,7 @@ async fn log_filter_changes_at_runtime_and_reverts() {
         let rejected = admin
             .set_log_filter(SetLogFilterRequest {
                 filter,
-                duration: to_nonzero_duration(for_ms.into()),
+                duration: to_nonzero_duration(u64::from(for_ms)),
             })
             .await;
         let rejected = rejected.expect_err("it is wrong");

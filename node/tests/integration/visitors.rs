@@ -26,7 +26,7 @@ fn chat_request(request_id: &str, lease_ms: u32) -> StartChatRequest {
         visitor_id: request_id.into(),
         queue_id: "support".into(),
         languages: vec!["en".into()],
-        reconnect_timeout: to_nonzero_duration(lease_ms.into()),
+        reconnect_timeout: to_nonzero_duration(u64::from(lease_ms)),
         ..Default::default()
     }
 }

@@ -3,7 +3,7 @@
 use axum::http::{HeaderMap, HeaderName, HeaderValue, header};
 use cookie::time::Duration;
 use cookie::{Cookie, SameSite};
-use meridian_core::ids::Millis;
+use meridian_time::Millis;
 
 /// A response header that sets one cookie.
 pub(super) type SetCookie = [(HeaderName, String); 1];
@@ -113,7 +113,7 @@ pub(super) fn set_cookie(
         .http_only(true)
         .same_site(same_site)
         .partitioned(same_site == SameSite::None)
-        .max_age(Duration::milliseconds(lifetime));
+        .max_age(Duration::milliseconds(lifetime.as_millis()));
     [(header::SET_COOKIE, cookie.to_string())]
 }
 

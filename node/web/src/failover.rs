@@ -9,7 +9,6 @@ use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri, header};
 use axum::response::{IntoResponse as _, NoContent, Redirect, Response};
 use cookie::{Cookie, SameSite};
-use meridian_core::ids::Millis;
 use meridian_engine::contacts::THREAD_KEPT_MS;
 use meridian_engine::driver::Driver;
 use meridian_environment::settings::web::WebSettings;
@@ -17,6 +16,7 @@ use meridian_identity::credentials::sessions::LINK_SESSION_MS;
 use meridian_identity::credentials::tokens::verify_token;
 use meridian_identity::credentials::widget_tokens::BrowserToken;
 use meridian_rpc::status::unauthenticated;
+use meridian_time::Millis;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 use tonic::Status;
@@ -178,7 +178,7 @@ impl Failover {
     }
 
     fn spend_ticket(&self, ticket: &Ticket) -> bool {
-        let uptime = Millis::try_from(self.started.elapsed().as_millis()).unwrap_or(Millis::MAX);
+        let uptime = Millis::from_std(self.started.elapsed());
         let now = self.driver.now();
 
         self.used.lock().spend(ticket, now, uptime)

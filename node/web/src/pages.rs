@@ -25,6 +25,7 @@ use meridian_identity::credentials::widget_tokens::{
 };
 use meridian_rpc::status::{invalid, not_found, permission_denied};
 use meridian_runtime::blocking::block_in_place;
+use meridian_time::Millis;
 use parking_lot::RwLock;
 use tokio::time::timeout;
 use tonic::Status;
@@ -275,7 +276,7 @@ impl PageServer {
         let token = visit.as_ref().and_then(|visit| visit.new_cookie.get());
         let cookie = token.map(|token| match token {
             Some(token) => page.store_token(token, THREAD_KEPT_MS),
-            None => page.store_token("", 0),
+            None => page.store_token("", Millis::ZERO),
         });
         let version = [(VERSION_HEADER, self.assets.read().version.clone())];
         Ok((cookie, version, response).into_response())
@@ -314,12 +315,12 @@ impl PageServer {
         // A task goes on after the page has closed.
         let revocation = tokio::spawn(async move {
             for token in browsers {
-                revoke_browser(&driver, &WriteOrigin::default(), &token.browser).await?;
+                revoke_browser(&driver, &WriteOrigin::default(), &token.contact()).await?;
             }
             Ok::<_, Status>(())
         });
 
-        let cookie = WebPage::Embed(widget).store_token("", 0);
+        let cookie = WebPage::Embed(widget).store_token("", Millis::ZERO);
         let status = match timeout(SIGN_OUT_TIMEOUT, revocation).await {
             Ok(Ok(Ok(()))) => return (cookie, NoContent).into_response(),
             Ok(Ok(Err(status))) => status,

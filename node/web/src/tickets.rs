@@ -8,14 +8,14 @@ use std::collections::BTreeSet;
 use aws_lc_rs::aead::Aad;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use meridian_core::ids::Millis;
 use meridian_core::state::State;
 use meridian_identity::credentials::tokens::derive_cipher;
+use meridian_time::{Millis, UtcTime};
 
 /// The purpose of the cipher that encrypts a ticket.
 const TICKET_PURPOSE: &str = "ticket";
 /// Lifetime of a ticket.
-const TICKET_MS: Millis = 60_000;
+const TICKET_MS: Millis = Millis::MINUTE;
 /// Number of used tickets that a node remembers. Beyond it, tickets expire early.
 const USED_MAX: usize = 100_000;
 
@@ -23,13 +23,13 @@ const USED_MAX: usize = 100_000;
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Ticket {
     id: u128,
-    issued_at: Millis,
+    issued_at: UtcTime,
     /// The value of the cookie.
     pub(super) token: String,
 }
 
 impl Ticket {
-    pub(super) fn new(token: String, now: Millis) -> Self {
+    pub(super) fn new(token: String, now: UtcTime) -> Self {
         Self {
             id: rand::random(),
             issued_at: now,
@@ -68,16 +68,16 @@ impl Ticket {
 /// The tickets that this node no longer accepts.
 #[derive(Default)]
 pub(super) struct UsedTickets {
-    recent: BTreeSet<(Millis, u128)>,
+    recent: BTreeSet<(UtcTime, u128)>,
     /// The issue time of the newest ticket that was dropped to make room.
-    forgotten_until: Millis,
+    forgotten_until: UtcTime,
 }
 
 impl UsedTickets {
     /// Uses a ticket up. Returns false if it is used or expired.
     ///
     /// A restart empties the list, so a ticket must be younger than the node's `uptime`.
-    pub(super) fn spend(&mut self, ticket: &Ticket, now: Millis, uptime: Millis) -> bool {
+    pub(super) fn spend(&mut self, ticket: &Ticket, now: UtcTime, uptime: Millis) -> bool {
         // An operator may set the cluster's time back.
         if self.forgotten_until > now + TICKET_MS {
             *self = Self::default();
@@ -105,13 +105,13 @@ mod tests {
 
     use super::*;
 
-    const LONG_UPTIME: Millis = 1 << 40;
+    const LONG_UPTIME: Millis = Millis::new(1 << 40);
 
     fn build_state(secret: u8) -> State {
         let mut state = State::default();
         let stamped = StampedCommand::new(
             1,
-            0,
+            UtcTime::EPOCH,
             "operator",
             Command::SignTokens {
                 secret: Secret([secret; 32]),
@@ -123,14 +123,14 @@ mod tests {
         state
     }
 
-    fn issue_ticket(now: Millis) -> Ticket {
+    fn issue_ticket(now: UtcTime) -> Ticket {
         Ticket::new("msession.secret".to_owned(), now)
     }
 
     #[test]
     fn a_ticket_hides_its_token_and_fits_one_cookie_of_one_cluster() {
         let state = build_state(1);
-        let ticket = issue_ticket(5);
+        let ticket = issue_ticket(UtcTime::from_millis(5));
         let sealed = ticket.seal("desk", &state).unwrap();
 
         let content = URL_SAFE_NO_PAD.decode(sealed.split_once('.').unwrap().1);
@@ -146,25 +146,37 @@ mod tests {
     #[test]
     fn a_ticket_works_once_and_neither_after_its_expiry_nor_after_a_restart() {
         let mut used = UsedTickets::default();
-        let ticket = issue_ticket(1_000);
+        let ticket = issue_ticket(UtcTime::from_millis(1_000));
 
-        assert!(used.spend(&ticket, 2_000, LONG_UPTIME));
-        assert!(!used.spend(&ticket, 2_000, LONG_UPTIME));
-        assert!(!used.spend(&issue_ticket(1_000), 1_000 + TICKET_MS, LONG_UPTIME));
-        assert!(!UsedTickets::default().spend(&ticket, 3_000, 500));
+        assert!(used.spend(&ticket, UtcTime::from_millis(2_000), LONG_UPTIME));
+        assert!(!used.spend(&ticket, UtcTime::from_millis(2_000), LONG_UPTIME));
+        assert!(!used.spend(
+            &issue_ticket(UtcTime::from_millis(1_000)),
+            UtcTime::from_millis(1_000) + TICKET_MS,
+            LONG_UPTIME
+        ));
+        assert!(!UsedTickets::default().spend(
+            &ticket,
+            UtcTime::from_millis(3_000),
+            Millis::new(500)
+        ));
     }
 
     #[test]
     fn a_flood_neither_grows_the_list_nor_revives_a_ticket() {
         let mut used = UsedTickets::default();
-        let first = issue_ticket(1_000);
-        assert!(used.spend(&first, 1_000, LONG_UPTIME));
+        let first = issue_ticket(UtcTime::from_millis(1_000));
+        assert!(used.spend(&first, UtcTime::from_millis(1_000), LONG_UPTIME));
 
-        for count in 0..USED_MAX as Millis + 10 {
+        for count in 0..USED_MAX as i64 + 10 {
             let now = 1_001 + count / 10;
-            assert!(used.spend(&issue_ticket(now), now, LONG_UPTIME));
+            assert!(used.spend(
+                &issue_ticket(UtcTime::from_millis(now)),
+                UtcTime::from_millis(now),
+                LONG_UPTIME
+            ));
         }
         assert_eq!(used.recent.len(), USED_MAX);
-        assert!(!used.spend(&first, 20_000, LONG_UPTIME));
+        assert!(!used.spend(&first, UtcTime::from_millis(20_000), LONG_UPTIME));
     }
 }

@@ -23,6 +23,31 @@ const ROOTS: [&str; 7] = [
     "SavedReply",
 ];
 
+/// The plain ids that have a type of their own in the core.
+const TYPED_IDS: [(&str, &str); 4] = [
+    ("livechat.v1.CapacityCost.channel", "ChannelId"),
+    ("livechat.v1.Hook.id", "HookId"),
+    ("livechat.v1.MessengerChannel.id", "ChannelId"),
+    ("livechat.v1.Widget.id", "WidgetId"),
+];
+
+/// The numbers whose 0 means "none", and not the least amount.
+const OPTIONAL_NUMBERS: [&str; 6] = [
+    "livechat.v1.Overflow.service_level_below",
+    "livechat.v1.Queue.retention_days",
+    "livechat.v1.Queue.service_level_target",
+    "livechat.v1.RelaxationStep.language_weight",
+    "livechat.v1.ServedQueue.max_chats",
+    "livechat.v1.Workspace.event_retention_days",
+];
+
+/// The timers that 0 switches off. Other durations of 0 are merely short.
+const OPTIONAL_TIMERS: [&str; 3] = [
+    "livechat.v1.Queue.idle_timeout",
+    "livechat.v1.Queue.idle_warning",
+    "livechat.v1.Workspace.break_after",
+];
+
 /// Writes `config_types.rs` and `config_checks.rs` for the routing core.
 ///
 /// # Errors
@@ -74,7 +99,7 @@ fn core_name(proto_name: &str) -> &str {
     }
 }
 
-/// Returns the core's name for a field. A duration is a plain number there, so it names its unit.
+/// Returns the core's name for a field. That of a duration ends in `_ms`, as in the stored protos.
 fn core_field_name(setting: &Setting) -> String {
     match setting.format {
         ValueFormat::Duration => format!("{}_ms", setting.field.name()),
@@ -96,25 +121,42 @@ fn is_reference(setting: &Setting) -> bool {
     matches!(setting.format, Region | Schedule | Queue | Agent) && setting.name != "id"
 }
 
+fn is_optional_timer(setting: &Setting) -> bool {
+    OPTIONAL_TIMERS.contains(&setting.field.full_name())
+}
+
+fn find_id_type(setting: &Setting) -> Option<&'static str> {
+    let mut ids = TYPED_IDS.into_iter();
+    ids.find_map(|(field, id)| (field == setting.field.full_name()).then_some(id))
+}
+
+fn is_optional_number(setting: &Setting) -> bool {
+    OPTIONAL_NUMBERS.contains(&setting.field.full_name())
+}
+
 /// Returns true if the core holds the setting in an `Option`.
 fn is_optional(setting: &Setting) -> bool {
-    let may_be_absent =
-        setting.keeps_zero() || is_reference(setting) || setting.format == ValueFormat::Language;
-    may_be_absent && !setting.required && !setting.field.is_list() && setting.default == 0
+    let may_be_absent = setting.keeps_zero()
+        || is_reference(setting)
+        || is_optional_number(setting)
+        || matches!(setting.format, ValueFormat::Language | ValueFormat::Id);
+    let has_no_default = !setting.required && !setting.field.is_list() && setting.default == 0;
+    (may_be_absent && has_no_default) || is_optional_timer(setting)
 }
 
 fn render_field_type(setting: &Setting) -> String {
     let single = match (setting.field.kind(), setting.format) {
         _ if setting.is_agent_queues() => core_name("ServedQueue").to_owned(),
-        (_, ValueFormat::Duration) => "u32".to_owned(),
-        (_, ValueFormat::Timestamp) => "Millis".to_owned(),
+        (_, ValueFormat::Duration) => "Millis".to_owned(),
+        (_, ValueFormat::Timestamp) => "UtcTime".to_owned(),
         (Kind::Message(message), _) => core_name(message.name()).to_owned(),
         (Kind::Enum(choices), _) => core_name(choices.name()).to_owned(),
         (Kind::Bool, _) => "bool".to_owned(),
+        (Kind::Uint32, _) if is_optional_number(setting) => "std::num::NonZeroU32".to_owned(),
         (Kind::Uint32, _) => "u32".to_owned(),
         (_, ValueFormat::Language) => "Language".to_owned(),
         (_, format) if format.is_id() && format != ValueFormat::Id => format!("{format:?}Id"),
-        (Kind::String, _) => "String".to_owned(),
+        (Kind::String, _) => find_id_type(setting).unwrap_or("String").to_owned(),
         (kind, _) => panic!(
             "{}: a setting cannot be {kind:?}",
             setting.field.full_name()
@@ -132,6 +174,9 @@ fn render_default(setting: &Setting) -> String {
     match render_field_type(setting).as_str() {
         "u32" if setting.required => min.to_string(),
         "u32" => setting.default.to_string(),
+        "Millis" if setting.required => format!("Millis::new({min})"),
+        "Millis" => format!("Millis::new({})", setting.default),
+        "Option<Millis>" => format!("Millis::new({}).nonzero()", setting.default),
         other => format!("<{other}>::default()"),
     }
 }
@@ -186,7 +231,6 @@ fn effective_min(setting: &Setting, min: u32) -> u32 {
 
 /// Renders the check of one `value`, whose path is `field`.
 fn render_value_check(setting: &Setting) -> Option<String> {
-    let may_be_empty = !setting.required && !setting.field.is_list();
     Some(
         match (setting.field.kind(), setting.format, setting.range) {
             _ if setting.is_agent_queues() || !setting.children().is_empty() => {
@@ -194,9 +238,6 @@ fn render_value_check(setting: &Setting) -> Option<String> {
             }
             (_, kind, _) if is_reference(setting) => {
                 format!("config.{kind:?}s.require(&field, value)?;").to_lowercase()
-            }
-            (_, ValueFormat::Id, _) if may_be_empty => {
-                "if !value.is_empty() { check_id(&field, value)?; }".to_owned()
             }
             (_, format, _) if format.is_id() => "check_id(&field, value.as_str())?;".to_owned(),
             (_, ValueFormat::Language, _) => "check_language(&field, value)?;".to_owned(),
@@ -206,7 +247,10 @@ fn render_value_check(setting: &Setting) -> Option<String> {
             }
             (_, ValueFormat::Duration, Some((min, max))) => {
                 let min = effective_min(setting, min);
-                format!("check_duration(&field, *value, {min}, {max})?;")
+                format!("check_duration(&field, *value, Millis::new({min}), Millis::new({max}))?;")
+            }
+            (_, _, Some((min, max))) if is_optional_number(setting) => {
+                format!("check_range(&field, value.get().into(), {min}, {max})?;")
             }
             (_, _, Some((min, max))) => {
                 let min = effective_min(setting, min);
@@ -217,21 +261,32 @@ fn render_value_check(setting: &Setting) -> Option<String> {
     )
 }
 
+/// Renders the text of one part of the key of an entry `e`.
+fn render_key_text(key: &Setting) -> String {
+    let text = if is_optional(key) {
+        "or_empty"
+    } else {
+        "as_str"
+    };
+    format!("e.{}.{text}()", key.field.name())
+}
+
 /// Renders the check that a list has no duplicates.
 fn render_unique_check(setting: &Setting) -> Option<String> {
     let keys = setting.children().iter().filter(|child| child.key);
-    let keys: Vec<_> = keys.map(|key| key.field.name()).collect();
+    let keys: Vec<_> = keys.collect();
     let (suffix, map) = match keys[..] {
         [] if setting.is_agent_queues() => (String::new(), ".map(|e| &e.queue)".to_owned()),
         [] if setting.unique => Default::default(),
         [] => return None,
-        [key] => (format!(".{key}"), format!(".map(|e| &e.{key})")),
+        [key] => {
+            let key = key.field.name();
+            (format!(".{key}"), format!(".map(|e| &e.{key})"))
+        }
         _ => {
-            let parts = keys.join(".as_str(), e.");
-            (
-                String::new(),
-                format!(".map(|e| [e.{parts}.as_str()].join(\"/\"))"),
-            )
+            let parts: Vec<_> = keys.into_iter().map(render_key_text).collect();
+            let parts = parts.join(", ");
+            (String::new(), format!(".map(|e| [{parts}].join(\"/\"))"))
         }
     };
     Some(format!(
@@ -335,14 +390,30 @@ fn render_time_conversion(setting: &Setting) -> (String, String) {
 
     if setting.format == ValueFormat::Timestamp {
         let read = format!("read_timestamp_setting({arguments})?");
-        (read, format!("to_timestamp({value})"))
-    } else if setting.keeps_zero() {
-        let set = format!("read_duration_setting({arguments})?");
-        let read = format!("if proto.{field}.is_some() {{ {set} }} else {{ {default} }}");
-        (read, format!("to_duration({value}.into())"))
+        return (read, format!("to_timestamp({value})"));
+    }
+
+    let set = format!("read_duration_setting({arguments})?");
+    let (millis, write) = if setting.keeps_zero() {
+        let millis = format!("if proto.{field}.is_some() {{ {set} }} else {{ {default}_u32 }}");
+        (millis, "to_duration")
     } else {
-        let read = format!("source.fill_default(read_duration_setting({arguments})?, {default})");
-        (read, format!("to_nonzero_duration({value}.into())"))
+        (
+            format!("source.fill_default({set}, {default})"),
+            "to_nonzero_duration",
+        )
+    };
+
+    if is_optional_timer(setting) {
+        (
+            format!("Millis::from({millis}).nonzero()"),
+            format!("{write}({value}.unwrap_or_default())"),
+        )
+    } else {
+        (
+            format!("Millis::from({millis})"),
+            format!("{write}({value})"),
+        )
     }
 }
 

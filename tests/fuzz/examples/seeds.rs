@@ -11,9 +11,10 @@ use meridian_core::model::WantedLanguage;
 use meridian_core::state::State;
 use meridian_engine::convert::{api, command, entity};
 use meridian_proto::{log::v1 as log, peer::v1 as peer};
+use meridian_time::{Millis, UtcTime};
 use prost::Message as _;
 
-const NOW: i64 = 1_784_000_000_000;
+const NOW: UtcTime = UtcTime::from_millis(1_784_000_000_000);
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -36,8 +37,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     entries.push(Command::OpenSession {
         agent: "ana".into(),
         node: 1,
-        resume: 0,
-        grace_ms: 5_000,
+        resume: None,
+        grace_ms: Millis::from_secs(5),
     });
     for queue in ["sales", "support"] {
         entries.push(Command::StartChat(NewChat {
@@ -55,7 +56,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         chat: "sales".into(),
     });
     for (index, given) in (1..).zip(entries) {
-        let bytes = command::encode(NOW, &"r".to_owned().into(), "v1", "", &given);
+        let bytes = command::encode(NOW, &"r".to_owned().into(), &"v1".into(), "", &given);
         write("command", given.name(), &bytes)?;
         let id = Some(log::LogId { term: 1, index });
         let entry = log::Entry {
@@ -82,9 +83,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         let stamped = StampedCommand {
             index,
             at: NOW,
-            request_id: "r".to_owned(),
+            request_id: Some("r".to_owned()),
             request_digest: [0; 32],
-            actor: "v1".to_owned(),
+            actor: "v1".into(),
             command: given,
         };
         let outcome = state.apply(&stamped);

@@ -7,7 +7,7 @@ use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
 use meridian_admission::access::Scope;
 use meridian_admission::access::oidc::{OidcError, OidcProvider};
 use meridian_core::command::{Command, StampedCommand};
-use meridian_core::ids::{ChatId, Millis};
+use meridian_core::ids::ChatId;
 use meridian_core::model::access::{ApiKey, Digest, Secret};
 use meridian_core::model::nodes::JoinToken;
 use meridian_core::state::State;
@@ -17,6 +17,7 @@ use meridian_identity::credentials::AccessRole;
 use meridian_identity::credentials::sessions::StaffSession;
 use meridian_identity::credentials::tokens::{self, Credential};
 use meridian_storage::MemoryStorage;
+use meridian_time::{Millis, UtcTime};
 use meridian_tls::identity::{Identity, client_uri, node_name};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
@@ -44,7 +45,7 @@ pub fn certificate(data: &[u8]) {
 }
 
 /// The expiry of the cluster tokens: one day after time 0.
-const EXPIRES_AT: Millis = 86_400_000;
+const EXPIRES_AT: UtcTime = UtcTime::from_millis(86_400_000);
 
 thread_local! {
     /// A state with one valid token of each kind, and the credential of each token.
@@ -57,20 +58,20 @@ fn token_fixture() -> (State, [(String, Credential); 4]) {
     let key = ApiKey {
         id: "web.site".to_owned(),
         role: "visitor".to_owned(),
-        subject: String::new(),
-        namespace: String::new(),
+        subject: None,
+        namespace: None,
         queues: Vec::new(),
         secret,
         until: EXPIRES_AT,
-        by: String::new(),
-        at: 0,
+        by: Default::default(),
+        at: UtcTime::EPOCH,
     };
     let join_token = JoinToken {
         secret,
         until: EXPIRES_AT,
         replaces: None,
-        by: String::new(),
-        at: 0,
+        by: Default::default(),
+        at: UtcTime::EPOCH,
     };
     let commands = [
         Command::SignTokens {
@@ -85,19 +86,19 @@ fn token_fixture() -> (State, [(String, Credential); 4]) {
     ];
     let mut state = State::default();
     for (index, command) in (1..).zip(commands) {
-        let stamped = StampedCommand::new(index, 0, "operator", command);
+        let stamped = StampedCommand::new(index, UtcTime::EPOCH, "operator", command);
         state.apply(&stamped).result.expect("the command succeeds");
     }
     let chat = tokens::issue_chat_token(&ChatId::from("c1"), &state).expect("a secret");
     let session = StaffSession::new("anna".into(), AccessRole::Agent, &state);
     let all = [
-        session.sign(&state, 0).expect("a secret"),
+        session.sign(&state, UtcTime::EPOCH).expect("a secret"),
         chat,
         "mkey.web.site.s3cret".to_owned(),
         "mjoin.4.s3cret".to_owned(),
     ];
     let all = all.map(|token| {
-        let shows = tokens::verify_token(&token, &state, 0).expect("a good token");
+        let shows = tokens::verify_token(&token, &state, UtcTime::EPOCH).expect("a good token");
         (token, shows)
     });
     (state, all)
@@ -113,7 +114,7 @@ pub fn shown(data: &[u8]) {
         let foreign = String::from_utf8_lossy(source.bytes(200));
         let changed = [&token[..from], &foreign, &token[to..]].concat();
         for token in [&changed[..], &foreign[..]] {
-            if let Some(credential) = tokens::verify_token(token, state, 0) {
+            if let Some(credential) = tokens::verify_token(token, state, UtcTime::EPOCH) {
                 assert!(
                     good.iter().any(|(_, shows)| *shows == credential),
                     "{token}"
@@ -127,7 +128,7 @@ pub fn shown(data: &[u8]) {
 }
 
 const ISSUER: &str = "https://login.example.com/";
-const NOW: Millis = 1_800_000_000_000;
+const NOW: UtcTime = UtcTime::from_millis(1_800_000_000_000);
 
 /// The signing key: the first key of RFC 8032, 7.1, as PKCS #8.
 const KEY: [u8; 48] = [
@@ -180,7 +181,7 @@ pub fn sign_on(data: &[u8]) {
         let good = company.sign_claims(&json!({
             "iss": ISSUER,
             "aud": "chat",
-            "exp": NOW / 1_000,
+            "exp": NOW.period(Millis::SECOND),
             "email": "anna@example.com",
             "realm": { "groups": "agent" },
         }));

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::convert::identity;
+use std::num::NonZeroU64;
 
 use meridian_core::apply::Outcome;
 use meridian_core::command::{Command, FollowUp, StampedCommand};
@@ -18,6 +19,7 @@ use meridian_core::model::nodes::JoinToken;
 use meridian_core::model::*;
 use meridian_core::state::{Chat, EntityKey, State};
 use meridian_engine::convert::{command as commands, entity, history};
+use meridian_time::{Millis, UtcTime};
 
 use crate::command_checks::{EntryChecker, check_command_fencing, check_unchanged_by_rejection};
 use crate::generators::*;
@@ -62,7 +64,7 @@ struct ApplyFuzzer {
     seen: TransitionChecker,
     entries: EntryChecker,
     replica: DurableReplica,
-    now: Millis,
+    now: UtcTime,
     index: u64,
 }
 
@@ -107,10 +109,16 @@ impl DurableReplica {
 /// defaults.
 fn round_trip_command(stamped: &StampedCommand) -> StampedCommand {
     let request = commands::RequestKey {
-        id: stamped.request_id.clone(),
+        id: stamped.request_id.clone().unwrap_or_default(),
         digest: stamped.request_digest,
     };
-    let bytes = commands::encode(0, &request, &stamped.actor, "", &stamped.command);
+    let bytes = commands::encode(
+        UtcTime::EPOCH,
+        &request,
+        &stamped.actor,
+        "",
+        &stamped.command,
+    );
     // A command that does not decode is rejected before it is proposed.
     match commands::stamp(&bytes, stamped.at, identity) {
         Ok(bytes) => {
@@ -149,7 +157,7 @@ impl ApplyFuzzer {
             seen: TransitionChecker::default(),
             entries: EntryChecker::default(),
             replica: DurableReplica::default(),
-            now: 3_600_000,
+            now: UtcTime::from_millis(3_600_000),
             index: 0,
         }
     }
@@ -158,17 +166,25 @@ impl ApplyFuzzer {
     fn advance_time(&mut self, source: &mut FuzzInput<'_>) {
         match source.below(32) {
             0..16 => {}
-            16..22 => self.now += i64::from(source.choose(&TIMES[..8])),
+            16..22 => self.now += Millis::from(source.choose(&TIMES[..8])),
             22..26 => self.now = self.next_deadline().unwrap_or(self.now).max(self.now),
-            26 => self.now += i64::from(source.choose(&TIMES)) * source.below(100) as i64,
-            27 => self.now -= i64::from(source.choose(&TIMES)),
+            26 => self.now += Millis::from(source.choose(&TIMES)) * source.below(100) as i64,
+            27 => self.now -= Millis::from(source.choose(&TIMES)),
             28 if source.once_in(64) => {
-                self.now = source.choose(&[TIME_MAX, i64::MAX, i64::MIN, -1])
+                self.now = source.choose(&[
+                    TIME_MAX,
+                    UtcTime::MAX,
+                    UtcTime::MIN,
+                    UtcTime::from_millis(-1),
+                ])
             }
-            _ => self.now += 1,
+            _ => self.now += Millis::ONE,
         }
         // Times outside this range have no further effect.
-        self.now = self.now.clamp(-TIME_MAX, TIME_MAX + 1);
+        self.now = self.now.clamp(
+            UtcTime::from_millis(-TIME_MAX.as_millis()),
+            TIME_MAX + Millis::ONE,
+        );
         // Usually tick, as a leader does. Otherwise the next command fires the deadline.
         let due = self.next_deadline().is_some_and(|due| due <= self.now);
         if due && !source.once_in(8) {
@@ -195,10 +211,10 @@ impl ApplyFuzzer {
         let stamped = StampedCommand {
             index: self.index,
             at: self.now,
-            request_id: request.to_owned(),
+            request_id: non_empty(request),
             // Some repeats have other content.
             request_digest: [command.name().len() as u8; 32],
-            actor: actor.to_owned(),
+            actor: actor.into(),
             command,
         };
         let stamped = round_trip_command(&stamped);
@@ -276,8 +292,8 @@ impl ApplyFuzzer {
         let open = Command::OpenSession {
             agent: agent.into(),
             node: 1,
-            resume: 0,
-            grace_ms: 5_000,
+            resume: None,
+            grace_ms: Millis::from_secs(5),
         };
         self.submit_command(source, "", open);
         let epoch = self.epoch(&agent.into());
@@ -336,16 +352,16 @@ impl ApplyFuzzer {
                     epoch,
                 },
                 text: gen_text(source),
-                recipient: String::new(),
-                visitor_wrote_at: 0,
+                recipient: None,
+                visitor_wrote_at: UtcTime::EPOCH,
             })),
             0..8 => Command::StartChat(gen_new_chat(source)),
             9..14 => gen_conversation_command(source, chat, agent, epoch),
             14..18 => Command::OpenSession {
                 agent,
                 node: gen_node_id(source),
-                resume: if source.once_in(2) { epoch } else { 0 },
-                grace_ms: source.choose(&TIMES),
+                resume: NonZeroU64::new(if source.once_in(2) { epoch } else { 0 }),
+                grace_ms: source.choose(&TIMES).into(),
             },
             18..24 => Command::SetPresence {
                 agent,
@@ -393,7 +409,7 @@ impl ApplyFuzzer {
                     AssistPurpose::ShiftHandover,
                 ]),
                 to: gen_destination(source),
-                patience_ms: source.choose(&TIMES),
+                patience_ms: Millis::from(source.choose(&TIMES)).nonzero(),
                 note: gen_text(source),
             },
             43 => Command::LoseSession { agent, epoch },
@@ -406,12 +422,12 @@ impl ApplyFuzzer {
                 0 => Command::PutApiKey(ApiKey {
                     id: source.choose(&["k1", "k2", "", "K"]).into(),
                     role: source.choose(&["visitor", "agent", ""]).into(),
-                    subject: source.choose(&["", "a1"]).into(),
-                    namespace: String::new(),
+                    subject: non_empty(source.choose(&["", "a1"])),
+                    namespace: None,
                     queues: Vec::new(),
                     secret: [source.below(3) as u8; 32],
                     until: self.gen_timestamp(source),
-                    by: gen_text(source),
+                    by: gen_text(source).into(),
                     at: self.gen_timestamp(source),
                 }),
                 1 => Command::RemoveApiKey {
@@ -423,7 +439,7 @@ impl ApplyFuzzer {
                 },
                 3 => Command::DrainNodes {
                     nodes: source.vec_of(3, gen_node_id),
-                    within_ms: source.once_in(2).then(|| source.choose(&TIMES)),
+                    within_ms: source.once_in(2).then(|| source.choose(&TIMES).into()),
                 },
                 4 => Command::CreateJoinToken {
                     node: gen_node_id(source),
@@ -431,7 +447,7 @@ impl ApplyFuzzer {
                         secret: [source.below(3) as u8; 32],
                         until: self.gen_timestamp(source),
                         replaces: source.once_in(2).then(|| gen_node_id(source)),
-                        by: gen_text(source),
+                        by: gen_text(source).into(),
                         at: self.gen_timestamp(source),
                     },
                 },
@@ -484,11 +500,11 @@ impl ApplyFuzzer {
                     chat,
                     queue: source.choose(&QUEUES).into(),
                     target: BlockTarget {
-                        visitor: source.choose(&["", "v1", "v2"]).to_owned(),
-                        source: source.choose(&[0, 1, 2]),
+                        visitor: non_empty(source.choose(&["", "v1", "v2"])),
+                        source: NonZeroU64::new(source.choose(&[0, 1, 2])),
                     },
                     agent: source.once_in(2).then_some((agent, epoch)),
-                    duration_ms: source.choose(&TIMES),
+                    duration_ms: source.choose(&TIMES).into(),
                     reason: gen_text(source),
                 })),
                 6 => Command::UnblockVisitor { chat },
@@ -504,7 +520,7 @@ impl ApplyFuzzer {
                 escalation: Escalation {
                     channel: source.choose(&["phone", "", "E mail"]).to_owned(),
                     reference: "T".to_owned(),
-                    due_ms: source.choose(&TIMES),
+                    due_ms: source.choose(&TIMES).into(),
                     note: gen_text(source),
                 },
             },
@@ -518,7 +534,7 @@ impl ApplyFuzzer {
                     true => CloseTarget::Region(source.choose(&REGIONS).into()),
                     false => CloseTarget::Queue(source.choose(&QUEUES).into()),
                 },
-                until: self.gen_timestamp(source),
+                until: Some(self.gen_timestamp(source)),
                 why: gen_text(source),
             },
             56 => Command::Supervise {
@@ -556,16 +572,21 @@ impl ApplyFuzzer {
     }
 
     /// Returns the earliest deadline on the leader's clock.
-    fn next_deadline(&self) -> Option<Millis> {
+    fn next_deadline(&self) -> Option<UtcTime> {
         let due = self.state.next_deadline()?;
         Some(self.state.meta().stamp_of(due))
     }
 
-    fn gen_timestamp(&self, source: &mut FuzzInput<'_>) -> Millis {
+    fn gen_timestamp(&self, source: &mut FuzzInput<'_>) -> UtcTime {
         match source.below(8) {
             0..6 => self.now.saturating_add(source.choose(&TIMES).into()),
-            6 => source.choose(&[0, TIME_MAX, TIME_MAX + 1, -1]),
-            _ => source.u64() as i64,
+            6 => source.choose(&[
+                UtcTime::EPOCH,
+                TIME_MAX,
+                TIME_MAX + Millis::ONE,
+                UtcTime::from_millis(-1),
+            ]),
+            _ => UtcTime::from_millis(source.u64() as i64),
         }
     }
 }

@@ -11,6 +11,7 @@ use meridian_calendar::{
 };
 use meridian_cli::config_file::calendar::parse_schedule;
 use meridian_proto::livechat::v1 as api;
+use meridian_time::{Millis, UtcTime};
 
 use crate::assert_names_field;
 use crate::source::FuzzInput;
@@ -55,10 +56,10 @@ fn check_spans(hours: &WorkingHours, from: Date) {
     let at = from.to_zoned_datetime(jiff::tz::TimeZone::UTC);
     let from_ms = at.map_or(i64::MAX, |at| at.timestamp().as_millisecond());
     let all = [
-        hours.resolve(from_ms, 14),
-        hours.resolve_shifts(from_ms, 14),
-        hours.resolve_breaks(from_ms, 14),
-        hours.plan.resolve(from_ms, 14),
+        hours.resolve(UtcTime::from_millis(from_ms), 14),
+        hours.resolve_shifts(UtcTime::from_millis(from_ms), 14),
+        hours.resolve_breaks(UtcTime::from_millis(from_ms), 14),
+        hours.plan.resolve(UtcTime::from_millis(from_ms), 14),
     ];
     for spans in &all {
         match spans {
@@ -67,7 +68,7 @@ fn check_spans(hours: &WorkingHours, from: Date) {
         }
     }
     if let [Ok(open), Ok(shifts), Ok(breaks), _] = &all {
-        let length = |spans: &[Span]| spans.iter().map(|s| s.end - s.start).sum::<i64>();
+        let length = |spans: &[Span]| spans.iter().map(|s| s.end - s.start).sum::<Millis>();
         assert!(
             length(open) + length(breaks) >= length(shifts),
             "time is lost"
@@ -79,7 +80,7 @@ fn check_spans(hours: &WorkingHours, from: Date) {
         );
     }
     match preview_days(hours, from, 14) {
-        Ok(days) => assert!((0..=15 * 24 * 3_600_000 + 86_400_000).contains(&total_open_ms(&days))),
+        Ok(days) => assert!((Millis::ZERO..=Millis::from_days(16)).contains(&total_open_ms(&days))),
         Err(error) => check_calendar_error(&error),
     }
 }

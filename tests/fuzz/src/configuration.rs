@@ -10,6 +10,7 @@ use meridian_core::model::effect::Reject;
 use meridian_core::state::State;
 use meridian_engine::convert::api as convert;
 use meridian_proto::livechat::v1 as proto;
+use meridian_time::UtcTime;
 use prost::Message as _;
 
 use crate::assert_names_field;
@@ -42,7 +43,9 @@ pub fn config(data: &[u8]) {
     let shown =
         encode_yaml(&ConfigYaml::from(file.configuration.clone())).expect("it can be written");
     // Defaults are omitted, so compare the resulting changes.
-    let made = |file: &ConfigFile| convert::changes_from_api(&file.configuration, NOW);
+    let made = |file: &ConfigFile| {
+        convert::changes_from_api(&file.configuration, UtcTime::from_millis(NOW))
+    };
     match ConfigFile::parse("shown.yaml", &shown) {
         Ok(again) => assert_eq!(made(&again), made(&file), "shown as\n{shown}"),
         Err(error) => panic!("the printed file does not parse: {error:?}\n{shown}"),
@@ -66,7 +69,7 @@ fn check_configuration(configuration: &proto::Configuration) {
     let Ok(configuration) = &meridian_cli::config_file::expand_teams(configuration) else {
         return;
     };
-    let changes = match convert::changes_from_api(configuration, NOW) {
+    let changes = match convert::changes_from_api(configuration, UtcTime::from_millis(NOW)) {
         Ok(changes) => changes,
         Err(Reject::Invalid { field, problem, .. }) => return assert_names_field(&field, &problem),
         Err(other) => panic!("{other}"),
@@ -76,15 +79,20 @@ fn check_configuration(configuration: &proto::Configuration) {
         return check_rejection(&reject);
     }
     let mut state = State::default();
-    let outcome = state.apply(&StampedCommand::new(1, NOW, "operator", command));
+    let outcome = state.apply(&StampedCommand::new(
+        1,
+        UtcTime::from_millis(NOW),
+        "operator",
+        command,
+    ));
     invariants::check(&state).unwrap_or_else(|broken| panic!("invariant {broken}"));
     if let Err(reject) = outcome.result {
         return check_rejection(&reject);
     }
     check_apply_plan(&state, configuration);
     let shown = convert::configuration_to_api(&state);
-    let again =
-        convert::changes_from_api(&shown, NOW).expect("the exported configuration is valid");
+    let again = convert::changes_from_api(&shown, UtcTime::from_millis(NOW))
+        .expect("the exported configuration is valid");
     for change in again {
         match change {
             ConfigChange::PutWorkspace(w) => assert_eq!(&w, state.workspace()),
@@ -110,10 +118,11 @@ fn check_apply_plan(state: &State, configuration: &proto::Configuration) {
         put: Some(configuration.clone()),
         ..Default::default()
     };
-    let first = ApplyPlan::from_request(&State::default(), &request, NOW)
+    let first = ApplyPlan::from_request(&State::default(), &request, UtcTime::from_millis(NOW))
         .expect("the configuration was accepted");
     assert_eq!(first.has_changes, !first.diff.is_empty());
-    let again = ApplyPlan::from_request(state, &request, NOW).expect("it can be put again");
+    let again = ApplyPlan::from_request(state, &request, UtcTime::from_millis(NOW))
+        .expect("it can be put again");
     assert!(
         !again.has_changes && again.diff.is_empty(),
         "{:?}",
@@ -124,7 +133,7 @@ fn check_apply_plan(state: &State, configuration: &proto::Configuration) {
         prune: true,
         ..Default::default()
     };
-    if let Ok(all) = ApplyPlan::from_request(state, &nothing, NOW) {
+    if let Ok(all) = ApplyPlan::from_request(state, &nothing, UtcTime::from_millis(NOW)) {
         assert_eq!(all.has_changes, !all.diff.is_empty());
     }
 }

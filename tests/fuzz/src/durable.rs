@@ -5,6 +5,7 @@ use std::convert::identity;
 use meridian_core::command::version::ConfigVersion;
 use meridian_core::model::effect::Reject;
 use meridian_engine::convert::{CodecError, command as commands, entity, history};
+use meridian_time::UtcTime;
 
 use crate::assert_names_field;
 
@@ -22,7 +23,7 @@ pub fn command(data: &[u8]) {
     match commands::decode(7, data) {
         Ok((stamped, traced)) => {
             let request = commands::RequestKey {
-                id: stamped.request_id.clone(),
+                id: stamped.request_id.clone().unwrap_or_default(),
                 digest: stamped.request_digest,
             };
             let actor = &stamped.actor;
@@ -31,10 +32,11 @@ pub fn command(data: &[u8]) {
             assert_eq!(again, Ok((stamped.clone(), traced.clone())));
             // A leader can stamp any command that a follower encodes. It may reject other
             // encodings, such as those with unknown fields.
-            let own = commands::stamp(&bytes, 5, identity).expect("a valid command can be stamped");
-            let now = commands::stamp(data, 5, identity).unwrap_or(own);
+            let own = commands::stamp(&bytes, UtcTime::from_millis(5), identity)
+                .expect("a valid command can be stamped");
+            let now = commands::stamp(data, UtcTime::from_millis(5), identity).unwrap_or(own);
             let (later, trace) = commands::decode(7, &now).expect("a stamped command decodes");
-            assert_eq!((later.at, &trace), (5, &traced));
+            assert_eq!((later.at, &trace), (UtcTime::from_millis(5), &traced));
             assert_eq!(
                 (later.command, later.actor),
                 (stamped.command.clone(), stamped.actor)
@@ -48,7 +50,7 @@ pub fn command(data: &[u8]) {
         Err(error) => {
             check_decode_error(&error);
             assert!(
-                commands::stamp(data, 5, identity).is_err(),
+                commands::stamp(data, UtcTime::from_millis(5), identity).is_err(),
                 "an undecodable command was stamped: {error}"
             );
         }
@@ -88,8 +90,8 @@ pub fn state(data: &[u8]) {
             let version = ConfigVersion {
                 number: 1,
                 index: 2,
-                at: 3,
-                actor: String::new(),
+                at: UtcTime::from_millis(3),
+                actor: Default::default(),
                 changes: vec![change.clone()],
             };
             let entries = history::encode_version(&version);

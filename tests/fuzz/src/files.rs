@@ -8,6 +8,7 @@ use meridian_identity::address::parse_recipient;
 use meridian_integrations::attachment_store::file_type::*;
 use meridian_integrations::file_api::query::AttachmentQuery;
 use meridian_integrations::transcript::TranscriptCursor;
+use meridian_time::UtcTime;
 
 /// Fuzzes queries, file names, addresses, page tokens, receipts and links.
 pub fn files(data: &[u8]) {
@@ -78,13 +79,24 @@ fn check_grants(text: &str) {
         assert_eq!(other.verify_receipt(&state, &receipt), None);
     }
 
-    assert_eq!(TranscriptLink::from_query(&state, text, 0), None);
+    assert_eq!(
+        TranscriptLink::from_query(&state, text, UtcTime::EPOCH),
+        None
+    );
     let link = TranscriptLink {
         chat,
         last_number: 3,
     };
-    let url = link.sign_url(&state, "", 10).expect("a secret");
+    let url = link
+        .sign_url(&state, "", UtcTime::from_millis(10))
+        .expect("a secret");
     let (_, query) = url.split_once('?').expect("a query");
-    assert_eq!(TranscriptLink::from_query(&state, query, 10), None);
-    assert_eq!(TranscriptLink::from_query(&state, query, 9), Some(link));
+    assert_eq!(
+        TranscriptLink::from_query(&state, query, UtcTime::from_millis(10)),
+        None
+    );
+    assert_eq!(
+        TranscriptLink::from_query(&state, query, UtcTime::from_millis(9)),
+        Some(link)
+    );
 }

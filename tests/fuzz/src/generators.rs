@@ -2,6 +2,8 @@
 //!
 //! Names come from small sets. Numbers are mostly typical or near a limit.
 
+use std::num::{NonZeroU32, NonZeroU64};
+
 use meridian_core::command::{Command, ConfigChange, NewChat, TransferTo};
 use meridian_core::ids::*;
 use meridian_core::model::bot::{AfterTurn, Choice, TurnAnswer};
@@ -11,6 +13,7 @@ use meridian_core::model::event::SurveyKind;
 use meridian_core::model::language::ResolvedLanguage;
 use meridian_core::model::quality::{ChatFeedback, Feedback, Grade, Review};
 use meridian_core::model::*;
+use meridian_time::{Millis, UtcTime};
 
 use crate::source::FuzzInput;
 
@@ -64,7 +67,7 @@ pub fn gen_skill(source: &mut FuzzInput<'_>) -> SkillLevel {
 pub fn gen_target_region(source: &mut FuzzInput<'_>) -> RegionHold {
     RegionHold {
         region: source.choose(&REGIONS).into(),
-        hold_ms: gen_number(source, &TIMES),
+        hold_ms: Millis::from(gen_number(source, &TIMES)),
     }
 }
 
@@ -91,7 +94,7 @@ pub fn gen_new_chat(source: &mut FuzzInput<'_>) -> NewChat {
         resolved: source.vec_of(1, gen_language),
         language_chosen: source.once_in(4),
         region: source.once_in(4).then(|| source.choose(&REGIONS).into()),
-        visitor: source.choose(&["", "v1", "v2"]).to_owned(),
+        visitor: non_empty(source.choose(&["", "v1", "v2"])),
         details: Box::default(),
         profile: Box::default(),
         last_agent: None,
@@ -101,17 +104,18 @@ pub fn gen_new_chat(source: &mut FuzzInput<'_>) -> NewChat {
         },
         priority: gen_number(source, &[0, 0, 5, 9, 10]),
         vip: source.once_in(8),
-        channel: source.choose(&["", "chat", "sms", "E mail"]).to_owned(),
-        kind: source.choose(&["", "sales"]).to_owned(),
-        weight: gen_number(source, &[0, 1, 2, 3, 100, 101]),
+        channel: non_empty(source.choose(&["", "chat", "sms", "E mail"])),
+        kind: non_empty(source.choose(&["", "sales"])),
+        weight: NonZeroU32::new(gen_number(source, &[0, 1, 2, 3, 100, 101])),
         preferred_agent: source.once_in(8).then(|| source.choose(&AGENTS).into()),
         topic: gen_text(source),
         visit: Box::new(VisitContext {
-            source: source.choose(&[0, 1, 1, 2]),
+            source: NonZeroU64::new(source.choose(&[0, 1, 1, 2])),
             ..VisitContext::default()
         }),
-        source_waiting_max: source.choose(&[0, 0, 2, 20]),
-        lease_ms: gen_number(source, &[0, 0, 5_000, 20_000, 600_000, 600_001]),
+        source_waiting_max: NonZeroU32::new(source.choose(&[0, 0, 2, 20])),
+        lease_ms: Millis::from(gen_number(source, &[0, 0, 5_000, 20_000, 600_000, 600_001]))
+            .nonzero(),
         by_email: source.once_in(8),
         excerpt: String::new(),
     }
@@ -198,13 +202,13 @@ fn gen_bot_command(
 }
 
 fn gen_contact_command(source: &mut FuzzInput<'_>, chat: ChatId) -> Command {
-    let browser = source.choose(&["", "v1", "v2"]).to_owned();
+    let browser = source.choose(&["", "v1", "v2"]).into();
     match source.below(5) {
         0 => Command::RevokeBrowser { browser },
         1 => Command::AdoptChat(Box::new(Adoption {
             chat,
             browser,
-            visitor: source.choose(&["", "v1", "v2"]).to_owned(),
+            visitor: source.choose(&["", "v1", "v2"]).into(),
             ..Adoption::default()
         })),
         2 => Command::RewriteClosedChat {
@@ -309,18 +313,18 @@ pub fn gen_workspace(source: &mut FuzzInput<'_>) -> Workspace {
         }),
         order: source.choose(&[ServingOrder::Arrival, ServingOrder::Deadline]),
         capacity_costs: source.vec_of(3, |s| CapacityCost {
-            channel: s.choose(&["chat", "sms"]).to_owned(),
-            kind: s.choose(&["", "sales"]).to_owned(),
+            channel: s.choose(&["chat", "sms"]).into(),
+            kind: non_empty(s.choose(&["", "sales"])),
             weight: gen_number(s, &[1, 2, 3, 100]),
             interrupting: s.once_in(2),
         }),
         support_addresses: Vec::new(),
-        email_unread_after_ms: 1_000,
+        email_unread_after_ms: Millis::SECOND,
         scorecard: Vec::new(),
         review_sample_size: 3,
-        event_retention_days: 0,
-        break_after_ms: gen_number(source, &TIMES),
-        min_break_ms: gen_number(source, &TIMES),
+        event_retention_days: None,
+        break_after_ms: Millis::from(gen_number(source, &TIMES)).nonzero(),
+        min_break_ms: Millis::from(gen_number(source, &TIMES)),
         channels: Vec::new(),
         hooks: Vec::new(),
         lookups: Vec::new(),
@@ -347,27 +351,34 @@ pub fn gen_schedule(source: &mut FuzzInput<'_>) -> Schedule {
         at = start + i64::from(s.choose(&TIMES[1..])) * s.below(12) as i64;
         match s.once_in(32) {
             true => Span {
-                start: s.u64() as i64,
-                end: s.u64() as i64,
+                start: UtcTime::from_millis(s.u64() as i64),
+                end: UtcTime::from_millis(s.u64() as i64),
             },
-            false => Span { start, end: at },
+            false => Span {
+                start: UtcTime::from_millis(start),
+                end: UtcTime::from_millis(at),
+            },
         }
     });
     Schedule {
         id: source.choose(&SCHEDULES[..3]).into(),
         spans,
-        horizon: source.choose(&[i64::MAX, 86_400_000, 0]),
+        horizon: source.choose(&[
+            UtcTime::MAX,
+            UtcTime::from_millis(86_400_000),
+            UtcTime::EPOCH,
+        ]),
         zone_data: source.choose(&["", "2026a", "2026b"]).to_owned(),
         source: source.bytes(4).to_vec(),
-        offer_cutoff_ms: gen_number(source, &TIMES),
-        handover_ms: gen_number(source, &TIMES),
+        offer_cutoff_ms: Millis::from(gen_number(source, &TIMES)),
+        handover_ms: Millis::from(gen_number(source, &TIMES)).nonzero(),
         requeue_on_timeout: source.once_in(2),
     }
 }
 
 pub fn gen_step(source: &mut FuzzInput<'_>) -> RelaxationStep {
     RelaxationStep {
-        after_ms: 0,
+        after_ms: Millis::ZERO,
         language_level: source.choose(&[
             Level::Fluent,
             Level::Translated,
@@ -380,7 +391,7 @@ pub fn gen_step(source: &mut FuzzInput<'_>) -> RelaxationStep {
             LanguageMatch::Script,
             LanguageMatch::Far,
         ][gen_number(source, &[0, 1, 2, 3]) as usize % 4],
-        language_weight: gen_number(source, &[0, 1, 10]),
+        language_weight: NonZeroU32::new(gen_number(source, &[0, 1, 10])),
         fallback_languages: source.once_in(2),
         default_language: source.once_in(2),
         lower_skills_by: source.choose(&SMALL),
@@ -398,7 +409,7 @@ pub fn gen_queue(source: &mut FuzzInput<'_>) -> Queue {
     let mut steps = vec![gen_step(source)];
     for n in 0..source.below(3) as u32 {
         steps.push(RelaxationStep {
-            after_ms: gen_number(source, &[1_000 * (n + 1), 20_000 * (n + 1)]),
+            after_ms: Millis::from(gen_number(source, &[1_000 * (n + 1), 20_000 * (n + 1)])),
             ..gen_step(source)
         });
     }
@@ -410,34 +421,34 @@ pub fn gen_queue(source: &mut FuzzInput<'_>) -> Queue {
         name: String::new(),
         schedule: source.once_in(3).then(|| source.choose(&SCHEDULES).into()),
         steps,
-        offer_timeout_ms: gen_number(source, &[20_000, 1_000, 3_600_000]),
+        offer_timeout_ms: Millis::from(gen_number(source, &[20_000, 1_000, 3_600_000])),
         simultaneous_offers: gen_number(source, &[1, 1, 2, 16]),
         auto_accept: source.once_in(4),
-        idle_warning_ms: gen_number(source, &[0, 1_000]),
-        idle_timeout_ms: gen_number(source, &[20_000, 0, 2_000]),
-        pending_timeout_ms: gen_number(source, &[60_000, 1_000]),
-        backlog_target_ms: gen_number(source, &[60_000, 1_000]),
+        idle_warning_ms: Millis::from(gen_number(source, &[0, 1_000])).nonzero(),
+        idle_timeout_ms: Millis::from(gen_number(source, &[20_000, 0, 2_000])).nonzero(),
+        pending_timeout_ms: Millis::from(gen_number(source, &[60_000, 1_000])),
+        backlog_target_ms: Millis::from(gen_number(source, &[60_000, 1_000])),
         keep_card_numbers: false,
         survey: source.choose(&[QueueSurvey::Csat, QueueSurvey::Nps, QueueSurvey::Disabled]),
         supervisors: Vec::new(),
         decline_reasons: source.vec_of(1, |_| "busy".to_owned()),
-        reoffer_after_ms: gen_number(source, &TIMES),
+        reoffer_after_ms: Millis::from(gen_number(source, &TIMES)),
         max_missed_offers: gen_number(source, &[1, 3, 100]),
-        wrap_up_ms: gen_number(source, &TIMES[..9]),
-        max_wait_ms: gen_number(source, &TIMES[3..]),
+        wrap_up_ms: Millis::from(gen_number(source, &TIMES[..9])),
+        max_wait_ms: Millis::from(gen_number(source, &TIMES[3..])),
         max_size: gen_number(source, &[100, 1, 2]),
         priority: gen_number(source, &[0, 9]),
         vip_priority: gen_number(source, &[0, 3]),
-        aging_ms: gen_number(source, &TIMES),
-        service_level_threshold_ms: gen_number(source, &TIMES),
-        bot_turn_timeout_ms: gen_number(source, &TIMES),
-        service_level_target: gen_number(source, &[0, 50, 100]),
+        aging_ms: Millis::from(gen_number(source, &TIMES)),
+        service_level_threshold_ms: Millis::from(gen_number(source, &TIMES)),
+        bot_turn_timeout_ms: Millis::from(gen_number(source, &TIMES)),
+        service_level_target: NonZeroU32::new(gen_number(source, &[0, 50, 100])),
         overflow: source.vec_of(2, |s| Overflow {
-            after_ms: gen_number(s, &TIMES),
+            after_ms: Millis::from(gen_number(s, &TIMES)),
             queue: s.choose(&QUEUES).into(),
             min_waiting: gen_number(s, &[0, 0, 1, 3]),
             no_agent: s.once_in(4),
-            service_level_below: gen_number(s, &[0, 0, 50, 100]),
+            service_level_below: NonZeroU32::new(gen_number(s, &[0, 0, 50, 100])),
         }),
         strategy: source.choose(&[
             Strategy::LeastOccupied,
@@ -446,11 +457,11 @@ pub fn gen_queue(source: &mut FuzzInput<'_>) -> Queue {
             Strategy::Weighted,
             Strategy::MostSkilled,
         ]),
-        sticky_ms: gen_number(source, &TIMES),
-        preferred_agent_timeout_ms: gen_number(source, &TIMES[..9]),
-        preferred_team_timeout_ms: gen_number(source, &TIMES[..9]),
+        sticky_ms: Millis::from(gen_number(source, &TIMES)),
+        preferred_agent_timeout_ms: Millis::from(gen_number(source, &TIMES[..9])),
+        preferred_team_timeout_ms: Millis::from(gen_number(source, &TIMES[..9])),
         min_staff: gen_number(source, &[0, 0, 1, 2]),
-        retention_days: 1,
+        retention_days: NonZeroU32::new(1),
         languages: source.vec_of(2, |s| s.choose(&["en", "pt-BR", "x"]).into()),
     }
 }
@@ -461,7 +472,7 @@ pub fn gen_agent(source: &mut FuzzInput<'_>) -> Agent {
         id: source.choose(&AGENTS[..5]).into(),
         name: "A".to_owned(),
         region: source.choose(&REGIONS).into(),
-        team: source.choose(&["", "red", "blue"]).to_owned(),
+        team: non_empty(source.choose(&["", "red", "blue"])),
         schedule: source.once_in(3).then(|| source.choose(&SCHEDULES).into()),
         languages: source
             .vec_of(2, |s| LanguageLevel {
@@ -479,7 +490,7 @@ pub fn gen_agent(source: &mut FuzzInput<'_>) -> Agent {
             .vec_of(2, |s| QueueAssignment {
                 queue: s.choose(&QUEUES).into(),
                 rank: gen_number(s, &[1, 2, 9]),
-                max_chats: gen_number(s, &[0, 0, 1]),
+                max_chats: NonZeroU32::new(gen_number(s, &[0, 0, 1])),
             })
             .into_iter()
             .collect(),
@@ -487,7 +498,7 @@ pub fn gen_agent(source: &mut FuzzInput<'_>) -> Agent {
         interrupt_capacity: gen_number(source, &[0, 1, 1_000]),
         picture: String::new(),
         ramp_up: source.vec_of(2, |s| Ramp {
-            ends_at: 3_600_000 * (1 + s.below(10) as i64),
+            ends_at: UtcTime::from_millis(3_600_000 * (1 + s.below(10) as i64)),
             capacity: gen_number(s, &[1, 2]),
         }),
         share: gen_number(source, &[100, 1, 1_000]),
@@ -500,13 +511,13 @@ pub fn initial_configuration() -> Vec<ConfigChange> {
     let hour = 3_600_000;
     let schedule = |id: &str, spans: &[(i64, i64)], offer_cutoff_ms, handover_ms| {
         let span = |(start, end): &(i64, i64)| Span {
-            start: start * hour,
-            end: end * hour,
+            start: UtcTime::from_millis(start * hour),
+            end: UtcTime::from_millis(end * hour),
         };
         ConfigChange::PutSchedule(Schedule {
             id: id.into(),
             spans: spans.iter().map(span).collect(),
-            horizon: i64::MAX,
+            horizon: UtcTime::MAX,
             zone_data: String::new(),
             source: Vec::new(),
             offer_cutoff_ms,
@@ -541,33 +552,43 @@ pub fn initial_configuration() -> Vec<ConfigChange> {
     };
     let put = ConfigChange::PutAgent;
     vec![
-        schedule("day", &[(0, 8), (24, 32), (48, 56)], 1_200_000, 600_000),
-        schedule("night", &[(7, 17), (31, 41)], 0, 300_000),
-        schedule("always", &[(0, 9_000)], 0, 0),
+        schedule(
+            "day",
+            &[(0, 8), (24, 32), (48, 56)],
+            Millis::from_mins(20),
+            Some(Millis::from_mins(10)),
+        ),
+        schedule(
+            "night",
+            &[(7, 17), (31, 41)],
+            Millis::ZERO,
+            Some(Millis::from_mins(5)),
+        ),
+        schedule("always", &[(0, 9_000)], Millis::ZERO, None),
         region("us", "night", &[]),
         region("eu", "day", &["us"]),
         ConfigChange::PutQueue(Queue {
             id: "b".into(),
             schedule: Some("day".into()),
-            max_wait_ms: 120_000,
+            max_wait_ms: Millis::from_mins(2),
             simultaneous_offers: 2,
             strategy: Strategy::Weighted,
             ..Queue::default()
         }),
         ConfigChange::PutQueue(Queue {
             id: "a".into(),
-            wrap_up_ms: 10_000,
-            sticky_ms: 300_000,
-            preferred_agent_timeout_ms: 20_000,
+            wrap_up_ms: Millis::from_secs(10),
+            sticky_ms: Millis::from_mins(5),
+            preferred_agent_timeout_ms: Millis::from_secs(20),
             overflow: vec![Overflow {
-                after_ms: 40_000,
+                after_ms: Millis::from_secs(40),
                 queue: "b".into(),
                 ..Overflow::default()
             }],
             steps: vec![
                 RelaxationStep::default(),
                 RelaxationStep {
-                    after_ms: 30_000,
+                    after_ms: Millis::from_secs(30),
                     language_match: LanguageMatch::Script,
                     language_level: Level::Working,
                     fallback_languages: true,
@@ -589,7 +610,7 @@ pub fn initial_configuration() -> Vec<ConfigChange> {
                 skill: "billing".into(),
                 level: 4,
             }],
-            team: "red".to_owned(),
+            team: Some("red".to_owned()),
             interrupt_capacity: 1,
             ..agent("a2", &["pt-BR", "es"], &["a", "b"], 3)
         }),

@@ -3,6 +3,7 @@
 use meridian_core::model::Widget;
 use meridian_identity::credentials::visitor_jwt::{parse_public_key, verify_visitor};
 use meridian_rpc::origins::normalize_pattern;
+use meridian_time::UtcTime;
 use meridian_web::cookies::WebPage;
 use tonic::codegen::http::{HeaderMap, HeaderValue, header};
 
@@ -34,13 +35,13 @@ pub fn pages(data: &[u8]) {
         public_keys: vec![PUBLIC_KEY.into()],
         ..Default::default()
     };
-    if let Ok(visitor) = verify_visitor(data, &widget, 0) {
+    if let Ok(visitor) = verify_visitor(data, &widget, UtcTime::EPOCH) {
         assert_eq!(visitor.sub, "jo");
     }
     if parse_public_key(&text).is_some() {
         // A point that is not on the curve must not disable the other keys.
         widget.public_keys.insert(0, text.into_owned());
-        let visitor = verify_visitor(TOKEN, &widget, 0).map(|claims| claims.sub);
+        let visitor = verify_visitor(TOKEN, &widget, UtcTime::EPOCH).map(|claims| claims.sub);
         assert_eq!(visitor.as_deref(), Ok("jo"));
     }
 }

@@ -83,9 +83,9 @@ fn fixture_agents() -> Vec<AgentState> {
 
 fn wait_estimate(mean_ms: u32, low_ms: u32, high_ms: u32) -> Option<ExpectedWait> {
     Some(ExpectedWait {
-        mean: to_duration(mean_ms.into()),
-        low: to_duration(low_ms.into()),
-        high: to_duration(high_ms.into()),
+        mean: to_duration(u64::from(mean_ms)),
+        low: to_duration(u64::from(low_ms)),
+        high: to_duration(u64::from(high_ms)),
     })
 }
 

@@ -14,6 +14,7 @@ use meridian_proto::livechat::v1::*;
 use meridian_raft::{RaftGroup, RaftRole, RaftStatus};
 use meridian_runtime::clock::Clock;
 use meridian_storage::MemoryStorage;
+use meridian_time::UtcTime;
 use meridian_workload::damage;
 use meridian_workload::fixture::{RunCalendar, region_name};
 use meridian_workload::harness::{ClientHost, ClusterChannels};
@@ -112,9 +113,9 @@ struct Skew {
 }
 
 impl Clock for SkewedClock {
-    fn now(&self) -> i64 {
+    fn now(&self) -> UtcTime {
         let now = Instant::now();
-        self.calendar.wall_ms(now) + self.skew.lock().offset_at(now)
+        UtcTime::from_millis(self.calendar.wall_ms(now) + self.skew.lock().offset_at(now))
     }
 }
 
@@ -447,7 +448,7 @@ impl SimNode {
     /// until then, and returns `None`.
     pub fn cluster_time(&self) -> Option<i64> {
         let now = self.running.as_ref()?.driver().now();
-        (now != 0 || self.is_ready()).then_some(now)
+        (now != UtcTime::EPOCH || self.is_ready()).then_some(now.as_millis())
     }
 
     /// Adds latency to every fsync. Zero restores the normal speed.

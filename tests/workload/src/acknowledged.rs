@@ -30,11 +30,11 @@ impl Acknowledgements {
         command: &StampedCommand,
         result: &Result<Answer, Reject>,
     ) -> Result<bool, String> {
-        if command.request_id.is_empty() {
+        let Some(request_id) = &command.request_id else {
             return Ok(false);
-        }
+        };
         let index = command.index;
-        let key = (command.actor.clone(), command.request_id.clone());
+        let key = (command.actor.to_string(), request_id.clone());
         // Rejections are not cached, so the same request may succeed later, once.
         let Some((at, Ok(first))) = self.requests.get(&key) else {
             self.requests.insert(key, (index, result.clone()));

@@ -58,7 +58,7 @@ pub(crate) fn optional_action(chat: &Chat, agents: u64, random: &mut ChaCha8Rng)
                 to: Some(Destination {
                     to: Some(random_destination(agents, random)),
                 }),
-                max_wait: to_nonzero_duration(HOLD_MS.into()),
+                max_wait: to_nonzero_duration(u64::from(HOLD_MS)),
                 note: "help".to_owned(),
             })
         }
@@ -66,7 +66,7 @@ pub(crate) fn optional_action(chat: &Chat, agents: u64, random: &mut ChaCha8Rng)
             reference: format!("ticket of {chat_id}"),
             chat_id,
             channel: "email".to_owned(),
-            due_in: to_nonzero_duration(DUE_MS.into()),
+            due_in: to_nonzero_duration(u64::from(DUE_MS)),
             note: String::new(),
         }),
         5..8 => Action::SetPending(SetPending {
@@ -96,7 +96,7 @@ pub(crate) fn random_destination(agents: u64, random: &mut ChaCha8Rng) -> destin
         1 => destination::To::AgentId(format!("a{agent}")),
         _ => destination::To::Region(ToRegion {
             region_id: region_name(home_region(agent)),
-            hold_time: to_nonzero_duration(HOLD_MS.into()),
+            hold_time: to_nonzero_duration(u64::from(HOLD_MS)),
         }),
     }
 }

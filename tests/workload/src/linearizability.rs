@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_core::command::StampedCommand;
-use meridian_core::ids::ChatId;
+use meridian_core::ids::{ChatId, OrEmpty};
 use meridian_core::model::Phase;
 use meridian_core::state::State;
 use stateright::semantics::SequentialSpec;
@@ -126,7 +126,7 @@ impl LinearizabilityChecker {
     /// Records the cluster's own operations during a newly applied command, even a rejected one.
     pub fn record_applied(&mut self, command: &StampedCommand, granted: bool, state: &State) {
         let asked = ChatOp::from_command(&command.command);
-        let asked = asked.filter(|_| granted && !command.request_id.is_empty());
+        let asked = asked.filter(|_| granted && command.request_id.is_some());
         let mut carried = BTreeMap::new();
         for chat in state.chats().values() {
             // Under load, most chats are closed.
@@ -145,7 +145,7 @@ impl LinearizabilityChecker {
         let own = asked.as_ref().and_then(|(of, op)| agent_op(of, op));
         self.update_holders(own.as_ref(), carried);
         if granted {
-            self.complete_op(&command.actor, &command.request_id);
+            self.complete_op(command.actor.as_str(), command.request_id.or_empty());
         }
     }
 

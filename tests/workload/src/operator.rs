@@ -196,7 +196,7 @@ pub async fn drain_nodes(
     let ask = DrainNodesRequest {
         request_id: format!("drain {seed:016x}"),
         target: Some(what),
-        timeout: within_ms.and_then(|ms| to_duration(ms.into())),
+        timeout: within_ms.and_then(|ms| to_duration(u64::from(ms))),
         undo: within_ms.is_none(),
         ..Default::default()
     };

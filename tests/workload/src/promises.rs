@@ -135,7 +135,7 @@ pub async fn wait_outbox_empty(harness: &WorkloadHarness) -> Result<()> {
 }
 
 fn claim_time() -> Duration {
-    Duration::from_millis(DestinationKind::Email.policy().claim_ms().unsigned_abs())
+    DestinationKind::Email.policy().claim_ms().to_std()
 }
 
 /// Checks the three promises for every admitted chat, and that no email followed an erasure.

@@ -253,7 +253,7 @@ impl EventReader {
     }
 }
 
-/// Returns the error of a visitor's broken stream. Widgets of a crowded node return at random times
+/// Returns the error of a visitor's broken stream. Widgets of a busy node return at random times
 /// within its announced `interval`. The error asks for that delay, so it counts as reconnect time.
 fn describe_break(interval: Duration, visitor: u64) -> Status {
     let spread = interval.saturating_sub(ALIVE_INTERVAL);

@@ -478,7 +478,7 @@ pub(super) async fn get_or_set_log_filters(
             Some((filter, for_ms)) => {
                 let request = api::SetLogFilterRequest {
                     filter,
-                    duration: to_nonzero_duration(for_ms.into()),
+                    duration: to_nonzero_duration(u64::from(for_ms)),
                 };
                 let call = node.call(request, AdminServiceClient::set_log_filter);
                 call.await.map(|answer| answer.value.log_filter)

@@ -10,9 +10,9 @@ mod weekly;
 use clap::{Args, Subcommand};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ZonedDateTime};
-use meridian_calendar::Millis;
 use meridian_proto::livechat::v1 as api;
 use meridian_roster::coverage::subtract_absences;
+use meridian_time::UtcTime;
 
 use super::config;
 use super::schedules::{self, to_timestamp};
@@ -118,7 +118,8 @@ fn report_coverage(
     let queues = select_queues(configuration, command.coverage_args().queue.as_deref())?;
     match command {
         CoverageCommand::Show(command) => {
-            let at = command.at.unwrap_or_else(Timestamp::now).as_millisecond();
+            let at = command.at.unwrap_or_else(Timestamp::now);
+            let at = UtcTime::from_millis(at.as_millisecond());
             let (present, schedules) = resolve_hours(configuration, at)?;
             let chart = chart::build_chart(&present, &schedules, &queues, at)?;
             output.print_document(&chart, || chart.render(output.paint))
@@ -127,7 +128,8 @@ fn report_coverage(
             "the configuration has no queues to check".to_owned(),
         )),
         CoverageCommand::Gaps(command) => {
-            let from = command.from.unwrap_or_else(Timestamp::now).as_millisecond();
+            let from = command.from.unwrap_or_else(Timestamp::now);
+            let from = UtcTime::from_millis(from.as_millisecond());
             let (present, schedules) = resolve_hours(configuration, from)?;
             let window = (from, command.days);
             let report = gaps::find_gaps(&present, &schedules, &queues, window, command.thin)?;
@@ -139,7 +141,7 @@ fn report_coverage(
 /// Resolves the schedules. Also returns the configuration with personal schedules for absences.
 fn resolve_hours(
     configuration: &api::Configuration,
-    from: Millis,
+    from: UtcTime,
 ) -> Result<(api::Configuration, model::Schedules), CliError> {
     let mut schedules = model::resolve_schedules(configuration, from)?;
     let mut present = configuration.clone();

@@ -3,11 +3,11 @@
 use std::process::Stdio;
 
 use clap::Args;
-use meridian_core::limits::DAY_MS;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::event_service_client::EventServiceClient;
 use meridian_proto::time::{ToMillis as _, to_timestamp};
+use meridian_time::Millis;
 use prost::Message;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::{ChildStdin, ChildStdout, Command};
@@ -67,8 +67,8 @@ pub async fn run(context: &Context, command: PlanCommand) -> Result<(), CliError
     let last = fetch_events(context, 0, 1).await?.last_number;
     let end = fetch_time(context, last.saturating_sub(1)).await?;
     let days = PATIENCE_DAYS.max(command.days + 1);
-    let after = find_events_before(context, end - days * i64::from(DAY_MS), last).await?;
-    let start = end - command.days * i64::from(DAY_MS);
+    let after = find_events_before(context, end - days * Millis::DAY.as_millis(), last).await?;
+    let start = end - command.days * Millis::DAY.as_millis();
     let setup = api::PlanSetup {
         starts_at: to_timestamp(start.max(fetch_time(context, after).await?).min(end)),
         ends_at: to_timestamp(end),

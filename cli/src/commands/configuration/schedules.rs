@@ -10,6 +10,7 @@ use jiff::tz::TimeZone;
 use meridian_calendar::ical::{self, IcalImport};
 use meridian_calendar::{HORIZON_DAYS_MAX, WorkingHours};
 use meridian_proto::livechat::v1 as api;
+use meridian_time::UtcTime;
 
 use crate::commands::read_input;
 use crate::config_file::{ConfigFile, calendar};
@@ -156,8 +157,9 @@ fn first_day(zone: &str, from: Option<Date>) -> Result<(TimeZone, Date), CliErro
 }
 
 /// Converts UTC milliseconds to a timestamp.
-pub(super) fn to_timestamp(at_ms: i64) -> Result<Timestamp, CliError> {
-    Timestamp::from_millisecond(at_ms).map_err(|e| CliError::Failed(format!("invalid time: {e}")))
+pub(super) fn to_timestamp(at: UtcTime) -> Result<Timestamp, CliError> {
+    Timestamp::from_millisecond(at.as_millis())
+        .map_err(|e| CliError::Failed(format!("invalid time: {e}")))
 }
 
 /// Parses a date argument.

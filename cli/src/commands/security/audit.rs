@@ -6,6 +6,7 @@ use meridian_core::model::audit::AuditEntry;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::time::ToMillis as _;
+use meridian_time::UtcTime;
 use serde::Serialize;
 
 use crate::args::WatchArgs;
@@ -172,8 +173,8 @@ fn verify_chain(
         let entry = AuditEntry {
             number: record.number,
             index: record.log_index,
-            at: record.created_at.to_millis(),
-            actor: record.actor.clone(),
+            at: UtcTime::from_millis(record.created_at.to_millis()),
+            actor: record.actor.as_str().into(),
             what: record.action.clone(),
             digest: before,
         };
@@ -214,7 +215,7 @@ mod tests {
             let mut record = AuditEntry {
                 number,
                 index: number * 10,
-                at: 5,
+                at: UtcTime::from_millis(5),
                 actor: "operator:ana".into(),
                 what: format!("did {number}"),
                 digest: Digest::default(),
@@ -225,7 +226,7 @@ mod tests {
                 number,
                 log_index: record.index,
                 created_at: to_timestamp(record.at),
-                actor: record.actor,
+                actor: record.actor.into(),
                 action: record.what,
                 digest: record.digest.to_vec(),
             }

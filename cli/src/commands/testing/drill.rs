@@ -162,7 +162,7 @@ impl DrillCommand {
                 Self::Node { node_id, .. } => Some(Target::NodeId(*node_id)),
                 Self::Region { region_id, .. } => Some(Target::RegionId(region_id.clone())),
             },
-            timeout: to_nonzero_duration(DRAIN_DEADLINE_MS.into()),
+            timeout: to_nonzero_duration(u64::from(DRAIN_DEADLINE_MS)),
             ..Default::default()
         };
         Some((request, power.down_for))

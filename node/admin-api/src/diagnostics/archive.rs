@@ -2,13 +2,14 @@
 
 use meridian_core::state::State;
 use meridian_proto::livechat::v1::{Finding, Severity};
+use meridian_time::Millis;
 
-use super::{HOUR_MS, NodeFacts};
+use super::NodeFacts;
 
 /// Reports an archive run that is incomplete hours after it was due.
 pub(super) fn check_run(state: &State, facts: &NodeFacts, found: &mut Vec<Finding>) {
     let (plan, now) = (&state.meta().archive, state.meta().now);
-    if facts.archived_index < plan.index && now - plan.pack_before > 2 * HOUR_MS {
+    if facts.archived_index < plan.index && now - plan.pack_before > Millis::from_hours(2) {
         found.push(facts.build_finding(
             Severity::Warning,
             "it has not completed today's archive run: erased and expired data stays on its disk",

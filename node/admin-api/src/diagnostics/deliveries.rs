@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_core::ids::Millis;
 use meridian_core::model::outbox::{Delivery, DestinationKind};
 use meridian_core::state::State;
 use meridian_engine::driver::Driver;
@@ -12,11 +11,12 @@ use meridian_integrations::Integrations;
 use meridian_integrations::email::smtp::{SmtpFailure, TEST_TIMEOUT};
 use meridian_integrations::secrets::list_configured_secrets;
 use meridian_proto::livechat::v1::{ChannelStatus, Finding, Severity};
+use meridian_time::{Millis, UtcTime};
 
 use super::{NodeFacts, add_findings};
 
 /// A delivery that has been due for longer is late.
-const LATE_MS: Millis = 15 * 60_000;
+const LATE_MS: Millis = Millis::from_mins(15);
 /// A delivery with this many attempts is failing.
 const FAILING_ATTEMPTS: u32 = 3;
 
@@ -172,13 +172,13 @@ fn check_hooks(state: &State, found: &mut Vec<Finding>) {
         if let Some(streak) = failure.filter(|streak| streak.count >= FAILING_ATTEMPTS) {
             let what = format!("its events fail: {}", streak.error);
             let fix = format!("run `meridian hooks deliveries {id}`, and repair the receiver");
-            add_findings(found, kind, vec![id.clone()], &what, &fix);
+            add_findings(found, kind, vec![id.to_string()], &what, &fix);
         }
         if !cursor.skipped.is_empty() {
             let what = "it skipped events that failed for three days";
             let fix =
                 format!("repair the receiver, and run `meridian hooks replay {id} --skipped`");
-            add_findings(found, kind, vec![id.clone()], what, &fix);
+            add_findings(found, kind, vec![id.to_string()], what, &fix);
         }
     }
 }
@@ -199,11 +199,11 @@ fn check_channels(state: &State, facts: &NodeFacts, found: &mut Vec<Finding>) {
             && delivery.attempts >= FAILING_ATTEMPTS
     });
     let chats = failing.filter_map(|(id, _)| state.chats().get(&id.chat));
-    let channels: BTreeSet<_> = chats.map(|chat| chat.channel.clone()).collect();
+    let channels: BTreeSet<_> = chats.map(|chat| chat.channel.to_string()).collect();
     let what = "its messages fail; each is given up after an hour";
     add_findings(found, kind, channels.into_iter().collect(), what, fix);
 }
 
-fn is_failing(delivery: &Delivery, now: Millis) -> bool {
+fn is_failing(delivery: &Delivery, now: UtcTime) -> bool {
     delivery.attempts >= FAILING_ATTEMPTS || now - delivery.due > LATE_MS
 }

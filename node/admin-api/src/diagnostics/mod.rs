@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use meridian_core::command::{Command, NewChat};
-use meridian_core::ids::{Millis, NodeId, QueueId};
+use meridian_core::ids::{NodeId, QueueId};
 use meridian_core::invariants;
 use meridian_core::model::{CloseTarget, Presence, Queue, WantedLanguage};
 use meridian_core::state::State;
@@ -19,6 +19,7 @@ use meridian_raft::{PingFailure, RaftGroup, Timing};
 use meridian_reports::StoreHealth;
 use meridian_storage::archive::DamageReport;
 use meridian_telemetry::metrics;
+use meridian_time::{Millis, UtcTime};
 
 mod acme;
 mod archive;
@@ -43,9 +44,8 @@ mod tests;
 const LISTED_MAX: usize = 20;
 /// Maximum pairs of a waiting chat and an agent to check. Bounds the running time.
 const PAIRS_MAX: usize = 1_000_000;
-const HOUR_MS: Millis = 3_600_000;
 /// Keys and certificates that expire within this time are reported.
-const EXPIRES_SOON_MS: Millis = 14 * 24 * HOUR_MS;
+const EXPIRES_SOON_MS: Millis = Millis::from_days(14);
 /// A disk with less free space, in percent, is nearly full.
 const DISK_FREE_MIN: u64 = 10;
 /// Number of slow fsyncs tolerated among the last thousand.
@@ -281,7 +281,7 @@ fn add_findings(
 /// Reports API keys that expire soon or have expired.
 fn check_api_keys(state: &State, found: &mut Vec<Finding>) {
     let now = state.meta().now;
-    let until = |from: Millis, to: Millis| {
+    let until = |from: UtcTime, to: UtcTime| {
         let keys = state.keyring().api_keys().values();
         let within = keys.filter(move |key| (from..to).contains(&key.until));
         within.map(|key| key.id.clone()).collect()
@@ -296,7 +296,7 @@ fn check_api_keys(state: &State, found: &mut Vec<Finding>) {
     add_findings(
         found,
         (Severity::Notice, "API key"),
-        until(Millis::MIN, now),
+        until(UtcTime::MIN, now),
         "it has expired: calls with it are rejected",
         "delete it with `meridian keys delete`",
     );
@@ -304,7 +304,7 @@ fn check_api_keys(state: &State, found: &mut Vec<Finding>) {
 
 /// Reports certificates that expire soon.
 fn check_certificates(facts: &NodeFacts, found: &mut Vec<Finding>) {
-    let soon = Duration::from_millis(EXPIRES_SOON_MS.unsigned_abs());
+    let soon = EXPIRES_SOON_MS.to_std();
     if facts.acme.is_none()
         && let Some(left) = facts.public_certificate_left.filter(|left| *left < soon)
     {
@@ -476,7 +476,7 @@ fn check_long_waits(state: &State, found: &mut Vec<Finding>) {
     let now = state.meta().now;
     let chats = state.chats().values();
     let live = chats.filter(|c| c.in_line() && !c.yields_to_live());
-    let long = live.filter(|c| now - c.waiting_since > HOUR_MS);
+    let long = live.filter(|c| now - c.waiting_since > Millis::HOUR);
     add_findings(
         found,
         (Severity::Notice, "chat"),

@@ -1,5 +1,7 @@
 //! Checks the cluster's nodes: reachability, round trips, the leadership pin and drains.
 
+use meridian_time::Millis;
+
 use super::*;
 
 /// Largest configurable round trip, in ms.
@@ -14,7 +16,10 @@ pub(super) fn check_session_nodes(state: &State, facts: &NodeFacts, found: &mut 
     let live = |p: Presence| !matches!(p, Presence::Offline | Presence::Disconnected);
     let agents = state.agents().values();
     let away = agents.filter(|a| {
-        !a.called && live(a.presence) && !members.is_empty() && !members.contains_key(&a.node)
+        !a.called
+            && live(a.presence)
+            && !members.is_empty()
+            && !a.node.is_some_and(|node| members.contains_key(&node))
     });
     add_findings(
         found,
@@ -143,7 +148,7 @@ pub(super) fn check_drains(state: &State, facts: &NodeFacts, found: &mut Vec<Fin
     let drains = state.meta().drains.iter();
     for (id, drain) in drains.filter(|(id, _)| facts.members.contains_key(*id)) {
         // Allow an hour for maintenance.
-        let severity = match state.meta().now - drain.at > HOUR_MS {
+        let severity = match state.meta().now - drain.at > Millis::HOUR {
             true => Severity::Warning,
             false => Severity::Notice,
         };

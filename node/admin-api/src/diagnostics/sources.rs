@@ -16,10 +16,12 @@ const SHARED_CHATS_MIN: usize = 5;
 /// Reports visitors who arrive through an unnamed proxy, or all from one private address.
 pub(super) fn check_sources(state: &State, found: &mut Vec<Finding>) {
     let mut chats: Vec<_> = state.chats().values().collect();
-    chats.retain(|chat| chat.visit.source != 0);
+    chats.retain(|chat| chat.visit.source.is_some());
     chats.sort_by_key(|chat| Reverse(chat.arrived));
     let newest = chats.iter().take(SAMPLE_MAX);
-    let sources: Vec<u64> = newest.map(|chat| chat.visit.source).collect();
+    let sources: Vec<u64> = newest
+        .filter_map(|chat| chat.visit.source.map(u64::from))
+        .collect();
 
     let (what, fix) = if sources.iter().copied().any(has_claim) {
         (

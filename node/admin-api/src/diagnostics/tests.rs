@@ -6,11 +6,11 @@ use meridian_core::model::{Agent, LanguageLevel, Level, Region, Schedule, Span, 
 use meridian_core::state::{Entity, State};
 use meridian_identity::source::{add_claim, build_source};
 use meridian_raft::peers::PingError;
+use meridian_time::{Millis, UtcTime};
 
 use super::*;
 
-const NOW: Millis = 1_800_000_000_000;
-const DAY_MS: Millis = 24 * HOUR_MS;
+const NOW: UtcTime = UtcTime::from_millis(1_800_000_000_000);
 
 /// A state and node facts that start without findings.
 struct DiagnosticsFixture {
@@ -61,7 +61,7 @@ impl DiagnosticsFixture {
         world
     }
 
-    fn apply_at(&mut self, at: Millis, command: Command) {
+    fn apply_at(&mut self, at: UtcTime, command: Command) {
         let outcome = self.state.apply(&StampedCommand::new(
             self.state.meta().index + 1,
             at,
@@ -121,18 +121,18 @@ fn replay_result(same: Option<bool>, broken: Option<&str>) -> Option<Result<Repl
 }
 
 /// Returns a schedule that is open for `shifts` days, with a horizon of `known` days.
-fn schedule(shifts: Millis, known: Millis) -> Schedule {
+fn schedule(shifts: i64, known: i64) -> Schedule {
     Schedule {
         id: "office".into(),
         spans: vec![Span {
-            start: NOW - DAY_MS,
-            end: NOW + shifts * DAY_MS,
+            start: NOW - Millis::DAY,
+            end: NOW + shifts * Millis::DAY,
         }],
-        horizon: NOW + known * DAY_MS,
+        horizon: NOW + known * Millis::DAY,
         zone_data: String::new(),
         source: vec![],
-        offer_cutoff_ms: 0,
-        handover_ms: 0,
+        offer_cutoff_ms: Millis::ZERO,
+        handover_ms: None,
         requeue_on_timeout: false,
     }
 }
@@ -140,7 +140,7 @@ fn schedule(shifts: Millis, known: Millis) -> Schedule {
 fn queue(id: &str) -> Queue {
     Queue {
         id: id.into(),
-        max_wait_ms: 86_400_000,
+        max_wait_ms: Millis::DAY,
         ..Queue::default()
     }
 }
@@ -314,8 +314,8 @@ fn reports_a_session_on_a_non_member() {
     let open = |node| Command::OpenSession {
         agent: "anna".into(),
         node,
-        resume: 0,
-        grace_ms: 1_000,
+        resume: None,
+        grace_ms: Millis::SECOND,
     };
     world.apply(open(9));
     world.assert_one_finding(Severity::Notice, "agent anna", "not a member");
@@ -332,9 +332,9 @@ fn reports_a_session_on_a_non_member() {
 fn reports_a_long_wait() {
     let mut world = DiagnosticsFixture::new();
     world.apply(Command::StartChat(chat_in_english("c1")));
-    world.apply_at(NOW + HOUR_MS, Command::Tick);
+    world.apply_at(NOW + Millis::HOUR, Command::Tick);
     assert_eq!(world.findings(), []);
-    world.apply_at(NOW + HOUR_MS + 1, Command::Tick);
+    world.apply_at(NOW + Millis::HOUR + Millis::ONE, Command::Tick);
     world.assert_one_finding(Severity::Notice, "chat c1", "more than an hour ago");
     let leave = Command::LeaveChat { chat: "c1".into() };
     world.apply(leave);
@@ -353,9 +353,9 @@ fn reports_emergency_closes() {
             until,
             why: "fire drill".to_owned(),
         };
-        world.apply(close_until(NOW + DAY_MS));
+        world.apply(close_until(Some(NOW + Millis::DAY)));
         world.assert_one_finding(Severity::Notice, about, "operator:ann: fire drill");
-        world.apply(close_until(0));
+        world.apply(close_until(None));
         assert_eq!(world.findings(), []);
     }
 }
@@ -513,16 +513,16 @@ fn reports_a_pin_without_voters() {
 #[test]
 fn reports_expiring_api_keys() {
     let mut world = DiagnosticsFixture::new();
-    let key = |days: Millis| ApiKey {
+    let key = |days: i64| ApiKey {
         id: "site".into(),
         role: "visitor".into(),
-        subject: String::new(),
-        namespace: String::new(),
+        subject: None,
+        namespace: None,
         queues: Vec::new(),
         secret: [1; 32],
-        until: NOW + days * DAY_MS,
-        by: String::new(),
-        at: 0,
+        until: NOW + days * Millis::DAY,
+        by: Default::default(),
+        at: UtcTime::EPOCH,
     };
     let replace = |world: &mut DiagnosticsFixture, days| {
         world.apply(Command::RemoveApiKey { id: "site".into() });
@@ -533,7 +533,7 @@ fn reports_expiring_api_keys() {
     replace(&mut world, 13);
     world.assert_one_finding(Severity::Warning, "API key site", "within two weeks");
     replace(&mut world, 1);
-    world.apply_at(NOW + DAY_MS + 1, Command::Tick);
+    world.apply_at(NOW + Millis::DAY + Millis::ONE, Command::Tick);
     world.assert_one_finding(Severity::Notice, "API key site", "has expired");
 }
 
@@ -613,10 +613,10 @@ fn reports_a_drained_node() {
         nodes: vec![3, 9],
         within_ms,
     };
-    world.apply(drain(Some(60_000)));
+    world.apply(drain(Some(Millis::MINUTE)));
     // Node 9 is not a member.
     world.assert_one_finding(Severity::Notice, "node 3", "drained by operator:ann");
-    world.apply_at(NOW + HOUR_MS + 1, Command::Tick);
+    world.apply_at(NOW + Millis::HOUR + Millis::ONE, Command::Tick);
     world.assert_one_finding(Severity::Warning, "node 3", "accepts no agents or visitors");
     world.apply(drain(None));
     assert_eq!(world.findings(), []);
@@ -627,7 +627,7 @@ fn reports_an_overdue_archive_run() {
     let mut world = DiagnosticsFixture::new();
     world.apply(Command::ArchiveChats { before: NOW });
     assert_eq!(world.findings(), []);
-    world.apply_at(NOW + 3 * HOUR_MS, Command::Tick);
+    world.apply_at(NOW + Millis::from_hours(3), Command::Tick);
     world.assert_one_finding(Severity::Warning, "node 1", "archive run");
     world.facts.archived_index = world.state.meta().archive.index;
     assert_eq!(world.findings(), []);
@@ -650,8 +650,11 @@ fn reports_a_store_that_lags_or_fails() {
 fn start_chats_from(world: &mut DiagnosticsFixture, source: u64, count: usize) {
     for _ in 0..count {
         let mut new = chat_in_english(&format!("c{}", world.state.meta().index));
-        new.visit.source = source;
-        world.apply_at(world.state.meta().now + 1, Command::StartChat(new));
+        new.visit.source = std::num::NonZeroU64::new(source);
+        world.apply_at(
+            world.state.meta().now + Millis::ONE,
+            Command::StartChat(new),
+        );
     }
 }
 

@@ -10,8 +10,7 @@ use meridian_admission::access::redaction::redact_workspace;
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{audit_actor, origin_of, principal_of, request_key};
 use meridian_core::command::{Command, ConfigChange};
-use meridian_core::ids::Millis;
-use meridian_core::limits::DAY_MS;
+use meridian_core::ids::Actor;
 use meridian_core::model::Span;
 use meridian_core::state::State;
 use meridian_engine::context::NodeContext;
@@ -27,6 +26,7 @@ use meridian_roster::opened_gaps::{StaffPlan, find_opened_gaps};
 use meridian_roster::teams::list_break_schedules;
 use meridian_rpc::status::{StatusReason, invalid, reject_status, status_with_reason};
 use meridian_runtime::blocking::spawn_blocking;
+use meridian_time::{Millis, UtcTime};
 use tonic::{Request, Response, Status};
 
 pub(super) use self::scope::list_managed_agents;
@@ -37,7 +37,7 @@ use crate::plan::ApplyPlan;
 /// Maximum number of gaps in a response.
 const GAPS_MAX: usize = 100;
 /// Time after its end for which an absence is still listed.
-const ABSENCE_LISTED_MS: Millis = 30 * DAY_MS as Millis;
+const ABSENCE_LISTED_MS: Millis = Millis::from_days(30);
 
 /// Serves `RosterService`.
 pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
@@ -140,7 +140,7 @@ pub(super) fn redact_configuration(
     });
 }
 
-fn build_roster(state: &State, principal: &Principal, now: Millis) -> GetRosterResponse {
+fn build_roster(state: &State, principal: &Principal, now: UtcTime) -> GetRosterResponse {
     let scope = RosterScope::of(state, principal);
     let mut all = configuration_to_api(state);
     let reach = ReachMap::of(&all);
@@ -151,7 +151,8 @@ fn build_roster(state: &State, principal: &Principal, now: Millis) -> GetRosterR
         is_editable("team", &team.id) || all.agents.iter().any(|a| a.team == team.id)
     });
     all.absences.retain(|a| {
-        is_editable("absence", &a.id) && a.ends_at.to_millis() > now - ABSENCE_LISTED_MS
+        is_editable("absence", &a.id)
+            && a.ends_at.to_millis() > (now - ABSENCE_LISTED_MS).as_millis()
     });
     all.saved_replies.retain(|reply| scope.shows_reply(reply));
 
@@ -217,8 +218,8 @@ impl RosterEdit {
         state: &State,
         principal: &Principal,
         request: &EditRosterRequest,
-        actor: &str,
-        now: Millis,
+        actor: &Actor,
+        now: UtcTime,
     ) -> Result<Self, Status> {
         let apply = build_apply_request(state, request);
         let mut plan = ApplyPlan::from_request(state, &apply, now)?;
@@ -240,7 +241,7 @@ impl RosterEdit {
     }
 
     /// Returns the gaps that the change opens in the caller's queues.
-    fn find_gaps(self, now: Millis) -> Result<Vec<OpenedGap>, RosterError> {
+    fn find_gaps(self, now: UtcTime) -> Result<Vec<OpenedGap>, RosterError> {
         let mut changed = self.schedules.clone();
         for change in self.plan.changes {
             if let ConfigChange::PutSchedule(schedule) = change {
@@ -249,7 +250,7 @@ impl RosterEdit {
         }
 
         // Nothing is known beyond the earliest horizon.
-        let latest = now + Millis::from(HORIZON_DAYS_LEFT) * Millis::from(DAY_MS);
+        let latest = now + Millis::from_days(HORIZON_DAYS_LEFT.into());
         let horizons = self
             .schedules
             .values()
@@ -257,7 +258,7 @@ impl RosterEdit {
             .map(|s| s.horizon);
         let window = Span {
             start: now,
-            end: horizons.fold(latest, Millis::min).max(now),
+            end: horizons.fold(latest, UtcTime::min).max(now),
         };
 
         let mut queues = self.after.queues.clone();

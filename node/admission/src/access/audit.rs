@@ -2,6 +2,7 @@
 
 use data_encoding::HEXLOWER;
 use meridian_core::command::Command;
+use meridian_core::ids::Actor;
 use meridian_core::limits::REQUEST_KEPT_MS;
 use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
 use sha2::{Digest as _, Sha256};
@@ -14,11 +15,11 @@ const ID_BYTES: usize = 16;
 /// The cache of requests finds the repetitions, so paging through a chat on any nodes is one read.
 pub(super) async fn record_action(
     driver: &Driver,
-    actor: String,
+    actor: Actor,
     action: String,
     occasion: &str,
 ) -> Result<(), WriteError> {
-    let period = driver.now() / REQUEST_KEPT_MS;
+    let period = driver.now().period(REQUEST_KEPT_MS);
     let digest = Sha256::digest(format!("{period}\0{action}\0{occasion}"));
     let id = HEXLOWER.encode(&digest[..ID_BYTES]);
     if driver.state().requests().find(&actor, &id).is_some() {

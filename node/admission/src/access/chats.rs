@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use meridian_core::command::Command;
-use meridian_core::ids::{AgentId, ChatId, QueueId};
+use meridian_core::ids::{Actor, AgentId, ChatId, ContactId, QueueId};
 use meridian_core::limits::AUDIT_BYTES_MAX;
 use meridian_core::model::CloseTarget;
 use meridian_core::model::conversation::{EntryList, Participant, Person, VisitorProof};
@@ -15,7 +15,7 @@ use meridian_core::model::timeline::EventKind;
 use meridian_core::state::{Chat, State};
 use meridian_engine::contacts::{find_record, is_in_thread};
 use meridian_engine::driver::Driver;
-use meridian_identity::contact_id::{join_contact_id, split_contact_id};
+
 use meridian_identity::credentials::AccessRole;
 use meridian_proto::livechat::v1::StaffMember;
 use meridian_report_store::QueueScope;
@@ -25,8 +25,8 @@ use tonic::Status;
 use super::audit::record_action;
 use super::{Principal, Scope};
 
-/// Precedes a supervisor's name in their actor.
-const SUPERVISOR_PREFIX: &str = "supervisor:";
+/// The kind of a supervisor's actor.
+const SUPERVISOR_KIND: &str = "supervisor";
 
 impl Principal {
     /// Returns false if the principal's API key is made for other queues.
@@ -64,9 +64,9 @@ impl Principal {
             CloseTarget::Queue(id) => self.supervises_queue(state, name, id.as_str()),
             CloseTarget::Region(_) => false,
         };
-        let is_locked = state
-            .emergency_closes()
-            .any(|(closed, close)| closed == target && !close.by.starts_with(SUPERVISOR_PREFIX));
+        let is_locked = state.emergency_closes().any(|(closed, close)| {
+            closed == target && close.by.strip_kind(SUPERVISOR_KIND).is_none()
+        });
 
         let problem = match self.role {
             AccessRole::Operator => return Ok(()),
@@ -150,7 +150,7 @@ impl Principal {
         let actor = format!("{}:{}", self.role.as_str(), self.audit_name(String::new()));
         let records = actions
             .into_iter()
-            .map(|action| record_action(driver, actor.clone(), action, ""));
+            .map(|action| record_action(driver, Actor::from(actor.as_str()), action, ""));
         futures::future::try_join_all(records).await?;
         Ok(())
     }
@@ -183,9 +183,9 @@ impl ChatCaller {
                 }
             }
             (Supervisor | Operator, Some(staff)) => {
-                let actor = format!("{SUPERVISOR_PREFIX}{}", principal.audit_name(staff.actor));
+                let actor = format!("{SUPERVISOR_KIND}:{}", principal.audit_name(staff.actor));
                 Participant {
-                    person: Person::Supervisor(actor),
+                    person: Person::Supervisor(actor.into()),
                     epoch: 0,
                 }
             }
@@ -263,17 +263,17 @@ impl ChatCaller {
             && match (&self.participant.person, &principal.scope) {
                 _ if principal.role == AccessRole::Operator => true,
                 (Person::Supervisor(actor), _) => {
-                    let name = actor.strip_prefix(SUPERVISOR_PREFIX).unwrap_or_default();
+                    let name = actor.strip_kind(SUPERVISOR_KIND).unwrap_or_default();
                     principal.supervises_queue(state, name, queue)
                 }
                 (Person::Agent(_), _) => true,
                 (Person::Visitor, Scope::Any) => {
-                    let (namespace, _) = split_contact_id(&chat.visitor);
+                    let namespace = chat.visitor.as_ref().map_or("", |id| id.split().0);
                     namespace.is_empty() || namespace == principal.namespace
                 }
                 (Person::Visitor, Scope::Chat(own)) => *own == chat.id,
                 (Person::Visitor, Scope::One(visitor)) => {
-                    join_contact_id(&principal.namespace, visitor) == chat.visitor
+                    ContactId::from_given(&principal.namespace, visitor) == chat.visitor
                 }
                 (Person::Visitor, Scope::Widget(access)) => access.covers(chat),
                 (Person::Visitor, _) => false,
@@ -287,8 +287,10 @@ impl ChatCaller {
         let is_own_name =
             matches!(person, Person::Agent(id) if principal.scope == Scope::One(id.to_string()));
         // An operator can pose as anybody. Only operators name contacts without a namespace.
-        let is_operators_chat =
-            !chat.visitor.is_empty() && split_contact_id(&chat.visitor).0.is_empty();
+        let is_operators_chat = chat
+            .visitor
+            .as_ref()
+            .is_some_and(|id| id.split().0.is_empty());
         let is_genuine = principal.role != AccessRole::Operator || is_own_name || is_operators_chat;
 
         match person {
@@ -334,13 +336,13 @@ impl ChatCaller {
         let given = match &self.participant.person {
             Person::Visitor => "",
             Person::Agent(id) => id.as_str(),
-            Person::Supervisor(actor) => actor.strip_prefix(SUPERVISOR_PREFIX).unwrap_or_default(),
+            Person::Supervisor(actor) => actor.strip_kind(SUPERVISOR_KIND).unwrap_or_default(),
         };
         let name = self.principal.audit_name(given.to_owned());
         let actor = format!("{}:{name}", self.principal.role.as_str());
         let action = format!("{action} chat '{}'", chat.id);
         // Boxed to keep the future of a participant's read small.
-        Ok(Box::pin(record_action(driver, actor, action, occasion)).await?)
+        Ok(Box::pin(record_action(driver, actor.into(), action, occasion)).await?)
     }
 
     /// Returns an open or closed chat if the caller may read one of its lists.
@@ -545,7 +547,7 @@ fn has_answered(chat: &Chat, agent: &AgentId) -> bool {
 
 /// Returns true if an agent owns a later chat of the same visitor.
 fn serves_visitor(state: &State, chat: &Chat, agent: &AgentId) -> bool {
-    !chat.visitor.is_empty()
+    chat.visitor.is_some()
         && state.held_chats(agent).any(|later| {
             later.agent() == Some(agent)
                 && later.assist.is_none()

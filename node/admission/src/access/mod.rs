@@ -35,6 +35,7 @@ use meridian_rpc::status::{
 };
 use meridian_runtime::log_throttle::LogThrottle;
 use meridian_telemetry::metrics;
+use meridian_time::UtcTime;
 use meridian_tls::Identity;
 use tonic::Status;
 use tonic::codegen::http::{HeaderValue, Request, header};
@@ -185,10 +186,10 @@ impl Principal {
         };
 
         let role = AccessRole::from_name(&key.role)?;
-        let scope = match (role, key.subject.as_str()) {
-            (AccessRole::Operator | AccessRole::Auditor, "") => Scope::One(key.id.clone()),
-            (_, "") => Scope::Any,
-            (_, one) => Scope::One(one.to_owned()),
+        let scope = match (role, key.subject.as_deref()) {
+            (AccessRole::Operator | AccessRole::Auditor, None) => Scope::One(key.id.clone()),
+            (_, None) => Scope::Any,
+            (_, Some(one)) => Scope::One(one.to_owned()),
         };
 
         let namespace = (role == AccessRole::Visitor).then(|| key_namespace(&key));
@@ -436,8 +437,8 @@ impl AccessControl {
 
         let state = self.driver.state();
         let revoked = state.keyring().revoked_sessions().get(&principal.name);
-        let before = revoked.map_or(0, |revoked| revoked.before);
-        if issued.unwrap_or(0) < before && now < before + REVOCATION_KEPT_MS {
+        let before = revoked.map_or(UtcTime::EPOCH, |revoked| revoked.before);
+        if issued.unwrap_or(UtcTime::EPOCH) < before && now < before + REVOCATION_KEPT_MS {
             return Err(OidcError::Revoked);
         }
         Ok(principal)

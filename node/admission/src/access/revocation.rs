@@ -6,16 +6,15 @@
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use http_body::Frame;
-use meridian_core::ids::Millis;
 use meridian_core::model::access::Secret;
 use meridian_engine::driver::{Driver, WriteError};
 use meridian_identity::credentials::tokens;
 use meridian_rpc::status::unauthenticated;
+use meridian_time::UtcTime;
 use tokio::time::sleep;
 use tonic::Status;
 use tonic::body::Body;
@@ -38,13 +37,13 @@ pub(crate) struct StreamGuard {
 #[derive(Clone)]
 enum StreamProof {
     /// The token is verified for the time `opened`, so its expiry does not end the stream.
-    Bearer { token: String, opened: Millis },
+    Bearer { token: String, opened: UtcTime },
     /// An OIDC token of this person, and the log index at the stream's start.
     Person { name: String, index: u64 },
     /// A chat token or a widget's visit, and the signing secret at the stream's start.
     Visitor {
         secret: Option<Secret>,
-        expiry: Option<Millis>,
+        expiry: Option<UtcTime>,
     },
 }
 
@@ -145,8 +144,8 @@ impl StreamProof {
             return std::future::pending().await;
         };
 
-        let left = u64::try_from(expiry - driver.now()).unwrap_or(0);
-        sleep(Duration::from_millis(left)).await;
+        let left = expiry.since(driver.now()).to_std();
+        sleep(left).await;
     }
 }
 

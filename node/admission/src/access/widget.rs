@@ -3,19 +3,20 @@
 use std::sync::{Arc, OnceLock};
 
 use data_encoding::HEXLOWER;
-use meridian_core::ids::Millis;
+use meridian_core::ids::{ContactId, OrEmpty};
 use meridian_core::model::Widget;
 use meridian_core::model::contact::{ContactChange, ContactDetails};
 use meridian_core::model::conversation::VisitorProof;
 use meridian_core::state::Chat;
 use meridian_engine::driver::{Driver, WriteError};
-use meridian_identity::contact_id::{join_contact_id, widget_namespace};
+use meridian_identity::contact_id::widget_namespace;
 use meridian_identity::credentials::visitor_jwt::{VisitorClaims, verify_visitor};
 use meridian_identity::credentials::widget_tokens::{
     BrowserToken, LINK_TOKEN_PREFIX, LINK_WIDGET, LinkToken,
 };
 use meridian_rpc::status::{invalid, not_found, permission_denied, unauthenticated};
 use meridian_telemetry::metrics;
+use meridian_time::UtcTime;
 use sha2::{Digest as _, Sha256};
 use tonic::Status;
 
@@ -23,7 +24,7 @@ use tonic::Status;
 pub fn find_widget(driver: &Driver, id: &str) -> Result<Widget, Status> {
     if id == LINK_WIDGET {
         return Ok(Widget {
-            id: id.to_owned(),
+            id: id.into(),
             require_token: true,
             ..Widget::default()
         });
@@ -34,7 +35,7 @@ pub fn find_widget(driver: &Driver, id: &str) -> Result<Widget, Status> {
         .workspace()
         .widgets
         .iter()
-        .find(|widget| widget.id == id)
+        .find(|widget| widget.id.as_str() == id)
         .cloned();
     found.ok_or_else(|| match driver.lifecycle().is_ready() {
         true => not_found("data-widget", "widget", id),
@@ -46,7 +47,7 @@ pub fn find_widget(driver: &Driver, id: &str) -> Result<Widget, Status> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum VisitorAccess {
     /// A website's token for this contact.
-    Signed(String),
+    Signed(ContactId),
     /// A browser's identity.
     Browser(BrowserToken),
     /// A mail's link.
@@ -63,9 +64,9 @@ impl VisitorAccess {
         }
 
         match self {
-            Self::Signed(contact) => *contact == chat.visitor,
+            Self::Signed(contact) => chat.visitor.as_ref() == Some(contact),
             Self::Browser(token) => {
-                token.browser == chat.visitor
+                token.browser == chat.visitor.or_empty()
                     && !chat.visit.signed_out
                     && token.chat.as_ref().is_none_or(|id| id == chat.id.as_str())
             }
@@ -114,7 +115,7 @@ impl VisitorAccess {
     /// Returns a name for rate limits and logs. Erasure cannot reach logs, so it is a digest.
     pub(super) fn disguise_name(&self) -> String {
         let name = match self {
-            Self::Signed(contact) => contact,
+            Self::Signed(contact) => contact.as_str(),
             Self::Browser(token) => &token.browser,
             Self::Link(link) => &link.chat,
         };
@@ -174,7 +175,7 @@ impl WidgetVisit {
     fn open_link(&mut self, driver: &Driver, token: &str) -> Result<(), Status> {
         let now = driver.now();
         let state = driver.state();
-        let link = LinkToken::verify(token, &self.widget.id, &state, now);
+        let link = LinkToken::verify(token, self.widget.id.as_str(), &state, now);
         let link = link.ok_or_else(invalid_link)?;
 
         let queue = link.queue.as_str().into();
@@ -196,7 +197,7 @@ impl WidgetVisit {
                 let claims = verify_visitor(jwt, &self.widget, now);
                 Some(claims.map_err(|error| reject_visitor(error.to_string()))?)
             }
-            None if self.widget.id == LINK_WIDGET => return Err(invalid_link()),
+            None if self.widget.id.as_str() == LINK_WIDGET => return Err(invalid_link()),
             None if self.widget.require_token => {
                 return Err(reject_visitor(
                     "this widget needs a signed token in data-visitor",
@@ -210,12 +211,13 @@ impl WidgetVisit {
             .as_deref()
             .into_iter()
             .chain(credentials.bearer);
-        self.browser = tokens
-            .find_map(|token| BrowserToken::verify(token, &self.widget.id, &driver.state(), now));
+        self.browser = tokens.find_map(|token| {
+            BrowserToken::verify(token, self.widget.id.as_str(), &driver.state(), now)
+        });
 
         self.access = match &self.claims {
             Some(claims) => {
-                let contact = join_contact_id(&widget_namespace(&self.widget), &claims.sub);
+                let contact = ContactId::new(&widget_namespace(&self.widget), &claims.sub);
                 Some(VisitorAccess::Signed(contact))
             }
             None => self.browser.clone().map(VisitorAccess::Browser),
@@ -228,7 +230,7 @@ impl WidgetVisit {
         clippy::wildcard_enum_match_arm,
         clippy::match_wildcard_for_single_variants
     )]
-    pub(super) fn find_expiry(&self) -> Option<Millis> {
+    pub(super) fn find_expiry(&self) -> Option<UtcTime> {
         let of_link = self.access.as_ref().and_then(|access| match access {
             VisitorAccess::Link(link) => Some(link.until),
             VisitorAccess::Signed(_) | VisitorAccess::Browser(_) => None,

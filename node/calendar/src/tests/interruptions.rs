@@ -6,6 +6,7 @@ use crate::{
     CLOSURES_MAX, ClosedPeriod, REASON_BYTES_MAX, Span, WeeklyPlan, WeeklyShift, WorkingHours,
 };
 use jiff::civil::Weekday;
+use meridian_time::Millis;
 
 fn closure(from: &str, to: &str) -> ClosedPeriod {
     ClosedPeriod {
@@ -26,7 +27,7 @@ fn format_spans(spans: &[Span]) -> Vec<String> {
     let of = |ms| jiff::Timestamp::from_millisecond(ms).unwrap().to_string();
     spans
         .iter()
-        .map(|s| format!("{} {}", of(s.start), of(s.end)))
+        .map(|s| format!("{} {}", of(s.start.as_millis()), of(s.end.as_millis())))
         .collect()
 }
 
@@ -83,19 +84,19 @@ fn break_may_span_midnight() {
             "2026-11-26T23:45:00Z 2026-11-27T00:15:00Z"
         ]
     );
-    let open: i64 = hours
+    let open: Millis = hours
         .resolve(from, 2)
         .unwrap()
         .iter()
         .map(|s| s.end - s.start)
         .sum();
-    let shifts: i64 = hours
+    let shifts: Millis = hours
         .resolve_shifts(from, 2)
         .unwrap()
         .iter()
         .map(|s| s.end - s.start)
         .sum();
-    assert!(shifts - open >= HOUR);
+    assert!(shifts - open >= Millis::new(HOUR.as_millis()));
 }
 
 #[test]

@@ -4,14 +4,19 @@ use super::{at, daily};
 use crate::preview::{ClockChange, DayNote, clock_changes, preview_days, total_open_ms};
 use crate::{Span, WeeklyPlan, WorkingHours};
 use jiff::civil::Date;
+use meridian_time::Millis;
 
 /// Returns the span that contains an instant, as text.
 fn span_containing(plan: &WeeklyPlan, instant: &str) -> [String; 2] {
     let now = at(instant);
-    let spans = plan.resolve(now - 1, 1).unwrap();
+    let spans = plan.resolve(now - Millis::ONE, 1).unwrap();
     let span = spans.iter().find(|s| s.start <= now && now < s.end);
     let span = span.unwrap_or_else(|| panic!("{} is closed at {instant}", plan.time_zone));
-    [span.start, span.end].map(|ms| jiff::Timestamp::from_millisecond(ms).unwrap().to_string())
+    [span.start, span.end].map(|ms| {
+        jiff::Timestamp::from_millisecond(ms.as_millis())
+            .unwrap()
+            .to_string()
+    })
 }
 
 fn date(text: &str) -> Date {
@@ -84,12 +89,12 @@ fn night_shifts_across_clock_changes() {
             "{zone}"
         );
         let half_hours = (at(night[1]) - at(night[0])) / 1_800_000;
-        assert_eq!(half_hours, length, "{zone}");
+        assert_eq!(half_hours, Millis::new(length), "{zone}");
     }
 }
 
 fn minute_before(instant: &str) -> String {
-    let at = jiff::Timestamp::from_millisecond(at(instant) - 60_000).unwrap();
+    let at = jiff::Timestamp::from_millisecond((at(instant) - Millis::MINUTE).as_millis()).unwrap();
     at.to_string()
 }
 
@@ -220,11 +225,15 @@ fn coming_days_carry_their_clock_changes() {
     assert!(
         matches!(days[1].notes[..], [DayNote::Clock(change)] if change.at == at("2026-10-25T01:00:00Z"))
     );
-    assert_eq!(total_open_ms(&days), 17 * 3_600_000);
+    assert_eq!(total_open_ms(&days), Millis::new(17 * 3_600_000));
 
     let hours = WorkingHours::from(daily("Pacific/Apia", "09:00", "17:00"));
     let days = preview_days(&hours, date("2011-12-29"), 3).unwrap();
     assert_eq!(days[1].notes, [DayNote::Skipped]);
     assert!(matches!(days[2].notes[..], [DayNote::Clock(_)]));
-    assert_eq!(total_open_ms(&days), 16 * 3_600_000, "two days were worked");
+    assert_eq!(
+        total_open_ms(&days),
+        Millis::new(16 * 3_600_000),
+        "two days were worked"
+    );
 }

@@ -5,6 +5,7 @@
 
 mod sent_state;
 
+use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,7 +27,6 @@ use meridian_engine::convert::view;
 use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
 use meridian_engine::overload::CallSource;
 use meridian_engine::subscriptions::ChangeSignal;
-use meridian_identity::contact_id::format_actor;
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_server::{AgentService, AgentServiceServer};
 use meridian_proto::livechat::v1::server_message::Event;
@@ -35,6 +35,7 @@ use meridian_rpc::status::{invalid, stream_ended};
 use meridian_rpc::unboxing::{UnboxingStream, unbox_stream};
 use meridian_runtime::spawn_task;
 use meridian_telemetry::traces;
+use meridian_time::Millis;
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Request, Response, Status, Streaming};
 use tonic_types::StatusExt as _;
@@ -44,7 +45,7 @@ use self::sent_state::SentState;
 use crate::drain::DrainTimer;
 
 /// Default grace period of a session, in ms.
-const DEFAULT_GRACE_MS: u32 = 15_000;
+const DEFAULT_GRACE_MS: Millis = Millis::from_secs(15);
 /// Maximum wait for the hello on a new stream.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
 /// Number of messages buffered for a slow client before the stream blocks.
@@ -176,7 +177,7 @@ impl AgentHandler {
 struct PendingSession {
     id: RequestKey,
     hello: Hello,
-    grace_ms: u32,
+    grace_ms: Millis,
     origin: WriteOrigin,
     messages: AgentActionStream,
     out: ServerMessageSender,
@@ -197,10 +198,10 @@ async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
     let command = Command::OpenSession {
         agent: agent.clone(),
         node: driver.node_id(),
-        resume: resume_epoch,
+        resume: NonZeroU64::new(resume_epoch),
         grace_ms: opening.grace_ms,
     };
-    let actor = format_actor("agent", agent.as_str());
+    let actor = Actor::new("agent", agent.as_str());
     let origin = opening.origin;
     let source = origin.source;
     let written = driver.write(opening.id, actor, origin, command).await;

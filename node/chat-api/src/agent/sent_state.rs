@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_core::ids::{AgentId, ChatId, Epoch, Millis};
+use meridian_core::ids::{AgentId, ChatId, Epoch};
 use meridian_core::model::Phase;
 use meridian_core::state::{self, State};
 use meridian_engine::convert::outbox::answer_delivery_to_api;
@@ -12,6 +12,7 @@ use meridian_proto::livechat::v1::{
     AgentState, Chat, ChatPhase, CloseReason, Offer, OfferWithdrawn, Welcome,
 };
 use meridian_proto::time::to_timestamp;
+use meridian_time::Millis;
 
 /// The state last sent to the client.
 #[derive(Default)]

@@ -6,17 +6,15 @@ use meridian_admission::access::Principal;
 use meridian_admission::access::chats::ChatCaller;
 use meridian_admission::request::{audit_actor, origin_of, principal_of, request_key};
 use meridian_core::command::Command;
-use meridian_core::ids::ChatId;
-use meridian_core::limits::DAY_MS;
+use meridian_core::ids::{Actor, ChatId, ContactId};
 use meridian_core::model::block::{BLOCK_MS, BlockTarget, NewBlock, VisitorBlock};
-use meridian_core::model::contact::is_anonymous;
 use meridian_core::model::conversation::Person;
 use meridian_core::state::State;
 use meridian_engine::convert::block::block_to_api;
 use meridian_engine::convert::time_fields::read_duration;
-use meridian_identity::contact_id::format_actor;
 use meridian_proto::livechat::v1 as api;
 use meridian_rpc::status::not_found;
+use meridian_time::Millis;
 use tonic::{Request, Status};
 
 use super::ContactHandler;
@@ -26,7 +24,7 @@ struct BlockCaller {
     principal: Arc<Principal>,
     chat_caller: ChatCaller,
     /// The name in blocks and in the audit log.
-    actor: String,
+    actor: Actor,
     /// The name in a queue's list of supervisors.
     name: String,
 }
@@ -39,7 +37,7 @@ impl BlockCaller {
         let staff = staff.unwrap_or_default();
         let actor = match staff.agent_id.as_str() {
             "" => audit_actor(&principal, staff.actor.clone())?,
-            agent => format_actor("agent", agent),
+            agent => Actor::new("agent", agent),
         };
 
         Ok(Self {
@@ -80,20 +78,21 @@ impl ContactHandler {
             .authorize_proposal(&self.driver, &id)
             .await?;
 
-        let covers_address = is_anonymous(&chat.visitor) && !request.contact_only;
+        let is_anonymous = chat.visitor.as_ref().is_none_or(ContactId::is_anonymous);
+        let covers_address = is_anonymous && !request.contact_only;
         let participant = &caller.chat_caller.participant;
         let new = NewBlock {
             chat: id.clone(),
             queue: chat.queue.clone(),
             target: BlockTarget {
                 visitor: chat.visitor.clone(),
-                source: if covers_address { chat.visit.source } else { 0 },
+                source: chat.visit.source.filter(|_| covers_address),
             },
             agent: match &participant.person {
                 Person::Agent(agent) => Some((agent.clone(), participant.epoch)),
                 _ => None,
             },
-            duration_ms: duration_ms.unwrap_or(DAY_MS),
+            duration_ms: duration_ms.unwrap_or(Millis::DAY),
             reason: request.reason,
         };
         let command = Command::BlockVisitor(Box::new(new));

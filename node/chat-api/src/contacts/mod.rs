@@ -8,7 +8,7 @@ use meridian_admission::access::chats::{ChatCaller, authorize_staff_read};
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{origin_of, principal_of, request_key};
 use meridian_core::command::Command;
-use meridian_core::ids::ChatId;
+use meridian_core::ids::{Actor, ChatId};
 use meridian_core::model::contact::{ContactChange, ContactDetails};
 use meridian_core::model::conversation::EntryList;
 use meridian_core::state::Chat;
@@ -21,7 +21,6 @@ use meridian_engine::convert::contact::contact_to_api;
 use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_engine::prepare::prepare_command;
 use meridian_engine::rewrite::rewrite_closed_chat;
-use meridian_identity::contact_id::format_actor;
 use meridian_integrations::language::revise_language;
 use meridian_proto::livechat::v1::contact_service_server::{ContactService, ContactServiceServer};
 use meridian_proto::livechat::v1::*;
@@ -49,7 +48,7 @@ impl ContactHandler {
         caller: &ChatCaller,
         named: &Arc<Chat>,
     ) -> Result<Vec<Arc<Chat>>, Status> {
-        let chats = list_chats(&self.driver, &named.visitor, THREAD_CHATS_MAX).await?;
+        let chats = list_chats(&self.driver, named.visitor.as_ref(), THREAD_CHATS_MAX).await?;
         let newest = chats.first().map(|chat| chat.id.clone());
 
         let now = self.driver.now();
@@ -81,7 +80,7 @@ impl ContactHandler {
         };
 
         if !rewrite_closed_chat(&self.driver, id, edit).await? {
-            let actor = format_actor("contact", id.as_str());
+            let actor = Actor::new("contact", id.as_str());
             self.driver
                 .write(key.clone(), actor, origin.clone(), command)
                 .await?;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use meridian_admission::registry::Registry;
 use meridian_core::command::Command;
+use meridian_core::ids::Actor;
 use meridian_core::limits::READ_MARKS_MAX;
 use meridian_core::model::conversation::{EntryList, Participant, Person, ReadMark};
 use meridian_core::state::Chat;
@@ -88,7 +89,7 @@ async fn propose_marks(driver: Arc<Driver>, mut pending: mpsc::Receiver<PendingM
         // Marks are idempotent, so they need no request id.
         let id = RequestKey::default();
         let command = Command::MarkRead(marks);
-        let written = driver.write(id, String::new(), WriteOrigin::default(), command);
+        let written = driver.write(id, Actor::default(), WriteOrigin::default(), command);
         let result = written.await.map(drop);
         for caller in callers {
             // The caller may have disconnected.

@@ -96,7 +96,7 @@ impl ChatFollower {
         let now = Instant::now();
         let is_current = view == self.sent && !is_behind(cursor) && now < self.heartbeat_at;
         if !is_current {
-            let past_tick_ms = driver.wall_clock().unsigned_abs() % HEARTBEAT_TICK_MS;
+            let past_tick_ms = driver.wall_clock().as_millis().unsigned_abs() % HEARTBEAT_TICK_MS;
             let to_tick = Duration::from_millis(HEARTBEAT_TICK_MS - past_tick_ms);
             self.heartbeat_at = now + HEARTBEAT_INTERVAL + to_tick;
         }

@@ -1,8 +1,11 @@
 //! Lets the staff write to the visitor of a closed chat.
 
+use std::num::NonZeroU64;
+
 use meridian_admission::access::chats::ChatCaller;
 use meridian_admission::request::{audit_actor, origin_of, principal_of, request_key};
 use meridian_core::command::{Command, FollowUp, NewChat};
+use meridian_core::ids::Actor;
 use meridian_core::model::conversation::{Person, VisitorProof};
 use meridian_core::model::effect::{Answer, Reject};
 use meridian_core::model::quality::{ChatFeedback, Feedback};
@@ -12,10 +15,10 @@ use meridian_engine::convert::channel::channel_activity_to_api;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::Driver;
 use meridian_engine::rewrite::record_feedback;
-use meridian_identity::contact_id::format_actor;
 use meridian_integrations::email::EMAIL_CHANNEL;
 use meridian_proto::livechat::v1::{FollowUpChatRequest, FollowUpChatResponse};
 use meridian_rpc::status::{conflict, invalid, reject_status};
+use meridian_time::UtcTime;
 use tonic::{Request, Status};
 
 /// Starts a linked chat with the caller's message. A dry run only checks that it could.
@@ -31,7 +34,7 @@ pub(super) async fn follow_up_chat(
     let name = principal.audit_name(staff.actor.clone());
     let actor = match staff.agent_id.as_str() {
         "" => audit_actor(&principal, staff.actor.clone())?,
-        agent => format_actor("agent", agent),
+        agent => Actor::new("agent", agent),
     };
 
     // The core rejects the chat if an erasure or a sign-out comes after this index.
@@ -47,7 +50,7 @@ pub(super) async fn follow_up_chat(
     check_address(&closed, &record)?;
 
     let mut follow_up = build_follow_up(driver, &caller, &closed, &record);
-    follow_up.new.visit.view_index = view_index;
+    follow_up.new.visit.view_index = NonZeroU64::new(view_index);
     follow_up.text = request.text.trim().to_owned();
     let mut response = describe_delivery(&driver.state(), &follow_up, &record);
     if request.dry_run {
@@ -106,9 +109,9 @@ fn build_follow_up(driver: &Driver, caller: &ChatCaller, closed: &Chat, record: 
 
     // A sign-out does not mark a browser's old chats, but always its newest.
     new.visit.signed_out |= record.visit.signed_out;
-    new.visit.source = 0;
-    new.visit.invitation.clear();
-    if closed.channel != EMAIL_CHANNEL {
+    new.visit.source = None;
+    new.visit.invitation = None;
+    if closed.channel.as_str() != EMAIL_CHANNEL {
         new.visit.proof = VisitorProof::Other;
     }
 
@@ -119,8 +122,8 @@ fn build_follow_up(driver: &Driver, caller: &ChatCaller, closed: &Chat, record: 
         new,
         by: caller.participant.clone(),
         text: String::new(),
-        recipient: link.map(|link| link.recipient.clone()).unwrap_or_default(),
-        visitor_wrote_at: link.map_or(0, |link| link.visitor_wrote_at),
+        recipient: link.map(|link| link.recipient.clone()),
+        visitor_wrote_at: link.map_or(UtcTime::EPOCH, |link| link.visitor_wrote_at),
     }
 }
 
@@ -129,12 +132,12 @@ fn describe_delivery(state: &State, follow_up: &FollowUp, record: &Chat) -> Foll
     let new = &follow_up.new;
     let mut response = FollowUpChatResponse::default();
 
-    if !follow_up.recipient.is_empty() {
+    if follow_up.recipient.is_some() {
         response.channel = channel_activity_to_api(state, record);
         return response;
     }
 
-    response.in_widget = !new.visit.widget.is_empty() && !new.visit.signed_out;
+    response.in_widget = new.visit.widget.is_some() && !new.visit.signed_out;
     if state.sends_email() {
         response.email.clone_from(&new.details.email);
     }

@@ -2,7 +2,7 @@
 
 use meridian_admission::access::chats::ChatCaller;
 use meridian_core::command::Command;
-use meridian_core::ids::ChatId;
+use meridian_core::ids::{Actor, ChatId, non_empty};
 use meridian_core::model::conversation::*;
 use meridian_core::model::effect::{Answer, Reject};
 use meridian_core::model::email::Envelope;
@@ -11,7 +11,6 @@ use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_engine::grants::UploadScope;
 use meridian_identity::address::parse_recipient;
-use meridian_identity::contact_id::format_actor;
 use meridian_integrations::email::EMAIL_CHANNEL;
 use meridian_mutants::{self as mutants, Mutant};
 use meridian_proto::livechat::v1::{OutgoingMessage, RemoveMessageRequest, SendMessagesRequest};
@@ -85,7 +84,7 @@ impl ConversationHandler {
             Box::pin(self.write_translated(translator, origin, command)).await?
         } else {
             self.driver
-                .write(RequestKey::default(), String::new(), origin, command)
+                .write(RequestKey::default(), Actor::default(), origin, command)
                 .await?
         };
         match written.answer {
@@ -105,7 +104,7 @@ impl ConversationHandler {
             return Ok(());
         }
         let is_answer = *scope.person != Person::Visitor && scope.list == EntryList::Public;
-        if !is_answer || chat.channel != EMAIL_CHANNEL {
+        if !is_answer || chat.channel.as_str() != EMAIL_CHANNEL {
             let problem = "are only for the staff's answers in a chat by email";
             return Err(invalid("copies", problem));
         }
@@ -159,7 +158,7 @@ impl ConversationHandler {
             let file = entry.content.take().and_then(|content| content.attachment);
             // Concurrent removals share a request id, so only one appends an entry.
             let key = format!("{}/{number}", list as u8).into();
-            let actor = format_actor("removal", id.as_str());
+            let actor = Actor::new("removal", id.as_str());
             let command = Command::RemoveMessage {
                 by: caller.participant,
                 row: Box::new(EntryRow {
@@ -199,7 +198,7 @@ fn build_content(
         text: message.text,
         translation: None,
         choices: Vec::new(),
-        choice_id: message.choice_id,
+        choice_id: non_empty(message.choice_id),
         quoted_text: String::new(),
         channel_marks: None,
         envelope: envelope.map(Box::new),

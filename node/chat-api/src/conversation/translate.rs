@@ -1,7 +1,7 @@
 //! Translates replies before they are stored, and adds translations to their entries.
 
 use meridian_core::command::Command;
-use meridian_core::ids::ChatId;
+use meridian_core::ids::{Actor, ChatId};
 use meridian_core::model::Translator;
 use meridian_core::model::conversation::{EntryList, MessageBatch};
 use meridian_core::model::translation::LanguagePair;
@@ -54,7 +54,7 @@ impl ConversationHandler {
             }
 
             driver
-                .write(RequestKey::default(), String::new(), origin, command)
+                .write(RequestKey::default(), Actor::default(), origin, command)
                 .await
         });
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use meridian_admission::registry::Registry;
 use meridian_core::command::{Command, NewChat};
-use meridian_core::ids::QueueId;
+use meridian_core::ids::{Actor, QueueId};
 use meridian_core::limits::CHAT_LANGUAGES_MAX;
 use meridian_core::model::{InvitationRule, InvitationText, WantedLanguage, Widget};
 use meridian_engine::context::NodeContext;
@@ -144,7 +144,7 @@ impl Inviter {
         let token = InvitationToken {
             invited: is_invited(&id, widget.uninvited_share),
             id,
-            widget: widget.id.clone(),
+            widget: widget.id.to_string(),
             rule: rule.id.clone(),
             queue: queue.to_string(),
             language,
@@ -187,7 +187,7 @@ impl Inviter {
     /// Returns a token's content, unless it is forged, expired or of another widget.
     pub fn verify_token(&self, widget: &Widget, signed: &str) -> Option<InvitationToken> {
         let now = self.driver.now();
-        InvitationToken::verify(signed, &widget.id, &self.driver.state(), now)
+        InvitationToken::verify(signed, widget.id.as_str(), &self.driver.state(), now)
     }
 
     /// Counts an outcome, once for each token.
@@ -210,7 +210,7 @@ impl Inviter {
                 let entries = self.tally.lock().take_batch();
                 (self.driver.new_id(), Command::CountInvitations(entries))
             });
-            let actor = format!("node:{}", self.driver.node_id());
+            let actor = Actor::from_node(self.driver.node_id());
 
             let origin = WriteOrigin::default();
             let written = self

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_core::ids::Millis;
 use meridian_core::model::invitation::{INVITATION_BATCH_MAX, InvitationCohort, InvitationCounts};
 use meridian_identity::credentials::invitation_tokens::{INVITATION_TOKEN_MS, InvitationToken};
+use meridian_time::{Millis, UtcTime};
 
 /// The days of every time zone start at a quarter hour.
-const COHORT_MS: Millis = 15 * 60_000;
+const COHORT_MS: Millis = Millis::from_mins(15);
 /// Number of remembered outcomes above which new ones are not counted.
 const OUTCOMES_MAX: usize = 500_000;
 
@@ -27,7 +27,7 @@ pub enum InvitationOutcome {
 pub(super) struct InvitationTally {
     cohorts: BTreeMap<InvitationCohort, InvitationCounts>,
     /// The counted outcomes of the tokens that are still valid, oldest first.
-    seen: BTreeSet<(Millis, String, InvitationOutcome)>,
+    seen: BTreeSet<(UtcTime, String, InvitationOutcome)>,
 }
 
 impl InvitationTally {
@@ -45,7 +45,7 @@ impl InvitationTally {
         &mut self,
         token: &InvitationToken,
         outcome: InvitationOutcome,
-        now: Millis,
+        now: UtcTime,
     ) {
         let expired = now - INVITATION_TOKEN_MS;
         while self.seen.first().is_some_and(|seen| seen.0 < expired) {
@@ -71,10 +71,10 @@ impl InvitationTally {
 
     fn find_counts(&mut self, token: &InvitationToken) -> &mut InvitationCounts {
         let cohort = InvitationCohort {
-            widget: token.widget.clone(),
+            widget: token.widget.as_str().into(),
             rule: token.rule.clone(),
             queue: token.queue.as_str().into(),
-            drawn: token.drawn - token.drawn.rem_euclid(COHORT_MS),
+            drawn: token.drawn.floor(COHORT_MS),
         };
         self.cohorts.entry(cohort).or_default()
     }
@@ -96,7 +96,7 @@ mod tests {
     use super::InvitationOutcome::*;
     use super::*;
 
-    fn build_token(id: &str, drawn: Millis, invited: bool) -> InvitationToken {
+    fn build_token(id: &str, drawn: UtcTime, invited: bool) -> InvitationToken {
         InvitationToken {
             id: id.to_owned(),
             widget: "shop".to_owned(),
@@ -111,12 +111,12 @@ mod tests {
     #[test]
     fn an_outcome_counts_once_and_for_the_time_of_its_draw() {
         let mut tally = InvitationTally::default();
-        let invited = build_token("a", COHORT_MS + 1, true);
-        let uninvited = build_token("b", 2 * COHORT_MS - 1, false);
+        let invited = build_token("a", UtcTime::EPOCH + COHORT_MS + Millis::ONE, true);
+        let uninvited = build_token("b", UtcTime::EPOCH + 2 * COHORT_MS - Millis::ONE, false);
 
         for outcome in [Chatted, Declined, Converted, Converted] {
-            tally.count_outcome(&invited, outcome, 9 * COHORT_MS);
-            tally.count_outcome(&uninvited, outcome, 9 * COHORT_MS);
+            tally.count_outcome(&invited, outcome, UtcTime::EPOCH + 9 * COHORT_MS);
+            tally.count_outcome(&uninvited, outcome, UtcTime::EPOCH + 9 * COHORT_MS);
         }
 
         let batch = tally.take_batch();
@@ -128,18 +128,25 @@ mod tests {
             ..InvitationCounts::default()
         };
         assert_eq!(batch.len(), 1);
-        assert_eq!((batch[0].0.drawn, batch[0].1), (COHORT_MS, expected));
+        assert_eq!(
+            (batch[0].0.drawn, batch[0].1),
+            (UtcTime::EPOCH + COHORT_MS, expected)
+        );
 
-        tally.count_outcome(&invited, Converted, 10 * COHORT_MS);
+        tally.count_outcome(&invited, Converted, UtcTime::EPOCH + 10 * COHORT_MS);
         assert_eq!(tally.count_batches(), 0);
     }
 
     #[test]
     fn expired_tokens_are_forgotten() {
         let mut tally = InvitationTally::default();
-        tally.count_outcome(&build_token("a", 0, true), Converted, 0);
+        tally.count_outcome(
+            &build_token("a", UtcTime::EPOCH, true),
+            Converted,
+            UtcTime::EPOCH,
+        );
 
-        let later = INVITATION_TOKEN_MS + 1;
+        let later = UtcTime::EPOCH + INVITATION_TOKEN_MS + Millis::ONE;
         tally.count_outcome(&build_token("b", later, true), Converted, later);
         assert_eq!(tally.seen.len(), 1);
     }

@@ -6,6 +6,7 @@ pub(super) mod start;
 use std::sync::Arc;
 
 use meridian_admission::access::widget::{VisitorAccess, WidgetVisit, invalid_link};
+use meridian_core::ids::ContactId;
 use meridian_core::model::contact::{ContactDetails, ContactProfile};
 use meridian_core::model::conversation::EntryList;
 use meridian_core::state::Chat;
@@ -77,12 +78,12 @@ impl VisitorThread<'_> {
         Ok(response)
     }
 
-    /// Returns the id of the visitor's contact; empty = none yet.
-    pub(super) async fn find_contact_id(self) -> Result<String, Status> {
+    /// Returns the id of the visitor's contact, if they have one yet.
+    pub(super) async fn find_contact_id(self) -> Result<Option<ContactId>, Status> {
         Ok(match &self.visit.access {
-            None => String::new(),
-            Some(VisitorAccess::Signed(contact)) => contact.clone(),
-            Some(VisitorAccess::Browser(token)) => token.browser.clone(),
+            None => None,
+            Some(VisitorAccess::Signed(contact)) => Some(contact.clone()),
+            Some(VisitorAccess::Browser(token)) => Some(token.contact()),
             Some(VisitorAccess::Link(link)) => {
                 let history = self.driver.history();
                 let chat = history.find_chat(&link.chat.as_str().into()).await?;
@@ -96,7 +97,7 @@ impl VisitorThread<'_> {
         let contact = match &self.visit.access {
             None => return Ok(Vec::new()),
             Some(VisitorAccess::Signed(contact)) => contact,
-            Some(VisitorAccess::Browser(token)) => &token.browser,
+            Some(VisitorAccess::Browser(token)) => &token.contact(),
             Some(access @ VisitorAccess::Link(link)) => {
                 let history = self.driver.history();
                 let chat = history.find_chat(&link.chat.as_str().into()).await?;
@@ -105,7 +106,7 @@ impl VisitorThread<'_> {
                 return Ok(vec![chat.ok_or_else(invalid_link)?]);
             }
         };
-        Ok(list_chats(self.driver, contact, THREAD_CHATS_MAX).await?)
+        Ok(list_chats(self.driver, Some(contact), THREAD_CHATS_MAX).await?)
     }
 
     /// Returns the contact's record: that of its newest chat, with the website's claims.

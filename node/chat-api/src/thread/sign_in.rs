@@ -2,6 +2,7 @@
 
 use meridian_admission::access::widget::VisitorAccess;
 use meridian_core::command::Command;
+use meridian_core::ids::{ContactId, OrEmpty};
 use meridian_core::model::contact::{Adoption, ContactChange};
 use meridian_core::state::Chat;
 use meridian_engine::contacts::input::{merge_change, read_claims};
@@ -17,7 +18,7 @@ impl VisitorThread<'_> {
     pub(super) async fn sign_in(
         self,
         origin: &WriteOrigin,
-        contact: &str,
+        contact: &ContactId,
         open_chat: &str,
     ) -> Result<(), Status> {
         let Some(claims) = self.visit.claims.as_ref().map(read_claims) else {
@@ -27,7 +28,7 @@ impl VisitorThread<'_> {
         if let Some(token) = &self.visit.browser {
             let signed_in = Some(token.digest_contact(contact));
             if token.signed_in.is_some() && token.signed_in != signed_in {
-                revoke_browser(self.driver, origin, &token.browser).await?;
+                revoke_browser(self.driver, origin, &token.contact()).await?;
                 self.store_cookie(None)?;
             } else {
                 if let Some(adoption) = self.plan_adoption(token, contact, open_chat).await? {
@@ -47,7 +48,7 @@ impl VisitorThread<'_> {
     async fn plan_adoption(
         self,
         token: &BrowserToken,
-        contact: &str,
+        contact: &ContactId,
         open_chat: &str,
     ) -> Result<Option<Adoption>, Status> {
         let access = VisitorAccess::Browser(token.clone());
@@ -56,13 +57,13 @@ impl VisitorThread<'_> {
             return Ok(None);
         };
 
-        let newest = find_newest_chat(self.driver, contact).await?;
+        let newest = find_newest_chat(self.driver, Some(contact)).await?;
         let (mut details, mut profile) = copy_record(newest.as_ref());
         // Without the previous chat, nothing tells inherited details from those of this chat.
-        let own = match chat.visit.previous_chat.as_str() {
-            "" => Some(find_own_details(&chat, None)),
-            id => {
-                let previous = self.driver.history().find_chat(&id.into()).await?;
+        let own = match &chat.visit.previous_chat {
+            None => Some(find_own_details(&chat, None)),
+            Some(id) => {
+                let previous = self.driver.history().find_chat(id).await?;
                 previous.map(|previous| find_own_details(&chat, Some(&previous)))
             }
         };
@@ -70,11 +71,11 @@ impl VisitorThread<'_> {
 
         Ok(Some(Adoption {
             chat: chat.id.clone(),
-            browser: token.browser.clone(),
-            visitor: contact.to_owned(),
+            browser: token.contact(),
+            visitor: contact.clone(),
             details,
             profile,
-            previous_chat: newest.map(|chat| chat.id.to_string()).unwrap_or_default(),
+            previous_chat: newest.map(|chat| chat.id.clone()),
         }))
     }
 
@@ -94,13 +95,13 @@ impl VisitorThread<'_> {
     async fn apply_new_claims(
         self,
         origin: &WriteOrigin,
-        contact: &str,
+        contact: &ContactId,
         claims: ContactChange,
     ) -> Result<(), WriteError> {
         let outdated = self
             .driver
             .state()
-            .chats_of_contact(contact)
+            .chats_of_contact(Some(contact))
             .find(|c| !c.is_closed() && Some(c.profile.claims_digest) != claims.claims_digest)
             .map(|chat| chat.id.clone());
         let Some(chat) = outdated else {
@@ -119,9 +120,9 @@ impl VisitorThread<'_> {
 /// Returns the fields that were given in `chat` itself. The others came from the browser's previous
 /// chat, which may have been another person's.
 fn find_own_details(chat: &Chat, previous: Option<&Chat>) -> ContactChange {
-    let own = |field: fn(&Chat) -> &String| {
+    let own = |field: fn(&Chat) -> &str| {
         let is_new = previous.is_none_or(|previous| field(previous) != field(chat));
-        (is_new && !field(chat).is_empty()).then(|| field(chat).clone())
+        (is_new && !field(chat).is_empty()).then(|| field(chat).to_owned())
     };
     let mut attributes = chat.profile.attributes.clone();
     attributes.retain(|name, value| {
@@ -133,7 +134,7 @@ fn find_own_details(chat: &Chat, previous: Option<&Chat>) -> ContactChange {
         email: own(|chat| &chat.details.email),
         email_verified: chat.details.email_verified,
         phone: own(|chat| &chat.details.phone),
-        language: own(|chat| &chat.profile.language),
+        language: own(|chat| chat.profile.language.or_empty()),
         set_attributes: attributes,
         ..ContactChange::default()
     }

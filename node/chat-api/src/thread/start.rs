@@ -1,21 +1,20 @@
 //! Finds the contact of a new chat, and issues the tokens of a widget's new chat.
 
+use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use meridian_admission::access::chats::foreign_chat;
 use meridian_admission::access::widget::{VisitorAccess, WidgetVisit, invalid_link};
 use meridian_admission::access::{Principal, Scope};
 use meridian_core::command::NewChat;
-use meridian_core::ids::ChatId;
+use meridian_core::ids::{Actor, ChatId, ContactId, OrEmpty};
 use meridian_core::model::Phase;
 use meridian_core::model::contact::ContactChange;
 use meridian_core::state::{Chat, State};
 use meridian_engine::contacts::find_newest_chat;
 use meridian_engine::contacts::input::{TypedDetails, merge_change, read_claims};
 use meridian_engine::driver::{Driver, WriteError};
-use meridian_identity::contact_id::{
-    UNPROVEN_VISITOR_ACTOR, browser_namespace, format_actor, is_browser, join_contact_id,
-};
+use meridian_identity::contact_id::{UNPROVEN_VISITOR_ACTOR, browser_namespace};
 use meridian_identity::credentials::AccessRole;
 use meridian_identity::credentials::widget_tokens::{BrowserToken, LinkToken};
 use meridian_proto::livechat::v1::StartChatRequest;
@@ -30,9 +29,9 @@ const VISITOR: &str = UNPROVEN_VISITOR_ACTOR;
 /// The visitor who starts a chat.
 pub(crate) struct ChatStarter {
     /// The scope of the request id.
-    pub(crate) actor: String,
-    /// The contact id; empty = unknown.
-    contact: String,
+    pub(crate) actor: Actor,
+    /// The contact, if known.
+    contact: Option<ContactId>,
     /// The chat that holds the contact's record.
     newest: Option<Arc<Chat>>,
     /// The chat that the new one continues.
@@ -54,15 +53,17 @@ impl ChatStarter {
     ) -> Result<Self, Status> {
         let may_vouch = principal.scope == Scope::Any || principal.role == AccessRole::Operator;
         let typed = parse_details(request, may_vouch)?;
-        let contact = join_contact_id(&principal.namespace, &request.visitor_id);
+        let contact = ContactId::from_given(&principal.namespace, &request.visitor_id);
         let view_index = match request.previous_chat_id.as_str() {
             "" => 0,
-            id => check_previous_chat(driver, principal, &contact, &ChatId::from(id)).await?,
+            id => {
+                check_previous_chat(driver, principal, contact.as_ref(), &ChatId::from(id)).await?
+            }
         };
 
         Ok(Self {
-            actor: format_actor(VISITOR, &contact),
-            newest: find_newest_chat(driver, &contact).await?,
+            actor: Actor::new(VISITOR, contact.or_empty()),
+            newest: find_newest_chat(driver, contact.as_ref()).await?,
             contact,
             previous: None,
             running: None,
@@ -73,7 +74,7 @@ impl ChatStarter {
 
     /// Returns true if only the request id proves that a retry comes from the same visitor.
     pub(crate) fn is_unproven(&self) -> bool {
-        self.actor == VISITOR
+        self.actor.as_str() == VISITOR
     }
 
     /// Returns true if the response could tell of the view without a write that checks it.
@@ -123,22 +124,22 @@ impl ChatStarter {
             merge_change(&read_claims(claims), &mut details, &mut profile);
         }
         new.visitor.clone_from(&self.contact);
-        new.visit.view_index = self.view_index;
+        new.visit.view_index = NonZeroU64::new(self.view_index);
         *new.details = details;
         *new.profile = profile;
         if let Some(newest) = &self.newest {
-            new.visit.contact_chat = newest.id.to_string();
+            new.visit.contact_chat = Some(newest.id.clone());
         }
 
         if let Some(visit) = visit {
             let previous = self.previous.as_ref();
-            new.visit.widget.clone_from(&visit.widget.id);
+            new.visit.widget = Some(visit.widget.id.clone());
             new.visit.proof = visit
                 .access
                 .as_ref()
                 .map(VisitorAccess::proof)
                 .unwrap_or_default();
-            new.visit.previous_chat = previous.map(|c| c.id.to_string()).unwrap_or_default();
+            new.visit.previous_chat = previous.map(|c| c.id.clone());
             // A link may continue the chat of a revoked browser, which stays without access.
             new.visit.signed_out = previous.is_some_and(|chat| chat.visit.signed_out);
             new.last_agent = previous.and_then(|chat| chat.answered_by.clone());
@@ -153,11 +154,11 @@ impl VisitorThread<'_> {
         request: &StartChatRequest,
     ) -> Result<ChatStarter, Status> {
         self.visit.check_queue(&request.queue_id)?;
-        let namespace = browser_namespace(&self.visit.widget.id);
+        let namespace = browser_namespace(self.visit.widget.id.as_str());
         // A retry may come with or without the new cookie, so all browsers share an actor.
         let mut starter = ChatStarter {
-            actor: VISITOR.to_owned(),
-            contact: join_contact_id(&namespace, &self.driver.new_id()),
+            actor: VISITOR.into(),
+            contact: Some(ContactId::new(&namespace, &self.driver.new_id())),
             newest: None,
             previous: None,
             running: None,
@@ -185,15 +186,15 @@ impl VisitorThread<'_> {
 
         match access {
             VisitorAccess::Signed(contact) => {
-                starter.actor = format_actor(VISITOR, contact);
-                starter.contact.clone_from(contact);
+                starter.actor = Actor::new(VISITOR, contact.as_str());
+                starter.contact = Some(contact.clone());
             }
             VisitorAccess::Browser(_) if chats.iter().any(|chat| chat.visit.signed_out) => {
                 starter.previous = None;
                 starter.newest = None;
                 starter.running = None;
             }
-            VisitorAccess::Browser(token) => starter.contact.clone_from(&token.browser),
+            VisitorAccess::Browser(token) => starter.contact = Some(token.contact()),
             VisitorAccess::Link(link) => self.continue_link(access, link, &mut starter).await?,
         }
         Ok(starter)
@@ -207,13 +208,13 @@ impl VisitorThread<'_> {
         starter: &mut ChatStarter,
     ) -> Result<(), Status> {
         let linked = starter.previous.clone().ok_or_else(invalid_link)?;
-        let newest = find_newest_chat(self.driver, &linked.visitor).await?;
+        let newest = find_newest_chat(self.driver, linked.visitor.as_ref()).await?;
         let newest = newest.unwrap_or_else(|| linked.clone());
         if starter.running.is_none() && !link.was_sent_to(&newest.details.email) {
             return Err(invalid_link());
         }
 
-        starter.actor = format_actor("link", &link.chat);
+        starter.actor = Actor::new("link", &link.chat);
         starter.contact.clone_from(&linked.visitor);
         starter.newest = Some(newest);
         // The linked chat is the only one whose details the holder may learn by guessing.
@@ -249,14 +250,16 @@ impl VisitorThread<'_> {
 
     fn issue_browser_tokens(self, chat: &Chat) -> Result<String, Status> {
         // A late retry must not reopen a chat after its adoption or a sign-out.
-        if !is_browser(&chat.visitor) || chat.visit.signed_out {
-            return Err(foreign_chat());
-        }
+        let browser = chat
+            .visitor
+            .as_ref()
+            .filter(|id| id.is_browser() && !chat.visit.signed_out);
+        let browser = browser.ok_or_else(foreign_chat)?;
 
         let known = self.visit.browser.clone();
-        let known = known.filter(|token| token.browser == chat.visitor);
+        let known = known.filter(|token| token.browser == browser.as_str());
         let mut token = known.unwrap_or_else(|| BrowserToken {
-            browser: chat.visitor.clone(),
+            browser: browser.to_string(),
             chat: None,
             signed_in: None,
         });
@@ -273,7 +276,7 @@ impl VisitorThread<'_> {
 async fn check_previous_chat(
     driver: &Driver,
     principal: &Principal,
-    contact: &str,
+    contact: Option<&ContactId>,
     id: &ChatId,
 ) -> Result<u64, Status> {
     const FIELD: &str = "previous_chat_id";
@@ -285,7 +288,7 @@ async fn check_previous_chat(
     }
 
     let is_own = |chat: Arc<Chat>| {
-        chat.visitor == contact
+        chat.visitor.as_ref() == contact
             && chat.assist.is_none()
             && principal.covers_queue(chat.queue.as_str())
     };

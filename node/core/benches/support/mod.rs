@@ -9,6 +9,7 @@ use meridian_core::ids::*;
 use meridian_core::model::effect::Answer;
 use meridian_core::model::*;
 use meridian_core::state::State;
+use meridian_time::{Millis, UtcTime};
 
 const LANGUAGES: [&str; 8] = ["en", "es", "pt-BR", "de", "fr", "ja", "hi", "ar"];
 const REGIONS: [&str; 3] = ["ap", "eu", "us"];
@@ -56,14 +57,14 @@ impl World {
         let mut changes = vec![ConfigChange::PutSchedule(Schedule {
             id: "s".into(),
             spans: vec![Span {
-                start: shift,
-                end: 1 << 40,
+                start: UtcTime::from_millis(shift),
+                end: UtcTime::from_millis(1 << 40),
             }],
-            horizon: 1 << 40,
+            horizon: UtcTime::from_millis(1 << 40),
             zone_data: String::new(),
             source: vec![],
-            offer_cutoff_ms: 0,
-            handover_ms: 0,
+            offer_cutoff_ms: Millis::ZERO,
+            handover_ms: None,
             requeue_on_timeout: false,
         })];
         changes.extend(REGIONS.map(|id| {
@@ -77,8 +78,8 @@ impl World {
         }));
         changes.push(ConfigChange::PutQueue(Queue {
             id: "q".into(),
-            offer_timeout_ms: 3_600_000,
-            max_wait_ms: 86_400_000,
+            offer_timeout_ms: Millis::HOUR,
+            max_wait_ms: Millis::DAY,
             max_size: 1_000_000,
             ..Queue::default()
         }));
@@ -106,7 +107,12 @@ impl World {
     /// Stamps a command as the next log entry, one millisecond after the previous one.
     pub fn stamped(&mut self, command: Command) -> StampedCommand {
         self.index += 1;
-        StampedCommand::new(self.index, self.index as i64, "", command)
+        StampedCommand::new(
+            self.index,
+            UtcTime::from_millis(self.index as i64),
+            "",
+            command,
+        )
     }
 
     /// Applies a command. Returns `None` if it is rejected.
@@ -124,7 +130,7 @@ impl World {
                 language: LANGUAGES[n % 8].into(),
                 weight: 1_000,
             }],
-            weight,
+            weight: std::num::NonZeroU32::new(weight),
             ..NewChat::default()
         }
     }
@@ -140,8 +146,8 @@ impl World {
         self.apply(Command::OpenSession {
             agent: agent_id(n),
             node: 1,
-            resume: 0,
-            grace_ms: 1_000,
+            resume: None,
+            grace_ms: Millis::SECOND,
         });
     }
 

@@ -1,5 +1,6 @@
 //! Changes accounts, and revokes tokens and the staff's sessions.
 
+use crate::ids::Actor;
 use crate::model::access::Secret;
 use crate::model::account::AccountChange;
 use crate::model::effect::{Answer, Reject};
@@ -11,7 +12,7 @@ impl State {
         &mut self,
         name: &str,
         change: &AccountChange,
-        actor: &str,
+        actor: &Actor,
     ) -> Result<Answer, Reject> {
         let context = AccountContext {
             meta: &self.meta,

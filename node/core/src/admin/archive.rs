@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::ids::{ChatId, Millis, QueueId};
+use meridian_time::UtcTime;
+
+use crate::ids::{ChatId, ContactId};
 use crate::model::effect::{Answer, Reject};
 use crate::model::event::Fact;
 use crate::model::retention::{EXPIRY_STEP_DAYS, LOG_DAYS, day_of};
@@ -25,13 +27,13 @@ impl State {
     /// Copies a queue's retention into the plan, where it outlives the queue.
     pub(crate) fn record_retention(&mut self, queue: &Queue) {
         let queues = &mut self.meta.archive.queues;
-        if queue.retention_days > 0 || queues.contains_key(&queue.id) {
+        if queue.retention_days.is_some() || queues.contains_key(&queue.id) {
             queues.entry(queue.id.clone()).or_default().days = queue.retention_days;
         }
     }
 
     /// Moves all cut-offs to `before`.
-    pub(crate) fn plan_archive_run(&mut self, before: Millis) -> Result<Answer, Reject> {
+    pub(crate) fn plan_archive_run(&mut self, before: UtcTime) -> Result<Answer, Reject> {
         self.begin_archive_days();
         self.meta.archive.last_event = self.meta.last_event;
         self.meta.untracked_change = self.meta.index;
@@ -39,7 +41,7 @@ impl State {
         self.prune_ignored_emails();
 
         let (now, plan) = (self.meta.now, &mut self.meta.archive);
-        (plan.index, plan.pack_before) = (self.meta.index, before.clamp(0, now));
+        (plan.index, plan.pack_before) = (self.meta.index, before.clamp(UtcTime::EPOCH, now));
         let today = day_of(plan.pack_before);
         plan.expiry_day = today.min(plan.expiry_day.saturating_add(EXPIRY_STEP_DAYS));
         plan.first_event_day = plan.expiry_day - self.workspace.event_days();
@@ -64,7 +66,7 @@ impl State {
     pub(crate) fn erase_chats(
         &mut self,
         chats: &[ChatId],
-        visitors: &[String],
+        visitors: &[ContactId],
     ) -> Result<Answer, Reject> {
         let chats: BTreeSet<&ChatId> = chats.iter().collect();
         let known: Vec<_> = chats
@@ -81,7 +83,7 @@ impl State {
         }
         let visitors = visitors
             .iter()
-            .chain(known.iter().map(|chat| &chat.visitor));
+            .chain(known.iter().filter_map(|chat| chat.visitor.as_ref()));
         for visitor in visitors {
             self.set_last_agent(visitor.clone(), None);
         }
@@ -94,7 +96,7 @@ impl State {
             self.discard_deliveries(chat, |_| true);
             self.blocks
                 .remove(chat, &mut self.index.deadlines, &mut self.work.dirty);
-            self.emit(chat, &QueueId::default(), Fact::ChatErased);
+            self.emit_about(Some(chat), None, Fact::ChatErased);
         }
         self.meta.untracked_change = self.meta.index;
         self.meta.archive.erased_chats += chats.len() as u64;
@@ -117,6 +119,6 @@ fn concerns_any(request: &CachedRequest, chats: &BTreeSet<&ChatId>) -> bool {
         Answer::Done | Answer::Sent(_) | Answer::Session { .. } => {}
     }
 
-    let chat = request.actor.as_str().strip_prefix("chat:");
+    let chat = request.actor.strip_kind("chat");
     chat.is_some_and(|chat| chats.contains(&ChatId::from(chat)))
 }

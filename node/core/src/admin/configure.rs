@@ -16,7 +16,7 @@ impl State {
     pub(crate) fn configure(
         &mut self,
         changes: &[ConfigChange],
-        actor: &str,
+        actor: &Actor,
     ) -> Result<Answer, Reject> {
         self.validate_changes(changes)?;
         let rescheduled = self.list_rescheduled_agents(changes);
@@ -44,7 +44,7 @@ impl State {
                 number: self.meta.version,
                 index: self.meta.index,
                 at: self.meta.now,
-                actor: actor.to_owned(),
+                actor: actor.clone(),
                 changes: recorded,
             });
         }
@@ -112,7 +112,7 @@ impl State {
             .any(|c| matches!(c, ConfigChange::PutWorkspace(_)))
         {
             // The break rule may have changed.
-            let off = self.workspace.break_after_ms == 0;
+            let off = self.workspace.break_after_ms.is_none();
             for id in self.agents.keys().cloned().collect::<Vec<_>>() {
                 match off && self.agents[&id].break_due {
                     true => self.edit_agent(&id, |a| a.break_due = false),
@@ -258,7 +258,7 @@ impl State {
                     self.revoke_agent(&agent);
                     // Keep old sessions fenced if an agent with this id is added again.
                     self.meta.epoch_floor = self.meta.epoch_floor.max(agent.epoch);
-                    if agent.node != 0 {
+                    if agent.node.is_some() {
                         self.work.effects.push(Effect::SessionFenced {
                             agent: id.clone(),
                             epoch: agent.epoch,

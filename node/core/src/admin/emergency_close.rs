@@ -1,5 +1,7 @@
 //! Closes and reopens queues and regions.
 
+use meridian_time::UtcTime;
+
 use crate::ids::*;
 use crate::limits::TIME_MAX;
 use crate::model::effect::{Answer, Reject};
@@ -34,13 +36,13 @@ impl State {
             .filter(move |(_, c)| c.until > now)
     }
 
-    /// Starts an emergency close, or ends it if `until` is 0.
+    /// Starts an emergency close, or ends it if `until` is `None`.
     pub(crate) fn set_emergency_close(
         &mut self,
         target: &CloseTarget,
-        until: Millis,
+        until: Option<UtcTime>,
         why: &str,
-        by: &str,
+        by: &Actor,
     ) -> Result<Answer, Reject> {
         match target {
             CloseTarget::Queue(id) if !self.queues.contains_key(id) => {
@@ -52,17 +54,17 @@ impl State {
             _ => {}
         }
         let now = self.meta.now;
-        if until != 0 && until <= now {
+        if until.is_some_and(|until| until <= now) {
             let fix = "give a later time, or none to close until opened again";
             return Err(invalid("ends_at", "is in the past", fix));
         }
         self.remove_emergency_close(target);
-        if until != 0 {
+        if let Some(until) = until {
             let until = until.min(TIME_MAX);
             let close = EmergencyClose {
                 until,
                 why: why.to_owned(),
-                by: by.to_owned(),
+                by: by.clone(),
             };
             self.emergency_closes.insert(target.clone(), close);
             let due = &mut self.index.deadlines;

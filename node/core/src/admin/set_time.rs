@@ -8,7 +8,9 @@
 
 use std::sync::Arc;
 
-use crate::ids::{Millis, ScheduleId};
+use meridian_time::{Millis, UtcTime};
+
+use crate::ids::ScheduleId;
 use crate::model::conflict::Conflict;
 use crate::model::effect::{Answer, Reject};
 use crate::model::{PageState, shift_time};
@@ -16,18 +18,18 @@ use crate::state::{AgentState, Chat, Meta, State};
 
 impl Meta {
     /// Converts cluster time to a leader timestamp.
-    pub fn stamp_of(&self, at: Millis) -> Millis {
+    pub fn stamp_of(&self, at: UtcTime) -> UtcTime {
         at.saturating_sub(self.correction)
     }
 
     /// Converts a leader timestamp to cluster time.
-    pub(crate) fn time_of(&self, stamp: Millis) -> Millis {
+    pub(crate) fn time_of(&self, stamp: UtcTime) -> UtcTime {
         stamp.saturating_add(self.correction)
     }
 
     fn move_times(&mut self, by: Millis) {
         if let Some(pin) = &mut self.pin {
-            pin.at = shift_time(pin.at, by);
+            shift_time(&mut pin.at, by);
         }
         self.drains.move_times(by);
         self.join_tokens.move_times(by);
@@ -36,15 +38,11 @@ impl Meta {
 
 impl AgentState {
     fn move_times(&mut self, by: Millis) {
-        for at in [
-            &mut self.grace_until,
-            &mut self.missed_at,
-            &mut self.idle_since,
-            &mut self.working_since,
-            &mut self.stopped_at,
-        ] {
-            *at = shift_time(*at, by);
-        }
+        shift_time(&mut self.grace_until, by);
+        shift_time(&mut self.missed_at, by);
+        shift_time(&mut self.idle_since, by);
+        shift_time(&mut self.working_since, by);
+        shift_time(&mut self.stopped_at, by);
     }
 }
 
@@ -53,28 +51,26 @@ impl Chat {
         self.phase.move_times(by);
         self.tracking.move_times(by);
         if let Some(turn) = &mut self.bot.turn {
-            turn.opened_at = shift_time(turn.opened_at, by);
-            turn.due = shift_time(turn.due, by);
+            shift_time(&mut turn.opened_at, by);
+            shift_time(&mut turn.due, by);
         }
         if let Some(awaited) = &mut self.language.awaited {
-            awaited.until = shift_time(awaited.until, by);
+            shift_time(&mut awaited.until, by);
         }
         if let Some(verification) = &mut self.conversation.verification {
-            verification.expires_at = shift_time(verification.expires_at, by);
+            shift_time(&mut verification.expires_at, by);
         }
         if let PageState::Disconnected(until) = &mut self.page {
-            *until = shift_time(*until, by);
+            shift_time(until, by);
         }
         if let Some(link) = &mut self.conversation.channel {
-            link.visitor_wrote_at = shift_time(link.visitor_wrote_at, by);
+            shift_time(&mut link.visitor_wrote_at, by);
         }
-        let times = [
-            &mut self.arrived,
-            &mut self.waiting_since,
+        let times = [&mut self.arrived, &mut self.waiting_since, &mut self.since];
+        let optional_times = [
             &mut self.backlog_due,
             &mut self.overdue_since,
             &mut self.handling_since,
-            &mut self.since,
             &mut self.answered,
             &mut self.closed,
             &mut self.quality.answered_at,
@@ -83,18 +79,21 @@ impl Chat {
             &mut self.conversation.idle_due,
             &mut self.conversation.mailed.finished_at,
         ];
+        let times = times
+            .into_iter()
+            .chain(optional_times.into_iter().flatten());
         let exclusions = self.exclusions.iter_mut().chain(&mut self.transferred_by);
         let exclusions = exclusions.map(|(_, until)| until);
         let events = self.events.iter_mut().map(|event| &mut event.at);
-        for at in times.into_iter().chain(exclusions).chain(events) {
-            *at = shift_time(*at, by);
+        for at in times.chain(exclusions).chain(events) {
+            shift_time(at, by);
         }
     }
 }
 
 impl State {
     /// Sets the cluster's time.
-    pub(crate) fn set_time(&mut self, to: Millis) -> Result<Answer, Reject> {
+    pub(crate) fn set_time(&mut self, to: UtcTime) -> Result<Answer, Reject> {
         let from = self.meta.now;
         let by = to - from;
 
@@ -108,7 +107,7 @@ impl State {
             Arc::make_mut(chat).move_times(by);
         }
         for last in self.visitors.values_mut() {
-            last.until = shift_time(last.until, by);
+            shift_time(&mut last.until, by);
         }
         self.blocks.move_times(by);
         self.outbox.move_times(by);
@@ -140,18 +139,18 @@ impl State {
     }
 
     /// Marks the history until a time as generated. Rejects it if there has been a chat or a mark.
-    pub(crate) fn mark_example(&mut self, until: Millis) -> Result<Answer, Reject> {
-        if self.meta.totals.received > 0 || self.meta.example_until != 0 {
+    pub(crate) fn mark_example(&mut self, until: UtcTime) -> Result<Answer, Reject> {
+        if self.meta.totals.received > 0 || self.meta.example_until.is_some() {
             return Err(Reject::Conflict(Conflict::HistoryExists));
         }
 
-        self.meta.example_until = until;
+        self.meta.example_until = Some(until);
         Ok(Answer::Done)
     }
 
     /// Schedules that were open at `from` and are closed at `to`, with the time at which they
     /// closed.
-    fn ended_between(&self, from: Millis, to: Millis) -> Vec<(ScheduleId, Millis)> {
+    fn ended_between(&self, from: UtcTime, to: UtcTime) -> Vec<(ScheduleId, UtcTime)> {
         let schedules = self
             .schedules
             .values()

@@ -97,6 +97,9 @@ impl State {
 
 #[cfg(test)]
 mod tests {
+
+    use meridian_time::{Millis, UtcTime};
+
     use super::*;
     use crate::command::{Command, StampedCommand};
     use crate::model::*;
@@ -104,7 +107,7 @@ mod tests {
     fn configure(state: &mut State, changes: Vec<ConfigChange>) -> Option<ConfigVersion> {
         let stamped = StampedCommand::new(
             state.meta().index + 1,
-            0,
+            UtcTime::EPOCH,
             "operator:ann",
             Command::Configure(changes),
         );
@@ -124,12 +127,15 @@ mod tests {
         use ConfigChange::*;
         let schedule = Schedule {
             id: "s".into(),
-            spans: vec![Span { start: 0, end: 9 }],
-            horizon: 9,
+            spans: vec![Span {
+                start: UtcTime::EPOCH,
+                end: UtcTime::from_millis(9),
+            }],
+            horizon: UtcTime::from_millis(9),
             zone_data: String::new(),
             source: vec![],
-            offer_cutoff_ms: 0,
-            handover_ms: 0,
+            offer_cutoff_ms: Millis::ZERO,
+            handover_ms: None,
             requeue_on_timeout: false,
         };
         let region = |zone: &str| Region {
@@ -179,7 +185,7 @@ mod tests {
             former.push(dump_config(&state));
             versions.push(configure(&mut state, changes).expect("a version"));
         }
-        assert_eq!(versions[1].actor, "operator:ann");
+        assert_eq!(versions[1].actor.as_str(), "operator:ann");
         assert_eq!(
             versions[1]
                 .changes

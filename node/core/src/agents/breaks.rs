@@ -1,5 +1,7 @@
 //! Reminds agents of breaks and enforces minimum staffing.
 
+use meridian_time::UtcTime;
+
 use crate::ids::*;
 use crate::model::conflict::Conflict;
 use crate::model::effect::Reject;
@@ -8,15 +10,14 @@ use crate::state::{AgentState, State};
 impl State {
     /// Returns the time of the agent's break reminder; `None` = no rule, not at work, or already
     /// reminded.
-    pub(crate) fn break_reminder_at(&self, agent: &AgentState) -> Option<Millis> {
+    pub(crate) fn break_reminder_at(&self, agent: &AgentState) -> Option<UtcTime> {
         self.break_due(agent).filter(|_| !agent.break_due)
     }
 
     /// Returns the time the agent's break is due; `None` = no rule, or not at work.
-    pub fn break_due(&self, agent: &AgentState) -> Option<Millis> {
-        let after = Millis::from(self.workspace.break_after_ms);
-        let works = agent.working_since != 0 && agent.stopped_at == 0 && !agent.config.bot;
-        (after > 0 && works).then(|| agent.working_since + after)
+    pub fn break_due(&self, agent: &AgentState) -> Option<UtcTime> {
+        let due = agent.working_since? + self.workspace.break_after_ms?;
+        (agent.stopped_at.is_none() && !agent.config.bot).then_some(due)
     }
 
     /// Marks the agent's break as due.
@@ -27,14 +28,14 @@ impl State {
     /// Records that an agent starts working. Resets the work period only after a pause long enough
     /// to be a break.
     pub(crate) fn begin_work(&mut self, id: &AgentId) {
-        let (now, rest) = (self.meta.now, Millis::from(self.workspace.min_break_ms));
+        let (now, rest) = (self.meta.now, self.workspace.min_break_ms);
         self.edit_agent(id, |a| {
-            let rested = a.stopped_at != 0 && now - a.stopped_at >= rest;
-            if a.working_since == 0 || rested {
-                a.working_since = now;
+            let rested = a.stopped_at.is_some_and(|at| now - at >= rest);
+            if a.working_since.is_none() || rested {
+                a.working_since = Some(now);
                 a.break_due = false;
             }
-            a.stopped_at = 0;
+            a.stopped_at = None;
         });
     }
 
@@ -42,8 +43,8 @@ impl State {
     pub(crate) fn stop_work(&mut self, id: &AgentId) {
         let now = self.meta.now;
         self.edit_agent(id, |a| {
-            if a.stopped_at == 0 && a.working_since != 0 {
-                a.stopped_at = now;
+            if a.stopped_at.is_none() && a.working_since.is_some() {
+                a.stopped_at = Some(now);
             }
         });
     }

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use meridian_time::UtcTime;
+
 use crate::ids::*;
 use crate::model::eligibility::{AgentGroup, Eligibility, HoldScope};
 use crate::state::State;
@@ -45,7 +47,9 @@ impl State {
             if let Some(row) = old {
                 let due = &mut self.index.deadlines;
                 move_deadline(due, row.grace, None, || Deadline::Grace(id.clone()));
-                remove_member(&mut self.index.nodes, &row.node, id);
+                if let Some(node) = &row.node {
+                    remove_member(&mut self.index.nodes, node, id);
+                }
             }
             return;
         };
@@ -76,7 +80,7 @@ impl State {
                 ramp,
                 break_reminder: None,
                 grace: old.as_ref().and_then(|row| row.grace),
-                node: old.map_or(0, |row| row.node),
+                node: old.and_then(|row| row.node),
             }),
         );
         self.refresh_agent(id);
@@ -163,7 +167,7 @@ impl State {
 
     /// Updates a schedule's deadline and agents after it changed or reached a boundary. `before` is
     /// the previous deadline.
-    pub(crate) fn reschedule(&mut self, id: &ScheduleId, before: Option<Millis>) {
+    pub(crate) fn reschedule(&mut self, id: &ScheduleId, before: Option<UtcTime>) {
         let now = self.meta.now;
         let after = self.find_schedule(id).and_then(|s| s.next_change(now));
         let due = &mut self.index.deadlines;

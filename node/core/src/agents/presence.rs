@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use meridian_mutants::{self as mutants, Mutant};
+use meridian_time::Millis;
 
 use crate::ids::*;
 use crate::model::conflict::Conflict;
@@ -44,8 +45,8 @@ impl State {
         &mut self,
         id: &AgentId,
         node: NodeId,
-        resume: Epoch,
-        grace_ms: u32,
+        resume: Option<Epoch>,
+        grace_ms: Millis,
     ) -> Result<Answer, Reject> {
         let agent = self.agent(id)?;
         if agent.called {
@@ -56,14 +57,14 @@ impl State {
 
         let live = !matches!(agent.presence, Presence::Offline | Presence::Disconnected);
         // This client slept while the agent moved to another one. It must open a fresh session.
-        if live && (1..agent.epoch_first).contains(&resume) {
+        if live && let Some(given) = resume.filter(|epoch| *epoch < agent.epoch_first) {
             return Err(Reject::Fenced {
                 agent: id.clone(),
-                given: resume,
+                given,
                 current: agent.epoch,
             });
         }
-        let resumed = resume != 0 && resume == agent.epoch;
+        let resumed = resume == Some(agent.epoch);
         let presence = match agent.presence {
             Presence::Disconnected if resumed => agent.presence_before,
             // The client reconnected before the loss of its session was detected.
@@ -77,9 +78,9 @@ impl State {
             false => agent.epoch,
         };
         let epoch_first = match resume {
-            0 => old + 1,
+            None => old + 1,
             // Later sessions belong to the same client, which may have missed their responses.
-            _ => agent.epoch_first.min(resume),
+            Some(resume) => agent.epoch_first.min(resume),
         };
         self.accounts.end_sponsorship(id, &mut self.work.dirty);
         if live {
@@ -92,10 +93,10 @@ impl State {
         self.edit_agent(id, |a| {
             a.epoch = old + 1;
             a.epoch_first = epoch_first;
-            a.node = node;
+            a.node = Some(node);
             a.presence = presence;
             a.grace_ms = grace_ms;
-            a.grace_until = 0;
+            a.grace_until = None;
             a.missed = 0;
             a.overtime &= resumed;
         });
@@ -119,8 +120,8 @@ impl State {
                 a.presence
             };
             a.presence = Presence::Disconnected;
-            a.grace_until = now + Millis::from(a.grace_ms);
-            a.node = 0;
+            a.grace_until = Some(now + a.grace_ms);
+            a.node = None;
         });
         self.withdraw_offers(id, "the agent's session was lost");
     }
@@ -128,7 +129,7 @@ impl State {
     /// Restarts a grace that expired while there was no leader.
     pub(crate) fn renew_grace(&mut self, id: &AgentId) {
         let now = self.meta.now;
-        self.edit_agent(id, |a| a.grace_until = now + Millis::from(a.grace_ms));
+        self.edit_agent(id, |a| a.grace_until = Some(now + a.grace_ms));
     }
 
     pub(crate) fn node_lost(&mut self, node: NodeId) -> Result<Answer, Reject> {
@@ -155,8 +156,8 @@ impl State {
         self.edit_agent(id, |a| {
             a.presence = Presence::Offline;
             a.presence_before = Presence::Offline;
-            a.grace_until = 0;
-            a.node = 0;
+            a.grace_until = None;
+            a.node = None;
             a.missed = 0;
             a.overtime = false;
         });

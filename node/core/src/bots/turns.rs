@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use meridian_mutants::{self as mutants, Mutant};
+use meridian_time::{Millis, UtcTime};
 
 use crate::ids::*;
 use crate::model::bot::*;
@@ -15,7 +16,7 @@ use crate::state::{Chat, State};
 
 impl State {
     /// Returns the deadlines and chats of a bot's open turns, earliest first.
-    pub fn open_turns(&self, bot: &AgentId) -> impl Iterator<Item = (Millis, &ChatId)> + use<'_> {
+    pub fn open_turns(&self, bot: &AgentId) -> impl Iterator<Item = (UtcTime, &ChatId)> + use<'_> {
         let turns = self.index.turns.get(bot).into_iter().flatten();
         turns.map(|(due, chat)| (*due, chat))
     }
@@ -23,7 +24,7 @@ impl State {
     /// Returns the time in which a bot must answer a chat's visitor.
     pub(crate) fn turn_timeout(&self, chat: &Chat) -> Millis {
         let queue = self.queues.get(&chat.queue);
-        Millis::from(queue.map_or(1, |queue| queue.bot_turn_timeout_ms))
+        queue.map_or(Millis::ONE, |queue| queue.bot_turn_timeout_ms)
     }
 
     /// Ends the turn of a chat's former agent, and opens one if a bot now has a question to answer.
@@ -87,13 +88,16 @@ impl State {
         // An email has no button that asks for a person.
         if by_email {
             self.require_person(id, "the visitor wrote by email");
-        } else if messages.iter().any(|m| m.choice_id == CHOICE_PERSON) {
+        } else if messages
+            .iter()
+            .any(|m| m.choice_id.as_deref() == Some(CHOICE_PERSON))
+        {
             self.require_person(id, "the visitor asked for a person");
         }
 
         let is_solved = messages
             .last()
-            .is_some_and(|m| m.choice_id == CHOICE_SOLVED);
+            .is_some_and(|m| m.choice_id.as_deref() == Some(CHOICE_SOLVED));
         if is_solved && self.was_answered_by_bot(id) {
             let by = Some(Party::Visitor);
             self.edit_chat(id, |chat| {
@@ -131,7 +135,7 @@ impl State {
             return self.change_turn(id, Some(new));
         };
 
-        let is_young = 3 * (self.meta.now - open.opened_at) <= open.due - open.opened_at;
+        let is_young = (self.meta.now - open.opened_at) * 3 <= open.due - open.opened_at;
         if is_young && open.message_number < new.message_number {
             let overtaking = BotTurn {
                 opened_at: open.opened_at,
@@ -211,17 +215,19 @@ impl State {
 
         let chat = &self.chats[&answer.chat];
         let served = chat.language.served.as_ref();
-        let language = served.map_or_else(|| chat.first_language(), ToString::to_string);
+        let language = served
+            .or(chat.first_language())
+            .map_or("", Language::as_str);
         let labelled = answer
             .choices
             .iter()
-            .map(|choice| choice.with_label(&language));
+            .map(|choice| choice.with_label(language));
         let mut choices: Vec<_> = labelled.collect();
 
         let is_long = chat.bot.answers + 1 >= PERSON_OFFERED_FROM;
         if is_long && choices.iter().all(|choice| choice.id != CHOICE_PERSON) {
             choices.truncate(CHOICES_MAX - 1);
-            choices.push(Choice::person(&language));
+            choices.push(Choice::person(language));
         }
         choices
     }

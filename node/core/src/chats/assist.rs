@@ -5,6 +5,8 @@
 
 use std::sync::Arc;
 
+use meridian_time::Millis;
+
 use crate::chats::transfer::ResolvedTarget;
 use crate::command::TransferTo;
 use crate::ids::*;
@@ -25,8 +27,8 @@ pub(crate) struct AssistParams<'a> {
     pub chat: &'a ChatId,
     pub purpose: AssistPurpose,
     pub to: &'a TransferTo,
-    /// In ms; 0 = [`PATIENCE_DEFAULT_MS`].
-    pub patience_ms: u32,
+    /// In ms; `None` = [`PATIENCE_DEFAULT_MS`].
+    pub patience_ms: Option<Millis>,
     pub note: &'a str,
 }
 
@@ -162,20 +164,17 @@ impl State {
         let mut assist = Chat {
             id: id.clone(),
             phase: Phase::Waiting,
-            visitor: String::new(),
+            visitor: None,
             preferred_agent: None,
             last_agent: None,
             // A bot has turns only in its own chats.
             people_only: true,
             bot: ChatBotState::default(),
             assist: Some((params.chat.clone(), params.purpose)),
-            patience_ms: match params.patience_ms {
-                0 => PATIENCE_DEFAULT_MS,
-                given => given,
-            },
+            patience_ms: params.patience_ms.or(Some(PATIENCE_DEFAULT_MS)),
             assist_count: 0,
             // The visitor's presence concerns only the parent chat.
-            lease_ms: 0,
+            lease_ms: None,
             page: PageState::Unknown,
             supervisions: Vec::new(),
             estimate_ms: None,
@@ -184,8 +183,8 @@ impl State {
             assignment: 0,
             deferrals: 0,
             exclusions: there.collect(),
-            answered: 0,
-            handling_since: 0,
+            answered: None,
+            handling_since: None,
             answered_by: None,
             conversation: Conversation::default(),
             events: Vec::new(),
@@ -238,7 +237,7 @@ impl State {
                 agent: agent.clone(),
             };
             c.answered_by = Some(agent.clone());
-            c.handling_since = now;
+            c.handling_since = Some(now);
             if !note.is_empty() {
                 c.note = note;
             }

@@ -4,6 +4,8 @@
 //! hours. It stays in line while its queue is closed, and is never deferred. It therefore causes no
 //! work between its last relaxation step, its target and its expiry.
 
+use meridian_time::UtcTime;
+
 use crate::ids::*;
 use crate::limits::BACKLOG_MAX;
 use crate::matching::staffing::add_staffed_time;
@@ -22,7 +24,7 @@ impl State {
             }
             c.leave_backlog();
             c.backlog_due = backlog_due;
-            c.handling_since = 0;
+            c.handling_since = None;
         });
     }
 
@@ -36,28 +38,29 @@ impl State {
         }
     }
 
-    /// Returns the time until which an absent visitor's chat yields; 0 = it does not.
+    /// Returns the time until which an absent visitor's chat yields, if it does.
     ///
     /// A call-back does not yield, because its visitor waits by the phone. A chat that awaits a
     /// language counts only the hours of its speakers.
-    pub(crate) fn backlog_due(&self, chat: &Chat) -> Millis {
-        let Some(queue) = self.queues.get(&chat.queue).filter(|_| chat.call_back == 0) else {
-            return 0;
-        };
+    pub(crate) fn backlog_due(&self, chat: &Chat) -> Option<UtcTime> {
+        let queue = self
+            .queues
+            .get(&chat.queue)
+            .filter(|_| chat.call_back.is_none())?;
 
-        let target = Millis::from(queue.backlog_target_ms);
+        let target = queue.backlog_target_ms;
         let due = self.add_speakers_time(chat, target).unwrap_or_else(|| {
             add_staffed_time(chat.waiting_since, target, |window| {
                 self.staffed_spans(queue, window)
             })
         });
-        if due > self.meta.now { due } else { 0 }
+        (due > self.meta.now).then_some(due)
     }
 
     /// Lets a chat that passed its target compete with those of present visitors. It joins
     /// the end of their line, so that the waits which they were told still hold.
     pub(crate) fn on_backlog_due(&mut self, id: &ChatId) {
-        self.edit_chat(id, |c| c.overdue_since = std::mem::take(&mut c.backlog_due));
+        self.edit_chat(id, |c| c.overdue_since = c.backlog_due.take());
     }
 
     /// Rejects a new chat if the queue's backlog is full.
@@ -76,7 +79,7 @@ impl State {
 impl Chat {
     /// Gives the chat the place of its wait among present visitors.
     pub(crate) fn leave_backlog(&mut self) {
-        self.backlog_due = 0;
-        self.overdue_since = 0;
+        self.backlog_due = None;
+        self.overdue_since = None;
     }
 }

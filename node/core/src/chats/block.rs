@@ -14,7 +14,11 @@ impl State {
     ///
     /// # Errors
     /// [`Reject::Blocked`].
-    pub fn check_not_blocked(&self, visitor: &str, source: u64) -> Result<(), Reject> {
+    pub fn check_not_blocked(
+        &self,
+        visitor: Option<&ContactId>,
+        source: Option<SourceDigest>,
+    ) -> Result<(), Reject> {
         if self.blocks.covers(visitor, source) {
             return Err(Reject::Blocked);
         }
@@ -22,7 +26,11 @@ impl State {
     }
 
     /// Blocks a visitor, and closes the open chats that the block covers.
-    pub(crate) fn block_visitor(&mut self, new: &NewBlock, actor: &str) -> Result<Answer, Reject> {
+    pub(crate) fn block_visitor(
+        &mut self,
+        new: &NewBlock,
+        actor: &Actor,
+    ) -> Result<Answer, Reject> {
         if let Some((agent, epoch)) = &new.agent {
             self.check_may_block(agent, *epoch, &new.chat)?;
             self.blocks.check_may_replace(&new.chat, actor)?;
@@ -55,12 +63,12 @@ impl State {
     }
 
     fn list_covered_chats(&self, new: &NewBlock) -> BTreeSet<ChatId> {
-        let of_contact = self.chats_of_contact(&new.target.visitor);
+        let of_contact = self.chats_of_contact(new.target.visitor.as_ref());
         let of_source = self.chats_of_source(new.target.source);
 
         of_contact
             .chain(of_source)
-            .filter(|chat| new.target.covers(&chat.visitor, chat.visit.source))
+            .filter(|chat| new.target.covers(chat.visitor.as_ref(), chat.visit.source))
             .filter(|chat| !chat.is_closed())
             .map(|chat| chat.id.clone())
             .collect()

@@ -1,6 +1,7 @@
 //! Ends chats and decides their outcomes.
 
 use meridian_mutants::{self as mutants, Mutant};
+use meridian_time::UtcTime;
 
 use crate::ids::*;
 use crate::model::conflict::Conflict;
@@ -25,7 +26,7 @@ impl State {
         &mut self,
         id: &ChatId,
         reason: &str,
-        supervisor: &str,
+        supervisor: &Actor,
     ) -> Result<Answer, Reject> {
         self.check_visitor_chat(id)?;
         if self.chats[id].is_closed() {
@@ -106,7 +107,7 @@ impl State {
 
         self.edit_chat(id, |c| {
             c.phase = Phase::Closed(outcome);
-            c.closed = now;
+            c.closed = Some(now);
             c.leave_line();
             c.supervisions.clear();
         });
@@ -143,7 +144,7 @@ impl State {
 impl Chat {
     /// Returns the time at which the conversation ended, if that was before the close. A pending
     /// chat ended with the staff's last word, unless the visitor still has a question.
-    fn conversation_end(&self) -> Option<Millis> {
+    fn conversation_end(&self) -> Option<UtcTime> {
         if matches!(self.phase, Phase::Pending { .. }) && !self.conversation.has_open_question() {
             return self.tracking.attended_at;
         }
@@ -163,7 +164,7 @@ impl Chat {
         }
 
         // A call, or a chat without messages, is answered outside the conversation.
-        let is_external = self.call_back != 0 || self.conversation.last_visitor_number == 0;
+        let is_external = self.call_back.is_some() || self.conversation.last_visitor_number == 0;
         let has_reply =
             self.conversation.last_staff_number > 0 || (is_external && self.answered_by.is_some());
         let has_answer = has_reply && !self.awaits_first_person();

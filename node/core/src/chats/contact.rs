@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::ids::{ChatId, QueueId};
+use crate::ids::{ChatId, ContactId, QueueId};
 use crate::model::conflict::Conflict;
 use crate::model::contact::{Adoption, ContactChange, ContactDetails};
 use crate::model::conversation::Conversation;
@@ -43,11 +43,16 @@ impl Conversation {
 }
 
 impl State {
-    /// Returns a contact's open and recently closed chats, oldest first.
-    pub fn chats_of_contact(&self, visitor: &str) -> impl Iterator<Item = &Arc<Chat>> {
-        let first = (visitor.to_owned(), ChatId::default());
-        let rows = self.index.contacts.range(first..);
-        rows.take_while(move |(owner, _)| owner == visitor)
+    /// Returns a contact's open and recently closed chats, oldest first. `None` has no chats.
+    pub fn chats_of_contact(
+        &self,
+        visitor: Option<&ContactId>,
+    ) -> impl Iterator<Item = &Arc<Chat>> {
+        let first = visitor.map(|visitor| (visitor.clone(), ChatId::default()));
+        let rows = first.map(|first| self.index.contacts.range(first..));
+        rows.into_iter()
+            .flatten()
+            .take_while(move |(owner, _)| Some(owner) == visitor)
             .filter_map(|(_, id)| self.chats.get(id))
     }
 
@@ -57,13 +62,11 @@ impl State {
             return;
         };
 
-        if !chat.visitor.is_empty() {
-            let row = (chat.visitor.clone(), id.clone());
-            self.index.contacts.insert(row);
+        if let Some(visitor) = &chat.visitor {
+            self.index.contacts.insert((visitor.clone(), id.clone()));
         }
 
-        let source = chat.visit.source;
-        if source != 0 {
+        if let Some(source) = chat.visit.source {
             if self.sole_source().is_some_and(|sole| sole != source) {
                 // The other source's heavy chats may no longer reserve an agent's last slot.
                 self.recheck_reservations(|_| true);
@@ -75,11 +78,13 @@ impl State {
     /// Removes a chat from the lists of its contact and its source.
     pub(crate) fn unindex_visitor(&mut self, id: &ChatId) {
         if let Some(chat) = self.chats.get(id) {
-            let row = (chat.visitor.clone(), id.clone());
-            self.index.contacts.remove(&row);
+            if let Some(visitor) = &chat.visitor {
+                self.index.contacts.remove(&(visitor.clone(), id.clone()));
+            }
 
-            let source = chat.visit.source;
-            if self.index.sources.remove(&(source, id.clone())) {
+            if let Some(source) = chat.visit.source
+                && self.index.sources.remove(&(source, id.clone()))
+            {
                 self.recheck_sole_source(source);
             }
         }
@@ -106,7 +111,7 @@ impl State {
         self.check_visitor_chat(id)?;
         let named = &self.chats[id];
         let others = self
-            .chats_of_contact(&named.visitor)
+            .chats_of_contact(named.visitor.as_ref())
             .filter(|other| all_chats && other.id != *id);
 
         let mut records = Vec::new();
@@ -132,17 +137,20 @@ impl State {
         let id = &adoption.chat;
         self.check_visitor_chat(id)?;
         let chat = &self.chats[id];
-        if chat.visitor != adoption.browser || chat.visit.signed_out || chat.is_closed() {
+        if chat.visitor.as_ref() != Some(&adoption.browser)
+            || chat.visit.signed_out
+            || chat.is_closed()
+        {
             return Err(Reject::Conflict(Conflict::NotBrowsersChat {
                 chat: id.clone(),
             }));
         }
-        self.check_not_blocked(&adoption.visitor, 0)?;
+        self.check_not_blocked(Some(&adoption.visitor), None)?;
 
         self.meta.untracked_change = self.meta.index;
         self.unindex_visitor(id);
         self.edit_chat(id, |chat| {
-            chat.visitor.clone_from(&adoption.visitor);
+            chat.visitor = Some(adoption.visitor.clone());
             chat.visit.previous_chat.clone_from(&adoption.previous_chat);
             *chat.profile = adoption.profile.clone();
         });
@@ -152,8 +160,8 @@ impl State {
     }
 
     /// Ends a browser's access to its chats in the state. The chats go on.
-    pub(crate) fn revoke_browser(&mut self, browser: &str) {
-        let chats = self.chats_of_contact(browser);
+    pub(crate) fn revoke_browser(&mut self, browser: &ContactId) {
+        let chats = self.chats_of_contact(Some(browser));
         let ids: Vec<_> = chats.map(|chat| chat.id.clone()).collect();
         for id in ids {
             self.edit_record(&id, |chat| chat.visit.signed_out = true);

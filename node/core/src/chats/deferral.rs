@@ -25,6 +25,7 @@
 //!   join the [backlog](super::backlog) instead, and are deferred only for a call-back.
 
 use meridian_mutants::{self as mutants, Mutant};
+use meridian_time::UtcTime;
 
 use crate::ids::*;
 use crate::limits::*;
@@ -52,14 +53,14 @@ impl State {
     }
 
     /// Returns the earliest opening of a closed queue or any of its overflow queues.
-    pub fn next_opening(&self, queue: &Queue) -> Option<Millis> {
+    pub fn next_opening(&self, queue: &Queue) -> Option<UtcTime> {
         let reach = self.reachable_queues(queue);
         let queues = reach.iter().filter_map(|r| self.queues.get(&r.queue));
         queues.filter_map(|q| self.opening_time(q)).min()
     }
 
     /// Returns the time a closed queue opens, given its schedule and any emergency close.
-    fn opening_time(&self, queue: &Queue) -> Option<Millis> {
+    fn opening_time(&self, queue: &Queue) -> Option<UtcTime> {
         let now = self.meta.now;
         let closed_until = self.queue_emergency_close(&queue.id).map(|c| c.until);
         if closed_until == Some(TIME_MAX) {
@@ -241,7 +242,7 @@ impl State {
         if self.meta.now > chat.expires_at() {
             return self.expire_chat(id, detail);
         }
-        let times = Millis::from((chat.deferrals + 1).min(DEFER_BUSY_TIMES_MAX));
+        let times = i64::from((chat.deferrals + 1).min(DEFER_BUSY_TIMES_MAX));
         let due = match self.return_time(id) {
             ReturnTime::At(at) => at,
             ReturnTime::Busy => self.meta.now + DEFER_BUSY_MS * times,
@@ -290,7 +291,7 @@ impl State {
 
     /// Returns when a deferred chat is expected to be served, if that is known. For a pending or
     /// escalated chat, returns its deadline.
-    pub fn expected_return(&self, chat: &Chat) -> Option<Millis> {
+    pub fn expected_return(&self, chat: &Chat) -> Option<UtcTime> {
         let (due, why) = match chat.phase {
             Phase::Pending { due, .. } | Phase::Escalated { due, .. } => return Some(due),
             Phase::Deferred { due, why } => (due, why),
@@ -372,7 +373,7 @@ impl State {
     pub(crate) fn request_call_back(
         &mut self,
         id: &ChatId,
-        at: Option<Millis>,
+        at: Option<UtcTime>,
     ) -> Result<Answer, Reject> {
         self.check_visitor_chat(id)?;
         self.check_call_back(self.chat(id)?, at)?;
@@ -384,7 +385,7 @@ impl State {
             self.withdraw_all(id, EventKind::OfferWithdrawn, why.description(), false);
         }
         self.edit_chat(id, |c| {
-            c.call_back = at.unwrap_or(0);
+            c.call_back = at;
             if let Some(due) = at {
                 c.phase = Phase::Deferred { due, why };
                 c.leave_backlog();
@@ -399,7 +400,7 @@ impl State {
     }
 
     /// Checks that a chat waits for an agent, and that a call is possible at the requested time.
-    fn check_call_back(&self, chat: &Chat, at: Option<Millis>) -> Result<(), Reject> {
+    fn check_call_back(&self, chat: &Chat, at: Option<UtcTime>) -> Result<(), Reject> {
         let waits = matches!(
             chat.phase,
             Phase::Waiting | Phase::Offered { .. } | Phase::Deferred { .. }
@@ -448,7 +449,7 @@ impl State {
                 continue;
             };
             // A requested time is never brought forward.
-            if chat.call_back > now || why == DeferralReason::CallBack {
+            if chat.call_back.is_some_and(|at| at > now) || why == DeferralReason::CallBack {
                 continue;
             }
             let next = match self.nearest_open_queue(queue) {
@@ -474,7 +475,8 @@ impl State {
 
 impl Chat {
     /// Returns the time at which a waiting chat is too old. A call-back ages from its time.
-    pub(crate) fn expires_at(&self) -> Millis {
-        self.waiting_since.max(self.call_back) + CHAT_AGE_MS_MAX
+    pub(crate) fn expires_at(&self) -> UtcTime {
+        let since = self.waiting_since;
+        self.call_back.map_or(since, |at| at.max(since)) + CHAT_AGE_MS_MAX
     }
 }

@@ -20,7 +20,7 @@ impl State {
         self.check_active_owner(agent, epoch, id)?;
         self.check_visitor_chat(id)?;
         self.end_all_assists(id, "the chat was escalated");
-        let due = self.meta.now + Millis::from(escalation.due_ms);
+        let due = self.meta.now + escalation.due_ms;
         let detail = format!(
             "by {}, reference '{}'",
             escalation.channel, escalation.reference
@@ -47,7 +47,7 @@ impl State {
         agent: Option<&(AgentId, Epoch)>,
         id: &ChatId,
         outcome: &str,
-        actor: &str,
+        actor: &Actor,
     ) -> Result<Answer, Reject> {
         if let Some((agent, epoch)) = agent {
             self.check_session(agent, *epoch)?;

@@ -2,7 +2,6 @@
 
 use super::Admission;
 use crate::command::NewChat;
-use crate::ids::*;
 use crate::matching::MatchResult;
 use crate::model::eligibility::RELATED;
 use crate::model::event::Fact;
@@ -42,7 +41,7 @@ impl State {
     pub(crate) fn count_invitations(&mut self, entries: &[(InvitationCohort, InvitationCounts)]) {
         for (cohort, counts) in entries {
             let fact = Fact::InvitationsCounted(cohort.clone(), *counts);
-            self.emit(&ChatId::default(), &cohort.queue, fact);
+            self.emit_about(None, Some(&cohort.queue), fact);
         }
     }
 }

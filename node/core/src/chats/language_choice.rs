@@ -4,6 +4,8 @@
 
 use std::sync::Arc;
 
+use meridian_time::UtcTime;
+
 use crate::ids::*;
 use crate::limits::{CHAT_LANGUAGES_MAX, LANGUAGE_WEIGHT_MAX};
 use crate::model::conflict::Conflict;
@@ -129,7 +131,7 @@ impl State {
 
 impl Chat {
     /// Returns the time at which the chat stops waiting for one language.
-    pub(crate) fn language_deadline(&self) -> Option<Millis> {
+    pub(crate) fn language_deadline(&self) -> Option<UtcTime> {
         let awaited = self.language.awaited.as_ref()?;
         (!self.is_closed()).then_some(awaited.until)
     }

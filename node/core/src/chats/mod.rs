@@ -19,7 +19,10 @@ mod tags;
 pub(crate) mod transfer;
 mod visitor_lease;
 
+use std::num::NonZeroU32;
 use std::sync::Arc;
+
+use meridian_time::Millis;
 
 use crate::chats::preference::Preferences;
 use crate::command::{NewChat, ReceivedMessage};
@@ -73,11 +76,11 @@ impl State {
             skills,
             ignored,
         } = self.resolve_preferences(new, queue);
-        let channel = match new.channel.as_str() {
-            "" => CHANNEL_DEFAULT,
-            given => given,
-        };
-        let (weight, interrupting) = self.load_of(channel, &new.kind, new.weight);
+        let channel = new
+            .channel
+            .clone()
+            .unwrap_or_else(|| CHANNEL_DEFAULT.into());
+        let (weight, interrupting) = self.load_of(&channel, new.kind.as_deref(), new.weight);
         self.check_weight(queue, weight, interrupting)?;
         let continued = new.last_agent.clone();
         let continued = continued.filter(|id| self.agents.get(id).is_some_and(|a| !a.config.bot));
@@ -96,34 +99,34 @@ impl State {
             skills,
             priority: new.priority,
             vip: new.vip,
-            channel: channel.to_owned(),
+            channel,
             kind: new.kind.clone(),
             weight,
             interrupting,
             preferred_agent,
-            last_agent: continued.or_else(|| self.last_agent(queue, &new.visitor)),
+            last_agent: continued.or_else(|| self.last_agent(queue, new.visitor.as_ref()?)),
             returning: false,
             region_hold: None,
             // An invitation promises a person, and an email has no button that asks for one.
-            people_only: !new.visit.invitation.is_empty() || new.by_email,
+            people_only: new.visit.invitation.is_some() || new.by_email,
             bot: ChatBotState::default(),
             assist: None,
-            patience_ms: 0,
+            patience_ms: None,
             assist_count: 0,
             lease_ms: match new.lease_ms {
-                0 if new.by_email => LEASE_DEFAULT_MS,
+                None if new.by_email => Some(LEASE_DEFAULT_MS),
                 lease => lease,
             },
             page: match new.lease_ms {
                 _ if new.by_email => PageState::Absent,
-                0 => PageState::Unknown,
-                lease => PageState::Disconnected(now + Millis::from(lease)),
+                None => PageState::Unknown,
+                Some(lease) => PageState::Disconnected(now + lease),
             },
-            backlog_due: 0,
-            overdue_since: 0,
-            call_back: 0,
+            backlog_due: None,
+            overdue_since: None,
+            call_back: None,
             supervisions: Vec::new(),
-            via: QueueId::default(),
+            via: None,
             estimate_ms: None,
             topic: [new.topic.as_str(), &new.excerpt].concat(),
             note: String::new(),
@@ -135,12 +138,12 @@ impl State {
             deferrals: 0,
             exclusions: Vec::new(),
             transferred_by: None,
-            answered: 0,
-            handling_since: 0,
+            answered: None,
+            handling_since: None,
             answered_by: None,
             ended_by: None,
-            closed: 0,
-            rating: 0,
+            closed: None,
+            rating: None,
             quality: Box::default(),
             comment: String::new(),
             visit: new.visit.clone(),
@@ -153,8 +156,8 @@ impl State {
         if new.by_email {
             chat.visit.proof = VisitorProof::Email;
         }
-        chat.visit.contact_chat = String::new();
-        chat.visit.view_index = 0;
+        chat.visit.contact_chat = None;
+        chat.visit.view_index = None;
         chat.visit.follow_up = false;
         if let Some(first) = new.languages.first().filter(|_| new.language_chosen) {
             chat.language.awaited = self.plan_language_wait(&chat, &new.resolved, &first.language);
@@ -170,9 +173,11 @@ impl State {
     /// Rejects a new chat if its id is taken or its visitor is blocked. Also rejects it if its node
     /// may have missed a change of the contact, such as a sign-out.
     pub(crate) fn check_may_start(&self, new: &NewChat) -> Result<(), Reject> {
-        let view = new.visit.view_index;
-        let has_newer = || self.chats_of_contact(&new.visitor).any(|c| c.index > view);
-        if view > 0 && (self.meta.untracked_change > view || has_newer()) {
+        let is_stale = new.visit.view_index.is_some_and(|view| {
+            let mut chats = self.chats_of_contact(new.visitor.as_ref());
+            self.meta.untracked_change > view.get() || chats.any(|c| c.index > view.get())
+        });
+        if is_stale {
             return Err(Reject::Conflict(Conflict::ContactChanged));
         }
         if self.chats.contains_key(&new.chat) {
@@ -180,7 +185,7 @@ impl State {
                 chat: new.chat.clone(),
             }));
         }
-        self.check_not_blocked(&new.visitor, new.visit.source)
+        self.check_not_blocked(new.visitor.as_ref(), new.visit.source)
     }
 
     /// Starts a chat, with the message that it was `received` by if it comes from a messenger.
@@ -270,10 +275,10 @@ impl State {
         self.open_survey(id);
 
         let queue = self.queues.get(&self.chats[id].queue);
-        let wrap_up = queue.map_or(0, |q| q.wrap_up_ms);
-        let sticky = queue.map_or(0, |q| q.sticky_ms);
+        let wrap_up = queue.map_or(Millis::ZERO, |q| q.wrap_up_ms);
+        let sticky = queue.map_or(Millis::ZERO, |q| q.sticky_ms);
 
-        let until = self.meta.now + Millis::from(wrap_up);
+        let until = self.meta.now + wrap_up;
         let event = self.new_event(EventKind::Ended, Some(agent), detail);
         let visitor = self.chats[id].visitor.clone();
         self.edit_chat(id, |c| {
@@ -285,20 +290,22 @@ impl State {
             c.push_event(event);
         });
 
-        if sticky > 0 && !visitor.is_empty() {
+        if sticky > Millis::ZERO
+            && let Some(visitor) = visitor
+        {
             let last = LastAgent {
                 agent: agent.clone(),
-                until: self.meta.now + Millis::from(sticky),
+                until: self.meta.now + sticky,
             };
             self.set_last_agent(visitor, Some(last));
         }
 
-        if wrap_up == 0 {
+        if wrap_up == Millis::ZERO {
             self.complete_wrap_up(id);
         }
     }
 
-    pub(crate) fn set_last_agent(&mut self, visitor: String, last: Option<LastAgent>) {
+    pub(crate) fn set_last_agent(&mut self, visitor: ContactId, last: Option<LastAgent>) {
         let after = last.as_ref().map(|l| l.until);
         let old = match last {
             Some(last) => self.visitors.insert(visitor.clone(), last),
@@ -313,23 +320,28 @@ impl State {
     }
 
     /// Returns a chat's weight and whether it is interrupting, from the most specific matching
-    /// load. A nonzero `requested` overrides the weight.
-    fn load_of(&self, channel: &str, kind: &str, requested: u32) -> (u32, bool) {
+    /// load. A `requested` weight overrides that of the load.
+    fn load_of(
+        &self,
+        channel: &ChannelId,
+        kind: Option<&str>,
+        requested: Option<NonZeroU32>,
+    ) -> (u32, bool) {
         let of_channel = self
             .workspace
             .capacity_costs
             .iter()
-            .filter(|l| l.channel == channel);
-        let fits = of_channel.filter(|l| l.kind.is_empty() || l.kind == kind);
-        let load = fits.max_by_key(|l| !l.kind.is_empty());
+            .filter(|l| l.channel == *channel);
+        let fits = of_channel.filter(|l| l.kind.is_none() || l.kind.as_deref() == kind);
+        let load = fits.max_by_key(|l| l.kind.is_some());
         let (weight, interrupting) = load.map_or((1, false), |l| (l.weight, l.interrupting));
-        (if requested > 0 { requested } else { weight }, interrupting)
+        (requested.map_or(weight, NonZeroU32::get), interrupting)
     }
 
     /// Returns the visitor's last agent, if the queue is sticky and the entry has not expired.
-    fn last_agent(&self, queue: &Queue, visitor: &str) -> Option<AgentId> {
+    fn last_agent(&self, queue: &Queue, visitor: &ContactId) -> Option<AgentId> {
         let last = self.visitors.get(visitor)?;
-        let counts = queue.sticky_ms > 0 && last.until > self.meta.now;
+        let counts = queue.sticky_ms > Millis::ZERO && last.until > self.meta.now;
         counts.then(|| last.agent.clone())
     }
 

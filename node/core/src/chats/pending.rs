@@ -7,6 +7,8 @@
 //! | the timeout, with the staff's message last | closed as answered |
 //! | the timeout, with the visitor's message last | a new wait |
 
+use meridian_time::{Millis, UtcTime};
+
 use crate::ids::*;
 use crate::limits::{RETURN_HOLD_ABSENT_MS, RETURN_HOLD_MS, SNOOZE_MS_MAX};
 use crate::model::conflict::Conflict;
@@ -24,7 +26,7 @@ impl State {
         agent: &AgentId,
         epoch: Epoch,
         id: &ChatId,
-        snooze_until: Option<Millis>,
+        snooze_until: Option<UtcTime>,
     ) -> Result<Answer, Reject> {
         self.check_active_owner(agent, epoch, id)?;
         self.check_visitor_chat(id)?;
@@ -51,9 +53,9 @@ impl State {
     /// Makes a chat pending until its visitor writes or the queue's timeout ends.
     pub(crate) fn await_visitor(&mut self, id: &ChatId, by: &Person, detail: &str) {
         let queue = self.queues.get(&self.chats[id].queue);
-        let timeout = queue.map_or(1, |q| q.pending_timeout_ms);
+        let timeout = queue.map_or(Millis::ONE, |q| q.pending_timeout_ms);
         let phase = Phase::Pending {
-            due: self.meta.now + Millis::from(timeout),
+            due: self.meta.now + timeout,
             snoozed: false,
         };
 
@@ -72,7 +74,7 @@ impl State {
         let event = self.new_event(EventKind::Pending, agent.as_ref(), detail);
         self.edit_chat(id, |c| {
             c.phase = phase;
-            c.handling_since = 0;
+            c.handling_since = None;
             c.leave_line();
             c.push_event(event);
         });
@@ -90,14 +92,14 @@ impl State {
                 chat.phase,
                 Phase::Offered { .. } | Phase::Pending { snoozed: false, .. }
             );
-        let awaits_call = chat.call_back != 0 && !matches!(chat.phase, Phase::Pending { .. });
+        let awaits_call = chat.call_back.is_some() && !matches!(chat.phase, Phase::Pending { .. });
         if !is_answer || awaits_call {
             return;
         }
 
-        if chat.answered == 0 {
+        if chat.answered.is_none() {
             let now = self.meta.now;
-            self.edit_chat(id, |c| c.answered = now);
+            self.edit_chat(id, |c| c.answered = Some(now));
         }
         self.await_visitor(id, by, "a supervisor answered");
     }
@@ -139,7 +141,7 @@ impl State {
                 agent: agent.clone(),
             };
             c.begin_wait(now);
-            c.handling_since = now;
+            c.handling_since = Some(now);
             c.push_event(event);
         });
         self.reset_idle_time(Some(agent));
@@ -180,11 +182,11 @@ impl State {
 
 impl Chat {
     /// Starts a new wait, and forgets the requests of the previous one.
-    pub(crate) fn begin_wait(&mut self, now: Millis) {
+    pub(crate) fn begin_wait(&mut self, now: UtcTime) {
         self.waiting_since = now;
-        self.handling_since = 0;
+        self.handling_since = None;
         self.deferrals = 0;
-        self.call_back = 0;
+        self.call_back = None;
         self.region_hold = None;
     }
 
@@ -196,10 +198,10 @@ impl Chat {
         self.transferred_by = None;
     }
 
-    /// Returns the time for which the chat waits for its last agent, in ms.
-    pub(crate) fn return_hold_ms(&self) -> u32 {
+    /// Returns the time for which the chat waits for its last agent.
+    pub(crate) fn return_hold_ms(&self) -> Millis {
         match (self.returning, self.visitor_present()) {
-            (false, _) => 0,
+            (false, _) => Millis::ZERO,
             (true, true) => RETURN_HOLD_MS,
             (true, false) => RETURN_HOLD_ABSENT_MS,
         }

@@ -19,7 +19,7 @@ impl State {
         self.edit_unindexed(id, |chat| {
             chat.quality.survey = Some(kind);
             if kind == SurveyKind::Nps {
-                chat.profile.nps_asked_at = now;
+                chat.profile.nps_asked_at = Some(now);
             }
         });
     }

@@ -4,6 +4,8 @@
 //! owner keeps the chat until the visitor chooses a language or becomes absent, or the owner
 //! releases it.
 
+use meridian_time::{Millis, UtcTime};
+
 use crate::chats::assist::AssistParams;
 use crate::chats::transfer::ResolvedTarget;
 use crate::command::TransferTo;
@@ -18,7 +20,7 @@ impl State {
     /// `since`. Does nothing if the schedule disables handover.
     ///
     /// An absent visitor's chat is released instead, so that it does not compete as a live one.
-    pub(crate) fn start_shift_handovers(&mut self, schedule: &ScheduleId, since: Millis) {
+    pub(crate) fn start_shift_handovers(&mut self, schedule: &ScheduleId, since: UtcTime) {
         let Some(hours) = self.find_schedule(schedule) else {
             return;
         };
@@ -37,16 +39,16 @@ impl State {
         // An absence can remove all earlier hours, and leave no day that could have ended.
         let has_worked = hours.spans.first().is_some_and(|span| span.start <= now);
         let has_begun = (absence.starts_at..absence.ends_at).contains(&now);
-        if has_begun && (!has_worked || hours.day_ended(Millis::MIN, now)) {
+        if has_begun && (!has_worked || hours.day_ended(UtcTime::MIN, now)) {
             self.hand_over_chats(&hours.id.clone(), hours.handover_ms);
         }
     }
 
-    /// Hands over the active chats of a schedule's agents, unless `patience_ms` is 0.
-    fn hand_over_chats(&mut self, schedule: &ScheduleId, patience_ms: u32) {
-        if patience_ms == 0 {
+    /// Hands over the active chats of a schedule's agents, if the schedule has a handover.
+    fn hand_over_chats(&mut self, schedule: &ScheduleId, patience_ms: Option<Millis>) {
+        let Some(patience_ms) = patience_ms else {
             return;
-        }
+        };
 
         let agents = self.index.by_schedule.get(schedule).cloned();
         for agent in agents.into_iter().flatten() {
@@ -92,7 +94,7 @@ impl State {
 
     /// Requests an agent who speaks the chat's language. Tells both sides at once if none is at
     /// work; one may still start before the request times out.
-    fn request_shift_handover(&mut self, agent: &AgentId, id: &ChatId, patience_ms: u32) {
+    fn request_shift_handover(&mut self, agent: &AgentId, id: &ChatId, patience_ms: Millis) {
         let chat = &self.chats[id];
         let served = chat.language.served.as_ref();
         if !served.is_some_and(|language| self.is_language_at_work(chat, language)) {
@@ -104,7 +106,7 @@ impl State {
             chat: id,
             purpose: AssistPurpose::ShiftHandover,
             to: &to,
-            patience_ms,
+            patience_ms: Some(patience_ms),
             note: "",
         };
         match self.resolve_target(id, &to, Some(agent)) {
@@ -117,7 +119,12 @@ impl State {
 
     /// Returns the first working region in sun order, with a hold for half of `patience_ms`. If no
     /// region is working, returns the agent's own: colleagues may have a later shift.
-    fn shift_handover_target(&self, agent: &AgentId, id: &ChatId, patience_ms: u32) -> TransferTo {
+    fn shift_handover_target(
+        &self,
+        agent: &AgentId,
+        id: &ChatId,
+        patience_ms: Millis,
+    ) -> TransferTo {
         let order = self.sun_order().into_iter();
         let at_work = order.filter(|(region, _)| self.region_at_work(region));
         let next = at_work.min_by_key(|(_, place)| *place);
@@ -169,7 +176,8 @@ impl State {
     pub(super) fn is_day_over(&self, id: &AgentId) -> bool {
         let agent = self.agents.get(id).filter(|a| !a.overtime);
         let schedule = agent.and_then(|a| self.agent_schedule(&a.config));
-        schedule.is_some_and(|s| s.handover_ms > 0 && s.day_ended(Millis::MIN, self.meta.now))
+        schedule
+            .is_some_and(|s| s.handover_ms.is_some() && s.day_ended(UtcTime::MIN, self.meta.now))
     }
 
     /// Returns true if the owner's working day is over and the chat still needs another agent.
@@ -208,7 +216,7 @@ impl Chat {
 impl Schedule {
     /// Returns true if a working day ended between `since` and `now`, and no work has begun again.
     /// A planned break does not end the day.
-    fn day_ended(&self, since: Millis, now: Millis) -> bool {
+    fn day_ended(&self, since: UtcTime, now: UtcTime) -> bool {
         let next = self.spans.partition_point(|s| s.end <= now);
         let last = next.checked_sub(1).map(|n| self.spans[n]);
 

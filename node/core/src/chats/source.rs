@@ -2,36 +2,43 @@
 
 use std::sync::Arc;
 
+use meridian_time::Millis;
+
 use crate::command::NewChat;
 use crate::ids::*;
-use crate::limits::{HOUR_MS, SOURCE_FIELD, SOURCE_ORDINARY_CHATS, SOURCE_WAITING_FACTOR};
+use crate::limits::{SOURCE_FIELD, SOURCE_ORDINARY_CHATS, SOURCE_WAITING_FACTOR};
 use crate::model::Phase;
 use crate::model::effect::Reject;
 use crate::state::{Chat, State};
 
 /// Suggested delay before a source with too many waiting chats retries.
-const SOURCE_RETRY_MS: u32 = 60_000;
+const SOURCE_RETRY_MS: Millis = Millis::MINUTE;
 
 impl State {
     /// Returns the open and recently closed chats that a source has started, oldest first.
-    pub(crate) fn chats_of_source(&self, source: u64) -> impl Iterator<Item = &Arc<Chat>> {
-        let rows = self.index.sources.range((source, ChatId::default())..);
-        rows.take_while(move |(owner, _)| *owner == source)
+    pub(crate) fn chats_of_source(
+        &self,
+        source: Option<SourceDigest>,
+    ) -> impl Iterator<Item = &Arc<Chat>> {
+        let rows = source.map(|source| self.index.sources.range((source, ChatId::default())..));
+        rows.into_iter()
+            .flatten()
+            .take_while(move |(owner, _)| Some(*owner) == source)
             .filter_map(|(_, id)| self.chats.get(id))
     }
 
     /// Rejects a new chat if its source has its share of the queue's line, or of all waiting chats.
     pub(super) fn check_source_share(&self, new: &NewChat) -> Result<(), Reject> {
-        if new.source_waiting_max == 0 {
+        let Some(line_max) = new.source_waiting_max else {
             return Ok(());
-        }
+        };
 
         let chats = self.chats_of_source(new.visit.source);
         let waiting: Vec<_> = chats.filter(|chat| awaits_agent(chat)).collect();
         let present = waiting.iter().filter(|chat| chat.visitor_present());
         let in_line = present.filter(|chat| chat.queue == new.queue).count() as u64;
 
-        let line_max = u64::from(new.source_waiting_max);
+        let line_max = u64::from(line_max.get());
         let waiting_max = line_max * SOURCE_WAITING_FACTOR;
         let limit = if waiting.len() as u64 >= waiting_max {
             waiting_max
@@ -44,19 +51,19 @@ impl State {
     }
 
     /// Returns the source of all open and recently closed chats that have one, unless they differ.
-    pub(crate) fn sole_source(&self) -> Option<u64> {
+    pub(crate) fn sole_source(&self) -> Option<SourceDigest> {
         let (first, _) = self.index.sources.first()?;
         let (last, _) = self.index.sources.last()?;
         (first == last).then_some(*first)
     }
 
     /// Marks the sole source's chats for matching if the last chat of another one has `left`.
-    pub(super) fn recheck_sole_source(&mut self, left: u64) {
+    pub(super) fn recheck_sole_source(&mut self, left: SourceDigest) {
         let Some(source) = self.sole_source().filter(|source| *source != left) else {
             return;
         };
 
-        let chats = self.chats_of_source(source);
+        let chats = self.chats_of_source(Some(source));
         let groups: Vec<_> = chats
             .filter_map(|chat| self.index.chat_group_of(&chat.id))
             .collect();
@@ -66,8 +73,8 @@ impl State {
     /// Returns true if a source has several chats that need agents now.
     ///
     /// The old chats of absent visitors do not count, because an office leaves some over a weekend.
-    pub(super) fn is_source_crowded(&self, source: u64) -> bool {
-        let recent = self.meta.now - Millis::from(HOUR_MS);
+    pub(super) fn is_source_crowded(&self, source: Option<SourceDigest>) -> bool {
+        let recent = self.meta.now - Millis::HOUR;
         let demanding = self
             .chats_of_source(source)
             .filter(|chat| awaits_agent(chat) || chat.active_agent().is_some())

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use meridian_time::{Millis, UtcTime};
+
 use crate::ids::*;
 use crate::limits::SERVICE_MINUTES;
 use crate::model::event::HandlingResult;
-use crate::model::service_level::{MINUTE_MS, MinuteStats, StatsEvent};
+use crate::model::service_level::{MinuteStats, StatsEvent};
 use crate::model::tracking::OpenHandling;
 use crate::model::*;
 use crate::state::index::{Deadline, move_deadline};
@@ -18,20 +20,20 @@ impl State {
     }
 
     /// Returns a queue's recent statistics as of `now`, which may be later than the last command.
-    pub fn recent_stats_at(&self, queue: &QueueId, now: Millis) -> MinuteStats {
+    pub fn recent_stats_at(&self, queue: &QueueId, now: UtcTime) -> MinuteStats {
         self.statistics.window_total(queue, now.max(self.meta.now))
     }
 
-    /// Returns how long a chat of the queue takes on average, in ms. `None` if none ended in the
+    /// Returns how long a chat of the queue takes on average. `None` if none ended in the
     /// last [`SERVICE_MINUTES`].
     ///
     /// Short chats end first. So an open chat that has taken longer than the average of the ended
     /// ones counts as if it ended now. Each counts for at most [`SERVICE_MINUTES`], so that a
     /// forgotten chat does not spoil the average.
-    pub(crate) fn average_handle_ms(&self, queue: &QueueId) -> Option<u64> {
+    pub(crate) fn average_handle_ms(&self, queue: &QueueId) -> Option<Millis> {
         let service = self.recent_stats(queue);
-        let (mut sum, mut count) = (service.handle_ms, u64::from(service.handled));
-        let average = sum.checked_div(count)?;
+        let (mut sum, mut count) = (service.handle_ms, i64::from(service.handled));
+        let average = (count > 0).then(|| sum / count)?;
         let now = self.meta.now;
         for talks in self
             .index
@@ -40,11 +42,14 @@ impl State {
             .into_iter()
             .flat_map(BTreeMap::values)
         {
-            let open = now - talks.answered_sum / Millis::from(talks.count.max(1));
-            let open = open.clamp(0, SERVICE_MINUTES * MINUTE_MS).unsigned_abs();
+            let mean_start =
+                UtcTime::from_millis(talks.answered_sum / i64::from(talks.count.max(1)));
+            let open = now
+                .since(mean_start)
+                .min(Millis::from_mins(SERVICE_MINUTES));
             if open > average {
-                sum += open * u64::from(talks.count);
-                count += u64::from(talks.count);
+                sum += open * i64::from(talks.count);
+                count += i64::from(talks.count);
             }
         }
         Some(sum / count)
@@ -65,7 +70,8 @@ impl State {
 
     /// Schedules the next slide of the window, if an overflow rule depends on the service level.
     pub(crate) fn schedule_window_slide(&mut self, queue: &QueueId) {
-        let uses_service_level = |q: &Queue| q.overflow.iter().any(|o| o.service_level_below > 0);
+        let uses_service_level =
+            |q: &Queue| q.overflow.iter().any(|o| o.service_level_below.is_some());
         let watched = self.queues.get(queue).is_some_and(uses_service_level);
         let next = self.statistics.next_slide(queue).filter(|_| watched);
 
@@ -105,7 +111,7 @@ impl State {
         self.edit_agent(&handling.agent.id, |a| {
             a.idle_since = now;
             a.tally.handled += 1;
-            a.tally.handle_ms += took.unsigned_abs();
+            a.tally.handle_ms += took.abs();
         });
     }
 }

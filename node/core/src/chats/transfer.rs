@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use meridian_time::Millis;
+
 use crate::command::TransferTo;
 use crate::ids::*;
 use crate::limits::*;
@@ -183,7 +185,7 @@ impl State {
         id: &ChatId,
         to: &TransferTo,
         note: &str,
-        supervisor: &str,
+        supervisor: &Actor,
     ) -> Result<Answer, Reject> {
         let chat = self.chat(id)?;
         self.check_visitor_chat(id)?;
@@ -212,7 +214,7 @@ impl State {
             c.leave_line();
         });
         self.reset_idle_time(from.as_ref());
-        self.route_to_target(id, destination, &supervisor);
+        self.route_to_target(id, destination, supervisor);
         Ok(self.chat_answer(id))
     }
 
@@ -220,7 +222,7 @@ impl State {
     pub(crate) fn supervise(
         &mut self,
         id: &ChatId,
-        supervisor: &str,
+        supervisor: &Actor,
         how: Option<SupervisionMode>,
     ) -> Result<Answer, Reject> {
         let chat = self.chat(id)?;
@@ -233,13 +235,17 @@ impl State {
         let there = chat
             .supervisions
             .iter()
-            .find(|w| w.who == supervisor)
+            .find(|w| w.who == *supervisor)
             .map(|w| w.mode);
         if there == how {
             return Ok(self.chat_answer(id));
         }
         if there.is_none() && chat.supervisions.len() >= SUPERVISIONS_MAX {
-            return Err(Reject::full("chat_id", SUPERVISIONS_MAX as u64, 60_000));
+            return Err(Reject::full(
+                "chat_id",
+                SUPERVISIONS_MAX as u64,
+                Millis::MINUTE,
+            ));
         }
         let words = match how {
             None => "stops supervising",
@@ -253,17 +259,20 @@ impl State {
             &format!("{supervisor} {words}"),
         );
         self.edit_chat(id, |c| {
-            match (how, c.supervisions.iter_mut().find(|w| w.who == supervisor)) {
-                (None, _) => c.supervisions.retain(|w| w.who != supervisor),
+            match (
+                how,
+                c.supervisions.iter_mut().find(|w| w.who == *supervisor),
+            ) {
+                (None, _) => c.supervisions.retain(|w| w.who != *supervisor),
                 (Some(how), Some(there)) => there.mode = how,
                 (Some(how), None) => c.supervisions.push(Supervision {
-                    who: supervisor.to_owned(),
+                    who: supervisor.clone(),
                     mode: how,
                 }),
             }
             c.push_event(event);
         });
-        let person = Some(Person::Supervisor(supervisor.to_owned()));
+        let person = Some(Person::Supervisor(supervisor.clone()));
         match (there, how) {
             (_, Some(SupervisionMode::Barge)) => self.announce(id, EntryKind::Joined, person),
             (Some(SupervisionMode::Barge), _) => self.announce(id, EntryKind::Left, person),

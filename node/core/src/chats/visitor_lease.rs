@@ -54,8 +54,8 @@ impl State {
     /// Restarts the lease after a disconnect, a message, or a period without a leader.
     pub(crate) fn restart_lease(&mut self, id: &ChatId) {
         let page = match self.chats[id].lease_ms {
-            0 => PageState::Unknown,
-            lease => PageState::Disconnected(self.meta.now + Millis::from(lease)),
+            None => PageState::Unknown,
+            Some(lease) => PageState::Disconnected(self.meta.now + lease),
         };
         self.mark_present(id, page);
     }
@@ -88,7 +88,7 @@ impl State {
         });
 
         let chat = &self.chats[id];
-        let has_asked = (chat.conversation.last_visitor_number > 0 || chat.call_back != 0)
+        let has_asked = (chat.conversation.last_visitor_number > 0 || chat.call_back.is_some())
             && !mutants::is(Mutant::QuestionDropped);
         let leaving_owner = chat.active_agent().filter(|a| self.is_day_over(a));
         if has_asked && let Some(owner) = leaving_owner.cloned() {

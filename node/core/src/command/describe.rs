@@ -4,9 +4,11 @@
     clippy::match_wildcard_for_single_variants
 )]
 
+use meridian_time::Millis;
+
 use crate::command::version::{ConfigVersion, EditKind, UndoEntry};
 use crate::command::{Command, ConfigChange, StampedCommand};
-use crate::ids::NodeId;
+use crate::ids::{Actor, NodeId, OrEmpty};
 use crate::limits::{AUDIT_OBJECTS_MAX, TIME_MAX};
 use crate::model::CloseTarget;
 use crate::model::block::NewBlock;
@@ -22,12 +24,12 @@ pub(crate) fn describe_command(
         Command::Configure(_) => describe_version(version?),
         Command::EmergencyClose {
             target: what,
-            until: 0,
+            until: None,
             ..
         } => format!("opened {what} again"),
         Command::EmergencyClose {
             target: what,
-            until,
+            until: Some(until),
             why,
         } => {
             let until = if *until >= TIME_MAX {
@@ -45,7 +47,10 @@ pub(crate) fn describe_command(
         Command::MoveChat { chat, to, .. } => format!("moved chat '{chat}' to {to}"),
         Command::CloseChat { chat, .. } => format!("closed chat '{chat}'"),
         Command::FollowUpChat(follow_up) => {
-            format!("followed up chat '{}'", follow_up.new.visit.previous_chat)
+            format!(
+                "followed up chat '{}'",
+                follow_up.new.visit.previous_chat.or_empty()
+            )
         }
         Command::RecordFeedback(new) => describe_feedback(new)?,
         Command::BlockVisitor(new) => describe_block(new),
@@ -60,11 +65,11 @@ pub(crate) fn describe_command(
         } => format!("pinned leadership to region '{region}'"),
         Command::PutApiKey(key) => {
             let mut action = format!("made API key '{}' of role {}", key.id, key.role);
-            if !key.subject.is_empty() {
-                action += &format!(" for '{}'", key.subject);
+            if let Some(subject) = &key.subject {
+                action += &format!(" for '{subject}'");
             }
-            if !key.namespace.is_empty() {
-                action += &format!(" with namespace '{}'", key.namespace);
+            if let Some(namespace) = &key.namespace {
+                action += &format!(" with namespace '{namespace}'");
             }
             if !key.queues.is_empty() {
                 let queues: Vec<_> = key.queues.iter().map(|queue| queue.as_str()).collect();
@@ -91,10 +96,13 @@ pub(crate) fn describe_command(
         Command::DeleteJoinToken { node, why } => {
             format!("deleted the join token of node {node}: {why}")
         }
-        Command::ReplayHook { hook, from: 0 } => {
+        Command::ReplayHook { hook, from: None } => {
             format!("replayed the skipped events of hook {hook}")
         }
-        Command::ReplayHook { hook, from } => format!("replayed hook {hook} from event {from}"),
+        Command::ReplayHook {
+            hook,
+            from: Some(from),
+        } => format!("replayed hook {hook} from event {from}"),
         Command::PauseDeliveries { paused: true } => "paused deliveries".to_owned(),
         Command::PauseDeliveries { paused: false } => "resumed deliveries".to_owned(),
         Command::SetTime { to } => format!("set the cluster's time to {to}"),
@@ -159,7 +167,7 @@ pub(crate) fn describe_command(
 }
 
 /// Returns the actor that the audit log names for a command.
-pub(crate) fn find_audited_actor(stamped: &StampedCommand) -> &str {
+pub(crate) fn find_audited_actor(stamped: &StampedCommand) -> &Actor {
     if let Command::RecordFeedback(new) = &stamped.command
         && let Some(evicted) = &new.evicted
     {
@@ -180,10 +188,10 @@ fn describe_feedback(new: &ChatFeedback) -> Option<String> {
 /// Omits the contact and the reason, because erasure cannot reach the audit log.
 fn describe_block(new: &NewBlock) -> String {
     let blocked = match new.target.source {
-        0 => "the visitor",
-        _ => "the visitor and the address",
+        None => "the visitor",
+        Some(_) => "the visitor and the address",
     };
-    let minutes = new.duration_ms / 60_000;
+    let minutes = new.duration_ms / Millis::MINUTE;
     format!("blocked {blocked} of chat '{}' for {minutes} min", new.chat)
 }
 

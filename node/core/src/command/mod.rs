@@ -6,6 +6,10 @@ mod validate;
 mod validate_messages;
 pub mod version;
 
+use std::num::{NonZeroU32, NonZeroU64};
+
+use meridian_time::{Millis, UtcTime};
+
 pub use self::received::ReceivedMessage;
 use crate::ids::*;
 use crate::model::access::{ApiKey, Digest, Secret};
@@ -33,29 +37,29 @@ pub struct StampedCommand {
     pub index: u64,
     /// The leader's time. The state uses the largest value seen. Only [`Command::SetTime`] can move
     /// time backwards, by offsetting later timestamps.
-    pub at: Millis,
-    /// Client request id, 1..=64 bytes; empty for commands that are never retried. A retry within
+    pub at: UtcTime,
+    /// Client request id, 1..=64 bytes; `None` for commands that are never retried. A retry within
     /// [`crate::limits::REQUEST_KEPT_MS`] gets the cached answer and is not executed again.
-    pub request_id: String,
+    pub request_id: Option<String>,
     /// Digest of the whole request. A retry with a different digest is rejected, so the cached
     /// answer cannot leak.
     pub request_digest: Digest,
     /// The caller, for the audit log: agent and session, visitor, chat, operator or node. At most
     /// [`crate::limits::ACTOR_BYTES_MAX`] bytes. Request ids are scoped to the actor.
-    pub actor: String,
+    pub actor: Actor,
     /// The command.
     pub command: Command,
 }
 
 impl StampedCommand {
     /// Stamps a command that is never retried, and thus has no request id.
-    pub fn new(index: u64, at: Millis, actor: &str, command: Command) -> Self {
+    pub fn new(index: u64, at: UtcTime, actor: impl Into<Actor>, command: Command) -> Self {
         Self {
             index,
             at,
-            request_id: String::new(),
+            request_id: None,
             request_digest: [0; 32],
-            actor: actor.to_owned(),
+            actor: actor.into(),
             command,
         }
     }
@@ -103,10 +107,10 @@ pub enum Command {
         agent: AgentId,
         /// The node that holds the stream.
         node: NodeId,
-        /// Epoch to resume, 0 for none.
-        resume: Epoch,
-        /// Time for which a lost session keeps its chats, in ms.
-        grace_ms: u32,
+        /// Epoch to resume, if any.
+        resume: Option<NonZeroU64>,
+        /// Time for which a lost session keeps its chats.
+        grace_ms: Millis,
     },
     /// The stream of a session broke; its grace begins.
     LoseSession {
@@ -208,8 +212,8 @@ pub enum Command {
         purpose: AssistPurpose,
         /// The target of the request.
         to: TransferTo,
-        /// Maximum wait for an agent, in ms; 0 = `limits::PATIENCE_DEFAULT_MS`.
-        patience_ms: u32,
+        /// Maximum wait for an agent; `None` = `limits::PATIENCE_DEFAULT_MS`.
+        patience_ms: Option<Millis>,
         /// A note for the assisting agent, at most `limits::TEXT_BYTES_MAX`.
         note: String,
     },
@@ -232,7 +236,7 @@ pub enum Command {
         /// The chat; it must wait for an agent.
         chat: ChatId,
         /// A time within the queue's staffed hours; `None` withdraws the request.
-        at: Option<Millis>,
+        at: Option<UtcTime>,
     },
     /// The owner releases the chat until its visitor writes.
     SetPending {
@@ -243,7 +247,7 @@ pub enum Command {
         /// The owned chat.
         chat: ChatId,
         /// Time at which the chat returns to the line even without a reply.
-        snooze_until: Option<Millis>,
+        snooze_until: Option<UtcTime>,
     },
     /// The last agent takes a pending chat back.
     ResumeChat {
@@ -297,8 +301,8 @@ pub enum Command {
     EmergencyClose {
         /// The queue or region.
         target: CloseTarget,
-        /// End time; 0 = reopen now; `limits::TIME_MAX` = until reopened.
-        until: Millis,
+        /// End time; `None` = reopen now; `limits::TIME_MAX` = until reopened.
+        until: Option<UtcTime>,
         /// The reason, at most `limits::REASON_BYTES_MAX`.
         why: String,
     },
@@ -343,16 +347,16 @@ pub enum Command {
     /// Reserves a hook for one round of calls.
     ClaimHook {
         /// The hook's id.
-        hook: String,
+        hook: HookId,
     },
     /// Records the result of a hook's round.
     ReportHookRound(HookRound),
     /// Sends a hook's events again.
     ReplayHook {
         /// The hook's id.
-        hook: String,
-        /// The first event; 0 = the skipped events.
-        from: u64,
+        hook: HookId,
+        /// The first event; `None` = the skipped events.
+        from: Option<NonZeroU64>,
     },
     /// Pauses or resumes all deliveries. The outbox keeps filling during a pause.
     PauseDeliveries {
@@ -371,14 +375,14 @@ pub enum Command {
     /// Starts an archive run; see [`crate::model::retention`].
     ArchiveChats {
         /// Chats closed before this time are packed.
-        before: Millis,
+        before: UtcTime,
     },
     /// Closes and erases chats.
     EraseChats {
         /// The chats, 1..=[`crate::model::retention::ERASED_CHATS_MAX`].
         chats: Vec<ChatId>,
         /// Their visitors, whose last agents are forgotten.
-        visitors: Vec<String>,
+        visitors: Vec<ContactId>,
     },
     /// Queues an email with a code for a chat's address.
     SendVerificationCode {
@@ -448,7 +452,7 @@ pub enum Command {
     /// Ends a browser's access to its chats in the state.
     RevokeBrowser {
         /// The browser's contact id.
-        browser: String,
+        browser: ContactId,
     },
     /// Replaces the record of a chat that has left the state.
     RewriteClosedChat {
@@ -500,7 +504,7 @@ pub enum Command {
     /// Marks the history of a new cluster as generated.
     MarkExample {
         /// The end of the generated history.
-        until: Millis,
+        until: UtcTime,
     },
     /// Audits an action that has no command of its own, such as a backup; see
     /// [`crate::model::audit`].
@@ -513,8 +517,8 @@ pub enum Command {
     DrainNodes {
         /// The nodes, 1..=`limits::NODES_MAX`.
         nodes: Vec<NodeId>,
-        /// Time allowed, in ms, within `limits::DRAIN_MS`; `None` ends the drain.
-        within_ms: Option<u32>,
+        /// Time allowed, within `limits::DRAIN_MS`; `None` ends the drain.
+        within_ms: Option<Millis>,
     },
     /// Records the origin at which browsers reach a node.
     SetNodeUrl {
@@ -541,7 +545,7 @@ pub enum Command {
     /// do not.
     SetTime {
         /// The right time, 1..=`limits::TIME_MAX`.
-        to: Millis,
+        to: UtcTime,
     },
 }
 
@@ -697,8 +701,8 @@ pub struct NewChat {
     pub resolved: Vec<ResolvedLanguage>,
     /// The visitor's region, when known.
     pub region: Option<RegionId>,
-    /// The id of the visitor's contact; may be empty.
-    pub visitor: String,
+    /// The id of the visitor's contact, if any.
+    pub visitor: Option<ContactId>,
     /// The contact's name and addresses.
     pub details: Box<ContactDetails>,
     /// The contact's language and attributes.
@@ -711,12 +715,12 @@ pub struct NewChat {
     pub priority: u32,
     /// True for a VIP visitor. The queue defines the priority bonus.
     pub vip: bool,
-    /// Channel; empty = [`crate::limits::CHANNEL_DEFAULT`].
-    pub channel: String,
-    /// Kind; may be empty.
-    pub kind: String,
-    /// Capacity units the chat takes, 1..=100; 0 = use the workspace's capacity costs.
-    pub weight: u32,
+    /// Channel; `None` = [`crate::limits::CHANNEL_DEFAULT`].
+    pub channel: Option<ChannelId>,
+    /// Kind, if any.
+    pub kind: Option<String>,
+    /// Capacity units the chat takes, 1..=100; `None` = use the workspace's capacity costs.
+    pub weight: Option<NonZeroU32>,
     /// The agent it belongs to; offered to them first.
     pub preferred_agent: Option<AgentId>,
     /// First message or topic, at most `limits::TEXT_BYTES_MAX`.
@@ -726,12 +730,12 @@ pub struct NewChat {
     /// Information from the visitor's page.
     pub visit: Box<VisitContext>,
     /// The visitor is absent once their page is disconnected for this many ms; within
-    /// `limits::LEASE_MS`. 0 = the visitor always counts as present.
-    pub lease_ms: u32,
+    /// `limits::LEASE_MS`. `None` = the visitor always counts as present.
+    pub lease_ms: Option<Millis>,
     /// True if the visitor wrote by email. They are absent, so the chat joins the backlog.
     pub by_email: bool,
-    /// Maximum places that the chat's source may hold in the queue's line; 0 = unlimited.
-    pub source_waiting_max: u32,
+    /// Maximum places that the chat's source may hold in the queue's line; `None` = unlimited.
+    pub source_waiting_max: Option<NonZeroU32>,
 }
 
 /// A message of the staff, with the chat that it starts.
@@ -743,10 +747,10 @@ pub struct FollowUp {
     pub by: Participant,
     /// The message.
     pub text: String,
-    /// The visitor's address at a messenger; empty = none.
-    pub recipient: String,
+    /// The visitor's address at a messenger, if any.
+    pub recipient: Option<String>,
     /// The time of the visitor's last message by that messenger.
-    pub visitor_wrote_at: Millis,
+    pub visitor_wrote_at: UtcTime,
 }
 
 /// The target of a transfer, move or assist.

@@ -1,6 +1,7 @@
 //! The command that receives a message from a messenger.
 
 use super::NewChat;
+use crate::ids::OrEmpty;
 use crate::limits::NAME_BYTES_MAX;
 use crate::model::channel::MessageDigest;
 use crate::model::conversation::MessageContent;
@@ -23,7 +24,7 @@ pub struct ReceivedMessage {
 impl ReceivedMessage {
     pub(crate) fn validate(&self) -> CheckResult {
         self.new.validate()?;
-        check_length("visitor_id", &self.new.visitor, 1, usize::MAX)?;
+        check_length("visitor_id", self.new.visitor.or_empty(), 1, usize::MAX)?;
         check_length("recipient", &self.recipient, 1, 2 * NAME_BYTES_MAX)?;
         self.content.iter().try_for_each(MessageContent::validate)
     }

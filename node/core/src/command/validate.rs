@@ -4,6 +4,8 @@
     clippy::match_wildcard_for_single_variants
 )]
 
+use meridian_time::Millis;
+
 use crate::command::{Command, NewChat, TransferTo, count_requested_changes};
 use crate::ids::*;
 use crate::limits::*;
@@ -13,8 +15,8 @@ use crate::model::hooks::{HOOK_ERROR_BYTES_MAX, HOOK_POLICY};
 use crate::model::outbox::DELIVERY_BATCH_MAX;
 use crate::model::retention::ERASED_CHATS_MAX;
 use crate::model::validate::{
-    check_bounds, check_count, check_id, check_length, check_range, check_resolved, check_skills,
-    check_tags, invalid, prefix_field,
+    check_bounds, check_count, check_id, check_length, check_millis, check_range, check_resolved,
+    check_skills, check_tags, check_time, invalid, prefix_field,
 };
 use crate::model::*;
 
@@ -45,14 +47,14 @@ impl Command {
             Self::UnblockVisitor { chat } => chat_id(chat),
             Self::AdoptChat(adoption) => adoption.validate(),
             Self::RevokeBrowser { browser } => {
-                check_length("browser", browser, 1, CONTACT_ID_BYTES_MAX)
+                check_length("browser", browser.as_str(), 1, CONTACT_ID_BYTES_MAX)
             }
             Self::RewriteClosedChat { chat, .. } => chat_id(chat),
             Self::EraseChats { chats, visitors } => {
                 check_count("chats", chats.len(), 1, ERASED_CHATS_MAX)?;
                 check_count("visitors", visitors.len(), 0, ERASED_CHATS_MAX)?;
                 for visitor in visitors {
-                    check_length("visitor_id", visitor, 0, CONTACT_ID_BYTES_MAX)?;
+                    check_length("visitor_id", visitor.as_str(), 0, CONTACT_ID_BYTES_MAX)?;
                 }
                 chats.iter().try_for_each(chat_id)
             }
@@ -77,7 +79,7 @@ impl Command {
             } => {
                 id("agent_id", agent.as_str())?;
                 check_range("node", *node, 1, u64::MAX)?;
-                check_bounds("grace_period", *grace_ms, GRACE_MS)
+                check_millis("grace_period", *grace_ms, GRACE_MS)
             }
             Self::LoseSession { agent, .. }
             | Self::CloseSession { agent, .. }
@@ -131,8 +133,8 @@ impl Command {
                     return Err(invalid("purpose", problem, "request a handover"));
                 }
                 to.validate()?;
-                if *patience_ms != 0 {
-                    check_bounds("max_wait", *patience_ms, PATIENCE_MS)?;
+                if let Some(patience_ms) = patience_ms {
+                    check_millis("max_wait", *patience_ms, PATIENCE_MS)?;
                 }
                 check_length("note", note, 0, TEXT_BYTES_MAX)
             }
@@ -162,7 +164,7 @@ impl Command {
                 chat_id(chat)?;
                 check_id("channel", &escalation.channel)?;
                 check_length("reference", &escalation.reference, 1, CONTACT_BYTES_MAX)?;
-                check_bounds("due_in", escalation.due_ms, ESCALATION_MS)?;
+                check_millis("due_in", escalation.due_ms, ESCALATION_MS)?;
                 check_length("note", &escalation.note, 0, TEXT_BYTES_MAX)
             }
             Self::ResolveEscalation { chat, outcome, .. } => {
@@ -213,16 +215,18 @@ impl Command {
                 check_count("reports", reports.len(), 1, DELIVERY_BATCH_MAX)?;
                 reports.iter().try_for_each(|r| chat_id(&r.id.chat))
             }
-            Self::ClaimHook { hook } | Self::ReplayHook { hook, .. } => check_id("hook_id", hook),
+            Self::ClaimHook { hook } | Self::ReplayHook { hook, .. } => {
+                check_id("hook_id", hook.as_str())
+            }
             Self::ReportHookRound(round) => {
                 // A replay adds the skipped events to the held ones.
                 let max = 2 * HOOK_POLICY.queued_max as u64;
                 check_range("undelivered", round.undelivered.len() as u64, 0, max)?;
                 let errors = round.undelivered.iter().map(|event| &event.error);
                 for error in errors.chain([&round.outage]) {
-                    check_length("error", error, 0, HOOK_ERROR_BYTES_MAX)?;
+                    check_length("error", error.or_empty(), 0, HOOK_ERROR_BYTES_MAX)?;
                 }
-                check_id("hook_id", &round.hook)
+                check_id("hook_id", round.hook.as_str())
             }
             Self::PauseDeliveries { .. } | Self::SetEmailNode { .. } => Ok(()),
             Self::MarkRead(marks) => {
@@ -253,10 +257,10 @@ impl Command {
                 for queue in &key.queues {
                     check_id("queue_ids", queue.as_str())?;
                 }
-                if !key.namespace.is_empty() {
-                    check_id("namespace", &key.namespace)?;
+                if let Some(namespace) = &key.namespace {
+                    check_id("namespace", namespace)?;
                 }
-                check_length("subject", &key.subject, 0, NAME_BYTES_MAX)
+                check_length("subject", key.subject.or_empty(), 0, NAME_BYTES_MAX)
             }
             Self::RemoveApiKey { id: key } => id("id", key),
             Self::RevokeSessions { name, session } => {
@@ -265,15 +269,12 @@ impl Command {
             }
             Self::ChangeAccount { name, change } => change.validate(name),
             Self::CountInvitations(entries) => invitation::check_cohorts(entries),
-            Self::MarkExample { until } => {
-                let until = u64::try_from(*until).unwrap_or(0);
-                check_range("until", until, 1, TIME_MAX.unsigned_abs())
-            }
+            Self::MarkExample { until } => check_time("until", *until),
             Self::Record { what } => check_length("action", what, 1, AUDIT_BYTES_MAX),
             Self::DrainNodes { nodes, within_ms } => {
                 check_count("nodes", nodes.len(), 1, NODES_MAX)?;
                 nodes.iter().try_for_each(|node| node_id(*node))?;
-                within_ms.map_or(Ok(()), |within| check_bounds("timeout", within, DRAIN_MS))
+                within_ms.map_or(Ok(()), |within| check_millis("timeout", within, DRAIN_MS))
             }
             Self::SetNodeUrl { node, url } => {
                 node_id(*node)?;
@@ -290,8 +291,7 @@ impl Command {
             }
             Self::SetTime { to } => {
                 // A negative time is as wrong as 0.
-                let to = u64::try_from(*to).unwrap_or(0);
-                check_range("cluster_time", to, 1, TIME_MAX.unsigned_abs())
+                check_time("cluster_time", *to)
             }
             Self::PinLeader { region: None }
             | Self::SignTokens { .. }
@@ -318,7 +318,12 @@ impl NewChat {
         if let Some(region) = &self.region {
             check_length("region_id", region.as_str(), 1, ID_BYTES_MAX)?;
         }
-        check_length("visitor_id", &self.visitor, 0, CONTACT_ID_BYTES_MAX)?;
+        check_length(
+            "visitor_id",
+            self.visitor.or_empty(),
+            0,
+            CONTACT_ID_BYTES_MAX,
+        )?;
         self.details.validate()?;
         self.profile.validate()?;
         if let Some(agent) = &self.last_agent {
@@ -326,17 +331,20 @@ impl NewChat {
         }
         check_skills("skills", &self.skills, CHAT_SKILLS_MAX)?;
         check_range("priority", self.priority.into(), 0, PRIORITY_MAX.into())?;
-        check_range("weight", self.weight.into(), 0, WEIGHT_MAX.into())?;
-        for (field, word) in [("channel", &self.channel), ("kind", &self.kind)] {
-            if !word.is_empty() {
-                check_id(field, word)?;
-            }
+        if let Some(weight) = self.weight {
+            check_bounds("weight", weight.get(), (0, WEIGHT_MAX))?;
+        }
+        if let Some(channel) = &self.channel {
+            check_id("channel", channel.as_str())?;
+        }
+        if let Some(kind) = &self.kind {
+            check_id("kind", kind)?;
         }
         if let Some(owner) = &self.preferred_agent {
             check_length("preferred_agent_id", owner.as_str(), 1, ID_BYTES_MAX)?;
         }
-        if self.lease_ms != 0 {
-            check_bounds("reconnect_timeout", self.lease_ms, LEASE_MS)?;
+        if let Some(lease_ms) = self.lease_ms {
+            check_millis("reconnect_timeout", lease_ms, LEASE_MS)?;
         }
         self.visit.validate()?;
         check_length("excerpt", &self.excerpt, 0, TEXT_BYTES_MAX)?;
@@ -355,7 +363,7 @@ impl TransferTo {
             }
             Self::Region(to) => {
                 check_length("to.region_id", to.region.as_str(), 1, ID_BYTES_MAX)?;
-                check_bounds("to.hold_time", to.hold_ms, (1, DAY_MS))
+                check_millis("to.hold_time", to.hold_ms, (Millis::ONE, Millis::DAY))
             }
         }
     }

@@ -5,6 +5,7 @@
 )]
 
 use super::FollowUp;
+use crate::ids::OrEmpty;
 use crate::limits::*;
 use crate::model::bot::check_choices;
 use crate::model::conversation::*;
@@ -36,7 +37,12 @@ impl FollowUp {
     pub(crate) fn validate(&self) -> Result<(), Reject> {
         self.new.validate()?;
         self.by.validate()?;
-        check_length("recipient", &self.recipient, 0, 2 * NAME_BYTES_MAX)?;
+        check_length(
+            "recipient",
+            self.recipient.or_empty(),
+            0,
+            2 * NAME_BYTES_MAX,
+        )?;
         check_length("text", &self.text, 1, MESSAGE_BYTES_MAX)
     }
 }
@@ -50,7 +56,7 @@ impl MessageContent {
         let room = MESSAGE_BYTES_MAX - self.text.len();
         check_length("quoted_text", &self.quoted_text, 0, room)?;
         self.validate_translation()?;
-        check_length("choice_id", &self.choice_id, 0, ID_BYTES_MAX)?;
+        check_length("choice_id", self.choice_id.or_empty(), 0, ID_BYTES_MAX)?;
         check_choices(&self.choices)?;
 
         let Some(file) = &self.attachment else {
@@ -67,7 +73,9 @@ impl Participant {
         match &self.person {
             Person::Visitor => Ok(()),
             Person::Agent(id) => check_length("staff.agent_id", id.as_str(), 1, ID_BYTES_MAX),
-            Person::Supervisor(actor) => check_length("staff.actor", actor, 1, ACTOR_BYTES_MAX),
+            Person::Supervisor(actor) => {
+                check_length("staff.actor", actor.as_str(), 1, ACTOR_BYTES_MAX)
+            }
         }
     }
 }
@@ -85,22 +93,37 @@ impl EntryRow {
 
 impl VisitContext {
     pub(crate) fn validate(&self) -> Result<(), Reject> {
-        check_length("time_zone", &self.time_zone, 0, ID_BYTES_MAX)?;
-        check_length("widget", &self.widget, 0, ID_BYTES_MAX)?;
-        check_length("invitation", &self.invitation, 0, INVITATION_BYTES_MAX)?;
+        check_length("time_zone", self.time_zone.or_empty(), 0, ID_BYTES_MAX)?;
+        check_length("widget", self.widget.or_empty(), 0, ID_BYTES_MAX)?;
+        check_length(
+            "invitation",
+            self.invitation.or_empty(),
+            0,
+            INVITATION_BYTES_MAX,
+        )?;
         check_length("page_url", &self.page_url, 0, PAGE_URL_BYTES_MAX)?;
-        check_length("contact_chat", &self.contact_chat, 0, CHAT_ID_BYTES_MAX)?;
-        check_length("from", &self.email_from, 0, EMAIL_HEADER_BYTES_MAX)?;
+        check_length(
+            "contact_chat",
+            self.contact_chat.or_empty(),
+            0,
+            CHAT_ID_BYTES_MAX,
+        )?;
+        check_length(
+            "from",
+            self.email_from.or_empty(),
+            0,
+            EMAIL_HEADER_BYTES_MAX,
+        )?;
         check_length("subject", &self.email_subject, 0, EMAIL_HEADER_BYTES_MAX)?;
         check_length(
             "message_id",
-            &self.email_message_id,
+            self.email_message_id.or_empty(),
             0,
             EMAIL_HEADER_BYTES_MAX,
         )?;
         check_length(
             "previous_chat_id",
-            &self.previous_chat,
+            self.previous_chat.or_empty(),
             0,
             CHAT_ID_BYTES_MAX,
         )

@@ -1,7 +1,9 @@
 //! Configuration versions, with their author, time and undo information.
 
+use meridian_time::UtcTime;
+
 use crate::command::ConfigChange;
-use crate::ids::*;
+use crate::ids::Actor;
 
 /// One change of the configuration. Schedule extensions and new language tags do not create a
 /// version.
@@ -12,9 +14,9 @@ pub struct ConfigVersion {
     /// Log index of the command.
     pub index: u64,
     /// Time of the command.
-    pub at: Millis,
+    pub at: UtcTime,
     /// The actor that made the change.
-    pub actor: String,
+    pub actor: Actor,
     /// The objects, in the order in which they were changed.
     pub changes: Vec<UndoEntry>,
 }

@@ -62,7 +62,7 @@ impl State {
             languages: spoken.map(|spoken| spoken.language.clone()).collect(),
             queues: queues.map(|served| served.queue.clone()).collect(),
         });
-        self.emit(&ChatId::default(), &QueueId::default(), fact);
+        self.emit_about(None, None, fact);
 
         if let Some(agent) = self.agents.get_mut(id).filter(|a| a.reported != status) {
             Arc::make_mut(agent).reported = status;

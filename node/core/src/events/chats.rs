@@ -1,5 +1,7 @@
 //! Emits the start, the messages, the transfers and the close of a chat.
 
+use meridian_time::UtcTime;
+
 use crate::command::NewChat;
 use crate::ids::*;
 use crate::model::ChatOutcome;
@@ -12,19 +14,20 @@ impl State {
     /// Emits the arrival of a chat, in the queue that it asked for.
     pub(crate) fn emit_start(&mut self, new: &NewChat) {
         let chat = &self.chats[&new.chat];
-        let previous_chat = match new.visit.contact_chat.as_str() {
-            "" => &new.visit.previous_chat,
-            _ => &new.visit.contact_chat,
-        };
+        let previous_chat = new
+            .visit
+            .contact_chat
+            .as_ref()
+            .or(new.visit.previous_chat.as_ref());
         let fact = Fact::ChatStarted(ChatStarted {
             languages: chat.languages.iter().map(|w| w.language.clone()).collect(),
-            region: chat.region.clone().unwrap_or_default(),
+            region: chat.region.clone(),
             skills: chat.skills.clone(),
             priority: chat.priority,
             channel: chat.channel.clone(),
             kind: chat.kind.clone(),
-            known_visitor: !chat.visitor.is_empty(),
-            previous_chat: previous_chat.clone(),
+            known_visitor: chat.visitor.is_some(),
+            previous_chat: previous_chat.cloned(),
             follow_up: chat.visit.follow_up,
             config_version: self.meta.version,
             vip: chat.vip,
@@ -38,7 +41,7 @@ impl State {
     /// Emits and resets the counts of rejected arrivals.
     pub(crate) fn emit_rejected_arrivals(&mut self) {
         for (queue, count) in std::mem::take(&mut self.meta.rejected_arrivals) {
-            self.emit(&ChatId::default(), &queue, Fact::ArrivalsRejected(count));
+            self.emit_about(None, Some(&queue), Fact::ArrivalsRejected(count));
         }
     }
 
@@ -85,7 +88,7 @@ impl State {
     }
 
     /// Emits the close of a chat, and drops its tracking. `ended` is the end of its conversation.
-    pub(crate) fn emit_close(&mut self, id: &ChatId, outcome: ChatOutcome, ended: Millis) {
+    pub(crate) fn emit_close(&mut self, id: &ChatId, outcome: ChatOutcome, ended: UtcTime) {
         let tracking = self.edit_tracking(id, std::mem::take);
         let chat = &self.chats[id];
         let listed_tags = chat
@@ -100,11 +103,11 @@ impl State {
             first_response_ms: tracking.first_response_ms.filter(|_| !chat.visit.follow_up),
             agent: chat.answered_by.as_ref().map(|id| self.event_agent(id)),
             handled_by_person: tracking.handled_by_person,
-            language: chat.first_language(),
-            region: chat.region.clone().unwrap_or_default(),
+            language: chat.first_language().cloned(),
+            region: chat.region.clone(),
             channel: chat.channel.clone(),
             tags: listed_tags.cloned().collect(),
-            known_visitor: !chat.visitor.is_empty(),
+            known_visitor: chat.visitor.is_some(),
             transfers: tracking.transfers,
             absent_ms: tracking.absent_since.map(|at| self.elapsed_ms(at)),
             survey: chat.asked_survey(),

@@ -1,5 +1,7 @@
 //! Starts and ends handlings, credits each agent with their own part, and records offers.
 
+use meridian_time::{Millis, UtcTime};
+
 use crate::ids::*;
 use crate::model::conversation::{Person, ResponseTimes};
 use crate::model::event::{Fact, HandlingEnd, HandlingResult, OfferEnded, OfferResult};
@@ -11,7 +13,7 @@ use crate::state::{Chat, State};
 impl State {
     /// Ends the handling of a former owner, and starts that of a new one. `wait` is the wait that
     /// has just ended.
-    pub(super) fn track_handling(&mut self, id: &ChatId, wait: Option<(u64, u64)>) {
+    pub(super) fn track_handling(&mut self, id: &ChatId, wait: Option<(u64, Millis)>) {
         let chat = &self.chats[id];
         // The agent who accepts a handover handles the parent chat instead.
         if chat
@@ -34,7 +36,7 @@ impl State {
         }
     }
 
-    fn start_handling(&mut self, id: &ChatId, agent: &AgentId, wait: Option<(u64, u64)>) {
+    fn start_handling(&mut self, id: &ChatId, agent: &AgentId, wait: Option<(u64, Millis)>) {
         let chat = &self.chats[id];
         let agent = self.event_agent(agent);
         let assist = chat.assist.is_some();
@@ -45,8 +47,8 @@ impl State {
             agent,
             assist,
             queue: chat.queue.clone(),
-            language: chat.first_language().into(),
-            region: chat.region.clone().unwrap_or_default(),
+            language: chat.first_language().cloned(),
+            region: chat.region.clone(),
             first_answer: is_person_owner && !chat.tracking.handled_by_person,
             wait,
             wrap_up_since: None,
@@ -86,7 +88,9 @@ impl State {
         let end = HandlingEnd {
             result,
             duration_ms: self.elapsed_ms(handling.since),
-            wrap_up_ms: handling.wrap_up_since.map_or(0, |at| self.elapsed_ms(at)),
+            wrap_up_ms: handling
+                .wrap_up_since
+                .map_or(Millis::ZERO, |at| self.elapsed_ms(at)),
         };
         if handling.agent.bot {
             let owned_ms = end.duration_ms.saturating_sub(end.wrap_up_ms);
@@ -153,7 +157,7 @@ impl OpenHandling {
     fn count_message(
         &mut self,
         author: &Person,
-        now: Millis,
+        now: UtcTime,
         before: ResponseTimes,
         after: ResponseTimes,
     ) {

@@ -10,20 +10,32 @@ mod waits;
 
 use std::sync::Arc;
 
+use meridian_time::{Millis, UtcTime};
+
 use crate::ids::*;
 use crate::model::event::{Event, EventAgent, Fact};
 use crate::model::tracking::ChatTracking;
 use crate::state::{Chat, EntityKey, State};
 
 impl State {
-    /// Appends a fact to the stream.
+    /// Appends a fact about a chat to the stream.
     pub(crate) fn emit(&mut self, chat: &ChatId, queue: &QueueId, fact: Fact) {
+        self.emit_about(Some(chat), Some(queue), fact);
+    }
+
+    /// Appends a fact that may lack a chat or a queue.
+    pub(crate) fn emit_about(
+        &mut self,
+        chat: Option<&ChatId>,
+        queue: Option<&QueueId>,
+        fact: Fact,
+    ) {
         self.meta.last_event += 1;
         self.work.events.push(Event {
             number: self.meta.last_event,
             at: self.meta.now,
-            chat: chat.clone(),
-            queue: queue.clone(),
+            chat: chat.cloned(),
+            queue: queue.cloned(),
             fact,
         });
     }
@@ -74,17 +86,16 @@ impl State {
         change(&mut chat.tracking)
     }
 
-    /// Returns the time since `start`, in ms.
-    fn elapsed_ms(&self, start: Millis) -> u64 {
-        (self.meta.now - start).max(0).unsigned_abs()
+    /// Returns the time since `start`.
+    fn elapsed_ms(&self, start: UtcTime) -> Millis {
+        self.meta.now.since(start)
     }
 }
 
 impl Chat {
-    /// Returns the visitor's first language; empty = unknown.
-    pub fn first_language(&self) -> String {
-        let first = self.languages.first();
-        first.map_or_else(String::new, |wanted| wanted.language.to_string())
+    /// Returns the visitor's first language.
+    pub fn first_language(&self) -> Option<&Language> {
+        self.languages.first().map(|wanted| &wanted.language)
     }
 
     /// Returns the id that the chat's events name: for an assist, that of its parent.

@@ -3,6 +3,8 @@
 //! A wait lasts while a visitor expects an agent: on a page until they leave it, and by email or
 //! messenger until the answer. A call-back has none.
 
+use meridian_time::Millis;
+
 use crate::ids::*;
 use crate::model::conversation::VisitorProof;
 use crate::model::event::{Fact, ServedLanguage, WaitCause, WaitEnd, WaitResult};
@@ -21,7 +23,7 @@ impl State {
         let chat = &self.chats[id];
         let is_first = matches!(cause, WaitCause::Arrival | WaitCause::BotHandover)
             || chat.visit.follow_up && chat.tracking.person_awaited_at.is_none();
-        let is_expected = chat.call_back == 0 && (chat.visitor_waits() || is_first);
+        let is_expected = chat.call_back.is_none() && (chat.visitor_waits() || is_first);
         if chat.assist.is_some() || chat.tracking.wait.is_some() || !is_expected {
             return;
         }
@@ -33,11 +35,11 @@ impl State {
             since: self.meta.now,
             cause,
             queue: chat.queue.clone(),
-            language: chat.first_language().into(),
-            region: chat.region.clone().unwrap_or_default(),
-            target_ms: queue.map_or(0, |queue| chat.wait_target_ms(queue)),
+            language: chat.first_language().cloned(),
+            region: chat.region.clone(),
+            target_ms: queue.map_or(Millis::ZERO, |queue| chat.wait_target_ms(queue)),
             closed_since: chat.is_queue_closed().then_some(self.meta.now),
-            closed_ms: 0,
+            closed_ms: Millis::ZERO,
         };
         self.emit(id, &wait.queue, Fact::WaitStarted(wait.clone()));
         self.count_event(&wait.queue, StatsEvent::Received);
@@ -48,8 +50,8 @@ impl State {
         }
     }
 
-    /// Ends a chat's wait if it is over. Returns its start number and its duration in ms.
-    pub(super) fn track_wait(&mut self, id: &ChatId) -> Option<(u64, u64)> {
+    /// Ends a chat's wait if it is over. Returns its start number and its duration.
+    pub(super) fn track_wait(&mut self, id: &ChatId) -> Option<(u64, Millis)> {
         let chat = &self.chats[id];
         let wait = chat.tracking.wait.as_ref()?;
         let Some(result) = self.find_wait_result(chat, wait) else {
@@ -75,7 +77,7 @@ impl State {
             Phase::Closed(ChatOutcome::Unanswered) => WaitResult::Expired,
             Phase::Closed(_) if chat.ended_by == Some(Party::Staff) => WaitResult::Dismissed,
             Phase::Closed(_) => WaitResult::Abandoned,
-            _ if chat.call_back != 0 => WaitResult::CallBack,
+            _ if chat.call_back.is_some() => WaitResult::CallBack,
             _ if chat.queue != wait.queue => WaitResult::Moved,
             _ if chat.visitor_waits() => return None,
             // A visitor who was told to come back later abandons nothing.
@@ -101,8 +103,8 @@ impl State {
         });
     }
 
-    /// Ends a chat's open wait. Returns its start number and its duration in ms.
-    fn end_wait(&mut self, id: &ChatId, result: WaitResult) -> Option<(u64, u64)> {
+    /// Ends a chat's open wait. Returns its start number and its duration.
+    fn end_wait(&mut self, id: &ChatId, result: WaitResult) -> Option<(u64, Millis)> {
         let wait = self.edit_tracking(id, |tracking| tracking.wait.take())?;
         if result != WaitResult::Bot {
             self.edit_tracking(id, |tracking| {
@@ -116,16 +118,16 @@ impl State {
         let agent = chat.active_agent();
         let person = agent.filter(|_| result == WaitResult::Answered);
         let is_timed_out = !chat.visitor_present() && chat.ended_by.is_none();
-        let grace_ms = if is_timed_out { chat.lease_ms } else { 0 };
+        let grace_ms = chat.lease_ms.filter(|_| is_timed_out).unwrap_or_default();
         let end = WaitEnd {
             result,
             duration_ms,
             open_ms,
-            within_target: result == WaitResult::Answered && open_ms <= u64::from(wait.target_ms),
+            within_target: result == WaitResult::Answered && open_ms <= wait.target_ms,
             agent: agent.map(|agent| self.event_agent(agent)),
             served: person.and_then(|person| self.describe_served_language(chat, person)),
             left_after_ms: (result == WaitResult::Abandoned)
-                .then(|| duration_ms.saturating_sub(grace_ms.into())),
+                .then(|| duration_ms.saturating_sub(grace_ms)),
         };
         self.count_wait(id, &wait, &end);
 
@@ -134,8 +136,8 @@ impl State {
         Some((start_number, duration_ms))
     }
 
-    /// Returns the part of a wait that counts against its target, in ms.
-    fn measure_open_time(&self, chat: &Chat, wait: &OpenWait) -> u64 {
+    /// Returns the part of a wait that counts against its target.
+    fn measure_open_time(&self, chat: &Chat, wait: &OpenWait) -> Millis {
         if chat.is_asynchronous()
             && let Some(queue) = self.queues.get(&wait.queue)
         {
@@ -147,7 +149,10 @@ impl State {
             return staffed.iter().map(|s| s.end.abs_diff(s.start)).sum();
         }
 
-        let closed_ms = wait.closed_ms + wait.closed_since.map_or(0, |at| self.elapsed_ms(at));
+        let closed_ms = wait.closed_ms
+            + wait
+                .closed_since
+                .map_or(Millis::ZERO, |at| self.elapsed_ms(at));
         self.elapsed_ms(wait.since).saturating_sub(closed_ms)
     }
 
@@ -204,7 +209,7 @@ impl Chat {
     }
 
     /// Returns the time within which a person should answer the chat.
-    fn wait_target_ms(&self, queue: &Queue) -> u32 {
+    fn wait_target_ms(&self, queue: &Queue) -> Millis {
         if self.is_asynchronous() {
             return queue.backlog_target_ms;
         }

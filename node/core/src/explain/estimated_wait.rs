@@ -18,6 +18,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use meridian_time::{Millis, UtcTime};
+
 use crate::chats::Admission;
 use crate::command::NewChat;
 use crate::ids::*;
@@ -28,25 +30,27 @@ use crate::model::eligibility::TRANSLATED;
 use crate::state::index::{AgentGroupId, ChatGroupRows};
 use crate::state::{Chat, State};
 
-/// An estimated wait, in ms.
+/// The longest estimate. A chat stores its estimate in 32 bits.
+const ESTIMATE_MS_MAX: Millis = Millis::new(u32::MAX as i64);
+
+/// An estimated wait.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WaitRange {
     /// The mean.
-    pub mean: u32,
+    pub mean: Millis,
     /// The mean minus one standard deviation.
-    pub low: u32,
+    pub low: Millis,
     /// The mean plus one standard deviation.
-    pub high: u32,
+    pub high: Millis,
 }
 
 impl WaitRange {
-    /// Adds `ms` to the estimate.
-    fn delayed_by(self, ms: u64) -> Self {
-        let ms = u32::try_from(ms).unwrap_or(u32::MAX);
+    /// Adds a delay to the estimate.
+    fn delayed_by(self, delay: Millis) -> Self {
         Self {
-            mean: self.mean.saturating_add(ms),
-            low: self.low.saturating_add(ms),
-            high: self.high.saturating_add(ms),
+            mean: (self.mean + delay).min(ESTIMATE_MS_MAX),
+            low: (self.low + delay).min(ESTIMATE_MS_MAX),
+            high: (self.high + delay).min(ESTIMATE_MS_MAX),
         }
     }
 }
@@ -62,7 +66,7 @@ pub struct NewChatEstimate {
     pub wait: Option<WaitRange>,
     /// The next opening of the queue, or shift start of an eligible agent; `None` if unknown or not
     /// applicable.
-    pub opens: Option<Millis>,
+    pub opens: Option<UtcTime>,
 }
 
 /// The availability of agents for a new chat.
@@ -102,8 +106,8 @@ impl State {
         let waited = self.meta.now - chat.since;
         let mut best: Option<WaitRange> = None;
         for (at, resolved) in rows.steps.iter().enumerate().skip(step) {
-            let until = (resolved.after - waited).max(0).unsigned_abs();
-            if best.is_some_and(|best| until >= u64::from(best.mean)) {
+            let until = resolved.after.saturating_sub(waited);
+            if best.is_some_and(|best| until >= best.mean) {
                 break;
             }
             let later = at > step;
@@ -125,10 +129,10 @@ impl State {
 
     /// Estimates the wait for one of `slots` slots. `place` is the position in thousandths.
     fn estimate_for_position(&self, queue: &QueueId, place: u64, slots: u64) -> Option<WaitRange> {
-        let handle = self.average_handle_ms(queue)?;
+        let handle = self.average_handle_ms(queue)?.to_u64();
         let mean = place * handle / (slots * 1_000);
         let spread = mean * 1_000 / (place * 1_000).isqrt().max(1);
-        let bounded = |ms: u64| u32::try_from(ms).unwrap_or(u32::MAX);
+        let bounded = |ms| Millis::from_u64(ms).min(ESTIMATE_MS_MAX);
         Some(WaitRange {
             mean: bounded(mean),
             low: bounded(mean.saturating_sub(spread)),

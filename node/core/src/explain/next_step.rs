@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use meridian_time::UtcTime;
+
 use crate::ids::*;
 use crate::model::eligibility::{DEFAULT_LANGUAGE, HoldScope, ResolvedStep, TRANSLATED};
 use crate::model::*;
@@ -12,7 +14,7 @@ use crate::state::{Chat, State};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NextStep {
     /// Start time of the step.
-    pub at: Millis,
+    pub at: UtcTime,
     /// Number of agents who become eligible.
     pub agents: usize,
     /// Number of newly eligible agents who are at work.

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use meridian_time::UtcTime;
+
 use super::next_step::NextStep;
 use crate::ids::*;
 use crate::model::reason::{Candidate, DecisionRule};
@@ -16,7 +18,7 @@ pub struct WaitExplanation {
     pub next_step: Option<NextStep>,
     /// The next shift start of an agent eligible at the last step; `None` if unknown or one is on
     /// shift.
-    pub next_shift: Option<Millis>,
+    pub next_shift: Option<UtcTime>,
 }
 
 impl State {

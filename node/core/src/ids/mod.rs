@@ -1,14 +1,39 @@
-//! Identifiers and plain units. Everything is an integer or a short checked string.
+//! Identifiers. Each is an integer or a short checked string, and each kind has a type of its own.
+//!
+//! ```
+//! # use meridian_core::{ids::*, state::State};
+//! let agent = AgentId::from("ann");
+//! assert!(State::default().agents().get(&agent).is_none());
+//! ```
+//!
+//! A contact's id cannot stand in for an agent's:
+//!
+//! ```compile_fail,E0308
+//! # use meridian_core::{ids::*, state::State};
+//! let contact = ContactId::from("shop:ann");
+//! assert!(State::default().agents().get(&contact).is_none());
+//! ```
+//!
+//! Nor does it turn into one by accident:
+//!
+//! ```compile_fail,E0277
+//! # use meridian_core::ids::*;
+//! let agent: AgentId = ContactId::from("shop:ann").into();
+//! ```
 
+mod absent;
+mod actor;
+mod contact;
 pub mod name;
 
 use std::fmt;
+use std::num::NonZeroU64;
 
+pub use self::absent::{OrEmpty, non_empty};
+pub use self::contact::{BROWSER_PREFIX, REPLY_NAMESPACE};
 use crate::ids::name::Name;
 
-/// UTC milliseconds since 1970. The leader stamps it; the core has no clock.
-pub type Millis = i64;
-
+/// Defines a type of id. No id converts to another, so one cannot stand in for another by mistake.
 macro_rules! name {
     ($(#[$doc:meta])* $id:ident) => {
         $(#[$doc])*
@@ -18,6 +43,11 @@ macro_rules! name {
             /// The name as it is written.
             pub fn as_str(&self) -> &str {
                 self.0.as_str()
+            }
+        }
+        impl OrEmpty for Option<$id> {
+            fn or_empty(&self) -> &str {
+                self.as_ref().map_or("", $id::as_str)
             }
         }
         impl fmt::Display for $id {
@@ -72,6 +102,32 @@ name!(
     /// A chat; chosen by the proposer, never in `apply`.
     ChatId
 );
+name!(
+    /// The person behind chats, as `NAMESPACE:ID`.
+    ContactId
+);
+name!(
+    /// The sender of a command, as `KIND:NAME`, such as `operator:ann` or `node:2`.
+    ///
+    /// The audit log names it, and request ids are scoped to it. The default is unnamed, and suits
+    /// a command that is not audited and has no request id.
+    Actor
+);
+name!(
+    /// The way by which a chat came: `chat`, `email`, or the id of a messenger's channel.
+    ChannelId
+);
+name!(
+    /// A chat panel that a website embeds.
+    WidgetId
+);
+name!(
+    /// A receiver of events.
+    HookId
+);
+
+/// A keyed digest of the network address that started a chat.
+pub type SourceDigest = NonZeroU64;
 
 /// A cluster node.
 pub type NodeId = u64;

@@ -1,6 +1,7 @@
 //! Invariant 4: a chat never loses its arrival time, nor its place during one wait.
 
-use crate::ids::Millis;
+use meridian_time::{Millis, UtcTime};
+
 use crate::model::timeline::EventKind;
 use crate::model::{Phase, shift_time};
 use crate::state::Chat;
@@ -8,8 +9,8 @@ use crate::state::Chat;
 /// The times that set a chat's place in line.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ArrivalSnapshot {
-    arrived: Millis,
-    waiting_since: Millis,
+    arrived: UtcTime,
+    waiting_since: UtcTime,
     /// True if the chat's wait is over, because it is pending or escalated.
     parked: bool,
     /// Log index of the chat's last change.
@@ -27,8 +28,8 @@ impl ArrivalSnapshot {
     }
 
     pub(super) fn move_times(&mut self, by: Millis) {
-        self.arrived = shift_time(self.arrived, by);
-        self.waiting_since = shift_time(self.waiting_since, by);
+        shift_time(&mut self.arrived, by);
+        shift_time(&mut self.waiting_since, by);
     }
 
     /// Checks that the arrival time is unchanged, and that only a pending or escalated chat starts

@@ -6,7 +6,7 @@ use crate::state::State;
 pub(super) fn check_blocks(state: &State) -> Result<(), String> {
     let chats = state.chats.values();
     for chat in chats.filter(|chat| !chat.is_closed() && chat.assist.is_none()) {
-        let allowed = state.check_not_blocked(&chat.visitor, chat.visit.source);
+        let allowed = state.check_not_blocked(chat.visitor.as_ref(), chat.visit.source);
         if allowed.is_err() {
             return Err(format!("19: chat '{}' is open despite a block", chat.id));
         }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::ids::Millis;
+use meridian_time::UtcTime;
+
 use crate::model::Phase;
 use crate::state::State;
 use crate::state::index::Deadline;
@@ -10,7 +11,7 @@ use crate::state::index::Deadline;
 /// 5 and 9: every open chat has an owner or a next deadline, and none is overdue.
 pub(super) fn check_deadlines(state: &State) -> Result<(), String> {
     let now = state.meta.now;
-    let mut due: BTreeMap<Millis, Vec<&Deadline>> = BTreeMap::new();
+    let mut due: BTreeMap<UtcTime, Vec<&Deadline>> = BTreeMap::new();
     for (at, deadline) in &state.index.deadlines {
         due.entry(*at).or_default().push(deadline);
     }

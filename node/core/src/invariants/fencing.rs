@@ -10,7 +10,7 @@ use crate::state::{AgentState, Chat, State};
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SessionSnapshot {
     epoch: Epoch,
-    node: NodeId,
+    node: Option<NodeId>,
     live: bool,
 }
 

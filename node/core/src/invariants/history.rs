@@ -4,12 +4,14 @@
 
 use std::collections::BTreeMap;
 
+use meridian_time::{Millis, UtcTime};
+
 use super::arrival::ArrivalSnapshot;
 use super::bots::BotSnapshot;
 use super::fencing::SessionSnapshot;
 use super::offer_order::{self, WaitPosition};
 use super::{fencing, monotonic};
-use crate::ids::{AgentId, ChatId, Millis, QueueId};
+use crate::ids::{AgentId, ChatId, QueueId};
 use crate::limits::CLOSED_KEPT_MS;
 use crate::model::timeline::EventKind;
 use crate::model::{Phase, Queue};
@@ -19,7 +21,7 @@ use crate::state::{Chat, State};
 #[derive(Clone, Debug, Default)]
 pub struct TransitionChecker {
     index: u64,
-    now: Millis,
+    now: UtcTime,
     correction: Millis,
     version: u64,
     erased_chats: u64,
@@ -124,7 +126,7 @@ impl TransitionChecker {
 
     /// Shifts the saved timestamps after a correction of the cluster's time.
     fn apply_time_correction(&mut self, correction: Millis) {
-        let by = correction.saturating_sub(self.correction);
+        let by = correction.saturating_add(-self.correction);
         self.now = self.now.saturating_add(by);
         for known in self.chats.values_mut() {
             known.arrival.move_times(by);
@@ -142,16 +144,21 @@ impl TransitionChecker {
         let sessions = state.agents.iter();
         let sessions = sessions.map(|(id, agent)| (id.clone(), SessionSnapshot::from_agent(agent)));
         self.sessions = sessions.collect();
-        let timeout = |q: &Queue| Millis::from(q.offer_timeout_ms);
+        let timeout = |q: &Queue| q.offer_timeout_ms;
         let queues = state.queues.iter();
         self.timeouts = queues.map(|(id, q)| (id.clone(), timeout(q))).collect();
     }
 
     /// 5: a new offer lasts no longer than the queue's current or previous timeout. A command that
     /// changes the queue first fires deadlines, whose offers use the previous timeout.
-    fn check_offer_timeout(&self, state: &State, chat: &Chat, until: Millis) -> Result<(), String> {
+    fn check_offer_timeout(
+        &self,
+        state: &State,
+        chat: &Chat,
+        until: UtcTime,
+    ) -> Result<(), String> {
         let now = state.queues.get(&chat.queue);
-        let now = now.map(|q| Millis::from(q.offer_timeout_ms));
+        let now = now.map(|q| q.offer_timeout_ms);
         let before = self.timeouts.get(&chat.queue).copied();
         let most = now.max(before).unwrap_or(Millis::MAX);
         if until - state.meta.now > most {

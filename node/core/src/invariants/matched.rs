@@ -95,7 +95,7 @@ pub(super) fn may_take(
 
 /// Returns true if a chat of the backlog would fill an agent while its queue is open.
 fn takes_kept_slot(state: &State, chat: &Chat, agent: &AgentState, free: u32) -> bool {
-    if chat.visitor_present() || chat.backlog_due <= state.meta.now {
+    if chat.visitor_present() || chat.backlog_due.is_none_or(|due| due <= state.meta.now) {
         return false;
     }
 

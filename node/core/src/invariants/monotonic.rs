@@ -1,11 +1,12 @@
 //! Invariant 3, as far as states show it: the log index and time never decrease. Client-side checks
 //! verify that every acknowledged command is in the log.
 
-use crate::ids::Millis;
+use meridian_time::UtcTime;
+
 use crate::state::State;
 
 /// Checks that `state` is not before `index` and `now`. `now` must include any time correction.
-pub(super) fn check_progress(index: u64, now: Millis, state: &State) -> Result<(), String> {
+pub(super) fn check_progress(index: u64, now: UtcTime, state: &State) -> Result<(), String> {
     let meta = &state.meta;
     if meta.index < index || meta.now < now {
         return Err(format!(

@@ -1,7 +1,9 @@
 //! Invariant 8: chats are offered in serving order.
 
+use meridian_time::UtcTime;
+
 use super::matched::may_take;
-use crate::ids::{AgentId, ChatId, Millis};
+use crate::ids::{AgentId, ChatId};
 use crate::model::reason::DecisionReason;
 use crate::model::timeline::EventKind;
 use crate::state::index::ChatGroupId;
@@ -11,7 +13,7 @@ use crate::state::{Chat, State};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct WaitPosition {
     place: i64,
-    since: Millis,
+    since: UtcTime,
     assignment: u64,
 }
 
@@ -71,14 +73,15 @@ fn is_comparable(one: &Chat, other: &Chat) -> bool {
 
 /// Returns true if the agent could have taken `chat` at time `at`, instead of another of equal
 /// weight.
-fn could_have_taken(state: &State, chat: &Chat, agent: &AgentId, at: Millis) -> bool {
+fn could_have_taken(state: &State, chat: &Chat, agent: &AgentId, at: UtcTime) -> bool {
     let Some((chat_group, step)) = state.index.chat_group_of(&chat.id) else {
         return false;
     };
     let steps = &state.index.chat_groups[chat_group].steps;
     let then = steps.iter().rposition(|s| s.after <= at - chat.since);
-    let declined = |(who, until): &(AgentId, Millis)| who == agent && *until > at;
-    let bounded = |a: &crate::state::AgentState| a.config.queues.iter().any(|q| q.max_chats > 0);
+    let declined = |(who, until): &(AgentId, UtcTime)| who == agent && *until > at;
+    let bounded =
+        |a: &crate::state::AgentState| a.config.queues.iter().any(|q| q.max_chats.is_some());
     then.unwrap_or(0) == step
         // The slot may have been kept for another source.
         && !chat.visit.crowded

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::ids::Millis;
+use meridian_time::{Millis, UtcTime};
+
 use crate::state::{Chat, State};
 
 /// Checks the order indexes. Only an absent visitor's chat may yield, and it must follow all chats
@@ -36,7 +37,7 @@ pub(super) fn check_serving_order(state: &State) -> Result<(), String> {
 fn check_waits(state: &State, chats: &[&Chat]) -> Result<(), String> {
     let most = state.overtaking_max();
     let mut last = BTreeMap::new();
-    let mut latest: Option<Millis> = None;
+    let mut latest: Option<UtcTime> = None;
     for chat in chats {
         let Chat { id, queue, .. } = chat;
         let since = chat.competes_since();
@@ -46,7 +47,7 @@ fn check_waits(state: &State, chats: &[&Chat]) -> Result<(), String> {
             ));
         }
 
-        let later = latest.map_or(0, |latest| latest - since);
+        let later = latest.map_or(Millis::ZERO, |latest| latest - since);
         if later > most {
             return Err(format!(
                 "8: chat '{id}' is overtaken by one that arrived {later} ms later, {most} ms being the most"

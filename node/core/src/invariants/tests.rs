@@ -10,6 +10,8 @@ mod silence;
 
 use std::sync::Arc;
 
+use meridian_time::{Millis, UtcTime};
+
 use self::command_checks::{check_command_fencing, check_unchanged_by_rejection};
 use super::{TransitionChecker, check};
 use crate::command::{Command, ConfigChange, NewChat, StampedCommand};
@@ -19,8 +21,8 @@ use crate::model::timeline::EventKind;
 use crate::model::*;
 use crate::state::{AgentState, Chat, State};
 
-/// The fixture's offer timeout in ms.
-const OFFER_MS: u32 = 20_000;
+/// The fixture's offer timeout.
+const OFFER_MS: Millis = Millis::from_secs(20);
 
 struct InvariantFixture {
     state: State,
@@ -53,14 +55,14 @@ impl InvariantFixture {
             ConfigChange::PutSchedule(Schedule {
                 id: "s".into(),
                 spans: vec![Span {
-                    start: 0,
-                    end: 1 << 40,
+                    start: UtcTime::EPOCH,
+                    end: UtcTime::from_millis(1 << 40),
                 }],
-                horizon: 1 << 40,
+                horizon: UtcTime::from_millis(1 << 40),
                 zone_data: String::new(),
                 source: vec![],
-                offer_cutoff_ms: 0,
-                handover_ms: 0,
+                offer_cutoff_ms: Millis::ZERO,
+                handover_ms: None,
                 requeue_on_timeout: false,
             }),
             ConfigChange::PutRegion(Region {
@@ -81,8 +83,8 @@ impl InvariantFixture {
         world.apply(Command::OpenSession {
             agent: "anna".into(),
             node: 1,
-            resume: 0,
-            grace_ms: 1_000,
+            resume: None,
+            grace_ms: Millis::SECOND,
         });
         world.apply(Command::SetPresence {
             agent: "anna".into(),
@@ -119,7 +121,12 @@ impl InvariantFixture {
 
     fn stamped(&mut self, command: Command) -> StampedCommand {
         self.index += 1;
-        StampedCommand::new(self.index, self.index as i64, "", command)
+        StampedCommand::new(
+            self.index,
+            UtcTime::from_millis(self.index as i64),
+            "",
+            command,
+        )
     }
 
     fn apply(&mut self, command: Command) {
@@ -258,7 +265,7 @@ fn deadlines() {
         forgotten,
         "9: chat 'second' has no deadline",
     );
-    let late = |state: &mut State| state.meta.now += 2 * i64::from(OFFER_MS);
+    let late = |state: &mut State| state.meta.now += OFFER_MS * 2;
     assert_violation(
         InvariantFixture::with_offer(),
         late,
@@ -269,7 +276,7 @@ fn deadlines() {
         first.assignment += 1;
         first.phase = Phase::Offered {
             to: vec!["anna".into()],
-            until: 2 * i64::from(OFFER_MS),
+            until: UtcTime::EPOCH + OFFER_MS * 2,
         };
     };
     assert_bad_transition(
@@ -302,7 +309,7 @@ fn detects_a_missed_match() {
 fn a_deferred_chat_beside_a_free_agent() {
     let deferred = |why| {
         move |state: &mut State| {
-            let due = 1 << 30;
+            let due = UtcTime::from_millis(1 << 30);
             chat_mut(state, "second").phase = Phase::Deferred { due, why };
             agent_mut(state, "bela").presence = Presence::Available;
             state.reindex();
@@ -338,7 +345,7 @@ fn order() {
 #[test]
 fn detects_a_present_visitor_in_the_backlog() {
     let yields = |state: &mut State| {
-        chat_mut(state, "second").backlog_due = 1 << 30;
+        chat_mut(state, "second").backlog_due = Some(UtcTime::from_millis(1 << 30));
         state.reindex();
     };
     assert_violation(
@@ -380,7 +387,7 @@ fn detects_an_offer_out_of_order() {
         third.assignment += 1;
         third.phase = Phase::Offered {
             to: vec!["anna".into()],
-            until: i64::from(OFFER_MS),
+            until: UtcTime::EPOCH + OFFER_MS,
         };
         third.events.push(event);
     };
@@ -409,15 +416,15 @@ fn counts() {
 
 #[test]
 fn detects_illegal_transitions() {
-    let back = |state: &mut State| state.meta.now -= 1;
+    let back = |state: &mut State| state.meta.now -= Millis::ONE;
     assert_bad_transition(InvariantFixture::with_active_chat(), back, "3: log index");
-    let later = |state: &mut State| chat_mut(state, "second").arrived += 1;
+    let later = |state: &mut State| chat_mut(state, "second").arrived += Millis::ONE;
     assert_bad_transition(
         InvariantFixture::with_active_chat(),
         later,
         "4: chat 'second' lost its arrival time",
     );
-    let anew = |state: &mut State| chat_mut(state, "second").waiting_since += 1;
+    let anew = |state: &mut State| chat_mut(state, "second").waiting_since += Millis::ONE;
     assert_bad_transition(
         InvariantFixture::with_active_chat(),
         anew,
@@ -435,7 +442,7 @@ fn detects_illegal_transitions() {
         sessions,
         "6: agent 'anna' reused a session epoch",
     );
-    let moved = |state: &mut State| agent_mut(state, "anna").node = 2;
+    let moved = |state: &mut State| agent_mut(state, "anna").node = Some(2);
     assert_bad_transition(
         InvariantFixture::with_active_chat(),
         moved,

@@ -4,6 +4,8 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use meridian_time::UtcTime;
+
 use crate::command::NewChat;
 use crate::ids::*;
 use crate::limits::CHAT_GROUPS_MAX;
@@ -85,14 +87,11 @@ impl State {
 
     /// Returns the time at which a waiting chat is deferred, an assist is cancelled, or a chat of
     /// the backlog expires.
-    pub(crate) fn wait_deadline(&self, chat: &Chat) -> Millis {
-        let queue = self.queues.get(&chat.queue).map_or(0, |q| q.max_wait_ms);
-        let patience = match chat.patience_ms {
-            0 => queue,
-            patience => patience,
-        };
+    pub(crate) fn wait_deadline(&self, chat: &Chat) -> UtcTime {
+        let max_wait = self.queues.get(&chat.queue).map(|q| q.max_wait_ms);
+        let patience = chat.patience_ms.or(max_wait).unwrap_or_default();
 
-        let deadline = chat.since + Millis::from(patience);
+        let deadline = chat.since + patience;
         if chat.visitor_present() {
             return deadline;
         }
@@ -104,7 +103,7 @@ impl State {
     pub(crate) fn join_chat_group(
         &mut self,
         id: &ChatId,
-        deadlines: &mut Vec<(Millis, Deadline)>,
+        deadlines: &mut Vec<(UtcTime, Deadline)>,
     ) -> (ChatGroupId, usize, i64) {
         let now = self.meta.now;
         let chat = &self.chats[id];

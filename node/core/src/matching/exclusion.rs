@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use meridian_time::UtcTime;
+
 use crate::ids::*;
 use crate::limits::HEAVY_WAITS_MS;
 use crate::model::eligibility::AgentGroup;
@@ -155,7 +157,7 @@ impl State {
 }
 
 /// Returns true if one of the exclusions names the agent and has not ended.
-fn excludes(exclusions: &[(AgentId, Millis)], agent: &AgentId, now: Millis) -> bool {
+fn excludes(exclusions: &[(AgentId, UtcTime)], agent: &AgentId, now: UtcTime) -> bool {
     exclusions
         .iter()
         .any(|(excluded, until)| excluded == agent && *until > now)

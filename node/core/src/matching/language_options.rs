@@ -3,6 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use meridian_time::{Millis, UtcTime};
+
 use super::default_language::spoken_at;
 use super::relaxation::widest_step;
 use super::staffing::{Shift, add_staffed_time};
@@ -248,7 +250,7 @@ impl State {
 
     /// Returns the time at which the speakers of a chat's awaited language have been scheduled for
     /// `length` ms of its wait. Returns `None` if it awaits no speaker.
-    pub(crate) fn add_speakers_time(&self, chat: &Chat, length: Millis) -> Option<Millis> {
+    pub(crate) fn add_speakers_time(&self, chat: &Chat, length: Millis) -> Option<UtcTime> {
         let awaited = chat.language.awaited.as_ref()?;
         let all = self.list_speakers(chat, &[]);
         let speakers = self.find_speakers(&all, &[], &awaited.language)?;
@@ -353,7 +355,7 @@ impl State {
 
     /// Returns the first time from now at which a speaker works or is scheduled to. Looks ahead for
     /// [`LANGUAGE_HORIZON_MS`].
-    fn next_shift_of(&self, chat: &Chat, speakers: &Speakers) -> Option<Millis> {
+    fn next_shift_of(&self, chat: &Chat, speakers: &Speakers) -> Option<UtcTime> {
         let now = self.meta.now;
         if speakers.at_work {
             return Some(now);

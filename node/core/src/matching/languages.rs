@@ -174,6 +174,9 @@ fn prefix_distance(a: &Language, b: &Language) -> Option<u32> {
 
 #[cfg(test)]
 mod tests {
+
+    use meridian_time::UtcTime;
+
     use super::*;
     use crate::command::{Command, ConfigChange, StampedCommand};
     use crate::model::Workspace;
@@ -191,7 +194,7 @@ mod tests {
         let mut state = State::default();
         let mut configure = |index, change| {
             let command = Command::Configure(vec![change]);
-            let stamped = StampedCommand::new(index, 0, "", command);
+            let stamped = StampedCommand::new(index, UtcTime::EPOCH, "", command);
             let outcome = state.apply(&stamped);
             outcome.result.expect("the change is valid");
             outcome.effects

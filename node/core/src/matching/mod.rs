@@ -43,6 +43,7 @@ mod translation;
 use std::collections::BTreeSet;
 
 use meridian_mutants::{self as mutants, Mutant};
+use meridian_time::UtcTime;
 
 use crate::ids::*;
 use crate::matching::relaxation::Conditions;
@@ -71,7 +72,7 @@ pub(crate) struct AgentRank {
     pub sun: usize,
     /// Minutes between the local times of the visitor and the agent's region.
     pub zone_distance: u32,
-    pub idle_since: Millis,
+    pub idle_since: UtcTime,
     pub agent: AgentId,
     /// The reachable queue through which the agent was found.
     pub via: QueueId,
@@ -368,7 +369,7 @@ impl State {
                 u64::from(load) * 1000
                     / u64::from(self.index.agent_groups[agent_group].key.capacity)
             }
-            Strategy::LongestIdle => *idle_since as u64,
+            Strategy::LongestIdle => idle_since.as_millis() as u64,
             Strategy::RoundRobin | Strategy::Weighted => *turn,
         }
     }

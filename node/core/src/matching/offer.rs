@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use meridian_mutants::{self as mutants, Mutant};
+use meridian_time::{Millis, UtcTime};
 
 use crate::ids::*;
 use crate::limits::*;
@@ -58,7 +59,7 @@ impl State {
         self.advance_turns(&agents, weighted_queue);
         self.edit_chat(chat, |c| {
             c.assignment = assignment;
-            c.via = best.via.clone();
+            c.via = Some(best.via.clone());
             c.phase = Phase::Offered {
                 to: agents.clone(),
                 until,
@@ -111,11 +112,11 @@ impl State {
     /// Returns the time in which agents must accept a chat. Bots have at most that of a turn.
     fn offer_timeout(&self, chat: &Chat, to: &[AgentId]) -> Millis {
         if mutants::is(Mutant::OffersStand) {
-            return Millis::from(DAY_MS);
+            return Millis::DAY;
         }
 
         let queue = self.queues.get(&chat.queue);
-        let timeout = Millis::from(queue.map_or(HOUR_MS, |q| q.offer_timeout_ms));
+        let timeout = queue.map_or(Millis::HOUR, |q| q.offer_timeout_ms);
         if to.iter().all(|agent| self.is_bot(agent)) {
             return timeout.min(self.turn_timeout(chat));
         }
@@ -125,7 +126,7 @@ impl State {
     /// Returns the time for which a chat is not offered again to an agent who declined it.
     pub(crate) fn exclusion_period(&self, chat: &Chat) -> Millis {
         let queue = self.queues.get(&chat.queue);
-        Millis::from(queue.map_or(REOFFER_AFTER_MS, |q| q.reoffer_after_ms))
+        queue.map_or(REOFFER_AFTER_MS, |q| q.reoffer_after_ms)
     }
 
     /// Restarts the timeout of an offer that expired while there was no leader.
@@ -200,7 +201,7 @@ impl State {
             c.exclusions
                 .retain(|(excluded, until)| *until > now && excluded != agent);
             c.returning &= !exclude;
-            if exclude && period > 0 {
+            if exclude && period > Millis::ZERO {
                 c.exclusions.push((agent.clone(), now + period));
                 if c.exclusions.len() > EXCLUSIONS_MAX {
                     c.exclusions.remove(0);
@@ -271,7 +272,7 @@ impl State {
 
     /// Counts a missed offer. After `max_missed_offers` in a row, marks the agent as not
     /// responding.
-    fn count_missed_offer(&mut self, agent: &AgentId, made: Millis, max_missed_offers: u32) {
+    fn count_missed_offer(&mut self, agent: &AgentId, made: UtcTime, max_missed_offers: u32) {
         let now = self.meta.now;
         let mut stopped_responding = false;
         self.edit_agent(agent, |a: &mut AgentState| {
@@ -279,11 +280,11 @@ impl State {
             a.tally.missed += 1;
 
             // Concurrent offers count only once.
-            if a.missed > 0 && made < a.missed_at {
+            if a.missed > 0 && a.missed_at.is_some_and(|at| made < at) {
                 return;
             }
             a.missed += 1;
-            a.missed_at = now;
+            a.missed_at = Some(now);
             if a.missed >= max_missed_offers && a.presence == Presence::Available {
                 a.presence = Presence::NotResponding;
                 stopped_responding = true;
@@ -359,10 +360,10 @@ impl State {
                 agent: agent.clone(),
             };
             c.answered_by = Some(agent.clone());
-            if c.answered == 0 {
-                c.answered = now;
+            if c.answered.is_none() {
+                c.answered = Some(now);
             }
-            c.handling_since = now;
+            c.handling_since = Some(now);
             c.leave_line();
             c.push_event(event);
         });

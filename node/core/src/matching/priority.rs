@@ -17,8 +17,8 @@
 //! from that time.
 
 use meridian_mutants::{self as mutants, Mutant};
+use meridian_time::{Millis, UtcTime};
 
-use crate::ids::*;
 use crate::limits::PRIORITY_MAX;
 use crate::model::*;
 use crate::state::index::BACKLOG_KEY_OFFSET;
@@ -28,38 +28,46 @@ impl State {
     /// Returns the chat's sort key. Smaller keys are served first.
     pub(crate) fn sort_key(&self, chat: &Chat) -> i64 {
         let Some(queue) = self.queues.get(&chat.queue) else {
-            return chat.waiting_since;
+            return chat.waiting_since.as_millis();
         };
         let vip = if chat.vip { queue.vip_priority } else { 0 };
-        let points = Millis::from(chat.priority + queue.priority + vip);
+        let points = i64::from(chat.priority + queue.priority + vip);
         let since = chat.competes_since();
         let due = match self.workspace.order {
-            ServingOrder::Arrival if mutants::is(Mutant::NewestFirst) => -since,
+            ServingOrder::Arrival if mutants::is(Mutant::NewestFirst) => {
+                UtcTime::from_millis(-since.as_millis())
+            }
             ServingOrder::Arrival => since,
-            ServingOrder::Deadline => since + Millis::from(queue.service_level_threshold_ms),
+            ServingOrder::Deadline => since + queue.service_level_threshold_ms,
         };
         let offset = i64::from(chat.yields_to_live()) * BACKLOG_KEY_OFFSET;
-        offset + due - points * Millis::from(queue.aging_ms)
+        offset + (due - queue.aging_ms * points).as_millis()
     }
 
-    /// Returns the largest arrival gap, in ms, across which one chat can overtake another. It is
+    /// Returns the largest arrival gap, across which one chat can overtake another. It is
     /// the spread of head starts plus the spread of service level thresholds.
     pub fn overtaking_max(&self) -> Millis {
-        let start = |q: &Queue| {
-            Millis::from(PRIORITY_MAX + q.priority + q.vip_priority) * Millis::from(q.aging_ms)
-        };
-        let head = self.queues.values().map(start).max().unwrap_or(0);
-        // The smallest head start is that of a chat with priority 0.
-        let least = |q: &Queue| Millis::from(q.priority) * Millis::from(q.aging_ms);
-        let least = self.queues.values().map(least).min().unwrap_or(0);
-        let targets = self
+        let start = |q: &Queue| q.aging_ms * i64::from(PRIORITY_MAX + q.priority + q.vip_priority);
+        let head = self
             .queues
             .values()
-            .map(|q| Millis::from(q.service_level_threshold_ms));
+            .map(start)
+            .max()
+            .unwrap_or(Millis::ZERO);
+        // The smallest head start is that of a chat with priority 0.
+        let least = |q: &Queue| q.aging_ms * i64::from(q.priority);
+        let least = self
+            .queues
+            .values()
+            .map(least)
+            .min()
+            .unwrap_or(Millis::ZERO);
+        let targets = self.queues.values().map(|q| q.service_level_threshold_ms);
         let spread = match self.workspace.order {
-            ServingOrder::Arrival => 0,
+            ServingOrder::Arrival => Millis::ZERO,
             ServingOrder::Deadline => {
-                targets.clone().max().unwrap_or(0) - targets.min().unwrap_or(0)
+                targets.clone().max().unwrap_or(Millis::ZERO)
+                    - targets.min().unwrap_or(Millis::ZERO)
             }
         };
         head - least + spread

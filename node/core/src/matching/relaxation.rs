@@ -24,7 +24,10 @@
 //! - Moving a chat to the overflow queue. The agents of its own queue could no longer take it.
 //!   A chat moves there only if its own queue is closed; see `chats::deferral`.
 
+use std::num::NonZeroU32;
 use std::sync::LazyLock;
+
+use meridian_time::Millis;
 
 use crate::ids::*;
 use crate::limits::{OVERFLOW_HOPS_MAX, REACH_MAX};
@@ -45,19 +48,19 @@ static DEFAULT_STEPS: LazyLock<[RelaxationStep; 4]> = LazyLock::new(|| {
         ..RelaxationStep::default()
     };
     let others = RelaxationStep {
-        after_ms: 30_000,
+        after_ms: Millis::from_secs(30),
         language_level: Level::Working,
-        language_weight: 1,
+        language_weight: NonZeroU32::new(1),
         ..first.clone()
     };
     let related = RelaxationStep {
-        after_ms: 60_000,
+        after_ms: Millis::MINUTE,
         language_match: LanguageMatch::Far,
         fallback_languages: true,
         ..others.clone()
     };
     let last = RelaxationStep {
-        after_ms: 120_000,
+        after_ms: Millis::from_mins(2),
         language_level: Level::Translated,
         language_match: LanguageMatch::Script,
         default_language: true,
@@ -86,14 +89,18 @@ impl Queue {
     /// The second default step starts at two thirds of the service level threshold, in whole
     /// seconds if it can. That leaves time to accept its offer. The later ones keep in proportion.
     fn step_start(&self, step: &RelaxationStep) -> Millis {
-        let after = Millis::from(step.after_ms);
+        let after = step.after_ms;
         if !self.steps.is_empty() {
             return after;
         }
 
-        let exact = (Millis::from(self.service_level_threshold_ms) * 2 / 3).max(1);
-        let unit = if exact < 1_000 { 1 } else { 1_000 };
-        after * (exact - exact % unit) / Millis::from(DEFAULT_STEPS[1].after_ms)
+        let exact = (self.service_level_threshold_ms * 2 / 3).max(Millis::ONE);
+        let second_start = if exact < Millis::SECOND {
+            exact
+        } else {
+            Millis::from_secs(exact.as_secs())
+        };
+        after * second_start.as_millis() / DEFAULT_STEPS[1].after_ms.as_millis()
     }
 
     /// Returns the step that never ends.
@@ -116,7 +123,7 @@ impl State {
             }
             Some(HoldTarget::Region(to)) => {
                 let only = HoldScope::Region(to.region.clone());
-                vec![(only, Millis::from(to.hold_ms))]
+                vec![(only, to.hold_ms)]
             }
         };
         let default_language = self.default_language_in_use(chat_group);
@@ -138,7 +145,7 @@ impl State {
                 queue,
                 &holds,
                 after,
-                chat_group.min_hold_ms > 0,
+                chat_group.min_hold_ms > Millis::ZERO,
                 translatable,
             ),
             default_language: default_language.clone(),
@@ -152,16 +159,16 @@ impl State {
         &self,
         queue: &Queue,
         agent: &AgentId,
-        min_hold_ms: u32,
+        min_hold_ms: Millis,
     ) -> Vec<(HoldScope, Millis)> {
         let mut holds = Vec::new();
-        let mut until = Millis::from(queue.preferred_agent_timeout_ms.max(min_hold_ms));
-        if until > 0 {
+        let mut until = queue.preferred_agent_timeout_ms.max(min_hold_ms);
+        if until > Millis::ZERO {
             holds.push((HoldScope::Agent(agent.clone()), until));
         }
-        let team = self.agents.get(agent).map(|a| a.config.team.clone());
-        if let Some(team) = team.filter(|t| queue.preferred_team_timeout_ms > 0 && !t.is_empty()) {
-            until += Millis::from(queue.preferred_team_timeout_ms);
+        let team = self.agents.get(agent).and_then(|a| a.config.team.clone());
+        if let Some(team) = team.filter(|_| queue.preferred_team_timeout_ms > Millis::ZERO) {
+            until += queue.preferred_team_timeout_ms;
             holds.push((HoldScope::Team(team), until));
         }
         holds
@@ -180,7 +187,7 @@ impl State {
         let mut reach = vec![ReachableQueue {
             queue: queue.id.clone(),
             hops: 0,
-            after: 0,
+            after: Millis::ZERO,
             conditions: Vec::new(),
         }];
 
@@ -212,7 +219,7 @@ impl State {
                 reach.push(ReachableQueue {
                     queue: overflow.queue.clone(),
                     hops: from.hops + 1,
-                    after: from.after + Millis::from(overflow.after_ms),
+                    after: from.after + overflow.after_ms,
                     conditions,
                 });
             }
@@ -254,14 +261,14 @@ impl State {
 
     /// Returns true if an overflow condition currently holds.
     pub(crate) fn condition_holds(&self, condition: &OverflowCondition) -> bool {
-        let level = |below: u32| {
+        let level = |below: NonZeroU32| {
             let level = self.recent_stats(&condition.queue).service_level();
-            level.is_some_and(|level| level < below)
+            level.is_some_and(|level| level < below.get())
         };
         (condition.min_waiting == 0
             || self.index.line_length(&condition.queue) >= condition.min_waiting)
             && (!condition.no_agent || self.index.queue_at_work(&condition.queue) == 0)
-            && (condition.service_level_below == 0 || level(condition.service_level_below))
+            && condition.service_level_below.is_none_or(level)
     }
 
     /// Marks for matching the chat groups whose overflow conditions depend on this queue.
@@ -318,7 +325,7 @@ impl ResolvedStep {
 impl OverflowCondition {
     /// Returns true if the condition can ever fail.
     fn can_block(&self) -> bool {
-        self.min_waiting > 0 || self.no_agent || self.service_level_below > 0
+        self.min_waiting > 0 || self.no_agent || self.service_level_below.is_some()
     }
 }
 

@@ -4,6 +4,7 @@
 //! cached.
 
 use meridian_mutants::{self as mutants, Mutant};
+use meridian_time::Millis;
 
 use crate::ids::*;
 use crate::limits::{LANGUAGE_FORM_MAX, SKILL_LEVEL_MAX};
@@ -19,9 +20,14 @@ impl State {
     pub(crate) fn chat_group_key(&self, chat: &Chat) -> ChatGroup {
         let queue = self.queues.get(&chat.queue);
         let by_region = queue.is_some_and(|q| q.steps.iter().any(|s| s.nearest_regions.is_some()));
-        let holds = queue
-            .is_some_and(|q| q.preferred_agent_timeout_ms > 0 || q.preferred_team_timeout_ms > 0);
-        let toward = chat.region_hold.clone().filter(|t| t.hold_ms > 0);
+        let holds = queue.is_some_and(|q| {
+            q.preferred_agent_timeout_ms > Millis::ZERO
+                || q.preferred_team_timeout_ms > Millis::ZERO
+        });
+        let toward = chat
+            .region_hold
+            .clone()
+            .filter(|t| t.hold_ms > Millis::ZERO);
         let owner = chat.first_choice_agent();
         let owner = owner.filter(|_| holds || chat.returning).cloned();
         let held = match toward {
@@ -74,7 +80,7 @@ impl State {
                         continue;
                     }
                 }
-                HoldScope::Team(team) if *team != agent_group.team => continue,
+                HoldScope::Team(team) if Some(team) != agent_group.team.as_ref() => continue,
                 HoldScope::Region(region) if *region != agent_group.region => continue,
                 _ => {}
             }
@@ -326,7 +332,7 @@ mod tests {
 
     fn step(fallback_languages: bool) -> RelaxationStep {
         RelaxationStep {
-            language_weight: 50,
+            language_weight: std::num::NonZeroU32::new(50),
             fallback_languages,
             ..RelaxationStep::default()
         }

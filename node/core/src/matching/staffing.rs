@@ -3,8 +3,10 @@
 
 use std::collections::BTreeSet;
 
+use meridian_time::{Millis, UtcTime};
+
 use crate::ids::*;
-use crate::limits::{CHAT_AGE_MS_MAX, DAY_MS};
+use crate::limits::CHAT_AGE_MS_MAX;
 use crate::model::*;
 use crate::state::State;
 use crate::state::index::AgentGroupRows;
@@ -28,10 +30,10 @@ impl State {
     }
 
     /// Returns true if `at` is within the queue's [`Self::staffed_spans`].
-    pub(crate) fn is_staffed_at(&self, queue: &Queue, at: Millis) -> bool {
+    pub(crate) fn is_staffed_at(&self, queue: &Queue, at: UtcTime) -> bool {
         let instant = Span {
             start: at,
-            end: at.saturating_add(1),
+            end: at.saturating_add(Millis::ONE),
         };
         !self.staffed_spans(queue, instant).is_empty()
     }
@@ -105,7 +107,7 @@ impl State {
         let cutoff_ms = if until_cutoff {
             schedule.offer_cutoff_ms
         } else {
-            0
+            Millis::ZERO
         };
         schedule.clip_spans(window, cutoff_ms)
     }
@@ -113,13 +115,13 @@ impl State {
 
 impl Schedule {
     /// Returns the spans, clipped to `window`. Each working day ends `cutoff_ms` early.
-    pub fn clip_spans(&self, window: Span, cutoff_ms: u32) -> Vec<Span> {
+    pub fn clip_spans(&self, window: Span, cutoff_ms: Millis) -> Vec<Span> {
         let first = self.spans.partition_point(|s| s.end <= window.start);
         self.spans[first..]
             .iter()
             .take_while(|span| span.start < window.end)
             .map(|span| {
-                let last_offer = self.day_end(*span).saturating_sub(cutoff_ms.into());
+                let last_offer = self.day_end(*span).saturating_sub(cutoff_ms);
                 Span {
                     start: span.start.max(window.start),
                     end: span.end.min(last_offer).min(window.end),
@@ -141,16 +143,16 @@ impl AgentGroupRows {
 /// Returns the time at which `length` ms of staffed hours have passed since `from`. Counts all
 /// hours after the last shift that begins before a waiting chat expires.
 pub(crate) fn add_staffed_time(
-    from: Millis,
+    from: UtcTime,
     length: Millis,
     staffed_spans: impl Fn(Span) -> Vec<Span>,
-) -> Millis {
-    let day = Millis::from(DAY_MS);
+) -> UtcTime {
+    let day = Millis::DAY;
     let mut left = length;
     let mut counted_until = from;
 
     // The first day usually suffices, and a queue may have thousands of schedules.
-    for start in (0..CHAT_AGE_MS_MAX / day).map(|n| from + n * day) {
+    for start in (0..CHAT_AGE_MS_MAX / day).map(|n| from + day * n) {
         let end = start + day;
         for span in staffed_spans(Span { start, end }) {
             if left <= span.end - span.start {

@@ -3,8 +3,10 @@
 //! A messenger has no page. Its visitor counts as present for the channel's idle timeout after each
 //! message, like the visitor of a page that has just disconnected.
 
+use meridian_time::{Millis, UtcTime};
+
 use crate::command::ReceivedMessage;
-use crate::ids::ChatId;
+use crate::ids::{ChatId, ContactId};
 use crate::limits::TEXT_BYTES_MAX;
 use crate::model::MessengerChannel;
 use crate::model::bot::CHOICE_PERSON;
@@ -19,14 +21,14 @@ const CHANNEL_SENDER: &str = "channel";
 
 impl State {
     /// Returns the open chat of a messenger's contact.
-    pub fn find_channel_chat(&self, contact: &str) -> Option<&Chat> {
+    pub fn find_channel_chat(&self, contact: Option<&ContactId>) -> Option<&Chat> {
         let mut chats = self.chats_of_contact(contact).map(|chat| &**chat);
         chats.find(|chat| !chat.is_closed() && chat.conversation.channel.is_some())
     }
 
     /// Appends a message to its sender's open chat, or starts a chat with it.
     pub(crate) fn receive_message(&mut self, received: &ReceivedMessage) -> Result<Answer, Reject> {
-        let open = self.find_channel_chat(&received.new.visitor);
+        let open = self.find_channel_chat(received.new.visitor.as_ref());
         let open = open.map(|chat| chat.id.clone());
         let content = received.content.as_ref();
 
@@ -69,7 +71,7 @@ impl State {
         let topic = &content.text[..content.text.floor_char_boundary(TEXT_BYTES_MAX)];
         self.edit_chat(id, |c| {
             topic.clone_into(&mut c.topic);
-            c.people_only |= content.choice_id == CHOICE_PERSON;
+            c.people_only |= content.choice_id.as_deref() == Some(CHOICE_PERSON);
         });
 
         let entry = ConversationEntry {
@@ -103,8 +105,13 @@ impl State {
     /// Records the time of a visitor's message. A late message counts from the provider's time.
     fn extend_reply_window(&mut self, id: &ChatId, content: &MessageContent) {
         let now = self.meta.now;
-        let sent_at = content.channel_marks.as_ref().map(|marks| marks.sent_at);
-        let at = sent_at.filter(|at| *at > 0).map_or(now, |at| at.min(now));
+        let sent_at = content
+            .channel_marks
+            .as_ref()
+            .and_then(|marks| marks.sent_at);
+        let at = sent_at
+            .filter(|at| *at > UtcTime::EPOCH)
+            .map_or(now, |at| at.min(now));
 
         self.edit_link(id, |link| {
             link.visitor_wrote_at = link.visitor_wrote_at.max(at);
@@ -169,7 +176,7 @@ impl State {
                 ChannelItem::Notice(_) => 0,
             };
             let destination = Destination::Channel(item);
-            let delivery = Delivery::new(destination, number..=number, self.meta.now, 0);
+            let delivery = Delivery::new(destination, number..=number, self.meta.now, Millis::ZERO);
             let dirty = &mut self.work.dirty;
             if self.outbox.queue(id, delivery, &self.meta, dirty).is_ok() {
                 return;
@@ -188,7 +195,7 @@ impl State {
         self.queue_next_item(id);
 
         let now = self.meta.now;
-        self.edit_mailed_answers(id, |mailed| mailed.finished_at = now);
+        self.edit_mailed_answers(id, |mailed| mailed.finished_at = Some(now));
     }
 
     fn record_first_item(&mut self, id: &ChatId, result: AttemptResult, reason: &str) {
@@ -244,7 +251,7 @@ impl MessengerChannel {
         };
 
         message.channel_marks = Some(Box::new(ChannelMarks {
-            template: template.name.clone(),
+            template: Some(template.name.clone()),
             ..ChannelMarks::default()
         }));
         Ok(())

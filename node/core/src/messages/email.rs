@@ -1,8 +1,9 @@
 //! Queues emails to visitors, and keeps track of the answers that they carry.
 
 use meridian_mutants::{self as mutants, Mutant};
+use meridian_time::{Millis, UtcTime};
 
-use crate::ids::{ChatId, Millis, NodeId};
+use crate::ids::{ChatId, NodeId};
 use crate::limits::CLOSED_KEPT_MS;
 use crate::model::conflict::Conflict;
 use crate::model::effect::{Answer, Reject};
@@ -57,8 +58,8 @@ impl State {
 
     /// Returns the time at which a closed chat leaves the state. It stays while its answers wait
     /// in the outbox, so that it learns the result.
-    pub(crate) fn eviction_time(&self, chat: &Chat) -> Option<Millis> {
-        let settled = chat.closed.max(chat.conversation.mailed.finished_at);
+    pub(crate) fn eviction_time(&self, chat: &Chat) -> Option<UtcTime> {
+        let settled = chat.closed.max(chat.conversation.mailed.finished_at)?;
         let link = chat.conversation.channel.as_deref();
         let is_sending = link.is_some_and(|link| !link.waiting.is_empty());
         let is_done = !is_sending && self.outbox.last_queued_answer(&chat.id) == 0;
@@ -98,7 +99,7 @@ impl State {
             return Err(Reject::full(
                 "transcript_emails",
                 TRANSCRIPT_EMAILS_MAX.into(),
-                0,
+                Millis::ZERO,
             ));
         }
 
@@ -136,7 +137,7 @@ impl State {
         }
 
         let now = self.meta.now;
-        let delay = Millis::from(self.workspace.email_unread_after_ms);
+        let delay = self.workspace.email_unread_after_ms;
         let dirty = &mut self.work.dirty;
         if self.outbox.extend_email(id, last, now, delay, dirty) {
             return;
@@ -201,7 +202,7 @@ impl State {
         let longer = Delivery {
             first_number: failed.first_number.min(next.first_number),
             attempts: 0,
-            claim: 0,
+            claim: None,
             ..next
         };
         if self.outbox.queue(id, longer, &self.meta, dirty).is_err() {
@@ -218,7 +219,7 @@ impl State {
     ) {
         let now = self.meta.now;
         self.edit_mailed_answers(id, |mailed| {
-            mailed.finished_at = now;
+            mailed.finished_at = Some(now);
             // A retried email may end after a newer one.
             if last_number < mailed.last_number {
                 return;

@@ -87,7 +87,7 @@ impl State {
     pub(crate) fn announce_agent_change(&mut self, id: &ChatId, before: Option<AgentId>) {
         // The visitor owes no answer until the next agent has written.
         self.edit_conversation(id, |c| {
-            c.idle_due = 0;
+            c.idle_due = None;
             c.awaits_visitor = false;
             c.silence = OwnerSilence::None;
         });
@@ -118,9 +118,9 @@ impl State {
         let Some(chat) = self.chats.get_mut(id).map(Arc::make_mut) else {
             return T::default();
         };
-        let before = chat.conversation.idle_deadline();
+        let before = chat.conversation.idle_due;
         let result = change(&mut chat.conversation);
-        let after = chat.conversation.idle_deadline();
+        let after = chat.conversation.idle_due;
         chat.index = self.meta.index;
         if chat.awaits_translation() {
             self.index.untranslated.insert(id.clone());

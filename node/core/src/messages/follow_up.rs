@@ -26,7 +26,10 @@ impl State {
             _ => return Err(Reject::Conflict(Conflict::FollowUpNotByStaff)),
         };
         self.check_may_start(new)?;
-        if self.chats_of_contact(&new.visitor).any(|c| !c.is_closed()) {
+        if self
+            .chats_of_contact(new.visitor.as_ref())
+            .any(|c| !c.is_closed())
+        {
             return Err(Reject::Conflict(Conflict::VisitorHasOpenChat));
         }
 
@@ -34,11 +37,11 @@ impl State {
         chat.visit.follow_up = true;
         chat.page = PageState::Absent;
         chat.people_only = true;
-        chat.answered = self.meta.now;
+        chat.answered = Some(self.meta.now);
         chat.answered_by = agent;
-        if !follow_up.recipient.is_empty() {
+        if let Some(recipient) = &follow_up.recipient {
             chat.conversation.channel = Some(Box::new(ChannelLink {
-                recipient: follow_up.recipient.clone(),
+                recipient: recipient.clone(),
                 visitor_wrote_at: follow_up.visitor_wrote_at.min(self.meta.now),
                 ..ChannelLink::default()
             }));

@@ -1,8 +1,10 @@
 //! Warns a visitor who owes an answer, and then makes the chat pending.
 
+use meridian_time::Millis;
+
 use crate::ids::*;
 use crate::limits::ABSENT_GRACE_MS;
-use crate::model::conversation::{Conversation, EntryKind, OwnerSilence, Person};
+use crate::model::conversation::{EntryKind, OwnerSilence, Person};
 use crate::state::State;
 
 impl State {
@@ -13,12 +15,12 @@ impl State {
             return self.restart_silence_time(id);
         }
         if chat.active_agent().is_none() || !chat.conversation.awaits_visitor {
-            return self.set_idle_deadline(id, 0, false);
+            return self.set_idle_deadline(id, None, false);
         }
 
         match self.idle_limits(id) {
-            (_, 0) => self.set_idle_deadline(id, 0, false),
-            (0, close_ms) => self.set_idle_deadline(id, close_ms, true),
+            (_, None) => self.set_idle_deadline(id, None, false),
+            (None, close_ms) => self.set_idle_deadline(id, close_ms, true),
             (warning_ms, _) => self.set_idle_deadline(id, warning_ms, false),
         }
     }
@@ -31,48 +33,40 @@ impl State {
 
         let (warning_ms, close_ms) = self.idle_limits(id);
         let chat = &self.chats[id];
-        match chat.active_agent().filter(|_| close_ms > 0).cloned() {
+        match chat.active_agent().filter(|_| close_ms.is_some()).cloned() {
             // The queue's limit was switched off meanwhile.
-            None => self.set_idle_deadline(id, 0, false),
+            None => self.set_idle_deadline(id, None, false),
             Some(agent) if chat.conversation.idle_ends => {
                 self.await_visitor(id, &Person::Agent(agent), "the visitor did not answer");
             }
             Some(_) => {
                 self.announce(id, EntryKind::IdleWarning, None);
-                self.set_idle_deadline(id, close_ms.saturating_sub(warning_ms), true);
+                let rest =
+                    close_ms.map(|close| close.saturating_sub(warning_ms.unwrap_or_default()));
+                self.set_idle_deadline(id, rest, true);
             }
         }
     }
 
-    /// Returns the times of the warning and the timeout, in ms. An absent visitor gets no warning.
-    fn idle_limits(&self, id: &ChatId) -> (u32, u32) {
+    /// Returns the times of the warning and the timeout. An absent visitor gets no warning.
+    fn idle_limits(&self, id: &ChatId) -> (Option<Millis>, Option<Millis>) {
         let chat = &self.chats[id];
         if !chat.visitor_present() {
-            return (0, ABSENT_GRACE_MS);
+            return (None, Some(ABSENT_GRACE_MS));
         }
 
         // A messenger's visitor has no page to show a warning. They become absent by themselves.
         if chat.conversation.channel.is_some() {
-            return (0, 0);
+            return (None, None);
         }
 
         let queue = self.queues.get(&chat.queue);
-        queue.map_or((0, 0), |q| (q.idle_warning_ms, q.idle_timeout_ms))
+        queue.map_or((None, None), |q| (q.idle_warning_ms, q.idle_timeout_ms))
     }
 
-    /// Sets the next deadline, or clears it if `after_ms` is 0.
-    fn set_idle_deadline(&mut self, id: &ChatId, after_ms: u32, ends: bool) {
-        let due = match after_ms {
-            0 => 0,
-            ms => self.meta.now + Millis::from(ms),
-        };
+    /// Sets the next deadline, or clears it if `after_ms` is `None`.
+    fn set_idle_deadline(&mut self, id: &ChatId, after_ms: Option<Millis>, ends: bool) {
+        let due = after_ms.map(|after| self.meta.now + after);
         self.edit_conversation(id, |c| (c.idle_due, c.idle_ends) = (due, ends));
-    }
-}
-
-impl Conversation {
-    /// Returns the time of the next idle warning or timeout.
-    pub(crate) fn idle_deadline(&self) -> Option<Millis> {
-        (self.idle_due != 0).then_some(self.idle_due)
     }
 }

@@ -1,7 +1,7 @@
 //! Keeps the newest emails that reached no chat, so that the staff can see them.
 
-use crate::ids::Millis;
-use crate::limits::DAY_MS;
+use meridian_time::Millis;
+
 use crate::model::effect::Answer;
 use crate::model::email::IgnoredEmail;
 use crate::state::{EntityKey, State};
@@ -9,7 +9,7 @@ use crate::state::{EntityKey, State};
 /// Maximum records. The oldest makes room for a new one.
 const IGNORED_EMAILS_MAX: usize = 1_000;
 /// Age at which the next archive run deletes a record.
-const IGNORED_KEPT_MS: Millis = 30 * DAY_MS as Millis;
+const IGNORED_KEPT_MS: Millis = Millis::from_days(30);
 
 impl State {
     /// Stores or deletes a record.
@@ -40,10 +40,13 @@ impl State {
 
 #[cfg(test)]
 mod tests {
+
+    use meridian_time::UtcTime;
+
     use super::*;
     use crate::command::{Command, StampedCommand};
 
-    fn apply(state: &mut State, at: Millis, command: Command) {
+    fn apply(state: &mut State, at: UtcTime, command: Command) {
         let stamped = StampedCommand::new(state.meta().index + 1, at, "email", command);
         state.apply(&stamped).result.expect("applied");
     }
@@ -53,19 +56,19 @@ mod tests {
         let mut state = State::default();
         for at in 1..=1_005 {
             let email = IgnoredEmail {
-                at,
+                at: UtcTime::from_millis(at),
                 ..IgnoredEmail::default()
             };
             let command = Command::SetIgnoredEmail {
                 id: at.to_string(),
                 email: Some(Box::new(email)),
             };
-            apply(&mut state, at, command);
+            apply(&mut state, UtcTime::from_millis(at), command);
         }
         assert_eq!(state.ignored_emails().len(), 1_000);
         assert!(!state.ignored_emails().contains_key("5"));
 
-        let before = IGNORED_KEPT_MS + 1_004;
+        let before = UtcTime::from_millis(1_004) + IGNORED_KEPT_MS;
         apply(&mut state, before, Command::ArchiveChats { before });
         assert!(state.ignored_emails().keys().eq(["1004", "1005"]));
     }

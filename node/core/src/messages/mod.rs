@@ -13,6 +13,7 @@ mod translation;
 mod verification;
 
 use meridian_mutants::{self as mutants, Mutant};
+use meridian_time::{Millis, UtcTime};
 
 use crate::ids::*;
 use crate::limits::*;
@@ -149,7 +150,7 @@ impl State {
             EntryList::Internal => {}
             EntryList::Public if by_visitor => {
                 self.edit_conversation(id, |c| c.count_visitor_message(now));
-                if self.chats[id].awaits_owner() && self.chats[id].conversation.idle_due == 0 {
+                if self.chats[id].awaits_owner() && self.chats[id].conversation.idle_due.is_none() {
                     self.restart_silence_time(id);
                 }
             }
@@ -281,7 +282,7 @@ impl Conversation {
             return Ok(());
         };
 
-        Err(Reject::full(field, limit.into(), 0))
+        Err(Reject::full(field, limit.into(), Millis::ZERO))
     }
 
     /// Stores a sender's position, and forgets the person's oldest sender above the limit.
@@ -304,30 +305,30 @@ impl Conversation {
         self.senders.push(new);
     }
 
-    fn count_visitor_message(&mut self, now: Millis) {
+    fn count_visitor_message(&mut self, now: UtcTime) {
         if self.last_staff_number > self.last_visitor_number {
             self.times.visitor_count += 1;
-            self.times.visitor_ms += now.abs_diff(self.unanswered_since);
+            self.times.visitor_ms += now.abs_diff(self.unanswered_since.unwrap_or(now));
         }
         if self.last_staff_number >= self.last_visitor_number {
-            self.unanswered_since = now;
+            self.unanswered_since = Some(now);
         }
 
         self.last_visitor_number = self.public_count;
         self.awaits_visitor = false;
         if self.silence == OwnerSilence::None {
-            self.idle_due = 0;
+            self.idle_due = None;
         }
     }
 
-    fn count_staff_message(&mut self, now: Millis, arrived: Millis) -> Option<StaffResponse> {
+    fn count_staff_message(&mut self, now: UtcTime, arrived: UtcTime) -> Option<StaffResponse> {
         self.awaits_visitor = true;
         let previous = std::mem::replace(&mut self.last_staff_number, self.public_count);
         if previous > self.last_visitor_number {
             return None;
         }
 
-        let asked = std::mem::replace(&mut self.unanswered_since, now);
+        let asked = self.unanswered_since.replace(now).unwrap_or(now);
         if previous == 0 {
             self.times.first_ms = Some(now.abs_diff(arrived));
             return self.times.first_ms.map(StaffResponse::First);

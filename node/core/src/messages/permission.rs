@@ -138,8 +138,9 @@ impl State {
     ///
     /// They may still add notes and tags, because a timer can take a chat in mid-sentence.
     pub fn may_annotate(&self, chat: &Chat, agent: &AgentId) -> bool {
-        let just_closed = chat.is_closed()
-            && self.meta.now < chat.closed + CLOSED_KEPT_MS
+        let just_closed = chat
+            .closed
+            .is_some_and(|at| self.meta.now < at + CLOSED_KEPT_MS)
             && self.chats.contains_key(&chat.id);
         chat.parked_by() == Some(agent) || (just_closed && chat.answered_by.as_ref() == Some(agent))
     }

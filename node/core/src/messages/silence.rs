@@ -3,6 +3,7 @@
 //! The visitor owes no answer meanwhile, so this shares the deadline of an idle visitor.
 
 use meridian_mutants::{self as mutants, Mutant};
+use meridian_time::UtcTime;
 
 use crate::chats::assist::AssistParams;
 use crate::chats::transfer::ResolvedTarget;
@@ -72,33 +73,34 @@ impl State {
     pub(super) fn restart_silence_time(&mut self, id: &ChatId) {
         let chat = &self.chats[id];
         // Each message in a messenger changes its visitor's presence. That must postpone nothing.
-        if chat.is_remote() && chat.conversation.idle_due > self.meta.now {
+        if chat.is_remote()
+            && chat
+                .conversation
+                .idle_due
+                .is_some_and(|due| due > self.meta.now)
+        {
             return;
         }
 
         let is_running = chat.awaits_owner()
             && !self.is_replacing_owner(chat)
             && !mutants::is(Mutant::SilenceIgnored);
-        let due = if is_running {
-            self.silence_due(chat)
-        } else {
-            0
-        };
+        let due = is_running.then(|| self.silence_due(chat));
         self.edit_conversation(id, |c| c.idle_due = due);
     }
 
     /// Returns the end of a stage that begins now. The warning comes after two thirds of the time.
-    fn silence_due(&self, chat: &Chat) -> Millis {
+    fn silence_due(&self, chat: &Chat) -> UtcTime {
         let now = self.meta.now;
         let thirds = match chat.conversation.silence {
             OwnerSilence::Started => 2,
             _ => 1,
         };
         let Some(queue) = self.queues.get(&chat.queue).filter(|_| !chat.is_live()) else {
-            return now + Millis::from(SILENCE_MS) * thirds / 3;
+            return now + SILENCE_MS * thirds / 3;
         };
 
-        let target = Millis::from(queue.backlog_target_ms.max(SILENCE_MS));
+        let target = queue.backlog_target_ms.max(SILENCE_MS);
         add_staffed_time(now, target * thirds / 3, |window| {
             self.staffed_spans(queue, window)
         })
@@ -125,7 +127,7 @@ impl State {
             return;
         };
         // Like an overdue chat of the backlog, an email overtakes no visitor who waits already.
-        let overdue_since = if chat.is_live() { 0 } else { self.meta.now };
+        let overdue_since = (!chat.is_live()).then_some(self.meta.now);
         let open = self.nearest_open_queue_id(&chat.queue);
         let place = open.or_else(|| Some(chat.queue.clone()));
 
@@ -134,7 +136,7 @@ impl State {
             chat: id,
             purpose: AssistPurpose::SilentOwner,
             to: &to,
-            patience_ms: PATIENCE_MS.1,
+            patience_ms: Some(PATIENCE_MS.1),
             note: "",
         };
         let assist = self.start_assist(&params, ResolvedTarget::Queue { place }, &owner);
@@ -146,9 +148,9 @@ impl Chat {
     /// Returns true if the visitor waits for the owner's first message. A call-back needs none, nor
     /// does a chat without a page and without messages: its conversation runs elsewhere.
     pub(crate) fn awaits_owner(&self) -> bool {
-        let is_here = self.lease_ms > 0 || self.conversation.last_visitor_number > 0;
+        let is_here = self.lease_ms.is_some() || self.conversation.last_visitor_number > 0;
         self.conversation.silence != OwnerSilence::None
-            && self.call_back == 0
+            && self.call_back.is_none()
             && (self.is_live() && is_here || self.conversation.has_open_question())
     }
 
@@ -168,7 +170,8 @@ impl Chat {
 
     /// Returns true if the chat came by email, by messenger or by another channel without a page.
     fn is_remote(&self) -> bool {
-        self.is_asynchronous() || (self.channel != CHANNEL_DEFAULT && self.lease_ms == 0)
+        self.is_asynchronous()
+            || (self.channel.as_str() != CHANNEL_DEFAULT && self.lease_ms.is_none())
     }
 
     /// Returns true if the visitor watches the chat's page.

@@ -69,7 +69,7 @@ impl State {
     /// lagged behind the start of the translation. A messenger's template has no translation.
     pub(super) fn settle_translation(&self, batch: &MessageBatch, content: &mut MessageContent) {
         let marks = content.channel_marks.as_ref();
-        if marks.is_some_and(|marks| !marks.template.is_empty()) {
+        if marks.is_some_and(|marks| marks.template.is_some()) {
             content.translation = None;
             return;
         }

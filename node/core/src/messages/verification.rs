@@ -3,7 +3,9 @@
 //! The core never sees a code. Nodes derive it from the cluster's secret, and the core counts the
 //! guesses, so that their limit holds across nodes.
 
-use crate::ids::{ChatId, Millis};
+use meridian_time::{Millis, UtcTime};
+
+use crate::ids::ChatId;
 use crate::model::conflict::Conflict;
 use crate::model::conversation::EmailVerification;
 use crate::model::effect::{Answer, Reject};
@@ -11,7 +13,7 @@ use crate::model::outbox::{Email, EmailKind};
 use crate::state::State;
 
 /// Lifetime of a code after its last email. The email's text names it.
-const CODE_LIFETIME_MS: Millis = 30 * 60_000;
+const CODE_LIFETIME_MS: Millis = Millis::from_mins(30);
 /// Number of wrong guesses that ends a code.
 const WRONG_CODES_MAX: u32 = 5;
 /// Maximum emails with a code per chat.
@@ -19,8 +21,10 @@ const CODE_EMAILS_MAX: u32 = 5;
 
 impl EmailVerification {
     /// Returns true if the code can still verify `address`.
-    pub fn is_open(&self, address: &str, now: Millis) -> bool {
-        self.address == address && now < self.expires_at && self.wrong_codes < WRONG_CODES_MAX
+    pub fn is_open(&self, address: &str, now: UtcTime) -> bool {
+        self.address == address
+            && self.expires_at.is_some_and(|end| now < end)
+            && self.wrong_codes < WRONG_CODES_MAX
     }
 }
 
@@ -44,7 +48,7 @@ impl State {
             return Err(Reject::full(
                 "verification_codes",
                 CODE_EMAILS_MAX.into(),
-                0,
+                Millis::ZERO,
             ));
         }
 
@@ -54,7 +58,7 @@ impl State {
             verification.wrong_codes = 0;
         }
         verification.emails += 1;
-        verification.expires_at = self.meta.now + CODE_LIFETIME_MS;
+        verification.expires_at = Some(self.meta.now + CODE_LIFETIME_MS);
 
         let kind = EmailKind::Verification;
         let email = Email { kind, address };
@@ -85,7 +89,7 @@ impl State {
         }
 
         self.edit_conversation(id, |c| match &mut c.verification {
-            Some(verification) if is_correct => verification.expires_at = 0,
+            Some(verification) if is_correct => verification.expires_at = None,
             Some(verification) => verification.wrong_codes += 1,
             None => {}
         });

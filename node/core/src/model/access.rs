@@ -5,7 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::ids::{Millis, QueueId};
+use meridian_time::{Millis, UtcTime};
+
+use crate::ids::{Actor, QueueId};
 use crate::limits::{API_KEYS_MAX, REVOCATION_KEPT_MS, SIGN_OUTS_MAX, TIME_MAX};
 use crate::model::conflict::Conflict;
 use crate::model::effect::Reject;
@@ -35,20 +37,20 @@ pub struct ApiKey {
     pub id: String,
     /// The role that the key grants, as nodes name it; 1..=`limits::ROLE_BYTES_MAX` bytes.
     pub role: String,
-    /// The only agent or supervisor that the key may act for; empty = any.
-    pub subject: String,
+    /// The only agent or supervisor that the key may act for; `None` = any.
+    pub subject: Option<String>,
     /// The only queues whose chats the key may access; empty = all.
     pub queues: Vec<QueueId>,
-    /// The namespace of the visitor ids that the key names; empty = its own.
-    pub namespace: String,
+    /// The namespace of the visitor ids that the key names; `None` = its own.
+    pub namespace: Option<String>,
     /// Digest of the secret. The secret itself is not stored.
     pub secret: Digest,
     /// Expiry time; [`TIME_MAX`] = never.
-    pub until: Millis,
+    pub until: UtcTime,
     /// The actor that created the key.
-    pub by: String,
+    pub by: Actor,
     /// Time of the command.
-    pub at: Millis,
+    pub at: UtcTime,
 }
 
 /// The revoked sessions of one staff member.
@@ -57,11 +59,11 @@ pub struct RevokedSessions {
     /// Sessions that began before this log index are revoked; 0 = none.
     pub before_index: u64,
     /// The time of `before_index`, for the tokens of an identity provider.
-    pub before: Millis,
+    pub before: UtcTime,
     /// The ids of sessions that began at or after `before_index` and ended by a sign-out.
     pub signed_out: BTreeSet<String>,
     /// Time of the last revocation.
-    pub changed: Millis,
+    pub changed: UtcTime,
 }
 
 /// The cluster's API keys and its signing key for visitor tokens.
@@ -99,14 +101,14 @@ impl Keyring {
     pub(crate) fn put_api_key(
         &mut self,
         key: &ApiKey,
-        by: &str,
-        now: Millis,
+        by: &Actor,
+        now: UtcTime,
     ) -> Result<bool, Reject> {
         check_not_expired(key.until, now)?;
 
         let key = ApiKey {
             until: key.until.min(TIME_MAX),
-            by: by.to_owned(),
+            by: by.clone(),
             at: now,
             ..key.clone()
         };
@@ -124,7 +126,7 @@ impl Keyring {
             }));
         }
         if self.api_keys.len() >= API_KEYS_MAX {
-            return Err(Reject::full("api_keys", API_KEYS_MAX as u64, 0));
+            return Err(Reject::full("api_keys", API_KEYS_MAX as u64, Millis::ZERO));
         }
 
         self.api_keys.insert(key.id.clone(), key);
@@ -158,7 +160,7 @@ impl Keyring {
         name: &str,
         session: Option<&str>,
         index: u64,
-        now: Millis,
+        now: UtcTime,
     ) {
         let revoked = self.revoked_sessions.entry(name.to_owned()).or_default();
         revoked.changed = now;
@@ -172,7 +174,7 @@ impl Keyring {
     }
 
     /// Forgets the revocations whose sessions have expired, and returns the people's names.
-    pub(crate) fn evict_revocations(&mut self, now: Millis) -> Vec<String> {
+    pub(crate) fn evict_revocations(&mut self, now: UtcTime) -> Vec<String> {
         let mut evicted = Vec::new();
         self.revoked_sessions.retain(|name, revoked| {
             let is_needed = now < revoked.changed.saturating_add(REVOCATION_KEPT_MS);
@@ -186,7 +188,7 @@ impl Keyring {
 
     pub(crate) fn move_times(&mut self, by: Millis) {
         for key in self.api_keys.values_mut() {
-            key.at = shift_time(key.at, by);
+            shift_time(&mut key.at, by);
         }
     }
 }
@@ -199,7 +201,12 @@ mod tests {
     use crate::state::State;
 
     fn apply(state: &mut State, command: Command) -> Result<Answer, String> {
-        let stamped = StampedCommand::new(state.meta().index + 1, 1_000, "operator:ann", command);
+        let stamped = StampedCommand::new(
+            state.meta().index + 1,
+            UtcTime::from_millis(1_000),
+            "operator:ann",
+            command,
+        );
         state.apply(&stamped).result.map_err(|e| e.to_string())
     }
 
@@ -207,13 +214,13 @@ mod tests {
         ApiKey {
             id: id.into(),
             role: "visitor".into(),
-            subject: String::new(),
-            namespace: String::new(),
+            subject: None,
+            namespace: None,
             queues: Vec::new(),
             secret: [secret; 32],
             until: TIME_MAX,
-            by: String::new(),
-            at: 0,
+            by: Actor::default(),
+            at: UtcTime::EPOCH,
         }
     }
 
@@ -225,13 +232,16 @@ mod tests {
         let other = apply(&mut state, Command::PutApiKey(key("site", 2))).unwrap_err();
         assert!(other.contains("delete it first"), "{other}");
         let late = ApiKey {
-            until: 1_000,
+            until: UtcTime::from_millis(1_000),
             ..key("late", 1)
         };
         let late = apply(&mut state, Command::PutApiKey(late)).unwrap_err();
         assert!(late.contains("is in the past"), "{late}");
         let kept = &state.keyring().api_keys()["site"];
-        assert_eq!((kept.by.as_str(), kept.at), ("operator:ann", 1_000));
+        assert_eq!(
+            (kept.by.as_str(), kept.at),
+            ("operator:ann", UtcTime::from_millis(1_000))
+        );
 
         let parts = state.keys();
         let again = State::restore(parts.iter().filter_map(|key| state.entity(key)));
@@ -268,7 +278,7 @@ mod tests {
         let again = State::restore(parts.iter().filter_map(|key| state.entity(key)));
         assert_eq!(again.keyring(), state.keyring());
 
-        let to = 1_000 + REVOCATION_KEPT_MS;
+        let to = UtcTime::from_millis(1_000) + REVOCATION_KEPT_MS;
         apply(&mut state, Command::SetTime { to }).expect("a time");
         apply(&mut state, sign_out("bruno", 0)).expect("signed out");
         assert!(state.keyring().revoked_sessions().keys().eq(["bruno"]));

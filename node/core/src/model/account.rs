@@ -3,22 +3,23 @@
 //! The core never sees a link's secret. Nodes derive it from the cluster's secret and the link's
 //! log index. An address is no configuration, so neither a file nor a rollback can move it.
 
-use crate::ids::{ChatId, Millis};
-use crate::limits::DAY_MS;
+use meridian_time::{Millis, UtcTime};
+
+use crate::ids::{Actor, ChatId, OrEmpty};
 use crate::model::contact::EMAIL_BYTES_MAX;
 use crate::model::shift_time;
 use crate::model::validate::{CheckResult, check_id, check_length};
 
 /// Lifetime of a link, and of a supervisor's right to see the link of a person whom they added.
-pub const LINK_MS: Millis = DAY_MS as Millis;
+pub const LINK_MS: Millis = Millis::DAY;
 /// Maximum sessions per account. A further sign-in ends the oldest.
 pub const ACCOUNT_SESSIONS_MAX: usize = 10;
 /// Maximum number of emails with one link.
 const LINK_EMAILS_MAX: u32 = 3;
 /// Minimum time between two emails with one link.
-const LINK_EMAIL_INTERVAL_MS: Millis = 60_000;
+const LINK_EMAIL_INTERVAL_MS: Millis = Millis::MINUTE;
 /// A link with less time left is replaced, and not emailed again.
-const LINK_LEFT_MS_MIN: Millis = 3_600_000;
+const LINK_LEFT_MS_MIN: Millis = Millis::HOUR;
 /// Precedes an account's name in the id of a delivery. No chat's id has a colon.
 const DELIVERY_PREFIX: &str = "sign-in:";
 
@@ -46,25 +47,25 @@ impl AccountRole {
 pub struct Account {
     /// The role of the person's sessions; `None` = no account.
     pub role: Option<AccountRole>,
-    /// The address that gets the links; empty = none.
-    pub email: String,
+    /// The address that gets the links, if any.
+    pub email: Option<String>,
     /// Set from a supervisor's addition of the person until their first sign-in.
     pub sponsor: Option<Sponsor>,
     /// The unused link.
     pub link: Option<SignInLink>,
     /// The ids of the open sessions, oldest first.
     pub sessions: Vec<String>,
-    /// Time of the last sign-in by link; 0 = never.
-    pub signed_in_at: Millis,
+    /// Time of the last sign-in by link; `None` = never.
+    pub signed_in_at: Option<UtcTime>,
 }
 
 /// The supervisor who added a person, and may see their link.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sponsor {
     /// The supervisor's actor.
-    pub actor: String,
+    pub actor: Actor,
     /// The end of that right.
-    pub until: Millis,
+    pub until: UtcTime,
 }
 
 /// A link that has not been used.
@@ -73,45 +74,48 @@ pub struct SignInLink {
     /// Log index of the command that issued it.
     pub index: u64,
     /// Expiry time.
-    pub until: Millis,
+    pub until: UtcTime,
     /// Number of emails with it.
     pub emails: u32,
-    /// Time of the last email.
-    pub emailed_at: Millis,
+    /// Time of the last email, if any.
+    pub emailed_at: Option<UtcTime>,
 }
 
 impl Account {
     /// Returns the link, unless it has expired.
-    pub fn open_link(&self, now: Millis) -> Option<SignInLink> {
+    pub fn open_link(&self, now: UtcTime) -> Option<SignInLink> {
         self.link.filter(|link| now < link.until)
     }
 
     /// Returns true if `actor` has just added the person, who has never signed in.
-    pub fn is_sponsored_by(&self, actor: &str, now: Millis) -> bool {
+    pub fn is_sponsored_by(&self, actor: &Actor, now: UtcTime) -> bool {
         let sponsor = self.sponsor.as_ref();
-        sponsor.is_some_and(|sponsor| sponsor.actor == actor && now < sponsor.until)
+        sponsor.is_some_and(|sponsor| sponsor.actor == *actor && now < sponsor.until)
     }
 
     /// Returns true if the person has an address, and a further email is within the limits.
-    pub fn may_email_link(&self, now: Millis) -> bool {
+    pub fn may_email_link(&self, now: UtcTime) -> bool {
         let is_within_limits = self.reusable_link(now).is_none_or(|link| {
-            link.emails < LINK_EMAILS_MAX && now >= link.emailed_at + LINK_EMAIL_INTERVAL_MS
+            let has_paused = link
+                .emailed_at
+                .is_none_or(|at| now >= at + LINK_EMAIL_INTERVAL_MS);
+            link.emails < LINK_EMAILS_MAX && has_paused
         });
-        !self.email.is_empty() && is_within_limits
+        self.email.is_some() && is_within_limits
     }
 
     /// Returns the link that a further email repeats. A stranger's request thus ends no link.
-    pub(crate) fn reusable_link(&self, now: Millis) -> Option<SignInLink> {
+    pub(crate) fn reusable_link(&self, now: UtcTime) -> Option<SignInLink> {
         self.open_link(now + LINK_LEFT_MS_MIN)
     }
 
     pub(crate) fn move_times(&mut self, by: Millis) {
         if let Some(sponsor) = &mut self.sponsor {
-            sponsor.until = shift_time(sponsor.until, by);
+            shift_time(&mut sponsor.until, by);
         }
         if let Some(link) = &mut self.link {
-            link.until = shift_time(link.until, by);
-            link.emailed_at = shift_time(link.emailed_at, by);
+            shift_time(&mut link.until, by);
+            shift_time(&mut link.emailed_at, by);
         }
     }
 }
@@ -123,8 +127,8 @@ pub enum AccountChange {
     CreateLink {
         /// The new role; `None` = unchanged, or agent for a new account.
         role: Option<AccountRole>,
-        /// The new address; empty = unchanged.
-        email: String,
+        /// The new address; `None` = unchanged.
+        email: Option<String>,
         /// False if the actor must be the person's sponsor.
         by_operator: bool,
     },
@@ -146,7 +150,9 @@ impl AccountChange {
         check_id("name", name)?;
 
         match self {
-            Self::CreateLink { email, .. } => check_length("email", email, 0, EMAIL_BYTES_MAX),
+            Self::CreateLink { email, .. } => {
+                check_length("email", email.or_empty(), 0, EMAIL_BYTES_MAX)
+            }
             Self::SignIn { session, .. } => check_id("session", session),
             Self::EmailLink | Self::Delete => Ok(()),
         }
@@ -161,7 +167,7 @@ impl AccountChange {
         Some(match self {
             Self::CreateLink { role, email, .. } => {
                 let role = role.map(|role| format!(" as {}", role.as_str()));
-                let address = (!email.is_empty()).then_some(", and set the address");
+                let address = email.is_some().then_some(", and set the address");
                 let address = address.unwrap_or_default();
                 format!(
                     "gave '{name}' a sign-in link{}{address}",

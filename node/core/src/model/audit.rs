@@ -3,9 +3,10 @@
 //! Records form a hash chain. A saved copy of the last digest reveals any later change, removal or
 //! insertion.
 
+use meridian_time::UtcTime;
 use sha2::{Digest as _, Sha256};
 
-use crate::ids::Millis;
+use crate::ids::Actor;
 use crate::model::access::Digest;
 
 /// The head of the hash chain.
@@ -22,15 +23,15 @@ impl AuditChain {
     pub(crate) fn append(
         &mut self,
         index: u64,
-        at: Millis,
-        actor: &str,
+        at: UtcTime,
+        actor: &Actor,
         what: String,
     ) -> AuditEntry {
         let mut record = AuditEntry {
             number: self.records + 1,
             index,
             at,
-            actor: actor.to_owned(),
+            actor: actor.clone(),
             what,
             digest: Digest::default(),
         };
@@ -50,9 +51,9 @@ pub struct AuditEntry {
     /// Log index of the command.
     pub index: u64,
     /// Time of the command.
-    pub at: Millis,
+    pub at: UtcTime,
     /// The actor that sent the command.
-    pub actor: String,
+    pub actor: Actor,
     /// Description of the action.
     pub what: String,
     /// See [`AuditEntry::digest_after`].
@@ -69,9 +70,9 @@ impl AuditEntry {
         digest.update(before);
         digest.update(self.number.to_be_bytes());
         digest.update(self.index.to_be_bytes());
-        digest.update(self.at.to_be_bytes());
-        digest.update((self.actor.len() as u64).to_be_bytes());
-        digest.update(&self.actor);
+        digest.update(self.at.as_millis().to_be_bytes());
+        digest.update((self.actor.as_str().len() as u64).to_be_bytes());
+        digest.update(self.actor.as_str());
         digest.update(&self.what);
         digest.finalize().into()
     }
@@ -79,6 +80,9 @@ impl AuditEntry {
 
 #[cfg(test)]
 mod tests {
+
+    use meridian_time::Millis;
+
     use super::*;
     use crate::command::{Command, ConfigChange, StampedCommand};
     use crate::limits::TIME_MAX;
@@ -86,7 +90,12 @@ mod tests {
     use crate::state::State;
 
     fn apply(state: &mut State, actor: &str, command: Command) -> Option<AuditEntry> {
-        let stamped = StampedCommand::new(state.meta().index + 1, 5, actor, command);
+        let stamped = StampedCommand::new(
+            state.meta().index + 1,
+            UtcTime::from_millis(5),
+            actor,
+            command,
+        );
         let outcome = state.apply(&stamped);
         outcome.result.expect("the command succeeds");
         outcome.record
@@ -105,11 +114,11 @@ mod tests {
         let always = crate::model::Schedule {
             id: "always".into(),
             spans: Vec::new(),
-            horizon: Millis::MAX,
+            horizon: UtcTime::MAX,
             zone_data: String::new(),
             source: Vec::new(),
-            offer_cutoff_ms: 0,
-            handover_ms: 0,
+            offer_cutoff_ms: Millis::ZERO,
+            handover_ms: None,
             requeue_on_timeout: false,
         };
         let world = vec![
@@ -123,8 +132,8 @@ mod tests {
         };
         let done = [
             ("operator:ann", Command::Configure(world)),
-            ("operator:ann", close(TIME_MAX, "snow")),
-            ("operator:bob", close(0, "")),
+            ("operator:ann", close(Some(TIME_MAX), "snow")),
+            ("operator:bob", close(None, "")),
         ];
         let records = done.map(|(who, command)| apply(&mut state, who, command).expect("a record"));
         let parts = records.each_ref().map(|r| r.what.as_str());

@@ -1,5 +1,7 @@
 //! The data types of bots: turns, answers and choices.
 
+use meridian_time::UtcTime;
+
 use crate::ids::*;
 use crate::limits::*;
 use crate::model::SkillLevel;
@@ -58,9 +60,9 @@ pub struct BotTurn {
     /// Identifies the turn within its chat, from 1.
     pub number: u32,
     /// Start. A turn that overtakes another keeps it.
-    pub opened_at: Millis,
+    pub opened_at: UtcTime,
     /// The deadline. A turn that overtakes another keeps it.
-    pub due: Millis,
+    pub due: UtcTime,
     /// The entry number of the newest visitor's message that the turn covers.
     pub message_number: u32,
 }

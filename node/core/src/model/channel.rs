@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::ids::{ChatId, Millis};
-use crate::limits::{CHAT_ID_BYTES_MAX, DAY_MS, ID_BYTES_MAX};
+use meridian_time::{Millis, UtcTime};
+
+use crate::ids::{ChannelId, ChatId, OrEmpty};
+use crate::limits::{CHAT_ID_BYTES_MAX, ID_BYTES_MAX};
 use crate::model::conversation::Conversation;
 use crate::model::validate::{CheckResult, check_length};
 use crate::model::{ChannelProvider, MessengerChannel, Workspace};
@@ -29,17 +31,17 @@ pub fn shorten_digest(digest: MessageDigest) -> u32 {
 
 impl Workspace {
     /// Returns a channel by its id.
-    pub fn find_channel(&self, id: &str) -> Option<&MessengerChannel> {
-        self.channels.iter().find(|channel| channel.id == id)
+    pub fn find_channel(&self, id: &ChannelId) -> Option<&MessengerChannel> {
+        self.channels.iter().find(|channel| channel.id == *id)
     }
 }
 
 impl MessengerChannel {
     /// Returns the time after which the provider accepts only templates, if it has such a limit.
-    pub fn reply_window_end(&self, link: &ChannelLink) -> Option<Millis> {
+    pub fn reply_window_end(&self, link: &ChannelLink) -> Option<UtcTime> {
         match self.provider {
             ChannelProvider::Telegram => None,
-            ChannelProvider::Whatsapp => Some(link.visitor_wrote_at + Millis::from(DAY_MS)),
+            ChannelProvider::Whatsapp => Some(link.visitor_wrote_at + Millis::DAY),
         }
     }
 }
@@ -47,20 +49,20 @@ impl MessengerChannel {
 /// A messenger's information about one message.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ChannelMarks {
-    /// The provider's time of a visitor's message; 0 = unknown.
-    pub sent_at: Millis,
-    /// The kind of content that was not stored; empty = none.
-    pub placeholder: String,
+    /// The provider's time of a visitor's message; `None` = unknown.
+    pub sent_at: Option<UtcTime>,
+    /// The kind of content that was not stored, if any.
+    pub placeholder: Option<String>,
     /// True if the text is the new version of an earlier message.
     pub edited: bool,
-    /// The name of the template that carries a staff message; empty = none.
-    pub template: String,
+    /// The name of the template that carries a staff message, if any.
+    pub template: Option<String>,
 }
 
 impl ChannelMarks {
     pub(crate) fn validate(&self) -> CheckResult {
-        check_length("placeholder", &self.placeholder, 0, ID_BYTES_MAX)?;
-        check_length("template", &self.template, 0, ID_BYTES_MAX)
+        check_length("placeholder", self.placeholder.or_empty(), 0, ID_BYTES_MAX)?;
+        check_length("template", self.template.or_empty(), 0, ID_BYTES_MAX)
     }
 }
 
@@ -90,7 +92,7 @@ pub struct ChannelLink {
     /// The provider's address of the visitor.
     pub recipient: String,
     /// The provider's time of the visitor's newest message.
-    pub visitor_wrote_at: Millis,
+    pub visitor_wrote_at: UtcTime,
     /// The items to send, in order. Only the first is in the outbox.
     pub waiting: Vec<ChannelItem>,
     /// The last public number that the provider has accepted.
@@ -144,7 +146,7 @@ pub struct ChannelReceipt {
     /// The chat.
     pub chat: ChatId,
     /// The channel that got the report. It must be the chat's.
-    pub channel: String,
+    pub channel: ChannelId,
     /// The message's public number.
     pub number: u32,
     /// The progress.
@@ -158,7 +160,7 @@ pub struct ChannelReceipt {
 impl ChannelReceipt {
     pub(crate) fn validate(&self) -> CheckResult {
         check_length("chat_id", self.chat.as_str(), 1, CHAT_ID_BYTES_MAX)?;
-        check_length("channel", &self.channel, 1, ID_BYTES_MAX)?;
+        check_length("channel", self.channel.as_str(), 1, ID_BYTES_MAX)?;
         check_length("reason", &self.reason, 0, REASON_BYTES_MAX)
     }
 }

@@ -5,7 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::ids::{ChatId, Millis};
+use meridian_time::UtcTime;
+
+use crate::ids::{ChatId, ContactId, Language, OrEmpty, non_empty};
 use crate::limits::{CHAT_ID_BYTES_MAX, LANGUAGE_BYTES_MAX, NAME_BYTES_MAX};
 use crate::model::effect::Reject;
 use crate::model::validate::{CheckResult, check_length, check_range};
@@ -23,18 +25,6 @@ pub const ATTRIBUTE_NAME_BYTES_MAX: usize = 64;
 /// Longest value of an attribute, in bytes.
 pub const ATTRIBUTE_VALUE_BYTES_MAX: usize = 256;
 
-/// The start of the namespaces of browsers.
-pub const BROWSER_PREFIX: &str = "browser/";
-/// The namespace of contacts that only an email has named. It cannot be configured.
-pub const REPLY_NAMESPACE: &str = "email/reply";
-
-/// Returns true if no website or API key vouches for a contact id. Its visitor can get another.
-pub fn is_anonymous(contact: &str) -> bool {
-    contact.is_empty()
-        || contact.starts_with(BROWSER_PREFIX)
-        || contact.starts_with(REPLY_NAMESPACE)
-}
-
 /// The name and addresses of a visitor. An empty field is unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ContactDetails {
@@ -51,14 +41,14 @@ pub struct ContactDetails {
 /// The part of a contact that only the staff sees.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ContactProfile {
-    /// The language that the staff noted; empty = none.
-    pub language: String,
+    /// The language that the staff noted, if any.
+    pub language: Option<Language>,
     /// Facts from the website or the staff.
     pub attributes: BTreeMap<String, String>,
     /// Digest of the website's claims that were applied last. Equal claims do not undo an edit.
     pub claims_digest: u64,
-    /// Time at which the contact last got the NPS question; 0 = never.
-    pub nps_asked_at: Millis,
+    /// Time at which the contact last got the NPS question; `None` = never.
+    pub nps_asked_at: Option<UtcTime>,
 }
 
 /// A change of some fields of a contact. `None` keeps a field, so concurrent edits combine.
@@ -88,15 +78,15 @@ pub struct Adoption {
     /// The chat.
     pub chat: ChatId,
     /// The contact id of the browser, which must still own the chat.
-    pub browser: String,
+    pub browser: ContactId,
     /// The id of the contact who signed in.
-    pub visitor: String,
+    pub visitor: ContactId,
     /// The chat's new details.
     pub details: ContactDetails,
     /// The chat's new profile.
     pub profile: ContactProfile,
-    /// The signed contact's previous chat; empty = none.
-    pub previous_chat: String,
+    /// The signed contact's previous chat, if any.
+    pub previous_chat: Option<ChatId>,
 }
 
 impl ContactDetails {
@@ -120,7 +110,7 @@ impl ContactProfile {
             check_length("set_attributes.value", value, 0, ATTRIBUTE_VALUE_BYTES_MAX)?;
         }
 
-        check_length("language", &self.language, 0, LANGUAGE_BYTES_MAX)
+        check_length("language", self.language.or_empty(), 0, LANGUAGE_BYTES_MAX)
     }
 }
 
@@ -140,7 +130,7 @@ impl ContactChange {
         }
 
         if let Some(language) = &self.language {
-            profile.language.clone_from(language);
+            profile.language = non_empty(language.as_str());
         }
         for name in &self.remove_attributes {
             profile.attributes.remove(name);
@@ -167,11 +157,11 @@ impl ContactChange {
 impl Adoption {
     pub(crate) fn validate(&self) -> CheckResult {
         check_length("chat_id", self.chat.as_str(), 1, CHAT_ID_BYTES_MAX)?;
-        check_length("browser", &self.browser, 1, CONTACT_ID_BYTES_MAX)?;
-        check_length("visitor_id", &self.visitor, 1, CONTACT_ID_BYTES_MAX)?;
+        check_length("browser", self.browser.as_str(), 1, CONTACT_ID_BYTES_MAX)?;
+        check_length("visitor_id", self.visitor.as_str(), 1, CONTACT_ID_BYTES_MAX)?;
         check_length(
             "previous_chat_id",
-            &self.previous_chat,
+            self.previous_chat.or_empty(),
             0,
             CHAT_ID_BYTES_MAX,
         )?;

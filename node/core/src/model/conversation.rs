@@ -3,6 +3,10 @@
 //! The state keeps a [`Conversation`] per chat: numbers, read marks, senders and times. The text
 //! leaves the core as [`EntryRow`]s, so memory does not grow with messages.
 
+use std::num::NonZeroU64;
+
+use meridian_time::{Millis, UtcTime};
+
 use crate::ids::*;
 use crate::model::access::Digest;
 use crate::model::bot::Choice;
@@ -37,7 +41,7 @@ pub struct ConversationEntry {
     /// Position in its list, from 1.
     pub number: u32,
     /// Time of the command that appended it.
-    pub at: Millis,
+    pub at: UtcTime,
     /// Kind.
     pub kind: EntryKind,
     /// The author of a message, or the subject of another entry.
@@ -103,7 +107,7 @@ pub enum Person {
     /// An agent or bot.
     Agent(AgentId),
     /// A supervisor, by the actor of [`crate::command::Command::Supervise`].
-    Supervisor(String),
+    Supervisor(Actor),
 }
 
 impl Person {
@@ -178,8 +182,8 @@ pub struct MessageContent {
     pub attachment: Option<Attachment>,
     /// Buttons that a bot offers.
     pub choices: Vec<Choice>,
-    /// The id of the choice that the visitor picked; empty = none.
-    pub choice_id: String,
+    /// The id of the choice that the visitor picked, if any.
+    pub choice_id: Option<String>,
     /// The email or message that a reply quotes. It counts towards the limit of the text.
     pub quoted_text: String,
     /// A messenger's information about the message.
@@ -340,10 +344,10 @@ pub struct Conversation {
     pub awaits_visitor: bool,
     /// True if the visitor has undone the staff's end. The staff's next end is final.
     pub reopened: bool,
-    /// Time of the first message that the other side has not answered; 0 = none.
-    pub unanswered_since: Millis,
-    /// Time of the next idle warning or timeout, or of the next stage of `silence`; 0 = none.
-    pub idle_due: Millis,
+    /// Time of the first message that the other side has not answered, if any.
+    pub unanswered_since: Option<UtcTime>,
+    /// Time of the next idle warning or timeout, or of the next stage of `silence`, if any.
+    pub idle_due: Option<UtcTime>,
     /// True if the chat becomes pending at `idle_due`, false if the visitor gets a warning first.
     pub idle_ends: bool,
     /// The stage of an owner who has not written yet.
@@ -375,8 +379,8 @@ pub struct EmailVerification {
     pub address: String,
     /// Log index of the first request for this code. It makes each code different.
     pub index: u64,
-    /// The time at which the code ends.
-    pub expires_at: Millis,
+    /// The time at which the code ends; `None` = it was used.
+    pub expires_at: Option<UtcTime>,
     /// Number of wrong guesses of this code.
     pub wrong_codes: u32,
     /// Number of emails with any code in this chat.
@@ -399,25 +403,25 @@ pub struct SenderPosition {
 /// Response times of a chat. A response counts from the other side's first unanswered message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ResponseTimes {
-    /// Time from the chat's arrival to the staff's first message, in ms.
-    pub first_ms: Option<u64>,
+    /// Time from the chat's arrival to the staff's first message.
+    pub first_ms: Option<Millis>,
     /// Number of the staff's later responses.
     pub staff_count: u32,
-    /// Their total time, in ms.
-    pub staff_ms: u64,
+    /// Their total time.
+    pub staff_ms: Millis,
     /// Number of the visitor's responses.
     pub visitor_count: u32,
-    /// Their total time, in ms.
-    pub visitor_ms: u64,
+    /// Their total time.
+    pub visitor_ms: Millis,
 }
 
 /// The time of one response by the staff, for metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StaffResponse {
-    /// The first message, in ms since the chat's arrival.
-    First(u64),
-    /// A later response, in ms since the visitor's message.
-    Later(u64),
+    /// The first message, with the time since the chat's arrival.
+    First(Millis),
+    /// A later response, with the time since the visitor's message.
+    Later(Millis),
 }
 
 impl Conversation {
@@ -460,37 +464,37 @@ impl Conversation {
 /// Information about the visitor's page and network.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VisitContext {
-    /// The visitor's IANA time zone; empty = unknown.
-    pub time_zone: String,
+    /// The visitor's IANA time zone; `None` = unknown.
+    pub time_zone: Option<String>,
     /// Minutes between the local times of the visitor and each region, at the start. The proposer
     /// sets them; empty = unknown, or only one region.
     pub zone_distances: Vec<(RegionId, u32)>,
     /// The page on which the chat started; may be empty.
     pub page_url: String,
-    /// The text of the invitation that the visitor accepted; empty = none.
-    pub invitation: String,
+    /// The text of the invitation that the visitor accepted, if any.
+    pub invitation: Option<String>,
     /// The closed chat that this one continues. It is unverified and grants no access.
-    pub previous_chat: String,
+    pub previous_chat: Option<ChatId>,
     /// True if the staff started the chat, to follow up `previous_chat`. The core sets it.
     pub follow_up: bool,
-    /// The widget in which the chat started; empty = none.
-    pub widget: String,
+    /// The widget in which the chat started, if any.
+    pub widget: Option<WidgetId>,
     /// True if the browser that owns the chat has signed out, and thus lost its access.
     pub signed_out: bool,
     /// The proof with which the visitor began the chat.
     pub proof: VisitorProof,
-    /// A keyed digest of the network address that started the chat; 0 = unknown, or a gateway.
-    pub source: u64,
+    /// A keyed digest of the network address that started the chat; `None` = unknown, or a gateway.
+    pub source: Option<SourceDigest>,
     /// True if the source had several other chats at the start. The core sets it.
     pub crowded: bool,
-    /// The contact's newest chat at the start; empty = none. Only the chat's first event keeps it.
-    pub contact_chat: String,
-    /// The log index at which the node read the contact; 0 = unchecked. The chat does not keep it.
-    pub view_index: u64,
+    /// The contact's newest chat at the start, if any. Only the chat's first event keeps it.
+    pub contact_chat: Option<ChatId>,
+    /// The log index at which the node read the contact; `None` = unchecked. The chat drops it.
+    pub view_index: Option<NonZeroU64>,
     /// The subject of the email that started the thread; may be empty.
     pub email_subject: String,
-    /// The `Message-ID` of the email that started the thread, without brackets; may be empty.
-    pub email_message_id: String,
-    /// The `From` of the email that started the thread; may be empty.
-    pub email_from: String,
+    /// The `Message-ID` of the email that started the thread, without brackets, if any.
+    pub email_message_id: Option<String>,
+    /// The `From` of the email that started the thread, if any.
+    pub email_from: Option<String>,
 }

@@ -1,5 +1,7 @@
 //! The results of `apply`: effects, answers and rejections.
 
+use meridian_time::{Millis, UtcTime};
+
 use crate::ids::*;
 use crate::model::conflict::Conflict;
 use crate::model::conversation::SendReceipt;
@@ -27,7 +29,7 @@ pub enum Effect {
         /// Fences the answer.
         assignment: u64,
         /// Expiry time of the offer.
-        until: Millis,
+        until: UtcTime,
     },
     /// An offer was withdrawn (timed out, visitor left, session lost).
     OfferWithdrawn {
@@ -144,8 +146,8 @@ pub enum Reject {
         field: String,
         /// Its value.
         limit: u64,
-        /// Suggested delay before a retry, in ms.
-        retry_ms: u32,
+        /// Suggested delay before a retry.
+        retry_ms: Millis,
     },
 }
 
@@ -157,7 +159,7 @@ impl Reject {
     }
 
     /// Returns the rejection at a limit. A `retry_ms` of 0 suggests no retry.
-    pub(crate) fn full(field: impl Into<String>, limit: u64, retry_ms: u32) -> Self {
+    pub(crate) fn full(field: impl Into<String>, limit: u64, retry_ms: Millis) -> Self {
         Self::Full {
             field: field.into(),
             limit,

@@ -1,6 +1,9 @@
 //! The inputs and results of eligibility: agent groups, chat groups, steps and fit.
 
+use std::num::NonZeroU32;
+
 use meridian_mutants::{self as mutants, Mutant};
+use meridian_time::{Millis, UtcTime};
 
 use crate::ids::*;
 use crate::limits::{CHAT_LANGUAGES_MAX, LANGUAGE_DISTANCE_MAX};
@@ -11,7 +14,7 @@ use crate::model::*;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct AgentGroup {
     pub region: RegionId,
-    pub team: String,
+    pub team: Option<String>,
     pub bot: bool,
     /// Current capacity, which is lower during ramp-up.
     pub capacity: u32,
@@ -38,8 +41,8 @@ pub(crate) struct ChatGroup {
     pub skills: Vec<(SkillId, u32)>,
     /// The agent or region that the chats are held for, if any.
     pub held: Option<HoldTarget>,
-    /// Minimum time for which the chats are held for an agent, in ms.
-    pub min_hold_ms: u32,
+    /// Minimum time for which the chats are held for an agent.
+    pub min_hold_ms: Millis,
     /// True if the chats yield to those of present visitors.
     pub backlog: bool,
     /// True if bots are excluded.
@@ -116,7 +119,7 @@ pub(crate) struct OverflowCondition {
     pub queue: QueueId,
     pub min_waiting: u32,
     pub no_agent: bool,
-    pub service_level_below: u32,
+    pub service_level_below: Option<NonZeroU32>,
 }
 
 /// The score of an agent group for a chat group. Compared field by field; smaller is better.
@@ -178,7 +181,7 @@ pub enum Ineligibility {
 }
 
 impl AgentGroup {
-    pub(crate) fn from_agent(agent: &Agent, now: Millis) -> Self {
+    pub(crate) fn from_agent(agent: &Agent, now: UtcTime) -> Self {
         let mut agent_group = Self {
             region: agent.region.clone(),
             team: agent.team.clone(),
@@ -221,18 +224,18 @@ fn load_limit(capacity: u32, interrupt_capacity: u32, interrupting: bool) -> u32
 
 impl Agent {
     /// Returns the [`AgentGroup::load_limit`] of the agent's group at `now`.
-    pub(crate) fn load_limit_at(&self, now: Millis, interrupting: bool) -> u32 {
+    pub(crate) fn load_limit_at(&self, now: UtcTime, interrupting: bool) -> u32 {
         load_limit(self.capacity_at(now), self.interrupt_capacity, interrupting)
     }
 
     /// Returns the capacity at `now`, which is lower during ramp-up.
-    pub fn capacity_at(&self, now: Millis) -> u32 {
+    pub fn capacity_at(&self, now: UtcTime) -> u32 {
         let ramp = self.ramp_up.iter().find(|r| r.ends_at > now);
         ramp.map_or(self.capacity, |r| r.capacity)
     }
 
     /// Returns the end of the current ramp-up step.
-    pub(crate) fn ramp_end(&self, now: Millis) -> Option<Millis> {
+    pub(crate) fn ramp_end(&self, now: UtcTime) -> Option<UtcTime> {
         let ramp = self.ramp_up.iter().find(|r| r.ends_at > now);
         ramp.map(|r| r.ends_at)
     }

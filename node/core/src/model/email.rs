@@ -1,6 +1,8 @@
 //! The addresses of a message by email, and the record of an email that reached no chat.
 
-use crate::ids::{Millis, QueueId};
+use meridian_time::UtcTime;
+
+use crate::ids::QueueId;
 use crate::limits::{EMAIL_HEADER_BYTES_MAX, ID_BYTES_MAX};
 use crate::model::validate::{CheckResult, check_count, check_length};
 
@@ -40,9 +42,9 @@ impl Envelope {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct IgnoredEmail {
     /// Time at which a node received it.
-    pub at: Millis,
-    /// The queue that its address leads to; empty = none.
-    pub queue: QueueId,
+    pub at: UtcTime,
+    /// The queue that its address leads to, if any.
+    pub queue: Option<QueueId>,
     /// The address in `From`.
     pub from: String,
     /// The subject.

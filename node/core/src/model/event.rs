@@ -3,6 +3,8 @@
 //!
 //! events.proto documents the fields for readers of the stream.
 
+use meridian_time::{Millis, UtcTime};
+
 use crate::ids::*;
 use crate::model::invitation::{InvitationCohort, InvitationCounts};
 use crate::model::tracking::{OpenHandling, OpenWait};
@@ -14,11 +16,11 @@ pub struct Event {
     /// Position in the stream, from 1 and without gaps.
     pub number: u64,
     /// Time of the command.
-    pub at: Millis,
-    /// The chat; empty for an agent's state and for counts.
-    pub chat: ChatId,
-    /// The queue; empty for an agent's state and for an erasure.
-    pub queue: QueueId,
+    pub at: UtcTime,
+    /// The chat; `None` for an agent's state and for counts.
+    pub chat: Option<ChatId>,
+    /// The queue; `None` for an agent's state and for an erasure.
+    pub queue: Option<QueueId>,
     /// The fact.
     pub fact: Fact,
 }
@@ -69,8 +71,8 @@ pub struct EventAgent {
     pub id: AgentId,
     /// True for a bot.
     pub bot: bool,
-    /// Team; may be empty.
-    pub team: String,
+    /// Team, if any.
+    pub team: Option<String>,
     /// Home region.
     pub region: RegionId,
 }
@@ -80,20 +82,20 @@ pub struct EventAgent {
 pub struct ChatStarted {
     /// The visitor's languages, best first.
     pub languages: Vec<Language>,
-    /// The visitor's region; empty = unknown.
-    pub region: RegionId,
+    /// The visitor's region; `None` = unknown.
+    pub region: Option<RegionId>,
     /// Skills wanted.
     pub skills: Vec<SkillLevel>,
     /// 0..=9.
     pub priority: u32,
     /// Inbound channel.
-    pub channel: String,
-    /// Kind; may be empty.
-    pub kind: String,
+    pub channel: ChannelId,
+    /// Kind, if any.
+    pub kind: Option<String>,
     /// True if the visitor has a contact.
     pub known_visitor: bool,
-    /// The same visitor's previous chat; empty = none.
-    pub previous_chat: String,
+    /// The same visitor's previous chat, if any.
+    pub previous_chat: Option<ChatId>,
     /// True if the staff started the chat.
     pub follow_up: bool,
     /// The configuration version.
@@ -148,9 +150,9 @@ pub struct WaitEnd {
     /// The result.
     pub result: WaitResult,
     /// Elapsed time.
-    pub duration_ms: u64,
+    pub duration_ms: Millis,
     /// The part of the elapsed time in which the queue was open.
-    pub open_ms: u64,
+    pub open_ms: Millis,
     /// True if a person answered within the target.
     pub within_target: bool,
     /// The agent or bot that took the chat.
@@ -158,7 +160,7 @@ pub struct WaitEnd {
     /// The language of the agent who answered.
     pub served: Option<ServedLanguage>,
     /// Time until the visitor of an abandoned wait left, without their `reconnect_timeout`.
-    pub left_after_ms: Option<u64>,
+    pub left_after_ms: Option<Millis>,
 }
 
 /// The language in which an agent answers a wait.
@@ -193,7 +195,7 @@ pub struct OfferEnded {
     /// The result.
     pub result: OfferResult,
     /// Time for which the offer was open.
-    pub duration_ms: u64,
+    pub duration_ms: Millis,
 }
 
 /// The result of a handling. The numbers are those of the public API.
@@ -221,9 +223,9 @@ pub struct HandlingEnd {
     /// The result.
     pub result: HandlingResult,
     /// Handle time, including the wrap-up.
-    pub duration_ms: u64,
+    pub duration_ms: Millis,
     /// Time in the wrap-up that ended the handling.
-    pub wrap_up_ms: u64,
+    pub wrap_up_ms: Millis,
 }
 
 /// A transfer, move or handover.
@@ -243,23 +245,23 @@ pub struct ChatClosed {
     /// The reason.
     pub outcome: ChatOutcome,
     /// Arrival time.
-    pub arrived: Millis,
+    pub arrived: UtcTime,
     /// Time from the arrival to the end of the conversation.
-    pub duration_ms: u64,
+    pub duration_ms: Millis,
     /// Time for which a bot owned the chat.
-    pub bot_ms: u64,
+    pub bot_ms: Millis,
     /// Time from the start of the first wait for a person to a person's first message.
-    pub first_response_ms: Option<u64>,
+    pub first_response_ms: Option<Millis>,
     /// The last owner.
     pub agent: Option<EventAgent>,
     /// True if a person owned the chat at any time.
     pub handled_by_person: bool,
-    /// The visitor's first language; empty = unknown.
-    pub language: String,
-    /// The visitor's region; empty = unknown.
-    pub region: RegionId,
+    /// The visitor's first language; `None` = unknown.
+    pub language: Option<Language>,
+    /// The visitor's region; `None` = unknown.
+    pub region: Option<RegionId>,
     /// Inbound channel.
-    pub channel: String,
+    pub channel: ChannelId,
     /// The chat's tags that the workspace lists. A typed tag could be personal text.
     pub tags: Vec<String>,
     /// True if the visitor has a contact.
@@ -267,7 +269,7 @@ pub struct ChatClosed {
     /// Number of transfers, moves and handovers.
     pub transfers: u32,
     /// Time for which the visitor had been absent.
-    pub absent_ms: Option<u64>,
+    pub absent_ms: Option<Millis>,
     /// The survey that the visitor is asked.
     pub survey: Option<SurveyKind>,
 }
@@ -316,16 +318,16 @@ pub struct SurveyAnswered {
     pub score: u32,
     /// The chat's last owner.
     pub agent: Option<EventAgent>,
-    /// The visitor's first language; empty = unknown.
-    pub language: String,
-    /// The visitor's region; empty = unknown.
-    pub region: String,
+    /// The visitor's first language; `None` = unknown.
+    pub language: Option<Language>,
+    /// The visitor's region; `None` = unknown.
+    pub region: Option<RegionId>,
     /// True if the visitor wrote a comment.
     pub has_comment: bool,
     /// True if the score is low enough to alert a supervisor.
     pub low: bool,
-    /// Time at which the chat closed; 0 = it is in wrap-up.
-    pub closed: Millis,
+    /// Time at which the chat closed; `None` = it is in wrap-up.
+    pub closed: Option<UtcTime>,
 }
 
 /// A supervisor's score.
@@ -343,8 +345,8 @@ pub struct ChatReviewed {
     pub hand_picked: bool,
     /// The supervisor's name.
     pub reviewer: String,
-    /// The visitor's first language; empty = unknown.
-    pub language: String,
+    /// The visitor's first language; `None` = unknown.
+    pub language: Option<Language>,
 }
 
 /// A public message, without its text.

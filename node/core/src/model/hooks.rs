@@ -4,8 +4,12 @@
 //! pass it. Later events of its subject are held behind it, and other subjects continue.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 
-use crate::ids::Millis;
+use meridian_time::{Millis, UtcTime};
+
+use crate::ids::HookId;
+
 use crate::model::outbox::{DeliveryPolicy, DestinationKind};
 use crate::model::shift_time;
 
@@ -55,13 +59,13 @@ pub struct HookCursor {
     /// The subjects of the newest skipped events, by number.
     pub skipped: BTreeMap<u64, String>,
     /// The earliest time of the next claim: the end of a claim, or of a backoff.
-    pub ready_at: Millis,
-    /// Log index of the claim whose result is awaited; 0 = none.
-    pub claim: u64,
+    pub ready_at: UtcTime,
+    /// Log index of the claim whose result is awaited, if any.
+    pub claim: Option<NonZeroU64>,
     /// Number of successful calls.
     pub delivered: u64,
-    /// Time of the last successful call; 0 = none.
-    pub delivered_at: Millis,
+    /// Time of the last successful call, if any.
+    pub delivered_at: Option<UtcTime>,
     /// The rounds in a row in which the receiver was unavailable.
     pub outage: FailureStreak,
 }
@@ -73,8 +77,8 @@ pub struct HeldEvent {
     pub subject: String,
     /// The failed calls.
     pub failures: FailureStreak,
-    /// Time of the first failure beside another event's success; 0 = none.
-    pub rejected_at: Millis,
+    /// Time of the first failure beside another event's success, if any.
+    pub rejected_at: Option<UtcTime>,
 }
 
 /// Failures in a row.
@@ -82,41 +86,39 @@ pub struct HeldEvent {
 pub struct FailureStreak {
     /// Number of failures.
     pub count: u32,
-    /// Time of the first one; 0 = none.
-    pub first_at: Millis,
-    /// Time of the last one; 0 = none.
-    pub last_at: Millis,
+    /// Time of the first one, if any.
+    pub first_at: Option<UtcTime>,
+    /// Time of the last one, if any.
+    pub last_at: Option<UtcTime>,
     /// The reason for the last one.
     pub error: String,
 }
 
 impl FailureStreak {
-    pub(crate) fn record_failure(&mut self, error: &str, now: Millis) {
+    pub(crate) fn record_failure(&mut self, error: &str, now: UtcTime) {
         if self.count == 0 {
-            self.first_at = now;
+            self.first_at = Some(now);
         }
         self.count = self.count.saturating_add(1);
-        self.last_at = now;
+        self.last_at = Some(now);
         error.clone_into(&mut self.error);
     }
 
-    /// Returns the end of the backoff; 0 = there was no failure.
-    pub fn retry_at(&self) -> Millis {
-        if self.count == 0 {
-            return 0;
-        }
-        self.last_at + HOOK_POLICY.backoff_ms(self.count)
+    /// Returns the earliest time of the next call. Without a failure, any time will do.
+    pub fn retry_at(&self) -> UtcTime {
+        self.last_at
+            .map_or(UtcTime::EPOCH, |at| at + HOOK_POLICY.backoff_ms(self.count))
     }
 
     fn move_times(&mut self, by: Millis) {
-        self.first_at = shift_time(self.first_at, by);
-        self.last_at = shift_time(self.last_at, by);
+        shift_time(&mut self.first_at, by);
+        shift_time(&mut self.last_at, by);
     }
 }
 
 impl HookCursor {
     /// Returns the subjects with held events, each with the time of its next attempt.
-    pub fn list_retries(&self) -> BTreeMap<&str, Millis> {
+    pub fn list_retries(&self) -> BTreeMap<&str, UtcTime> {
         let mut retries = BTreeMap::new();
         for event in self.held.values() {
             let subject = event.subject.as_str();
@@ -131,7 +133,7 @@ impl HookCursor {
     }
 
     /// Returns the time of the next round, or `None` if nothing is left to send.
-    pub fn find_ready_time(&self, last_event: u64) -> Option<Millis> {
+    pub fn find_ready_time(&self, last_event: u64) -> Option<UtcTime> {
         if self.position < last_event && self.count_room() > 0 {
             return Some(self.ready_at);
         }
@@ -147,12 +149,12 @@ impl HookCursor {
     }
 
     pub(crate) fn move_times(&mut self, by: Millis) {
-        self.ready_at = shift_time(self.ready_at, by);
-        self.delivered_at = shift_time(self.delivered_at, by);
+        shift_time(&mut self.ready_at, by);
+        shift_time(&mut self.delivered_at, by);
         self.outage.move_times(by);
         for event in self.held.values_mut() {
             event.failures.move_times(by);
-            event.rejected_at = shift_time(event.rejected_at, by);
+            shift_time(&mut event.rejected_at, by);
         }
     }
 }
@@ -161,9 +163,9 @@ impl HookCursor {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HookRound {
     /// The hook's id.
-    pub hook: String,
-    /// Log index of the claim.
-    pub claim: u64,
+    pub hook: HookId,
+    /// The [`HookCursor::claim`] at the start of the round.
+    pub claim: Option<NonZeroU64>,
     /// The new [`HookCursor::position`].
     pub position: u64,
     /// Number of successful calls.
@@ -172,8 +174,8 @@ pub struct HookRound {
     pub released: Vec<u64>,
     /// The events that failed, and the new ones that were not sent.
     pub undelivered: Vec<UndeliveredEvent>,
-    /// The reason that the receiver took no event at all; empty = it was available.
-    pub outage: String,
+    /// The reason that the receiver took no event at all; `None` = it was available.
+    pub outage: Option<String>,
 }
 
 /// An event that a round did not deliver.
@@ -183,6 +185,6 @@ pub struct UndeliveredEvent {
     pub number: u64,
     /// See [`HeldEvent::subject`].
     pub subject: String,
-    /// The reason for the failure; empty = no call was made.
-    pub error: String,
+    /// The reason for the failure; `None` = no call was made.
+    pub error: Option<String>,
 }

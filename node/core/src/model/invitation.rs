@@ -1,5 +1,7 @@
 //! The counts of invitations to chat. The core keeps none: it only turns them into events.
 
+use meridian_time::UtcTime;
+
 use crate::ids::*;
 use crate::limits::TIME_MAX;
 use crate::model::validate::{CheckResult, check_id, check_range};
@@ -13,13 +15,13 @@ pub const INVITATION_BATCH_MAX: usize = 256;
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct InvitationCohort {
     /// The widget.
-    pub widget: String,
+    pub widget: WidgetId,
     /// The rule.
     pub rule: String,
     /// The queue that had a free person.
     pub queue: QueueId,
     /// Start of the quarter hour.
-    pub drawn: Millis,
+    pub drawn: UtcTime,
 }
 
 /// Additions to the counts of a cohort.
@@ -45,12 +47,12 @@ pub(crate) fn check_cohorts(entries: &[(InvitationCohort, InvitationCounts)]) ->
     check_range("entries", count, 1, INVITATION_BATCH_MAX as u64)?;
 
     for (cohort, _) in entries {
-        check_id("widget_id", &cohort.widget)?;
+        check_id("widget_id", cohort.widget.as_str())?;
         check_id("rule_id", &cohort.rule)?;
         check_id("queue_id", cohort.queue.as_str())?;
 
-        let drawn = u64::try_from(cohort.drawn).unwrap_or(u64::MAX);
-        check_range("drawn_at", drawn, 0, TIME_MAX.unsigned_abs())?;
+        let drawn = u64::try_from(cohort.drawn.as_millis()).unwrap_or(u64::MAX);
+        check_range("drawn_at", drawn, 0, TIME_MAX.as_millis().unsigned_abs())?;
     }
     Ok(())
 }

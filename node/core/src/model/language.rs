@@ -3,6 +3,8 @@
 //! The proposer resolves tags from locale data. The core only looks up and adds distances, so
 //! replicas agree even if their locale data differs.
 
+use meridian_time::UtcTime;
+
 use crate::ids::*;
 use crate::model::translation::LanguagePair;
 
@@ -65,7 +67,7 @@ pub struct AwaitedLanguage {
     /// The language.
     pub language: Language,
     /// Time at which the queue's steps apply again.
-    pub until: Millis,
+    pub until: UtcTime,
 }
 
 /// A language that agents of a queue speak.
@@ -76,7 +78,7 @@ pub struct LanguageOption {
     /// True if the queue is open and a speaker is at work.
     pub available_now: bool,
     /// Start of a speaker's next shift; `None` = available now, or unknown.
-    pub available_at: Option<Millis>,
+    pub available_at: Option<UtcTime>,
 }
 
 /// The tag of a visitor who names no language. Its distance to every language is 0.

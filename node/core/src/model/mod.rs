@@ -31,6 +31,8 @@ pub mod tracking;
 pub mod translation;
 pub(crate) mod validate;
 
+use meridian_time::{Millis, UtcTime};
+
 use crate::ids::*;
 use crate::limits::TIME_MAX;
 
@@ -51,8 +53,8 @@ impl RelaxationStep {
     /// Returns the minimum weight of a visitor's secondary languages, in thousandths.
     pub(crate) fn language_weight_min(&self) -> u32 {
         match self.language_weight {
-            0 => crate::limits::LANGUAGE_WEIGHT_MAX + 1,
-            percent => percent.saturating_mul(10),
+            None => crate::limits::LANGUAGE_WEIGHT_MAX + 1,
+            Some(percent) => percent.get().saturating_mul(10),
         }
     }
 }
@@ -70,9 +72,9 @@ pub struct WantedLanguage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Span {
     /// First millisecond inside.
-    pub start: Millis,
+    pub start: UtcTime,
     /// First millisecond after.
-    pub end: Millis,
+    pub end: UtcTime,
 }
 
 /// Sorts spans, and joins those that overlap or touch.
@@ -98,17 +100,17 @@ pub struct Schedule {
     /// The spans.
     pub spans: Vec<Span>,
     /// End of the resolved period. The node proposes an extension to go beyond it.
-    pub horizon: Millis,
+    pub horizon: UtcTime,
     /// Version of the zone data the spans were made with, such as `2026f`.
     pub zone_data: String,
     /// The source text the spans came from, opaque to the core, so that every node can resolve
     /// again.
     pub source: Vec<u8>,
     /// Offers stop this long before the working day ends, so that agents can finish; at most a day.
-    pub offer_cutoff_ms: u32,
+    pub offer_cutoff_ms: Millis,
     /// Maximum wait for a handover of active chats at the end of the working day. The agent keeps
-    /// them meanwhile. 0 = no handover; at most a day.
-    pub handover_ms: u32,
+    /// them meanwhile. `None` = no handover; at most a day.
+    pub handover_ms: Option<Millis>,
     /// True if a chat is requeued when its handover times out. Otherwise it stays with the agent.
     pub requeue_on_timeout: bool,
 }
@@ -207,7 +209,7 @@ pub enum SupervisionMode {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Supervision {
     /// The supervisor's actor name; 1..=192 bytes.
-    pub who: String,
+    pub who: Actor,
     /// The mode.
     pub mode: SupervisionMode,
 }
@@ -221,7 +223,7 @@ pub enum PageState {
     /// Connected to this node.
     Connected(NodeId),
     /// Disconnected; the lease ends at this time.
-    Disconnected(Millis),
+    Disconnected(UtcTime),
     /// The lease has ended, or the visitor wrote by email.
     Absent,
 }
@@ -233,8 +235,8 @@ pub struct Escalation {
     pub channel: String,
     /// External reference, such as a ticket number; at most `limits::CONTACT_BYTES_MAX` bytes.
     pub reference: String,
-    /// Time allowed for closing the chat, in ms, within `limits::ESCALATION_MS`.
-    pub due_ms: u32,
+    /// Time allowed for closing the chat, within `limits::ESCALATION_MS`.
+    pub due_ms: Millis,
     /// A note for the next agent; empty keeps the previous note.
     pub note: String,
 }
@@ -245,7 +247,7 @@ pub struct RegionHold {
     /// The region.
     pub region: RegionId,
     /// Time for which the chat is held for the region, if an agent there is at work.
-    pub hold_ms: u32,
+    pub hold_ms: Millis,
 }
 
 /// The reason a chat is deferred.
@@ -280,7 +282,7 @@ pub enum Phase {
         /// The recipients: at least one, ordered by id.
         to: Vec<AgentId>,
         /// Expiry time of the offer.
-        until: Millis,
+        until: UtcTime,
     },
     /// Owned by one agent.
     Active {
@@ -292,19 +294,19 @@ pub enum Phase {
         /// The owner.
         agent: AgentId,
         /// Time at which wrap-up ends automatically.
-        until: Millis,
+        until: UtcTime,
     },
     /// The visitor was given the out-of-hours answer. The chat keeps its arrival time.
     Deferred {
         /// Time at which the chat returns to the line, or an agent is expected to be free.
-        due: Millis,
+        due: UtcTime,
         /// The reason.
         why: DeferralReason,
     },
     /// Waits for the visitor's reply, or for the end of a snooze. It takes no capacity.
     Pending {
         /// Time at which the chat closes, or a snoozed chat returns to the line.
-        due: Millis,
+        due: UtcTime,
         /// True if an agent chose `due`.
         snoozed: bool,
     },
@@ -315,7 +317,7 @@ pub enum Phase {
         /// The external reference.
         reference: String,
         /// Time at which the chat is requeued.
-        due: Millis,
+        due: UtcTime,
     },
     /// The chat has ended.
     Closed(ChatOutcome),
@@ -324,20 +326,18 @@ pub enum Phase {
 impl Phase {
     pub(crate) fn move_times(&mut self, by: Millis) {
         match self {
-            Phase::Offered { until, .. } | Phase::WrapUp { until, .. } => {
-                *until = shift_time(*until, by)
-            }
-            Phase::Escalated { due, .. } => *due = shift_time(*due, by),
+            Phase::Offered { until, .. } | Phase::WrapUp { until, .. } => shift_time(until, by),
+            Phase::Escalated { due, .. } => shift_time(due, by),
             // `due` is either a shift start or a relative delay. A chat that is due too early is
             // deferred again.
             Phase::Deferred {
                 due,
                 why: DeferralReason::MaxWait,
-            } => *due = shift_time(*due, by).min(*due),
+            } => shift_time(due, by.min(Millis::ZERO)),
             Phase::Pending {
                 due,
                 snoozed: false,
-            } => *due = shift_time(*due, by),
+            } => shift_time(due, by),
             // An opening time, or a time that a person chose.
             Phase::Deferred { .. } | Phase::Pending { .. } => {}
             Phase::Waiting | Phase::Active { .. } | Phase::Closed(_) => {}
@@ -345,12 +345,17 @@ impl Phase {
     }
 }
 
-/// Shifts a timestamp. The sentinels 0 ("never") and [`TIME_MAX`] ("forever") are unchanged.
-pub(crate) fn shift_time(at: Millis, by: Millis) -> Millis {
-    match at {
-        0 | TIME_MAX => at,
-        at => at.saturating_add(by).max(1),
-    }
+/// Shifts a time, if there is one. The epoch and [`TIME_MAX`] are open ends, and so stay.
+pub(crate) fn shift_time<'a>(at: impl Into<Option<&'a mut UtcTime>>, by: Millis) {
+    let Some(at) = at
+        .into()
+        .filter(|at| ![UtcTime::EPOCH, TIME_MAX].contains(at))
+    else {
+        return;
+    };
+
+    // A later shift would take the epoch for an open end.
+    *at = at.saturating_add(by).max(UtcTime::EPOCH + Millis::ONE);
 }
 
 /// The target of an emergency close.
@@ -370,9 +375,9 @@ pub enum CloseTarget {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EmergencyClose {
     /// End time; [`TIME_MAX`] = until reopened.
-    pub until: Millis,
+    pub until: UtcTime,
     /// Human-readable reason.
     pub why: String,
     /// The actor that requested the close.
-    pub by: String,
+    pub by: Actor,
 }

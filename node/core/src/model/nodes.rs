@@ -6,7 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 
-use crate::ids::{Millis, NodeId, RegionId};
+use meridian_time::{Millis, UtcTime};
+
+use crate::ids::{Actor, NodeId, RegionId};
 use crate::limits::{NODES_MAX, TIME_MAX};
 use crate::model::access::Digest;
 use crate::model::effect::Reject;
@@ -17,11 +19,11 @@ use crate::model::validate::{check_not_expired, unknown_object};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeDrain {
     /// Deadline for all clients to leave, even with work in progress.
-    pub until: Millis,
+    pub until: UtcTime,
     /// The actor that requested the drain.
-    pub by: String,
+    pub by: Actor,
     /// Time of the command.
-    pub at: Millis,
+    pub at: UtcTime,
 }
 
 /// Permits a new node to join, and to become a voter once it is ready.
@@ -30,13 +32,13 @@ pub struct JoinToken {
     /// Digest of the join secret. The secret itself is not stored.
     pub secret: Digest,
     /// Expiry time.
-    pub until: Millis,
+    pub until: UtcTime,
     /// The member that the new node replaces, if any.
     pub replaces: Option<NodeId>,
     /// The actor that created the join token.
-    pub by: String,
+    pub by: Actor,
     /// Time of the command.
-    pub at: Millis,
+    pub at: UtcTime,
 }
 
 /// Pins leadership to a region.
@@ -45,9 +47,9 @@ pub struct LeadershipPin {
     /// The region of the nodes that should lead. It need not be a configured routing region.
     pub region: RegionId,
     /// The actor that set the pin.
-    pub by: String,
+    pub by: Actor,
     /// Time of the command.
-    pub at: Millis,
+    pub at: UtcTime,
 }
 
 /// One record for each of some nodes. Reads like a map; only commands change it.
@@ -60,7 +62,7 @@ impl<T> NodeMap<T> {
         if all.len() <= NODES_MAX {
             return Ok(());
         }
-        Err(Reject::full(field, NODES_MAX as u64, 0))
+        Err(Reject::full(field, NODES_MAX as u64, Millis::ZERO))
     }
 }
 
@@ -92,15 +94,15 @@ impl Drains {
     pub(crate) fn start(
         &mut self,
         nodes: &[NodeId],
-        within_ms: u32,
-        by: &str,
-        now: Millis,
+        within_ms: Millis,
+        by: &Actor,
+        now: UtcTime,
     ) -> Result<(), Reject> {
         self.check_room("nodes", nodes)?;
 
         let drain = NodeDrain {
-            until: now + Millis::from(within_ms),
-            by: by.to_owned(),
+            until: now + within_ms,
+            by: by.clone(),
             at: now,
         };
         self.0
@@ -115,8 +117,8 @@ impl Drains {
 
     pub(crate) fn move_times(&mut self, by: Millis) {
         for drain in self.0.values_mut() {
-            drain.until = shift_time(drain.until, by);
-            drain.at = shift_time(drain.at, by);
+            shift_time(&mut drain.until, by);
+            shift_time(&mut drain.at, by);
         }
     }
 }
@@ -130,15 +132,15 @@ impl JoinTokens {
         &mut self,
         node: NodeId,
         token: &JoinToken,
-        by: &str,
-        now: Millis,
+        by: &Actor,
+        now: UtcTime,
     ) -> Result<(), Reject> {
         check_not_expired(token.until, now)?;
         self.check_room("join_tokens", &[node])?;
 
         let token = JoinToken {
             until: token.until.min(TIME_MAX),
-            by: by.to_owned(),
+            by: by.clone(),
             at: now,
             ..token.clone()
         };
@@ -156,7 +158,7 @@ impl JoinTokens {
 
     pub(crate) fn move_times(&mut self, by: Millis) {
         for token in self.0.values_mut() {
-            token.at = shift_time(token.at, by);
+            shift_time(&mut token.at, by);
         }
     }
 }
@@ -182,11 +184,15 @@ impl NodeUrls {
 mod tests {
     use super::*;
     use crate::command::{Command, StampedCommand};
-    use crate::limits::HOUR_MS;
     use crate::state::State;
 
     fn apply(state: &mut State, command: Command) -> Result<Option<String>, String> {
-        let stamped = StampedCommand::new(state.meta().index + 1, 1_000, "operator:ann", command);
+        let stamped = StampedCommand::new(
+            state.meta().index + 1,
+            UtcTime::from_millis(1_000),
+            "operator:ann",
+            command,
+        );
         let outcome = state.apply(&stamped);
         let audit_text = outcome.record.map(|record| record.what);
         outcome
@@ -195,7 +201,7 @@ mod tests {
             .map_err(|e| e.to_string())
     }
 
-    fn drain(nodes: &[NodeId], within_ms: Option<u32>) -> Command {
+    fn drain(nodes: &[NodeId], within_ms: Option<Millis>) -> Command {
         let nodes = nodes.to_vec();
         Command::DrainNodes { nodes, within_ms }
     }
@@ -203,12 +209,12 @@ mod tests {
     #[test]
     fn a_drain_stays_until_it_is_undone() {
         let mut state = State::default();
-        let audit_text = apply(&mut state, drain(&[2, 3], Some(5_000)));
+        let audit_text = apply(&mut state, drain(&[2, 3], Some(Millis::from_secs(5))));
         assert_eq!(audit_text, Ok(Some("drained node 2, 3".into())));
         let kept = NodeDrain {
-            until: 6_000,
+            until: UtcTime::from_millis(6_000),
             by: "operator:ann".into(),
-            at: 1_000,
+            at: UtcTime::from_millis(1_000),
         };
         let all = BTreeMap::from([(2, kept.clone()), (3, kept.clone())]);
         assert_eq!(*state.meta().drains, all);
@@ -222,17 +228,21 @@ mod tests {
         let mut state = State::default();
         let many: Vec<NodeId> = (1..=NODES_MAX as u64 + 1).collect();
         for (wrong, why) in [
-            (drain(&[], Some(5_000)), "nodes: "),
-            (drain(&[0], Some(5_000)), "node_id: 0 is out of bounds"),
-            (drain(&[1], Some(HOUR_MS + 1)), "timeout: "),
+            (drain(&[], Some(Millis::from_secs(5))), "nodes: "),
+            (
+                drain(&[0], Some(Millis::from_secs(5))),
+                "node_id: 0 is out of bounds",
+            ),
+            (drain(&[1], Some(Millis::HOUR + Millis::ONE)), "timeout: "),
             (drain(&many, None), "nodes: "),
         ] {
             let refused = apply(&mut state, wrong).expect_err(why);
             assert!(refused.contains(why), "{refused}");
         }
-        apply(&mut state, drain(&[100], Some(5_000))).expect("one");
+        apply(&mut state, drain(&[100], Some(Millis::from_secs(5)))).expect("one");
         let most: Vec<NodeId> = (1..=NODES_MAX as u64).collect();
-        let refused = apply(&mut state, drain(&most, Some(5_000))).expect_err("one too many");
+        let refused =
+            apply(&mut state, drain(&most, Some(Millis::from_secs(5)))).expect_err("one too many");
         assert!(refused.contains("limit of"), "{refused}");
         assert_eq!(state.meta().drains.len(), 1);
     }
@@ -262,21 +272,25 @@ mod tests {
                 secret: [secret; 32],
                 until,
                 replaces,
-                by: String::new(),
-                at: 0,
+                by: Actor::default(),
+                at: UtcTime::EPOCH,
             },
         };
-        let late = apply(&mut state, invite(1, 1_000, None)).expect_err("too late");
+        let late =
+            apply(&mut state, invite(1, UtcTime::from_millis(1_000), None)).expect_err("too late");
         assert!(late.contains("is in the past"), "{late}");
-        apply(&mut state, invite(1, 5_000, None)).expect("invited");
-        let audit_text = apply(&mut state, invite(2, 5_000, Some(3)));
+        apply(&mut state, invite(1, UtcTime::from_millis(5_000), None)).expect("invited");
+        let audit_text = apply(&mut state, invite(2, UtcTime::from_millis(5_000), Some(3)));
         assert_eq!(
             audit_text,
             Ok(Some("let node 4 join in place of node 3".into()))
         );
         let kept = &state.meta().join_tokens[&4];
-        assert_eq!((kept.secret, kept.at), ([2; 32], 1_000));
-        assert_eq!(kept.by, "operator:ann");
+        assert_eq!(
+            (kept.secret, kept.at),
+            ([2; 32], UtcTime::from_millis(1_000))
+        );
+        assert_eq!(kept.by.as_str(), "operator:ann");
 
         let end = || Command::DeleteJoinToken {
             node: 4,

@@ -4,13 +4,13 @@
 //! delivery is therefore never sent.
 
 use std::collections::BTreeSet;
+use std::num::NonZeroU64;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use meridian_time::Backoff;
+use meridian_time::{Backoff, Millis, UtcTime};
 
-use crate::ids::{ChatId, Millis, NodeId};
-use crate::limits::DAY_MS;
+use crate::ids::{ChatId, NodeId};
 use crate::model::channel::ChannelItem;
 use crate::model::conflict::Conflict;
 use crate::model::effect::Reject;
@@ -20,7 +20,7 @@ pub const DELIVERY_BATCH_MAX: usize = 1_000;
 /// Maximum number of transcripts that are emailed per chat.
 pub const TRANSCRIPT_EMAILS_MAX: u32 = 3;
 /// Time that a claim outlasts its call, so that the result can reach a new leader.
-const CLAIM_MARGIN_MS: Millis = 15_000;
+const CLAIM_MARGIN_MS: Millis = Millis::from_secs(15);
 /// Delay before the first retry. It doubles with each further one.
 const BACKOFF_MIN: Duration = Duration::from_secs(1);
 
@@ -70,23 +70,23 @@ impl DestinationKind {
             Self::Email => DeliveryPolicy {
                 queued_max: 50_000,
                 concurrency: 8,
-                timeout_ms: 30_000,
-                backoff_ms_max: 900_000,
-                retry_for_ms: 3 * DAY_MS as Millis,
+                timeout_ms: Millis::from_secs(30),
+                backoff_ms_max: Millis::from_mins(15),
+                retry_for_ms: Millis::from_days(3),
             },
             Self::Channel => DeliveryPolicy {
                 queued_max: 50_000,
                 concurrency: 32,
-                timeout_ms: 20_000,
-                backoff_ms_max: 60_000,
-                retry_for_ms: 3_600_000,
+                timeout_ms: Millis::from_secs(20),
+                backoff_ms_max: Millis::MINUTE,
+                retry_for_ms: Millis::HOUR,
             },
             Self::Hook => DeliveryPolicy {
                 queued_max: 1_000,
                 concurrency: 16,
-                timeout_ms: 10_000,
-                backoff_ms_max: 60_000,
-                retry_for_ms: 3 * DAY_MS as Millis,
+                timeout_ms: Millis::from_secs(10),
+                backoff_ms_max: Millis::MINUTE,
+                retry_for_ms: Millis::from_days(3),
             },
         }
     }
@@ -115,9 +115,9 @@ impl DeliveryPolicy {
 
     /// Returns the delay after a number of failures in a row.
     pub fn backoff_ms(&self, failures: u32) -> Millis {
-        let longest = Duration::from_millis(self.backoff_ms_max.unsigned_abs());
+        let longest = self.backoff_ms_max.to_std();
         let delay = Backoff::new(BACKOFF_MIN, longest).delay(failures.saturating_sub(1));
-        delay.as_millis() as Millis
+        Millis::from_std(delay)
     }
 }
 
@@ -153,15 +153,15 @@ pub struct Delivery {
     /// The last public number that it covers.
     pub last_number: u32,
     /// Time at which it entered the outbox.
-    pub queued_at: Millis,
+    pub queued_at: UtcTime,
     /// The earliest time of the first attempt.
-    pub due: Millis,
+    pub due: UtcTime,
     /// The earliest time of the next attempt: `due`, the end of a claim, or the end of a backoff.
-    pub ready_at: Millis,
+    pub ready_at: UtcTime,
     /// Number of claims so far.
     pub attempts: u32,
-    /// Log index of the claim whose result is awaited; 0 = none.
-    pub claim: u64,
+    /// Log index of the claim whose result is awaited, if any.
+    pub claim: Option<NonZeroU64>,
 }
 
 impl Delivery {
@@ -169,7 +169,7 @@ impl Delivery {
     pub(crate) fn new(
         destination: Destination,
         numbers: RangeInclusive<u32>,
-        now: Millis,
+        now: UtcTime,
         delay_ms: Millis,
     ) -> Self {
         Self {
@@ -180,7 +180,7 @@ impl Delivery {
             due: now + delay_ms,
             ready_at: now + delay_ms,
             attempts: 0,
-            claim: 0,
+            claim: None,
         }
     }
 
@@ -216,12 +216,12 @@ pub enum AttemptResult {
 pub struct AttemptReport {
     /// The delivery.
     pub id: DeliveryId,
-    /// Log index of the attempt's claim.
-    pub claim: u64,
+    /// The [`Delivery::claim`] at the start of the attempt.
+    pub claim: Option<NonZeroU64>,
     /// The result.
     pub result: AttemptResult,
-    /// The delay that the destination asked for before a retry; 0 = none.
-    pub retry_after_ms: u32,
+    /// The delay that the destination asked for before a retry. It may be zero.
+    pub retry_after_ms: Millis,
     /// The reason for a failure, which the staff sees for a messenger.
     pub reason: String,
 }
@@ -256,8 +256,8 @@ pub struct MailedAnswers {
     pub last_number: u32,
     /// True if the newest one that had content was sent, and false if it failed.
     pub sent: Option<bool>,
-    /// The last time that such an email left the outbox; 0 = never.
-    pub finished_at: Millis,
+    /// The last time that such an email left the outbox; `None` = never.
+    pub finished_at: Option<UtcTime>,
 }
 
 /// The fate of the staff's last answer.

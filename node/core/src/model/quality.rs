@@ -5,16 +5,18 @@
 
 use std::ops::RangeInclusive;
 
-use crate::ids::{AgentId, ChatId, Millis, QueueId};
-use crate::limits::{ACTOR_BYTES_MAX, CHAT_ID_BYTES_MAX, DAY_MS, ID_BYTES_MAX, TEXT_BYTES_MAX};
+use meridian_time::{Millis, UtcTime};
+
+use crate::ids::{Actor, AgentId, ChatId, Language, QueueId, RegionId};
+use crate::limits::{ACTOR_BYTES_MAX, CHAT_ID_BYTES_MAX, ID_BYTES_MAX, TEXT_BYTES_MAX};
 use crate::model::event::SurveyKind;
 use crate::model::validate::{CheckResult, check_length, check_range, invalid};
 use crate::model::{ScorecardQuestion, Workspace};
 
 /// Time after the close for which a chat's survey can be answered.
-pub const SURVEY_OPEN_MS: Millis = 7 * DAY_MS as Millis;
+pub const SURVEY_OPEN_MS: Millis = Millis::from_days(7);
 /// Minimum time between two NPS questions to one contact.
-pub const NPS_INTERVAL_MS: Millis = 90 * DAY_MS as Millis;
+pub const NPS_INTERVAL_MS: Millis = Millis::from_days(90);
 /// Maximum questions of a scorecard, as in config.proto.
 const QUESTIONS_MAX: u64 = 20;
 /// Maximum comments on messages in one review.
@@ -58,10 +60,10 @@ pub struct QualityRecord {
     pub survey: Option<SurveyKind>,
     /// The visitor's answer.
     pub score: Option<u32>,
-    /// Time of the answer; 0 = none.
-    pub answered_at: Millis,
-    /// The supervisor who resolved a low score; empty = unresolved.
-    pub resolved_by: String,
+    /// Time of the answer, if any.
+    pub answered_at: Option<UtcTime>,
+    /// The supervisor who resolved a low score; `None` = unresolved.
+    pub resolved_by: Option<String>,
     /// At most one review for each agent, oldest first.
     pub reviews: Vec<Review>,
 }
@@ -109,8 +111,8 @@ pub struct Review {
     pub agent: AgentId,
     /// The supervisor's name.
     pub reviewer: String,
-    /// Time of the review; 0 in a command.
-    pub at: Millis,
+    /// Time of the review; `None` in a command.
+    pub at: Option<UtcTime>,
     /// Copies of the scorecard's questions, so that a new scorecard changes no review.
     pub grades: Vec<(ScorecardQuestion, Grade)>,
     /// Comments on single messages.
@@ -308,11 +310,11 @@ pub struct FeedbackSubject {
     /// The last agent.
     pub agent: Option<AgentId>,
     /// The visitor's first language.
-    pub language: String,
-    /// The visitor's region; empty = unknown.
-    pub region: String,
-    /// Time at which the chat closed; 0 = it is open.
-    pub closed: Millis,
+    pub language: Option<Language>,
+    /// The visitor's region; `None` = unknown.
+    pub region: Option<RegionId>,
+    /// Time at which the chat closed; `None` = it is open.
+    pub closed: Option<UtcTime>,
 }
 
 /// A chat that has left the state, with the feedback added by the proposing node.
@@ -321,7 +323,7 @@ pub struct EvictedChat {
     /// The new record, encoded.
     pub record: Vec<u8>,
     /// The caller, for the audit log. The command's own actor names the chat, to order rewrites.
-    pub actor: String,
+    pub actor: Actor,
     /// The parts that the event names.
     pub subject: FeedbackSubject,
 }

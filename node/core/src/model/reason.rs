@@ -5,6 +5,8 @@
 
 use std::fmt;
 
+use meridian_time::Millis;
+
 use crate::ids::*;
 use crate::model::eligibility::{
     DEFAULT_LANGUAGE, FALLBACK, HoldScope, Ineligibility, POSITION_WEIGHT, RELATED, TRANSLATED,
@@ -344,7 +346,7 @@ impl fmt::Display for Candidate {
                 f.write_str("their last free slot is kept for visitors from other addresses")
             }
             DecisionReason::Declined(kept) => {
-                let seconds = (*kept as u64).div_ceil(1000);
+                let seconds = kept.to_u64().div_ceil(1000);
                 write!(
                     f,
                     "declined, missed or transferred it within the last {seconds} s"

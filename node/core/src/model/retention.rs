@@ -1,10 +1,12 @@
 //! The replicated cut-offs for packing and deleting old data. No node deletes by its own clock.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 use std::ops::Range;
 
-use crate::ids::{Millis, QueueId};
-use crate::limits::DAY_MS;
+use meridian_time::{Millis, UtcTime};
+
+use crate::ids::QueueId;
 use crate::model::Workspace;
 
 /// The log and the replay data keep nothing older than this.
@@ -20,13 +22,8 @@ pub const EVENT_DAYS: i64 = 400;
 pub const ERASED_CHATS_MAX: usize = 100;
 
 /// Returns the UTC days since 1970.
-pub fn day_of(at: Millis) -> i64 {
-    at.div_euclid(DAY_MS.into())
-}
-
-/// Converts days to milliseconds.
-pub fn days_to_ms(days: i64) -> Millis {
-    days.saturating_mul(DAY_MS.into())
+pub fn day_of(at: UtcTime) -> i64 {
+    at.period(Millis::DAY)
 }
 
 /// The cut-offs of the newest archive run. Each node carries them out in the background.
@@ -35,7 +32,7 @@ pub struct ArchivePlan {
     /// Log index of the run's command; 0 = no run yet.
     pub index: u64,
     /// Chats closed before this time are packed. Before the first run, the first chat's arrival.
-    pub pack_before: Millis,
+    pub pack_before: UtcTime,
     /// The day from which retention counts back; see [`EXPIRY_STEP_DAYS`].
     pub expiry_day: i64,
     /// Queues that have or had a retention, including removed ones.
@@ -53,8 +50,8 @@ pub struct ArchivePlan {
 /// The retention of one queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct QueueRetention {
-    /// The queue's last setting; 0 = no further chats expire.
-    pub days: u32,
+    /// The queue's last setting; `None` = no further chats expire.
+    pub days: Option<NonZeroU32>,
     /// Chats closed on an earlier day are deleted.
     pub first_day: i64,
 }
@@ -63,8 +60,8 @@ impl Workspace {
     /// Returns the number of days for which events are kept.
     pub(crate) fn event_days(&self) -> i64 {
         match self.event_retention_days {
-            0 => EVENT_DAYS,
-            days => days.into(),
+            None => EVENT_DAYS,
+            Some(days) => days.get().into(),
         }
     }
 }
@@ -73,8 +70,8 @@ impl QueueRetention {
     /// Returns the first day whose chats are still kept on `day`.
     pub(crate) fn first_day_on(self, day: i64) -> i64 {
         match self.days {
-            0 => self.first_day,
-            days => self.first_day.max(day - i64::from(days)),
+            None => self.first_day,
+            Some(days) => self.first_day.max(day - i64::from(days.get())),
         }
     }
 }
@@ -89,7 +86,12 @@ impl ArchivePlan {
 
     /// Returns the days whose chats the next run deletes only if the queue's retention becomes
     /// `days`.
-    pub fn days_lost_by(&self, queue: &QueueId, days: u32, now: Millis) -> Range<i64> {
+    pub fn days_lost_by(
+        &self,
+        queue: &QueueId,
+        days: Option<NonZeroU32>,
+        now: UtcTime,
+    ) -> Range<i64> {
         let current = self.queues.get(queue).copied().unwrap_or_default();
         let tomorrow = day_of(now) + 1;
 

@@ -5,7 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use crate::ids::{AgentId, Millis, ScheduleId};
+use meridian_time::{Millis, UtcTime};
+
+use crate::ids::{Actor, AgentId, ScheduleId};
 use crate::limits::TIME_MAX;
 use crate::model::{Absence, SavedReply, Schedule, Span, Team};
 
@@ -17,9 +19,9 @@ pub struct DeskEdit {
     /// The changed fields and list entries, oldest first; opaque to the core.
     pub fields: Vec<String>,
     /// The actor of the last change.
-    pub by: String,
+    pub by: Actor,
     /// Time of the last change.
-    pub at: Millis,
+    pub at: UtcTime,
 }
 
 /// One entry of the [`Roster`].
@@ -210,7 +212,7 @@ pub fn build_personal_schedule(
     absences: &[Span],
 ) -> Schedule {
     let always = [Span {
-        start: 0,
+        start: UtcTime::EPOCH,
         end: TIME_MAX,
     }];
     let spans = usual.map_or(&always[..], |schedule| &schedule.spans);
@@ -218,11 +220,11 @@ pub fn build_personal_schedule(
     Schedule {
         id: ScheduleId::from(format!("{PERSONAL_PREFIX}{agent}")),
         spans: subtract_spans(spans, absences),
-        horizon: usual.map_or(Millis::MAX, |schedule| schedule.horizon),
+        horizon: usual.map_or(UtcTime::MAX, |schedule| schedule.horizon),
         zone_data: String::new(),
         source: Vec::new(),
-        offer_cutoff_ms: usual.map_or(0, |schedule| schedule.offer_cutoff_ms),
-        handover_ms: usual.map_or(0, |schedule| schedule.handover_ms),
+        offer_cutoff_ms: usual.map_or(Millis::ZERO, |schedule| schedule.offer_cutoff_ms),
+        handover_ms: usual.and_then(|schedule| schedule.handover_ms),
         requeue_on_timeout: usual.is_some_and(|schedule| schedule.requeue_on_timeout),
     }
 }
@@ -234,7 +236,7 @@ pub fn subtract_spans(spans: &[Span], holes: &[Span]) -> Vec<Span> {
     let mut holes = holes.into_iter().peekable();
 
     let mut rest = Vec::with_capacity(spans.len());
-    let mut covered_until = Millis::MIN;
+    let mut covered_until = UtcTime::MIN;
     for span in spans {
         let mut start = span.start.max(covered_until);
         while let Some(hole) = holes.next_if(|hole| hole.start < span.end) {
@@ -263,18 +265,33 @@ mod tests {
 
     #[test]
     fn subtracts_unsorted_and_overlapping_holes() {
-        let to_spans = |pairs: &[(Millis, Millis)]| -> Vec<Span> {
+        let to_spans = |pairs: &[(UtcTime, UtcTime)]| -> Vec<Span> {
             pairs
                 .iter()
                 .map(|&(start, end)| Span { start, end })
                 .collect()
         };
-        let spans = to_spans(&[(0, 10), (20, 30), (40, 50), (60, 70)]);
-        let holes = to_spans(&[(25, 26), (8, 45), (2, 3), (70, 80)]);
+        let spans = to_spans(&[
+            (UtcTime::EPOCH, UtcTime::from_millis(10)),
+            (UtcTime::from_millis(20), UtcTime::from_millis(30)),
+            (UtcTime::from_millis(40), UtcTime::from_millis(50)),
+            (UtcTime::from_millis(60), UtcTime::from_millis(70)),
+        ]);
+        let holes = to_spans(&[
+            (UtcTime::from_millis(25), UtcTime::from_millis(26)),
+            (UtcTime::from_millis(8), UtcTime::from_millis(45)),
+            (UtcTime::from_millis(2), UtcTime::from_millis(3)),
+            (UtcTime::from_millis(70), UtcTime::from_millis(80)),
+        ]);
 
         assert_eq!(
             subtract_spans(&spans, &holes),
-            to_spans(&[(0, 2), (3, 8), (45, 50), (60, 70)])
+            to_spans(&[
+                (UtcTime::EPOCH, UtcTime::from_millis(2)),
+                (UtcTime::from_millis(3), UtcTime::from_millis(8)),
+                (UtcTime::from_millis(45), UtcTime::from_millis(50)),
+                (UtcTime::from_millis(60), UtcTime::from_millis(70))
+            ])
         );
     }
 }

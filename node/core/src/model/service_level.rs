@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+use meridian_time::{Millis, UtcTime};
+
 use crate::ids::*;
 use crate::limits::SERVICE_MINUTES;
 
@@ -29,19 +31,17 @@ pub struct MinuteStats {
     pub in_target: u32,
     /// Waits whose visitor left.
     pub abandoned: u32,
-    /// Total wait of answered chats, in ms.
-    pub wait_ms: u64,
+    /// Total wait of answered chats.
+    pub wait_ms: Millis,
     /// Handlings that ended.
     pub handled: u32,
-    /// Their total time from acceptance to release, in ms.
-    pub handle_ms: u64,
+    /// Their total time from acceptance to release.
+    pub handle_ms: Millis,
     /// Answered chats that had an estimated wait.
     pub estimated: u32,
-    /// Total absolute error of the estimated waits, in ms.
-    pub error_ms: u64,
+    /// Total absolute error of the estimated waits.
+    pub error_ms: Millis,
 }
-
-pub(crate) const MINUTE_MS: Millis = 60_000;
 
 /// An event in a chat's life that the statistics count.
 #[derive(Clone, Copy, Debug)]
@@ -49,7 +49,7 @@ pub(crate) enum StatsEvent {
     Received,
     /// A bot took a chat that was received at `since`, so it was no wait for a person.
     TakenByBot {
-        since: Millis,
+        since: UtcTime,
     },
     Abandoned,
     /// A person's answer.
@@ -57,9 +57,9 @@ pub(crate) enum StatsEvent {
         waited: Millis,
         in_target: bool,
         /// The wait that was estimated at arrival, if it still applied.
-        estimate_ms: Option<u32>,
+        estimate_ms: Option<Millis>,
     },
-    /// An agent's release of a chat, `took` ms after their acceptance.
+    /// An agent's release of a chat, `took` after their acceptance.
     Handled {
         took: Millis,
     },
@@ -73,25 +73,25 @@ pub(crate) struct Statistics {
 
 impl Statistics {
     /// Sums a queue's minutes in the window that ends at `now`.
-    pub(crate) fn window_total(&self, queue: &QueueId, now: Millis) -> MinuteStats {
+    pub(crate) fn window_total(&self, queue: &QueueId, now: UtcTime) -> MinuteStats {
         let stats = self.by_queue.get(queue);
         stats.map_or_else(MinuteStats::default, |stats| stats.window_total(now))
     }
 
     /// Counts an event in the queue's current minute.
-    pub(crate) fn record(&mut self, queue: &QueueId, event: StatsEvent, now: Millis) {
+    pub(crate) fn record(&mut self, queue: &QueueId, event: StatsEvent, now: UtcTime) {
         let stats = self.by_queue.entry(queue.clone()).or_default();
         stats.slide(now);
 
         if let StatsEvent::TakenByBot { since } = event {
-            let minute = since.div_euclid(MINUTE_MS);
+            let minute = since.period(Millis::MINUTE);
             if let Some(received) = stats.minutes.iter_mut().find(|m| m.minute == minute) {
                 received.record(event);
             }
             return;
         }
 
-        let minute = now.div_euclid(MINUTE_MS);
+        let minute = now.period(Millis::MINUTE);
         let current = stats.minutes.pop_if(|last| last.minute == minute);
         let mut current = current.unwrap_or(MinuteStats {
             minute,
@@ -103,7 +103,7 @@ impl Statistics {
 
     /// Drops the minutes that have left a queue's window. Returns false if the queue has no
     /// statistics.
-    pub(crate) fn slide(&mut self, queue: &QueueId, now: Millis) -> bool {
+    pub(crate) fn slide(&mut self, queue: &QueueId, now: UtcTime) -> bool {
         let Some(stats) = self.by_queue.get_mut(queue) else {
             return false;
         };
@@ -113,9 +113,12 @@ impl Statistics {
     }
 
     /// Returns the time at which the oldest minute leaves a queue's window.
-    pub(crate) fn next_slide(&self, queue: &QueueId) -> Option<Millis> {
+    pub(crate) fn next_slide(&self, queue: &QueueId) -> Option<UtcTime> {
         let oldest = self.by_queue.get(queue)?.minutes.first()?;
-        Some((oldest.minute + SERVICE_MINUTES) * MINUTE_MS)
+        Some(UtcTime::from_period(
+            oldest.minute + SERVICE_MINUTES,
+            Millis::MINUTE,
+        ))
     }
 
     /// Raises a queue's [`QueueStats::pass`] to at least `pass`, and returns it.
@@ -128,14 +131,14 @@ impl Statistics {
     pub(crate) fn move_times(&mut self, by: Millis) {
         for stats in self.by_queue.values_mut().flat_map(|s| &mut s.minutes) {
             // Round down so that no minute is in the future.
-            stats.minute += by.div_euclid(MINUTE_MS);
+            stats.minute += (UtcTime::EPOCH + by).period(Millis::MINUTE);
         }
     }
 }
 
 impl QueueStats {
     /// Sums the minutes in the window that ends at `now`. The result's `minute` is 0.
-    pub(crate) fn window_total(&self, now: Millis) -> MinuteStats {
+    pub(crate) fn window_total(&self, now: UtcTime) -> MinuteStats {
         let from = first_minute(now);
         let counted = self.minutes.iter().filter(|m| m.minute >= from);
         counted.fold(MinuteStats::default(), |sum, m| MinuteStats {
@@ -152,7 +155,7 @@ impl QueueStats {
         })
     }
 
-    fn slide(&mut self, now: Millis) {
+    fn slide(&mut self, now: UtcTime) {
         let from = first_minute(now);
         self.minutes.retain(|m| m.minute >= from);
     }
@@ -180,20 +183,20 @@ impl MinuteStats {
             } => {
                 self.answered += 1;
                 self.in_target += u32::from(in_target);
-                self.wait_ms += waited.unsigned_abs();
+                self.wait_ms += waited.abs();
                 if let Some(estimate_ms) = estimate_ms {
                     self.estimated += 1;
-                    self.error_ms += (Millis::from(estimate_ms) - waited).unsigned_abs();
+                    self.error_ms += (estimate_ms - waited).abs();
                 }
             }
             StatsEvent::Handled { took } => {
                 self.handled += 1;
-                self.handle_ms += took.unsigned_abs();
+                self.handle_ms += took.abs();
             }
         }
     }
 }
 
-fn first_minute(now: Millis) -> i64 {
-    now.div_euclid(MINUTE_MS) - SERVICE_MINUTES + 1
+fn first_minute(now: UtcTime) -> i64 {
+    now.period(Millis::MINUTE) - SERVICE_MINUTES + 1
 }

@@ -1,5 +1,7 @@
 //! Timeline events, which record each routing decision when it is made.
 
+use meridian_time::UtcTime;
+
 use crate::ids::*;
 use crate::model::reason::Candidate;
 
@@ -9,7 +11,7 @@ pub struct TimelineEvent {
     /// Log index of the command that decided.
     pub index: u64,
     /// Time of the command.
-    pub at: Millis,
+    pub at: UtcTime,
     /// The configuration version at that time.
     pub version: u64,
     /// The kind of event.

@@ -1,5 +1,7 @@
 //! The state that a chat keeps for its events: its open wait, its open handling, and its totals.
 
+use meridian_time::{Millis, UtcTime};
+
 use crate::ids::*;
 use crate::model::conversation::ResponseTimes;
 use crate::model::event::{EventAgent, WaitCause};
@@ -13,17 +15,17 @@ pub struct ChatTracking {
     /// The open handling.
     pub handling: Option<Box<OpenHandling>>,
     /// Time of the latest offer.
-    pub offered_at: Millis,
+    pub offered_at: UtcTime,
     /// Time at which the visitor became absent.
-    pub absent_since: Option<Millis>,
+    pub absent_since: Option<UtcTime>,
     /// Start of the first wait for a person, once that wait has ended.
-    pub person_awaited_at: Option<Millis>,
+    pub person_awaited_at: Option<UtcTime>,
     /// Time from the start of the first wait for a person to a person's first message.
-    pub first_response_ms: Option<u64>,
+    pub first_response_ms: Option<Millis>,
     /// Time of the staff's latest acceptance or public message.
-    pub attended_at: Option<Millis>,
+    pub attended_at: Option<UtcTime>,
     /// Time for which bots owned the chat.
-    pub bot_ms: u64,
+    pub bot_ms: Millis,
     /// True if a person has owned the chat.
     pub handled_by_person: bool,
     /// Number of transfers, moves and handovers.
@@ -36,21 +38,21 @@ pub struct OpenWait {
     /// Number of the event that started it.
     pub start_number: u64,
     /// Start.
-    pub since: Millis,
+    pub since: UtcTime,
     /// The reason.
     pub cause: WaitCause,
     /// The queue.
     pub queue: QueueId,
-    /// The visitor's first language; empty = unknown.
-    pub language: Language,
-    /// The visitor's region; empty = unknown.
-    pub region: RegionId,
+    /// The visitor's first language; `None` = unknown.
+    pub language: Option<Language>,
+    /// The visitor's region; `None` = unknown.
+    pub region: Option<RegionId>,
     /// The queue's target at the start. Email and messengers have that of the backlog.
-    pub target_ms: u32,
+    pub target_ms: Millis,
     /// Start of the current deferral for a closed queue.
-    pub closed_since: Option<Millis>,
+    pub closed_since: Option<UtcTime>,
     /// Total time of earlier deferrals for a closed queue.
-    pub closed_ms: u64,
+    pub closed_ms: Millis,
 }
 
 /// One agent's part of a chat.
@@ -59,23 +61,23 @@ pub struct OpenHandling {
     /// Number of the event that started it.
     pub start_number: u64,
     /// Time of the acceptance.
-    pub since: Millis,
+    pub since: UtcTime,
     /// The agent or bot.
     pub agent: EventAgent,
     /// True if the agent assists the chat's owner.
     pub assist: bool,
     /// The queue.
     pub queue: QueueId,
-    /// The visitor's first language; empty = unknown.
-    pub language: Language,
-    /// The visitor's region; empty = unknown.
-    pub region: RegionId,
+    /// The visitor's first language; `None` = unknown.
+    pub language: Option<Language>,
+    /// The visitor's region; `None` = unknown.
+    pub region: Option<RegionId>,
     /// True if this is the first person to own the chat.
     pub first_answer: bool,
-    /// The start number and the duration in ms of the wait that the acceptance ended.
-    pub wait: Option<(u64, u64)>,
+    /// The start number and the duration of the wait that the acceptance ended.
+    pub wait: Option<(u64, Millis)>,
     /// Start of the current wrap-up.
-    pub wrap_up_since: Option<Millis>,
+    pub wrap_up_since: Option<UtcTime>,
     /// The responses of both sides. The first one counts from the acceptance.
     pub times: ResponseTimes,
 }
@@ -97,7 +99,7 @@ impl ChatTracking {
         }
 
         for at in times {
-            *at = shift_time(*at, by);
+            shift_time(at, by);
         }
     }
 }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use meridian_time::{Millis, UtcTime};
+
 use crate::ids::*;
 use crate::limits::*;
 use crate::model::SkillLevel;
@@ -56,6 +58,21 @@ pub(crate) fn check_range(field: &str, value: u64, min: u64, max: u64) -> CheckR
     Err(invalid(field, problem, format!("give {min} to {max}")))
 }
 
+/// Rejects a duration outside a limit's minimum and maximum.
+pub(crate) fn check_millis(
+    field: &str,
+    value: Millis,
+    (min, max): (Millis, Millis),
+) -> CheckResult {
+    check_range(field, value.to_u64(), min.to_u64(), max.to_u64())
+}
+
+/// Rejects a time that is not after 1970, or is after [`TIME_MAX`].
+pub(crate) fn check_time(field: &str, time: UtcTime) -> CheckResult {
+    let latest = TIME_MAX - UtcTime::EPOCH;
+    check_millis(field, time.since(UtcTime::EPOCH), (Millis::ONE, latest))
+}
+
 /// Rejects a number outside a limit's minimum and maximum.
 pub(crate) fn check_bounds(field: &str, value: u32, (min, max): (u32, u32)) -> CheckResult {
     check_range(field, value.into(), min.into(), max.into())
@@ -67,7 +84,7 @@ pub(crate) fn check_count(field: &str, count: usize, min: usize, max: usize) -> 
 }
 
 /// Rejects an expiry time that is not in the future.
-pub(crate) fn check_not_expired(until: Millis, now: Millis) -> CheckResult {
+pub(crate) fn check_not_expired(until: UtcTime, now: UtcTime) -> CheckResult {
     if until > now {
         return Ok(());
     }

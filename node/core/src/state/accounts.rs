@@ -3,16 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::ids::{AgentId, Millis};
+use meridian_time::{Millis, UtcTime};
+
+use crate::ids::{Actor, AgentId};
 use crate::model::account::*;
 use crate::model::conflict::Conflict;
 use crate::model::effect::{Answer, Reject};
 use crate::model::outbox::{Email, EmailKind};
 use crate::model::validate::unknown_object;
 use crate::state::{AgentState, EntityKey, Meta, Outbox};
-
-/// Starts the actor of every supervisor.
-const SUPERVISOR_PREFIX: &str = "supervisor:";
 
 /// The accounts of people who sign in by link.
 #[derive(Clone, Debug, Default)]
@@ -33,7 +32,7 @@ impl Accounts {
         &mut self,
         name: &str,
         change: &AccountChange,
-        actor: &str,
+        actor: &Actor,
         mut context: AccountContext<'_>,
     ) -> Result<Answer, Reject> {
         let account = match change {
@@ -43,7 +42,7 @@ impl Accounts {
                 by_operator,
             } => {
                 let account = self.check_link_rights(name, *role, actor, *by_operator, &context)?;
-                context.create_sign_in_link(name, account, *role, email)?
+                context.create_sign_in_link(name, account, *role, email.as_deref())?
             }
             AccountChange::EmailLink => context.email_link(name, self.find_account(name)?)?,
             AccountChange::SignIn { link, session } => {
@@ -73,7 +72,7 @@ impl Accounts {
         &self,
         name: &str,
         role: Option<AccountRole>,
-        actor: &str,
+        actor: &Actor,
         by_operator: bool,
         context: &AccountContext<'_>,
     ) -> Result<Account, Reject> {
@@ -98,7 +97,7 @@ impl Accounts {
         name: &str,
         link: u64,
         session: &str,
-        now: Millis,
+        now: UtcTime,
     ) -> Result<Account, Reject> {
         let mut account = self.find_account(name)?;
         if account.open_link(now).is_none_or(|open| open.index != link) {
@@ -107,7 +106,7 @@ impl Accounts {
 
         account.link = None;
         account.sponsor = None;
-        account.signed_in_at = now;
+        account.signed_in_at = Some(now);
         if account.sessions.len() >= ACCOUNT_SESSIONS_MAX {
             account.sessions.remove(0);
         }
@@ -140,16 +139,16 @@ impl Accounts {
     pub(crate) fn sponsor(
         &mut self,
         id: &AgentId,
-        actor: &str,
+        actor: &Actor,
         meta: &Meta,
         dirty: &mut Vec<EntityKey>,
     ) {
-        if self.by_name.contains_key(id.as_str()) || !actor.starts_with(SUPERVISOR_PREFIX) {
+        if self.by_name.contains_key(id.as_str()) || actor.strip_kind("supervisor").is_none() {
             return;
         }
 
         let sponsor = Sponsor {
-            actor: actor.to_owned(),
+            actor: actor.clone(),
             until: meta.now + LINK_MS,
         };
         let account = Account {
@@ -196,7 +195,7 @@ impl AccountContext<'_> {
         name: &str,
         mut account: Account,
         role: Option<AccountRole>,
-        email: &str,
+        email: Option<&str>,
     ) -> Result<Account, Reject> {
         // Sessions from the old address or role must not gain from the new one.
         let role = role.or(account.role).or(Some(AccountRole::Agent));
@@ -204,14 +203,16 @@ impl AccountContext<'_> {
             account.role = role;
             account.sessions.clear();
         }
-        if !email.is_empty() && email != account.email {
-            email.clone_into(&mut account.email);
+        if email.is_some() && email != account.email.as_deref() {
+            account.email = email.map(str::to_owned);
             account.sessions.clear();
         }
 
         let mut link = self.issue_link();
-        if self.meta.outbox.sends_email() && !account.email.is_empty() {
-            self.queue_link(name, &account.email, &mut link)?;
+        if self.meta.outbox.sends_email()
+            && let Some(address) = &account.email
+        {
+            self.queue_link(name, address, &mut link)?;
         }
         account.link = Some(link);
         Ok(account)
@@ -219,11 +220,15 @@ impl AccountContext<'_> {
 
     fn email_link(&mut self, name: &str, mut account: Account) -> Result<Account, Reject> {
         let now = self.meta.now;
-        if !self.meta.outbox.sends_email() || account.email.is_empty() {
+        let address = account
+            .email
+            .as_ref()
+            .filter(|_| self.meta.outbox.sends_email());
+        let Some(address) = address else {
             return Err(Reject::Conflict(Conflict::LinkUndeliverable {
                 name: name.to_owned(),
             }));
-        }
+        };
         if !account.may_email_link(now) {
             return Err(Reject::Conflict(Conflict::LinkSentAlready {
                 name: name.to_owned(),
@@ -231,7 +236,7 @@ impl AccountContext<'_> {
         }
 
         let mut link = account.reusable_link(now).unwrap_or(self.issue_link());
-        self.queue_link(name, &account.email, &mut link)?;
+        self.queue_link(name, address, &mut link)?;
         account.link = Some(link);
         Ok(account)
     }
@@ -241,7 +246,7 @@ impl AccountContext<'_> {
             index: self.meta.index,
             until: self.meta.now + LINK_MS,
             emails: 0,
-            emailed_at: 0,
+            emailed_at: None,
         }
     }
 
@@ -255,7 +260,7 @@ impl AccountContext<'_> {
             .queue_email(&owner, email, 0..=0, self.meta, self.dirty)?;
 
         link.emails += 1;
-        link.emailed_at = self.meta.now;
+        link.emailed_at = Some(self.meta.now);
         Ok(())
     }
 }

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::ids::{ChatId, Millis};
+use meridian_time::{Millis, UtcTime};
+
+use crate::ids::{Actor, ChatId, ContactId, SourceDigest};
 use crate::model::block::{BLOCKS_MAX, NewBlock, VisitorBlock};
 use crate::model::conflict::Conflict;
 use crate::model::effect::{Answer, Reject};
@@ -19,14 +21,14 @@ pub(crate) struct Blocks {
 
 impl Blocks {
     /// Returns true if a block covers a contact who calls from a source.
-    pub(crate) fn covers(&self, visitor: &str, source: u64) -> bool {
+    pub(crate) fn covers(&self, visitor: Option<&ContactId>, source: Option<SourceDigest>) -> bool {
         let mut blocks = self.by_chat.values();
         blocks.any(|block| block.target.covers(visitor, source))
     }
 
     /// Rejects an agent's change to another person's block. The agent could then shorten or end it.
-    pub(crate) fn check_may_replace(&self, id: &ChatId, actor: &str) -> Result<(), Reject> {
-        if self.by_chat.get(id).is_none_or(|block| block.by == actor) {
+    pub(crate) fn check_may_replace(&self, id: &ChatId, actor: &Actor) -> Result<(), Reject> {
+        if self.by_chat.get(id).is_none_or(|block| block.by == *actor) {
             return Ok(());
         }
         Err(Reject::Conflict(Conflict::BlockedAlready {
@@ -38,21 +40,21 @@ impl Blocks {
     pub(crate) fn add(
         &mut self,
         new: &NewBlock,
-        actor: &str,
-        now: Millis,
+        actor: &Actor,
+        now: UtcTime,
         deadlines: &mut Deadlines,
         dirty: &mut Vec<EntityKey>,
     ) -> Result<(), Reject> {
         if self.by_chat.len() >= BLOCKS_MAX && !self.by_chat.contains_key(&new.chat) {
-            return Err(Reject::full("blocks", BLOCKS_MAX as u64, 0));
+            return Err(Reject::full("blocks", BLOCKS_MAX as u64, Millis::ZERO));
         }
 
         let block = VisitorBlock {
             target: new.target.clone(),
             queue: new.queue.clone(),
             reason: new.reason.clone(),
-            by: actor.to_owned(),
-            until: now + Millis::from(new.duration_ms),
+            by: actor.clone(),
+            until: now + new.duration_ms,
         };
         let old = self.by_chat.get(&new.chat).map(|old| old.until);
         move_deadline(deadlines, old, Some(block.until), || {
@@ -93,7 +95,7 @@ impl Blocks {
 
     pub(crate) fn move_times(&mut self, by: Millis) {
         for block in self.by_chat.values_mut() {
-            block.until = shift_time(block.until, by);
+            shift_time(&mut block.until, by);
         }
     }
 }

@@ -1,9 +1,11 @@
 //! The durable entities of the state.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use meridian_mutants::{self as mutants, Mutant};
+use meridian_time::{Millis, UtcTime};
 
 use crate::ids::*;
 use crate::model::access::{ApiKey, PublicKey, RevokedSessions, Secret};
@@ -32,8 +34,8 @@ use crate::state::requests::CachedRequest;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Meta {
     /// The cluster's time: that of the last command.
-    pub now: Millis,
-    /// Offset added to every leader timestamp, in ms; see [`crate::command::Command::SetTime`].
+    pub now: UtcTime,
+    /// Offset added to every leader timestamp; see [`crate::command::Command::SetTime`].
     pub correction: Millis,
     /// Log index of the last command.
     pub index: u64,
@@ -47,8 +49,8 @@ pub struct Meta {
     pub pin: Option<LeadershipPin>,
     /// The head of the audit chain.
     pub audit: AuditChain,
-    /// The history before this time is generated; 0 = none is.
-    pub example_until: Millis,
+    /// The history before this time is generated; `None` = none is.
+    pub example_until: Option<UtcTime>,
     /// The log index of the newest change of a contact that its chats in the state do not show.
     pub untracked_change: u64,
     /// Nodes that are drained.
@@ -101,22 +103,22 @@ pub struct AgentState {
     pub epoch: Epoch,
     /// Epoch of the last fresh session, which all later ones resumed; 0 = unknown.
     pub epoch_first: Epoch,
-    /// The node holding the session; 0 = none.
-    pub node: NodeId,
+    /// The node holding the session, if any.
+    pub node: Option<NodeId>,
     /// Grace the session asked for.
-    pub grace_ms: u32,
-    /// Time at which a lost session's chats are requeued.
-    pub grace_until: Millis,
+    pub grace_ms: Millis,
+    /// Time at which a lost session's chats are requeued; `None` = no session is lost.
+    pub grace_until: Option<UtcTime>,
     /// Offers missed in a row.
     pub missed: u32,
     /// Time of the last missed offer. Concurrent offers count once.
-    pub missed_at: Millis,
+    pub missed_at: Option<UtcTime>,
     /// True if the agent takes chats off shift too, until they sign off or choose a presence
     /// without it.
     pub overtime: bool,
     /// Time the agent last accepted, released or declined a chat. The longest idle agent is
-    /// preferred.
-    pub idle_since: Millis,
+    /// preferred. A new agent has been idle since the epoch.
+    pub idle_since: UtcTime,
     /// Load above capacity left over from a lowered capacity; no new chat is offered meanwhile.
     pub excess: u32,
     /// Log index of the agent's last offer, for round robin; 0 = none.
@@ -125,10 +127,10 @@ pub struct AgentState {
     pub pass: u64,
     /// Counters since the agent was created.
     pub tally: AgentCounters,
-    /// Start of the current work period without a break; 0 = not at work.
-    pub working_since: Millis,
-    /// When they last stopped working.
-    pub stopped_at: Millis,
+    /// Start of the current work period without a break; `None` = not at work.
+    pub working_since: Option<UtcTime>,
+    /// Start of the current pause in a work period, if any.
+    pub stopped_at: Option<UtcTime>,
     /// True if they were reminded that a break is due.
     pub break_due: bool,
     /// True for a bot that the leader calls. It has no session, and accepts offers at once.
@@ -163,8 +165,8 @@ pub struct AgentCounters {
     pub missed: u64,
     /// Chats released, whether ended or passed on.
     pub handled: u64,
-    /// Time from their acceptance to their release, including wrap-up, in ms.
-    pub handle_ms: u64,
+    /// Time from their acceptance to their release, including wrap-up.
+    pub handle_ms: Millis,
 }
 
 /// A chat.
@@ -182,8 +184,8 @@ pub struct Chat {
     pub language: ChatLanguage,
     /// The visitor's region, when known.
     pub region: Option<RegionId>,
-    /// The id of the visitor's contact, as `NAMESPACE:ID`; may be empty.
-    pub visitor: String,
+    /// The id of the visitor's contact, as `NAMESPACE:ID`, if any.
+    pub visitor: Option<ContactId>,
     /// The contact's name and addresses.
     pub details: Box<ContactDetails>,
     /// The contact's language and attributes.
@@ -195,9 +197,9 @@ pub struct Chat {
     /// True for a VIP visitor.
     pub vip: bool,
     /// Channel by which it came.
-    pub channel: String,
-    /// Kind; may be empty.
-    pub kind: String,
+    pub channel: ChannelId,
+    /// Kind, if any.
+    pub kind: Option<String>,
     /// Capacity units.
     pub weight: u32,
     /// True if it may take an agent's interrupt capacity.
@@ -218,26 +220,26 @@ pub struct Chat {
     /// For an assist: the parent chat and the purpose. An assist is routed like a chat, is visible
     /// only to agents, and ends with its parent.
     pub assist: Option<(ChatId, AssistPurpose)>,
-    /// For an assist: the maximum wait in ms; 0 = the queue's maximum.
-    pub patience_ms: u32,
+    /// For an assist: the maximum wait; `None` = the queue's maximum.
+    pub patience_ms: Option<Millis>,
     /// Number of assists requested so far, used for their ids.
     pub assist_count: u32,
-    /// The visitor is absent once their page is disconnected for this many ms; 0 = never.
-    pub lease_ms: u32,
+    /// The visitor is absent once their page is disconnected for this long; `None` = never.
+    pub lease_ms: Option<Millis>,
     /// The connection state of the visitor's page.
     pub page: PageState,
-    /// Time until which the chat yields to those of present visitors; 0 = it does not.
-    pub backlog_due: Millis,
-    /// Time at which the chat passed the backlog's target; 0 = it has not.
-    pub overdue_since: Millis,
-    /// When the visitor wants to be called back; 0 = not asked for.
-    pub call_back: Millis,
+    /// Time until which the chat yields to those of present visitors; `None` = it does not.
+    pub backlog_due: Option<UtcTime>,
+    /// Time at which the chat passed the backlog's target; `None` = it has not.
+    pub overdue_since: Option<UtcTime>,
+    /// When the visitor wants to be called back; `None` = not asked for.
+    pub call_back: Option<UtcTime>,
     /// Supervisors who take part, in the order they came.
     pub supervisions: Vec<Supervision>,
-    /// The reachable queue through which its agent was found; empty until first offered.
-    pub via: QueueId,
-    /// The wait estimated at arrival, in ms, if any.
-    pub estimate_ms: Option<u32>,
+    /// The reachable queue through which its agent was found; `None` until first offered.
+    pub via: Option<QueueId>,
+    /// The wait estimated at arrival, if any.
+    pub estimate_ms: Option<Millis>,
     /// First message.
     pub topic: String,
     /// The note from the last transfer.
@@ -245,33 +247,33 @@ pub struct Chat {
     /// The staff's tags, in the order given.
     pub tags: Vec<String>,
     /// Arrival time; never changes.
-    pub arrived: Millis,
+    pub arrived: UtcTime,
     /// Start of the current wait: the arrival, or the return from pending or escalated. It sets the
     /// place in line.
-    pub waiting_since: Millis,
+    pub waiting_since: UtcTime,
     /// Time at which the chat last entered a line. Relaxation counts from here.
-    pub since: Millis,
+    pub since: UtcTime,
     /// Counts offers; fences late answers.
     pub assignment: u64,
     /// Number of deferrals.
     pub deferrals: u32,
     /// Excluded agents, each with the end of the exclusion.
-    pub exclusions: Vec<(AgentId, Millis)>,
+    pub exclusions: Vec<(AgentId, UtcTime)>,
     /// The agent who transferred the chat. They are excluded until this time, while another
     /// eligible agent is at work.
-    pub transferred_by: Option<(AgentId, Millis)>,
-    /// When the staff first took it; 0 = not yet.
-    pub answered: Millis,
-    /// Time at which the current or last owner took the chat; 0 = none.
-    pub handling_since: Millis,
+    pub transferred_by: Option<(AgentId, UtcTime)>,
+    /// When the staff first took it; `None` = not yet.
+    pub answered: Option<UtcTime>,
+    /// Time at which the current or last owner took the chat, if any.
+    pub handling_since: Option<UtcTime>,
     /// The agent who accepted it last.
     pub answered_by: Option<AgentId>,
     /// The side that ended it on purpose; `None` = it has not ended, or a timer ended it.
     pub ended_by: Option<Party>,
-    /// When it closed; 0 = open.
-    pub closed: Millis,
-    /// The visitor's CSAT score, 1..=5; 0 = none.
-    pub rating: u32,
+    /// When it closed; `None` = open.
+    pub closed: Option<UtcTime>,
+    /// The visitor's CSAT score, 1..=5, if any.
+    pub rating: Option<NonZeroU32>,
     /// The visitor's comment in the survey.
     pub comment: String,
     /// The survey and the reviews.
@@ -294,7 +296,7 @@ pub struct LastAgent {
     /// The agent.
     pub agent: AgentId,
     /// Time until which the agent is preferred.
-    pub until: Millis,
+    pub until: UtcTime,
 }
 
 /// Identifies one durable entity.
@@ -317,7 +319,7 @@ pub enum EntityKey {
     /// [`Chat`].
     Chat(ChatId),
     /// [`LastAgent`] of a visitor.
-    Visitor(String),
+    Visitor(ContactId),
     /// [`CachedRequest`] by number.
     Request(u64),
     /// [`ResolvedLanguage`] of a tag.
@@ -331,7 +333,7 @@ pub enum EntityKey {
     /// [`Delivery`].
     Delivery(DeliveryId),
     /// [`HookCursor`] by the hook's id.
-    HookCursor(String),
+    HookCursor(HookId),
     /// [`ApiKey`] by name.
     ApiKey(String),
     /// The signing key for visitor tokens.
@@ -366,7 +368,7 @@ pub enum Entity {
     /// See [`EntityKey::Chat`].
     Chat(Arc<Chat>),
     /// See [`EntityKey::Visitor`].
-    Visitor(String, LastAgent),
+    Visitor(ContactId, LastAgent),
     /// See [`EntityKey::Request`].
     Request(u64, Arc<CachedRequest>),
     /// See [`EntityKey::Language`].
@@ -380,7 +382,7 @@ pub enum Entity {
     /// See [`EntityKey::Delivery`].
     Delivery(DeliveryId, Delivery),
     /// See [`EntityKey::HookCursor`].
-    HookCursor(String, HookCursor),
+    HookCursor(HookId, HookCursor),
     /// See [`EntityKey::ApiKey`].
     ApiKey(ApiKey),
     /// See [`EntityKey::TokenSecret`].
@@ -441,11 +443,12 @@ impl Chat {
     }
     /// Returns true if the chat is in the backlog and has not passed its target.
     pub fn yields_to_live(&self) -> bool {
-        self.backlog_due != 0
+        self.backlog_due.is_some()
     }
     /// Returns the time from which the chat's place in line counts.
-    pub(crate) fn competes_since(&self) -> Millis {
-        self.waiting_since.max(self.overdue_since)
+    pub(crate) fn competes_since(&self) -> UtcTime {
+        self.overdue_since
+            .map_or(self.waiting_since, |at| at.max(self.waiting_since))
     }
     /// Returns the reason if the chat is deferred.
     pub fn deferred(&self) -> Option<DeferralReason> {
@@ -460,7 +463,7 @@ impl Chat {
     }
     /// Returns true if the chat is open and the visitor's streams decide their presence.
     pub fn tracks_presence(&self) -> bool {
-        !self.is_closed() && (self.lease_ms > 0 || self.page != PageState::Unknown)
+        !self.is_closed() && (self.lease_ms.is_some() || self.page != PageState::Unknown)
     }
     /// Returns true if the chat is closed.
     pub fn is_closed(&self) -> bool {

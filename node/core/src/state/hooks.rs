@@ -1,8 +1,12 @@
 //! Claims, advances and rewinds the cursors of hooks.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 
-use crate::ids::Millis;
+use meridian_time::{Millis, UtcTime};
+
+use crate::ids::HookId;
+
 use crate::model::Hook;
 use crate::model::effect::{Answer, Reject};
 use crate::model::hooks::*;
@@ -12,7 +16,7 @@ use crate::state::{EntityKey, Meta};
 /// The progress of each hook.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HookCursors {
-    pub(super) by_id: BTreeMap<String, HookCursor>,
+    pub(super) by_id: BTreeMap<HookId, HookCursor>,
 }
 
 impl HookCursors {
@@ -40,7 +44,7 @@ impl HookCursors {
     /// Reserves a hook for one round of calls, if it is ready.
     pub(crate) fn claim(
         &mut self,
-        id: &str,
+        id: &HookId,
         meta: &Meta,
         dirty: &mut Vec<EntityKey>,
     ) -> Result<Answer, Reject> {
@@ -49,7 +53,7 @@ impl HookCursors {
         let cursor = self.edit(id, dirty)?;
         if cursor.ready_at <= meta.now {
             cursor.ready_at = meta.now + HOOK_POLICY.claim_ms();
-            cursor.claim = meta.index;
+            cursor.claim = NonZeroU64::new(meta.index);
         }
         Ok(Answer::Done)
     }
@@ -63,7 +67,7 @@ impl HookCursors {
     ) -> Result<Answer, Reject> {
         let now = meta.now;
         let cursor = self.edit(&round.hook, dirty)?;
-        if cursor.claim == 0 {
+        if cursor.claim.is_none() {
             // A replay has waited for the end of this round.
             cursor.ready_at = cursor.outage.retry_at();
             return Ok(Answer::Done);
@@ -72,16 +76,15 @@ impl HookCursors {
             return Ok(Answer::Done);
         }
 
-        cursor.claim = 0;
+        cursor.claim = None;
         cursor.position = round.position.min(meta.last_event);
         if round.delivered > 0 {
             cursor.delivered += u64::from(round.delivered);
-            cursor.delivered_at = now;
+            cursor.delivered_at = Some(now);
         }
-        if round.outage.is_empty() {
-            cursor.outage = FailureStreak::default();
-        } else {
-            cursor.outage.record_failure(&round.outage, now);
+        match &round.outage {
+            Some(error) => cursor.outage.record_failure(error, now),
+            None => cursor.outage = FailureStreak::default(),
         }
         cursor.ready_at = cursor.outage.retry_at();
 
@@ -94,33 +97,34 @@ impl HookCursors {
         Ok(Answer::Done)
     }
 
-    /// Sends the events from a number on again, or the skipped ones if `from` is 0.
+    /// Sends the events from a number on again, or the skipped ones without one.
     pub(crate) fn replay(
         &mut self,
-        id: &str,
-        from: u64,
+        id: &HookId,
+        from: Option<NonZeroU64>,
         dirty: &mut Vec<EntityKey>,
     ) -> Result<Answer, Reject> {
+        let from = from.map(NonZeroU64::get);
         let known = self.by_id.get(id);
-        let cursor = known.ok_or_else(|| unknown_object("hook_id", "hook", id))?;
-        if from != 0 {
+        let cursor = known.ok_or_else(|| unknown_object("hook_id", "hook", id.as_str()))?;
+        if let Some(from) = from {
             // A later start would drop the events between.
             check_range("from_event", from, 1, cursor.position + 1)?;
         }
 
         let cursor = self.edit(id, dirty)?;
-        if cursor.claim == 0 {
-            cursor.ready_at = 0;
+        if cursor.claim.is_none() {
+            cursor.ready_at = UtcTime::EPOCH;
         }
-        if from == 0 {
+        let Some(from) = from else {
             for (number, subject) in std::mem::take(&mut cursor.skipped) {
                 cursor.held.entry(number).or_default().subject = subject;
             }
             return Ok(Answer::Done);
-        }
+        };
 
         // A round in flight keeps `ready_at`, but its report must not move the cursor.
-        cursor.claim = 0;
+        cursor.claim = None;
         cursor.first = cursor.first.min(from);
         cursor.position = from - 1;
         cursor.held.retain(|number, _| *number < from);
@@ -134,32 +138,30 @@ impl HookCursors {
         }
     }
 
-    fn edit(&mut self, id: &str, dirty: &mut Vec<EntityKey>) -> Result<&mut HookCursor, Reject> {
+    fn edit(&mut self, id: &HookId, dirty: &mut Vec<EntityKey>) -> Result<&mut HookCursor, Reject> {
         let known = self.by_id.get_mut(id);
-        let cursor = known.ok_or_else(|| unknown_object("hook_id", "hook", id))?;
-        dirty.push(EntityKey::HookCursor(id.to_owned()));
+        let cursor = known.ok_or_else(|| unknown_object("hook_id", "hook", id.as_str()))?;
+        dirty.push(EntityKey::HookCursor(id.clone()));
         Ok(cursor)
     }
 }
 
 /// Holds an undelivered event. Skips it once it has failed for long enough while others succeeded.
-fn hold_event(cursor: &mut HookCursor, event: &UndeliveredEvent, now: Millis) {
+fn hold_event(cursor: &mut HookCursor, event: &UndeliveredEvent, now: UtcTime) {
     let held = cursor.held.entry(event.number).or_default();
     held.subject.clone_from(&event.subject);
-    if event.error.is_empty() {
+    let Some(error) = &event.error else {
         return;
-    }
+    };
 
     let others_succeed = held.failures.count > 0 && cursor.delivered_at > held.failures.last_at;
-    held.failures.record_failure(&event.error, now);
+    held.failures.record_failure(error, now);
     if !others_succeed {
         return;
     }
-    if held.rejected_at == 0 {
-        held.rejected_at = now;
-    }
 
-    if now - held.rejected_at >= HOOK_POLICY.retry_for_ms {
+    let rejected_at = *held.rejected_at.get_or_insert(now);
+    if now - rejected_at >= HOOK_POLICY.retry_for_ms {
         cursor.held.remove(&event.number);
         cursor.skipped.insert(event.number, event.subject.clone());
         if cursor.skipped.len() > HOOK_POLICY.queued_max {

@@ -12,6 +12,8 @@ mod requests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use meridian_time::UtcTime;
+
 use crate::command::version::ConfigVersion;
 use crate::ids::*;
 use crate::model::access::Keyring;
@@ -52,7 +54,7 @@ pub struct State {
     pub(crate) agents: BTreeMap<AgentId, Arc<AgentState>>,
     pub(crate) chats: BTreeMap<ChatId, Arc<Chat>>,
     pub(crate) languages: BTreeMap<Language, ResolvedLanguage>,
-    pub(crate) visitors: BTreeMap<String, LastAgent>,
+    pub(crate) visitors: BTreeMap<ContactId, LastAgent>,
     pub(crate) requests: RequestCache,
     pub(crate) statistics: Statistics,
     pub(crate) emergency_closes: BTreeMap<CloseTarget, EmergencyClose>,
@@ -83,7 +85,7 @@ pub(crate) struct PendingWork {
     pub(crate) record: Option<AuditEntry>,
     pub(crate) erased: Vec<(ChatId, u64)>,
     pub(crate) rewritten: Option<Vec<u8>>,
-    pub(crate) received: Option<(MessageDigest, Millis)>,
+    pub(crate) received: Option<(MessageDigest, UtcTime)>,
     /// Agents whose load or state changed, some more than once.
     pub(crate) touched: Vec<AgentId>,
     /// Chat groups and steps that need matching.
@@ -106,7 +108,7 @@ impl PendingWork {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReturnTime {
     /// At an opening or at the start of a shift.
-    At(Millis),
+    At(UtcTime),
     /// An eligible agent is on shift, but busy or away.
     Busy,
     /// No eligible agent has a known upcoming shift.
@@ -114,7 +116,7 @@ pub(crate) enum ReturnTime {
 }
 
 impl ReturnTime {
-    pub(crate) fn known_time(self) -> Option<Millis> {
+    pub(crate) fn known_time(self) -> Option<UtcTime> {
         match self {
             Self::At(at) => Some(at),
             Self::Busy | Self::Unknown => None,
@@ -285,7 +287,7 @@ impl State {
         &self.outbox
     }
     /// Returns the progress of each hook, by id.
-    pub fn hook_cursors(&self) -> &BTreeMap<String, HookCursor> {
+    pub fn hook_cursors(&self) -> &BTreeMap<HookId, HookCursor> {
         &self.hooks.by_id
     }
     /// Returns the accounts by name.
@@ -305,7 +307,7 @@ impl State {
         &self.requests
     }
     /// Returns the earliest deadline. The leader proposes a `Tick` at that time.
-    pub fn next_deadline(&self) -> Option<Millis> {
+    pub fn next_deadline(&self) -> Option<UtcTime> {
         self.index.deadlines.first().map(|(at, _)| *at)
     }
     /// Capacity units the agent's offers, chats and wrap-ups take.
@@ -360,11 +362,11 @@ impl State {
         self.index.counts.get(queue).copied().unwrap_or_default()
     }
     /// Returns the earliest start of a wait among the queue's present visitors.
-    pub fn oldest_waiting(&self, queue: &QueueId) -> Option<Millis> {
+    pub fn oldest_waiting(&self, queue: &QueueId) -> Option<UtcTime> {
         self.index.arrivals.get(queue)?.first().map(|(at, _)| *at)
     }
     /// Returns the earliest start of a wait in the queue's backlog.
-    pub fn oldest_in_backlog(&self, queue: &QueueId) -> Option<Millis> {
+    pub fn oldest_in_backlog(&self, queue: &QueueId) -> Option<UtcTime> {
         self.index.backlog.get(queue)?.first().map(|(at, _)| *at)
     }
     /// Returns a waiting chat's position in its queue's serving order, from 1.

@@ -1,24 +1,27 @@
 //! Queues, claims and retries the deliveries of any destination.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU64;
 use std::ops::RangeInclusive;
 
-use crate::ids::{ChatId, Millis};
+use meridian_time::{Millis, UtcTime};
+
+use crate::ids::ChatId;
 use crate::model::effect::{Answer, Reject};
 use crate::model::outbox::*;
 use crate::model::shift_time;
 use crate::state::{EntityKey, Meta};
 
 /// Suggested delay before a retry when the outbox is full.
-const FULL_RETRY_MS: u32 = 60_000;
+const FULL_RETRY_MS: Millis = Millis::MINUTE;
 /// Further answers postpone an email to at most this many times the workspace's delay.
-const DELAYS_MAX: Millis = 5;
+const DELAYS_MAX: i64 = 5;
 
 /// All deliveries, by id and in the order of their next attempts.
 #[derive(Clone, Debug, Default)]
 pub struct Outbox {
     deliveries: BTreeMap<DeliveryId, Delivery>,
-    schedules: BTreeMap<DestinationKind, BTreeSet<(Millis, DeliveryId)>>,
+    schedules: BTreeMap<DestinationKind, BTreeSet<(UtcTime, DeliveryId)>>,
 }
 
 impl Outbox {
@@ -28,7 +31,7 @@ impl Outbox {
     }
 
     /// Returns the deliveries of one kind with their [`Delivery::ready_at`], earliest first.
-    pub fn schedule(&self, kind: DestinationKind) -> impl Iterator<Item = &(Millis, DeliveryId)> {
+    pub fn schedule(&self, kind: DestinationKind) -> impl Iterator<Item = &(UtcTime, DeliveryId)> {
         self.schedules.get(&kind).into_iter().flatten()
     }
 
@@ -93,7 +96,7 @@ impl Outbox {
         meta: &Meta,
         dirty: &mut Vec<EntityKey>,
     ) -> Result<(), Reject> {
-        let delivery = Delivery::new(Destination::Email(email), numbers, meta.now, 0);
+        let delivery = Delivery::new(Destination::Email(email), numbers, meta.now, Millis::ZERO);
         self.queue(chat, delivery, meta, dirty)
     }
 
@@ -103,7 +106,7 @@ impl Outbox {
         &mut self,
         chat: &ChatId,
         last_number: u32,
-        now: Millis,
+        now: UtcTime,
         delay: Millis,
         dirty: &mut Vec<EntityKey>,
     ) -> bool {
@@ -114,7 +117,7 @@ impl Outbox {
             return false;
         };
 
-        let due = (now + delay).min(delivery.queued_at + DELAYS_MAX * delay);
+        let due = (now + delay).min(delivery.queued_at + delay * DELAYS_MAX);
         let longer = Delivery {
             last_number,
             due,
@@ -144,7 +147,7 @@ impl Outbox {
             let claimed = Delivery {
                 ready_at: now + ready.destination.kind().policy().claim_ms(),
                 attempts: ready.attempts.saturating_add(1),
-                claim: meta.index,
+                claim: NonZeroU64::new(meta.index),
                 ..ready.clone()
             };
             self.put(id.clone(), claimed, dirty);
@@ -156,7 +159,7 @@ impl Outbox {
     pub(crate) fn report_attempt(
         &mut self,
         report: &AttemptReport,
-        now: Millis,
+        now: UtcTime,
         dirty: &mut Vec<EntityKey>,
     ) -> Option<Delivery> {
         let delivery = self.deliveries.get(&report.id)?;
@@ -171,8 +174,8 @@ impl Outbox {
         let policy = delivery.destination.kind().policy();
         let backoff = policy.backoff_ms(delivery.attempts);
         let postponed = Delivery {
-            ready_at: now + backoff.max(report.retry_after_ms.into()),
-            claim: 0,
+            ready_at: now + backoff.max(report.retry_after_ms),
+            claim: None,
             ..delivery.clone()
         };
         self.put(report.id.clone(), postponed, dirty);
@@ -220,7 +223,7 @@ impl Outbox {
                 &mut delivery.due,
                 &mut delivery.ready_at,
             ] {
-                *at = shift_time(*at, by);
+                shift_time(at, by);
             }
             self.insert(id, delivery);
         }

@@ -1,6 +1,10 @@
 //! The rules for a chat's survey, low rating and reviews.
 
-use crate::ids::{AgentId, Millis};
+use std::num::NonZeroU32;
+
+use meridian_time::UtcTime;
+
+use crate::ids::AgentId;
 use crate::model::conflict::Conflict;
 use crate::model::effect::Reject;
 use crate::model::event::SurveyKind;
@@ -42,14 +46,18 @@ impl Chat {
         FeedbackSubject {
             queue: self.queue.clone(),
             agent: self.answered_by.clone(),
-            language: self.first_language(),
-            region: self.region.clone().map(String::from).unwrap_or_default(),
+            language: self.first_language().cloned(),
+            region: self.region.clone(),
             closed: self.closed,
         }
     }
 
     /// Returns the question to ask as the conversation ends. A reopened chat keeps its question.
-    pub(crate) fn choose_survey(&self, configured: QueueSurvey, now: Millis) -> Option<SurveyKind> {
+    pub(crate) fn choose_survey(
+        &self,
+        configured: QueueSurvey,
+        now: UtcTime,
+    ) -> Option<SurveyKind> {
         // A messenger shows no survey, so its chats must not lower the share of answers.
         let has_page = self.assist.is_none() && self.conversation.channel.is_none();
         let is_one_sided = self.visit.follow_up && self.conversation.last_visitor_number == 0;
@@ -60,7 +68,7 @@ impl Chat {
         let asked_at = self.profile.nps_asked_at;
         // Without a contact, nothing could limit the question.
         let is_nps_due =
-            !self.visitor.is_empty() && (asked_at == 0 || now - asked_at >= NPS_INTERVAL_MS);
+            self.visitor.is_some() && asked_at.is_none_or(|at| now - at >= NPS_INTERVAL_MS);
         match configured {
             QueueSurvey::Disabled => None,
             QueueSurvey::Nps if is_nps_due => Some(SurveyKind::Nps),
@@ -79,7 +87,7 @@ impl Chat {
         &self,
         feedback: &Feedback,
         meta: &Meta,
-        now: Millis,
+        now: UtcTime,
     ) -> Result<Option<Chat>, Reject> {
         match feedback {
             Feedback::Answer {
@@ -109,14 +117,14 @@ fn add_answer(
     score: u32,
     comment: &str,
     meta: &Meta,
-    now: Millis,
+    now: UtcTime,
 ) -> Chat {
     let mut chat = chat.clone();
     chat.quality.score = Some(score);
-    chat.quality.answered_at = now;
+    chat.quality.answered_at = Some(now);
     comment.clone_into(&mut chat.comment);
     if kind == SurveyKind::Csat {
-        chat.rating = score;
+        chat.rating = NonZeroU32::new(score);
     }
 
     chat.push_event(TimelineEvent {
@@ -131,7 +139,7 @@ fn add_answer(
     chat
 }
 
-fn check_survey_open(chat: &Chat, kind: SurveyKind, now: Millis) -> Result<(), Reject> {
+fn check_survey_open(chat: &Chat, kind: SurveyKind, now: UtcTime) -> Result<(), Reject> {
     let id = chat.id.clone();
     let conflict = match (&chat.phase, chat.asked_survey()) {
         _ if chat.quality.score.is_some() => Conflict::RatedAlready { chat: id },
@@ -140,7 +148,7 @@ fn check_survey_open(chat: &Chat, kind: SurveyKind, now: Millis) -> Result<(), R
         }
         (Phase::Closed(_), None) => Conflict::NothingToRate { chat: id },
         (_, None) => Conflict::RatingBeforeEnd { chat: id },
-        _ if chat.is_closed() && now >= chat.closed + SURVEY_OPEN_MS => {
+        _ if chat.closed.is_some_and(|at| now >= at + SURVEY_OPEN_MS) => {
             Conflict::SurveyOver { chat: id }
         }
         (_, Some(asked)) if asked != kind => {
@@ -158,16 +166,16 @@ fn resolve_low_rating(chat: &Chat, name: &str) -> Result<Option<Chat>, Reject> {
             chat: chat.id.clone(),
         }));
     }
-    if !chat.quality.resolved_by.is_empty() {
+    if chat.quality.resolved_by.is_some() {
         return Ok(None);
     }
 
     let mut chat = chat.clone();
-    name.clone_into(&mut chat.quality.resolved_by);
+    chat.quality.resolved_by = Some(name.to_owned());
     Ok(Some(chat))
 }
 
-fn add_review(chat: &Chat, review: &Review, now: Millis) -> Result<Option<Chat>, Reject> {
+fn add_review(chat: &Chat, review: &Review, now: UtcTime) -> Result<Option<Chat>, Reject> {
     let id = &chat.id;
     if !chat.is_closed() {
         return Err(Reject::Conflict(Conflict::ReviewBeforeClose {
@@ -194,7 +202,7 @@ fn add_review(chat: &Chat, review: &Review, now: Millis) -> Result<Option<Chat>,
         None => {
             let mut chat = chat.clone();
             chat.quality.reviews.push(Review {
-                at: now,
+                at: Some(now),
                 ..review.clone()
             });
             Ok(Some(chat))

@@ -25,8 +25,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meridian_mutants::{self as mutants, Mutant};
+use meridian_time::{Millis, UtcTime};
 
-use crate::ids::Millis;
+use crate::ids::Actor;
 use crate::ids::name::Name;
 use crate::limits::{REQUEST_KEPT_MS, REQUESTS_MAX};
 use crate::model::access::Digest;
@@ -42,13 +43,13 @@ const EVICTIONS_PER_INSERT: usize = 2;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CachedRequest {
     /// The caller.
-    pub actor: Name,
+    pub actor: Actor,
     /// The id the caller chose.
     pub id: Name,
     /// Digest of the whole request, to detect reuse of the id.
     pub digest: Digest,
     /// Time of the command.
-    pub at: Millis,
+    pub at: UtcTime,
     /// Log index of the executed command.
     pub index: u64,
     /// The cached answer.
@@ -69,20 +70,20 @@ impl CachedRequest {
         }))
     }
 
-    fn is_expired(&self, now: Millis) -> bool {
+    fn is_expired(&self, now: UtcTime) -> bool {
         self.at + REQUEST_KEPT_MS < now
     }
 
     /// Returns the lookup key. The id comes first because it is more selective.
-    fn key(&self) -> (Name, Name) {
+    fn key(&self) -> (Name, Actor) {
         (self.id.clone(), self.actor.clone())
     }
 }
 
 /// Returns the actor of an erased request. The digest tells apart callers that chose the same id.
-fn format_erased_actor(digest: &Digest) -> String {
+fn format_erased_actor(digest: &Digest) -> Actor {
     let prefix = digest[..8].iter().fold(0, |n, b| (n << 8) | u64::from(*b));
-    format!("erased:{prefix:x}")
+    format!("erased:{prefix:x}").into()
 }
 
 /// Recent requests with their answers. Requests are numbered in the order of the log.
@@ -92,20 +93,20 @@ fn format_erased_actor(digest: &Digest) -> String {
 pub struct RequestCache {
     by_number: BTreeMap<u64, Arc<CachedRequest>>,
     /// Numbers by request id and actor.
-    numbers: BTreeMap<(Name, Name), u64>,
+    numbers: BTreeMap<(Name, Actor), u64>,
 }
 
 impl RequestCache {
     /// Returns a caller's cached request.
-    pub fn find(&self, actor: &str, id: &str) -> Option<&CachedRequest> {
-        let number = self.numbers.get(&(id.into(), actor.into()))?;
+    pub fn find(&self, actor: &Actor, id: &str) -> Option<&CachedRequest> {
+        let number = self.numbers.get(&(id.into(), actor.clone()))?;
         self.by_number.get(number).map(Arc::as_ref)
     }
 
     /// Returns true if a request of any caller has this id, even an erased one.
     pub(crate) fn has_id(&self, id: &str) -> bool {
         let id = Name::from(id);
-        let next = self.numbers.range((id.clone(), Name::default())..).next();
+        let next = self.numbers.range((id.clone(), Actor::default())..).next();
         next.is_some_and(|((found, _), _)| *found == id)
     }
 
@@ -126,7 +127,7 @@ impl RequestCache {
     }
 
     /// Evicts a few of the oldest requests if they have expired or the cache is over its limit.
-    pub(crate) fn evict_oldest(&mut self, now: Millis) -> Vec<u64> {
+    pub(crate) fn evict_oldest(&mut self, now: UtcTime) -> Vec<u64> {
         let surplus = self.by_number.len().saturating_sub(REQUESTS_MAX);
         let oldest = self.by_number.iter().take(EVICTIONS_PER_INSERT).enumerate();
         let evicted =
@@ -135,7 +136,7 @@ impl RequestCache {
     }
 
     /// Evicts at most `limit` expired requests, oldest first.
-    pub(crate) fn evict_expired(&mut self, now: Millis, limit: usize) -> Vec<u64> {
+    pub(crate) fn evict_expired(&mut self, now: UtcTime, limit: usize) -> Vec<u64> {
         let oldest = self.by_number.iter().take(limit);
         let expired = oldest.take_while(|(_, request)| request.is_expired(now));
         self.remove_all(expired.map(|(number, _)| *number).collect())
@@ -150,7 +151,7 @@ impl RequestCache {
 
         for (number, request) in matching {
             let erased = CachedRequest {
-                actor: format_erased_actor(&request.digest).as_str().into(),
+                actor: format_erased_actor(&request.digest),
                 answer: Answer::Done,
                 ..CachedRequest::clone(&request)
             };
@@ -175,7 +176,7 @@ impl RequestCache {
 
     pub(crate) fn move_times(&mut self, by: Millis) {
         for request in self.by_number.values_mut().map(Arc::make_mut) {
-            request.at = shift_time(request.at, by);
+            shift_time(&mut request.at, by);
             if let Answer::Chat { phase, .. } = &mut request.answer {
                 phase.move_times(by);
             }

@@ -2,6 +2,7 @@
 
 use meridian_core::model::ChatOutcome;
 use meridian_core::model::event::{Fact, WaitEnd, WaitResult};
+use meridian_time::Millis;
 
 use crate::support::{Play, millis};
 
@@ -39,10 +40,6 @@ fn find_last_wait(play: &Play) -> &WaitEnd {
     end.expect("a wait that ended")
 }
 
-fn to_ms(text: &str) -> u64 {
-    millis(text).unsigned_abs()
-}
-
 #[test]
 fn mail_and_messengers_count_as_answered_with_their_waits() {
     let cases = [
@@ -65,8 +62,8 @@ fn mail_and_messengers_count_as_answered_with_their_waits() {
 
         let end = find_last_wait(&play);
         assert_eq!(end.result, WaitResult::Answered, "{script}");
-        assert_eq!(end.duration_ms, to_ms(waited), "{script}");
-        assert_eq!(end.open_ms, to_ms(staffed), "{script}");
+        assert_eq!(end.duration_ms, millis(waited), "{script}");
+        assert_eq!(end.open_ms, millis(staffed), "{script}");
         assert_eq!(end.within_target, in_time, "{script}");
 
         let queue = &play.state.chats()[&"c".into()].queue;
@@ -100,7 +97,7 @@ fn a_chat_without_a_reply_ends_with_its_last_answer() {
             Fact::ChatClosed(close) => Some(close.duration_ms),
             _ => None,
         });
-        assert_eq!(duration, Some(to_ms(expected)), "{start}; {rest}");
+        assert_eq!(duration, Some(millis(expected)), "{start}; {rest}");
     }
 }
 
@@ -170,8 +167,8 @@ fn an_abandoned_wait_says_when_its_visitor_left() {
         let play = play(&format!("chat c q langs=en lease=30s; seen c; {script}"));
 
         let end = find_last_wait(&play);
-        assert_eq!(end.duration_ms, to_ms(waited), "{script}");
-        assert_eq!(end.left_after_ms, Some(to_ms(left_after)), "{script}");
+        assert_eq!(end.duration_ms, millis(waited), "{script}");
+        assert_eq!(end.left_after_ms, Some(millis(left_after)), "{script}");
     }
 }
 
@@ -190,7 +187,7 @@ fn a_full_queue_counts_its_rejections_once_a_minute() {
     let events = play.unread_events.iter();
     let counts: Vec<_> = events
         .filter_map(|event| match event.fact {
-            Fact::ArrivalsRejected(count) => Some((event.at / 60_000, count)),
+            Fact::ArrivalsRejected(count) => Some((event.at.period(Millis::MINUTE), count)),
             _ => None,
         })
         .collect();

@@ -1,13 +1,13 @@
 //! Script commands for messengers.
 
 use meridian_core::command::{Command, ConfigChange, NewChat, ReceivedMessage};
-use meridian_core::ids::ChatId;
+use meridian_core::ids::{ChatId, OrEmpty};
 use meridian_core::model::channel::*;
 use meridian_core::model::conversation::{Attachment, MessageContent};
 use meridian_core::model::{ChannelProvider, ChannelTemplate, MessengerChannel, Workspace};
 
 use super::objects::{Args, parse_chat};
-use super::{Play, millis};
+use super::{Play, instant};
 
 impl Play {
     /// Parses `channel telegram|whatsapp QUEUE [template=TEXT]`. The provider is also the id.
@@ -18,11 +18,11 @@ impl Play {
             token_secret: "token".into(),
             ..MessengerChannel::default()
         };
-        if channel.id == "whatsapp" {
+        if channel.id.as_str() == "whatsapp" {
             channel.provider = ChannelProvider::Whatsapp;
-            channel.phone_number_id = "1".into();
-            channel.app_secret = "app".into();
-            channel.verify_token_secret = "verify".into();
+            channel.phone_number_id = Some("1".into());
+            channel.app_secret = Some("app".into());
+            channel.verify_token_secret = Some("verify".into());
         }
         channel
             .templates
@@ -52,18 +52,18 @@ impl Play {
                 name: name.into(),
                 ..Attachment::default()
             }),
-            choice_id: args.named.get("choice").copied().unwrap_or_default().into(),
+            choice_id: args.text("choice"),
             channel_marks: Some(Box::new(ChannelMarks {
-                sent_at: args.named.get("sent").map_or(0, |at| millis(at)),
+                sent_at: args.named.get("sent").map(|at| instant(at)),
                 ..ChannelMarks::default()
             })),
             ..text.into()
         });
         Command::ReceiveMessage(Box::new(ReceivedMessage {
-            recipient: new.visitor.clone(),
+            recipient: new.visitor.or_empty().into(),
             new: NewChat {
-                channel: channel.id.clone(),
-                lease_ms: channel.idle_timeout_ms,
+                channel: Some(channel.id.clone()),
+                lease_ms: Some(channel.idle_timeout_ms),
                 ..new
             },
             digest: [self.index as u8; 16],

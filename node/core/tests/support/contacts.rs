@@ -1,8 +1,9 @@
 //! Script commands for contacts.
 
 use meridian_core::command::Command;
+use meridian_core::ids::{ContactId, OrEmpty};
 use meridian_core::model::block::{BlockTarget, NewBlock};
-use meridian_core::model::contact::{Adoption, ContactChange, is_anonymous};
+use meridian_core::model::contact::{Adoption, ContactChange};
 
 use super::Play;
 use super::objects::Args;
@@ -58,11 +59,11 @@ impl Play {
         };
 
         if let Some(chat) = self.state.chats().get(&new.chat) {
-            let source = Some(chat.visit.source).filter(|_| is_anonymous(&chat.visitor));
+            let is_anonymous = chat.visitor.as_ref().is_none_or(ContactId::is_anonymous);
             new.queue = chat.queue.clone();
             new.target = BlockTarget {
                 visitor: chat.visitor.clone(),
-                source: source.unwrap_or(0),
+                source: chat.visit.source.filter(|_| is_anonymous),
             };
         }
         Command::BlockVisitor(Box::new(new))
@@ -70,7 +71,8 @@ impl Play {
 
     pub(super) fn format_blocks(&self) -> Vec<String> {
         let lines = self.state.blocks().iter().map(|(chat, block)| {
-            let BlockTarget { visitor, source } = &block.target;
+            let visitor = block.target.visitor.or_empty();
+            let source = block.target.source.map_or(0, u64::from);
             let until = block.until;
             format!("  {chat}: '{visitor}' and source {source} until {until}ms")
         });
@@ -79,7 +81,8 @@ impl Play {
 
     /// Lists the record in each chat of a contact.
     pub(super) fn format_contact(&self, contact: &str) -> Vec<String> {
-        let chats = self.state.chats_of_contact(contact);
+        let contact = ContactId::from(contact);
+        let chats = self.state.chats_of_contact(Some(&contact));
         let lines = chats.map(|chat| {
             let details = &chat.details;
             let verified = if details.email_verified {

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use meridian_core::ids::OrEmpty;
 use meridian_core::model::Phase;
-use meridian_core::model::event::{Event, EventAgent, Fact};
+use meridian_core::model::event::{ChatReviewed, Event, EventAgent, Fact, SurveyAnswered};
 use meridian_core::state::State;
 
 /// The part of a state that the events of the next command must continue.
@@ -72,7 +73,8 @@ impl StreamPosition {
 }
 
 pub(super) fn format_event(event: &Event) -> String {
-    let Event { chat, queue, .. } = event;
+    let chat = event.chat.or_empty();
+    let queue = event.queue.or_empty();
     let fact = match &event.fact {
         Fact::ChatStarted(_) => format!("{chat} starts in {queue}"),
         Fact::WaitStarted(wait) => format!("{chat} waits in {queue}: {:?}", wait.cause),
@@ -119,6 +121,10 @@ pub(super) fn format_event(event: &Event) -> String {
             state.status.presence,
             if state.status.on_shift { "on" } else { "off" }
         ),
+        Fact::SurveyAnswered(answer) => {
+            format!("{chat}: SurveyAnswered({})", format_answer(answer))
+        }
+        Fact::ChatReviewed(review) => format!("{chat}: ChatReviewed({})", format_review(review)),
         other => format!("{chat}: {other:?}"),
     };
 
@@ -127,4 +133,44 @@ pub(super) fn format_event(event: &Event) -> String {
 
 fn format_agent(agent: Option<&EventAgent>) -> &str {
     agent.map_or("no agent", |agent| agent.id.as_str())
+}
+
+fn format_answer(answer: &SurveyAnswered) -> String {
+    let agent = answer.agent.as_ref().map(format_agent_fields);
+    format!(
+        "SurveyAnswered {{ kind: {:?}, score: {}, agent: {}, language: {:?}, region: {:?}, \
+         has_comment: {}, low: {}, closed: {} }}",
+        answer.kind,
+        answer.score,
+        agent.map_or("None".to_owned(), |agent| format!("Some({agent})")),
+        answer.language.or_empty(),
+        answer.region.or_empty(),
+        answer.has_comment,
+        answer.low,
+        answer.closed.unwrap_or_default()
+    )
+}
+
+fn format_review(review: &ChatReviewed) -> String {
+    format!(
+        "ChatReviewed {{ agent: {}, score: {}, failed: {}, config_version: {}, hand_picked: {}, \
+         reviewer: {:?}, language: {:?} }}",
+        format_agent_fields(&review.agent),
+        review.score,
+        review.failed,
+        review.config_version,
+        review.hand_picked,
+        review.reviewer,
+        review.language.or_empty()
+    )
+}
+
+fn format_agent_fields(agent: &EventAgent) -> String {
+    format!(
+        "EventAgent {{ id: {:?}, bot: {}, team: {:?}, region: {:?} }}",
+        agent.id,
+        agent.bot,
+        agent.team.or_empty(),
+        agent.region
+    )
 }

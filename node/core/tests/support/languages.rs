@@ -4,6 +4,7 @@ use meridian_core::command::Command;
 use meridian_core::ids::*;
 use meridian_core::model::Span;
 use meridian_core::model::language::LanguageOption;
+use meridian_time::{Millis, UtcTime};
 
 use super::Play;
 
@@ -40,7 +41,7 @@ impl Play {
     }
 
     /// Lists a queue's staffed hours from now until `end`.
-    pub(super) fn format_staffed_spans(&self, queue: &str, end: Millis) -> Vec<String> {
+    pub(super) fn format_staffed_spans(&self, queue: &str, end: UtcTime) -> Vec<String> {
         let queue = &self.state.queues()[&queue.into()];
         let start = self.now;
 
@@ -72,6 +73,10 @@ fn format_option(option: &LanguageOption) -> String {
     format!("  option: {} {when}", option.language)
 }
 
-fn format_time(at: Millis) -> String {
-    format!("{}h{:02}", at / 3_600_000, at / 60_000 % 60)
+fn format_time(at: UtcTime) -> String {
+    format!(
+        "{}h{:02}",
+        at.period(Millis::HOUR),
+        at.period(Millis::MINUTE) % 60
+    )
 }

@@ -4,10 +4,11 @@ use meridian_core::apply::Outcome;
 use meridian_core::command::{Command, FollowUp};
 use meridian_core::ids::{AgentId, ChatId};
 use meridian_core::model::conversation::*;
+use meridian_time::UtcTime;
 
 use super::objects::{Args, parse_chat};
 use super::translation::format_translation;
-use super::{Play, millis};
+use super::{Play, instant};
 
 impl Play {
     /// Checks and stores the rows of a command.
@@ -41,7 +42,7 @@ impl Play {
         let known = known.find(|s| s.person == by.person && s.id == sender);
         let next = known.map_or(1, |s| s.sequence + 1);
         let messages = args.words[3..].iter().map(|&text| MessageContent {
-            choice_id: args.named.get("pick").copied().unwrap_or_default().into(),
+            choice_id: args.text("pick"),
             ..text.into()
         });
         Command::SendMessages(MessageBatch {
@@ -74,10 +75,10 @@ impl Play {
                 .get(&AgentId::from(author))
                 .map_or(0, |own| *own),
         };
-        let wrote_at = args.named.get("wrote").map(|at| millis(at));
+        let wrote_at = args.named.get("wrote").map(|at| instant(at));
         Command::FollowUpChat(Box::new(FollowUp {
-            recipient: wrote_at.map(|_| new.visitor.clone()).unwrap_or_default(),
-            visitor_wrote_at: wrote_at.unwrap_or(0),
+            recipient: wrote_at.and(new.visitor.clone()).map(String::from),
+            visitor_wrote_at: wrote_at.unwrap_or(UtcTime::EPOCH),
             text: args.word(3).into(),
             new,
             by,

@@ -15,6 +15,7 @@ mod translation;
 mod waiting;
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 
 use command_checks::EntryChecker;
 use meridian_core::apply::Outcome;
@@ -27,6 +28,7 @@ use meridian_core::model::event::Event;
 use meridian_core::model::nodes::JoinToken;
 use meridian_core::model::*;
 use meridian_core::state::State;
+use meridian_time::{Millis, UtcTime};
 use objects::*;
 use sha2::{Digest as _, Sha256};
 
@@ -34,7 +36,7 @@ use sha2::{Digest as _, Sha256};
 #[derive(Default)]
 pub struct Play {
     pub state: State,
-    pub now: Millis,
+    pub now: UtcTime,
     pub index: u64,
     epochs: BTreeMap<AgentId, Epoch>,
     log: Vec<StampedCommand>,
@@ -59,22 +61,14 @@ fn digest(command: &Command) -> Digest {
     Sha256::digest(format!("{request:?}")).into()
 }
 
-/// `20s`, `5m`, `1h`, `250ms`.
+/// Parses a duration such as `20s`, `5m`, `1h` or `250ms`.
 pub fn millis(text: &str) -> Millis {
-    let digits = text
-        .find(|c: char| !c.is_ascii_digit())
-        .unwrap_or_else(|| panic!("'{text}': no unit"));
-    let number: Millis = text[..digits]
-        .parse()
-        .unwrap_or_else(|_| panic!("'{text}': no number"));
-    number
-        * match &text[digits..] {
-            "ms" => 1,
-            "s" => 1_000,
-            "m" => 60_000,
-            "h" => 3_600_000,
-            unit => panic!("'{text}': unknown unit '{unit}'"),
-        }
+    Millis::from_u64(meridian_time::parse_millis(text).unwrap_or_else(|error| panic!("{error}")))
+}
+
+/// Parses an instant. A script starts at the epoch, and writes instants as the time since then.
+pub fn instant(text: &str) -> UtcTime {
+    UtcTime::EPOCH + millis(text)
 }
 
 impl Play {
@@ -88,7 +82,7 @@ impl Play {
         let stamped = StampedCommand {
             index: self.index,
             at: self.now,
-            request_id: request_id.into(),
+            request_id: non_empty(request_id),
             request_digest: digest(&command),
             actor: actor.into(),
             command,
@@ -107,7 +101,7 @@ impl Play {
     }
 
     /// Returns the earliest deadline by the leader's clock.
-    pub fn next_deadline(&self) -> Option<Millis> {
+    pub fn next_deadline(&self) -> Option<UtcTime> {
         let due = self.state.next_deadline()?;
         Some(self.state.meta().stamp_of(due))
     }
@@ -139,7 +133,7 @@ impl Play {
                 return Vec::new();
             }
             "clock" => {
-                self.now = millis(args.word(1));
+                self.now = instant(args.word(1));
                 return Vec::new();
             }
             "show" => return self.format_state(),
@@ -158,7 +152,7 @@ impl Play {
             }
             "languages" => return self.format_language_choice(args.word(1)),
             "options" => return self.format_language_estimate(&parse_chat(&args)),
-            "staffed" => return self.format_staffed_spans(args.word(1), millis(args.word(2))),
+            "staffed" => return self.format_staffed_spans(args.word(1), instant(args.word(2))),
             "explain" => return self.format_timeline(args.word(1)),
             "then" => return self.replay_decision(args.word(1), args.number("index", 0)),
             "standing" => {
@@ -210,7 +204,7 @@ impl Play {
             "open" => Command::OpenSession {
                 agent: args.word(1).into(),
                 node: args.number("node", 1),
-                resume: args.number("resume", 0),
+                resume: NonZeroU64::new(args.number("resume", 0)),
                 grace_ms: args.ms("grace", 15_000),
             },
             "lose" => {
@@ -355,7 +349,7 @@ impl Play {
                         other => panic!("ask for '{other}'?"),
                     },
                     to: parse_target(&args),
-                    patience_ms: args.ms("patience", 0),
+                    patience_ms: args.ms("patience", 0).nonzero(),
                     note: args.named.get("note").copied().unwrap_or_default().into(),
                 }
             }
@@ -369,7 +363,7 @@ impl Play {
             },
             "callback" => Command::RequestCallBack {
                 chat: args.word(1).into(),
-                at: args.named.get("at").map(|at| millis(at)),
+                at: args.named.get("at").map(|at| instant(at)),
             },
             "pending" | "resume" | "tags" => self.parse_follow_up(&args),
             "close-chat" => Command::CloseChat {
@@ -405,16 +399,16 @@ impl Play {
                 let until = args
                     .named
                     .get("until")
-                    .map_or(253_402_300_799_999, |u| millis(u));
-                parse_emergency_close(&args, until)
+                    .map_or(meridian_core::limits::TIME_MAX, |u| instant(u));
+                parse_emergency_close(&args, Some(until))
             }
-            "reopen" => parse_emergency_close(&args, 0),
+            "reopen" => parse_emergency_close(&args, None),
             "pin" => Command::PinLeader {
                 region: Some(args.words.get(1).copied().unwrap_or_default().into()),
             },
             "unpin" => Command::PinLeader { region: None },
             "archive" => Command::ArchiveChats {
-                before: Millis::MAX,
+                before: UtcTime::MAX,
             },
             "cutoffs" => {
                 let plan = &self.state.meta().archive;
@@ -433,7 +427,7 @@ impl Play {
                 visitors: Vec::new(),
             },
             "settime" => Command::SetTime {
-                to: millis(args.word(1)),
+                to: instant(args.word(1)),
             },
             verb @ ("drain" | "undrain") => {
                 let nodes = args.words[1..].iter().map(|n| n.parse().expect("a node"));
@@ -446,13 +440,13 @@ impl Play {
                 node: args.word(1).parse().expect("a node"),
                 join_token: JoinToken {
                     secret: [7; 32],
-                    until: self.now + Millis::from(args.ms("for", 3_600_000)),
+                    until: self.now + args.ms("for", 3_600_000),
                     replaces: args
                         .named
                         .get("replaces")
                         .map(|n| n.parse().expect("a node")),
-                    by: String::new(),
-                    at: 0,
+                    by: Default::default(),
+                    at: UtcTime::EPOCH,
                 },
             },
             "uninvite" => Command::DeleteJoinToken {
@@ -583,7 +577,7 @@ impl Play {
             .map(|(r, n)| format!("{n} {r:?}"))
             .collect();
         let at =
-            |what, at: Option<Millis>| at.map_or(String::new(), |at| format!(", {what} {at}ms"));
+            |what, at: Option<UtcTime>| at.map_or(String::new(), |at| format!(", {what} {at}ms"));
         let next = waits.next_step.map(|next| {
             let (at, agents, changes) = (next.at, next.agents, next.changes.join(", "));
             format!(

@@ -1,13 +1,15 @@
 //! Parses script arguments into objects and commands.
 
 use std::collections::BTreeMap;
+use std::num::{NonZeroU32, NonZeroU64};
 
 use meridian_core::command::*;
 use meridian_core::ids::*;
 use meridian_core::model::language::ResolvedLanguage;
 use meridian_core::model::*;
+use meridian_time::{Millis, UtcTime};
 
-use super::millis;
+use super::{instant, millis};
 
 pub struct Args<'a> {
     pub words: Vec<&'a str>,
@@ -35,14 +37,17 @@ impl<'a> Args<'a> {
             .map(|v| v.split(',').filter(|p| !p.is_empty()).collect())
             .unwrap_or_default()
     }
+    pub fn text<T: From<&'a str>>(&self, name: &str) -> Option<T> {
+        non_empty(*self.named.get(name)?)
+    }
     pub fn number(&self, name: &str, default: u64) -> u64 {
         self.named.get(name).map_or(default, |v| {
             v.parse()
                 .unwrap_or_else(|_| panic!("{name}={v}: no number"))
         })
     }
-    pub fn ms(&self, name: &str, default: u32) -> u32 {
-        self.named.get(name).map_or(default, |v| millis(v) as u32)
+    pub fn ms(&self, name: &str, default: u32) -> Millis {
+        self.named.get(name).map_or(default.into(), |v| millis(v))
     }
 }
 
@@ -104,7 +109,7 @@ fn parse_step(text: &str) -> RelaxationStep {
         let after = |prefix: &str| part.strip_prefix(prefix);
         let number = |digits: &str| digits.parse::<u32>().ok();
         match part {
-            _ if i == 0 => step.after_ms = millis(part) as u32,
+            _ if i == 0 => step.after_ms = millis(part),
             "fallback" => step.fallback_languages = true,
             "default" => step.default_language = true,
             "exact" => step.language_match = LanguageMatch::Exact,
@@ -114,7 +119,9 @@ fn parse_step(text: &str) -> RelaxationStep {
             "native" | "fluent" | "working" | "translated" => {
                 step.language_level = parse_level(part)
             }
-            _ if let Some(w) = after("q").and_then(number) => step.language_weight = w / 10,
+            _ if let Some(w) = after("q").and_then(number) => {
+                step.language_weight = NonZeroU32::new(w / 10)
+            }
             _ if let Some(off) = after("lower").and_then(number) => step.lower_skills_by = off,
             _ if let Some(near) = after("nearest").and_then(number) => {
                 step.nearest_regions = Some(near)
@@ -141,7 +148,7 @@ fn overflow(text: &&str) -> Overflow {
     let mut parts = rest.split('/');
     let after = parts.next().expect("a time");
     let mut overflow = Overflow {
-        after_ms: millis(after) as u32,
+        after_ms: millis(after),
         queue: queue.into(),
         ..Overflow::default()
     };
@@ -151,7 +158,7 @@ fn overflow(text: &&str) -> Overflow {
             "nobody" => overflow.no_agent = true,
             _ if let Some(n) = part.strip_prefix("size") => overflow.min_waiting = number(n),
             _ if let Some(n) = part.strip_prefix("level") => {
-                overflow.service_level_below = number(n)
+                overflow.service_level_below = NonZeroU32::new(number(n))
             }
             part => panic!("overflow '{part}'?"),
         }
@@ -171,7 +178,7 @@ fn parse_capacity_cost(text: &&str) -> CapacityCost {
     let (channel, kind) = what.split_once('/').unwrap_or((what, ""));
     CapacityCost {
         channel: channel.into(),
-        kind: kind.into(),
+        kind: non_empty(kind),
         weight: weight.trim_end_matches('!').parse().expect("a weight"),
         interrupting: weight.ends_with('!'),
     }
@@ -187,7 +194,7 @@ fn parse_queue_assignment(text: &str) -> QueueAssignment {
             .map_or(default, |n| n.parse().expect("a number"))
     };
     served.rank = number(1);
-    served.max_chats = number(0);
+    served.max_chats = NonZeroU32::new(number(0));
     served
 }
 
@@ -225,12 +232,15 @@ pub fn parse_workspace(args: &Args<'_>) -> Command {
             .map(parse_capacity_cost)
             .collect(),
         support_addresses: Vec::new(),
-        email_unread_after_ms: args.ms("email_unread", Workspace::default().email_unread_after_ms),
-        break_after_ms: args.ms("break_after", 0),
+        email_unread_after_ms: args.ms(
+            "email_unread",
+            Workspace::default().email_unread_after_ms.to_u32(),
+        ),
+        break_after_ms: args.ms("break_after", 0).nonzero(),
         min_break_ms: args.ms("min_break", 0),
         scorecard: super::quality::parse_scorecard(args),
         review_sample_size: 3,
-        event_retention_days: 0,
+        event_retention_days: None,
         channels: Vec::new(),
         hooks: Vec::new(),
         lookups: Vec::new(),
@@ -245,8 +255,8 @@ pub fn parse_schedule(verb: &str, args: &Args<'_>) -> Command {
     let span = |s: &&str| {
         let (start, end) = s.split_once('-').expect("span from-to");
         Span {
-            start: millis(start),
-            end: millis(end),
+            start: instant(start),
+            end: instant(end),
         }
     };
     let spans = args.list("spans").iter().map(span).collect();
@@ -254,11 +264,11 @@ pub fn parse_schedule(verb: &str, args: &Args<'_>) -> Command {
     let schedule = Schedule {
         id: args.word(1).into(),
         spans,
-        horizon: millis("1000h"),
+        horizon: instant("1000h"),
         zone_data: named("zonedata").unwrap_or("test").into(),
         source: named("source").unwrap_or_default().into(),
         offer_cutoff_ms: args.ms("offer_cutoff", 0),
-        handover_ms: args.ms("handover", 0),
+        handover_ms: args.ms("handover", 0).nonzero(),
         requeue_on_timeout: args.words.contains(&"requeue_on_timeout"),
     };
     Command::Configure(vec![if verb == "extend" {
@@ -300,8 +310,8 @@ pub fn parse_queue(args: &Args<'_>) -> Command {
         decline_reasons: args.list("reasons").into_iter().map(Into::into).collect(),
         reoffer_after_ms: args.ms("reoffer_after", 60_000),
         max_missed_offers: number("max_missed_offers", 3),
-        idle_warning_ms: args.ms("idlewarn", 300_000),
-        idle_timeout_ms: args.ms("idleclose", 600_000),
+        idle_warning_ms: args.ms("idlewarn", 300_000).nonzero(),
+        idle_timeout_ms: args.ms("idleclose", 600_000).nonzero(),
         pending_timeout_ms: args.ms("pending_timeout", 604_800_000),
         backlog_target_ms: args.ms("backlog_target", 14_400_000),
         keep_card_numbers: false,
@@ -315,14 +325,14 @@ pub fn parse_queue(args: &Args<'_>) -> Command {
         aging_ms: args.ms("aging", 360_000),
         service_level_threshold_ms: args.ms("service_level_threshold", 46_000),
         bot_turn_timeout_ms: args.ms("bot_turn_timeout", 15_000),
-        service_level_target: number("level", 0),
+        service_level_target: NonZeroU32::new(number("level", 0)),
         overflow: args.list("overflow").iter().map(overflow).collect(),
         strategy,
         sticky_ms: args.ms("sticky", 0),
         preferred_agent_timeout_ms: args.ms("preferred_agent_timeout", 0),
         preferred_team_timeout_ms: args.ms("preferred_team_timeout", 0),
         min_staff: number("staff", 0),
-        retention_days: number("retention", 0),
+        retention_days: NonZeroU32::new(number("retention", 0)),
         languages: args.list("promises").into_iter().map(Into::into).collect(),
     })])
 }
@@ -332,8 +342,8 @@ pub fn parse_absence(args: &Args<'_>) -> Command {
     let absence = roster::RosterEntry::Absence(Absence {
         id: args.word(1).into(),
         agent: args.word(2).into(),
-        starts_at: millis(args.word(3)),
-        ends_at: millis(args.word(4)),
+        starts_at: instant(args.word(3)),
+        ends_at: instant(args.word(4)),
         note: String::new(),
     });
     Command::Configure(vec![ConfigChange::PutRoster(absence)])
@@ -350,7 +360,7 @@ pub fn parse_agent(args: &Args<'_>) -> Command {
     let ramp = |r: &&str| {
         let (until, capacity) = r.split_once(':').expect("ramp until:capacity");
         Ramp {
-            ends_at: millis(until),
+            ends_at: instant(until),
             capacity: capacity.parse().expect("a capacity"),
         }
     };
@@ -360,7 +370,7 @@ pub fn parse_agent(args: &Args<'_>) -> Command {
         id: args.word(1).into(),
         name: args.word(1).into(),
         region: args.word(2).into(),
-        team: args.named.get("team").copied().unwrap_or_default().into(),
+        team: args.text("team"),
         schedule: args.named.get("schedule").map(|s| (*s).into()),
         languages: args.list("langs").iter().map(language).collect(),
         skills: skills(args),
@@ -380,7 +390,7 @@ pub fn parse_agent(args: &Args<'_>) -> Command {
 }
 
 /// `queue q`, `region eu`, with `until=9h why=fire`.
-pub fn parse_emergency_close(args: &Args<'_>, until: Millis) -> Command {
+pub fn parse_emergency_close(args: &Args<'_>, until: Option<UtcTime>) -> Command {
     let id = args.word(2);
     Command::EmergencyClose {
         target: match args.word(1) {
@@ -427,31 +437,31 @@ pub fn parse_chat(args: &Args<'_>) -> Command {
             .collect(),
         language_chosen: args.words.contains(&"chosen"),
         region: named("region").map(Into::into),
-        visitor: named("visitor").unwrap_or_default().into(),
+        visitor: args.text("visitor"),
         details: Box::default(),
         profile: Box::default(),
         last_agent: named("last_agent").map(Into::into),
         skills: skills(args),
         priority: args.number("priority", 0) as u32,
         vip: args.words.contains(&"vip"),
-        channel: named("channel").unwrap_or_default().into(),
-        kind: named("kind").unwrap_or_default().into(),
-        weight: args.number("weight", 0) as u32,
+        channel: args.text("channel"),
+        kind: args.text("kind"),
+        weight: NonZeroU32::new(args.number("weight", 0) as u32),
         preferred_agent: named("preferred_agent").map(Into::into),
         topic: named("topic").unwrap_or_default().into(),
         visit: Box::new(conversation::VisitContext {
-            source: args.number("source", 0),
-            view_index: args.number("view", 0),
+            source: NonZeroU64::new(args.number("source", 0)),
+            view_index: NonZeroU64::new(args.number("view", 0)),
             zone_distances: args
                 .list("zones")
                 .into_iter()
                 .map(parse_zone_distance)
                 .collect(),
-            invitation: named("invitation").unwrap_or_default().into(),
+            invitation: args.text("invitation"),
             ..Default::default()
         }),
-        source_waiting_max: args.number("source_max", 0) as u32,
-        lease_ms: args.ms("lease", 0),
+        source_waiting_max: NonZeroU32::new(args.number("source_max", 0) as u32),
+        lease_ms: args.ms("lease", 0).nonzero(),
         by_email: args.named.get("via") == Some(&"email"),
         excerpt: String::new(),
     })

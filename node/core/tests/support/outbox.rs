@@ -1,5 +1,7 @@
 //! Script commands for the outbox.
 
+use std::num::NonZeroU64;
+
 use meridian_core::command::Command;
 use meridian_core::ids::ChatId;
 use meridian_core::model::outbox::{AttemptReport, AttemptResult, Destination};
@@ -22,10 +24,10 @@ impl Play {
             },
             "claim" => Command::ClaimDeliveries(deliveries.keys().cloned().collect()),
             _ => {
-                let claimed = deliveries.iter().filter(|(_, d)| d.claim > 0);
+                let claimed = deliveries.iter().filter(|(_, d)| d.claim.is_some());
                 let reports = claimed.map(|(id, delivery)| AttemptReport {
                     id: id.clone(),
-                    claim: args.number("claim", delivery.claim),
+                    claim: NonZeroU64::new(args.number("claim", 0)).or(delivery.claim),
                     result: parse_result(args.word(1)),
                     retry_after_ms: args.ms("retry_after", 0),
                     reason: args.named.get("reason").copied().unwrap_or_default().into(),
@@ -59,7 +61,7 @@ impl Play {
                 }
                 Destination::Channel(item) => format!("{item:?}"),
             };
-            let claimed = if d.claim > 0 { ", claimed" } else { "" };
+            let claimed = if d.claim.is_some() { ", claimed" } else { "" };
             format!(
                 "  {} {what}: ready at {}ms, {} attempts{claimed}",
                 id.chat, d.ready_at, d.attempts

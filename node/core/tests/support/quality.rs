@@ -1,6 +1,7 @@
 //! Script commands for surveys and reviews.
 
 use meridian_core::command::Command;
+use meridian_core::ids::OrEmpty;
 use meridian_core::model::event::SurveyKind;
 use meridian_core::model::quality::*;
 use meridian_core::model::{QueueSurvey, ScorecardQuestion};
@@ -97,7 +98,7 @@ impl Play {
             survey += &format!(" {score}");
         }
         if quality.is_low() {
-            survey += &format!(", low, resolved by '{}'", quality.resolved_by);
+            survey += &format!(", low, resolved by '{}'", quality.resolved_by.or_empty());
         }
 
         let reviews = quality.reviews.iter().map(|review| {

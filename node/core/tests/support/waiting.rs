@@ -4,7 +4,7 @@ use meridian_core::command::Command;
 use meridian_core::state::Chat;
 
 use super::objects::Args;
-use super::{Play, millis};
+use super::{Play, instant};
 
 impl Play {
     /// Parses `pending AGENT CHAT [until=TIME]`, `resume AGENT CHAT` and `tags AGENT CHAT TAG…`.
@@ -16,7 +16,7 @@ impl Play {
                 agent,
                 epoch,
                 chat,
-                snooze_until: args.named.get("until").map(|at| millis(at)),
+                snooze_until: args.named.get("until").map(|at| instant(at)),
             },
             "resume" => Command::ResumeChat { agent, epoch, chat },
             _ => Command::SetTags {
@@ -48,8 +48,8 @@ impl Play {
         let conversation = &chat.conversation;
         let silence = conversation.silence;
         vec![match conversation.idle_due {
-            0 => format!("  {silence:?}, no deadline"),
-            due => format!("  {silence:?}, next deadline at {due}ms"),
+            None => format!("  {silence:?}, no deadline"),
+            Some(due) => format!("  {silence:?}, next deadline at {due}ms"),
         }]
     }
 }
@@ -60,8 +60,8 @@ pub(super) fn format_notes(chat: &Chat) -> String {
     if !chat.visitor_present() && !chat.is_closed() {
         notes += ", absent";
     }
-    if chat.yields_to_live() {
-        notes += &format!(", yields until {}ms", chat.backlog_due);
+    if let Some(due) = chat.backlog_due {
+        notes += &format!(", yields until {due}ms");
     }
     if !chat.tags.is_empty() {
         notes += &format!(", tags {}", chat.tags.join(" "));

@@ -6,6 +6,7 @@ use meridian_core::model::contact::{Adoption, ContactChange, ContactDetails, Con
 use meridian_core::model::conversation::{Attachment, EntryList, MessageBatch, Participant};
 use meridian_core::model::quality::ChatFeedback;
 use meridian_core::model::{AssistPurpose, CloseTarget, Escalation};
+use meridian_time::{Millis, UtcTime};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
@@ -389,7 +390,7 @@ fn masks_every_text_of_a_visitor() {
     let message = MessageContent {
         attachment: Some(file),
         quoted_text: CARD.into(),
-        choice_id: CARD.into(),
+        choice_id: Some(CARD.into()),
         ..CARD.into()
     };
 
@@ -429,7 +430,7 @@ fn masks_every_text_of_the_staff() {
     let escalation = Escalation {
         channel: "phone".into(),
         reference: CARD.into(),
-        due_ms: 1,
+        due_ms: Millis::ONE,
         note: CARD.into(),
     };
 
@@ -464,7 +465,7 @@ fn masks_every_text_of_the_staff() {
             chat: "c1".into(),
             purpose: AssistPurpose::Consult,
             to: to.clone(),
-            patience_ms: 0,
+            patience_ms: None,
             note: CARD.into(),
         },
         Command::SetTags {
@@ -500,7 +501,7 @@ fn masks_every_text_of_the_staff() {
         },
         Command::EmergencyClose {
             target: CloseTarget::Queue("q".into()),
-            until: 1,
+            until: Some(UtcTime::from_millis(1)),
             why: CARD.into(),
         },
     ] {

@@ -8,12 +8,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meridian_core::command::{Command, NewChat};
-use meridian_core::ids::{ChatId, Millis};
-use meridian_core::model::contact::REPLY_NAMESPACE;
+use meridian_core::ids::{Actor, ChatId, ContactId, REPLY_NAMESPACE};
 use meridian_core::model::conversation::VisitContext;
 use meridian_core::state::Chat;
-use meridian_identity::contact_id::join_contact_id;
 use meridian_identity::credentials::visitor_tokens::VISITOR_TOKEN_MS_MAX;
+use meridian_time::{Millis, UtcTime};
 use tonic::Status;
 
 use crate::convert::command::RequestKey;
@@ -27,24 +26,25 @@ pub const THREAD_KEPT_MS: Millis = VISITOR_TOKEN_MS_MAX;
 pub const THREAD_CHATS_MAX: usize = 20;
 
 /// Returns true if a chat is open, or closed so recently that its visitor may read it.
-pub fn is_in_thread(chat: &Chat, now: Millis) -> bool {
-    !chat.is_closed() || now < chat.closed + THREAD_KEPT_MS
+pub fn is_in_thread(chat: &Chat, now: UtcTime) -> bool {
+    chat.closed
+        .is_none_or(|closed| now < closed + THREAD_KEPT_MS)
 }
 
 /// Returns a contact's open chats and up to `closed_max` closed ones, newest first.
 pub async fn list_chats(
     driver: &Driver,
-    contact: &str,
+    contact: Option<&ContactId>,
     closed_max: usize,
 ) -> Result<Vec<Arc<Chat>>, HistoryError> {
-    if contact.is_empty() {
+    let Some(contact) = contact else {
         return Ok(Vec::new());
-    }
+    };
 
     // The state comes first, because chats move from there to the history.
     let mut known: BTreeMap<ChatId, Arc<Chat>> = driver
         .state()
-        .chats_of_contact(contact)
+        .chats_of_contact(Some(contact))
         .map(|chat| (chat.id.clone(), chat.clone()))
         .collect();
     let history = driver.history();
@@ -65,7 +65,7 @@ pub async fn list_chats(
 /// Returns the chat that holds a contact's current record.
 pub async fn find_newest_chat(
     driver: &Driver,
-    contact: &str,
+    contact: Option<&ContactId>,
 ) -> Result<Option<Arc<Chat>>, HistoryError> {
     let chats = list_chats(driver, contact, 1).await?;
     Ok(chats.into_iter().next())
@@ -78,16 +78,14 @@ pub async fn find_record(driver: &Driver, chat: Arc<Chat>) -> Result<Arc<Chat>, 
         return Ok(chat);
     }
 
-    let newest = find_newest_chat(driver, &chat.visitor).await?;
+    let newest = find_newest_chat(driver, chat.visitor.as_ref()).await?;
     Ok(newest.unwrap_or(chat))
 }
 
 /// Returns the contact of the chats that continue `chat`. A chat without one gives them its own id.
-pub fn continue_contact(chat: &Chat) -> String {
-    match chat.visitor.as_str() {
-        "" => join_contact_id(REPLY_NAMESPACE, chat.id.as_str()),
-        contact => contact.to_owned(),
-    }
+pub fn continue_contact(chat: &Chat) -> ContactId {
+    let known = chat.visitor.clone();
+    known.unwrap_or_else(|| ContactId::new(REPLY_NAMESPACE, chat.id.as_str()))
 }
 
 /// Describes the chat that continues `previous` after its close. `record` has the contact.
@@ -96,17 +94,17 @@ pub fn continue_chat(id: ChatId, previous: &Chat, record: &Chat) -> NewChat {
         chat: id,
         languages: previous.languages.clone(),
         region: previous.region.clone(),
-        visitor: continue_contact(previous),
+        visitor: Some(continue_contact(previous)),
         details: record.details.clone(),
         profile: record.profile.clone(),
         last_agent: previous.answered_by.clone(),
         skills: previous.skills.clone(),
         vip: previous.vip,
-        channel: previous.channel.clone(),
+        channel: Some(previous.channel.clone()),
         kind: previous.kind.clone(),
         // A browser that has signed out stays without access.
         visit: Box::new(VisitContext {
-            previous_chat: previous.id.to_string(),
+            previous_chat: Some(previous.id.clone()),
             ..VisitContext::clone(&previous.visit)
         }),
         ..NewChat::default()
@@ -121,7 +119,7 @@ pub async fn write_idempotent(
 ) -> Result<(), WriteError> {
     let written = driver.write(
         RequestKey::default(),
-        String::new(),
+        Actor::default(),
         origin.clone(),
         command,
     );
@@ -132,17 +130,17 @@ pub async fn write_idempotent(
 pub async fn revoke_browser(
     driver: &Driver,
     origin: &WriteOrigin,
-    browser: &str,
+    browser: &ContactId,
 ) -> Result<(), Status> {
     driver.wait_linearizable().await?;
     let is_valid = |chat: &Arc<Chat>| !chat.visit.signed_out;
-    let has_recent = driver.state().chats_of_contact(browser).any(is_valid);
+    let has_recent = driver.state().chats_of_contact(Some(browser)).any(is_valid);
     if has_recent {
-        let browser = browser.to_owned();
+        let browser = browser.clone();
         write_idempotent(driver, origin, Command::RevokeBrowser { browser }).await?;
     }
 
-    let chats = list_chats(driver, browser, usize::MAX).await?;
+    let chats = list_chats(driver, Some(browser), usize::MAX).await?;
     let now = driver.now();
     for (position, chat) in chats.iter().enumerate() {
         // The newest chat would pass its details on, however old it is.

@@ -1,6 +1,7 @@
 //! Converts accounts and their changes to and from the storage format.
 
 use meridian_core::command::Command;
+use meridian_core::ids::non_empty;
 use meridian_core::model::account::{Account, AccountChange, SignInLink, Sponsor};
 use meridian_proto::log::v1 as log;
 use meridian_proto::log::v1::change_account::{Change, CreateLink, Empty, SignIn};
@@ -27,7 +28,7 @@ pub(super) fn write_change(name: &str, change: &AccountChange) -> log::ChangeAcc
             by_operator,
         } => Change::CreateLink(CreateLink {
             role: role.to_stored(),
-            email,
+            email: email.unwrap_or_default(),
             by_operator,
         }),
         AccountChange::EmailLink => Change::EmailLink(Empty {}),
@@ -46,7 +47,7 @@ pub(super) fn read_change(stored: log::ChangeAccount) -> CodecResult<Command> {
     let change = match stored.change.ok_or(missing)? {
         Change::CreateLink(link) => AccountChange::CreateLink {
             role: Stored::from_stored(link.role, "account.role")?,
-            email: link.email,
+            email: non_empty(link.email),
             by_operator: link.by_operator,
         },
         Change::EmailLink(_) => AccountChange::EmailLink,

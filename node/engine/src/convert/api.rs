@@ -11,6 +11,7 @@ use meridian_core::model::effect::Reject;
 use meridian_core::model::roster::RosterEntry;
 use meridian_core::model::*;
 use meridian_proto::livechat::v1 as api;
+use meridian_time::{Millis, UtcTime};
 
 pub use schedule::resolve_schedule;
 pub use schedule::schedule_to_api;
@@ -118,7 +119,7 @@ pub fn parse_visitor_languages(
 /// Reports the first invalid field by its path in the configuration.
 pub fn changes_from_api(
     config: &api::Configuration,
-    now: Millis,
+    now: UtcTime,
 ) -> Result<Vec<ConfigChange>, Reject> {
     let mut out = Vec::new();
     if let Some(w) = &config.workspace {
@@ -198,11 +199,11 @@ pub fn target_region_from_api(
     field: &str,
     to: &api::ToRegion,
 ) -> Result<RegionHold, TimeFieldError> {
-    let hold_ms = read_duration(field, to.hold_time, (1, limits::DAY_MS))?;
+    let hold_ms = read_duration(field, to.hold_time, (Millis::ONE, Millis::DAY))?;
 
     Ok(RegionHold {
         region: RegionId::from(to.region_id.clone()),
-        hold_ms: hold_ms.unwrap_or(60_000),
+        hold_ms: hold_ms.unwrap_or(Millis::MINUTE),
     })
 }
 

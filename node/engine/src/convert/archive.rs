@@ -1,6 +1,6 @@
 //! Encodes the archive plan, and the history keys that find and erase closed chats.
 
-use meridian_core::ids::ChatId;
+use meridian_core::ids::{ChatId, ContactId};
 use meridian_core::model::retention::{ArchivePlan, QueueRetention};
 use meridian_core::state::Chat;
 use meridian_identity::address::normalize_address;
@@ -15,8 +15,8 @@ pub const TOMBSTONE_PREFIX: u8 = b'x';
 const VISITOR_DIGEST_BYTES: usize = 16;
 
 /// Returns the stand-in for a visitor id in keys. RocksDB keeps some deleted keys in its metadata.
-pub fn digest_visitor(visitor: &str) -> Vec<u8> {
-    Sha256::digest(visitor)[..VISITOR_DIGEST_BYTES].to_vec()
+pub fn digest_visitor(visitor: &ContactId) -> Vec<u8> {
+    Sha256::digest(visitor.as_str())[..VISITOR_DIGEST_BYTES].to_vec()
 }
 
 /// Returns the stand-in for an email address in keys. It ignores letter case.
@@ -54,10 +54,11 @@ pub fn bundle_key(chat: &Chat) -> log::BundleKey {
     let others = chat.conversation.other_addresses.iter();
     log::BundleKey {
         id: chat.id.as_str().into(),
-        owner: match chat.visitor.as_str() {
-            "" => Vec::new(),
-            visitor => digest_visitor(visitor),
-        },
+        owner: chat
+            .visitor
+            .as_ref()
+            .map(digest_visitor)
+            .unwrap_or_default(),
         alias: match chat.details.email.as_str() {
             "" => Vec::new(),
             address => digest_address(address),

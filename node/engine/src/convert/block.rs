@@ -1,6 +1,6 @@
 //! Converts blocks to and from the storage format, and to the public API.
 
-use meridian_core::ids::ChatId;
+use meridian_core::ids::{ChatId, OrEmpty, SourceDigest, non_empty};
 use meridian_core::model::block::{BlockTarget, NewBlock, VisitorBlock};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
@@ -13,10 +13,10 @@ pub fn block_to_api(chat: &ChatId, block: &VisitorBlock) -> api::VisitorBlock {
     api::VisitorBlock {
         chat_id: chat.to_string(),
         queue_id: block.queue.to_string(),
-        contact_id: block.target.visitor.clone(),
-        covers_address: block.target.source != 0,
+        contact_id: block.target.visitor.or_empty().into(),
+        covers_address: block.target.source.is_some(),
         reason: block.reason.clone(),
-        by: block.by.clone(),
+        by: block.by.to_string(),
         ends_at: to_timestamp(block.until),
     }
 }
@@ -25,13 +25,13 @@ convert_record! {
     VisitorBlock as log::VisitorBlock { queue, reason, by, until }
     write(block) {
         chat: String::new(),
-        visitor: block.target.visitor.clone(),
-        source: block.target.source,
+        visitor: block.target.visitor.to_stored(),
+        source: block.target.source.to_stored(),
     }
     read(stored) {
         target: BlockTarget {
-            visitor: stored.visitor,
-            source: stored.source,
+            visitor: non_empty(stored.visitor),
+            source: SourceDigest::new(stored.source),
         },
     }
 }
@@ -39,15 +39,15 @@ convert_record! {
 convert_record! {
     NewBlock as log::BlockVisitor { chat, queue, reason, duration_ms }
     write(new) {
-        visitor: new.target.visitor.clone(),
-        source: new.target.source,
+        visitor: new.target.visitor.to_stored(),
+        source: new.target.source.to_stored(),
         agent: new.agent.as_ref().map(|(agent, _)| agent.to_string()),
         epoch: new.agent.as_ref().map_or(0, |(_, epoch)| *epoch),
     }
     read(stored) {
         target: BlockTarget {
-            visitor: stored.visitor,
-            source: stored.source,
+            visitor: non_empty(stored.visitor),
+            source: SourceDigest::new(stored.source),
         },
         agent: stored.agent.map(|agent| (agent.into(), stored.epoch)),
     }

@@ -1,12 +1,12 @@
 //! Encodes chats by messenger, and the history rows that recognize a provider's retries.
 
-use meridian_core::ids::Millis;
 use meridian_core::model::channel::*;
 use meridian_core::model::retention::{ArchivePlan, day_of};
 use meridian_core::state::{Chat, State};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
 use meridian_proto::time::to_timestamp;
+use meridian_time::UtcTime;
 
 use super::model::{CodecResult, require_known};
 use super::stored::*;
@@ -20,14 +20,14 @@ pub fn digest_key(digest: &MessageDigest) -> Vec<u8> {
 }
 
 /// Encodes a digest as a key and a value. The value is the time of receipt, big-endian.
-pub fn encode_digest((digest, at): &(MessageDigest, Millis)) -> (Vec<u8>, Vec<u8>) {
-    (digest_key(digest), at.to_be_bytes().to_vec())
+pub fn encode_digest((digest, at): &(MessageDigest, UtcTime)) -> (Vec<u8>, Vec<u8>) {
+    (digest_key(digest), at.as_millis().to_be_bytes().to_vec())
 }
 
 /// Returns true if an archive run deletes the digest that has this value.
 pub fn is_digest_expired(value: &[u8], plan: &ArchivePlan) -> bool {
-    let at = value.try_into().map_or(0, Millis::from_be_bytes);
-    day_of(at) < plan.expiry_day - DIGEST_DAYS
+    let at = value.try_into().map_or(0, i64::from_be_bytes);
+    day_of(UtcTime::from_millis(at)) < plan.expiry_day - DIGEST_DAYS
 }
 
 /// Describes the deliveries of a chat by messenger. Returns `None` for other chats.
@@ -54,7 +54,7 @@ pub fn channel_activity_to_api(state: &State, chat: &Chat) -> Option<api::Channe
 
     let window_end = channel.and_then(|channel| channel.reply_window_end(link));
     Some(api::ChannelActivity {
-        channel_id: chat.channel.clone(),
+        channel_id: chat.channel.to_string(),
         provider: channel.map_or(0, |channel| channel.provider as i32),
         sent_number: link.sent_number,
         delivered_number: link.delivered_number,
@@ -68,9 +68,9 @@ pub fn channel_activity_to_api(state: &State, chat: &Chat) -> Option<api::Channe
 pub(super) fn marks_to_api(marks: ChannelMarks) -> api::ChannelMarks {
     api::ChannelMarks {
         sent_at: to_timestamp(marks.sent_at),
-        placeholder: marks.placeholder,
+        placeholder: marks.placeholder.unwrap_or_default(),
         edited: marks.edited,
-        template: marks.template,
+        template: marks.template.unwrap_or_default(),
     }
 }
 
@@ -119,13 +119,17 @@ convert_record! {
 
 #[cfg(test)]
 mod tests {
-    use meridian_core::model::retention::days_to_ms;
+
+    use meridian_time::Millis;
 
     use super::*;
 
     #[test]
     fn a_digest_lasts_eight_whole_days() {
-        let (_, value) = encode_digest(&([0; 16], days_to_ms(101) - 1));
+        let (_, value) = encode_digest(&(
+            [0; 16],
+            UtcTime::from_period(101, Millis::DAY) - Millis::ONE,
+        ));
         let is_expired_on = |expiry_day| {
             let plan = ArchivePlan {
                 expiry_day,

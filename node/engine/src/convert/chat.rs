@@ -7,6 +7,7 @@ use meridian_core::model::service_level::{MinuteStats, QueueStats};
 use meridian_core::model::*;
 use meridian_core::state::Chat;
 use meridian_proto::log::v1 as log;
+use meridian_time::UtcTime;
 
 use super::model::{
     CodecResult, read_wanted_languages, require_field, require_known, write_language_weights,
@@ -16,9 +17,9 @@ use super::timeline::{read_event, write_event};
 
 pub(super) fn write_phase(p: &Phase) -> log::Phase {
     use log::phase::{Deferred, Escalated, Held, Pending, Phase as Out, Waiting};
-    let held = |agent: &AgentId, until: Millis| Held {
+    let held = |agent: &AgentId, until: UtcTime| Held {
         agent: agent.to_string(),
-        until,
+        until: until.as_millis(),
         others: Vec::new(),
     };
     let out = match p {
@@ -27,18 +28,18 @@ pub(super) fn write_phase(p: &Phase) -> log::Phase {
             let mut names = to.iter().map(|a| a.to_string());
             Out::Offered(Held {
                 agent: names.next().unwrap_or_default(),
-                until: *until,
+                until: until.as_millis(),
                 others: names.collect(),
             })
         }
-        Phase::Active { agent } => Out::Active(held(agent, 0)),
+        Phase::Active { agent } => Out::Active(held(agent, UtcTime::EPOCH)),
         Phase::WrapUp { agent, until } => Out::WrapUp(held(agent, *until)),
         Phase::Deferred { due, why } => Out::Deferred(Deferred {
-            due: *due,
+            due: due.as_millis(),
             reason: *why as u32,
         }),
         Phase::Pending { due, snoozed } => Out::Pending(Pending {
-            due: *due,
+            due: due.as_millis(),
             snoozed: *snoozed,
         }),
         Phase::Escalated {
@@ -48,7 +49,7 @@ pub(super) fn write_phase(p: &Phase) -> log::Phase {
         } => Out::Escalated(Escalated {
             channel: channel.clone(),
             reference: reference.clone(),
-            due: *due,
+            due: due.as_millis(),
         }),
         Phase::Closed(how) => Out::Closed(*how as i32),
     };
@@ -63,26 +64,26 @@ pub(super) fn read_phase(p: Option<log::Phase>) -> CodecResult<Phase> {
                 .chain(h.others)
                 .map(AgentId::from)
                 .collect(),
-            until: h.until,
+            until: UtcTime::from_millis(h.until),
         },
         In::Active(h) => Phase::Active {
             agent: AgentId::from(h.agent),
         },
         In::WrapUp(h) => Phase::WrapUp {
             agent: AgentId::from(h.agent),
-            until: h.until,
+            until: UtcTime::from_millis(h.until),
         },
         In::Pending(p) => Phase::Pending {
-            due: p.due,
+            due: UtcTime::from_millis(p.due),
             snoozed: p.snoozed,
         },
         In::Escalated(t) => Phase::Escalated {
             channel: t.channel,
             reference: t.reference,
-            due: t.due,
+            due: UtcTime::from_millis(t.due),
         },
         In::Deferred(d) => Phase::Deferred {
-            due: d.due,
+            due: UtcTime::from_millis(d.due),
             why: require_field(DeferralReason::from_repr(d.reason as usize), "phase.reason")?,
         },
         In::Closed(number) => {
@@ -92,14 +93,14 @@ pub(super) fn read_phase(p: Option<log::Phase>) -> CodecResult<Phase> {
     })
 }
 
-fn write_exclusion((agent, until): &(AgentId, Millis)) -> log::Exclusion {
+fn write_exclusion((agent, until): &(AgentId, UtcTime)) -> log::Exclusion {
     log::Exclusion {
         agent: agent.to_string(),
-        until: *until,
+        until: until.as_millis(),
     }
 }
-fn read_exclusion(r: log::Exclusion) -> (AgentId, Millis) {
-    (AgentId::from(r.agent), r.until)
+fn read_exclusion(r: log::Exclusion) -> (AgentId, UtcTime) {
+    (AgentId::from(r.agent), UtcTime::from_millis(r.until))
 }
 
 convert_record! {
@@ -147,7 +148,7 @@ convert_record! {
         language_weights: write_language_weights(&chat.languages),
         served_language: chat.language.served.as_ref().map(ToString::to_string),
         awaited_language: chat.language.awaited.as_ref().map(|a| a.language.to_string()),
-        awaited_until: chat.language.awaited.as_ref().map_or(0, |a| a.until),
+        awaited_until: chat.language.awaited.as_ref().map_or(0, |a| a.until.as_millis()),
         shift_ended: chat.language.shift_ended,
         translation: chat.language.translation.to_stored(),
         details: write_unless_default(&*chat.details),
@@ -157,7 +158,7 @@ convert_record! {
         quality: write_unless_default(&*chat.quality),
         events: chat.events.iter().map(write_event).collect(),
         tracking: write_unless_default(&chat.tracking),
-        channel: chat.channel.clone(),
+        channel: chat.channel.to_string(),
         last: chat.last_agent.as_ref().map(|a| a.to_string()),
         target_region: chat.region_hold.to_stored(),
         bot: write_unless_default(&chat.bot),
@@ -169,7 +170,7 @@ convert_record! {
             PageState::Unknown | PageState::Absent | PageState::Disconnected(_) => None,
         },
         page_gone: match chat.page {
-            PageState::Disconnected(until) => Some(until),
+            PageState::Disconnected(until) => Some(until.as_millis()),
             PageState::Unknown | PageState::Absent | PageState::Connected(_) => None,
         },
         visitor_absent: !chat.visitor_present(),
@@ -185,7 +186,7 @@ convert_record! {
             translation: read_record(stored.translation)?,
             awaited: stored.awaited_language.map(|language| AwaitedLanguage {
                 language: language.into(),
-                until: stored.awaited_until,
+                until: UtcTime::from_millis(stored.awaited_until),
             }),
             shift_ended: stored.shift_ended,
         },
@@ -195,10 +196,7 @@ convert_record! {
         transferred_by: stored.transferred_by.map(read_exclusion),
         quality: read_or_default(stored.quality)?,
         events: stored.events.into_iter().map(read_event).collect::<CodecResult<_>>()?,
-        channel: match stored.channel.as_str() {
-            "" => limits::CHANNEL_DEFAULT.to_owned(),
-            _ => stored.channel,
-        },
+        channel: non_empty(stored.channel).unwrap_or_else(|| limits::CHANNEL_DEFAULT.into()),
         last_agent: stored.last.map(AgentId::from),
         region_hold: read_record(stored.target_region)?,
         bot: read_or_default(stored.bot)?,
@@ -209,7 +207,7 @@ convert_record! {
         assist_count: stored.assists_requested,
         page: match (stored.page_node, stored.page_gone) {
             (Some(node), _) => PageState::Connected(node),
-            (None, Some(until)) => PageState::Disconnected(until),
+            (None, Some(until)) => PageState::Disconnected(UtcTime::from_millis(until)),
             (None, None) if stored.visitor_absent => PageState::Absent,
             (None, None) => PageState::Unknown,
         },
@@ -223,11 +221,11 @@ convert_record! {
 convert_record! {
     Supervision as log::Supervision {}
     write(supervision) {
-        actor: supervision.who.clone(),
+        actor: supervision.who.to_string(),
         mode: supervision.mode as u32,
     }
     read(stored) {
-        who: stored.actor,
+        who: stored.actor.into(),
         mode: require_field(read_watch(stored.mode)?, "chat.supervisions.mode")?,
     }
 }
@@ -275,9 +273,9 @@ pub(super) fn write_emergency_close(what: &CloseTarget, c: &EmergencyClose) -> l
             CloseTarget::Queue(id) => Out::Queue(id.to_string()),
             CloseTarget::Region(id) => Out::Region(id.to_string()),
         }),
-        until: c.until,
+        until: c.until.as_millis(),
         reason: c.why.clone(),
-        by: c.by.clone(),
+        by: c.by.to_string(),
     }
 }
 pub(super) fn read_emergency_close(
@@ -289,9 +287,9 @@ pub(super) fn read_emergency_close(
         In::Region(id) => CloseTarget::Region(RegionId::from(id)),
     };
     let closure = EmergencyClose {
-        until: c.until,
+        until: UtcTime::from_millis(c.until),
         why: c.reason,
-        by: c.by,
+        by: c.by.into(),
     };
     Ok((what, closure))
 }

@@ -11,6 +11,7 @@ use meridian_core::model::access::{Digest, Secret};
 use meridian_core::model::{CloseTarget, Escalation};
 use meridian_proto::log::v1 as log;
 use meridian_proto::log::v1::stamped_command::Command as Wire;
+use meridian_time::UtcTime;
 use prost::Message;
 use sha2::{Digest as _, Sha256};
 
@@ -55,18 +56,18 @@ impl From<String> for RequestKey {
 
 /// Encodes a command. `at` is 0 until the leader sets it with [`stamp`].
 pub fn encode(
-    at: Millis,
+    at: UtcTime,
     request: &RequestKey,
-    actor: &str,
+    actor: &Actor,
     traceparent: &str,
     command: &Command,
 ) -> Vec<u8> {
     let stamped = log::StampedCommand {
         version: VERSION,
-        at,
+        at: at.as_millis(),
         request_id: request.id.clone(),
         request_digest: write_digest(&request.digest),
-        actor: actor.to_owned(),
+        actor: actor.to_string(),
         traceparent: traceparent.to_owned(),
         command: Some(write_command(command)),
     };
@@ -80,7 +81,7 @@ pub fn encode(
 /// apply each committed command.
 pub fn stamp(
     bytes: &[u8],
-    at: Millis,
+    at: UtcTime,
     map_trace: impl FnOnce(String) -> String,
 ) -> Result<Vec<u8>, CodecError> {
     let envelope = decode_envelope(bytes)?;
@@ -92,7 +93,7 @@ pub fn stamp(
     }
     let traceparent = map_trace(given.clone());
     let stamp = LeaderStamp {
-        at: Some(at),
+        at: Some(at.as_millis()),
         traceparent: (traceparent != given).then_some(traceparent),
     };
     // Protobuf merges concatenated messages, and the last value of a field wins.
@@ -104,7 +105,7 @@ pub fn stamp(
 #[derive(Message)]
 struct LeaderStamp {
     #[prost(sint64, optional, tag = "2")]
-    at: Option<Millis>,
+    at: Option<i64>,
     #[prost(string, optional, tag = "5")]
     traceparent: Option<String>,
 }
@@ -131,10 +132,10 @@ fn read_envelope(
     Ok((
         StampedCommand {
             index,
-            at: stamped.at,
-            request_id: stamped.request_id,
+            at: UtcTime::from_millis(stamped.at),
+            request_id: non_empty(stamped.request_id),
             request_digest: read_digest(&stamped.request_digest)?,
-            actor: stamped.actor,
+            actor: stamped.actor.into(),
             command,
         },
         traced,
@@ -219,8 +220,8 @@ fn write_command(command: &Command) -> Wire {
             new: Some(follow_up.new.to_stored()),
             by: Some(conversation::write_participant(&follow_up.by)),
             text: follow_up.text.clone(),
-            recipient: follow_up.recipient.clone(),
-            visitor_wrote_at: follow_up.visitor_wrote_at,
+            recipient: follow_up.recipient.to_stored(),
+            visitor_wrote_at: follow_up.visitor_wrote_at.as_millis(),
         }),
         Command::ReceiveMessage(received) => Wire::ReceiveMessage(log::ReceiveMessage {
             new: Some(received.new.to_stored()),
@@ -272,7 +273,7 @@ fn write_command(command: &Command) -> Wire {
                 ..write_transfer(chat, to, note)
             }),
             purpose: *purpose as u32,
-            patience_ms: *patience_ms,
+            patience_ms: patience_ms.to_stored(),
         }),
         Command::Supervise { chat, mode: how } => Wire::Supervise(log::Supervise {
             chat: chat.to_string(),
@@ -292,7 +293,7 @@ fn write_command(command: &Command) -> Wire {
             chat: chat.to_string(),
             channel: escalation.channel.clone(),
             reference: escalation.reference.clone(),
-            due_ms: escalation.due_ms,
+            due_ms: escalation.due_ms.to_u32(),
             note: escalation.note.clone(),
         }),
         Command::ResolveEscalation {
@@ -314,7 +315,7 @@ fn write_command(command: &Command) -> Wire {
                 CloseTarget::Queue(id) => log::set_emergency_close::Target::Queue(id.to_string()),
                 CloseTarget::Region(id) => log::set_emergency_close::Target::Region(id.to_string()),
             }),
-            until: *until,
+            until: until.to_stored(),
             reason: why.clone(),
         }),
         Command::SendMessages(batch) => Wire::SendMessages(batch.to_stored()),

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Arguments;
+use std::num::NonZeroU32;
 
 use meridian_core::ids::*;
 use meridian_core::model::effect::Reject;
@@ -12,6 +13,7 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::{
     Duration, Timestamp, ToMillis as _, to_duration, to_nonzero_duration, to_timestamp,
 };
+use meridian_time::{Millis, UtcTime};
 
 use super::CodecError;
 use super::api::{invalid, parse_tag};
@@ -93,6 +95,7 @@ macro_rules! convert_with_from {
 convert_with_from!(bool: bool, u32: u32, Option<u32>: Option<u32>, String: String);
 convert_with_from!(AgentId: String, QueueId: String, RegionId: String);
 convert_with_from!(ScheduleId: String, SkillId: String);
+convert_with_from!(ChannelId: String, HookId: String, WidgetId: String);
 
 /// Converts ids that are absent if they are empty.
 macro_rules! convert_optional_ids {
@@ -100,16 +103,26 @@ macro_rules! convert_optional_ids {
         impl ConfigValue for Option<$id> {
             type Proto = String;
             fn from_proto(id: &String, _: Arguments<'_>, _: ConfigSource) -> Result<Self, Reject> {
-                Ok((!id.is_empty()).then(|| id.as_str().into()))
+                Ok(non_empty(id.as_str()))
             }
             fn to_proto(&self) -> String {
-                self.clone().unwrap_or_default().into()
+                self.or_empty().to_owned()
             }
         }
     )*};
 }
 
-convert_optional_ids!(QueueId, RegionId, ScheduleId);
+convert_optional_ids!(QueueId, RegionId, ScheduleId, String);
+
+impl ConfigValue for Option<NonZeroU32> {
+    type Proto = u32;
+    fn from_proto(number: &u32, _: Arguments<'_>, _: ConfigSource) -> Result<Self, Reject> {
+        Ok(NonZeroU32::new(*number))
+    }
+    fn to_proto(&self) -> u32 {
+        self.map_or(0, NonZeroU32::get)
+    }
+}
 
 impl ConfigValue for Language {
     type Proto = String;
@@ -170,11 +183,13 @@ pub(super) fn read_duration_setting(
 pub(super) fn read_timestamp_setting(
     time: Option<Timestamp>,
     at: Arguments<'_>,
-) -> Result<Millis, Reject> {
-    time.try_to_millis().map_err(|error| {
-        let fix = "give a time such as 2026-12-25T09:00:00Z";
-        invalid(&at.to_string(), error.to_string(), fix)
-    })
+) -> Result<UtcTime, Reject> {
+    time.try_to_millis()
+        .map(UtcTime::from_millis)
+        .map_err(|error| {
+            let fix = "give a time such as 2026-12-25T09:00:00Z";
+            invalid(&at.to_string(), error.to_string(), fix)
+        })
 }
 
 fn unknown_choice(at: Arguments<'_>, number: i32, choices: &str) -> Reject {

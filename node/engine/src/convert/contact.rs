@@ -1,8 +1,8 @@
 //! Converts contacts to and from the storage format, and to the public API.
 
+use meridian_core::ids::{ContactId, OrEmpty};
 use meridian_core::model::contact::{Adoption, ContactChange, ContactDetails, ContactProfile};
 use meridian_core::state::Chat;
-use meridian_identity::contact_id::split_contact_id;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
 
@@ -23,7 +23,7 @@ pub fn details_to_api(details: &ContactDetails) -> Option<api::ContactDetails> {
 
 /// Converts the contact record that a chat carries.
 pub fn contact_to_api(chat: &Chat) -> api::Contact {
-    let own = Some(split_contact_id(&chat.visitor)).filter(|_| !chat.visitor.is_empty());
+    let own = chat.visitor.as_ref().map(ContactId::split);
     let email = Some((EMAIL_NAMESPACE, chat.details.email.as_str()));
     let email = email.filter(|_| chat.details.email_verified);
     let identities = own.into_iter().chain(email);
@@ -32,15 +32,13 @@ pub fn contact_to_api(chat: &Chat) -> api::Contact {
         id: id.to_owned(),
     });
 
-    let language = match (chat.profile.language.as_str(), chat.languages.first()) {
-        ("", Some(first)) if first.language.as_str() != "und" => first.language.to_string(),
-        (noted, _) => noted.to_owned(),
-    };
+    let first = chat.first_language().filter(|tag| tag.as_str() != "und");
+    let language = chat.profile.language.as_ref().or(first);
 
     api::Contact {
-        contact_id: chat.visitor.clone(),
+        contact_id: chat.visitor.or_empty().into(),
         details: details_to_api(&chat.details),
-        language,
+        language: language.map(ToString::to_string).unwrap_or_default(),
         attributes: chat.profile.attributes.clone(),
         identities: identities.collect(),
     }

@@ -6,6 +6,7 @@ use meridian_core::model::conversation::*;
 use meridian_core::model::outbox::MailedAnswers;
 use meridian_core::model::translation::TranslationBatch;
 use meridian_proto::log::v1 as log;
+use meridian_time::Millis;
 use prost::Message as _;
 
 use super::CodecError;
@@ -92,7 +93,7 @@ pub(crate) fn write_person(person: &Person) -> log::Person {
     let staff = match person {
         Person::Visitor => None,
         Person::Agent(id) => Some(log::person::Staff::Agent(id.to_string())),
-        Person::Supervisor(actor) => Some(log::person::Staff::Supervisor(actor.clone())),
+        Person::Supervisor(actor) => Some(log::person::Staff::Supervisor(actor.to_string())),
     };
     log::Person { staff }
 }
@@ -101,7 +102,7 @@ pub(crate) fn read_person(person: log::Person) -> Person {
     match person.staff {
         None => Person::Visitor,
         Some(log::person::Staff::Agent(id)) => Person::Agent(id.into()),
-        Some(log::person::Staff::Supervisor(actor)) => Person::Supervisor(actor),
+        Some(log::person::Staff::Supervisor(actor)) => Person::Supervisor(actor.into()),
     }
 }
 
@@ -200,25 +201,25 @@ convert_record! {
     write(conversation) {
         mailed_number: conversation.mailed.last_number,
         mail_sent: conversation.mailed.sent,
-        mail_finished_at: conversation.mailed.finished_at,
-        first_response_ms: conversation.times.first_ms,
+        mail_finished_at: conversation.mailed.finished_at.to_stored(),
+        first_response_ms: conversation.times.first_ms.map(Millis::to_u64),
         staff_responses: conversation.times.staff_count,
-        staff_response_ms: conversation.times.staff_ms,
+        staff_response_ms: conversation.times.staff_ms.to_u64(),
         visitor_responses: conversation.times.visitor_count,
-        visitor_response_ms: conversation.times.visitor_ms,
+        visitor_response_ms: conversation.times.visitor_ms.to_u64(),
     }
     read(stored) {
         mailed: MailedAnswers {
             last_number: stored.mailed_number,
             sent: stored.mail_sent,
-            finished_at: stored.mail_finished_at,
+            finished_at: read_record(stored.mail_finished_at)?,
         },
         times: ResponseTimes {
-            first_ms: stored.first_response_ms,
+            first_ms: stored.first_response_ms.map(Millis::from_u64),
             staff_count: stored.staff_responses,
-            staff_ms: stored.staff_response_ms,
+            staff_ms: Millis::from_u64(stored.staff_response_ms),
             visitor_count: stored.visitor_responses,
-            visitor_ms: stored.visitor_response_ms,
+            visitor_ms: Millis::from_u64(stored.visitor_response_ms),
         },
     }
 }

@@ -1,9 +1,11 @@
 //! Converts envelopes and ignored emails. The storage format uses the messages of the public API.
 
+use meridian_core::ids::{OrEmpty, non_empty};
 use meridian_core::model::email::{Envelope, IgnoredEmail};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
 use meridian_proto::time::{ToMillis as _, to_timestamp};
+use meridian_time::UtcTime;
 
 pub(super) fn envelope_to_api(envelope: &Envelope) -> api::Envelope {
     api::Envelope {
@@ -29,7 +31,7 @@ pub(super) fn read_envelope(stored: api::Envelope) -> Box<Envelope> {
 pub fn ignored_email_to_api(email: &IgnoredEmail) -> api::IgnoredEmail {
     api::IgnoredEmail {
         received_at: to_timestamp(email.at),
-        queue_id: email.queue.to_string(),
+        queue_id: email.queue.or_empty().into(),
         from_address: email.from.clone(),
         subject: email.subject.clone(),
         reason: email.reason.clone(),
@@ -48,8 +50,8 @@ pub(super) fn write_ignored_email(
 
 pub(super) fn read_ignored_email(stored: api::IgnoredEmail) -> IgnoredEmail {
     IgnoredEmail {
-        at: stored.received_at.to_millis(),
-        queue: stored.queue_id.into(),
+        at: UtcTime::from_millis(stored.received_at.to_millis()),
+        queue: non_empty(stored.queue_id),
         from: stored.from_address,
         subject: stored.subject,
         reason: stored.reason,

@@ -11,6 +11,7 @@ use meridian_core::state::{
     AgentState, CachedRequest, Chat, Entity, EntityKey, LastAgent, Meta, Totals,
 };
 use meridian_proto::log::v1 as log;
+use meridian_time::UtcTime;
 use prost::Message as _;
 
 use super::config::{ConfigValue as _, read_stored};
@@ -39,7 +40,7 @@ pub fn encode_key(key: &EntityKey) -> Vec<u8> {
         EntityKey::EmergencyClose(CloseTarget::Queue(id)) => (b'x', id.as_str().as_bytes()),
         EntityKey::EmergencyClose(CloseTarget::Region(id)) => (b'y', id.as_str().as_bytes()),
         EntityKey::Block(id) => (b'b', id.as_str().as_bytes()),
-        EntityKey::HookCursor(id) => (b'H', id.as_bytes()),
+        EntityKey::HookCursor(id) => (b'H', id.as_str().as_bytes()),
         EntityKey::Delivery(id) => {
             return [
                 &b"o"[..],
@@ -149,7 +150,7 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
         }
         Entity::Language(r) => Out::Language(r.to_stored()),
         Entity::HookCursor(id, cursor) => Out::HookCursor(log::HookCursor {
-            hook: id.clone(),
+            hook: id.to_string(),
             ..cursor.to_stored()
         }),
         Entity::Delivery(id, delivery) => Out::Delivery(outbox::write_delivery(id, delivery)),
@@ -165,9 +166,9 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
             ..stored.to_stored()
         }),
         Entity::Visitor(visitor, last) => Out::Visitor(log::LastAgent {
-            visitor: visitor.clone(),
+            visitor: visitor.to_string(),
             agent: last.agent.to_string(),
-            until: last.until,
+            until: last.until.as_millis(),
         }),
         Entity::Request(number, r) => Out::Request(log::Request {
             number: *number,
@@ -175,7 +176,7 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
             id: r.id.to_string(),
             reply: Some(reply::write_reply(&Ok(r.answer.clone()))),
             digest: command::write_digest(&r.digest),
-            at: r.at,
+            at: r.at.as_millis(),
             index: r.index,
         }),
     };
@@ -209,7 +210,9 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
             Entity::IgnoredEmail(record.id, email::read_ignored_email(stored))
         }
         In::Language(r) => Entity::Language(read_record(r)?),
-        In::HookCursor(cursor) => Entity::HookCursor(cursor.hook.clone(), read_record(cursor)?),
+        In::HookCursor(cursor) => {
+            Entity::HookCursor(cursor.hook.as_str().into(), read_record(cursor)?)
+        }
         In::Delivery(delivery) => outbox::read_delivery(delivery)?,
         In::ApiKey(key) => Entity::ApiKey(read_record(key)?),
         In::RestoredKey(key) => {
@@ -223,10 +226,10 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
             Entity::TokenSecret(Secret(access::read_exact_digest(&secret, "token_secret")?))
         }
         In::Visitor(v) => Entity::Visitor(
-            v.visitor,
+            v.visitor.into(),
             LastAgent {
                 agent: AgentId::from(v.agent),
-                until: v.until,
+                until: UtcTime::from_millis(v.until),
             },
         ),
         In::Request(r) => {
@@ -236,7 +239,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
                 actor: r.actor.into(),
                 id: r.id.into(),
                 digest: command::read_digest(&r.digest)?,
-                at: r.at,
+                at: UtcTime::from_millis(r.at),
                 index: r.index,
                 answer: answer.map_err(|_| CodecError::Missing("request.reply.answer"))?,
             };

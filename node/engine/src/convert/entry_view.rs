@@ -32,7 +32,7 @@ pub fn entry_to_api(entry: ConversationEntry, reader: &Person) -> api::Conversat
         author: entry.author.map(|author| author_to_api(author, reader)),
         text: content.text,
         choices: super::bot::choices_to_api(content.choices),
-        choice_id: content.choice_id,
+        choice_id: content.choice_id.unwrap_or_default(),
         quoted_text: content.quoted_text,
         channel_marks: content.channel_marks.map(|marks| marks_to_api(*marks)),
         by_email: entry.by_email,

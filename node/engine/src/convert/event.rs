@@ -1,5 +1,6 @@
 //! Converts events to the public API's message, which is also their stored form.
 
+use meridian_core::ids::OrEmpty;
 use meridian_core::model::ChatOutcome;
 use meridian_core::model::event::*;
 use meridian_core::model::tracking::{OpenHandling, OpenWait};
@@ -50,8 +51,8 @@ pub fn event_to_api(event: &Event) -> api::Event {
     api::Event {
         number: event.number,
         occurred_at: to_timestamp(event.at),
-        chat_id: event.chat.to_string(),
-        queue_id: event.queue.to_string(),
+        chat_id: event.chat.or_empty().into(),
+        queue_id: event.queue.or_empty().into(),
         fact: Some(fact_to_api(&event.fact)),
     }
 }
@@ -102,7 +103,7 @@ pub(super) fn agent_to_api(agent: &EventAgent) -> api::EventAgent {
     api::EventAgent {
         agent_id: agent.id.to_string(),
         bot: agent.bot,
-        team: agent.team.clone(),
+        team: agent.team.or_empty().into(),
         region_id: agent.region.to_string(),
     }
 }
@@ -115,13 +116,13 @@ fn start_to_api(start: &ChatStarted) -> api::ChatStarted {
 
     api::ChatStarted {
         languages: start.languages.iter().map(ToString::to_string).collect(),
-        region_id: start.region.to_string(),
+        region_id: start.region.or_empty().into(),
         skills: skills.collect(),
         priority: start.priority,
-        channel: start.channel.clone(),
-        kind: start.kind.clone(),
+        channel: start.channel.to_string(),
+        kind: start.kind.or_empty().into(),
         known_visitor: start.known_visitor,
-        previous_chat_id: start.previous_chat.clone(),
+        previous_chat_id: start.previous_chat.or_empty().into(),
         follow_up: start.follow_up,
         config_version: start.config_version,
         vip: start.vip,
@@ -135,9 +136,9 @@ fn wait_to_api(wait: &OpenWait) -> api::ChatWait {
         start_number: wait.start_number,
         started_at: to_timestamp(wait.since),
         cause: wait.cause as i32,
-        language: wait.language.to_string(),
-        region_id: wait.region.to_string(),
-        target: to_duration(wait.target_ms.into()),
+        language: wait.language.or_empty().into(),
+        region_id: wait.region.or_empty().into(),
+        target: to_duration(wait.target_ms),
         ..Default::default()
     }
 }
@@ -165,8 +166,8 @@ fn handling_to_api(handling: &OpenHandling) -> api::ChatHandling {
         started_at: to_timestamp(handling.since),
         agent: Some(agent_to_api(&handling.agent)),
         assist: handling.assist,
-        language: handling.language.to_string(),
-        region_id: handling.region.to_string(),
+        language: handling.language.or_empty().into(),
+        region_id: handling.region.or_empty().into(),
         first_answer: handling.first_answer,
         wait_number: handling.wait.map_or(0, |(number, _)| number),
         waited: handling.wait.and_then(|(_, ms)| to_duration(ms)),
@@ -206,9 +207,9 @@ fn close_to_api(close: &ChatClosed) -> api::ChatClosed {
         first_response: close.first_response_ms.and_then(to_duration),
         agent: close.agent.as_ref().map(agent_to_api),
         handled_by_person: close.handled_by_person,
-        language: close.language.clone(),
-        region_id: close.region.to_string(),
-        channel: close.channel.clone(),
+        language: close.language.or_empty().into(),
+        region_id: close.region.or_empty().into(),
+        channel: close.channel.to_string(),
         tags: close.tags.clone(),
         known_visitor: close.known_visitor,
         transfers: close.transfers,
@@ -233,8 +234,8 @@ fn survey_to_api(answer: &SurveyAnswered) -> api::SurveyAnswered {
         kind: answer.kind as i32,
         score: answer.score,
         agent: answer.agent.as_ref().map(agent_to_api),
-        language: answer.language.clone(),
-        region_id: answer.region.clone(),
+        language: answer.language.or_empty().into(),
+        region_id: answer.region.or_empty().into(),
         has_comment: answer.has_comment,
         low: answer.low,
         closed_at: to_timestamp(answer.closed),
@@ -249,6 +250,6 @@ fn review_to_api(review: &ChatReviewed) -> api::ChatReviewed {
         config_version: review.config_version,
         hand_picked: review.hand_picked,
         reviewer: review.reviewer.clone(),
-        language: review.language.clone(),
+        language: review.language.or_empty().into(),
     }
 }

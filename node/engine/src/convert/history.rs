@@ -6,6 +6,7 @@ use meridian_core::ids::ChatId;
 use meridian_core::model::audit::AuditEntry;
 use meridian_core::state::Chat;
 use meridian_proto::log::v1 as log;
+use meridian_time::UtcTime;
 use prost::Message as _;
 
 use super::access::read_exact_digest;
@@ -94,8 +95,8 @@ pub fn encode_version(version: &ConfigVersion) -> Vec<(Vec<u8>, Vec<u8>)> {
     let head = log::Version {
         number: version.number,
         index: version.index,
-        at: version.at,
-        actor: version.actor.clone(),
+        at: version.at.as_millis(),
+        actor: version.actor.to_string(),
         changes: version.changes.len() as u32,
     };
     let mut entries = vec![(version_key(version.number), head.encode_to_vec())];
@@ -119,8 +120,8 @@ pub fn decode_version(bytes: &[u8]) -> Result<(ConfigVersion, u32), CodecError> 
     let version = ConfigVersion {
         number: head.number,
         index: head.index,
-        at: head.at,
-        actor: head.actor,
+        at: UtcTime::from_millis(head.at),
+        actor: head.actor.into(),
         changes: Vec::new(),
     };
     Ok((version, head.changes))
@@ -149,8 +150,8 @@ pub fn encode_record(record: &AuditEntry) -> (Vec<u8>, Vec<u8>) {
     let value = log::AuditRecord {
         number: record.number,
         index: record.index,
-        at: record.at,
-        actor: record.actor.clone(),
+        at: record.at.as_millis(),
+        actor: record.actor.to_string(),
         action: record.what.clone(),
         digest: record.digest.to_vec(),
     };
@@ -166,8 +167,8 @@ pub fn decode_record(bytes: &[u8]) -> Result<AuditEntry, CodecError> {
     Ok(AuditEntry {
         number: read.number,
         index: read.index,
-        at: read.at,
-        actor: read.actor,
+        at: UtcTime::from_millis(read.at),
+        actor: read.actor.into(),
         what: read.action,
         digest: read_exact_digest(&read.digest, "record.digest")?,
     })

@@ -5,13 +5,14 @@ use meridian_core::model::invitation::{InvitationCohort, InvitationCounts};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
 use meridian_proto::time::{ToMillis as _, to_timestamp};
+use meridian_time::UtcTime;
 
 pub(super) fn counts_to_api(
     cohort: &InvitationCohort,
     counts: &InvitationCounts,
 ) -> api::InvitationsCounted {
     api::InvitationsCounted {
-        widget_id: cohort.widget.clone(),
+        widget_id: cohort.widget.to_string(),
         rule_id: cohort.rule.clone(),
         drawn_at: to_timestamp(cohort.drawn),
         invited: counts.invited,
@@ -54,10 +55,10 @@ fn read_entry(entry: log::QueueInvitations) -> (InvitationCohort, InvitationCoun
     };
 
     let cohort = InvitationCohort {
-        widget: wire.widget_id,
+        widget: wire.widget_id.into(),
         rule: wire.rule_id,
         queue: entry.queue.into(),
-        drawn: wire.drawn_at.to_millis(),
+        drawn: UtcTime::from_millis(wire.drawn_at.to_millis()),
     };
     (cohort, counts)
 }

@@ -7,6 +7,7 @@ use meridian_core::model::*;
 use meridian_core::state::{AgentCounters, AgentState};
 use meridian_proto::log::v1 as log;
 use meridian_proto::log::v1::resolved_language::{GroupDistance, KeyDistance};
+use meridian_time::{Millis, UtcTime};
 
 use super::CodecError;
 use super::config::{ConfigValue as _, read_stored};
@@ -113,7 +114,7 @@ pub(super) fn write_schedule(s: &Schedule) -> log::Schedule {
     let edges = s
         .spans
         .iter()
-        .flat_map(|span| [span.start, span.end])
+        .flat_map(|span| [span.start.as_millis(), span.end.as_millis()])
         .map(|edge| {
             // Wrap, so that extreme times from a caller cannot panic. Such times fail to decode and
             // are rejected before they are proposed.
@@ -124,20 +125,20 @@ pub(super) fn write_schedule(s: &Schedule) -> log::Schedule {
     log::Schedule {
         id: s.id.to_string(),
         edges: edges.collect(),
-        horizon: s.horizon,
+        horizon: s.horizon.as_millis(),
         zone_data: s.zone_data.clone(),
         source: s.source.clone(),
-        offer_cutoff_ms: s.offer_cutoff_ms,
-        handover_ms: s.handover_ms,
+        offer_cutoff_ms: s.offer_cutoff_ms.to_u32(),
+        handover_ms: s.handover_ms.to_stored(),
         requeue_on_timeout: s.requeue_on_timeout,
     }
 }
 pub(super) fn read_schedule(s: log::Schedule) -> CodecResult<Schedule> {
-    let mut at: Millis = 0;
+    let mut at: i64 = 0;
     let mut edges = Vec::with_capacity(s.edges.len());
     for step in s.edges {
         at = require_field(at.checked_add(step), "schedule.edges")?;
-        edges.push(at);
+        edges.push(UtcTime::from_millis(at));
     }
     let pairs = edges.chunks_exact(2);
     if !pairs.remainder().is_empty() {
@@ -152,11 +153,11 @@ pub(super) fn read_schedule(s: log::Schedule) -> CodecResult<Schedule> {
     Ok(Schedule {
         id: ScheduleId::from(s.id),
         spans,
-        horizon: s.horizon,
+        horizon: UtcTime::from_millis(s.horizon),
         zone_data: s.zone_data,
         source: s.source,
-        offer_cutoff_ms: s.offer_cutoff_ms,
-        handover_ms: s.handover_ms,
+        offer_cutoff_ms: Millis::from(s.offer_cutoff_ms),
+        handover_ms: read_record(s.handover_ms)?,
         requeue_on_timeout: s.requeue_on_timeout,
     })
 }
@@ -166,7 +167,6 @@ convert_record! {
         presence,
         presence_before,
         epoch,
-        node,
         grace_ms,
         grace_until,
         missed,
@@ -186,10 +186,12 @@ convert_record! {
     }
     write(agent) {
         config: Some(agent.config.to_proto()),
+        node: agent.node.unwrap_or(0),
         stats: write_unless_default(&agent.tally),
     }
     read(stored) {
         config: read_stored(&require_field(stored.config, "agent.config")?, "agent")?,
+        node: (stored.node != 0).then_some(stored.node),
         tally: read_or_default(stored.stats)?,
     }
 }

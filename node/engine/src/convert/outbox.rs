@@ -1,9 +1,12 @@
 //! Encodes the outbox.
 
+use std::num::NonZeroU64;
+
 use meridian_core::model::outbox::*;
 use meridian_core::state::{Chat, Entity, State};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
+use meridian_time::UtcTime;
 
 use super::CodecError;
 use super::model::require_field;
@@ -37,11 +40,11 @@ pub(super) fn write_delivery(id: &DeliveryId, delivery: &Delivery) -> log::Deliv
         destination: Some(destination),
         first_number: delivery.first_number,
         last_number: delivery.last_number,
-        queued_at: delivery.queued_at,
-        due: delivery.due,
-        ready_at: delivery.ready_at,
+        queued_at: delivery.queued_at.as_millis(),
+        due: delivery.due.as_millis(),
+        ready_at: delivery.ready_at.as_millis(),
         attempts: delivery.attempts,
-        claim: delivery.claim,
+        claim: delivery.claim.to_stored(),
     }
 }
 
@@ -56,11 +59,11 @@ pub(super) fn read_delivery(stored: log::Delivery) -> Result<Entity, CodecError>
         destination,
         first_number: stored.first_number,
         last_number: stored.last_number,
-        queued_at: stored.queued_at,
-        due: stored.due,
-        ready_at: stored.ready_at,
+        queued_at: UtcTime::from_millis(stored.queued_at),
+        due: UtcTime::from_millis(stored.due),
+        ready_at: UtcTime::from_millis(stored.ready_at),
         attempts: stored.attempts,
-        claim: stored.claim,
+        claim: NonZeroU64::new(stored.claim),
     };
     Ok(Entity::Delivery(id, delivery))
 }

@@ -1,7 +1,7 @@
 //! Converts surveys and reviews to and from the storage format, and to the public API.
 
 use meridian_core::command::Command;
-use meridian_core::ids::AgentId;
+use meridian_core::ids::{AgentId, non_empty};
 use meridian_core::model::ScorecardQuestion;
 use meridian_core::model::event::SurveyKind;
 use meridian_core::model::quality::*;
@@ -120,13 +120,13 @@ pub(super) fn write_feedback(new: &ChatFeedback) -> log::RecordFeedback {
              subject,
              actor,
          }| record_feedback::EvictedChat {
-            actor,
+            actor: actor.into(),
             record,
             queue: subject.queue.into(),
             agent: subject.agent.map(String::from),
-            language: subject.language,
-            region: subject.region,
-            closed: subject.closed,
+            language: subject.language.to_stored(),
+            region: subject.region.to_stored(),
+            closed: subject.closed.to_stored(),
         },
     );
 
@@ -147,17 +147,20 @@ pub(super) fn read_feedback(new: log::RecordFeedback) -> CodecResult<Command> {
         WireFeedback::Resolution(name) => Feedback::Resolution(name),
         WireFeedback::Review(review) => Feedback::Review(read_record(review)?),
     };
-    let evicted = new.evicted.map(|evicted| EvictedChat {
-        record: evicted.record,
-        actor: evicted.actor,
-        subject: FeedbackSubject {
-            queue: evicted.queue.into(),
-            agent: evicted.agent.map(AgentId::from),
-            language: evicted.language,
-            region: evicted.region,
-            closed: evicted.closed,
-        },
+    let evicted = new.evicted.map(|evicted| {
+        Ok::<_, super::CodecError>(EvictedChat {
+            record: evicted.record,
+            actor: evicted.actor.into(),
+            subject: FeedbackSubject {
+                queue: evicted.queue.into(),
+                agent: evicted.agent.map(AgentId::from),
+                language: non_empty(evicted.language),
+                region: non_empty(evicted.region),
+                closed: read_record(evicted.closed)?,
+            },
+        })
     });
+    let evicted = evicted.transpose()?;
 
     Ok(Command::RecordFeedback(Box::new(ChatFeedback {
         chat: new.chat.into(),

@@ -4,6 +4,7 @@ use meridian_core::ids::*;
 use meridian_core::model::conversation::SendReceipt;
 use meridian_core::model::effect::{Answer, MessageError, Reject, UnmetPreference};
 use meridian_proto::log::v1 as log;
+use meridian_time::Millis;
 use prost::Message as _;
 
 use super::conflict::{read_conflict, write_conflict};
@@ -86,7 +87,7 @@ pub(super) fn write_reply(result: &Result<Answer, Reject>) -> log::Reply {
                 } => Reason::Full(Full {
                     field,
                     limit,
-                    retry_ms,
+                    retry_ms: retry_ms.to_u32(),
                 }),
             };
             Out::Reject(log::Reject {
@@ -162,7 +163,7 @@ pub(super) fn read_reply(reply: log::Reply) -> Result<Result<Answer, Reject>, Co
                 Reason::Full(r) => Reject::Full {
                     field: r.field,
                     limit: r.limit,
-                    retry_ms: r.retry_ms,
+                    retry_ms: Millis::from(r.retry_ms),
                 },
             },
         ),

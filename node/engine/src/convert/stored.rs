@@ -1,6 +1,7 @@
 //! Derives both directions of a conversion from one list of fields.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::{NonZeroU32, NonZeroU64};
 
 use meridian_core::ids::*;
 use meridian_core::model::Presence;
@@ -10,6 +11,7 @@ use meridian_core::model::channel::ChannelProgress;
 use meridian_core::model::conversation::{EntryKind, OwnerSilence, ScanVerdict, VisitorProof};
 use meridian_core::model::event::WaitCause;
 use meridian_core::model::outbox::{AttemptResult, EmailKind};
+use meridian_time::{Millis, UtcTime};
 
 use super::CodecError;
 
@@ -103,7 +105,98 @@ macro_rules! convert_plain {
 
 convert_plain!(bool: bool, u32: u32, u64: u64, i64: i64, String: String, Vec<u8>: Vec<u8>);
 convert_plain!(AgentId: String, ChatId: String, QueueId: String, RegionId: String);
-convert_plain!(SkillId: String, Language: String);
+convert_plain!(SkillId: String, Language: String, ContactId: String, Actor: String);
+convert_plain!(ChannelId: String, HookId: String);
+
+/// Converts optional ids and texts. The empty text stands for `None`.
+macro_rules! convert_optional_text {
+    ($($core:ty),*) => {$(
+        impl Stored<String> for Option<$core> {
+            fn to_stored(&self) -> String {
+                self.or_empty().to_owned()
+            }
+
+            fn from_stored(stored: String, _: &'static str) -> Result<Self, CodecError> {
+                Ok(non_empty(stored))
+            }
+        }
+    )*};
+}
+
+convert_optional_text!(String, ChannelId, ChatId, ContactId, Language);
+convert_optional_text!(QueueId, RegionId, WidgetId);
+
+/// Converts optional numbers. Zero stands for `None`.
+macro_rules! convert_optional_number {
+    ($($core:ty: $stored:ty),*) => {$(
+        impl Stored<$stored> for Option<$core> {
+            fn to_stored(&self) -> $stored {
+                self.map_or(0, <$core>::get)
+            }
+
+            fn from_stored(stored: $stored, _: &'static str) -> Result<Self, CodecError> {
+                Ok(<$core>::new(stored))
+            }
+        }
+    )*};
+}
+
+convert_optional_number!(NonZeroU32: u32, NonZeroU64: u64);
+
+/// Converts instants and durations to their milliseconds.
+macro_rules! convert_time {
+    ($($core:ty as $stored:ty: $write:path, $read:path;)*) => {$(
+        impl Stored<$stored> for $core {
+            fn to_stored(&self) -> $stored {
+                $write(*self)
+            }
+
+            fn from_stored(stored: $stored, _: &'static str) -> Result<Self, CodecError> {
+                Ok($read(stored))
+            }
+        }
+    )*};
+}
+
+convert_time! {
+    UtcTime as i64: UtcTime::as_millis, UtcTime::from_millis;
+    Millis as i64: Millis::as_millis, Millis::new;
+    Millis as u64: Millis::to_u64, Millis::from_u64;
+    Millis as u32: Millis::to_u32, Millis::from;
+}
+
+/// Stands for the epoch in a field whose 0 means `None`. No [`UtcTime`] has this number.
+///
+/// A leader never stamps the epoch, but golden scripts start at it, and must survive a restart.
+const STORED_EPOCH: i64 = i64::MIN;
+
+/// Converts an optional instant. Zero stands for `None`.
+impl Stored<i64> for Option<UtcTime> {
+    fn to_stored(&self) -> i64 {
+        self.map_or(0, |time| {
+            time.nonzero().map_or(STORED_EPOCH, UtcTime::as_millis)
+        })
+    }
+
+    fn from_stored(stored: i64, _: &'static str) -> Result<Self, CodecError> {
+        Ok(match stored {
+            0 => None,
+            STORED_EPOCH => Some(UtcTime::EPOCH),
+            millis => Some(UtcTime::from_millis(millis)),
+        })
+    }
+}
+
+/// Converts an optional timer. Zero stands for `None`, and no such timer may be that short.
+impl Stored<u32> for Option<Millis> {
+    fn to_stored(&self) -> u32 {
+        self.map_or(0, Millis::to_u32)
+    }
+
+    fn from_stored(stored: u32, _: &'static str) -> Result<Self, CodecError> {
+        Ok(Millis::from(stored).nonzero())
+    }
+}
 
 /// Converts enums to their numbers. Rejects unknown numbers.
 macro_rules! convert_numbered {

@@ -6,6 +6,7 @@ use std::fmt::Debug;
 use meridian_core::apply::Outcome;
 use meridian_core::command::{Command, StampedCommand};
 use meridian_core::state::State;
+use meridian_time::{Millis, UtcTime};
 
 use super::command::RequestKey;
 use super::{CodecError, command, entity, history};
@@ -17,10 +18,16 @@ pub(crate) mod support;
 
 fn round_trip_command(stamped: StampedCommand) -> StampedCommand {
     let request = RequestKey {
-        id: stamped.request_id.clone(),
+        id: stamped.request_id.clone().unwrap_or_default(),
         digest: stamped.request_digest,
     };
-    let bytes = command::encode(0, &request, &stamped.actor, "00-trace", &stamped.command);
+    let bytes = command::encode(
+        UtcTime::EPOCH,
+        &request,
+        &stamped.actor,
+        "00-trace",
+        &stamped.command,
+    );
     let bytes = command::stamp(&bytes, stamped.at, |trace| trace + "-led");
     let bytes = bytes.expect("a command can be stamped");
     let (read, traced) = command::decode(stamped.index, &bytes).expect("a written command is read");
@@ -86,8 +93,8 @@ fn assert_configuration_round_trips(state: &State) {
     use meridian_core::command::ConfigChange;
     let mut shown = super::api::configuration_to_api(state);
     shown.schedules.clear();
-    for change in
-        super::api::changes_from_api(&shown, 0).expect("an exported configuration is valid")
+    for change in super::api::changes_from_api(&shown, UtcTime::EPOCH)
+        .expect("an exported configuration is valid")
     {
         match change {
             ConfigChange::PutWorkspace(w) => assert_eq!(&w, state.workspace()),
@@ -183,7 +190,13 @@ fn keys_are_distinct_and_numbers_keep_their_order() {
 
 #[test]
 fn damaged_and_newer_bytes_are_errors() {
-    let bytes = command::encode(1, &RequestKey::default(), "a", "", &Command::Tick);
+    let bytes = command::encode(
+        UtcTime::from_millis(1),
+        &RequestKey::default(),
+        &"a".into(),
+        "",
+        &Command::Tick,
+    );
     assert!(command::decode(1, &bytes[..bytes.len() - 1]).is_err());
     assert!(matches!(
         command::decode(1, &[]),
@@ -249,10 +262,14 @@ fn config_reads_a_zero_duration_as_unset_unless_it_is_optional() {
     use meridian_core::command::ConfigChange;
 
     let zero = config_with_durations(meridian_proto::time::to_duration(0));
-    let zero = super::api::changes_from_api(&zero, 0).expect("valid");
-    let unset = super::api::changes_from_api(&config_with_durations(None), 0).expect("valid");
+    let zero = super::api::changes_from_api(&zero, UtcTime::EPOCH).expect("valid");
+    let unset =
+        super::api::changes_from_api(&config_with_durations(None), UtcTime::EPOCH).expect("valid");
 
-    for (changes, reoffer_after_ms, handover_ms) in [(zero, 0, 0), (unset, 60_000, 120_000)] {
+    for (changes, reoffer_after_ms, handover_ms) in [
+        (zero, Millis::ZERO, None),
+        (unset, Millis::MINUTE, Some(Millis::from_mins(2))),
+    ] {
         let [
             ConfigChange::PutSchedule(schedule),
             ConfigChange::PutQueue(queue),
@@ -261,7 +278,7 @@ fn config_reads_a_zero_duration_as_unset_unless_it_is_optional() {
             panic!("{changes:?}");
         };
         assert_eq!(schedule.handover_ms, handover_ms);
-        assert_eq!(queue.offer_timeout_ms, 20_000);
+        assert_eq!(queue.offer_timeout_ms, Millis::from_secs(20));
         assert_eq!(queue.reoffer_after_ms, reoffer_after_ms);
     }
 }
@@ -270,10 +287,13 @@ fn config_reads_a_zero_duration_as_unset_unless_it_is_optional() {
 fn a_schedule_that_states_the_default_handover_equals_one_that_omits_it() {
     let settings = meridian_schema::list_settings(&meridian_schema::find_message("Schedule"));
     let handover = settings.iter().find(|setting| setting.name == "handover");
-    let default = meridian_proto::time::to_duration(handover.expect("a setting").default.into());
+    let default =
+        meridian_proto::time::to_duration(u64::from(handover.expect("a setting").default));
 
-    let stated = super::api::changes_from_api(&config_with_durations(default), 0).expect("valid");
-    let unset = super::api::changes_from_api(&config_with_durations(None), 0).expect("valid");
+    let stated = super::api::changes_from_api(&config_with_durations(default), UtcTime::EPOCH)
+        .expect("valid");
+    let unset =
+        super::api::changes_from_api(&config_with_durations(None), UtcTime::EPOCH).expect("valid");
     assert_eq!(stated[0], unset[0]);
 }
 
@@ -285,7 +305,7 @@ fn config_rejects_a_negative_duration_by_field() {
     };
     let mut config = config_with_durations(Some(negative));
 
-    let rejection = super::api::changes_from_api(&config, 0).expect_err("rejected");
+    let rejection = super::api::changes_from_api(&config, UtcTime::EPOCH).expect_err("rejected");
     assert!(
         rejection
             .to_string()
@@ -293,7 +313,7 @@ fn config_rejects_a_negative_duration_by_field() {
     );
 
     config.schedules.clear();
-    let rejection = super::api::changes_from_api(&config, 0).expect_err("rejected");
+    let rejection = super::api::changes_from_api(&config, UtcTime::EPOCH).expect_err("rejected");
     assert!(
         rejection
             .to_string()
@@ -307,22 +327,31 @@ fn rejects_out_of_range_spans_by_field() {
     for (from, to, field) in [
         (i64::MIN, i64::MAX, "s.spans[0].starts_at"),
         (-1, 5, "s.spans[0].starts_at"),
-        (0, last + 1, "s.spans[0].ends_at"),
+        (0, (last + Millis::ONE).as_millis(), "s.spans[0].ends_at"),
         (0, i64::MAX, "s.spans[0].ends_at"),
     ] {
-        let rejection = super::api::resolve_schedule("s", &schedule_with_span(from, to), 0)
-            .expect_err("rejected");
+        let rejection =
+            super::api::resolve_schedule("s", &schedule_with_span(from, to), UtcTime::EPOCH)
+                .expect_err("rejected");
         assert!(
             rejection.to_string().starts_with(&format!("{field}: ")),
             "{rejection}"
         );
     }
-    let widest = super::api::resolve_schedule("s", &schedule_with_span(0, last), 0)
-        .expect("the widest there is");
-    assert_eq!((widest.spans[0].start, widest.spans[0].end), (0, last));
+    let widest = super::api::resolve_schedule(
+        "s",
+        &schedule_with_span(0, last.as_millis()),
+        UtcTime::EPOCH,
+    )
+    .expect("the widest there is");
+    assert_eq!(
+        (widest.spans[0].start, widest.spans[0].end),
+        (UtcTime::EPOCH, last)
+    );
     let mut zoned = schedule_with_span(0, 5);
     zoned.time_zone = "Europe/Atlantis".into();
-    let rejection = super::api::resolve_schedule("s", &zoned, 0).expect_err("rejected");
+    let rejection =
+        super::api::resolve_schedule("s", &zoned, UtcTime::EPOCH).expect_err("rejected");
     assert!(
         rejection.to_string().starts_with("s.time_zone: "),
         "{rejection}"
@@ -333,11 +362,12 @@ fn rejects_out_of_range_spans_by_field() {
 fn limits_the_name_of_a_schedule() {
     let mut named = schedule_with_span(0, 5);
     named.name = "n".repeat(128);
-    let resolved = super::api::resolve_schedule("s", &named, 0).expect("resolved");
+    let resolved = super::api::resolve_schedule("s", &named, UtcTime::EPOCH).expect("resolved");
     assert_eq!(super::api::schedule_to_api(&resolved).name, named.name);
 
     named.name.push('n');
-    let rejection = super::api::resolve_schedule("s", &named, 0).expect_err("rejected");
+    let rejection =
+        super::api::resolve_schedule("s", &named, UtcTime::EPOCH).expect_err("rejected");
     assert!(rejection.to_string().starts_with("s.name: "), "{rejection}");
 }
 
@@ -348,49 +378,73 @@ fn rejects_overflowing_spans_before_proposing() {
     let wild = Command::Configure(vec![ConfigChange::PutSchedule(Schedule {
         id: "wild".into(),
         spans: vec![Span {
-            start: i64::MIN,
-            end: i64::MAX,
+            start: UtcTime::from_millis(i64::MIN),
+            end: UtcTime::MAX,
         }],
-        horizon: i64::MAX,
+        horizon: UtcTime::MAX,
         zone_data: String::new(),
         source: Vec::new(),
-        offer_cutoff_ms: 0,
-        handover_ms: 0,
+        offer_cutoff_ms: Millis::ZERO,
+        handover_ms: None,
         requeue_on_timeout: false,
     })]);
-    let bytes = command::encode(0, &RequestKey::default(), "a", "", &wild);
+    let bytes = command::encode(
+        UtcTime::EPOCH,
+        &RequestKey::default(),
+        &"a".into(),
+        "",
+        &wild,
+    );
     assert_eq!(
-        command::stamp(&bytes, 5, |trace| trace),
+        command::stamp(&bytes, UtcTime::from_millis(5), |trace| trace),
         Err(CodecError::Missing("schedule.edges"))
     );
 }
 
 #[test]
 fn stamping_keeps_the_bytes_and_overrides_time_and_trace() {
-    let bytes = command::encode(9, &RequestKey::default(), "a", "trace", &Command::Tick);
-    let stamped = command::stamp(&bytes, 0, |_| String::new()).unwrap();
+    let bytes = command::encode(
+        UtcTime::from_millis(9),
+        &RequestKey::default(),
+        &"a".into(),
+        "trace",
+        &Command::Tick,
+    );
+    let stamped = command::stamp(&bytes, UtcTime::EPOCH, |_| String::new()).unwrap();
     assert!(stamped.starts_with(&bytes));
     let (read, trace) = command::decode(1, &stamped).unwrap();
-    assert_eq!((read.at, trace.as_str()), (0, ""));
+    assert_eq!((read.at, trace.as_str()), (UtcTime::EPOCH, ""));
 }
 
 #[test]
 fn stamping_rejects_an_unknown_field() {
-    let mut bytes = command::encode(0, &RequestKey::default(), "a", "", &Command::Tick);
+    let mut bytes = command::encode(
+        UtcTime::EPOCH,
+        &RequestKey::default(),
+        &"a".into(),
+        "",
+        &Command::Tick,
+    );
     prost::encoding::bool::encode(1_000, &true, &mut bytes);
     assert!(command::decode(1, &bytes).is_ok());
-    assert!(command::stamp(&bytes, 5, |trace| trace).is_err());
+    assert!(command::stamp(&bytes, UtcTime::from_millis(5), |trace| trace).is_err());
 }
 
 #[test]
 fn stamping_rejects_a_malformed_digest() {
-    let mut bytes = command::encode(0, &RequestKey::default(), "a", "", &Command::Tick);
+    let mut bytes = command::encode(
+        UtcTime::EPOCH,
+        &RequestKey::default(),
+        &"a".into(),
+        "",
+        &Command::Tick,
+    );
     let short_digest = meridian_proto::log::v1::StampedCommand {
         request_digest: vec![1],
         ..Default::default()
     };
     bytes.extend(prost::Message::encode_to_vec(&short_digest));
-    assert!(command::stamp(&bytes, 5, |trace| trace).is_err());
+    assert!(command::stamp(&bytes, UtcTime::from_millis(5), |trace| trace).is_err());
 }
 
 #[test]
@@ -415,15 +469,17 @@ fn hour_24_is_valid_only_as_an_end() {
     };
     let now = 1_767_225_600_000; // 2026-01-01, a Thursday
     let resolved =
-        super::api::resolve_schedule("s", &hours("16:00", "24:00"), now).expect("resolved");
+        super::api::resolve_schedule("s", &hours("16:00", "24:00"), UtcTime::from_millis(now))
+            .expect("resolved");
     let day = resolved
         .spans
         .iter()
-        .find(|s| s.start > now)
+        .find(|s| s.start > UtcTime::from_millis(now))
         .expect("a day");
-    assert_eq!((day.end - now) % 86_400_000, 0);
+    assert_eq!((day.end.as_millis() - now) % 86_400_000, 0);
     let rejection =
-        super::api::resolve_schedule("s", &hours("24:00", "08:00"), now).expect_err("rejected");
+        super::api::resolve_schedule("s", &hours("24:00", "08:00"), UtcTime::from_millis(now))
+            .expect_err("rejected");
     assert!(
         rejection.to_string().starts_with("s.week[0].from: "),
         "{rejection}"
@@ -451,14 +507,18 @@ fn resolves_and_validates_breaks_and_closures() {
         ..Default::default()
     };
     let now = 1_767_225_600_000; // 2026-01-01, a Thursday
-    let resolved = super::api::resolve_schedule("s", &given, now).expect("resolved");
+    let resolved =
+        super::api::resolve_schedule("s", &given, UtcTime::from_millis(now)).expect("resolved");
     let hours = |span: &meridian_core::model::Span| {
-        ((span.start - now) / 1_800_000, (span.end - now) / 1_800_000)
+        (
+            (span.start.as_millis() - now) / 1_800_000,
+            (span.end.as_millis() - now) / 1_800_000,
+        )
     };
     let spans: Vec<_> = resolved
         .spans
         .iter()
-        .filter(|s| s.start >= now)
+        .filter(|s| s.start >= UtcTime::from_millis(now))
         .map(hours)
         .collect();
     assert_eq!(
@@ -475,7 +535,8 @@ fn resolves_and_validates_breaks_and_closures() {
         let mut wrong = given.clone();
         change(&mut wrong);
         let rejection =
-            super::api::resolve_schedule("schedules[0]", &wrong, now).expect_err("rejected");
+            super::api::resolve_schedule("schedules[0]", &wrong, UtcTime::from_millis(now))
+                .expect_err("rejected");
         rejection.to_string()
     };
     let outside = rejection(&|s| s.breaks.push(weekly(&["thu"], "15:45", "16:15")));

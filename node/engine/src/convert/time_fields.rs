@@ -1,10 +1,10 @@
 //! Reads and checks the `Timestamp` and `Duration` fields of requests.
 
-use meridian_core::ids::Millis;
 use meridian_core::model::effect::Reject;
 use meridian_proto::time::{Duration, Timestamp, ToMillis as _};
 use meridian_rpc::status::reject_status;
 use meridian_schema::format_duration;
+use meridian_time::{Millis, UtcTime};
 use tonic::Status;
 
 use super::api::invalid;
@@ -31,56 +31,60 @@ impl From<TimeFieldError> for Status {
     }
 }
 
-/// Returns the milliseconds of a timestamp, or `None` if it is unset.
+/// Reads a timestamp, or returns `None` if it is unset.
 ///
-/// The start of 1970 becomes 1, because the core reads 0 as "none".
+/// The start of 1970 moves by a millisecond, because the log stores "none" as 0.
 ///
 /// # Errors
 /// Fails if the timestamp is malformed, before 1970 or after 9999.
 pub fn read_timestamp(
     field: &str,
     value: Option<Timestamp>,
-) -> Result<Option<Millis>, TimeFieldError> {
+) -> Result<Option<UtcTime>, TimeFieldError> {
     let Some(value) = value else {
         return Ok(None);
     };
 
     match value.try_to_millis() {
-        Ok(ms) => Ok(Some(ms.max(1))),
+        Ok(ms) => Ok(Some(UtcTime::from_millis(ms.max(1)))),
         Err(problem) => Err(TimeFieldError::new(field, problem, "give a valid time")),
     }
 }
 
-/// Returns the milliseconds of a timestamp that must be set.
+/// Reads a timestamp that must be set.
 ///
 /// # Errors
 /// Fails if the timestamp is unset or invalid.
-pub fn require_timestamp(field: &str, value: Option<Timestamp>) -> Result<Millis, TimeFieldError> {
+pub fn require_timestamp(field: &str, value: Option<Timestamp>) -> Result<UtcTime, TimeFieldError> {
     read_timestamp(field, value)?
         .ok_or_else(|| TimeFieldError::new(field, "is missing", "give a time"))
 }
 
-/// Returns the milliseconds of a duration, or `None` if it is unset.
+/// Reads a duration, or returns `None` if it is unset.
 ///
 /// # Errors
-/// Fails if the duration is malformed, or outside the inclusive bounds in milliseconds.
+/// Fails if the duration is malformed, or outside the inclusive  bounds.
 pub fn read_duration(
     field: &str,
     value: Option<Duration>,
-    (min, max): (u32, u32),
-) -> Result<Option<u32>, TimeFieldError> {
+    (min, max): (Millis, Millis),
+) -> Result<Option<Millis>, TimeFieldError> {
     let Some(value) = value else {
         return Ok(None);
     };
 
-    let problem = match value.try_to_millis().map(u32::try_from) {
-        Ok(Ok(ms)) if (min..=max).contains(&ms) => return Ok(Some(ms)),
-        Ok(Ok(ms)) if ms < min => "is too short".to_owned(),
+    let problem = match value.try_to_millis().map(Millis::from_u64) {
+        Ok(ms) if (min..=max).contains(&ms) => return Ok(Some(ms)),
+        Ok(ms) if ms < min => "is too short".to_owned(),
         Ok(_) => "is too long".to_owned(),
         Err(problem) => problem.to_string(),
     };
 
-    let fix = format!("give {} to {}", format_duration(min), format_duration(max));
+    let fix = format!(
+        "give {} to {}",
+        format_duration(min.to_u32()),
+        format_duration(max.to_u32())
+    );
     Err(TimeFieldError::new(field, problem, fix))
 }
 
@@ -91,7 +95,7 @@ mod tests {
 
     use super::*;
 
-    const BOUNDS: (u32, u32) = (1_000, 600_000);
+    const BOUNDS: (Millis, Millis) = (Millis::SECOND, Millis::from_mins(10));
 
     fn assert_names_field(error: TimeFieldError, problem: &str) {
         let status = Status::from(error);
@@ -106,8 +110,8 @@ mod tests {
     fn reads_durations_within_their_bounds() {
         let read =
             |seconds, nanos| read_duration("field", Some(Duration { seconds, nanos }), BOUNDS);
-        assert_eq!(read(1, 500_000_000).unwrap(), Some(1_500));
-        assert_eq!(read(600, 0).unwrap(), Some(600_000));
+        assert_eq!(read(1, 500_000_000).unwrap(), Some(Millis::new(1_500)));
+        assert_eq!(read(600, 0).unwrap(), Some(BOUNDS.1));
         assert_eq!(read_duration("field", None, BOUNDS).unwrap(), None);
 
         for (seconds, nanos, problem) in [
@@ -128,7 +132,7 @@ mod tests {
         assert_eq!(read_timestamp("field", None).unwrap(), None);
         assert_eq!(
             require_timestamp("field", Some(Timestamp::default())).unwrap(),
-            1
+            UtcTime::from_millis(1)
         );
         assert_names_field(require_timestamp("field", None).unwrap_err(), "is missing");
     }

@@ -5,13 +5,14 @@ use meridian_core::model::eligibility::{HoldScope, Ineligibility};
 use meridian_core::model::reason::{Affinity, Candidate, CandidateVerdict, DecisionReason};
 use meridian_core::model::timeline::{EventKind, TimelineEvent};
 use meridian_proto::log::v1 as log;
+use meridian_time::{Millis, UtcTime};
 
 use super::model::{CodecResult, read_presence, require_field, require_known};
 
 pub(super) fn write_event(e: &TimelineEvent) -> log::Event {
     log::Event {
         index: e.index,
-        at: e.at,
+        at: e.at.as_millis(),
         version: e.version,
         kind: e.kind as u32,
         agent: e.agent.as_ref().map(|a| a.to_string()),
@@ -26,7 +27,7 @@ pub(super) fn read_event(e: log::Event) -> CodecResult<TimelineEvent> {
     let candidates = candidates.map(read_candidate);
     Ok(TimelineEvent {
         index: e.index,
-        at: e.at,
+        at: UtcTime::from_millis(e.at),
         version: e.version,
         kind: require_field(what, "event.kind")?,
         agent: e.agent.map(AgentId::from),
@@ -85,7 +86,7 @@ pub(super) fn write_reason(reason: &DecisionReason) -> (u32, Vec<u64>, &str) {
         DecisionReason::CapacityReserved => plain(11),
         DecisionReason::LastSlot => plain(50),
         DecisionReason::OneSource => plain(110),
-        DecisionReason::Declined(kept) => with(12, *kept as u64),
+        DecisionReason::Declined(kept) => with(12, kept.to_u64()),
         DecisionReason::Named(by) => (13, Vec::new(), by),
         DecisionReason::Affinity(belongs) => with(14, *belongs as u64),
         DecisionReason::Step => plain(15),
@@ -136,7 +137,7 @@ pub(super) fn read_reason(number: u32, figures: &[u64], name: String) -> Option<
         11 => DecisionReason::CapacityReserved,
         50 => DecisionReason::LastSlot,
         110 => DecisionReason::OneSource,
-        12 => DecisionReason::Declined(i64::try_from(first?).ok()?),
+        12 => DecisionReason::Declined(Millis::new(i64::try_from(first?).ok()?)),
         13 => DecisionReason::Named(name),
         14 => DecisionReason::Affinity(Affinity::from_repr(first? as usize)?),
         15 => DecisionReason::Step,

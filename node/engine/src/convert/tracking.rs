@@ -1,10 +1,12 @@
 //! Converts the state behind the event stream to and from the storage format.
 
+use meridian_core::ids::non_empty;
 use meridian_core::model::conversation::ResponseTimes;
 use meridian_core::model::event::{AgentStatus, EventAgent};
 use meridian_core::model::tracking::{ChatTracking, OpenHandling, OpenWait};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
+use meridian_time::Millis;
 
 use super::event::agent_to_api;
 use super::stored::*;
@@ -52,22 +54,22 @@ convert_record! {
     write(handling) {
         agent: Some(agent_to_api(&handling.agent)),
         wait_number: handling.wait.map_or(0, |(number, _)| number),
-        waited_ms: handling.wait.map_or(0, |(_, waited_ms)| waited_ms),
-        first_reply_ms: handling.times.first_ms,
+        waited_ms: handling.wait.map_or(0, |(_, waited_ms)| waited_ms.to_u64()),
+        first_reply_ms: handling.times.first_ms.map(Millis::to_u64),
         agent_responses: handling.times.staff_count,
-        agent_response_ms: handling.times.staff_ms,
+        agent_response_ms: handling.times.staff_ms.to_u64(),
         visitor_responses: handling.times.visitor_count,
-        visitor_response_ms: handling.times.visitor_ms,
+        visitor_response_ms: handling.times.visitor_ms.to_u64(),
     }
     read(stored) {
         agent: read_agent(stored.agent.unwrap_or_default()),
-        wait: (stored.wait_number > 0).then_some((stored.wait_number, stored.waited_ms)),
+        wait: (stored.wait_number > 0).then_some((stored.wait_number, Millis::from_u64(stored.waited_ms))),
         times: ResponseTimes {
-            first_ms: stored.first_reply_ms,
+            first_ms: stored.first_reply_ms.map(Millis::from_u64),
             staff_count: stored.agent_responses,
-            staff_ms: stored.agent_response_ms,
+            staff_ms: Millis::from_u64(stored.agent_response_ms),
             visitor_count: stored.visitor_responses,
-            visitor_ms: stored.visitor_response_ms,
+            visitor_ms: Millis::from_u64(stored.visitor_response_ms),
         },
     }
 }
@@ -76,7 +78,7 @@ fn read_agent(agent: api::EventAgent) -> EventAgent {
     EventAgent {
         id: agent.agent_id.into(),
         bot: agent.bot,
-        team: agent.team,
+        team: non_empty(agent.team),
         region: agent.region_id.into(),
     }
 }

@@ -2,7 +2,7 @@
 
 use meridian_core::command::version::{ConfigVersion, UndoEntry};
 use meridian_core::explain::estimated_wait::WaitRange;
-use meridian_core::ids::{AgentId, Millis, NodeId};
+use meridian_core::ids::{AgentId, NodeId, OrEmpty};
 use meridian_core::limits::TIME_MAX;
 use meridian_core::model::access::ApiKey;
 use meridian_core::model::audit::AuditEntry;
@@ -17,6 +17,7 @@ use meridian_core::state::{AgentState, Chat, State};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
 use meridian_proto::time::{to_duration, to_nonzero_duration, to_timestamp};
+use meridian_time::{Millis, UtcTime};
 
 use super::contact::details_to_api;
 use super::entry_view::format_picture_url;
@@ -92,24 +93,24 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         weight: c.weight,
         region_id: c.region.as_ref().map(|r| r.to_string()).unwrap_or_default(),
         vip: c.vip,
-        contact_id: c.visitor.clone(),
+        contact_id: c.visitor.or_empty().into(),
         contact_details: details_to_api(&c.details),
-        channel: c.channel.clone(),
-        kind: c.kind.clone(),
+        channel: c.channel.to_string(),
+        kind: c.kind.or_empty().into(),
         interrupting: c.interrupting,
         offered_to: if offered {
             names(c.holders())
         } else {
             Vec::new()
         },
-        via_queue_id: c.via.to_string(),
+        via_queue_id: c.via.or_empty().into(),
         preferred_agent_id: name(&c.preferred_agent),
         expected_wait: expected.map(wait_to_api),
         assist_of,
         purpose,
         assists: state.assists_of(&c.id).map(assist_to_api).collect(),
         supervisions: c.supervisions.iter().map(supervision_to_api).collect(),
-        reconnect_timeout: to_nonzero_duration(c.lease_ms.into()),
+        reconnect_timeout: to_nonzero_duration(c.lease_ms.unwrap_or_default()),
         reconnect_deadline: match c.page {
             PageState::Disconnected(until) if !c.is_closed() => to_timestamp(until),
             _ => None,
@@ -125,10 +126,10 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         topic: c.topic.clone(),
         turn: c.bot.turn.map(super::bot::turn_to_api),
         note: c.note.clone(),
-        time_zone: c.visit.time_zone.clone(),
+        time_zone: c.visit.time_zone.or_empty().into(),
         page_url: c.visit.page_url.clone(),
-        invitation: c.visit.invitation.clone(),
-        previous_chat_id: c.visit.previous_chat.clone(),
+        invitation: c.visit.invitation.or_empty().into(),
+        previous_chat_id: c.visit.previous_chat.or_empty().into(),
         response_times: response_times_to_api(&c.conversation.times),
         owner_silence: silence_to_api(c.conversation.silence).into(),
     }
@@ -211,14 +212,14 @@ pub fn visitor_chat_to_api(state: &State, c: &Chat) -> api::VisitorChat {
         joined_names: joined.map(|a| a.config.name.clone()).collect(),
         close_reason: close_reason(c).into(),
         topic: c.topic.clone(),
-        invitation: c.visit.invitation.clone(),
+        invitation: c.visit.invitation.or_empty().into(),
         snoozed: is_snoozed(c),
         call_back_at: to_timestamp(c.call_back),
         escalation_channel: match &c.phase {
             Phase::Escalated { channel, .. } => channel.clone(),
             _ => String::new(),
         },
-        rating: c.rating,
+        rating: c.rating.map_or(0, u32::from),
         survey: super::quality::survey_to_api(c.asked_survey()),
         survey_answered: c.quality.score.is_some(),
     }
@@ -235,10 +236,10 @@ pub fn language_options_to_api(options: Vec<LanguageOption>) -> Vec<api::Languag
 }
 
 /// Returns a queue with its staffed hours of the next 7 days.
-pub fn widget_queue_to_api(state: &State, queue: &Queue, now: Millis) -> api::WidgetQueue {
+pub fn widget_queue_to_api(state: &State, queue: &Queue, now: UtcTime) -> api::WidgetQueue {
     let week = Span {
         start: now,
-        end: now + 7 * 86_400_000,
+        end: now + Millis::new(7 * 86_400_000),
     };
     let staffed = state.staffed_spans(queue, week);
     let always_open = staffed == [week];
@@ -277,7 +278,7 @@ fn assist_to_api(assist: &Chat) -> api::Assist {
 
 fn supervision_to_api(w: &Supervision) -> api::Supervision {
     api::Supervision {
-        actor: w.who.clone(),
+        actor: w.who.to_string(),
         mode: w.mode as i32,
     }
 }
@@ -285,9 +286,9 @@ fn supervision_to_api(w: &Supervision) -> api::Supervision {
 /// Converts an estimated wait.
 pub fn wait_to_api(w: WaitRange) -> api::ExpectedWait {
     api::ExpectedWait {
-        mean: to_duration(w.mean.into()),
-        low: to_duration(w.low.into()),
-        high: to_duration(w.high.into()),
+        mean: to_duration(w.mean),
+        low: to_duration(w.low),
+        high: to_duration(w.high),
     }
 }
 
@@ -295,10 +296,10 @@ pub fn wait_to_api(w: WaitRange) -> api::ExpectedWait {
 pub fn spans_to_api(
     state: &State,
     schedule: Option<&meridian_core::ids::ScheduleId>,
-    now: Millis,
+    now: UtcTime,
     days: std::ops::Range<i64>,
 ) -> Vec<api::UtcSpan> {
-    let [from, to] = [days.start, days.end].map(|days| now + days * 86_400_000);
+    let [from, to] = [days.start, days.end].map(|days| now + Millis::from_days(days));
     let schedule = schedule.and_then(|id| state.schedules().get(id));
     let spans = schedule.into_iter().flat_map(|schedule| &schedule.spans);
     let spans = spans.filter(|span| span.end > from && span.start < to);
@@ -316,7 +317,7 @@ pub fn emergency_closes_to_api(state: &State) -> Vec<api::EmergencyClose> {
         }),
         ends_at: end_to_api(c.until),
         reason: c.why.clone(),
-        by: c.by.clone(),
+        by: c.by.to_string(),
     };
     state.emergency_closes().map(one).collect()
 }
@@ -333,7 +334,7 @@ pub fn agent_state_to_api(state: &State, a: &AgentState) -> api::AgentState {
         load: state.load(&a.config.id),
         capacity: a.config.capacity_at(state.meta().now),
         epoch: a.epoch,
-        node_id: a.node,
+        node_id: a.node.unwrap_or(0),
         shift_changes_at: schedule
             .and_then(|s| find_shift_change(s, state.meta().now))
             .filter(|at| *at < meridian_core::limits::TIME_MAX)
@@ -342,7 +343,7 @@ pub fn agent_state_to_api(state: &State, a: &AgentState) -> api::AgentState {
         overtime: a.overtime,
         removed: false,
         interrupt_capacity: a.config.interrupt_capacity,
-        team: a.config.team.clone(),
+        team: a.config.team.or_empty().into(),
         stats: Some(api::AgentStats {
             offers: a.tally.offers,
             accepted: a.tally.accepted,
@@ -358,7 +359,7 @@ pub fn agent_state_to_api(state: &State, a: &AgentState) -> api::AgentState {
 }
 
 /// Returns a queue's state and statistics.
-pub fn queue_state_to_api(state: &State, q: &Queue, now: Millis) -> api::QueueState {
+pub fn queue_state_to_api(state: &State, q: &Queue, now: UtcTime) -> api::QueueState {
     let counts = state.queue_counts(&q.id);
     let open = state.queue_open(q);
     let schedule = q.schedule.as_ref().and_then(|s| state.schedules().get(s));
@@ -392,10 +393,10 @@ pub fn queue_state_to_api(state: &State, q: &Queue, now: Millis) -> api::QueueSt
         answered_in_target: service.in_target,
         abandoned: service.abandoned,
         service_level: service.service_level(),
-        service_level_target: q.service_level_target,
-        average_speed_of_answer: average_duration(service.wait_ms, service.answered),
-        average_handle_time: average_duration(service.handle_ms, service.handled),
-        average_estimate_error: average_duration(service.error_ms, service.estimated),
+        service_level_target: q.service_level_target.map_or(0, u32::from),
+        average_speed_of_answer: average_duration(service.wait_ms.to_u64(), service.answered),
+        average_handle_time: average_duration(service.handle_ms.to_u64(), service.handled),
+        average_estimate_error: average_duration(service.error_ms.to_u64(), service.estimated),
         expected_wait: state.estimated_queue_wait(&q.id).map(wait_to_api),
         agents_staffed: state.agents_staffed(&q.id),
         escalated: counts.escalated,
@@ -411,7 +412,7 @@ fn average_duration(total_ms: u64, count: u32) -> Option<prost_types::Duration> 
 }
 
 /// Converts an end time. Leaves it unset for "never".
-fn end_to_api(until: Millis) -> Option<prost_types::Timestamp> {
+fn end_to_api(until: UtcTime) -> Option<prost_types::Timestamp> {
     to_timestamp(until).filter(|_| until < TIME_MAX)
 }
 
@@ -420,11 +421,11 @@ pub fn key_to_api(key: &ApiKey) -> api::ApiKey {
     api::ApiKey {
         api_key_id: key.id.clone(),
         role: key.role.clone(),
-        subject: key.subject.clone(),
-        namespace: key.namespace.clone(),
+        subject: key.subject.or_empty().into(),
+        namespace: key.namespace.or_empty().into(),
         queue_ids: key.queues.iter().map(ToString::to_string).collect(),
         expires_at: end_to_api(key.until),
-        created_by: key.by.clone(),
+        created_by: key.by.to_string(),
         created_at: to_timestamp(key.at),
     }
 }
@@ -433,7 +434,7 @@ pub fn key_to_api(key: &ApiKey) -> api::ApiKey {
 pub fn drain_to_api(drain: &NodeDrain) -> api::Drain {
     api::Drain {
         deadline: to_timestamp(drain.until),
-        by: drain.by.clone(),
+        by: drain.by.to_string(),
         started_at: to_timestamp(drain.at),
     }
 }
@@ -444,7 +445,7 @@ pub fn join_token_to_api(node_id: NodeId, terms: &JoinToken, waits_for: String) 
         node_id,
         replaces_node_id: terms.replaces.unwrap_or(0),
         expires_at: to_timestamp(terms.until),
-        by: terms.by.clone(),
+        by: terms.by.to_string(),
         pending_reason: waits_for,
     }
 }
@@ -455,7 +456,7 @@ pub fn audit_record_to_api(record: AuditEntry) -> api::AuditRecord {
         number: record.number,
         log_index: record.index,
         created_at: to_timestamp(record.at),
-        actor: record.actor,
+        actor: record.actor.into(),
         action: record.what,
         digest: record.digest.to_vec(),
     }
@@ -488,7 +489,7 @@ pub fn version_to_api(version: &ConfigVersion, changed: u32) -> api::Configurati
         version: version.number,
         log_index: version.index,
         created_at: to_timestamp(version.at),
-        actor: version.actor.clone(),
+        actor: version.actor.to_string(),
         changes: version.changes.iter().map(object_change).collect(),
         changed,
     }

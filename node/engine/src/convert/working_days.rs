@@ -1,9 +1,8 @@
 //! Presents a schedule as whole working days, so that lunch does not look like the end of a shift.
 
-use meridian_core::ids::Millis;
-use meridian_core::limits::DAY_MS;
 use meridian_core::model::Schedule;
 use meridian_proto::livechat::v1::UtcSpan;
+use meridian_time::{Millis, UtcTime};
 
 /// The working days of a schedule that are within 24 hours of a time.
 #[derive(Debug, Default, PartialEq)]
@@ -15,8 +14,8 @@ pub struct WorkingDays {
 }
 
 /// Returns the working days around `now`.
-pub fn list_working_days(schedule: &Schedule, now: Millis) -> WorkingDays {
-    let reach = Millis::from(DAY_MS);
+pub fn list_working_days(schedule: &Schedule, now: UtcTime) -> WorkingDays {
+    let reach = Millis::DAY;
     let mut days = WorkingDays::default();
     let mut spans = &schedule.spans[..];
 
@@ -36,7 +35,7 @@ pub fn list_working_days(schedule: &Schedule, now: Millis) -> WorkingDays {
 }
 
 /// Returns the end of the working day during working time, and otherwise the next start of work.
-pub fn find_shift_change(schedule: &Schedule, now: Millis) -> Option<Millis> {
+pub fn find_shift_change(schedule: &Schedule, now: UtcTime) -> Option<UtcTime> {
     let end = schedule.span_at(now).map(|span| schedule.day_end(span));
 
     end.or_else(|| schedule.next_start(now))
@@ -49,9 +48,9 @@ mod tests {
     use super::*;
     use crate::convert::api::resolve_schedule;
 
-    const HOUR: Millis = 3_600_000;
+    const HOUR: Millis = Millis::HOUR;
     /// 2027-01-04T00:00:00Z.
-    const MONDAY: Millis = 1_799_020_800_000;
+    const MONDAY: UtcTime = UtcTime::from_millis(1_799_020_800_000);
 
     fn on_monday(from: &str, to: &str) -> Vec<api::WeeklyShift> {
         vec![api::WeeklyShift {

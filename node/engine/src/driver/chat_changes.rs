@@ -6,11 +6,12 @@
 use std::time::Duration;
 
 use meridian_core::command::Command;
+use meridian_core::ids::Actor;
 use meridian_telemetry::metrics;
 
 use super::{Driver, WriteError, WriteOrigin};
 use crate::convert::command::RequestKey;
-use crate::storage_budget::Payer;
+use crate::storage_budget::BudgetScope;
 
 /// Number of changes of one kind that a chat's visitor may make at once.
 pub(super) const CHANGE_BURST: u32 = 8;
@@ -26,7 +27,7 @@ impl Driver {
     pub(super) fn admit_change(
         &self,
         request: &RequestKey,
-        actor: &str,
+        actor: &Actor,
         origin: &WriteOrigin,
         command: &Command,
     ) -> Result<(), WriteError> {
@@ -107,7 +108,7 @@ impl Driver {
             | Command::DeleteJoinToken { .. }
             | Command::SetTime { .. } => return Ok(()),
         };
-        if origin.payer == Payer::Exempt || self.is_retry(request, actor) {
+        if origin.budget_scope == BudgetScope::Exempt || self.is_retry(request, actor) {
             return Ok(());
         }
 

@@ -35,7 +35,7 @@ pub enum WriteError {
     Busy,
     /// Many conversations were rejected. This one must wait for its turn before it retries.
     #[error("this node has too many writes waiting; try again in {} ms", .0.as_millis())]
-    Crowded(Duration),
+    Throttled(Duration),
     /// The visitor has repeated one kind of change too often. Nothing changed.
     #[error("this chat was changed too often; try again in {} s", .0.as_secs() + 1)]
     ChangedTooOften(Duration),
@@ -98,7 +98,7 @@ impl From<WriteError> for Status {
             }
             WriteError::Storage(_) => return limit_exceeded("storage", &error.to_string()),
             WriteError::Busy => StatusReason::Overloaded,
-            WriteError::Crowded(delay) | WriteError::ChangedTooOften(delay) => {
+            WriteError::Throttled(delay) | WriteError::ChangedTooOften(delay) => {
                 return rate_limited(&error.to_string(), *delay);
             }
             WriteError::NoLeader(_) => StatusReason::NoLeader,

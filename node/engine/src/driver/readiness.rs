@@ -1,7 +1,7 @@
 //! Explains why this node accepts no agents.
 
-use meridian_core::ids::Millis;
 use meridian_raft::ReplicaFault;
+use meridian_time::UtcTime;
 use tokio::sync::watch;
 
 use super::Driver;
@@ -78,7 +78,7 @@ impl Driver {
     }
 
     /// Watches the drain deadline, in cluster time. `None` if the node is not drained.
-    pub fn drain_deadline(&self) -> watch::Receiver<Option<Millis>> {
+    pub fn drain_deadline(&self) -> watch::Receiver<Option<UtcTime>> {
         self.subscriptions.drain_deadline()
     }
 }

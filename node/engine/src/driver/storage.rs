@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_core::command::Command;
-use meridian_core::ids::ChatId;
+use meridian_core::ids::{Actor, ChatId, OrEmpty};
 use meridian_telemetry::metrics;
+use meridian_time::UtcTime;
 use parking_lot::Mutex;
 use rustix::fs::StatVfs;
 use tokio::time::{Instant, sleep};
@@ -13,7 +14,8 @@ use tokio::time::{Instant, sleep};
 use super::{Driver, WriteError, WriteOrigin};
 use crate::convert::command::{self, RequestKey};
 use crate::storage_budget::{
-    Payer, SETTLE_INTERVAL, StorageCharge, StorageClaim, StorageKind, StorageRefusal, is_answered,
+    BudgetScope, SETTLE_INTERVAL, StorageCharge, StorageClaim, StorageKind, StorageRefusal,
+    is_answered,
 };
 
 /// The default reserve of a disk, as a percentage of its size.
@@ -74,16 +76,18 @@ impl Driver {
     /// [`WriteError::Storage`] if the budget is used, or this node's disk is nearly full.
     pub fn admit_storage(
         &self,
-        payer: Payer,
+        budget_scope: BudgetScope,
         claim: StorageClaim<'_>,
     ) -> Result<StorageCharge, WriteError> {
         self.check_disk(self.read_disk_space()?, claim)?;
-        if payer == Payer::Exempt {
+        if budget_scope == BudgetScope::Exempt {
             return Ok(StorageCharge::default());
         }
 
         let nodes = self.count_members();
-        let charged = self.storage.charge(&self.state(), nodes, payer, claim);
+        let charged = self
+            .storage
+            .charge(&self.state(), nodes, budget_scope, claim);
         charged.map_err(|refusal| {
             metrics::observe_rejection("call", "storage_budget");
             WriteError::Storage(refusal)
@@ -146,7 +150,7 @@ impl Driver {
     pub(super) fn admit_text(
         &self,
         request: &RequestKey,
-        actor: &str,
+        actor: &Actor,
         origin: &WriteOrigin,
         command: &Command,
     ) -> Result<StorageCharge, WriteError> {
@@ -156,18 +160,18 @@ impl Driver {
                 let new = &received.new;
                 open = self
                     .state()
-                    .find_channel_chat(&new.visitor)
+                    .find_channel_chat(new.visitor.as_ref())
                     .map(|c| c.id.clone());
                 match &open {
                     Some(chat) => (chat, "", ENTRY_OVERHEAD_BYTES),
-                    None => (&new.chat, new.visitor.as_str(), CHAT_OVERHEAD_BYTES),
+                    None => (&new.chat, new.visitor.or_empty(), CHAT_OVERHEAD_BYTES),
                 }
             }
             Command::SendMessages(batch) if !batch.by.person.is_staff() => {
                 (&batch.chat, "", batch.messages.len() * ENTRY_OVERHEAD_BYTES)
             }
             _ if !origin.visitor => return Ok(StorageCharge::default()),
-            Command::StartChat(new) => (&new.chat, new.visitor.as_str(), CHAT_OVERHEAD_BYTES),
+            Command::StartChat(new) => (&new.chat, new.visitor.or_empty(), CHAT_OVERHEAD_BYTES),
             Command::RecordFeedback(new) => (&new.chat, "", 0),
             // The website's claims are not the visitor's text.
             Command::UpdateContact { chat, change, .. } if change.claims_digest.is_none() => {
@@ -253,13 +257,14 @@ impl Driver {
             chat,
             contact,
             kind: StorageKind::Text,
-            bytes: (command::encode(0, request, actor, "", command).len() + overhead) as u64,
+            bytes: (command::encode(UtcTime::EPOCH, request, actor, "", command).len() + overhead)
+                as u64,
         };
-        self.admit_storage(origin.payer, claim)
+        self.admit_storage(origin.budget_scope, claim)
     }
 
     /// Returns true if this replica has applied the same request.
-    pub(super) fn is_retry(&self, request: &RequestKey, actor: &str) -> bool {
+    pub(super) fn is_retry(&self, request: &RequestKey, actor: &Actor) -> bool {
         let state = self.state();
         let earlier = state.requests().find(actor, &request.id);
         earlier.is_some_and(|earlier| earlier.digest == request.digest)

@@ -7,6 +7,7 @@ use futures::stream::FuturesUnordered;
 use futures::{StreamExt as _, poll};
 use meridian_core::command::Command;
 use meridian_core::model::effect::{Answer, Reject};
+use meridian_time::UtcTime;
 use tokio::time::timeout;
 use tonic::Status;
 use tonic_types::StatusExt as _;
@@ -58,7 +59,12 @@ async fn a_rejected_crowd_is_told_to_return_over_seconds() {
             ..WriteOrigin::default()
         };
         let leave = Command::LeaveChat { chat: "c1".into() };
-        driver.write(connection.to_string().into(), String::new(), origin, leave)
+        driver.write(
+            connection.to_string().into(),
+            Default::default(),
+            origin,
+            leave,
+        )
     });
     let rejections = FuturesUnordered::from_iter(leaves).take(REJECTED);
     let delays = rejections.map(|written| {
@@ -75,7 +81,13 @@ async fn a_rejected_crowd_is_told_to_return_over_seconds() {
 }
 
 fn encode_put_queue(id: &str) -> Vec<u8> {
-    command::encode(0, &id.to_owned().into(), "tester", "", &put_queue(id))
+    command::encode(
+        UtcTime::EPOCH,
+        &id.to_owned().into(),
+        &"tester".into(),
+        "",
+        &put_queue(id),
+    )
 }
 
 #[tokio::test]

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use meridian_core::ids::Millis;
 use meridian_raft::RaftGroup;
 use meridian_raft::clocks::ClockReading;
+use meridian_time::{Millis, UtcTime};
 use tokio::time::Instant;
 
 use super::Driver;
@@ -13,11 +13,11 @@ use crate::cluster_time::LogTime;
 
 impl Driver {
     /// Returns the cluster time, which governs deadlines, working hours and expiry.
-    pub fn now(&self) -> Millis {
+    pub fn now(&self) -> UtcTime {
         self.time_after(self.progress.borrow().log_time)
     }
 
-    fn time_after(&self, log: LogTime) -> Millis {
+    fn time_after(&self, log: LogTime) -> UtcTime {
         let group = self.replica.group().ok();
         let leads = group.and_then(RaftGroup::leader_term);
         let clocks = group.and_then(RaftGroup::agreed_time);
@@ -32,11 +32,11 @@ impl Driver {
     }
 
     /// Returns the time stamp for a new command on the leader.
-    pub(super) fn next_stamp(&self) -> Result<Millis, AttemptError> {
+    pub(super) fn next_stamp(&self) -> Result<UtcTime, AttemptError> {
         let log = self.progress.borrow().log_time;
         match self.time_after(log) {
             // A new cluster takes its first time from its voters.
-            0 => Err(AttemptError::Retryable(
+            UtcTime::EPOCH => Err(AttemptError::Retryable(
                 "the clocks of a majority are not known yet".to_owned(),
             )),
             now => Ok(now.saturating_sub(log.correction)),
@@ -49,15 +49,15 @@ impl Driver {
             let state = self.state();
             (state.meta().now, state.meta().index)
         };
-        let ms = self.wall_clock().saturating_sub(last);
+
         match index {
             0 => Duration::ZERO,
-            _ => Duration::from_millis(u64::try_from(ms).unwrap_or(0)),
+            _ => self.wall_clock().since(last).to_std(),
         }
     }
 
     /// Returns this node's wall clock, which may be wrong, in Unix milliseconds.
-    pub fn wall_clock(&self) -> Millis {
+    pub fn wall_clock(&self) -> UtcTime {
         self.env.clock.now()
     }
 }

@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use meridian_core::command::Command;
+use meridian_core::ids::Actor;
 use meridian_core::model::effect::Answer;
 use meridian_proto::peer::v1::CommandResult;
 use meridian_telemetry::metrics;
 use meridian_telemetry::traces;
+use meridian_time::UtcTime;
 use tokio::time::{Instant, timeout};
 use tracing::{Instrument as _, Span};
 
@@ -16,7 +18,7 @@ use super::{Driver, WRITE_TIMEOUT};
 use crate::convert::command::{self, RequestKey};
 use crate::overload::{CallSource, FairWriteQueue, QueueFull, WritePermit, WritePriority};
 use crate::prepare::prepare_command;
-use crate::storage_budget::Payer;
+use crate::storage_budget::BudgetScope;
 
 /// The origin of a write.
 #[derive(Clone, Debug, Default)]
@@ -26,7 +28,7 @@ pub struct WriteOrigin {
     /// True for visitors, who are served after staff.
     pub visitor: bool,
     /// The party whose budget pays for a visitor's text.
-    pub payer: Payer,
+    pub budget_scope: BudgetScope,
     /// The caller's W3C trace context, or empty.
     pub traceparent: String,
     /// The result of [`Driver::reserve_new_chat`], which replaces the wait in the queue.
@@ -60,7 +62,7 @@ impl Driver {
     pub async fn write(
         &self,
         request: RequestKey,
-        actor: String,
+        actor: Actor,
         origin: WriteOrigin,
         command: Command,
     ) -> Result<WriteOutcome, WriteError> {
@@ -78,7 +80,7 @@ impl Driver {
     fn prepare_write(
         &self,
         mut request: RequestKey,
-        actor: String,
+        actor: Actor,
         origin: WriteOrigin,
         command: Command,
     ) -> BoxFuture<'_, Result<WriteOutcome, WriteError>> {
@@ -98,7 +100,7 @@ impl Driver {
     async fn write_traced(
         &self,
         request: &RequestKey,
-        actor: &str,
+        actor: &Actor,
         origin: &WriteOrigin,
         command: &Command,
     ) -> Result<WriteOutcome, WriteError> {
@@ -118,7 +120,7 @@ impl Driver {
 
         // The entry carries this span's context, so that every replica's work joins the trace.
         let traceparent = traces::traceparent(&Span::current());
-        let bytes = command::encode(0, request, actor, &traceparent, command);
+        let bytes = command::encode(UtcTime::EPOCH, request, actor, &traceparent, command);
         // Other writes hold their permits longer while the clients' runtime lags. That keeps a
         // flood in the fair queue, and out of the runtime's own queue.
         let batch_permit = permit.take_if(|_| is_conversation_write(command));
@@ -191,7 +193,7 @@ impl Driver {
         }
         self.retries
             .assign_delay()
-            .map_or(WriteError::Busy, WriteError::Crowded)
+            .map_or(WriteError::Busy, WriteError::Throttled)
     }
 
     /// Prepares and executes a write of the node itself, with a new request id.
@@ -222,7 +224,7 @@ impl Driver {
         origin: WriteOrigin,
     ) -> Result<WriteOutcome, WriteError> {
         let id = self.new_id().into();
-        let actor = format!("node:{}", self.node);
+        let actor = Actor::from_node(self.node);
 
         self.write(id, actor, origin, command).await
     }
@@ -235,9 +237,9 @@ impl Driver {
     pub async fn propose_as_leader(&self, command: Command) -> Result<WriteOutcome, WriteError> {
         // No request id: the command is never retried, so it needs no deduplication.
         let request = RequestKey::default();
-        let actor = format!("node:{}", self.node);
+        let actor = Actor::from_node(self.node);
         let prepared = prepare_command(&self.replica, command);
-        let bytes = command::encode(0, &request, &actor, "", prepared.command());
+        let bytes = command::encode(UtcTime::EPOCH, &request, &actor, "", prepared.command());
 
         let proposed = self.propose(self.node, &[bytes]).await;
         let mut results = proposed.map_err(|e| WriteError::NoLeader(format!("{e:?}")))?;
@@ -279,12 +281,11 @@ fn choose_priority(origin: &WriteOrigin, command: &Command) -> WritePriority {
     }
 }
 
-fn open_write_span(request: &RequestKey, actor: &str, command: &Command) -> Span {
+fn open_write_span(request: &RequestKey, actor: &Actor, command: &Command) -> Span {
     // Erasure cannot reach logs and traces, so they never name a visitor.
-    let actor = if actor.starts_with("visitor:") {
-        "visitor"
-    } else {
-        actor
+    let actor = match actor.strip_kind("visitor") {
+        Some(_) => "visitor",
+        None => actor.as_str(),
     };
     tracing::info_span!(
         "write",
@@ -301,7 +302,7 @@ fn label_result<T>(written: &Result<T, WriteError>) -> &'static str {
         Err(WriteError::Rejected(_) | WriteError::NotYet(_) | WriteError::ChangeRejected(_)) => {
             "rejected"
         }
-        Err(WriteError::Busy | WriteError::Crowded(_) | WriteError::Storage(_)) => "busy",
+        Err(WriteError::Busy | WriteError::Throttled(_) | WriteError::Storage(_)) => "busy",
         Err(WriteError::ChangedTooOften(_)) => "rejected",
         Err(WriteError::Internal(_)) => "fault",
         Err(_) => "unavailable",

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use meridian_core::ids::ChatId;
+use meridian_core::ids::{ChatId, ContactId};
 use meridian_core::model::retention::day_of;
 use meridian_core::state::Chat;
 use meridian_proto::log::v1 as log;
@@ -43,7 +43,7 @@ impl HistoryReader {
             !state
                 .meta()
                 .archive
-                .is_expired(&chat.queue, day_of(chat.closed))
+                .is_expired(&chat.queue, day_of(chat.closed.unwrap_or_default()))
         }))
     }
 
@@ -53,7 +53,7 @@ impl HistoryReader {
     /// [`HistoryError`].
     pub async fn read_visitor_chats(
         &self,
-        visitor: &str,
+        visitor: &ContactId,
         max: usize,
     ) -> Result<Vec<Chat>, HistoryError> {
         let owner = digest_visitor(visitor);
@@ -89,7 +89,10 @@ impl HistoryReader {
     }
 
     /// Returns the ids of a visitor's closed chats that are stored and not erased.
-    pub async fn list_closed_chats(&self, visitor: &str) -> Result<BTreeSet<ChatId>, HistoryError> {
+    pub async fn list_closed_chats(
+        &self,
+        visitor: &ContactId,
+    ) -> Result<BTreeSet<ChatId>, HistoryError> {
         self.list_owned_chats(digest_visitor(visitor)).await
     }
 

@@ -67,7 +67,8 @@ impl HistoryReader {
         let plan = &state.meta().archive;
         for found in &mut conversations {
             found.take_if(|WholeConversation { chat, .. }| {
-                chat.is_closed() && plan.is_expired(&chat.queue, day_of(chat.closed))
+                chat.closed
+                    .is_some_and(|closed| plan.is_expired(&chat.queue, day_of(closed)))
             });
         }
         Ok(conversations)

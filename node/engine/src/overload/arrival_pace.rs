@@ -1,4 +1,4 @@
-//! Admits widgets' new chats more slowly while a crowded node lags.
+//! Admits widgets' new chats more slowly while a busy node lags.
 //!
 //! Every visitor adds work. If tasks wait for seconds, open streams fall silent and reconnect, and
 //! that keeps the node overloaded. So new chats wait.
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_crowded_node_that_lags_pauses_new_chats() {
+    async fn a_busy_node_that_lags_pauses_new_chats() {
         assert_eq!(time_pause(CROWD - 1, 5_000).await, 0);
         assert_eq!(time_pause(CROWD, 20).await, 0);
         assert_eq!(time_pause(CROWD, 50).await, 300);

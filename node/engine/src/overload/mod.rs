@@ -32,8 +32,8 @@ static REJECTION: LazyLock<HeaderMap> = LazyLock::new(|| {
 /// The address and connection of a call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CallSource {
-    /// The client's address, reduced by [`meridian_environment::env::client_prefix`]. `None` on a network
-    /// without addresses, as in the simulation.
+    /// The client's address, reduced by [`meridian_environment::env::client_prefix`].
+    /// `None` on a network without addresses, as in the simulation.
     pub address: Option<IpAddr>,
     /// The connection's number on this node.
     pub connection: u64,

@@ -1,14 +1,14 @@
 //! The proof that a visitor was invited to chat, or left uninvited. Only the browser keeps it.
 
-use meridian_core::ids::Millis;
 use meridian_core::state::State;
+use meridian_time::{Millis, UtcTime};
 use serde::{Deserialize, Serialize};
 
 use super::tokens::{sign_value, verify_value_within};
 
 const PREFIX: &str = "minvited.";
 /// The lifetime of a token, and thus the time in which a conversion counts.
-pub const INVITATION_TOKEN_MS: Millis = 86_400_000;
+pub const INVITATION_TOKEN_MS: Millis = Millis::DAY;
 
 /// The result of one draw. It says nothing about the visitor but their language.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,7 +24,7 @@ pub struct InvitationToken {
     /// The visitor's language that the person speaks.
     pub language: String,
     /// The time of the draw.
-    pub drawn: Millis,
+    pub drawn: UtcTime,
     /// False if the visitor was left uninvited.
     pub invited: bool,
 }
@@ -36,7 +36,7 @@ impl InvitationToken {
     }
 
     /// Returns `None` if a token is forged, expired or of another widget.
-    pub fn verify(token: &str, widget: &str, state: &State, now: Millis) -> Option<Self> {
+    pub fn verify(token: &str, widget: &str, state: &State, now: UtcTime) -> Option<Self> {
         verify_value_within(PREFIX, token, state, now, INVITATION_TOKEN_MS)
             .filter(|token: &Self| token.widget == widget)
     }

@@ -7,8 +7,8 @@
 use aws_lc_rs::aead::Aad;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use meridian_core::ids::Millis;
 use meridian_core::state::State;
+use meridian_time::{Millis, UtcTime};
 use serde::{Deserialize, Serialize};
 
 use super::AccessRole;
@@ -20,7 +20,7 @@ pub const SESSION_PREFIX: &str = "msession.";
 /// Lifetime of a session: one long shift.
 pub const SESSION_MS: Millis = VALUE_MS_MAX;
 /// Lifetime of a session that began with a link: 30 days.
-pub const LINK_SESSION_MS: Millis = 30 * 86_400_000;
+pub const LINK_SESSION_MS: Millis = Millis::from_days(30);
 /// The highest role of a session without an API key. Every node's disk has the signing secret,
 /// which must not grant control of the cluster.
 pub const SESSION_ROLE_MAX: AccessRole = AccessRole::Supervisor;
@@ -105,12 +105,12 @@ impl StaffSession {
     }
 
     /// Signs a session that begins now. Returns `None` if there is no signing secret yet.
-    pub fn sign(&self, state: &State, now: Millis) -> Option<String> {
+    pub fn sign(&self, state: &State, now: UtcTime) -> Option<String> {
         sign_value(SESSION_PREFIX, self, state, now + self.lifetime())
     }
 
     /// Returns `None` if a token is forged, expired, valid for too long or revoked.
-    pub fn verify(token: &str, state: &State, now: Millis) -> Option<Self> {
+    pub fn verify(token: &str, state: &State, now: UtcTime) -> Option<Self> {
         let session: Self =
             verify_value_within(SESSION_PREFIX, token, state, now, LINK_SESSION_MS)?;
         if session.by_link {

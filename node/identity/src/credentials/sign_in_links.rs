@@ -4,9 +4,9 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use meridian_core::ids::Millis;
 use meridian_core::model::account::AccountRole;
 use meridian_core::state::State;
+use meridian_time::UtcTime;
 
 use super::tokens::{derive_secret, equals_secret};
 
@@ -31,14 +31,14 @@ fn derive_token(name: &str, index: u64, state: &State) -> Option<String> {
 }
 
 /// Returns a person's open link below `public_url`, or `None` if they have none.
-pub fn format_link(public_url: &str, name: &str, state: &State, now: Millis) -> Option<String> {
+pub fn format_link(public_url: &str, name: &str, state: &State, now: UtcTime) -> Option<String> {
     let link = state.accounts().get(name)?.open_link(now)?;
     let token = derive_token(name, link.index, state)?;
     Some(format!("{public_url}/desk#link={token}"))
 }
 
 /// Verifies the token of a link. Returns `None` if it is forged, used, replaced or expired.
-pub fn verify_link(token: &str, state: &State, now: Millis) -> Option<VerifiedLink> {
+pub fn verify_link(token: &str, state: &State, now: UtcTime) -> Option<VerifiedLink> {
     let (name, _) = token.strip_prefix(SIGN_IN_PREFIX)?.rsplit_once('.')?;
     let account = state.accounts().get(name)?;
     let link = VerifiedLink {
@@ -55,12 +55,14 @@ mod tests {
     use meridian_core::command::{Command, StampedCommand};
     use meridian_core::model::access::Secret;
     use meridian_core::model::account::{AccountChange, LINK_MS};
+    use meridian_time::Millis;
 
     use super::*;
     use crate::credentials::sessions::{LINK_SESSION_MS, StaffSession};
 
     fn apply(state: &mut State, command: Command) {
-        let stamped = StampedCommand::new(state.meta().index + 1, 0, "operator", command);
+        let stamped =
+            StampedCommand::new(state.meta().index + 1, UtcTime::EPOCH, "operator", command);
         state.apply(&stamped).result.expect("applied");
     }
 
@@ -86,30 +88,30 @@ mod tests {
         replace_secret(&mut state, 1);
         let invite = AccountChange::CreateLink {
             role: Some(AccountRole::Supervisor),
-            email: String::new(),
+            email: None,
             by_operator: true,
         };
         change_account(&mut state, invite);
 
-        let link = format_link("", "mei.tan", &state, 0).unwrap();
+        let link = format_link("", "mei.tan", &state, UtcTime::EPOCH).unwrap();
         (state, link.replace("/desk#link=", ""))
     }
 
     #[test]
     fn a_link_ends_after_a_day_and_with_the_secret_that_backups_lack() {
         let (mut state, token) = invite_supervisor();
-        assert!(verify_link(&token, &state, LINK_MS - 1).is_some());
-        assert!(verify_link(&token, &state, LINK_MS).is_none());
+        assert!(verify_link(&token, &state, UtcTime::EPOCH + LINK_MS - Millis::ONE).is_some());
+        assert!(verify_link(&token, &state, UtcTime::EPOCH + LINK_MS).is_none());
 
         replace_secret(&mut state, 2);
-        assert!(verify_link(&token, &state, 0).is_none());
+        assert!(verify_link(&token, &state, UtcTime::EPOCH).is_none());
     }
 
     #[test]
     fn a_session_lasts_30_days_on_any_replica_unless_it_is_revoked() {
         let (mut state, token) = invite_supervisor();
         let lagging = state.clone();
-        let link = verify_link(&token, &state, 0).unwrap();
+        let link = verify_link(&token, &state, UtcTime::EPOCH).unwrap();
         let sign_in = AccountChange::SignIn {
             link: link.index,
             session: "1".into(),
@@ -117,10 +119,17 @@ mod tests {
         change_account(&mut state, sign_in);
 
         let session = StaffSession::from_link("1".into(), link, state.meta().index);
-        let cookie = session.sign(&state, 0).unwrap();
-        assert!(StaffSession::verify(&cookie, &lagging, 0).is_some());
-        assert!(StaffSession::verify(&cookie, &state, LINK_SESSION_MS - 1).is_some());
-        assert!(StaffSession::verify(&cookie, &state, LINK_SESSION_MS).is_none());
+        let cookie = session.sign(&state, UtcTime::EPOCH).unwrap();
+        assert!(StaffSession::verify(&cookie, &lagging, UtcTime::EPOCH).is_some());
+        assert!(
+            StaffSession::verify(
+                &cookie,
+                &state,
+                UtcTime::EPOCH + LINK_SESSION_MS - Millis::ONE
+            )
+            .is_some()
+        );
+        assert!(StaffSession::verify(&cookie, &state, UtcTime::EPOCH + LINK_SESSION_MS).is_none());
 
         let name = session.name;
         apply(
@@ -130,6 +139,13 @@ mod tests {
                 session: None,
             },
         );
-        assert!(StaffSession::verify(&cookie, &state, LINK_SESSION_MS - 1).is_none());
+        assert!(
+            StaffSession::verify(
+                &cookie,
+                &state,
+                UtcTime::EPOCH + LINK_SESSION_MS - Millis::ONE
+            )
+            .is_none()
+        );
     }
 }

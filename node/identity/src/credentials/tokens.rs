@@ -6,9 +6,10 @@ use aws_lc_rs::aead::{AES_256_GCM, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hmac::{Hmac, KeyInit as _, Mac as _};
-use meridian_core::ids::{ChatId, Millis, NodeId};
+use meridian_core::ids::{ChatId, NodeId};
 use meridian_core::model::access::{ApiKey, Digest, Secret};
 use meridian_core::state::State;
+use meridian_time::{Millis, UtcTime};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sha2::{Digest as _, Sha256};
@@ -23,9 +24,9 @@ pub const JOIN_TOKEN_PREFIX: &str = "mjoin.";
 /// Prefix of chat tokens.
 const CHAT_PREFIX: &str = "mchat.";
 /// The longest lifetime of a token from [`sign_value`]: twelve hours.
-pub const VALUE_MS_MAX: Millis = 12 * 3_600_000;
+pub const VALUE_MS_MAX: Millis = Millis::from_hours(12);
 /// Allowed difference between the times of the node that signs and the node that verifies.
-const CLOCK_SKEW_MS: Millis = 5 * 60_000;
+const CLOCK_SKEW_MS: Millis = Millis::from_mins(5);
 
 /// A verified token.
 #[derive(Debug, PartialEq, Eq)]
@@ -41,7 +42,7 @@ pub enum Credential {
 }
 
 /// Verifies a token. Returns `None` if it is forged, revoked, expired or of an unknown kind.
-pub fn verify_token(token: &str, state: &State, now: Millis) -> Option<Credential> {
+pub fn verify_token(token: &str, state: &State, now: UtcTime) -> Option<Credential> {
     // Comparing digests of 32 random bytes leaks nothing through timing.
     let has_digest = |secret: &str, digest: &Digest| digest[..] == Sha256::digest(secret)[..];
     if let Some(key) = token.strip_prefix(API_KEY_PREFIX) {
@@ -102,7 +103,7 @@ pub fn sign_value(
     prefix: &str,
     value: &impl Serialize,
     state: &State,
-    until: Millis,
+    until: UtcTime,
 ) -> Option<String> {
     let payload = encode_payload(value, until)?;
     let signature = signer(
@@ -123,7 +124,7 @@ pub fn verify_value<T: DeserializeOwned>(
     prefix: &str,
     token: &str,
     state: &State,
-    now: Millis,
+    now: UtcTime,
 ) -> Option<T> {
     verify_value_within(prefix, token, state, now, VALUE_MS_MAX)
 }
@@ -133,7 +134,7 @@ pub(super) fn verify_value_within<T: DeserializeOwned>(
     prefix: &str,
     token: &str,
     state: &State,
-    now: Millis,
+    now: UtcTime,
     lifetime_max: Millis,
 ) -> Option<T> {
     let (payload, signature) = token.strip_prefix(prefix)?.split_once('.')?;
@@ -147,21 +148,21 @@ pub(super) fn verify_value_within<T: DeserializeOwned>(
     decode_payload(payload, now, lifetime_max)
 }
 
-pub(super) fn encode_payload(value: &impl Serialize, until: Millis) -> Option<String> {
+pub(super) fn encode_payload(value: &impl Serialize, until: UtcTime) -> Option<String> {
     Some(URL_SAFE_NO_PAD.encode(serde_json::to_vec(&(until, value)).ok()?))
 }
 
 /// Returns a payload's value, unless it has expired or stays valid for longer than `lifetime_max`.
 pub(super) fn decode_payload<T: DeserializeOwned>(
     payload: &str,
-    now: Millis,
+    now: UtcTime,
     lifetime_max: Millis,
 ) -> Option<T> {
     let json = URL_SAFE_NO_PAD.decode(payload).ok()?;
-    let (until, value): (Millis, T) = serde_json::from_slice(&json).ok()?;
+    let (until, value): (UtcTime, T) = serde_json::from_slice(&json).ok()?;
 
-    let left = until.saturating_sub(now);
-    (1..=lifetime_max + CLOCK_SKEW_MS)
+    let left = until.since(now);
+    (Millis::ONE..=lifetime_max + CLOCK_SKEW_MS)
         .contains(&left)
         .then_some(value)
 }
@@ -214,7 +215,7 @@ mod tests {
     fn state_after(commands: Vec<Command>) -> State {
         let mut state = State::default();
         for (command, index) in commands.into_iter().zip(1..) {
-            let stamped = StampedCommand::new(index, 0, "operator", command);
+            let stamped = StampedCommand::new(index, UtcTime::EPOCH, "operator", command);
             state.apply(&stamped).result.expect("applied");
         }
         state
@@ -233,17 +234,24 @@ mod tests {
         let chat = ChatId::from("c1");
         let token = issue_chat_token(&chat, &ours).expect("a token");
         assert_eq!(
-            verify_token(&token, &ours, 1_000),
+            verify_token(&token, &ours, UtcTime::from_millis(1_000)),
             Some(Credential::Chat(chat.clone()))
         );
         assert_eq!(
-            verify_token(&token, &others, 1_000),
+            verify_token(&token, &others, UtcTime::from_millis(1_000)),
             None,
             "different secret"
         );
-        assert_eq!(verify_token(&token, &State::default(), 1_000), None);
         assert_eq!(
-            verify_token(&token.replace("c1.", "c2."), &ours, 1_000),
+            verify_token(&token, &State::default(), UtcTime::from_millis(1_000)),
+            None
+        );
+        assert_eq!(
+            verify_token(
+                &token.replace("c1.", "c2."),
+                &ours,
+                UtcTime::from_millis(1_000)
+            ),
             None
         );
         for forged in [
@@ -253,7 +261,11 @@ mod tests {
             "mchat.c1.0",
             "mchat.c1.zz",
         ] {
-            assert_eq!(verify_token(forged, &ours, 1_000), None, "{forged}");
+            assert_eq!(
+                verify_token(forged, &ours, UtcTime::from_millis(1_000)),
+                None,
+                "{forged}"
+            );
         }
         assert_eq!(issue_chat_token(&chat, &State::default()), None);
     }
@@ -261,17 +273,31 @@ mod tests {
     #[test]
     fn signed_value_is_bound_to_its_kind_secret_and_expiry() {
         let (ours, revoked) = (state_after(vec![sign(1)]), state_after(vec![sign(2)]));
-        let token = sign_value("a.", &7, &ours, 5_000).unwrap();
+        let token = sign_value("a.", &7, &ours, UtcTime::from_millis(5_000)).unwrap();
         let verify = verify_value::<u32>;
-        assert_eq!(verify("a.", &token, &ours, 4_999), Some(7));
-        assert_eq!(verify("a.", &token, &ours, 5_000), None);
-        assert_eq!(verify("a.", &token, &revoked, 0), None);
-        let too_long = sign_value("a.", &7, &ours, 2 * VALUE_MS_MAX).unwrap();
-        assert_eq!(verify("a.", &too_long, &ours, 0), None);
-        assert_eq!(verify("b.", &token.replacen('a', "b", 1), &ours, 0), None);
+        assert_eq!(
+            verify("a.", &token, &ours, UtcTime::from_millis(4_999)),
+            Some(7)
+        );
+        assert_eq!(
+            verify("a.", &token, &ours, UtcTime::from_millis(5_000)),
+            None
+        );
+        assert_eq!(verify("a.", &token, &revoked, UtcTime::EPOCH), None);
+        let too_long = sign_value("a.", &7, &ours, UtcTime::EPOCH + 2 * VALUE_MS_MAX).unwrap();
+        assert_eq!(verify("a.", &too_long, &ours, UtcTime::EPOCH), None);
+        assert_eq!(
+            verify("b.", &token.replacen('a', "b", 1), &ours, UtcTime::EPOCH),
+            None
+        );
         let [signed, forged] = ["[5000,7]", "[5000,8]"].map(|json| URL_SAFE_NO_PAD.encode(json));
         assert_eq!(
-            verify("a.", &token.replace(&signed, &forged), &ours, 0),
+            verify(
+                "a.",
+                &token.replace(&signed, &forged),
+                &ours,
+                UtcTime::EPOCH
+            ),
             None
         );
     }
@@ -280,27 +306,30 @@ mod tests {
     fn join_token_is_valid_for_one_node_until_it_expires() {
         let join_token = JoinToken {
             secret: Sha256::digest("s3cret").into(),
-            until: 5_000,
+            until: UtcTime::from_millis(5_000),
             replaces: None,
-            by: String::new(),
-            at: 0,
+            by: Default::default(),
+            at: UtcTime::EPOCH,
         };
         let state = state_after(vec![Command::CreateJoinToken {
             node: 4,
             join_token,
         }]);
         assert_eq!(
-            verify_token("mjoin.4.s3cret", &state, 4_999),
+            verify_token("mjoin.4.s3cret", &state, UtcTime::from_millis(4_999)),
             Some(Credential::Node(4))
         );
-        assert_eq!(verify_token("mjoin.4.s3cret", &state, 5_000), None);
+        assert_eq!(
+            verify_token("mjoin.4.s3cret", &state, UtcTime::from_millis(5_000)),
+            None
+        );
         for other in [
             "mjoin.4.other",
             "mjoin.5.s3cret",
             "mjoin.s3cret",
             "mkey.4.s3cret",
         ] {
-            assert_eq!(verify_token(other, &state, 0), None, "{other}");
+            assert_eq!(verify_token(other, &state, UtcTime::EPOCH), None, "{other}");
         }
     }
 
@@ -309,33 +338,41 @@ mod tests {
         let key = ApiKey {
             id: "web.site".into(),
             role: "visitor".into(),
-            subject: String::new(),
-            namespace: String::new(),
+            subject: None,
+            namespace: None,
             queues: Vec::new(),
             secret: Sha256::digest("s3cret").into(),
-            until: 5_000,
-            by: String::new(),
-            at: 0,
+            until: UtcTime::from_millis(5_000),
+            by: Default::default(),
+            at: UtcTime::EPOCH,
         };
         let mut state = state_after(vec![Command::PutApiKey(key)]);
         let known = |state: &State, token, now| match verify_token(token, state, now) {
             Some(Credential::Key(key)) => key.id == "web.site",
             _ => false,
         };
-        assert!(known(&state, "mkey.web.site.s3cret", 4_999));
-        assert!(!known(&state, "mkey.web.site.s3cret", 5_000));
-        assert!(!known(&state, "mkey.web.site.other", 0));
-        assert!(!known(&state, "mkey.web.s3cret", 0));
-        assert_eq!(verify_token("eyJ0.e30.x", &state, 0), None);
+        assert!(known(
+            &state,
+            "mkey.web.site.s3cret",
+            UtcTime::from_millis(4_999)
+        ));
+        assert!(!known(
+            &state,
+            "mkey.web.site.s3cret",
+            UtcTime::from_millis(5_000)
+        ));
+        assert!(!known(&state, "mkey.web.site.other", UtcTime::EPOCH));
+        assert!(!known(&state, "mkey.web.s3cret", UtcTime::EPOCH));
+        assert_eq!(verify_token("eyJ0.e30.x", &state, UtcTime::EPOCH), None);
         let gone = StampedCommand::new(
             9,
-            0,
+            UtcTime::EPOCH,
             "operator",
             Command::RemoveApiKey {
                 id: "web.site".into(),
             },
         );
         state.apply(&gone).result.expect("removed");
-        assert!(!known(&state, "mkey.web.site.s3cret", 0));
+        assert!(!known(&state, "mkey.web.site.s3cret", UtcTime::EPOCH));
     }
 }

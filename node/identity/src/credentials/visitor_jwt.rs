@@ -4,9 +4,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{Algorithm, DecodingKey, Validation, decode};
-use meridian_core::ids::Millis;
 use meridian_core::limits::NAME_BYTES_MAX;
 use meridian_core::model::Widget;
+use meridian_time::UtcTime;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -45,8 +45,8 @@ pub struct VisitorClaims {
 
 impl VisitorClaims {
     /// Returns the time from which the token is rejected.
-    pub fn expiry(&self) -> Millis {
-        ((self.exp + CLOCK_SKEW_S) * 1_000.0) as Millis
+    pub fn expiry(&self) -> UtcTime {
+        UtcTime::from_millis(((self.exp + CLOCK_SKEW_S) * 1_000.0) as i64)
     }
 }
 
@@ -87,10 +87,10 @@ pub fn parse_public_key(pem: &str) -> Option<DecodingKey> {
 pub fn verify_visitor(
     token: &[u8],
     widget: &Widget,
-    now: Millis,
+    now: UtcTime,
 ) -> Result<VisitorClaims, VisitorTokenError> {
     let mut expected = Validation::new(Algorithm::ES256);
-    expected.set_audience(&[&widget.id]);
+    expected.set_audience(&[widget.id.as_str()]);
     expected.set_required_spec_claims(&["aud"]);
     // The library would use the system clock.
     expected.validate_exp = false;
@@ -113,7 +113,7 @@ pub fn verify_visitor(
     let claims = verified.ok_or(VisitorTokenError::Signature)?;
     let claims = claims.filter(|claims| (1..=NAME_BYTES_MAX).contains(&claims.sub.len()));
     let claims = claims.ok_or(VisitorTokenError::Claims)?;
-    let now = now as f64 / 1_000.0;
+    let now = now.as_millis() as f64 / 1_000.0;
     if !(claims.nbf - CLOCK_SKEW_S..claims.exp + CLOCK_SKEW_S).contains(&now) {
         return Err(VisitorTokenError::OutsideValidity);
     }

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair as _, UnparsedPublicKey};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use meridian_core::ids::Millis;
 use meridian_core::model::access::{PublicKey, Secret};
 use meridian_core::state::State;
+use meridian_time::{Millis, UtcTime};
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -19,7 +19,7 @@ use sha2::{Digest as _, Sha256};
 use super::tokens::{decode_payload, derive_key, encode_payload};
 
 /// The longest lifetime of a visitor's cookie or link.
-pub const VISITOR_TOKEN_MS_MAX: Millis = 30 * 86_400_000;
+pub const VISITOR_TOKEN_MS_MAX: Millis = Millis::from_days(30);
 /// Length of an Ed25519 signature.
 const SIGNATURE_BYTES: usize = 64;
 
@@ -86,7 +86,7 @@ pub fn sign_visitor_value(
     prefix: &str,
     value: &impl Serialize,
     state: &State,
-    until: Millis,
+    until: UtcTime,
 ) -> Option<String> {
     sign_payload(prefix, &encode_payload(value, until)?, state)
 }
@@ -98,7 +98,7 @@ pub fn verify_visitor_value<T: DeserializeOwned>(
     prefix: &str,
     token: &str,
     state: &State,
-    now: Millis,
+    now: UtcTime,
     lifetime_max: Millis,
 ) -> Option<T> {
     decode_payload(verify_payload(prefix, token, state)?, now, lifetime_max)
@@ -116,17 +116,20 @@ mod tests {
         let live = State::restore([Entity::TokenSecret(secret)]);
         let backup = State::restore([Entity::RestoredKey(derive_public_key(secret).unwrap())]);
         let other = State::restore([Entity::TokenSecret(Secret([2; 32]))]);
-        let until = 2 * VISITOR_TOKEN_MS_MAX;
+        let until = UtcTime::EPOCH + 2 * VISITOR_TOKEN_MS_MAX;
         let token = sign_visitor_value("a.", &7, &live, until).unwrap();
         let verify = |state, now| {
             verify_visitor_value::<u32>("a.", &token, state, now, VISITOR_TOKEN_MS_MAX)
         };
 
-        assert_eq!(verify(&live, until - 1), Some(7));
-        assert_eq!(verify(&backup, VISITOR_TOKEN_MS_MAX), Some(7));
-        assert_eq!(verify(&other, until - 1), None);
+        assert_eq!(verify(&live, until - Millis::ONE), Some(7));
+        assert_eq!(
+            verify(&backup, UtcTime::EPOCH + VISITOR_TOKEN_MS_MAX),
+            Some(7)
+        );
+        assert_eq!(verify(&other, until - Millis::ONE), None);
         assert_eq!(verify(&live, until), None, "expired");
-        assert_eq!(verify(&live, 0), None, "valid for too long");
+        assert_eq!(verify(&live, UtcTime::EPOCH), None, "valid for too long");
         assert_eq!(
             verify_payload("b.", &token.replacen('a', "b", 1), &live),
             None

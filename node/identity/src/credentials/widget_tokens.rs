@@ -4,14 +4,15 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use meridian_core::ids::Millis;
+use meridian_core::ids::ContactId;
 use meridian_core::state::{Chat, State};
+use meridian_time::UtcTime;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
 use super::visitor_tokens::{VISITOR_TOKEN_MS_MAX, sign_visitor_value, verify_visitor_value};
 use crate::address::normalize_address;
-use crate::contact_id::{browser_namespace, split_contact_id};
+use crate::contact_id::browser_namespace;
 
 /// Prefix of browser tokens.
 pub const BROWSER_TOKEN_PREFIX: &str = "mbrowser.";
@@ -35,12 +36,12 @@ pub struct BrowserToken {
 
 impl BrowserToken {
     /// Signs the token. Returns `None` until the cluster has its secret.
-    pub fn sign(&self, state: &State, until: Millis) -> Option<String> {
+    pub fn sign(&self, state: &State, until: UtcTime) -> Option<String> {
         sign_visitor_value(BROWSER_TOKEN_PREFIX, self, state, until)
     }
 
     /// Returns `None` if a token is forged, expired or of another widget.
-    pub fn verify(token: &str, widget: &str, state: &State, now: Millis) -> Option<Self> {
+    pub fn verify(token: &str, widget: &str, state: &State, now: UtcTime) -> Option<Self> {
         let token: Self = verify_visitor_value(
             BROWSER_TOKEN_PREFIX,
             token,
@@ -48,12 +49,17 @@ impl BrowserToken {
             now,
             VISITOR_TOKEN_MS_MAX,
         )?;
-        (split_contact_id(&token.browser).0 == browser_namespace(widget)).then_some(token)
+        (token.contact().split().0 == browser_namespace(widget)).then_some(token)
+    }
+
+    /// Returns the browser as a contact.
+    pub fn contact(&self) -> ContactId {
+        self.browser.as_str().into()
     }
 
     /// Returns the value of `signed_in` for a contact.
-    pub fn digest_contact(&self, contact: &str) -> String {
-        digest_pair(&self.browser, contact)
+    pub fn digest_contact(&self, contact: &ContactId) -> String {
+        digest_pair(&self.browser, contact.as_str())
     }
 }
 
@@ -71,7 +77,7 @@ pub struct LinkToken {
     pub chat: String,
     /// Expiry time.
     #[serde(rename = "u")]
-    pub until: Millis,
+    pub until: UtcTime,
     /// A digest of the address.
     #[serde(rename = "a")]
     address: String,
@@ -79,11 +85,13 @@ pub struct LinkToken {
 
 impl LinkToken {
     /// Creates the token of a chat. It names the chat's widget, if that still exists.
-    pub fn new(chat: &Chat, state: &State, until: Millis) -> Self {
+    pub fn new(chat: &Chat, state: &State, until: UtcTime) -> Self {
         let mut widgets = state.workspace().widgets.iter();
-        let widget = widgets.find(|widget| widget.id == chat.visit.widget);
+        let widget = widgets.find(|widget| Some(&widget.id) == chat.visit.widget.as_ref());
         Self {
-            widget: widget.map_or(LINK_WIDGET, |widget| &widget.id).to_owned(),
+            widget: widget
+                .map_or(LINK_WIDGET, |widget| widget.id.as_str())
+                .to_owned(),
             queue: chat.queue.to_string(),
             chat: chat.id.to_string(),
             until,
@@ -97,7 +105,7 @@ impl LinkToken {
     }
 
     /// Returns `None` if a token is forged, expired or of another widget.
-    pub fn verify(token: &str, widget: &str, state: &State, now: Millis) -> Option<Self> {
+    pub fn verify(token: &str, widget: &str, state: &State, now: UtcTime) -> Option<Self> {
         verify_visitor_value(LINK_TOKEN_PREFIX, token, state, now, VISITOR_TOKEN_MS_MAX)
             .filter(|t: &Self| t.widget == widget)
     }

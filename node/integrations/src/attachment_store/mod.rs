@@ -24,13 +24,14 @@ use meridian_core::model::effect::Reject;
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
 use meridian_engine::grants::UploadScope;
-use meridian_engine::storage_budget::{Payer, StorageCharge, StorageClaim, StorageKind};
+use meridian_engine::storage_budget::{BudgetScope, StorageCharge, StorageClaim, StorageKind};
 use meridian_environment::settings::files::AttachmentSettings;
 use meridian_rpc::status::{
     StatusReason, file_too_large, invalid, is_disk_low, reject_status, status_with_reason,
 };
 use meridian_runtime::blocking::block_in_place;
 use meridian_telemetry::metrics::{Operation, count_result};
+use meridian_time::Millis;
 use sha2::{Digest as _, Sha256};
 use tokio::fs::File;
 use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _, AsyncWriteExt as _};
@@ -107,7 +108,7 @@ impl AttachmentStore {
     pub(crate) async fn store_received(
         &self,
         chat: &ChatId,
-        payer: Payer,
+        budget_scope: BudgetScope,
         name: String,
         content: Vec<u8>,
     ) -> Result<Result<Attachment, FileRefusal>, Status> {
@@ -118,7 +119,10 @@ impl AttachmentStore {
         };
         let length = content.len() as u64;
         let body = Body::from(content).into_data_stream();
-        let status = match self.store_upload(scope, payer, name, length, body).await {
+        let status = match self
+            .store_upload(scope, budget_scope, name, length, body)
+            .await
+        {
             Ok(file) => return Ok(Ok(file)),
             Err(status) => status,
         };
@@ -138,7 +142,7 @@ impl AttachmentStore {
     pub(crate) async fn store_upload(
         &self,
         scope: UploadScope<'_>,
-        payer: Payer,
+        budget_scope: BudgetScope,
         mut name: String,
         length: u64,
         body: BodyDataStream,
@@ -151,7 +155,7 @@ impl AttachmentStore {
             return Err(invalid("file", &format!("is empty; send 1 to {max} bytes")));
         }
 
-        let mut charge = self.admit_upload(scope, payer, length)?;
+        let mut charge = self.admit_upload(scope, budget_scope, length)?;
         let mut file = self.spool_body(length, body).await?;
         let _permit = self.storing.acquire().await;
         let mut content = Vec::with_capacity(length as usize);
@@ -187,7 +191,7 @@ impl AttachmentStore {
     fn admit_upload(
         &self,
         scope: UploadScope<'_>,
-        payer: Payer,
+        budget_scope: BudgetScope,
         length: u64,
     ) -> Result<StorageCharge, Status> {
         if scope.person.is_staff() {
@@ -206,7 +210,7 @@ impl AttachmentStore {
         {
             self.driver.check_disk(disk.into(), claim)?;
         }
-        Ok(self.driver.admit_storage(payer, claim)?)
+        Ok(self.driver.admit_storage(budget_scope, claim)?)
     }
 
     /// Writes a body to disk, so that slow uploads hold no memory.
@@ -245,7 +249,7 @@ impl AttachmentStore {
             return Err(reject_status(&Reject::Full {
                 field: "attachments".into(),
                 limit: max as u64,
-                retry_ms: 0,
+                retry_ms: Millis::ZERO,
             }));
         }
         Ok(format!("{side}{}", self.driver.new_id()))

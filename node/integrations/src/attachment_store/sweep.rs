@@ -8,10 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use meridian_core::ids::{ChatId, Millis, NodeId};
-use meridian_core::limits::DAY_MS;
+use meridian_core::ids::{ChatId, NodeId};
 use meridian_core::state::Chat;
 use meridian_engine::history::HistoryReader;
+use meridian_time::Millis;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{AttachmentStore, CHATS_FOLDER, chat_folder, record_store_failure};
@@ -24,7 +24,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(60);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time after its close for which sweeps read a chat's entries. Later ones only check that it
 /// exists.
-const RECENTLY_CLOSED_MS: Millis = 7 * DAY_MS as Millis;
+const RECENTLY_CLOSED_MS: Millis = Millis::from_days(7);
 
 /// A problem that `doctor` reports.
 #[derive(Clone, Debug)]
@@ -92,7 +92,7 @@ impl AttachmentStore {
         let used = match self.driver.history().find_chat(id).await? {
             None => BTreeSet::new(),
             // The receipts of an open chat can still be sent.
-            Some(chat) if !chat.is_closed() || chat.closed < recently => return Ok(()),
+            Some(chat) if chat.closed.is_none_or(|closed| closed < recently) => return Ok(()),
             Some(chat) => list_sent_ids(self.driver.history(), chat).await?,
         };
         let folder = chat_folder(id);

@@ -92,7 +92,7 @@ impl<'a> From<&'a BotResponder> for CallTarget<'a> {
     fn from(bot: &'a BotResponder) -> Self {
         Self {
             url: &bot.url,
-            url_secret: &bot.url_secret,
+            url_secret: bot.url_secret.as_deref(),
             signing_secrets: &bot.signing_secrets,
         }
     }
@@ -250,9 +250,9 @@ impl BotCaller {
     }
 
     async fn read_api_key(&self, bot: &BotResponder) -> Result<Option<String>, SecretError> {
-        match bot.api_key_secret.as_str() {
-            "" => Ok(None),
-            name => self.secrets.read(name).await.map(Some),
+        match &bot.api_key_secret {
+            None => Ok(None),
+            Some(name) => self.secrets.read(name).await.map(Some),
         }
     }
 

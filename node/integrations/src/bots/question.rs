@@ -9,6 +9,7 @@ use meridian_core::model::bot::BotTurn;
 use meridian_core::model::conversation::{Author, ConversationEntry, EntryList, Person};
 use meridian_core::state::{Chat, State};
 use meridian_engine::history::HistoryError;
+use meridian_time::Millis;
 
 use super::answers::{ReplyContext, ReplyLibrary};
 use super::{BotCaller, CalledBot};
@@ -21,7 +22,7 @@ const TEXT_BYTES_MAX: usize = 32 << 10;
 /// Number of the visitor's last messages for which a language model gets saved replies.
 const MATCHED_MESSAGES: usize = 3;
 /// Maximum time of a sample turn. The command line waits longer.
-const SAMPLE_MS_MAX: u32 = 60_000;
+const SAMPLE_MS_MAX: Millis = Millis::MINUTE;
 
 /// The input of all kinds of bots.
 pub(super) struct BotQuestion {
@@ -71,13 +72,13 @@ impl BotCaller {
             .map(|wanted| wanted.language.to_string());
         let mut request = TurnRequest {
             id: format!("{}-{}", chat.id, turn.number),
-            sent_at: self.driver.wall_clock() / 1000,
+            sent_at: self.driver.wall_clock().period(Millis::SECOND),
             agent_id: bot.agent.id.to_string(),
             chat_id: chat.id.to_string(),
             turn: turn.number,
-            reply_within_ms: (turn.due - self.driver.now()).max(0).unsigned_abs(),
+            reply_within_ms: turn.due.since(self.driver.now()).to_u64(),
             queue_id: chat.queue.to_string(),
-            channel: chat.channel.clone(),
+            channel: chat.channel.to_string(),
             languages: languages.collect(),
             contact: describe_contact(chat),
             messages: list_messages(&entries),
@@ -109,7 +110,7 @@ impl BotCaller {
             _ => language,
         };
 
-        let sent_at = self.driver.wall_clock() / 1000;
+        let sent_at = self.driver.wall_clock().period(Millis::SECOND);
         let mut request = build_sample_turn(self.driver.new_id(), sent_at, text, language);
         request.agent_id = agent.id.to_string();
         request.queue_id = queue.to_string();
@@ -126,7 +127,7 @@ impl BotCaller {
 
         let state = self.driver.state();
         if let Some(queue) = state.queues().get(&queue) {
-            request.reply_within_ms = queue.bot_turn_timeout_ms.min(SAMPLE_MS_MAX).into();
+            request.reply_within_ms = queue.bot_turn_timeout_ms.min(SAMPLE_MS_MAX).to_u64();
         }
         BotQuestion {
             queue,
@@ -169,7 +170,7 @@ fn convert_message(entry: &ConversationEntry) -> Option<TurnMessage> {
             _ => MessageSide::Person,
         },
         text: content.text.clone(),
-        choice_id: content.choice_id.clone(),
+        choice_id: content.choice_id.clone().unwrap_or_default(),
         file_name: file.map(|file| file.name.clone()).unwrap_or_default(),
     })
 }

@@ -3,12 +3,11 @@
 use meridian_admission::access::chats::ChatCaller;
 use meridian_admission::request::{origin_of, principal_of, request_key, visitor_origin};
 use meridian_core::command::Command;
-use meridian_core::ids::{AgentId, ChatId};
+use meridian_core::ids::{Actor, AgentId, ChatId};
 use meridian_core::model::bot::{AfterTurn, Choice, TurnAnswer};
 use meridian_core::model::conversation::EntryList;
 use meridian_engine::actions::execute_action;
 use meridian_engine::convert::api::skills_from_api;
-use meridian_identity::contact_id::format_actor;
 use meridian_identity::credentials::AccessRole;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::bot_service_server::BotService;
@@ -56,7 +55,7 @@ impl BotService for BotCaller {
                 .await?;
         }
 
-        let actor = format_actor("chat", chat.as_str());
+        let actor = Actor::new("chat", chat.as_str());
         let command = Command::RequestPerson { chat };
         self.driver.write(key, actor, origin, command).await?;
         Ok(Response::new(api::RequestPersonResponse {}))

@@ -14,6 +14,7 @@ use meridian_connectors::channel::{ChannelAdapter, ChannelError, ProviderAccount
 use meridian_connectors::http::{HttpClient, limit_time};
 use meridian_connectors::telegram::TelegramAdapter;
 use meridian_connectors::whatsapp::{WhatsAppAccount, WhatsAppAdapter};
+use meridian_core::ids::{ChannelId, ContactId, OrEmpty};
 use meridian_core::model::outbox::DestinationKind;
 use meridian_core::model::{ChannelProvider, MessengerChannel};
 use meridian_engine::context::NodeContext;
@@ -63,12 +64,12 @@ pub struct ChannelGateway {
     downloads: Semaphore,
     uploads: Semaphore,
     /// Limits the reactions per contact, because each may rewrite a closed chat.
-    reactions: RateLimiter<String>,
+    reactions: RateLimiter<ContactId>,
 }
 
 impl ChannelGateway {
     /// Returns a channel as this replica knows it.
-    pub(crate) fn find_channel(&self, id: &str) -> Option<MessengerChannel> {
+    pub(crate) fn find_channel(&self, id: &ChannelId) -> Option<MessengerChannel> {
         self.driver.state().workspace().find_channel(id).cloned()
     }
 
@@ -87,10 +88,13 @@ impl ChannelGateway {
             ChannelProvider::Whatsapp => {
                 let account = WhatsAppAccount {
                     api_url: channel.api_url.clone(),
-                    phone_number_id: channel.phone_number_id.clone(),
+                    phone_number_id: channel.phone_number_id.or_empty().into(),
                     access_token: token,
-                    app_secret: self.secrets.read(&channel.app_secret).await?,
-                    verify_token: self.secrets.read(&channel.verify_token_secret).await?,
+                    app_secret: self.secrets.read(channel.app_secret.or_empty()).await?,
+                    verify_token: self
+                        .secrets
+                        .read(channel.verify_token_secret.or_empty())
+                        .await?,
                 };
                 Box::new(WhatsAppAdapter::new(http, account))
             }
@@ -122,13 +126,13 @@ impl ChannelGateway {
         };
         let checked = limit_time(CALL_TIMEOUT, call).await;
         let problem = match &checked {
-            Ok(account) => find_webhook_problem(&channel.id, account),
+            Ok(account) => find_webhook_problem(channel.id.as_str(), account),
             Err(error) => error.to_string(),
         };
 
         let account = checked.unwrap_or_default();
         ChannelStatus {
-            id: channel.id.clone(),
+            id: channel.id.to_string(),
             provider: channel.provider as i32,
             account: account.name,
             webhook_url: account.webhook_url.unwrap_or_default(),
@@ -138,11 +142,11 @@ impl ChannelGateway {
         }
     }
 
-    fn count_waiting_chats(&self, channel: &str) -> u32 {
+    fn count_waiting_chats(&self, channel: &ChannelId) -> u32 {
         let state = self.driver.state();
         let deliveries = state.outbox().schedule(DestinationKind::Channel);
         let chats = deliveries.filter_map(|(_, id)| state.chats().get(&id.chat));
-        chats.filter(|chat| chat.channel == channel).count() as u32
+        chats.filter(|chat| chat.channel == *channel).count() as u32
     }
 }
 

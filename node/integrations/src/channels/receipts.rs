@@ -2,14 +2,13 @@
 
 use meridian_connectors::channel::{InboundContent, InboundMessage, MessageStatus};
 use meridian_core::command::Command;
-use meridian_core::ids::ChatId;
+use meridian_core::ids::{ChannelId, ChatId, ContactId};
 use meridian_core::model::channel::*;
 use meridian_core::model::conversation::EntryList;
 use meridian_core::model::effect::Reject;
 use meridian_engine::contacts::{list_chats, write_idempotent};
 use meridian_engine::driver::{WriteError, WriteOrigin};
 use meridian_engine::rewrite::rewrite_closed_chat;
-use meridian_identity::contact_id::join_contact_id;
 use meridian_rpc::text::truncate_text;
 use meridian_telemetry::metrics::{Operation, count_result};
 use sha2::{Digest as _, Sha256};
@@ -27,7 +26,7 @@ impl ChannelGateway {
     /// Records the progress of a sent message. Ignores the messages of other programs.
     pub(super) async fn record_status(
         &self,
-        channel: &str,
+        channel: &ChannelId,
         origin: &WriteOrigin,
         reference: &str,
         status: MessageStatus,
@@ -43,7 +42,7 @@ impl ChannelGateway {
         };
         let receipt = ChannelReceipt {
             chat,
-            channel: channel.to_owned(),
+            channel: channel.clone(),
             number,
             progress,
             reason: truncate_text(&reason, REASON_BYTES_MAX),
@@ -55,12 +54,16 @@ impl ChannelGateway {
     /// Marks the message that a reaction names, even in a closed chat. It starts no wait.
     pub(super) async fn record_reaction(
         &self,
-        channel: &str,
+        channel: &ChannelId,
         origin: &WriteOrigin,
         reaction: &InboundMessage,
     ) -> Result<(), Status> {
         let contact = format_contact_id(channel, &reaction.sender);
-        let is_blocked = self.driver.state().check_not_blocked(&contact, 0).is_err();
+        let is_blocked = self
+            .driver
+            .state()
+            .check_not_blocked(Some(&contact), None)
+            .is_err();
         let is_admitted = !is_blocked && self.reactions.take_token(contact).is_ok();
         let target = self.find_target(channel, reaction).await?;
         let Some((chat, number)) = target.filter(|_| is_admitted) else {
@@ -69,7 +72,7 @@ impl ChannelGateway {
         };
         let receipt = ChannelReceipt {
             chat,
-            channel: channel.to_owned(),
+            channel: channel.clone(),
             number,
             progress: ChannelProgress::Reacted,
             reason: truncate_text(&reaction.text, REASON_BYTES_MAX),
@@ -105,7 +108,7 @@ impl ChannelGateway {
     /// Returns the text that a message quotes or replaces; empty = none.
     pub(super) async fn read_quote(
         &self,
-        channel: &str,
+        channel: &ChannelId,
         message: &InboundMessage,
     ) -> Result<String, Status> {
         // A click names the message above its button.
@@ -129,12 +132,12 @@ impl ChannelGateway {
     /// Returns the chat and the number of a message's target. It searches only the sender's chats.
     async fn find_target(
         &self,
-        channel: &str,
+        channel: &ChannelId,
         message: &InboundMessage,
     ) -> Result<Option<(ChatId, u32)>, Status> {
         let key = shorten_digest(digest_message(channel, &message.sender, &message.target));
         let contact = format_contact_id(channel, &message.sender);
-        let chats = list_chats(&self.driver, &contact, CLOSED_CHATS_MAX).await?;
+        let chats = list_chats(&self.driver, Some(&contact), CLOSED_CHATS_MAX).await?;
 
         Ok(chats.iter().find_map(|chat| {
             let number = chat.conversation.channel.as_ref()?.numbers.get(&key)?;
@@ -144,12 +147,12 @@ impl ChannelGateway {
 }
 
 /// Returns the contact id of a channel's sender.
-pub(super) fn format_contact_id(channel: &str, sender: &str) -> String {
-    join_contact_id(&format!("{CHANNEL_NAMESPACE_PREFIX}{channel}"), sender)
+pub(super) fn format_contact_id(channel: &ChannelId, sender: &str) -> ContactId {
+    ContactId::new(&format!("{CHANNEL_NAMESPACE_PREFIX}{channel}"), sender)
 }
 
 /// Returns the digest of the provider's id of a message from or to `visitor`.
-pub(super) fn digest_message(channel: &str, visitor: &str, id: &str) -> MessageDigest {
-    let hash = Sha256::digest([channel, visitor, id].join("\0"));
+pub(super) fn digest_message(channel: &ChannelId, visitor: &str, id: &str) -> MessageDigest {
+    let hash = Sha256::digest([channel.as_str(), visitor, id].join("\0"));
     std::array::from_fn(|i| hash[i])
 }

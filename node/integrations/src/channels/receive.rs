@@ -8,7 +8,7 @@ use std::time::Duration;
 use data_encoding::HEXLOWER;
 use meridian_connectors::channel::*;
 use meridian_core::command::{Command, NewChat, ReceivedMessage};
-use meridian_core::ids::ChatId;
+use meridian_core::ids::{Actor, ChatId, ContactId, non_empty};
 use meridian_core::limits::{MESSAGE_BYTES_MAX, NAME_BYTES_MAX};
 use meridian_core::model::MessengerChannel;
 use meridian_core::model::bot::CHOICE_PERSON;
@@ -20,10 +20,11 @@ use meridian_engine::contacts::find_newest_chat;
 use meridian_engine::convert::api::parse_visitor_languages;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::{WriteError, WriteOrigin};
-use meridian_engine::storage_budget::{Payer, StorageRefusal};
+use meridian_engine::storage_budget::{BudgetScope, StorageRefusal};
 use meridian_rpc::status::{StatusReason, overloaded, status_with_reason};
 use meridian_rpc::text::truncate_text;
 use meridian_telemetry::metrics::{Operation, count_result};
+use meridian_time::{Millis, UtcTime};
 use tonic::Status;
 
 use super::receipts::{digest_message, format_contact_id};
@@ -65,7 +66,13 @@ impl From<WriteError> for ReceiveError {
         match error {
             WriteError::Rejected(Reject::Blocked) => Self::Final("blocked"),
             // An error would make the provider repeat it, and delay other visitors' messages.
-            WriteError::Rejected(Reject::Invalid { .. } | Reject::Full { retry_ms: 0, .. })
+            WriteError::Rejected(
+                Reject::Invalid { .. }
+                | Reject::Full {
+                    retry_ms: Millis::ZERO,
+                    ..
+                },
+            )
             | WriteError::Storage(StorageRefusal::Text) => {
                 tracing::warn!(%error, "a messenger's message was refused");
                 Self::Refused
@@ -88,7 +95,7 @@ impl ChannelGateway {
         // The provider's address stands for all its users, so each contact has its own budget.
         let origin = &WriteOrigin {
             visitor: true,
-            payer: Payer::Contact,
+            budget_scope: BudgetScope::Contact,
             ..origin
         };
         let webhook = Webhook {
@@ -191,7 +198,7 @@ impl ChannelGateway {
         let allowed = self
             .driver
             .state()
-            .check_not_blocked(&received.new.visitor, 0);
+            .check_not_blocked(received.new.visitor.as_ref(), None);
         allowed.map_err(WriteError::Rejected)?;
 
         let text = match message.content {
@@ -199,7 +206,7 @@ impl ChannelGateway {
             InboundContent::Button(_) | InboundContent::Placeholder(_) => "",
             _ => message.text.as_str(),
         };
-        let contact = &received.new.visitor;
+        let contact = received.new.visitor.as_ref();
         let open = self
             .driver
             .state()
@@ -244,26 +251,26 @@ impl ChannelGateway {
             chat: self.driver.new_id().into(),
             queue: channel.queue.clone(),
             languages: parse_visitor_languages(&[], language).map_err(WriteError::Rejected)?,
-            visitor: format_contact_id(&channel.id, &message.sender),
-            channel: channel.id.clone(),
-            lease_ms: channel.idle_timeout_ms,
+            visitor: Some(format_contact_id(&channel.id, &message.sender)),
+            channel: Some(channel.id.clone()),
+            lease_ms: Some(channel.idle_timeout_ms),
             ..NewChat::default()
         };
 
         let open = self
             .driver
             .state()
-            .find_channel_chat(&new.visitor)
+            .find_channel_chat(new.visitor.as_ref())
             .map(|c| c.queue.clone());
         if let Some(queue) = open {
             // The chat's own queue decides whether card numbers are masked.
             new.queue = queue;
-        } else if let Some(last) = find_newest_chat(&self.driver, &new.visitor).await? {
+        } else if let Some(last) = find_newest_chat(&self.driver, new.visitor.as_ref()).await? {
             new.details.clone_from(&last.details);
             new.profile.clone_from(&last.profile);
             new.last_agent.clone_from(&last.answered_by);
-            new.visit.previous_chat = last.id.to_string();
-            new.visit.contact_chat = last.id.to_string();
+            new.visit.previous_chat = Some(last.id.clone());
+            new.visit.contact_chat = Some(last.id.clone());
         }
 
         // The staff may have corrected the details.
@@ -290,7 +297,7 @@ impl ChannelGateway {
             InboundContent::Text | InboundContent::Start | InboundContent::Reaction => {}
             InboundContent::Placeholder(kind) => placeholder = *kind,
             InboundContent::Button(id) => {
-                self.read_choice(&received.new.visitor, id, &mut content)
+                self.read_choice(received.new.visitor.as_ref(), id, &mut content)
                     .await?;
             }
             InboundContent::File { id, name } => {
@@ -316,10 +323,12 @@ impl ChannelGateway {
         let room = MESSAGE_BYTES_MAX.saturating_sub(content.text.len());
         content.quoted_text = truncate_text(&quote, room);
         content.channel_marks = Some(Box::new(ChannelMarks {
-            sent_at: message.sent_at.clamp(0, self.driver.now()),
-            placeholder: placeholder.to_owned(),
+            sent_at: UtcTime::from_millis(message.sent_at)
+                .clamp(UtcTime::EPOCH, self.driver.now())
+                .nonzero(),
+            placeholder: non_empty(placeholder),
             edited: message.edited,
-            template: String::new(),
+            template: None,
         }));
         Ok(content)
     }
@@ -327,12 +336,12 @@ impl ChannelGateway {
     /// Replaces a button's label by its choice. Keeps the label if the message is gone.
     async fn read_choice(
         &self,
-        contact: &str,
+        contact: Option<&ContactId>,
         button: &str,
         content: &mut MessageContent,
     ) -> Result<(), Status> {
         if button == PERSON_BUTTON {
-            CHOICE_PERSON.clone_into(&mut content.choice_id);
+            content.choice_id = Some(CHOICE_PERSON.into());
             return Ok(());
         }
         let Some((id, number, position)) = parse_button_id(button) else {
@@ -341,7 +350,7 @@ impl ChannelGateway {
 
         // An app can send any id, so the chat must be the sender's.
         let chat = self.driver.history().find_chat(&id).await?;
-        let Some(chat) = chat.filter(|chat| chat.visitor == contact) else {
+        let Some(chat) = chat.filter(|chat| chat.visitor.as_ref() == contact) else {
             return Ok(());
         };
         let history = self.driver.history();
@@ -352,7 +361,7 @@ impl ChannelGateway {
             content.text = choice.text;
             // The button of a closed chat must not end the next one.
             if !chat.is_closed() || choice.id == CHOICE_PERSON {
-                content.choice_id = choice.id;
+                content.choice_id = non_empty(choice.id);
             }
         }
         Ok(())
@@ -387,7 +396,7 @@ impl ChannelGateway {
             .write_received(webhook, RequestKey::default(), received.clone())
             .await?;
         let stored = store
-            .store_received(&chat, Payer::Contact, name.to_owned(), content)
+            .store_received(&chat, BudgetScope::Contact, name.to_owned(), content)
             .await?;
         if stored.is_ok() {
             received.new.chat = chat;
@@ -403,7 +412,7 @@ impl ChannelGateway {
         received: ReceivedMessage,
     ) -> Result<ChatId, ReceiveError> {
         let command = Command::ReceiveMessage(Box::new(received));
-        let actor = format!("channel:{}", webhook.channel.id);
+        let actor = Actor::new("channel", webhook.channel.id.as_str());
 
         let written = self
             .driver

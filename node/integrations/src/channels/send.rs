@@ -93,7 +93,7 @@ impl ChannelGateway {
         }
 
         let adapter = self.open_adapter(&channel).await.map_err(|error| {
-            tracing::warn!(%error, channel = channel.id, "a channel's secret cannot be read");
+            tracing::warn!(%error, channel = channel.id.as_str(), "a channel's secret cannot be read");
             DeliveryError::Transient("the channel's secret cannot be read".into())
         })?;
         // An erasure may have come since the claim.
@@ -216,8 +216,8 @@ fn find_template(
     channel: &MessengerChannel,
     content: &MessageContent,
 ) -> Result<Option<OutboundTemplate>, DeliveryError> {
-    let name = content.channel_marks.as_ref().map(|marks| &marks.template);
-    let Some(name) = name.filter(|name| !name.is_empty()) else {
+    let marks = content.channel_marks.as_ref();
+    let Some(name) = marks.and_then(|marks| marks.template.as_ref()) else {
         return Ok(None);
     };
 

@@ -56,7 +56,7 @@ impl ChannelHandler {
 
         // An unknown channel gets the same answer as a wrong secret.
         let forged = || reject_webhook(WebhookError::Forged);
-        let channel = self.gateway.find_channel(id).ok_or_else(forged)?;
+        let channel = self.gateway.find_channel(&id.into()).ok_or_else(forged)?;
         let adapter = self.gateway.open_adapter(&channel).await;
         let adapter = adapter.map_err(|_| {
             count_result(Operation::ChannelReceive, "postponed");
@@ -132,9 +132,9 @@ impl ChannelService for ChannelHandler {
         request: Request<ConnectChannelRequest>,
     ) -> Result<Response<ConnectChannelResponse>, Status> {
         let request = request.into_inner();
-        let id = &request.channel_id;
+        let id = request.channel_id.as_str();
         self.driver.wait_linearizable().await?;
-        let channel = self.gateway.find_channel(id);
+        let channel = self.gateway.find_channel(&id.into());
         let channel = channel.ok_or_else(|| not_found("channel_id", "channel", id))?;
 
         let origin = match request.public_url.as_str() {

@@ -12,7 +12,9 @@ pub(super) const DEFAULT_COLOR: &str = "#0a6174";
 /// Returns the chat's widget. A chat from the API takes the first widget of its queue.
 fn find_widget<'a>(state: &'a State, chat: &Chat) -> Option<&'a Widget> {
     let widgets = &state.workspace().widgets;
-    let own = widgets.iter().find(|widget| widget.id == chat.visit.widget);
+    let own = widgets
+        .iter()
+        .find(|widget| Some(&widget.id) == chat.visit.widget.as_ref());
     own.or_else(|| {
         widgets
             .iter()

@@ -3,13 +3,13 @@
 //! Links and reply addresses go only to the chat's address.
 
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use lettre::message::header::{HeaderName, HeaderValue};
 use lettre::message::{Mailbox, MessageBuilder, MultiPart, SinglePart};
 use lettre::{Address, Message};
-use meridian_core::ids::Millis;
+use meridian_core::ids::OrEmpty;
 use meridian_core::model::outbox::{Delivery, DeliveryId, Email, EmailKind};
 use meridian_core::state::{Chat, State};
 use meridian_engine::contacts::THREAD_KEPT_MS;
@@ -18,6 +18,7 @@ use meridian_engine::driver::{Driver, WriteError};
 use meridian_engine::grants::{disguise_email_id, issue_chat_link};
 use meridian_environment::delivery::DeliveryError;
 use meridian_identity::address::{normalize_address, parse_recipient};
+use meridian_time::UtcTime;
 
 use super::brand::{choose_words, find_brand};
 use super::code::derive_code;
@@ -138,7 +139,7 @@ impl Mailer {
         id: &DeliveryId,
         email: &Email,
         to: Address,
-        due: Millis,
+        due: UtcTime,
     ) -> Option<Result<Message, lettre::error::Error>> {
         let now = driver.now();
         let state = driver.state();
@@ -161,27 +162,27 @@ impl Mailer {
         chat: Arc<Chat>,
         id: &DeliveryId,
         email: &Email,
-        now: Millis,
+        now: UtcTime,
     ) -> Option<EmailDraft> {
         let is_own = normalize_address(&chat.details.email) == normalize_address(&email.address);
         let continues = is_own && email.kind != EmailKind::Verification;
         // The link shows the first email. A colleague or a form's user may have written that.
-        let first_author = chat.visit.email_from.as_str();
-        let may_read = first_author.is_empty() || first_author == normalize_address(&email.address);
+        let first_author = chat.visit.email_from.as_deref();
+        let may_read = first_author.is_none_or(|first| first == normalize_address(&email.address));
         let link =
             issue_chat_link(&chat, state, now + THREAD_KEPT_MS).filter(|_| continues && may_read);
         let survey_link = sign_survey_link(state, &chat, now).filter(|_| continues);
         let mailbox = self.reply_to.as_ref().filter(|_| continues);
         let verification = chat.conversation.verification.as_deref();
         let verification = verification.filter(|open| open.is_open(&email.address, now));
-        let zone = TimeZoneDatabase::bundled().get(&chat.visit.time_zone);
+        let zone = TimeZoneDatabase::bundled().get(chat.visit.time_zone.or_empty());
         let thread = DeliveryId {
             chat: id.chat.clone(),
             index: 0,
         };
-        let thread_id = match chat.visit.email_message_id.as_str() {
-            "" => self.format_message_id(state, &thread)?,
-            first => format!("<{first}>"),
+        let thread_id = match &chat.visit.email_message_id {
+            None => self.format_message_id(state, &thread)?,
+            Some(first) => format!("<{first}>"),
         };
 
         Some(EmailDraft {
@@ -220,14 +221,14 @@ impl Mailer {
         words: &Words,
         brand: &Brand,
         to: Address,
-        due: Millis,
+        due: UtcTime,
     ) -> MessageBuilder {
         let name = Some(self.format_sender_name(brand));
         let mut message = Message::builder()
             .from(Mailbox::new(name, self.from.email.clone()))
             .to(to_ascii_domain(to).into())
             .subject(replace_controls(&letter.subject))
-            .date(UNIX_EPOCH + Duration::from_millis(due.unsigned_abs()));
+            .date(UNIX_EPOCH + (due - UtcTime::EPOCH).to_std());
 
         let language = ("Content-Language", words.language());
         for (name, value) in AUTOMATIC_HEADERS.into_iter().chain([language]) {

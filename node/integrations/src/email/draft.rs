@@ -54,7 +54,7 @@ impl EmailDraft {
 
     /// Returns true if it carries answers in a chat that an email started.
     pub(super) fn answers_email(&self) -> bool {
-        self.kind == EmailKind::Unread && self.chat.channel == EMAIL_CHANNEL
+        self.kind == EmailKind::Unread && self.chat.channel.as_str() == EMAIL_CHANNEL
     }
 
     /// Returns the subject of the visitor's email as that of a reply, or else the text `key`.

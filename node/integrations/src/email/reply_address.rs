@@ -8,12 +8,13 @@ use std::sync::Arc;
 
 use data_encoding::BASE32_NOPAD;
 use lettre::Address;
-use meridian_core::ids::{ChatId, Millis};
+use meridian_core::ids::ChatId;
 use meridian_core::model::conversation::VisitorProof;
 use meridian_core::state::{Chat, State};
 use meridian_engine::contacts::is_in_thread;
 use meridian_identity::address::normalize_address;
 use meridian_identity::credentials::tokens::{derive_secret, equals_secret};
+use meridian_time::UtcTime;
 
 /// 80 bits, which nobody guesses by sending email.
 const SIGNATURE_BYTES: usize = 10;
@@ -79,7 +80,7 @@ impl ReplyThread {
 
         for chat in of_contact.into_iter().rev() {
             let previous = &chats[chats.len() - 1];
-            let continues = chat.visit.previous_chat == previous.id.as_str();
+            let continues = chat.visit.previous_chat.as_ref() == Some(&previous.id);
             let is_reply = chat.visit.proof == VisitorProof::Email;
             if continues && is_reply && has_address(&chat, &previous.details.email) {
                 chats.push(chat);
@@ -92,7 +93,7 @@ impl ReplyThread {
     ///
     /// Anybody with the address reaches its own chat while that is open. Only the customer's
     /// address reaches beyond the close, and only for as long as an email's link would.
-    pub(crate) fn reach_chat(&self, from: &str, now: Millis) -> Option<&Arc<Chat>> {
+    pub(crate) fn reach_chat(&self, from: &str, now: UtcTime) -> Option<&Arc<Chat>> {
         let addressed = self.chats.first()?;
         if !addressed.is_closed() {
             return Some(addressed);
@@ -111,15 +112,15 @@ fn has_address(chat: &Chat, address: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use meridian_core::command::StampedCommand;
-    use meridian_core::limits::DAY_MS;
     use meridian_engine::contacts::THREAD_KEPT_MS;
     use meridian_engine::test_util::{put_queue, start_chat};
+    use meridian_time::Millis;
 
     use super::VisitorProof::{Email, Link, SignedIn};
     use super::*;
 
     const KIM: &str = "kim@example.com";
-    const DAY: Millis = DAY_MS as Millis;
+    const DAY: Millis = Millis::DAY;
 
     /// Returns a chat of Kim's that a proof has started after `previous`.
     fn build_chat(id: &str, previous: &str, proof: VisitorProof, is_open: bool) -> Chat {
@@ -127,13 +128,13 @@ mod tests {
         let leave = meridian_core::command::Command::LeaveChat { chat: id.into() };
         let commands = [put_queue("q"), start_chat(id)].into_iter();
         for (command, index) in commands.chain((!is_open).then_some(leave)).zip(1..) {
-            let stamped = StampedCommand::new(index, DAY, "test", command);
+            let stamped = StampedCommand::new(index, UtcTime::EPOCH + DAY, "test", command);
             state.apply(&stamped).result.expect("applied");
         }
 
         let mut chat = Chat::clone(&state.chats()[&ChatId::from(id)]);
         chat.details.email = "Kim@example.com".into();
-        chat.visit.previous_chat = previous.into();
+        chat.visit.previous_chat = meridian_core::ids::non_empty(previous);
         chat.visit.proof = proof;
         chat
     }
@@ -142,13 +143,16 @@ mod tests {
         let addressed = Arc::new(build_chat("a", "", SignedIn, false));
         let thread = ReplyThread::new(addressed, later.into_iter().map(Arc::new).collect());
         thread
-            .reach_chat(from, DAY + age)
+            .reach_chat(from, UtcTime::EPOCH + DAY + age)
             .map(|chat| chat.id.to_string())
     }
 
     #[test]
     fn an_address_expires_with_the_link() {
-        assert_eq!(reach(Vec::new(), KIM, THREAD_KEPT_MS - 1).unwrap(), "a");
+        assert_eq!(
+            reach(Vec::new(), KIM, THREAD_KEPT_MS - Millis::ONE).unwrap(),
+            "a"
+        );
         for age in [THREAD_KEPT_MS, 200 * DAY] {
             assert_eq!(reach(Vec::new(), KIM, age), None);
             assert_eq!(
@@ -166,19 +170,19 @@ mod tests {
                 build_chat("b", "a", Email, false),
             ]
         };
-        assert_eq!(reach(continued(), KIM, 0).unwrap(), "c");
-        assert_eq!(reach(continued(), "eve@example.com", 0), None);
+        assert_eq!(reach(continued(), KIM, Millis::ZERO).unwrap(), "c");
+        assert_eq!(reach(continued(), "eve@example.com", Millis::ZERO), None);
 
         for later in [
             build_chat("b", "a", Link, true),
             build_chat("b", "a", SignedIn, true),
             build_chat("b", "x", Email, true),
         ] {
-            assert_eq!(reach(vec![later], KIM, 0).unwrap(), "a");
+            assert_eq!(reach(vec![later], KIM, Millis::ZERO).unwrap(), "a");
         }
 
         let mut moved = build_chat("b", "a", SignedIn, false);
         moved.details.email = "kim@new.example".into();
-        assert_eq!(reach(vec![moved], KIM, 0), None);
+        assert_eq!(reach(vec![moved], KIM, Millis::ZERO), None);
     }
 }

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use meridian_core::ids::{AgentId, Millis};
+use meridian_core::ids::AgentId;
 use meridian_core::model::account::parse_delivery_owner;
 use meridian_core::model::outbox::{DeliveryId, Email};
 use meridian_core::state::State;
 use meridian_identity::credentials::sign_in_links::format_link;
 use meridian_rpc::text::primary_language;
+use meridian_time::UtcTime;
 
 use super::brand::DEFAULT_COLOR;
 use super::letter::{Brand, Letter};
@@ -35,10 +36,10 @@ pub(super) fn write_sign_in_letter(
     id: &DeliveryId,
     email: &Email,
     public_url: &str,
-    now: Millis,
+    now: UtcTime,
 ) -> Option<SignInLetter> {
     let name = parse_delivery_owner(&id.chat)?;
-    if state.accounts().get(name)?.email != email.address {
+    if state.accounts().get(name)?.email.as_ref() != Some(&email.address) {
         return None;
     }
 

@@ -3,12 +3,13 @@
 //! The page is a plain form. Mail scanners open links, so only its POST stores an answer.
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
-use meridian_core::ids::{ChatId, Millis};
+use meridian_core::ids::ChatId;
 use meridian_core::model::event::SurveyKind;
 use meridian_core::model::quality::SURVEY_OPEN_MS;
 use meridian_core::state::{Chat, State};
 use meridian_identity::credentials::visitor_tokens::{sign_visitor_value, verify_visitor_value};
 use meridian_rpc::protocol::SURVEY_PATH;
+use meridian_time::{Millis, UtcTime};
 
 use super::brand::{DEFAULT_COLOR, choose_words, find_brand};
 use super::letter::choose_label_color;
@@ -16,7 +17,7 @@ use super::words::Words;
 
 const TOKEN_PREFIX: &str = "msurvey.";
 /// A node whose clock is behind must accept a new link.
-const LIFETIME_MS_MAX: Millis = SURVEY_OPEN_MS + 3_600_000;
+const LIFETIME_MS_MAX: Millis = SURVEY_OPEN_MS.saturating_add(Millis::HOUR);
 /// The longest comment in the form. Its UTF-8 stays within the limit of a text.
 const COMMENT_CHARS_MAX: u32 = 1000;
 
@@ -35,8 +36,8 @@ button{padding:12px 24px;border:0;border-radius:8px;background:var(--brand);colo
 font:inherit;font-weight:600;cursor:pointer}";
 
 /// Returns the path and query that open a chat's survey, or `None` if it takes no answer.
-pub(super) fn sign_survey_link(state: &State, chat: &Chat, now: Millis) -> Option<String> {
-    let ended = if chat.is_closed() { chat.closed } else { now };
+pub(super) fn sign_survey_link(state: &State, chat: &Chat, now: UtcTime) -> Option<String> {
+    let ended = chat.closed.unwrap_or(now);
     let until = ended + SURVEY_OPEN_MS;
     if chat.asked_survey().is_none() || chat.quality.score.is_some() || until <= now {
         return None;
@@ -47,7 +48,7 @@ pub(super) fn sign_survey_link(state: &State, chat: &Chat, now: Millis) -> Optio
 }
 
 /// Returns the chat of a link's query, or `None` if the link is forged, revoked or expired.
-pub(crate) fn verify_survey_link(state: &State, query: &str, now: Millis) -> Option<ChatId> {
+pub(crate) fn verify_survey_link(state: &State, query: &str, now: UtcTime) -> Option<ChatId> {
     // Mail programs may append parameters of their own.
     let token = query
         .split('&')

@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use meridian_core::ids::Millis;
 use meridian_rpc::text::primary_language;
+use meridian_time::UtcTime;
 
 use crate::transcript::direction::{isolate_line, replace_controls};
 
@@ -94,8 +94,8 @@ impl Words {
         text
     }
 
-    pub(super) fn format_date(&self, at: Millis, zone: &TimeZone) -> String {
-        let at = Timestamp::from_millisecond(at).unwrap_or(Timestamp::MAX);
+    pub(super) fn format_date(&self, at: UtcTime, zone: &TimeZone) -> String {
+        let at = Timestamp::from_millisecond(at.as_millis()).unwrap_or(Timestamp::MAX);
         let local = at.to_zoned_datetime(zone.clone());
         local.strftime(&self.date_format).to_string()
     }
@@ -129,7 +129,8 @@ mod tests {
         assert_eq!(BUILT_IN.len(), 11);
 
         for (language, texts) in BUILT_IN.iter() {
-            let date = Words::choose(&[language.as_str()], &[]).format_date(0, &TimeZone::UTC);
+            let date = Words::choose(&[language.as_str()], &[])
+                .format_date(UtcTime::EPOCH, &TimeZone::UTC);
             assert_eq!(list_placeholders(texts), english, "{language}");
             assert!(date.contains("1970") && date.ends_with("00:00"), "{date}");
         }

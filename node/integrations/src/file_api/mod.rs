@@ -12,7 +12,7 @@ use meridian_admission::ingress::transfers::TransferSlots;
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{origin_of, principal_of, request_key};
 use meridian_core::command::Command;
-use meridian_core::ids::{ChatId, Millis};
+use meridian_core::ids::{Actor, ChatId};
 use meridian_core::model::conversation::EntryList;
 use meridian_core::state::Chat;
 use meridian_engine::context::NodeContext;
@@ -21,12 +21,12 @@ use meridian_engine::convert::time_fields::read_duration;
 use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
 use meridian_engine::grants::{LINK_LIFETIME_MS, TranscriptLink};
 use meridian_identity::address::parse_recipient;
-use meridian_identity::contact_id::format_actor;
 use meridian_proto::livechat::v1::file_service_server::{FileService, FileServiceServer};
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::{to_duration, to_timestamp};
 use meridian_rpc::protocol::{ATTACHMENTS_PATH, TRANSCRIPT_PATH};
 use meridian_rpc::status::{conflict, invalid};
+use meridian_time::Millis;
 use tonic::{Request, Response, Status};
 
 use crate::attachment_store::AttachmentStore;
@@ -38,7 +38,7 @@ const UPLOADS_MAX: usize = 32;
 /// Maximum concurrent downloads of attachments and transcripts, for each side.
 const DOWNLOADS_MAX: usize = 256;
 /// Maximum lifetime of a transcript link made with a widget's proof. A sign-out cannot revoke it.
-const WIDGET_LINK_LIFETIME_MS: Millis = 5 * 60_000;
+const WIDGET_LINK_LIFETIME_MS: Millis = Millis::from_mins(5);
 
 /// Serves `FileService`, and the routes that transfer files.
 pub(crate) fn install(
@@ -165,11 +165,15 @@ impl FileService for FileHandler {
         let (principal, request) = (principal_of(&request), request.into_inner());
         let lifetime_max_ms = match principal.scope {
             Scope::Widget(_) => WIDGET_LINK_LIFETIME_MS,
-            _ => Millis::from(LINK_LIFETIME_MS),
+            _ => LINK_LIFETIME_MS,
         };
         let caller = ChatCaller::identify(principal, request.staff)?;
-        let lifetime_ms = read_duration("lifetime", request.lifetime, (1, LINK_LIFETIME_MS))?
-            .unwrap_or(LINK_LIFETIME_MS);
+        let lifetime_ms = read_duration(
+            "lifetime",
+            request.lifetime,
+            (Millis::ONE, LINK_LIFETIME_MS),
+        )?
+        .unwrap_or(LINK_LIFETIME_MS);
         let chat = self
             .read_fresh_chat(&caller, &request.chat_id, EntryList::Public)
             .await?;
@@ -177,7 +181,7 @@ impl FileService for FileHandler {
             chat: chat.id.clone(),
             last_number: chat.conversation.public_count,
         };
-        let expires_ms = self.driver.now() + Millis::from(lifetime_ms).min(lifetime_max_ms);
+        let expires_ms = self.driver.now() + lifetime_ms.min(lifetime_max_ms);
         let url = link.sign_url(&self.driver.state(), &self.public_url, expires_ms);
         let url = url.ok_or(WriteError::Starting)?;
 
@@ -224,7 +228,7 @@ impl FileService for FileHandler {
             visitor: !caller.participant.person.is_staff(),
             ..origin
         };
-        let actor = format_actor("chat", chat.as_str());
+        let actor = Actor::new("chat", chat.as_str());
         if origin.visitor && !self.email.is_retry(&actor, &key).await? {
             self.email.admit_email(&source, &found, &address)?;
         }

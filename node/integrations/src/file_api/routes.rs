@@ -12,7 +12,7 @@ use futures::{StreamExt as _, stream};
 use meridian_admission::access::chats::ChatCaller;
 use meridian_admission::ingress::serve::hold_until_sent;
 use meridian_admission::ingress::transfers::{Transfer, TransferPermit, TransferSlots};
-use meridian_admission::request::payer_of;
+use meridian_admission::request::budget_scope_of;
 use meridian_core::ids::ChatId;
 use meridian_core::model::conversation::{Attachment, EntryList, Person, ScanVerdict};
 use meridian_engine::convert::entry_view::attachment_to_api;
@@ -75,9 +75,15 @@ impl FileHandler {
         let length =
             length.ok_or_else(|| invalid("content-length", "is missing; give the file's size"))?;
         let _permit = acquire_transfer(&self.slots_of(&caller).uploads, &head, scope.chat)?;
-        let payer = payer_of(&head.extensions);
+        let budget_scope = budget_scope_of(&head.extensions);
         let file = store
-            .store_upload(scope, payer, query.name, length, body.into_data_stream())
+            .store_upload(
+                scope,
+                budget_scope,
+                query.name,
+                length,
+                body.into_data_stream(),
+            )
             .await?;
         let receipt = scope.sign_receipt(&self.driver.state(), &file);
         let receipt = receipt.ok_or(WriteError::Starting)?;

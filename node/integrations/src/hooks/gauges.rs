@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use meridian_core::ids::Millis;
 use meridian_core::model::hooks::HookCursor;
 use meridian_engine::driver::Driver;
 use meridian_engine::gauges::register_gauge;
+use meridian_time::UtcTime;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
 
 /// Reads a value from a cursor, the newest event's number and the time.
-type CursorReader = fn(&HookCursor, u64, Millis) -> f64;
+type CursorReader = fn(&HookCursor, u64, UtcTime) -> f64;
 
 /// Registers the gauges of all hooks.
 pub fn register_hook_gauges(meter: &Meter, driver: &Arc<Driver>) {
@@ -32,10 +32,8 @@ pub fn register_hook_gauges(meter: &Meter, driver: &Arc<Driver>) {
                 "Age of a hook's oldest failure that lasts; 0 if there is none.",
             ),
             |cursor, _, now| {
-                let age = cursor
-                    .find_failure()
-                    .map_or(0, |streak| now - streak.first_at);
-                age as f64 / 1000.0
+                let first_at = cursor.find_failure().and_then(|streak| streak.first_at);
+                first_at.map_or(0.0, |at| (now - at).as_secs_f64())
             },
         ),
         (
@@ -54,7 +52,7 @@ pub fn register_hook_gauges(meter: &Meter, driver: &Arc<Driver>) {
             let state = driver.state();
             for (id, cursor) in state.hook_cursors() {
                 let value = read(cursor, state.meta().last_event, now);
-                emit(value, &[KeyValue::new("hook", id.clone())]);
+                emit(value, &[KeyValue::new("hook", id.to_string())]);
             }
         });
     }

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use meridian_connectors::http::parse_url;
 use meridian_core::model::CustomerLookup;
-use meridian_core::model::contact::is_anonymous;
 use meridian_core::state::Chat;
 use meridian_proto::livechat::v1::{CustomerField, CustomerRecord};
 use serde_json::{Value, json};
@@ -21,7 +20,8 @@ const TEXT_CHARS_MAX: usize = 500;
 
 /// Returns true if a visitor's id or address is proven, and no address is merely typed.
 pub(crate) fn is_verified(chat: &Chat) -> bool {
-    chat.details.email_verified || (!is_anonymous(&chat.visitor) && chat.details.email.is_empty())
+    let is_proven = chat.visitor.as_ref().is_some_and(|id| !id.is_anonymous());
+    chat.details.email_verified || (is_proven && chat.details.email.is_empty())
 }
 
 impl HookCaller {

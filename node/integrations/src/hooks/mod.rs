@@ -22,6 +22,7 @@ use meridian_engine::history::HistoryError;
 use meridian_environment::secrets::{SecretError, SecretStore};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::hook_service_server::HookServiceServer;
+use meridian_time::Millis;
 
 pub use self::gauges::register_hook_gauges;
 pub(crate) use self::lookup::is_verified;
@@ -30,7 +31,7 @@ pub(crate) use self::payload::{describe_contact, find_subject, find_type, is_sub
 use crate::leader_jobs;
 
 /// Maximum duration of one call of a hook.
-const CALL_TIMEOUT: Duration = Duration::from_millis(HOOK_POLICY.timeout_ms.unsigned_abs());
+const CALL_TIMEOUT: Duration = HOOK_POLICY.timeout_ms.to_std();
 /// Maximum time that `doctor` waits for a connection.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -81,15 +82,15 @@ impl CallError {
 #[derive(Clone, Copy)]
 pub(crate) struct CallTarget<'a> {
     pub(crate) url: &'a str,
-    pub(crate) url_secret: &'a str,
+    pub(crate) url_secret: Option<&'a str>,
     pub(crate) signing_secrets: &'a [String],
 }
 
 impl CallTarget<'_> {
     pub(crate) async fn read_url(self, secrets: &SecretStore) -> Result<String, CallError> {
         match self.url_secret {
-            "" => Ok(self.url.to_owned()),
-            name => Ok(secrets.read(name).await?),
+            None => Ok(self.url.to_owned()),
+            Some(name) => Ok(secrets.read(name).await?),
         }
     }
 
@@ -124,7 +125,7 @@ impl<'a> From<&'a Hook> for CallTarget<'a> {
     fn from(hook: &'a Hook) -> Self {
         Self {
             url: &hook.url,
-            url_secret: &hook.url_secret,
+            url_secret: hook.url_secret.as_deref(),
             signing_secrets: &hook.signing_secrets,
         }
     }
@@ -134,7 +135,7 @@ impl<'a> From<&'a CustomerLookup> for CallTarget<'a> {
     fn from(lookup: &'a CustomerLookup) -> Self {
         Self {
             url: &lookup.url,
-            url_secret: &lookup.url_secret,
+            url_secret: lookup.url_secret.as_deref(),
             signing_secrets: &lookup.signing_secrets,
         }
     }
@@ -198,7 +199,7 @@ impl HookCaller {
         let keys = target.read_keys(&self.secrets).await?;
         let url = target.read_url(&self.secrets).await?;
 
-        let seconds = self.driver.wall_clock() / 1000;
+        let seconds = self.driver.wall_clock().period(Millis::SECOND);
         let mut headers = signature::build_headers(&keys, &payload.id, seconds, &payload.body);
         headers.push(("content-type", payload.media_type.to_owned()));
 

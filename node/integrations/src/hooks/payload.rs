@@ -1,8 +1,7 @@
 //! Selects a hook's events, and builds the bodies of its calls.
 
 use meridian_blob_store::digest_name;
-use meridian_core::ids::ChatId;
-use meridian_core::model::contact::is_anonymous;
+use meridian_core::ids::{ChatId, OrEmpty};
 use meridian_core::model::conversation::EntryList;
 use meridian_core::model::hooks::{BAD_RATING, CHAT_ANSWERED, MESSAGE_ADDED};
 use meridian_core::model::{Hook, HookFormat};
@@ -107,7 +106,7 @@ impl HookCaller {
         if hook.format == HookFormat::Slack {
             return build_slack_payload(id, &format!("Test of Meridian's hook {}", hook.id));
         }
-        self.build_cloud_event(id, "test", "", json!({"hookId": hook.id}))
+        self.build_cloud_event(id, "test", "", json!({"hookId": hook.id.as_str()}))
     }
 
     /// Adds a link, the contact and a message's text, unless the chat is erased or has expired.
@@ -184,8 +183,8 @@ impl HookCaller {
 /// Describes a chat's visitor. It says which parts are proven, because visitors can type anything.
 pub(crate) fn describe_contact(chat: &Chat) -> Value {
     json!({
-        "id": chat.visitor,
-        "idVerified": !is_anonymous(&chat.visitor),
+        "id": chat.visitor.or_empty(),
+        "idVerified": chat.visitor.as_ref().is_some_and(|id| !id.is_anonymous()),
         "name": chat.details.name,
         "email": chat.details.email,
         "emailVerified": chat.details.email_verified,

@@ -4,13 +4,14 @@
 //! different subjects in parallel, and those of one subject in order.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures::StreamExt as _;
 use meridian_core::command::Command;
-use meridian_core::ids::Millis;
+use meridian_core::ids::HookId;
 use meridian_core::model::Hook;
 use meridian_core::model::hooks::*;
 use meridian_engine::driver::Driver;
@@ -18,11 +19,12 @@ use meridian_engine::history::HistoryError;
 use meridian_proto::livechat::v1::Event;
 use meridian_rpc::text::truncate_text;
 use meridian_telemetry::metrics::{Operation, count_result};
+use meridian_time::UtcTime;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::{CallError, HookCaller, find_subject, is_subscribed};
-use crate::leader_jobs::{LeaderJobs, sleep_until_due, to_duration, write_report};
+use crate::leader_jobs::{LeaderJobs, sleep_until_due, write_report};
 
 /// Time after which a round starts no further call. Its last call thus ends within the claim.
 const ROUND_TIME: Duration = Duration::from_secs(5);
@@ -35,8 +37,7 @@ const ROUND_EVENTS_MAX: usize = 500;
 
 /// Delivers the events of all hooks.
 impl LeaderJobs for Arc<HookCaller> {
-    /// The hook's id.
-    type Key = String;
+    type Key = HookId;
 
     // The next leader would repeat an abandoned round.
     const MUST_FINISH: bool = true;
@@ -45,7 +46,7 @@ impl LeaderJobs for Arc<HookCaller> {
         driver.subscriptions().subscribe_outbox()
     }
 
-    fn list_due(&self, driver: &Driver, running: &BTreeSet<String>) -> Vec<String> {
+    fn list_due(&self, driver: &Driver, running: &BTreeSet<HookId>) -> Vec<HookId> {
         let now = driver.now();
         let idle = self.list_idle_hooks(running, self.driver.history().last_event());
 
@@ -53,26 +54,26 @@ impl LeaderJobs for Arc<HookCaller> {
         due.map(|(id, _)| id).collect()
     }
 
-    async fn wait_due(&self, driver: &Driver, running: &BTreeSet<String>) {
+    async fn wait_due(&self, driver: &Driver, running: &BTreeSet<HookId>) {
         let last_event = self.driver.history().last_event();
         let idle = self.list_idle_hooks(running, last_event);
         let ready_at = idle.into_iter().map(|(_, ready_at)| ready_at).min();
 
         tokio::select! {
             biased;
-            () = sleep_until_due(ready_at.map(|at| to_duration(at - driver.now()))) => {}
+            () = sleep_until_due(ready_at.map(|at| at.since(driver.now()).to_std())) => {}
             () = self.driver.history().wait_for_event(last_event), if ready_at.is_some() => {}
         }
     }
 
-    async fn run(&self, _: &Driver, id: String) {
+    async fn run(&self, _: &Driver, id: HookId) {
         self.run_paced_round(&id).await;
     }
 }
 
 impl HookCaller {
     /// Returns the hooks that may be claimed, each with the time of its next round.
-    fn list_idle_hooks(&self, busy: &BTreeSet<String>, last_event: u64) -> Vec<(String, Millis)> {
+    fn list_idle_hooks(&self, busy: &BTreeSet<HookId>, last_event: u64) -> Vec<(HookId, UtcTime)> {
         if self.is_paused() {
             return Vec::new();
         }
@@ -82,7 +83,7 @@ impl HookCaller {
         for (id, cursor) in state.hook_cursors() {
             if !busy.contains(id) {
                 let ready_at = cursor.find_ready_time(last_event);
-                idle.push((id.clone(), ready_at.unwrap_or(Millis::MAX)));
+                idle.push((id.clone(), ready_at.unwrap_or(UtcTime::MAX)));
             }
         }
         idle
@@ -93,7 +94,7 @@ impl HookCaller {
     }
 
     /// Runs one round and the pause after it.
-    async fn run_paced_round(&self, id: &str) {
+    async fn run_paced_round(&self, id: &HookId) {
         // The claim starts later than this, so the calls end first however slow the commit is.
         let began = Instant::now();
         if let Some((hook, cursor)) = self.claim_hook(id).await {
@@ -102,7 +103,7 @@ impl HookCaller {
             let is_idle = cursor.held.is_empty()
                 && round.delivered == 0
                 && round.undelivered.is_empty()
-                && round.outage.is_empty();
+                && round.outage.is_none();
 
             write_report(&self.driver, Command::ReportHookRound(round)).await;
             if is_idle {
@@ -135,21 +136,21 @@ impl HookCaller {
         }
     }
 
-    async fn claim_hook(&self, id: &str) -> Option<(Hook, HookCursor)> {
-        let hook = id.to_owned();
+    async fn claim_hook(&self, id: &HookId) -> Option<(Hook, HookCursor)> {
+        let hook = id.clone();
         let claimed = self.driver.propose_as_leader(Command::ClaimHook { hook });
         let index = match claimed.await {
             Ok(outcome) => outcome.index,
             Err(error) => {
-                tracing::debug!(hook = id, %error, "a hook was not claimed");
+                tracing::debug!(hook = id.as_str(), %error, "a hook was not claimed");
                 return None;
             }
         };
 
         let state = self.driver.state();
         let cursor = state.hook_cursors().get(id)?;
-        let hook = state.workspace().hooks.iter().find(|hook| hook.id == id)?;
-        (cursor.claim == index).then(|| (hook.clone(), cursor.clone()))
+        let hook = state.workspace().hooks.iter().find(|hook| hook.id == *id)?;
+        (cursor.claim == NonZeroU64::new(index)).then(|| (hook.clone(), cursor.clone()))
     }
 
     async fn run_round(&self, hook: &Hook, cursor: &HookCursor, began: Instant) -> HookRound {
@@ -162,8 +163,12 @@ impl HookCaller {
         let (events, position) = match self.read_new_events(hook, cursor).await {
             Ok(read) => read,
             Err(error) => {
-                round.outage = format_error(&error.into());
-                tracing::warn!(hook = hook.id, error = round.outage, "a hook failed");
+                round.outage = Some(format_error(&error.into()));
+                tracing::warn!(
+                    hook = hook.id.as_str(),
+                    error = round.outage,
+                    "a hook failed"
+                );
                 return round;
             }
         };
@@ -180,7 +185,7 @@ impl HookCaller {
         let lanes: Vec<_> = calls.collect().await;
 
         if let Some(error) = lanes.iter().find_map(|lane| lane.failure.as_ref()) {
-            tracing::warn!(hook = hook.id, %error, "a hook failed");
+            tracing::warn!(hook = hook.id.as_str(), %error, "a hook failed");
         }
         record_lanes(&mut round, cursor, &lanes);
         round
@@ -202,7 +207,11 @@ impl HookCaller {
         let mut events = history.read_events(cursor.position, limit).await?;
         let first = events.first().map_or(last_event + 1, |event| event.number);
         if first > cursor.position + 1 {
-            tracing::warn!(hook = hook.id, first, "a hook's older events have expired");
+            tracing::warn!(
+                hook = hook.id.as_str(),
+                first,
+                "a hook's older events have expired"
+            );
         }
 
         let position = events.last().map_or(last_event, |event| event.number);
@@ -265,7 +274,7 @@ struct HookLane {
 }
 
 /// Groups the held and the new events by subject, oldest first.
-fn plan_lanes(cursor: &HookCursor, events: Vec<Event>, now: Millis) -> Vec<HookLane> {
+fn plan_lanes(cursor: &HookCursor, events: Vec<Event>, now: UtcTime) -> Vec<HookLane> {
     let mut lanes = BTreeMap::<String, HookLane>::new();
     for (number, held) in &cursor.held {
         let lane = lanes.entry(held.subject.clone()).or_default();
@@ -293,7 +302,7 @@ fn record_lanes(round: &mut HookRound, cursor: &HookCursor, lanes: &[HookLane]) 
     let mut failures = lanes.iter().filter_map(|lane| lane.failure.as_ref());
     let outage = failures.find(|error| error.suggests_outage());
     if let Some(error) = outage.filter(|_| round.delivered == 0) {
-        round.outage = format_error(error);
+        round.outage = Some(format_error(error));
         round.position = cursor.position;
     }
 
@@ -308,7 +317,7 @@ fn record_lanes(round: &mut HookRound, cursor: &HookCursor, lanes: &[HookLane]) 
                 round.undelivered.push(UndeliveredEvent {
                     number,
                     subject: lane.subject.clone(),
-                    error: failure.map(format_error).unwrap_or_default(),
+                    error: failure.map(format_error),
                 });
             }
         }
@@ -362,13 +371,13 @@ mod tests {
     use super::*;
 
     /// Plans events 11 to 14, while event 7 of chat `a` has failed at time 1000.
-    fn plan_round(now: Millis) -> (HookRound, HookCursor, Vec<HookLane>) {
+    fn plan_round(now: UtcTime) -> (HookRound, HookCursor, Vec<HookLane>) {
         let mut held = HeldEvent {
             subject: "a".to_owned(),
             ..HeldEvent::default()
         };
         held.failures.count = 1;
-        held.failures.last_at = 1_000;
+        held.failures.last_at = Some(UtcTime::from_millis(1_000));
         let cursor = HookCursor {
             position: 10,
             held: [(7, held)].into(),
@@ -392,12 +401,12 @@ mod tests {
 
     fn list_undelivered(round: &HookRound) -> Vec<(u64, bool)> {
         let events = round.undelivered.iter();
-        events.map(|e| (e.number, !e.error.is_empty())).collect()
+        events.map(|e| (e.number, e.error.is_some())).collect()
     }
 
     #[test]
     fn a_failure_holds_only_the_later_events_of_its_chat() {
-        let (mut round, cursor, mut lanes) = plan_round(1_500);
+        let (mut round, cursor, mut lanes) = plan_round(UtcTime::from_millis(1_500));
         assert!(!lanes[0].is_due && lanes[1].is_due);
         lanes[1].finished = 1;
         lanes[1].delivered = 1;
@@ -414,7 +423,7 @@ mod tests {
 
     #[test]
     fn an_outage_leaves_the_cursor_in_place() {
-        let (mut round, cursor, mut lanes) = plan_round(2_000);
+        let (mut round, cursor, mut lanes) = plan_round(UtcTime::from_millis(2_000));
         for lane in &mut lanes {
             assert!(lane.is_due);
             lane.failure = Some(CallError::Status(503));
@@ -423,7 +432,10 @@ mod tests {
         record_lanes(&mut round, &cursor, &lanes);
 
         assert_eq!(round.position, 10);
-        assert_eq!(round.outage, "the receiver answered with status 503");
+        assert_eq!(
+            round.outage.as_deref(),
+            Some("the receiver answered with status 503")
+        );
         assert_eq!(list_undelivered(&round), [(7, true)]);
     }
 }

@@ -1,6 +1,7 @@
 //! The hook service: inspects, tests and replays hooks, and looks up customers.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 
 use meridian_admission::access::chats::authorize_staff_read;
 use meridian_admission::request::{audit_actor, origin_of, principal_of, request_key};
@@ -26,8 +27,12 @@ impl HookCaller {
         self.driver.wait_linearizable().await?;
 
         let state = self.driver.state();
-        let hook = state.workspace().hooks.iter().find(|hook| hook.id == id);
-        match (hook, state.hook_cursors().get(id)) {
+        let hook = state
+            .workspace()
+            .hooks
+            .iter()
+            .find(|hook| hook.id.as_str() == id);
+        match (hook, state.hook_cursors().get(&id.into())) {
             (Some(hook), Some(cursor)) => Ok((hook.clone(), cursor.clone())),
             _ => Err(not_found("hook_id", "hook", id)),
         }
@@ -133,8 +138,8 @@ impl HookService for HookCaller {
         }
 
         let command = Command::ReplayHook {
-            hook: request.hook_id,
-            from: request.from_event,
+            hook: request.hook_id.into(),
+            from: NonZeroU64::new(request.from_event),
         };
         let outcome = self.driver.write(key, actor, origin, command).await?;
 
@@ -162,10 +167,10 @@ impl HookService for HookCaller {
 fn status_to_api(hook: &model::Hook, cursor: &HookCursor) -> HookStatus {
     let failure = cursor.find_failure();
     HookStatus {
-        id: hook.id.clone(),
-        destination: match hook.url_secret.as_str() {
-            "" => hook.url.clone(),
-            name => format!("secret:{name}"),
+        id: hook.id.to_string(),
+        destination: match &hook.url_secret {
+            None => hook.url.clone(),
+            Some(name) => format!("secret:{name}"),
         },
         cursor: cursor.position,
         held: cursor.held.len() as u32,

@@ -6,10 +6,10 @@ mod text;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use meridian_core::ids::Millis;
 use meridian_core::model::conversation::{ConversationEntry, EntryKind, EntryList};
 use meridian_core::state::Chat;
 use meridian_engine::history::{HistoryError, HistoryReader};
+use meridian_time::UtcTime;
 
 const PAGE_ENTRIES_MAX: u32 = 100;
 /// A page ends with the message that reaches this much text.
@@ -30,7 +30,7 @@ pub struct TranscriptCursor {
     public: u32,
     internal: u32,
     /// The last response: its time, and true if it was the visitor's.
-    turn: Option<(Millis, bool)>,
+    turn: Option<(UtcTime, bool)>,
 }
 
 impl TranscriptCursor {
@@ -53,14 +53,14 @@ impl TranscriptCursor {
     }
 
     /// Returns the response time of a public entry, as the routing core counts it.
-    fn measure_response(&mut self, entry: &ConversationEntry, arrived: Millis) -> Option<u64> {
+    fn measure_response(&mut self, entry: &ConversationEntry, arrived: UtcTime) -> Option<u64> {
         let by_visitor = entry.is_by_visitor();
         let (since, visitor_was_last) = self.turn.unwrap_or((arrived, true));
         if entry.kind != EntryKind::Message || by_visitor == visitor_was_last {
             return None;
         }
         self.turn = Some((entry.at, by_visitor));
-        Some(entry.at.abs_diff(since))
+        Some(entry.at.abs_diff(since).to_u64())
     }
 }
 

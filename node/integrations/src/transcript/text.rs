@@ -2,7 +2,9 @@
 
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use jiff::{SignedDuration, Timestamp};
+use meridian_core::ids::OrEmpty;
 use meridian_core::model::conversation::*;
+use meridian_time::Millis;
 
 use super::direction::{isolate_line, replace_controls};
 use super::{MergedEntry, TranscriptReader};
@@ -21,7 +23,8 @@ impl TranscriptReader {
             .iter()
             .filter(|line| line.entry.kind != EntryKind::Translation);
         let lines = shown.map(|line| {
-            let at = Timestamp::from_millisecond(line.entry.at).unwrap_or(Timestamp::MAX);
+            let at =
+                Timestamp::from_millisecond(line.entry.at.as_millis()).unwrap_or(Timestamp::MAX);
             let at = at.to_zoned_datetime(zone.clone());
             let text = describe_entry(line, self.is_for_staff());
             format!("{}  {text}\n", at.strftime("%F %T"))
@@ -35,16 +38,26 @@ impl TranscriptReader {
         let show = |ms: Option<u64>| ms.map_or("none".to_owned(), format_seconds);
         format!(
             "\nFirst response: {}\nMean later response: {}\nMean response of the visitor: {}\n",
-            show(times.first_ms),
-            show(times.staff_ms.checked_div(times.staff_count.into())),
-            show(times.visitor_ms.checked_div(times.visitor_count.into())),
+            show(times.first_ms.map(Millis::to_u64)),
+            show(
+                times
+                    .staff_ms
+                    .to_u64()
+                    .checked_div(times.staff_count.into())
+            ),
+            show(
+                times
+                    .visitor_ms
+                    .to_u64()
+                    .checked_div(times.visitor_count.into())
+            ),
         )
     }
 
     /// Returns the visitor's zone for the visitor, and otherwise UTC.
     fn find_zone(&self) -> TimeZone {
         let zone = TimeZoneDatabase::bundled()
-            .get(&self.chat.visit.time_zone)
+            .get(self.chat.visit.time_zone.or_empty())
             .ok();
         zone.filter(|_| !self.is_for_staff())
             .unwrap_or(TimeZone::UTC)
@@ -88,7 +101,7 @@ fn name_author(author: &Author, for_staff: bool) -> String {
         Person::Visitor => "Visitor",
         _ if !author.name.is_empty() => &author.name,
         Person::Agent(id) if for_staff => id.as_str(),
-        Person::Supervisor(actor) if for_staff => actor,
+        Person::Supervisor(actor) if for_staff => actor.as_str(),
         Person::Agent(_) => "Agent",
         Person::Supervisor(_) => "Supervisor",
     };

@@ -6,7 +6,6 @@
 mod jobs;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::future::join_all;
 use meridian_admission::registry::Registry;
@@ -147,7 +146,7 @@ impl TranslationCaller {
             target: languages.target.as_str(),
         };
 
-        let limit = Duration::from_millis(translator.timeout_ms.into());
+        let limit = translator.timeout_ms.to_std();
         let result = timeout(limit, endpoint.translate(&*self.http, request)).await;
         let translated = result.unwrap_or(Err(TranslatorError::Http(HttpError::Timeout)))?;
         if translated.len() > TRANSLATION_BYTES_MAX {
@@ -160,9 +159,9 @@ impl TranslationCaller {
         &self,
         translator: &Translator,
     ) -> Result<TranslatorEndpoint, SecretError> {
-        let api_key = match translator.api_key_secret.as_str() {
-            "" => None,
-            name => Some(self.secrets.read(name).await?),
+        let api_key = match &translator.api_key_secret {
+            None => None,
+            Some(name) => Some(self.secrets.read(name).await?),
         };
         let protocol = match translator.provider {
             TranslationProvider::Libretranslate => TranslatorProtocol::LibreTranslate,

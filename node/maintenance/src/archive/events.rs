@@ -128,14 +128,15 @@ fn select_expired(mut files: Vec<log::ArchiveFile>, plan: &ArchivePlan) -> Vec<l
 
 #[cfg(test)]
 mod tests {
-    use meridian_core::model::retention::days_to_ms;
+
+    use meridian_time::{Millis, UtcTime};
 
     use super::*;
 
     /// Returns the days of the expired files on day 500, when day 100 is the first that is kept.
     fn expired_days(days: &[i64]) -> Vec<i64> {
         let plan = ArchivePlan {
-            pack_before: days_to_ms(500),
+            pack_before: UtcTime::from_period(500, Millis::DAY),
             first_event_day: 100,
             ..ArchivePlan::default()
         };

@@ -33,7 +33,6 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use meridian_core::command::Command;
-use meridian_core::ids::Millis;
 use meridian_core::limits::CLOSED_KEPT_MS;
 use meridian_core::model::retention::ArchivePlan;
 use meridian_engine::driver::Driver;
@@ -42,7 +41,7 @@ use meridian_raft::RaftGroup;
 use meridian_raft::state_machine::ArchiveEditor;
 use meridian_runtime::blocking::spawn_blocking;
 use meridian_storage::StorageError;
-use meridian_time::Backoff;
+use meridian_time::{Backoff, Millis};
 use tokio::time::{sleep, timeout};
 
 pub use self::repair::{repair_files, scrub_files};
@@ -67,7 +66,7 @@ pub async fn propose_runs(driver: Arc<Driver>, interval_ms: Millis) {
         }
 
         // Rounding gives every leader the same cut-off, so a failover causes no second run.
-        let before = (driver.now() - delay).div_euclid(interval_ms) * interval_ms;
+        let before = (driver.now() - delay).floor(interval_ms);
         let is_due = {
             let state = driver.state();
             let plan = &state.meta().archive;

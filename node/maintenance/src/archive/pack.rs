@@ -65,16 +65,17 @@ pub(super) fn pack_rows(
     while let Some(after) = cursor.take_if(|_| selected < STEP_CHATS) {
         for (key, value) in view.read_rows(&prefix, &after, PAGE_CHATS)? {
             let chat = decode_chat_row(&key, &value)?;
+            let closed = chat.closed.unwrap_or_default();
             let tombstone = view.read_row(&tombstone_key(&chat.id))?;
             let is_obsolete = tombstone.is_some_and(|tombstone| is_due(plan, &tombstone))
-                || plan.is_expired(&chat.queue, day_of(chat.closed))
+                || plan.is_expired(&chat.queue, day_of(closed))
                 // A crash or a snapshot came between packing the chat and deleting its rows.
                 || view.read_packed(chat.id.as_str().as_bytes(), &key[..]..=&key[..])?.get(&key) == Some(&value);
             if is_obsolete {
                 editor.delete_rows(&read_bundle(&view, &chat, value)?.records)?;
-            } else if chat.closed < plan.pack_before {
+            } else if closed < plan.pack_before {
                 files
-                    .entry((day_of(chat.closed), chat.queue))
+                    .entry((day_of(closed), chat.queue))
                     .or_default()
                     .push(key.clone());
                 selected += 1;

@@ -2,6 +2,7 @@
 
 use meridian_blob_store::{ApiKeyList, digest_name};
 use meridian_core::command::Command;
+use meridian_core::ids::Actor;
 use meridian_core::model::access::ApiKey;
 use meridian_core::state::{Entity, State};
 use meridian_engine::convert::{entity, history};
@@ -59,7 +60,7 @@ impl VerifiedBackup {
 pub(super) fn delete_keys(
     records: &mut Vec<StateRecord>,
     names: &[String],
-    actor: &str,
+    actor: &Actor,
 ) -> Vec<StateRecord> {
     if names.is_empty() {
         return Vec::new();

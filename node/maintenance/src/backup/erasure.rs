@@ -5,7 +5,7 @@ use std::path::Path;
 
 use meridian_core::apply::Outcome;
 use meridian_core::command::{Command, StampedCommand};
-use meridian_core::ids::ChatId;
+use meridian_core::ids::{Actor, ChatId};
 use meridian_core::model::retention::ERASED_CHATS_MAX;
 use meridian_core::state::{Entity, State};
 use meridian_engine::convert::archive::{bundle_key, chat_of_key, digest_visitor, parse_chat_id};
@@ -25,9 +25,9 @@ pub(super) struct ErasureEdits {
 }
 
 /// Applies a command to a backup's state, at that state's index and time.
-pub(super) fn apply_offline(state: &mut State, actor: &str, command: Command) -> Outcome {
+pub(super) fn apply_offline(state: &mut State, actor: &Actor, command: Command) -> Outcome {
     let at = state.meta().stamp_of(state.meta().now);
-    let stamped = StampedCommand::new(state.meta().index, at, actor, command);
+    let stamped = StampedCommand::new(state.meta().index, at, actor.clone(), command);
     state.apply(&stamped)
 }
 
@@ -37,7 +37,7 @@ pub(super) fn erase_from_state(
     archive_folder: &Path,
     erased: &BTreeSet<ChatId>,
     tombstones: &BTreeSet<ChatId>,
-    actor: &str,
+    actor: &Actor,
 ) -> Result<ErasureEdits, RestoreError> {
     let mut edits = ErasureEdits::default();
     if erased.is_empty() {

@@ -13,7 +13,7 @@ pub mod source;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use meridian_core::ids::{ChatId, Millis};
+use meridian_core::ids::{Actor, ChatId};
 use meridian_core::model::conversation::EntryList;
 use meridian_core::state::State;
 use meridian_engine::RULES;
@@ -30,6 +30,7 @@ use meridian_raft::backup::{
 use meridian_raft::machine::catch_panic;
 use meridian_storage::snapshot::{SnapshotFile, TempFile};
 use meridian_storage::{Storage, StorageError};
+use meridian_time::UtcTime;
 use parking_lot::Mutex;
 
 pub use self::api_keys::RestoredKeys;
@@ -60,7 +61,7 @@ async fn create_backup(
     let Some(moment) = moment else {
         let now = driver.state().meta().now;
         let file = group
-            .write_backup(None, secrets::REMOVE_SECRETS, now)
+            .write_backup(None, secrets::REMOVE_SECRETS, now.as_millis())
             .await?;
         return Ok(file);
     };
@@ -89,7 +90,7 @@ async fn create_backup(
     });
     let (former, now) = then.await?;
     let file = group
-        .write_backup(Some(former), secrets::REMOVE_SECRETS, now)
+        .write_backup(Some(former), secrets::REMOVE_SECRETS, now.as_millis())
         .await?;
     Ok(file)
 }
@@ -138,7 +139,9 @@ fn history_value_at(then: &State, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
                 Some(was) if was.is_closed() => Some(history::encode_chat(was).1),
                 Some(_) => None,
                 // The chat had been evicted from the state, or had not started yet.
-                None => (chat.closed <= now - meridian_core::limits::CLOSED_KEPT_MS)
+                None => chat
+                    .closed
+                    .is_some_and(|closed| closed <= now - meridian_core::limits::CLOSED_KEPT_MS)
                     .then(|| value.to_vec()),
             }
         }
@@ -179,13 +182,13 @@ pub struct VerifiedBackup {
 #[derive(Clone, Debug)]
 pub struct RestoreAudit {
     /// The operator.
-    pub actor: String,
+    pub actor: Actor,
     /// The backup's location as given, or the data directory of the surviving node.
     pub from: String,
     /// True if the operator accepted losing data that only other nodes had.
     pub loss_accepted: bool,
     /// Time of the restore, in UTC milliseconds.
-    pub at: Millis,
+    pub at: UtcTime,
 }
 
 /// The inputs of a restore, other than the backup's file.
@@ -240,8 +243,8 @@ impl VerifiedBackup {
         inputs: &RestoreInputs,
     ) -> Result<(), RestoreError> {
         let origin = log::ClusterOrigin {
-            at: audit.at,
-            actor: audit.actor.clone(),
+            at: audit.at.as_millis(),
+            actor: audit.actor.to_string(),
             from: audit.from.clone(),
             loss_accepted: audit.loss_accepted,
             cluster_uuid: first.node.cluster_uuid.clone(),
@@ -327,7 +330,7 @@ pub fn salvage(
 
     let records: Vec<StateRecord> = encode_records(&state).collect();
     let known = added.clone();
-    let now: Millis = state.meta().now;
+    let now: UtcTime = state.meta().now;
     let whole = ReplayedState {
         last_applied: remains.last_log_id(),
         hash: replica::hash_records(&records),
@@ -342,7 +345,7 @@ pub fn salvage(
         cluster_id: identity.cluster_id.clone(),
         cluster_uuid: remains.cluster_uuid(),
         node_id: identity.node_id,
-        at_ms: now,
+        at_ms: now.as_millis(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         state_hash: 0,
     };

@@ -11,10 +11,9 @@ use anyhow::Context as _;
 use meridian_blob_store::{
     BackupId, BackupJob, BackupKind, BackupStore, BackupStoreError, stream_file,
 };
-use meridian_core::ids::Millis;
-use meridian_core::model::retention::{BACKUP_DAYS, days_to_ms};
+use meridian_core::model::retention::BACKUP_DAYS;
 use meridian_environment::settings::NodeSettings;
-use meridian_time::Backoff;
+use meridian_time::{Backoff, Millis, UtcTime};
 use parking_lot::Mutex;
 use tokio::fs::File;
 use tokio::runtime::Handle;
@@ -45,7 +44,7 @@ pub struct ScheduleStatus {
 #[derive(Default)]
 struct ScheduleProgress {
     /// Cluster time of the newest complete backup.
-    newest_ms: Option<Millis>,
+    newest_ms: Option<UtcTime>,
     /// The failure of the last attempt. A newer backup of any node ends it.
     backup_failure: Option<String>,
     store_failure: Option<String>,
@@ -220,11 +219,11 @@ impl BackupSchedule {
         let cluster = &self.source.cluster;
         let nonce = self.source.driver.new_id();
         let now_ms = self.source.driver.now();
-        let keep_ms = days_to_ms(BACKUP_DAYS);
+        let keep_ms = Millis::from_days(BACKUP_DAYS);
 
-        let thinned = self
-            .store
-            .thin_after_failure(cluster, &nonce, now_ms, keep_ms);
+        let thinned =
+            self.store
+                .thin_after_failure(cluster, &nonce, now_ms.as_millis(), keep_ms.as_millis());
         if let Err(error) = thinned.await {
             // `doctor` already reports the failure before this one.
             tracing::warn!(%error, "old backups were not thinned");
@@ -244,13 +243,14 @@ impl BackupSchedule {
         let mut attempts = self.store.list_attempts().await?;
         let now_ms = self.source.driver.now();
         // A name from the future was given before the cluster's time was set back.
-        let latest_ms = now_ms + CHECK_INTERVAL.as_millis() as Millis;
-        attempts.retain(|id| id.lineage == lineage && id.at_ms <= latest_ms);
+        let latest_ms = now_ms + Millis::from_std(CHECK_INTERVAL);
+        attempts.retain(|id| id.lineage == lineage && id.at_ms <= latest_ms.as_millis());
         let newest = attempts.iter().max_by_key(|id| (id.at_ms, id.log_index));
 
         let delay = TURN.min(self.interval / 2) * self.count_turns(newest, last)?;
         let wait = match newest {
-            Some(id) => (self.interval + delay).saturating_sub(span_between(id.at_ms, now_ms)),
+            Some(id) => (self.interval + delay)
+                .saturating_sub(span_between(UtcTime::from_millis(id.at_ms), now_ms)),
             None => delay.saturating_sub(ready.elapsed()),
         };
         let own_pause = last.map(|last| {
@@ -289,14 +289,14 @@ impl BackupSchedule {
         let complete = backups.iter().filter(|b| b.kind != BackupKind::Partial);
         let times = complete.filter_map(|backup| {
             let id = backup.id.as_ref().filter(|id| id.lineage == lineage)?;
-            let is_plausible = id.at_ms <= now_ms;
+            let is_plausible = id.at_ms <= now_ms.as_millis();
             Some(if is_plausible {
                 id.at_ms
             } else {
                 backup.taken_ms()
             })
         });
-        let newest_ms = times.max();
+        let newest_ms = times.max().map(UtcTime::from_millis);
 
         let mut progress = self.progress.lock();
         if newest_ms > progress.newest_ms {
@@ -376,7 +376,10 @@ impl BackupSchedule {
         self.note_newest_backup(&id.lineage).await?;
         // The store may have been emptied or replaced since the lists last changed.
         self.write_lists().await?;
-        let thinned = self.store.thin_backups(&id, days_to_ms(BACKUP_DAYS)).await;
+        let thinned = self
+            .store
+            .thin_backups(&id, Millis::from_days(BACKUP_DAYS).as_millis())
+            .await;
         thinned.context("old backups, and erased data in them, remain")?;
 
         match attachments_problem {
@@ -386,8 +389,8 @@ impl BackupSchedule {
     }
 }
 
-fn span_between(from_ms: Millis, to_ms: Millis) -> Duration {
-    Duration::from_millis((to_ms - from_ms).max(0).unsigned_abs())
+fn span_between(from_ms: UtcTime, to_ms: UtcTime) -> Duration {
+    to_ms.since(from_ms).to_std()
 }
 
 /// Logs a failure, and returns its text for `doctor`.

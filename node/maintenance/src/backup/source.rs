@@ -16,6 +16,7 @@ use meridian_integrations::attachment_store::{AttachmentStore, list_sent_ids};
 use meridian_raft::ReplayError;
 use meridian_runtime::blocking::spawn_blocking;
 use meridian_storage::snapshot::SnapshotFile;
+use meridian_time::UtcTime;
 use tokio::fs::File;
 use tokio::runtime::Handle;
 
@@ -87,7 +88,11 @@ impl BackupSource {
         let random = self.driver.new_id();
         let id = BackupId {
             cluster: self.cluster.clone(),
-            at_ms: if is_current { began_ms } else { state_ms },
+            at_ms: if is_current {
+                began_ms.as_millis()
+            } else {
+                state_ms
+            },
             log_index: last_applied_index(header),
             lineage: self.read_lineage().await.map_err(failure)?,
             nonce: random[random.len() - NONCE_CHARS..].to_owned(),
@@ -227,7 +232,7 @@ impl BackupSource {
         // A cluster that is formed again from the same members has the same UUID. Its first audit
         // record has another time.
         let records = self.driver.history().read_audit_records(1, 1).await?;
-        let began = records.first().map_or(0, |record| record.at);
+        let began = records.first().map_or(UtcTime::EPOCH, |record| record.at);
 
         Ok(digest_name(format!("{uuid}-{began}").as_bytes(), 4))
     }

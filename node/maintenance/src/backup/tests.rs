@@ -15,7 +15,7 @@ fn commands() -> Vec<Command> {
     let leave = Command::LeaveChat { chat: "c1".into() };
     let mut start = start_chat("c1");
     if let Command::StartChat(new) = &mut start {
-        (new.visitor, new.topic) = ("v1".into(), "hello".into());
+        (new.visitor, new.topic) = (Some("v1".into()), "hello".into());
     }
     vec![put_queue("q"), start, leave, put_queue("r")]
 }

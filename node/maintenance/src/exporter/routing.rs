@@ -11,6 +11,7 @@ use meridian_core::model::{Presence, Queue};
 use meridian_core::state::{State, Totals};
 use meridian_engine::driver::Driver;
 use meridian_engine::gauges::{MetricInfo, MetricReader, register_counter, register_gauge};
+use meridian_time::Millis;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
 
@@ -86,8 +87,10 @@ fn register_queues(meter: &Meter, driver: &Arc<Driver>) {
                 "Longest wait of a present visitor in a queue; 0 if there is none.",
             ),
             |d, state, q| {
-                let waited = state.oldest_waiting(&q.id).map(|at| (d.now() - at).max(0));
-                Some(waited.unwrap_or(0) as f64 / 1e3)
+                let waited = state
+                    .oldest_waiting(&q.id)
+                    .map(|at| (d.now() - at).max(Millis::ZERO));
+                Some(waited.unwrap_or_default().as_secs_f64())
             },
         ),
         (
@@ -99,8 +102,8 @@ fn register_queues(meter: &Meter, driver: &Arc<Driver>) {
             |d, state, q| {
                 let waited = state
                     .oldest_in_backlog(&q.id)
-                    .map(|at| (d.now() - at).max(0));
-                Some(waited.unwrap_or(0) as f64 / 1e3)
+                    .map(|at| (d.now() - at).max(Millis::ZERO));
+                Some(waited.unwrap_or_default().as_secs_f64())
             },
         ),
         (
@@ -117,7 +120,7 @@ fn register_queues(meter: &Meter, driver: &Arc<Driver>) {
                 "1",
                 "Target share of chats answered in time, for queues that set one.",
             ),
-            |_, _, q| (q.service_level_target > 0).then(|| f64::from(q.service_level_target) / 1e2),
+            |_, _, q| Some(f64::from(q.service_level_target?.get()) / 1e2),
         ),
     ];
     for (about, read) in gauges {
@@ -232,7 +235,7 @@ fn register_service_levels(meter: &Meter, driver: &Arc<Driver>) {
                 "s",
                 "Mean wait of the chats answered within the last half hour.",
             ),
-            |m| mean(m.wait_ms, m.answered),
+            |m| mean(m.wait_ms.to_u64(), m.answered),
         ),
         (
             (
@@ -240,7 +243,7 @@ fn register_service_levels(meter: &Meter, driver: &Arc<Driver>) {
                 "s",
                 "Mean difference between the estimated wait at arrival and the actual wait.",
             ),
-            |m| mean(m.error_ms, m.estimated),
+            |m| mean(m.error_ms.to_u64(), m.estimated),
         ),
         (
             (
@@ -249,7 +252,7 @@ fn register_service_levels(meter: &Meter, driver: &Arc<Driver>) {
                 "Mean time from answer to end of wrap-up, for chats ended within the last half \
                  hour.",
             ),
-            |m| mean(m.handle_ms, m.handled),
+            |m| mean(m.handle_ms.to_u64(), m.handled),
         ),
     ];
     for (about, read) in gauges {

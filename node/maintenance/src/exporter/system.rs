@@ -173,7 +173,7 @@ fn register_consistency(meter: &Meter, driver: &Arc<Driver>) {
         "This node's wall clock as Unix time. It should match the time of the scrape.",
     );
     register_gauge(meter, driver, about, |d, emit| {
-        emit(d.wall_clock() as f64 / 1e3, &[]);
+        emit(d.wall_clock().as_millis() as f64 / 1e3, &[]);
     });
     let about = (
         "meridian.time.ahead",
@@ -183,7 +183,7 @@ fn register_consistency(meter: &Meter, driver: &Arc<Driver>) {
     );
     register_gauge(meter, driver, about, |d, emit| {
         if let Some(ahead) = d.time_ahead() {
-            emit(ahead as f64 / 1e3, &[]);
+            emit(ahead.as_millis() as f64 / 1e3, &[]);
         }
     });
     let about = (

@@ -14,18 +14,17 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use meridian_core::command::Command;
-use meridian_core::ids::Millis;
-use meridian_core::limits::DAY_MS;
 use meridian_engine::convert::command::{self, RequestKey};
 use meridian_engine::driver::{Driver, WriteError};
 use meridian_environment::env::Environment;
 use meridian_environment::settings::NodeSettings;
 use meridian_raft::ProposeError;
 use meridian_runtime::clock::Clock;
+use meridian_time::{Millis, UtcTime};
 
 use self::week::{ExampleWeek, plan_week};
 
-const WEEK_MS: Millis = 7 * DAY_MS as Millis;
+const WEEK_MS: Millis = Millis::from_days(7);
 /// The actor of the generated commands.
 const ACTOR: &str = "example";
 /// Number of commands that share one fsync.
@@ -52,7 +51,7 @@ pub enum ExampleError {
 struct PastClock(Arc<dyn Clock>);
 
 impl Clock for PastClock {
-    fn now(&self) -> Millis {
+    fn now(&self) -> UtcTime {
         self.0.now() - WEEK_MS
     }
 }
@@ -109,7 +108,7 @@ async fn write_week(driver: &Driver) -> Result<(), ExampleError> {
     for batch in commands.chunks(BATCH_COMMANDS) {
         let encoded = batch
             .iter()
-            .map(|(at, next)| command::encode(*at, &request, ACTOR, "", next));
+            .map(|(at, next)| command::encode(*at, &request, &ACTOR.into(), "", next));
         group.propose_batch(encoded.collect()).await?;
     }
 

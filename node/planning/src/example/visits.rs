@@ -3,18 +3,14 @@
 use std::ops::Range;
 
 use meridian_core::command::NewChat;
-use meridian_core::ids::{ChatId, Millis};
+use meridian_core::ids::{ChatId, non_empty};
 use meridian_core::model::WantedLanguage;
 use meridian_core::model::contact::ContactDetails;
 use meridian_core::model::conversation::VisitContext;
+use meridian_time::{Millis, UtcTime};
 
 use super::texts::{Audience, TEXTS};
 use crate::chance::Dice;
-
-pub(super) const SECOND: Millis = 1_000;
-pub(super) const MINUTE: Millis = 60 * SECOND;
-pub(super) const HOUR: Millis = 60 * MINUTE;
-const DAY: Millis = 24 * HOUR;
 
 /// The queues of the example team.
 pub(super) const SUPPORT_QUEUE: &str = "support";
@@ -24,12 +20,12 @@ const BILLING_TAGS: [&str; 2] = ["refund", "invoice"];
 const CHATS_PER_DAY: Range<i64> = 34..50;
 /// The chats of the rush after a carrier's outage, which overloads the team.
 const RUSH_CHATS: usize = 26;
-const RUSH_MS: Millis = 5 * MINUTE;
+const RUSH_MS: Millis = Millis::from_mins(5);
 
 /// One visitor with one question.
 #[derive(Clone)]
 pub(super) struct ExampleVisit {
-    pub(super) arrival: Millis,
+    pub(super) arrival: UtcTime,
     pub(super) audience: &'static Audience,
     /// The chat's tag, which selects its dialogue.
     pub(super) tag: &'static str,
@@ -46,7 +42,7 @@ pub(super) struct ExampleVisit {
 }
 
 impl ExampleVisit {
-    fn draw(dice: &Dice, audience: &'static Audience, arrival: Millis) -> Self {
+    fn draw(dice: &Dice, audience: &'static Audience, arrival: UtcTime) -> Self {
         let dialogues: Vec<_> = audience.dialogues().iter().collect();
         let (tag, lines) = dice.pick(&dialogues);
         let name = dice.draw(0..audience.names.len() as i64);
@@ -57,7 +53,7 @@ impl ExampleVisit {
             audience,
             tag,
             lines,
-            patience: dice.draw(10 * SECOND..4 * MINUTE),
+            patience: dice.draw_millis(Millis::from_secs(10)..Millis::from_mins(4)),
             is_complaint: false,
             queue: if finds_billing {
                 BILLING_QUEUE
@@ -71,7 +67,7 @@ impl ExampleVisit {
     }
 
     /// Draws a question about a late delivery.
-    fn draw_delivery(dice: &Dice, arrival: Millis) -> Self {
+    fn draw_delivery(dice: &Dice, arrival: UtcTime) -> Self {
         let english = TEXTS.english();
         Self {
             tag: "delivery",
@@ -101,7 +97,7 @@ impl ExampleVisit {
             ..ContactDetails::default()
         };
         let visit = VisitContext {
-            time_zone: self.audience.time_zone.clone(),
+            time_zone: non_empty(self.audience.time_zone.as_str()),
             ..VisitContext::default()
         };
 
@@ -109,7 +105,7 @@ impl ExampleVisit {
             chat,
             queue: self.queue.into(),
             languages: vec![language],
-            visitor: format!("example:{customer}"),
+            visitor: Some(format!("example:{customer}").into()),
             details: Box::new(details),
             topic: self.fill_line(&self.lines[0]),
             visit: Box::new(visit),
@@ -119,38 +115,45 @@ impl ExampleVisit {
 }
 
 /// Draws the visits of a period, in the order of their arrival.
-pub(super) fn draw_visits(dice: &Dice, period: Range<Millis>) -> Vec<ExampleVisit> {
+pub(super) fn draw_visits(dice: &Dice, period: Range<UtcTime>) -> Vec<ExampleVisit> {
     let languages = TEXTS.languages.iter();
     let audiences: Vec<_> = languages
         .flat_map(|audience| std::iter::repeat_n(audience, audience.weight))
         .collect();
 
     let mut visits = Vec::new();
-    for day in period.start / DAY - 1..=period.end / DAY + 1 {
+    for day in period.start.period(Millis::DAY) - 1..=period.end.period(Millis::DAY) + 1 {
         for _ in 0..dice.draw(CHATS_PER_DAY) {
             let audience = dice.pick(&audiences);
             // Most visitors write in their early afternoon.
-            let local = 7 * HOUR + dice.draw(0..6 * HOUR) + dice.draw(0..9 * HOUR);
-            let arrival = day * DAY + local - audience.utc_offset_hours * HOUR;
+            let local = Millis::from_hours(7)
+                + dice.draw_millis(Millis::ZERO..Millis::from_hours(6))
+                + dice.draw_millis(Millis::ZERO..Millis::from_hours(9));
+            let arrival = UtcTime::from_period(day, Millis::DAY) + local
+                - audience.utc_offset_hours * Millis::HOUR;
             visits.push(ExampleVisit::draw(dice, audience, arrival));
         }
     }
 
-    visits.extend(draw_rush(dice, (period.end / DAY - 2) * DAY + 11 * HOUR));
+    visits.extend(draw_rush(
+        dice,
+        UtcTime::from_period(period.end.period(Millis::DAY) - 2, Millis::DAY)
+            + Millis::from_hours(11),
+    ));
     visits.retain(|visit| period.contains(&visit.arrival));
     visits.sort_by_key(|visit| visit.arrival);
     visits
 }
 
 /// Draws a rush of questions about deliveries. The last visitor complains.
-fn draw_rush(dice: &Dice, start: Millis) -> Vec<ExampleVisit> {
+fn draw_rush(dice: &Dice, start: UtcTime) -> Vec<ExampleVisit> {
     let mut visits: Vec<_> = (0..RUSH_CHATS)
-        .map(|_| ExampleVisit::draw_delivery(dice, start + dice.draw(0..RUSH_MS)))
+        .map(|_| ExampleVisit::draw_delivery(dice, start + dice.draw_millis(Millis::ZERO..RUSH_MS)))
         .collect();
 
     visits.push(ExampleVisit {
         lines: &TEXTS.complaint,
-        patience: HOUR,
+        patience: Millis::HOUR,
         is_complaint: true,
         ..ExampleVisit::draw_delivery(dice, start + RUSH_MS)
     });

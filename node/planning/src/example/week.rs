@@ -6,15 +6,16 @@ use std::collections::VecDeque;
 
 use meridian_core::apply::Outcome;
 use meridian_core::command::{Command, StampedCommand};
-use meridian_core::ids::{AgentId, ChatId, Epoch, Millis, NodeId};
+use meridian_core::ids::{AgentId, ChatId, Epoch, NodeId};
 use meridian_core::model::effect::Answer;
 use meridian_core::model::quality::ChatFeedback;
 use meridian_core::model::{Agent, Presence, Span};
 use meridian_core::state::State;
 use meridian_report_store::report::strip_subtags;
+use meridian_time::{Millis, UtcTime};
 
 use super::texts::TEXTS;
-use super::visits::{BILLING_QUEUE, ExampleVisit, HOUR, MINUTE, SECOND, draw_visits};
+use super::visits::{BILLING_QUEUE, ExampleVisit, draw_visits};
 use crate::chance::Dice;
 use crate::simulator::{
     Act, OfferResponse, People, PresenceChange, SLOWDOWN_DEFAULT, Script, Task, Visit, simulate,
@@ -22,14 +23,14 @@ use crate::simulator::{
 
 const SEED: u64 = 39;
 /// The quiet time at the end of the week, after which no live figure shows an example chat.
-const QUIET_MS: Millis = HOUR;
+const QUIET_MS: Millis = Millis::HOUR;
 const RATINGS: [u32; 12] = [5, 5, 5, 5, 5, 5, 5, 4, 4, 4, 3, 2];
 
 /// The commands of a week.
 #[derive(Default)]
 pub(super) struct ExampleWeek {
     /// Each command with its leader's timestamp, in order.
-    pub(super) commands: Vec<(Millis, Command)>,
+    pub(super) commands: Vec<(UtcTime, Command)>,
     /// The sessions that the commands open.
     pub(super) sessions: Vec<(AgentId, Epoch)>,
 }
@@ -41,7 +42,7 @@ struct WeekScript {
 }
 
 /// Plays the time from the state's last command to `until`. Leaves no chat open and no agent on.
-pub(super) fn plan_week(state: State, node: NodeId, until: Millis) -> ExampleWeek {
+pub(super) fn plan_week(state: State, node: NodeId, until: UtcTime) -> ExampleWeek {
     let dice = Dice::new(SEED);
     let presence = draw_working_days(&state, &dice, until - QUIET_MS / 2);
     let visits = draw_visits(&dice, state.meta().now..until - QUIET_MS);
@@ -72,21 +73,22 @@ fn name_chat(index: usize) -> ChatId {
 
 fn draw_response(dice: &Dice) -> OfferResponse {
     let slowest = if dice.draw_chance(12) { 70 } else { 16 };
-    OfferResponse::Accept(dice.draw(3 * SECOND..slowest * SECOND))
+    OfferResponse::Accept(dice.draw_millis(Millis::from_secs(3)..slowest * Millis::SECOND))
 }
 
 /// Draws each agent's working days, with a lunch break, in the hours of their region.
-fn draw_working_days(state: &State, dice: &Dice, end: Millis) -> Vec<PresenceChange> {
+fn draw_working_days(state: &State, dice: &Dice, end: UtcTime) -> Vec<PresenceChange> {
     let start = state.meta().now;
     let mut changes = Vec::new();
     for (id, agent) in state.agents().iter().filter(|(_, a)| !a.config.bot) {
         let region = state.regions().get(&agent.config.region);
         let hours = region.and_then(|region| state.schedules().get(&region.schedule));
-        let shifts = hours.map(|hours| hours.clip_spans(Span { start, end }, 0));
+        let shifts = hours.map(|hours| hours.clip_spans(Span { start, end }, Millis::ZERO));
 
         for shift in shifts.unwrap_or_default() {
-            let lunch = shift.start + dice.draw(4 * HOUR..6 * HOUR);
-            let back = lunch + 45 * MINUTE;
+            let lunch =
+                shift.start + dice.draw_millis(Millis::from_hours(4)..Millis::from_hours(6));
+            let back = lunch + Millis::from_mins(45);
             changes.push(PresenceChange::new(shift.start, id, Presence::Available));
             if back < shift.end {
                 changes.push(PresenceChange::new(lunch, id, Presence::Break));
@@ -139,7 +141,9 @@ impl Script for WeekScript {
 impl WeekScript {
     fn add_line(&self, tasks: &mut VecDeque<Task>, line: Act) {
         let slowest = if tasks.is_empty() { 25 } else { 110 };
-        let effort = self.dice.draw(8 * SECOND..slowest * SECOND);
+        let effort = self
+            .dice
+            .draw_millis(Millis::from_secs(8)..slowest * Millis::SECOND);
         tasks.push_back(Task::new(effort, line));
     }
 
@@ -153,7 +157,7 @@ impl WeekScript {
 
         let note = visit.fill_line("Payment question about order {order}.");
         let transfer = Act::Transfer(BILLING_QUEUE.into(), note);
-        tasks.push_back(Task::new(10 * SECOND, transfer));
+        tasks.push_back(Task::new(Millis::from_secs(10), transfer));
     }
 
     fn add_dialogue(&self, tasks: &mut VecDeque<Task>, visit: &ExampleVisit, is_understood: bool) {
@@ -170,17 +174,24 @@ impl WeekScript {
     }
 
     fn add_ending(&self, tasks: &mut VecDeque<Task>, visit: &ExampleVisit, chat: ChatId) {
-        let pause = self.dice.draw(10 * SECOND..40 * SECOND);
+        let pause = self
+            .dice
+            .draw_millis(Millis::from_secs(10)..Millis::from_secs(40));
         tasks.push_back(Task::new(pause, Act::Tag(visit.tag.to_owned())));
 
         if let Some((rating, comment)) = self.draw_rating(visit) {
             let feedback = ChatFeedback::from_rating(chat, rating, comment);
             let command = Box::new(Command::RecordFeedback(Box::new(feedback)));
-            tasks.push_back(Task::new(0, Act::Schedule(MINUTE, command)));
+            tasks.push_back(Task::new(
+                Millis::ZERO,
+                Act::Schedule(Millis::MINUTE, command),
+            ));
         }
 
-        let wrap_up = self.dice.draw(8 * SECOND..25 * SECOND);
-        tasks.push_back(Task::new(0, Act::End));
+        let wrap_up = self
+            .dice
+            .draw_millis(Millis::from_secs(8)..Millis::from_secs(25));
+        tasks.push_back(Task::new(Millis::ZERO, Act::End));
         tasks.push_back(Task::new(wrap_up, Act::FinishWrapUp));
     }
 

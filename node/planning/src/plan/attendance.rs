@@ -8,27 +8,28 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::ops::Range;
 
-use meridian_core::ids::{AgentId, Millis};
+use meridian_core::ids::AgentId;
 use meridian_core::model::{Presence, Span};
 use meridian_core::state::State;
 use meridian_proto::livechat::v1 as api;
+use meridian_time::{Millis, UtcTime};
 
 use super::history::History;
 use crate::chance::Dice;
 use crate::simulator::PresenceChange;
 
 /// The length of the breaks that stand for missed time.
-const BLOCK_MS: Millis = 30 * 60_000;
+const BLOCK_MS: Millis = Millis::from_mins(30);
 
 /// An agent's status from one event to their next.
 pub(super) struct RecordedStatus {
-    at: Millis,
+    at: UtcTime,
     presence: Presence,
     on_shift: bool,
 }
 
 impl RecordedStatus {
-    pub(super) fn new(at: Millis, changed: &api::AgentChanged) -> Self {
+    pub(super) fn new(at: UtcTime, changed: &api::AgentChanged) -> Self {
         let presence = match changed.presence() {
             api::Presence::Available => Presence::Available,
             api::Presence::Offline => Presence::Offline,
@@ -50,7 +51,7 @@ pub(super) enum Attendance {
     /// The agent comes and goes as recorded.
     Recorded(Vec<PresenceChange>),
     /// The agent is available for a share of their shifts.
-    Scheduled(Vec<Range<Millis>>, f64),
+    Scheduled(Vec<Range<UtcTime>>, f64),
 }
 
 impl Attendance {
@@ -93,7 +94,7 @@ pub(super) fn plan_attendance(
 }
 
 /// Returns an agent's shifts in the period. One without a schedule has those of their region.
-fn list_own_shifts(history: &History, state: &State, id: &AgentId) -> Vec<Range<Millis>> {
+fn list_own_shifts(history: &History, state: &State, id: &AgentId) -> Vec<Range<UtcTime>> {
     let schedule = state.agents().get(id).and_then(|agent| {
         if agent.config.schedule.is_some() {
             return state.agent_schedule(&agent.config);
@@ -103,7 +104,7 @@ fn list_own_shifts(history: &History, state: &State, id: &AgentId) -> Vec<Range<
     });
 
     let Range { start, end } = history.period;
-    let spans = schedule.map(|schedule| schedule.clip_spans(Span { start, end }, 0));
+    let spans = schedule.map(|schedule| schedule.clip_spans(Span { start, end }, Millis::ZERO));
     Vec::from_iter(spans.iter().flatten().map(|span| span.start..span.end))
 }
 
@@ -126,8 +127,8 @@ fn measure_attendance<'a>(
     current: &State,
     agents: impl IntoIterator<Item = &'a AgentId>,
 ) -> Option<f64> {
-    let mut scheduled = 0;
-    let mut attended = 0;
+    let mut scheduled = Millis::ZERO;
+    let mut attended = Millis::ZERO;
     for id in agents {
         let statuses = history.statuses.get(id).map_or(&[][..], Vec::as_slice);
         let ends = statuses.iter().skip(1).map(|next| next.at);
@@ -135,32 +136,38 @@ fn measure_attendance<'a>(
         let available = spans.filter(|(status, _)| status.presence == Presence::Available);
 
         for shift in list_own_shifts(history, current, id) {
-            let overlaps = available
-                .clone()
-                .map(|(status, end)| (end.min(shift.end) - status.at.max(shift.start)).max(0));
+            let overlaps = available.clone().map(|(status, end)| {
+                (end.min(shift.end) - status.at.max(shift.start)).max(Millis::ZERO)
+            });
             attended += overlaps.sum::<Millis>();
             scheduled += shift.end - shift.start;
         }
     }
-    (attended > 0).then(|| attended as f64 / scheduled as f64)
+    (attended > Millis::ZERO).then(|| attended.as_millis() as f64 / scheduled.as_millis() as f64)
 }
 
 /// Draws the presence in one shift. An agent misses the same half hours in every variant.
 fn draw_shift(
     id: &AgentId,
-    shift: Range<Millis>,
+    shift: Range<UtcTime>,
     attendance: f64,
     seed: u64,
 ) -> impl Iterator<Item = PresenceChange> {
-    let blocks = (shift.start / BLOCK_MS..=(shift.end - 1) / BLOCK_MS).map(move |block| {
-        let luck = BuildHasherDefault::<DefaultHasher>::new().hash_one((seed, id, block));
-        let presence = if Dice::new(luck).draw_fraction() <= attendance {
-            Presence::Available
-        } else {
-            Presence::Finishing
-        };
-        PresenceChange::new(shift.start.max(block * BLOCK_MS), id, presence)
-    });
+    let blocks = (shift.start.period(BLOCK_MS)..=(shift.end - Millis::ONE).period(BLOCK_MS)).map(
+        move |block| {
+            let luck = BuildHasherDefault::<DefaultHasher>::new().hash_one((seed, id, block));
+            let presence = if Dice::new(luck).draw_fraction() <= attendance {
+                Presence::Available
+            } else {
+                Presence::Finishing
+            };
+            PresenceChange::new(
+                shift.start.max(UtcTime::from_period(block, BLOCK_MS)),
+                id,
+                presence,
+            )
+        },
+    );
 
     blocks.chain([PresenceChange::new(shift.end, id, Presence::Offline)])
 }

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use meridian_core::ids::Millis;
+use meridian_time::Millis;
 
 use crate::chance::LogNormal;
 use crate::simulator::{SLOWDOWN_DEFAULT, compute_stretch};
@@ -23,7 +23,7 @@ pub(super) struct PatienceSamples(BTreeMap<(i32, bool), u32>);
 
 impl PatienceSamples {
     pub(super) fn add(&mut self, waited: Millis, has_left: bool) {
-        let step = ((waited.max(1) as f64).ln() * STEPS_PER_E).round() as i32;
+        let step = ((waited.as_millis().max(1) as f64).ln() * STEPS_PER_E).round() as i32;
         *self.0.entry((step, has_left)).or_default() += 1;
     }
 
@@ -74,7 +74,8 @@ impl Handling {
     /// Returns the time that the handling would have taken alone, in ms.
     pub(super) fn compute_effort(&self, slowdown: f64) -> f64 {
         let times = self.times.iter();
-        let efforts = times.map(|(chats, time)| *time as f64 / compute_stretch(slowdown, *chats));
+        let efforts =
+            times.map(|(chats, time)| time.as_millis() as f64 / compute_stretch(slowdown, *chats));
         efforts.sum()
     }
 }
@@ -137,7 +138,10 @@ mod tests {
         for _ in 0..3_000 {
             let patience = truth.draw(&dice);
             let answer = dice.draw(0..30_000);
-            samples.add(patience.min(answer), patience < answer);
+            samples.add(
+                patience.min(Millis::new(answer)),
+                patience < Millis::new(answer),
+            );
         }
 
         // Those who left waited less than half of the median.
@@ -149,11 +153,11 @@ mod tests {
     #[test]
     fn a_history_without_evidence_leaves_the_defaults() {
         let mut samples = PatienceSamples::default();
-        (0..500).for_each(|_| samples.add(2_000, false));
+        (0..500).for_each(|_| samples.add(Millis::from_secs(2), false));
         assert!((150_000.0..200_000.0).contains(&samples.fit().median));
 
         let mut alone = Handling::default();
-        alone.add_time(1, 60_000);
+        alone.add_time(1, Millis::MINUTE);
         assert_eq!(fit_slowdown(&[&alone; 50]), SLOWDOWN_DEFAULT);
     }
 }

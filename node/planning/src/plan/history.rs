@@ -5,10 +5,11 @@
 //! as an assist, joins the backlog and is not counted.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::num::NonZeroU32;
 use std::ops::Range;
 
 use meridian_core::command::NewChat;
-use meridian_core::ids::{AgentId, Millis};
+use meridian_core::ids::{AgentId, OrEmpty, non_empty};
 use meridian_core::model::conversation::VisitorProof;
 use meridian_core::model::language::UNDETERMINED;
 use meridian_core::model::{WantedLanguage, Workspace};
@@ -17,6 +18,7 @@ use meridian_integrations::email::EMAIL_CHANNEL;
 use meridian_proto::livechat::v1::event::Fact;
 use meridian_proto::livechat::v1::{self as api, HandlingResult, OfferResult, WaitResult};
 use meridian_proto::time::{Duration, ToMillis as _};
+use meridian_time::{Millis, UtcTime};
 
 use super::attendance::RecordedStatus;
 use super::fit::{Handling, PATIENCE_DEFAULT, PatienceSamples, fit_slowdown};
@@ -28,11 +30,11 @@ use crate::simulator::{Act, OfferResponse, SLOWDOWN_DEFAULT, Task, Visit};
 /// Number of offers of a visit whose responses are drawn, after the recorded ones.
 const DRAWN_RESPONSES: usize = 3;
 /// Maximum time between a recorded visit and an additional one that is like it.
-const COPY_SPREAD_MS: Millis = 15 * 60_000;
+const COPY_SPREAD_MS: Millis = Millis::from_mins(15);
 
 /// The past, as far as a replay needs it.
 pub(super) struct History {
-    pub period: Range<Millis>,
+    pub period: Range<UtcTime>,
     /// The recorded figures.
     pub was: Measurement,
     pub visits: Vec<PastVisit>,
@@ -51,7 +53,7 @@ pub(super) struct History {
 /// One recorded wait with the work that followed it.
 #[derive(Clone, Default)]
 pub(super) struct PastVisit {
-    arrival: Millis,
+    arrival: UtcTime,
     pub chat: NewChat,
     waited: Millis,
     /// True if the visitor's patience ended the wait.
@@ -80,7 +82,7 @@ impl History {
 
         for number in 0..self.visits.len() * busier as usize / 100 {
             let like = &self.visits[dice.draw(0..self.visits.len() as i64) as usize];
-            let arrival = like.arrival + dice.draw(-COPY_SPREAD_MS..COPY_SPREAD_MS);
+            let arrival = like.arrival + dice.draw_millis(-COPY_SPREAD_MS..COPY_SPREAD_MS);
             let mut copy = PastVisit {
                 arrival: Some(arrival)
                     .filter(|at| self.period.contains(at))
@@ -114,7 +116,7 @@ impl History {
         };
         let handlings = worked.handlings.iter();
         let effort: f64 = handlings.map(|h| h.compute_effort(self.slowdown)).sum();
-        let wrap_up = (effort * worked.wrap_up_share) as Millis;
+        let wrap_up = Millis::new((effort * worked.wrap_up_share) as i64);
 
         Visit {
             arrival: past.arrival,
@@ -122,7 +124,7 @@ impl History {
             patience,
             responses: past.responses.iter().copied().chain(drawn).collect(),
             tasks: [
-                Task::new(effort as Millis - wrap_up, Act::End),
+                Task::new(Millis::new(effort as i64) - wrap_up, Act::End),
                 Task::new(wrap_up, Act::FinishWrapUp),
             ]
             .into(),
@@ -141,13 +143,13 @@ struct OpenChat {
     /// Its latest visit.
     visit: Option<usize>,
     /// The time at which an agent last released it.
-    released_at: Millis,
+    released_at: UtcTime,
 }
 
 /// An agent's open handlings by their numbers, each with its visit.
 #[derive(Default)]
 struct OpenHandlings {
-    counted_until: Millis,
+    counted_until: UtcTime,
     by_number: BTreeMap<u64, (Option<usize>, Handling)>,
 }
 
@@ -155,14 +157,14 @@ struct OpenHandlings {
 pub(super) struct HistoryBuilder {
     history: History,
     /// The time for which a messenger's visitor counts as present, by channel.
-    messengers: BTreeMap<String, u32>,
+    messengers: BTreeMap<String, Millis>,
     patience: PatienceSamples,
     chats: HashMap<String, OpenChat>,
     agents: HashMap<String, OpenHandlings>,
 }
 
 impl HistoryBuilder {
-    pub fn new(period: Range<Millis>, workspace: &Workspace) -> Self {
+    pub fn new(period: Range<UtcTime>, workspace: &Workspace) -> Self {
         let channels = workspace.channels.iter();
 
         Self {
@@ -178,7 +180,7 @@ impl HistoryBuilder {
                 typical: Vec::new(),
             },
             messengers: channels
-                .map(|c| (c.id.clone(), c.idle_timeout_ms))
+                .map(|c| (c.id.to_string(), c.idle_timeout_ms))
                 .collect(),
             patience: PatienceSamples::default(),
             chats: HashMap::new(),
@@ -187,7 +189,7 @@ impl HistoryBuilder {
     }
 
     pub fn add(&mut self, event: &api::Event) {
-        let at = event.occurred_at.to_millis();
+        let at = UtcTime::from_millis(event.occurred_at.to_millis());
         let is_in_period = self.history.period.contains(&at);
         self.history.was.add(event);
 
@@ -244,7 +246,7 @@ impl HistoryBuilder {
 
         history.responses = visits.iter().flat_map(|v| v.responses.clone()).collect();
         if history.responses.is_empty() {
-            history.responses.push(OfferResponse::Accept(0));
+            history.responses.push(OfferResponse::Accept(Millis::ZERO));
         }
         Ok(history)
     }
@@ -257,7 +259,7 @@ impl HistoryBuilder {
         let response = match offer.result() {
             OfferResult::Accepted => OfferResponse::Accept(to_span(offer.duration)),
             OfferResult::Declined => OfferResponse::Decline(to_span(offer.duration)),
-            OfferResult::Withdrawn => OfferResponse::Accept(to_span(offer.duration) + 1),
+            OfferResult::Withdrawn => OfferResponse::Accept(to_span(offer.duration) + Millis::ONE),
             _ => OfferResponse::Miss,
         };
         self.open_chat(event).responses.push(response);
@@ -268,11 +270,11 @@ impl HistoryBuilder {
         let waited = match wait.result() {
             WaitResult::Answered => to_span(wait.open_duration),
             WaitResult::Abandoned => to_span(wait.left_after),
-            WaitResult::LeftMessage => 0,
+            WaitResult::LeftMessage => Millis::ZERO,
             _ => return,
         };
         let mut visit = PastVisit {
-            arrival: wait.started_at.to_millis(),
+            arrival: UtcTime::from_millis(wait.started_at.to_millis()),
             chat: self.build_chat(event, &wait.language, ""),
             waited,
             has_left: wait.result() == WaitResult::Abandoned,
@@ -284,10 +286,10 @@ impl HistoryBuilder {
         if let Some(queue) = asked.filter(|_| wait.cause() == api::WaitCause::Arrival) {
             visit.chat.queue = queue;
         }
-        if let Some(presence_ms) = self.messengers.get(&visit.chat.channel) {
-            make_asynchronous(&mut visit.chat, *presence_ms);
-        } else if visit.chat.channel == EMAIL_CHANNEL {
-            make_asynchronous(&mut visit.chat, 0);
+        if let Some(presence_ms) = self.messengers.get(visit.chat.channel.or_empty()) {
+            make_asynchronous(&mut visit.chat, Some(*presence_ms));
+        } else if visit.chat.channel.or_empty() == EMAIL_CHANNEL {
+            make_asynchronous(&mut visit.chat, None);
         } else if wait.result() != WaitResult::LeftMessage {
             self.patience.add(waited, visit.has_left);
         }
@@ -314,9 +316,9 @@ impl HistoryBuilder {
             skills: skills_from_api(&start.skills),
             priority: start.priority,
             vip: start.vip,
-            channel: start.channel.clone(),
-            kind: start.kind.clone(),
-            weight: start.weight,
+            channel: non_empty(start.channel.as_str()),
+            kind: non_empty(start.kind.as_str()),
+            weight: NonZeroU32::new(start.weight),
             preferred_agent: parse_optional_id(&start.preferred_agent_id),
             ..NewChat::default()
         }
@@ -331,7 +333,7 @@ impl HistoryBuilder {
     }
 
     fn start_handling(&mut self, event: &api::Event, handling: &api::ChatHandling) {
-        let at = event.occurred_at.to_millis();
+        let at = UtcTime::from_millis(event.occurred_at.to_millis());
         let chat = self.open_chat(event);
         let is_handover = chat.released_at == at;
 
@@ -339,7 +341,7 @@ impl HistoryBuilder {
             chat.visit
         } else {
             let mut chat = self.build_chat(event, &handling.language, UNCOUNTED_PREFIX);
-            make_asynchronous(&mut chat, 0);
+            make_asynchronous(&mut chat, None);
             self.push_visit(PastVisit {
                 arrival: at,
                 chat,
@@ -355,7 +357,7 @@ impl HistoryBuilder {
     }
 
     fn end_handling(&mut self, event: &api::Event, handling: &api::ChatHandling) {
-        let at = event.occurred_at.to_millis();
+        let at = UtcTime::from_millis(event.occurred_at.to_millis());
         self.open_chat(event).released_at = at;
 
         let open = self.advance_agent(&handling.agent, at);
@@ -367,7 +369,7 @@ impl HistoryBuilder {
                 HandlingResult::Transferred | HandlingResult::Requeued
             );
             visit.wrap_up_share =
-                to_span(handling.wrap_up) as f64 / to_span(handling.duration).max(1) as f64;
+                handling.wrap_up.to_millis() as f64 / handling.duration.to_millis().max(1) as f64;
         }
     }
 
@@ -375,13 +377,13 @@ impl HistoryBuilder {
     fn advance_agent(
         &mut self,
         agent: &Option<api::EventAgent>,
-        at: Millis,
+        at: UtcTime,
     ) -> &mut BTreeMap<u64, (Option<usize>, Handling)> {
         let open = self.agents.entry(get_id(agent).to_owned()).or_default();
         let chats = open.by_number.len();
 
         for (_, handling) in open.by_number.values_mut() {
-            handling.add_time(chats, (at - open.counted_until).max(0));
+            handling.add_time(chats, at.since(open.counted_until));
         }
         open.counted_until = at;
         &mut open.by_number
@@ -389,9 +391,9 @@ impl HistoryBuilder {
 }
 
 /// Lets a chat wait like an email, once its visitor has been present for `presence_ms`.
-fn make_asynchronous(chat: &mut NewChat, presence_ms: u32) {
+fn make_asynchronous(chat: &mut NewChat, presence_ms: Option<Millis>) {
     chat.visit.proof = VisitorProof::Email;
-    chat.by_email = presence_ms == 0;
+    chat.by_email = presence_ms.is_none();
     chat.lease_ms = presence_ms;
     chat.topic = "Hello".to_owned();
 }
@@ -409,5 +411,5 @@ fn parse_optional_id<'a, T: From<&'a str>>(id: &'a str) -> Option<T> {
 }
 
 fn to_span(duration: Option<Duration>) -> Millis {
-    duration.to_millis().cast_signed()
+    Millis::from_u64(duration.to_millis())
 }

@@ -18,6 +18,7 @@ use meridian_core::model::effect::Reject;
 use meridian_core::state::State;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::{ToMillis as _, to_duration};
+use meridian_time::UtcTime;
 use prost::Message;
 
 use self::history::{History, HistoryBuilder};
@@ -111,7 +112,10 @@ impl Planner {
         let (current, planned) = build_states(&setup)?;
 
         Ok(Self {
-            history: HistoryBuilder::new(period, current.workspace()),
+            history: HistoryBuilder::new(
+                UtcTime::from_millis(period.start)..UtcTime::from_millis(period.end),
+                current.workspace(),
+            ),
             setup,
             current,
             planned,

@@ -4,19 +4,18 @@ use std::collections::VecDeque;
 
 use meridian_core::apply::Outcome;
 use meridian_core::command::{NewChat, StampedCommand};
-use meridian_core::ids::Millis;
 use meridian_core::model::{Presence, WantedLanguage};
 use meridian_engine::convert::event::event_to_api;
 use meridian_proto::time::to_timestamp;
+use meridian_time::{Millis, UtcTime};
 
 use super::*;
 use crate::chance::{Dice, LogNormal};
 use crate::measurement::Measurement;
 use crate::simulator::{Act, OfferResponse, People, PresenceChange, Script, Task, Visit, simulate};
 
-const START: Millis = 1_767_571_200_000;
-const HOUR: Millis = 3_600_000;
-const END: Millis = START + 12 * HOUR;
+const START: UtcTime = UtcTime::from_millis(1_767_571_200_000);
+const END: UtcTime = START.saturating_add(Millis::from_hours(12));
 const TEAM: [&str; 6] = ["aiko", "ana", "ben", "cem", "dee", "eli"];
 
 /// Returns a team whose shift is the whole period. Only Aiko speaks Japanese.
@@ -41,7 +40,7 @@ fn build_config(team: &[&str]) -> api::Configuration {
             name: "Shop".into(),
             ..Default::default()
         }),
-        schedules: vec![build_schedule(END + HOUR)],
+        schedules: vec![build_schedule(END + Millis::HOUR)],
         regions: vec![api::Region {
             id: "eu".into(),
             time_zone: "UTC".into(),
@@ -57,7 +56,7 @@ fn build_config(team: &[&str]) -> api::Configuration {
     }
 }
 
-fn build_schedule(end: Millis) -> api::Schedule {
+fn build_schedule(end: UtcTime) -> api::Schedule {
     api::Schedule {
         id: "day".into(),
         spans: vec![api::UtcSpan::from_millis(START, end)],
@@ -100,7 +99,7 @@ fn record(team: &[&str], chats: usize) -> Recorder {
         };
         let by_email = language == "en" && number % 20 == 0;
         Visit {
-            arrival: START + dice.draw(0..hours * HOUR),
+            arrival: START + dice.draw_millis(Millis::ZERO..hours * Millis::HOUR),
             chat: NewChat {
                 chat: number.to_string().into(),
                 queue: "q".into(),
@@ -108,7 +107,7 @@ fn record(team: &[&str], chats: usize) -> Recorder {
                     language: language.into(),
                     weight: 1_000,
                 }],
-                channel: if by_email { "email" } else { "chat" }.into(),
+                channel: Some(if by_email { "email" } else { "chat" }.into()),
                 topic: if by_email { "Hello" } else { "" }.into(),
                 by_email,
                 ..NewChat::default()
@@ -123,7 +122,7 @@ fn record(team: &[&str], chats: usize) -> Recorder {
         .zip(3..)
         .filter(|(id, _)| team.contains(id));
     let presence = presence.flat_map(|(id, pause)| {
-        let hours = [0, pause, pause + 1].map(|hour| START + hour * HOUR);
+        let hours = [0, pause, pause + 1].map(|hour| START + hour * Millis::HOUR);
         let chosen = [Presence::Available, Presence::Break, Presence::Available];
         [0, 1, 2].map(|i| PresenceChange::new(hours[i], &id.into(), chosen[i]))
     });
@@ -138,7 +137,7 @@ fn record(team: &[&str], chats: usize) -> Recorder {
         measurement: Measurement::new(START..END),
         events: Vec::new(),
     };
-    simulate(state, 1, people, END + HOUR, &mut recorder);
+    simulate(state, 1, people, END + Millis::HOUR, &mut recorder);
     recorder
 }
 
@@ -217,7 +216,7 @@ fn a_new_schedule_is_missed_as_much_as_the_old_one() {
     let setup = api::PlanSetup {
         change: Some(api::ApplyConfigurationRequest {
             put: Some(api::Configuration {
-                schedules: vec![build_schedule(END - 60_000)],
+                schedules: vec![build_schedule(END - Millis::MINUTE)],
                 ..Default::default()
             }),
             ..Default::default()
@@ -272,8 +271,8 @@ fn an_absence_outside_the_period_changes_nothing() {
     let absence = api::Absence {
         id: "holiday".into(),
         agent: "ana".into(),
-        starts_at: to_timestamp(END + 100 * HOUR),
-        ends_at: to_timestamp(END + 200 * HOUR),
+        starts_at: to_timestamp(END + Millis::from_hours(100)),
+        ends_at: to_timestamp(END + Millis::from_hours(200)),
         ..Default::default()
     };
     setup.change = Some(api::ApplyConfigurationRequest {

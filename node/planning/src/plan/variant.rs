@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_admin_api::plan::ApplyPlan;
 use meridian_core::command::ConfigChange;
-use meridian_core::ids::{AgentId, Millis};
-use meridian_core::limits::{DAY_MS, HOUR_MS};
+use meridian_core::ids::AgentId;
 use meridian_core::model::language::UNDETERMINED;
 use meridian_core::model::{Agent, LanguageLevel, Level, Presence, QueueAssignment};
 use meridian_core::state::State;
@@ -13,6 +12,7 @@ use meridian_engine::convert::api::{changes_from_api, resolve_schedule};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::ToMillis as _;
 use meridian_report_store::report::strip_subtags;
+use meridian_time::{Millis, UtcTime};
 
 use super::PlanError;
 use super::attendance::{Attendance, plan_attendance};
@@ -22,7 +22,7 @@ use crate::measurement::Measurement;
 use crate::simulator::{People, PresenceChange, configure_state, simulate};
 
 /// The time after the period in which its last visitors are served.
-const RUN_OUT_MS: Millis = HOUR_MS as Millis;
+const RUN_OUT_MS: Millis = Millis::HOUR;
 
 /// The id of the extra speaker, and of their schedule.
 const SPEAKER_ID: &str = "plan.extra-speaker";
@@ -41,7 +41,7 @@ pub(super) struct Variant<'a> {
 
 /// Returns the current and the planned configuration, at the start of the period.
 pub(super) fn build_states(setup: &api::PlanSetup) -> Result<(State, State), PlanError> {
-    let start = setup.starts_at.to_millis();
+    let start = UtcTime::from_millis(setup.starts_at.to_millis());
     let mut current = State::default();
     let changes = changes_from_api(&setup.current.clone().unwrap_or_default(), start)?;
     configure_state(&mut current, start, changes)?;
@@ -107,7 +107,7 @@ pub(super) fn build_variants<'a>(
 fn is_member(agent: &Agent, group: &str) -> bool {
     match group.split_once('=') {
         Some(("region", id)) => agent.region.as_str() == id,
-        Some(("team", id)) => !id.is_empty() && agent.team == id,
+        Some(("team", id)) => agent.team.as_deref() == Some(id),
         Some(("agent", id)) => agent.id.as_str() == id,
         _ => false,
     }
@@ -123,7 +123,7 @@ impl Variant<'_> {
             slowdown: self.history.slowdown,
         };
         if self.is_reweighed {
-            people.visits.iter_mut().for_each(|v| v.chat.weight = 0);
+            people.visits.iter_mut().for_each(|v| v.chat.weight = None);
         }
 
         let period = self.history.period.clone();
@@ -141,10 +141,12 @@ impl Variant<'_> {
             return Ok(helped);
         };
 
-        let (day, hour) = (Millis::from(DAY_MS), Millis::from(HOUR_MS));
-        let days = period.start / day - 1..=period.end / day;
-        let starts = days.map(|number| number * day + Millis::from(speaker.from_hour()) * hour);
-        let length = Millis::from(SHIFT_HOURS) * hour;
+        let (day, hour) = (Millis::DAY, Millis::HOUR);
+        let days = period.start.period(day) - 1..=period.end.period(day);
+        let starts = days.map(|number| {
+            UtcTime::from_period(number, day) + i64::from(speaker.from_hour()) * hour
+        });
+        let length = i64::from(SHIFT_HOURS) * hour;
         let schedule = api::Schedule {
             id: SPEAKER_ID.to_owned(),
             spans: Vec::from_iter(starts.map(|at| api::UtcSpan::from_millis(at, at + length))),

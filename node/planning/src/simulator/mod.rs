@@ -11,24 +11,25 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use meridian_core::command::{Command, ConfigChange, StampedCommand, TransferTo};
-use meridian_core::ids::{AgentId, ChatId, Millis, NodeId};
+use meridian_core::ids::{AgentId, ChatId, NodeId};
 use meridian_core::model::conversation::{EntryList, MessageBatch, Participant, Person};
 use meridian_core::model::effect::{Effect, Reject};
 use meridian_core::model::event::{Event, Fact};
 use meridian_core::model::{DeferralReason, Phase, Presence};
 use meridian_core::state::State;
 use meridian_engine::language::attach_resolved_tags;
+use meridian_time::{Millis, UtcTime};
 
 pub use self::people::*;
 
-const GRACE_MS: u32 = 30_000;
+const GRACE_MS: Millis = Millis::from_secs(30);
 
 /// Plays the time from the state's last command to `until`. `node` holds the agents' sessions.
 pub fn simulate(
     state: State,
     node: NodeId,
     people: People,
-    until: Millis,
+    until: UtcTime,
     script: &mut dyn Script,
 ) {
     let chats = people.visits.iter().map(|visit| visit.chat.chat.clone());
@@ -64,14 +65,14 @@ pub fn simulate(
 /// The core rejects the changes.
 pub fn configure_state(
     state: &mut State,
-    at: Millis,
+    at: UtcTime,
     changes: Vec<ConfigChange>,
 ) -> Result<(), Reject> {
     let stamped = stamp_command(state, at, Command::Configure(changes));
     state.apply(&stamped).result.map(drop)
 }
 
-fn stamp_command(state: &State, at: Millis, command: Command) -> StampedCommand {
+fn stamp_command(state: &State, at: UtcTime, command: Command) -> StampedCommand {
     let meta = state.meta();
     let command = attach_resolved_tags(state, command);
     StampedCommand::new(meta.index + 1, meta.stamp_of(at), "simulator", command)
@@ -90,7 +91,7 @@ enum Action {
 }
 
 /// The time of an action, and the order in which it was planned.
-type AgendaKey = (Millis, usize);
+type AgendaKey = (UtcTime, usize);
 
 /// An agent's intentions and work.
 #[derive(Default)]
@@ -100,7 +101,7 @@ struct Worker {
     /// The visits that the agent owns.
     visits: Vec<usize>,
     /// The time up to which the visits' tasks are advanced.
-    worked_until: Millis,
+    worked_until: UtcTime,
     /// The planned end of the next task.
     next_finish: Option<AgendaKey>,
 }
@@ -109,7 +110,7 @@ struct Simulator<'a> {
     state: State,
     node: NodeId,
     script: &'a mut dyn Script,
-    now: Millis,
+    now: UtcTime,
     slowdown: f64,
     visits: Vec<Visit>,
     visit_by_chat: HashMap<ChatId, usize>,
@@ -120,19 +121,19 @@ struct Simulator<'a> {
 }
 
 impl Simulator<'_> {
-    fn plan(&mut self, at: Millis, action: Action) -> AgendaKey {
+    fn plan(&mut self, at: UtcTime, action: Action) -> AgendaKey {
         self.planned += 1;
         let key = (at.max(self.now), self.planned);
         self.agenda.insert(key, action);
         key
     }
 
-    fn plan_command(&mut self, at: Millis, command: Command) {
+    fn plan_command(&mut self, at: UtcTime, command: Command) {
         self.plan(at, Action::Execute(Box::new(command)));
     }
 
     /// Advances the time to the next action, or to an earlier deadline.
-    fn take_next_action(&mut self, until: Millis) -> Option<Action> {
+    fn take_next_action(&mut self, until: UtcTime) -> Option<Action> {
         let next = self.agenda.first_entry().filter(|e| e.key().0 <= until)?;
         let (at, _) = *next.key();
 
@@ -186,12 +187,18 @@ impl Simulator<'_> {
     }
 
     fn react_to_event(&mut self, event: &Event) {
-        let visit = self.visit_by_chat.get(&event.chat).copied();
+        let visit = event
+            .chat
+            .as_ref()
+            .and_then(|chat| self.visit_by_chat.get(chat))
+            .copied();
         match (&event.fact, visit) {
             (Fact::WaitStarted(wait), Some(visit)) => {
                 self.open_waits.insert(wait.start_number);
-                if let Some(patience) = self.visits[visit].patience {
-                    let action = Action::GiveUp(event.chat.clone(), wait.start_number);
+                if let Some(patience) = self.visits[visit].patience
+                    && let Some(chat) = &event.chat
+                {
+                    let action = Action::GiveUp(chat.clone(), wait.start_number);
                     self.plan(self.now + patience, action);
                 }
             }
@@ -229,7 +236,7 @@ impl Simulator<'_> {
         let response = visit.and_then(|visit| self.visits[*visit].responses.pop_front());
         let epoch = self.state.agents()[&agent].epoch;
 
-        match response.unwrap_or(OfferResponse::Accept(0)) {
+        match response.unwrap_or(OfferResponse::Accept(Millis::ZERO)) {
             OfferResponse::Accept(delay) => {
                 let command = Command::AcceptOffer {
                     agent,
@@ -286,7 +293,7 @@ impl Simulator<'_> {
             self.execute(Command::OpenSession {
                 agent: agent.clone(),
                 node: self.node,
-                resume: 0,
+                resume: None,
                 grace_ms: GRACE_MS,
             });
         }
@@ -306,7 +313,7 @@ impl Simulator<'_> {
     /// Credits the time since an agent's last change to the current task of each of their chats.
     fn advance_work(&mut self, agent: &AgentId) -> &mut Worker {
         let worker = self.workers.entry(agent.clone()).or_default();
-        let elapsed = (self.now - worker.worked_until) as f64;
+        let elapsed = (self.now - worker.worked_until).as_millis() as f64;
         let effort = elapsed / compute_stretch(self.slowdown, worker.visits.len());
 
         for visit in &worker.visits {
@@ -329,7 +336,7 @@ impl Simulator<'_> {
     fn plan_next_finish(&mut self, agent: &AgentId) {
         let stretch = compute_stretch(self.slowdown, self.workers[agent].visits.len());
         let next = self.find_next_task(agent).map(|(_, effort)| {
-            let at = self.now + (effort * stretch).round() as Millis;
+            let at = self.now + Millis::new((effort * stretch).round() as i64);
             self.plan(at, Action::FinishTask(agent.clone()))
         });
 

@@ -4,8 +4,9 @@ use std::collections::VecDeque;
 
 use meridian_core::apply::Outcome;
 use meridian_core::command::{Command, NewChat, StampedCommand};
-use meridian_core::ids::{AgentId, Millis, QueueId};
+use meridian_core::ids::{AgentId, QueueId};
 use meridian_core::model::{Agent, Presence};
+use meridian_time::{Millis, UtcTime};
 
 /// The slowdown of agents about whom nothing is known.
 pub const SLOWDOWN_DEFAULT: f64 = 0.3;
@@ -31,7 +32,7 @@ pub fn compute_stretch(slowdown: f64, chats: usize) -> f64 {
 #[derive(Clone, Debug)]
 pub struct Visit {
     /// Time of arrival.
-    pub arrival: Millis,
+    pub arrival: UtcTime,
     /// The chat's request.
     pub chat: NewChat,
     /// The longest wait for an agent, in ms; `None` = the visitor never gives up.
@@ -65,7 +66,7 @@ pub struct Task {
 impl Task {
     /// Creates a task.
     pub fn new(effort: Millis, act: Act) -> Self {
-        let effort = effort as f64;
+        let effort = effort.as_millis() as f64;
         Self { effort, act }
     }
 }
@@ -93,7 +94,7 @@ pub enum Act {
 #[derive(Clone, Debug)]
 pub struct PresenceChange {
     /// Time of the change.
-    pub at: Millis,
+    pub at: UtcTime,
     /// The agent.
     pub agent: AgentId,
     /// Available, break, finishing or offline. An agent finishes their chats before signing off.
@@ -104,7 +105,7 @@ pub struct PresenceChange {
 
 impl PresenceChange {
     /// Creates a change without overtime.
-    pub fn new(at: Millis, agent: &AgentId, presence: Presence) -> Self {
+    pub fn new(at: UtcTime, agent: &AgentId, presence: Presence) -> Self {
         Self {
             at,
             agent: agent.clone(),

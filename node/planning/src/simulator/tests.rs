@@ -4,15 +4,16 @@ use std::collections::VecDeque;
 
 use meridian_core::apply::Outcome;
 use meridian_core::command::NewChat;
+use meridian_core::ids::OrEmpty;
 use meridian_core::model::WantedLanguage;
 use meridian_engine::convert::api::changes_from_api;
 use meridian_proto::livechat::v1 as api;
+use meridian_time::{Millis, UtcTime};
 
 use super::*;
 use crate::measurement::Measurement;
 
-const START: Millis = 1_767_571_200_000;
-const SECOND: Millis = 1_000;
+const START: UtcTime = UtcTime::from_millis(1_767_571_200_000);
 
 /// Notes the ends of waits and handlings, in seconds.
 struct Notes {
@@ -30,8 +31,9 @@ impl Script for Notes {
                 }
                 _ => continue,
             };
-            let at = (event.at - START) / SECOND;
-            self.lines.push(format!("{at} {} {result}", event.chat));
+            let at = (event.at - START) / Millis::SECOND;
+            self.lines
+                .push(format!("{at} {} {result}", event.chat.or_empty()));
         }
         self.measurement.observe(command, outcome);
     }
@@ -43,7 +45,10 @@ fn build_state(capacity: u32) -> State {
     for (id, seconds) in [("ana", 100), ("ben", 3_600)] {
         config.schedules.push(api::Schedule {
             id: id.into(),
-            spans: vec![api::UtcSpan::from_millis(START, START + seconds * SECOND)],
+            spans: vec![api::UtcSpan::from_millis(
+                START,
+                START + seconds * Millis::SECOND,
+            )],
             ..Default::default()
         });
         config.agents.push(api::Agent {
@@ -77,9 +82,9 @@ fn build_state(capacity: u32) -> State {
     state
 }
 
-fn build_visit(chat: &str, arrival: Millis, effort: Millis) -> Visit {
+fn build_visit(chat: &str, arrival: i64, effort: i64) -> Visit {
     Visit {
-        arrival: START + arrival * SECOND,
+        arrival: START + arrival * Millis::SECOND,
         chat: NewChat {
             chat: chat.into(),
             queue: "q".into(),
@@ -89,22 +94,22 @@ fn build_visit(chat: &str, arrival: Millis, effort: Millis) -> Visit {
             }],
             ..NewChat::default()
         },
-        patience: Some(60 * SECOND),
+        patience: Some(Millis::from_secs(60)),
         responses: VecDeque::new(),
-        tasks: [Task::new(effort * SECOND, Act::End)].into(),
+        tasks: [Task::new(effort * Millis::SECOND, Act::End)].into(),
     }
 }
 
-fn play(capacity: u32, visits: Vec<Visit>, presence: &[(Millis, &str, Presence)]) -> Notes {
+fn play(capacity: u32, visits: Vec<Visit>, presence: &[(i64, &str, Presence)]) -> Notes {
     let presence = presence.iter().map(|(at, agent, presence)| {
-        PresenceChange::new(START + at * SECOND, &(*agent).into(), *presence)
+        PresenceChange::new(START + *at * Millis::SECOND, &(*agent).into(), *presence)
     });
     let people = People {
         visits,
         presence: presence.collect(),
         slowdown: 0.5,
     };
-    let until = START + 1_800 * SECOND;
+    let until = START + Millis::from_secs(1_800);
 
     let mut notes = Notes {
         measurement: Measurement::new(START..until),
@@ -173,12 +178,12 @@ fn a_missed_or_declined_offer_goes_to_a_colleague() {
     let presence = ["ana", "ben"].map(|agent| (0, agent, Presence::Available));
     let cases = [
         (OfferResponse::Miss, "23 a Answered"),
-        (OfferResponse::Decline(5 * SECOND), "8 a Answered"),
+        (OfferResponse::Decline(Millis::from_secs(5)), "8 a Answered"),
     ];
 
     for (response, expected) in cases {
         let mut visit = build_visit("a", 0, 10);
-        visit.responses = [response, OfferResponse::Accept(3 * SECOND)].into();
+        visit.responses = [response, OfferResponse::Accept(Millis::from_secs(3))].into();
         assert_eq!(play(1, vec![visit], &presence).lines[0], expected);
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use meridian_proto::peer::v1 as pb;
 use meridian_proto::peer::v1::peer_client::PeerClient;
+use meridian_time::UtcTime;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
@@ -117,7 +118,7 @@ impl Peers {
         let reply = self.send_ping(client, id).await?;
         // On the bulk lane, the ping may have queued behind entries.
         if lane == Lane::Control {
-            self.record_clock(id, reply.clock_ms, sent);
+            self.record_clock(id, UtcTime::from_millis(reply.clock_ms), sent);
         }
         self.0.last_pings.lock().insert(id, reply.clone());
         Ok(reply)

@@ -69,7 +69,9 @@ impl MessageInstruments {
             Some(StaffResponse::Later(ms)) => ("later", ms),
             None => return,
         };
-        self.responses
-            .record(ms as f64 / 1_000.0, &[queue(), KeyValue::new("turn", turn)]);
+        self.responses.record(
+            ms.as_millis() as f64 / 1_000.0,
+            &[queue(), KeyValue::new("turn", turn)],
+        );
     }
 }

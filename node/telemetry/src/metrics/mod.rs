@@ -266,11 +266,11 @@ fn answered_waits<'a>(
         let person = end.agent.as_ref().filter(|agent| !agent.bot)?;
         let agent = state.agents().get(&person.id)?;
 
-        let wanted = Some(&wait.language).filter(|language| !language.as_str().is_empty());
+        let wanted = wait.language.as_ref();
         let apart = wanted.map(|wanted| state.agent_language_distance(wanted, &agent.config));
         Some(AnsweredWait {
             queue: wait.queue.as_str(),
-            wait_ms: end.duration_ms,
+            wait_ms: end.duration_ms.to_u64(),
             in_time: end.within_target,
             language: match apart {
                 None | Some(Some(0)) => "exact",

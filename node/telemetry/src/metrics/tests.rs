@@ -31,7 +31,7 @@ fn the_first_answer_of_a_chat_is_measured_once() {
     let accept = |index, at| StampedCommand {
         index,
         at,
-        request_id: "r".into(),
+        request_id: Some("r".into()),
         request_digest: [0; 32],
         actor: "agent:anna".into(),
         command: Command::AcceptOffer {

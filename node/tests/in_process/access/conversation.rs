@@ -15,6 +15,7 @@ mod waiting;
 use meridian_engine::convert::command::{self, RequestKey};
 use meridian_proto::livechat::v1::conversation_service_client::ConversationServiceClient;
 use meridian_proto::livechat::v1::server_message::Event;
+use meridian_time::Millis;
 use serde_json::{Value, json};
 use tonic::Streaming;
 
@@ -229,8 +230,14 @@ impl AuthFixture {
     /// Advances the cluster time, by at least the time that closed chats stay in memory.
     async fn skip_time(&self, ms: i64) {
         let driver = self.node.driver();
-        let later = driver.now() + ms;
-        let tick = command::encode(later, &RequestKey::default(), "", "", &Command::Tick);
+        let later = driver.now() + Millis::new(ms);
+        let tick = command::encode(
+            later,
+            &RequestKey::default(),
+            &"".into(),
+            "",
+            &Command::Tick,
+        );
         driver
             .group()
             .expect("a group")

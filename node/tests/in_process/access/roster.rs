@@ -327,7 +327,7 @@ async fn check_escalations(fixture: &AuthFixture) {
 }
 
 async fn check_sick_day(fixture: &AuthFixture) {
-    let tomorrow = (fixture.node.driver().now() / DAY_MS + 1) * DAY_MS;
+    let tomorrow = (fixture.node.driver().now().as_millis() / DAY_MS + 1) * DAY_MS;
     let sick_day = edit!(absences: absence("sick", "ines", tomorrow));
     let version = fixture.config_version();
 

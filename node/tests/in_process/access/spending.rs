@@ -5,6 +5,7 @@ use std::sync::Arc;
 use futures::future::join_all;
 use meridian_core::ids::ChatId;
 use meridian_proto::livechat::v1::conversation_service_client::ConversationServiceClient;
+use meridian_time::{Millis, UtcTime};
 use parking_lot::Mutex;
 use serde_json::json;
 use tokio::net::TcpListener;
@@ -206,11 +207,11 @@ async fn change_chat(chat: &StrangerChat<'_>, kind: &str, round: usize) -> Resul
             changed.map(drop)
         }
         "callback" => {
-            let in_an_hour = chat.fixture.node.driver().now() + 3_600_000;
+            let in_an_hour = chat.fixture.node.driver().now() + Millis::HOUR;
             let request = RequestCallBackRequest {
                 request_id,
                 chat_id,
-                call_back_at: to_timestamp([in_an_hour, 0][round % 2]),
+                call_back_at: to_timestamp([in_an_hour, UtcTime::EPOCH][round % 2]),
             };
             let changed = visitor.request_call_back(chat.sign(request)).await;
             changed.map(drop)

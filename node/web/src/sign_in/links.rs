@@ -146,6 +146,7 @@ fn list_recipients(driver: &Driver, address: &str) -> Vec<String> {
     let state = driver.state();
 
     let accounts = state.accounts().iter();
-    let due = accounts.filter(|(_, known)| known.email == address && known.may_email_link(now));
+    let due = accounts
+        .filter(|(_, known)| known.email.as_deref() == Some(address) && known.may_email_link(now));
     due.map(|(name, _)| name.clone()).collect()
 }

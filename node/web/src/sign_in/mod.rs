@@ -15,7 +15,6 @@ use meridian_admission::access::oidc::OidcError;
 use meridian_admission::access::oidc::code_flow::{CodeFlow, SignInAttempt, SignInError};
 use meridian_admission::access::{AccessControl, Principal, Scope, parse_bearer};
 use meridian_core::command::Command;
-use meridian_core::ids::Millis;
 use meridian_engine::driver::{Driver, WriteError};
 use meridian_identity::credentials::AccessRole;
 use meridian_identity::credentials::sessions::{
@@ -23,6 +22,7 @@ use meridian_identity::credentials::sessions::{
 };
 use meridian_identity::credentials::tokens::{self, API_KEY_PREFIX};
 use meridian_rpc::status::{permission_denied, unauthenticated};
+use meridian_time::{Millis, UtcTime};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tonic::{Code, Status};
@@ -38,9 +38,9 @@ const REVOCATION_PAUSE: Duration = Duration::from_secs(1);
 /// The query of a sign-in by link, which must not replace a session unasked.
 const KEEP_SESSION_QUERY: &str = "keep-session";
 /// Lifetime of a wallboard's cookie: the longest that browsers allow.
-pub(super) const WALLBOARD_COOKIE_MS: Millis = 400 * 86_400_000;
+pub(super) const WALLBOARD_COOKIE_MS: Millis = Millis::from_days(400);
 /// Time allowed at the provider.
-const ATTEMPT_MS: Millis = 600_000;
+const ATTEMPT_MS: Millis = Millis::from_mins(10);
 /// Holds a sign-in attempt. It is `Lax`, because a `Strict` cookie does not reach the callback.
 const ATTEMPT_COOKIE: &str = "__Host-sign-in";
 /// Prefix of the token in [`ATTEMPT_COOKIE`].
@@ -150,7 +150,7 @@ impl SignIn {
 
     /// Ends the page's session on every node. Deletes the cookie even if that takes longer.
     pub(super) async fn sign_out(&self, page: WebPage<'_>, request: &HeaderMap) -> Response {
-        let cookie = page.store_token("", 0);
+        let cookie = page.store_token("", Millis::ZERO);
         let token = page.read_token(request).unwrap_or_default();
         let Some(revocation) = self.revoke_session(&token) else {
             return (cookie, NoContent).into_response();
@@ -212,7 +212,7 @@ impl SignIn {
             .await
         {
             Ok([session]) => {
-                let [attempt] = set_cookie(ATTEMPT_COOKIE, "", SameSite::Lax, 0);
+                let [attempt] = set_cookie(ATTEMPT_COOKIE, "", SameSite::Lax, Millis::ZERO);
                 let target = Redirect::to(&format!("/{}", page.folder()));
                 (AppendHeaders([session, attempt]), target).into_response()
             }
@@ -291,7 +291,7 @@ fn describe_switch(current: &Principal, next: &Principal) -> Response {
 }
 
 /// Revokes a session, and returns true if that succeeded. Retries until the session has expired.
-async fn write_revocation(driver: Arc<Driver>, session: StaffSession, until: Millis) -> bool {
+async fn write_revocation(driver: Arc<Driver>, session: StaffSession, until: UtcTime) -> bool {
     let command = Command::RevokeSessions {
         name: session.name,
         session: Some(session.id),

@@ -18,6 +18,7 @@ use meridian_raft::RaftNode;
 use meridian_runtime::clock::Clock;
 use meridian_sim::net::{FIRST_CLIENT_HOST, SimNetwork};
 use meridian_storage::MemoryStorage;
+use meridian_time::UtcTime;
 use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, sleep};
 use tonic::transport::{Channel, Endpoint};
@@ -41,8 +42,10 @@ struct VirtualClock {
 }
 
 impl Clock for VirtualClock {
-    fn now(&self) -> i64 {
-        self.origin_ms.load(Ordering::Relaxed) + self.began.elapsed().as_millis() as i64
+    fn now(&self) -> UtcTime {
+        UtcTime::from_millis(
+            self.origin_ms.load(Ordering::Relaxed) + self.began.elapsed().as_millis() as i64,
+        )
     }
 }
 
@@ -115,18 +118,18 @@ impl BudgetCluster {
         let command = Command::PutApiKey(ApiKey {
             id: role.to_owned(),
             role: role.to_owned(),
-            subject: String::new(),
-            namespace: String::new(),
+            subject: None,
+            namespace: None,
             queues: Vec::new(),
             secret: Sha256::digest("secret").into(),
             until: TIME_MAX,
-            by: String::new(),
-            at: 0,
+            by: Default::default(),
+            at: UtcTime::EPOCH,
         });
 
         let leader = self.leader();
         let id = leader.new_id().into();
-        let actor = "operator:test".to_owned();
+        let actor = "operator:test".into();
         leader
             .write(id, actor, WriteOrigin::default(), command)
             .await?;
@@ -151,7 +154,7 @@ impl BudgetCluster {
         let skipped_ms = 2 * CLOSED_KEPT_MS;
         self.clock
             .origin_ms
-            .fetch_add(skipped_ms, Ordering::Relaxed);
+            .fetch_add(skipped_ms.as_millis(), Ordering::Relaxed);
 
         // The leader steps forward once its pings have confirmed the new time.
         let later = self.clock.now();

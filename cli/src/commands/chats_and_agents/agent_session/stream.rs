@@ -46,7 +46,7 @@ impl<'a> AgentSessionStream<'a> {
         let hello = api::Hello {
             agent_id: agent.to_owned(),
             resume_epoch: 0,
-            grace_period: to_nonzero_duration(grace_ms.into()),
+            grace_period: to_nonzero_duration(u64::from(grace_ms)),
         };
         let streams = open_session(&context.cluster, &hello).await?;
         Ok(Self {

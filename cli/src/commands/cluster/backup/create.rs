@@ -10,12 +10,13 @@ use meridian_blob_store::{
     ApiKeyList, BackupJob, BackupKind, BackupPart, BackupRecipient, BackupStore, BackupStoreError,
     BlobStream, WrittenBackup, stream_file,
 };
-use meridian_core::model::retention::{BACKUP_DAYS, days_to_ms};
+use meridian_core::model::retention::BACKUP_DAYS;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::create_backup_request::AsOf;
 use meridian_proto::livechat::v1::create_backup_response::Part;
 use meridian_proto::time::{ToMillis as _, to_timestamp};
+use meridian_time::Millis;
 use serde::Serialize;
 use tokio::fs::File;
 use tokio::io::{AsyncSeekExt as _, AsyncWriteExt as _};
@@ -141,7 +142,9 @@ pub(super) async fn create_backup(
     let step = "the lists of erased chats and API keys are outdated";
     updated.map_err(|error| follow_up_error(&file, step, &error))?;
     if !args.keep_expired {
-        let thinned = store.thin_backups(&job.id, days_to_ms(BACKUP_DAYS)).await;
+        let thinned = store
+            .thin_backups(&job.id, Millis::from_days(BACKUP_DAYS).as_millis())
+            .await;
         let step = "old backups remain (allow deletion, or give --keep-expired)";
         for old in thinned.map_err(|error| follow_up_error(&file, step, &error))? {
             context.output.print_note(&format!("deleted {old}"));

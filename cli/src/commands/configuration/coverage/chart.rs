@@ -3,18 +3,19 @@
 use jiff::Timestamp;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
-use meridian_calendar::{Millis, Span};
+use meridian_calendar::Span;
 use meridian_proto::livechat::v1 as api;
+use meridian_time::{Millis, UtcTime};
 use serde::Serialize;
 
-use super::model::{self, DAY_MS, Schedules};
+use super::model::{self, Schedules};
 use super::{to_local_time, to_timestamp};
 use crate::error::CliError;
 use crate::output::{Painter, printable};
 
 /// Slots of a day, one column each.
 const SLOTS: i64 = 48;
-const SLOT_MS: Millis = DAY_MS / SLOTS;
+const SLOT_MS: Millis = Millis::new(Millis::DAY.as_millis() / SLOTS);
 /// Maximum label width, so that a line fits in 80 columns.
 const NAME_MAX: usize = 24;
 
@@ -67,12 +68,12 @@ pub(super) fn build_chart(
     configuration: &api::Configuration,
     schedules: &Schedules,
     queues: &[&api::Queue],
-    at: Millis,
+    at: UtcTime,
 ) -> Result<CoverageChart, CliError> {
-    let start = at - at.rem_euclid(DAY_MS);
+    let start = at.floor(Millis::DAY);
     let day = Span {
         start,
-        end: start + DAY_MS,
+        end: start + Millis::DAY,
     };
     let mut rows = Vec::new();
     for queue in queues {
@@ -122,7 +123,7 @@ pub(super) fn build_chart(
     Ok(CoverageChart {
         date: to_timestamp(start)?.to_zoned_datetime(TimeZone::UTC).date(),
         time_zone: "UTC",
-        slot_minutes: SLOT_MS / 60_000,
+        slot_minutes: SLOT_MS / Millis::MINUTE,
         at: to_timestamp(at)?,
         queues: rows,
         regions,
@@ -150,7 +151,9 @@ impl CoverageChart {
         );
         // Put the time on the side of the marker that has room.
         let clock = self.at.strftime("%H:%M");
-        let column = (self.at.as_millisecond().rem_euclid(DAY_MS) / SLOT_MS) as usize;
+        let column = UtcTime::from_millis(self.at.as_millisecond())
+            .period(SLOT_MS)
+            .rem_euclid(SLOTS) as usize;
         text += &name("");
         text += &match column {
             ..40 => format!("{}v {clock}\n", " ".repeat(column)),

@@ -1,11 +1,12 @@
 //! Builds and prints the report of coverage gaps.
 
 use jiff::Timestamp;
-use meridian_calendar::{Millis, Span, zone_data_version};
+use meridian_calendar::{Span, zone_data_version};
 use meridian_proto::livechat::v1 as api;
+use meridian_time::{Millis, UtcTime};
 use serde::Serialize;
 
-use super::model::{self, DAY_MS, LanguageCoverage, Schedules};
+use super::model::{self, LanguageCoverage, Schedules};
 use super::weekly::{RecurringGap, group_gaps};
 use super::{to_local_time, to_timestamp};
 use crate::error::CliError;
@@ -53,7 +54,7 @@ struct GapRow {
     from_utc: Timestamp,
     to_utc: Timestamp,
     #[serde(rename = "length", serialize_with = "json::serialize_duration")]
-    length_ms: Millis,
+    length_ms: i64,
     /// Start of the last occurrence.
     last_utc: Timestamp,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -101,12 +102,12 @@ pub(super) fn find_gaps(
     configuration: &api::Configuration,
     schedules: &Schedules,
     queues: &[&api::Queue],
-    (from, days): (Millis, u32),
+    (from, days): (UtcTime, u32),
     thin: bool,
 ) -> Result<GapReport, CliError> {
     let window = Span {
         start: from,
-        end: from + Millis::from(days) * DAY_MS,
+        end: from + Millis::from_days(days.into()),
     };
     let mut report = GapReport {
         from: to_timestamp(window.start)?,
@@ -205,7 +206,7 @@ fn build_gap_row(
         to_timestamp(first.span.start)?,
         to_timestamp(first.span.end)?,
     );
-    let next = |(at, agent): (Millis, &api::Agent)| {
+    let next = |(at, agent): (UtcTime, &api::Agent)| {
         let at_utc = to_timestamp(at)?;
         let region = configuration.regions.iter().find(|r| r.id == agent.region);
         let zone = region.map(|r| r.time_zone.clone()).unwrap_or_default();
@@ -237,7 +238,7 @@ fn build_gap_row(
         count: repeated.gaps.len(),
         from_utc,
         to_utc,
-        length_ms: first.span.end - first.span.start,
+        length_ms: (first.span.end - first.span.start).as_millis(),
         last_utc: to_timestamp(last.span.start)?,
         only: first.only.map(str::to_owned),
         next: first.next.map(next).transpose()?,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use meridian_calendar::{HORIZON_DAYS_MAX, Millis, Span, zone_data_version};
+use meridian_calendar::{HORIZON_DAYS_MAX, Span, zone_data_version};
 use meridian_core::command::{Command, ConfigChange, StampedCommand};
 use meridian_core::ids::{RegionId, ScheduleId};
 use meridian_core::model::{Region, Schedule};
@@ -13,12 +13,11 @@ use meridian_roster::coverage::find_schedule;
 pub(super) use meridian_roster::coverage::{
     CoverageGap, LanguageCoverage, Schedules, queue_coverage,
 };
+use meridian_time::{Millis, UtcTime};
 
 use crate::config_file::calendar;
 use crate::error::CliError;
 
-/// One day.
-pub(super) const DAY_MS: Millis = 24 * 3_600_000;
 /// Days resolved before the window, as nodes do, because a shift may have started earlier.
 const BEFORE_DAYS: u32 = 7;
 
@@ -28,9 +27,9 @@ const BEFORE_DAYS: u32 = 7;
 /// When a schedule cannot be resolved; the message names it.
 pub(super) fn resolve_schedules(
     configuration: &api::Configuration,
-    from: Millis,
+    from: UtcTime,
 ) -> Result<Schedules, CliError> {
-    let first = from - Millis::from(BEFORE_DAYS) * DAY_MS;
+    let first = from - Millis::from_days(BEFORE_DAYS.into());
     let resolve = |(i, given): (usize, &api::Schedule)| {
         let spans = match given.spans.as_slice() {
             [] => calendar::parse_schedule(given)?
@@ -40,19 +39,21 @@ pub(super) fn resolve_schedules(
             planned => planned
                 .iter()
                 .map(|s| Span {
-                    start: s.starts_at.to_millis(),
-                    end: s.ends_at.to_millis(),
+                    start: UtcTime::from_millis(s.starts_at.to_millis()),
+                    end: UtcTime::from_millis(s.ends_at.to_millis()),
                 })
                 .collect(),
         };
         let resolved = Schedule {
             id: ScheduleId::from(given.id.clone()),
             spans,
-            horizon: first + Millis::from(HORIZON_DAYS_MAX) * DAY_MS,
+            horizon: first + Millis::from_days(HORIZON_DAYS_MAX.into()),
             zone_data: zone_data_version().to_owned(),
             source: Vec::new(),
-            offer_cutoff_ms: u32::try_from(given.offer_cutoff.to_millis()).unwrap_or(u32::MAX),
-            handover_ms: 0,
+            offer_cutoff_ms: Millis::from(
+                u32::try_from(given.offer_cutoff.to_millis()).unwrap_or(u32::MAX),
+            ),
+            handover_ms: None,
             requeue_on_timeout: false,
         };
         Ok((given.id.clone(), resolved))
@@ -73,7 +74,7 @@ pub(super) fn resolve_schedules(
 pub(super) fn sun_order(
     configuration: &api::Configuration,
     schedules: &Schedules,
-    at: Millis,
+    at: UtcTime,
 ) -> Result<Vec<String>, CliError> {
     let used: BTreeSet<&String> = configuration.regions.iter().map(|r| &r.schedule).collect();
     let mut changes = Vec::new();
@@ -82,7 +83,7 @@ pub(super) fn sun_order(
             .map_err(CliError::from_error)?
             .clone();
         // Drop old spans: they do not affect the order, and the core limits their number.
-        schedule.spans.retain(|s| s.end > at - DAY_MS);
+        schedule.spans.retain(|s| s.end > at - Millis::DAY);
         changes.push(ConfigChange::PutSchedule(schedule));
     }
     changes.extend(configuration.regions.iter().map(|r| {

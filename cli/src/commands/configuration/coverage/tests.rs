@@ -1,10 +1,11 @@
 use jiff::Timestamp;
-use meridian_calendar::{Millis, Span};
+use meridian_calendar::Span;
 use meridian_proto::livechat::v1 as api;
+use meridian_time::{Millis, UtcTime};
 
 use meridian_roster::coverage::CoverageSlot;
 
-use super::model::{self, DAY_MS};
+use super::model::{self};
 use crate::config_file::{ConfigFile, expand_teams};
 
 /// New York's night shift ends when London's day starts, except between their DST changes.
@@ -39,12 +40,12 @@ fn parse_config(text: &str) -> api::Configuration {
         .configuration
 }
 
-fn ms(text: &str) -> Millis {
-    text.parse::<Timestamp>().unwrap().as_millisecond()
+fn ms(text: &str) -> UtcTime {
+    UtcTime::from_millis(text.parse::<Timestamp>().unwrap().as_millisecond())
 }
 
-fn format_time(at: Millis) -> String {
-    Timestamp::from_millisecond(at)
+fn format_time(at: UtcTime) -> String {
+    Timestamp::from_millisecond(at.as_millis())
         .unwrap()
         .strftime("%m-%d %H:%M")
         .to_string()
@@ -64,7 +65,7 @@ fn gaps(
     let of = cover.languages.iter().find(|l| l.label == language);
     let window = Span {
         start,
-        end: start + days * DAY_MS,
+        end: start + days * Millis::DAY,
     };
     let gaps = of.unwrap().gaps(cover.open, window, thin).into_iter();
     gaps.map(|gap| {
@@ -207,7 +208,7 @@ fn groups_recurring_gaps_in_the_best_zone() {
     let cover = model::queue_coverage(&config, &schedules, &config.queues[0]).unwrap();
     let window = Span {
         start,
-        end: start + 365 * DAY_MS,
+        end: start + Millis::from_days(365),
     };
     let gaps = cover.languages[0].gaps(cover.open, window, false);
     let lines = |zones: &[&str]| -> Vec<String> {
@@ -238,7 +239,7 @@ fn slot_has_the_minimum_while_open() {
     let cover = model::queue_coverage(&config, &schedules, &config.queues[0]).unwrap();
     let window = Span {
         start,
-        end: start + DAY_MS / 4,
+        end: start + Millis::DAY / 4,
     };
     let slots = cover.languages[0].slots(cover.open, window, 3);
     let slot = |agents, open| CoverageSlot { agents, open };

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use jiff::ToSpan as _;
 use jiff::civil::{DateTime, Time, Weekday};
 use jiff::tz::TimeZone;
-use meridian_calendar::{Millis, Span};
+use meridian_calendar::Span;
+use meridian_time::UtcTime;
 
 use super::model::CoverageGap;
 
@@ -71,8 +72,8 @@ fn group_gaps_in_zone<'a, 'b>(
 
 /// Returns the local weekday on which a span starts, and its local hours.
 fn local_day_and_hours(span: Span, zone: &TimeZone) -> (Weekday, String) {
-    let local = |at: Millis| {
-        let at = jiff::Timestamp::from_millisecond(at).unwrap_or_default();
+    let local = |at: UtcTime| {
+        let at = jiff::Timestamp::from_millisecond(at.as_millis()).unwrap_or_default();
         zone.to_datetime(at)
     };
     let (from, to) = (local(span.start), local(span.end));

@@ -103,7 +103,7 @@ fn build_days(loaded: &LoadedSchedule, days: &[CalendarDay]) -> Result<Vec<Previ
             weekday: day.date.strftime("%a").to_string(),
             spans: day.open.iter().map(span).collect::<Result<_, _>>()?,
             breaks: day.breaks.iter().map(span).collect::<Result<_, _>>()?,
-            length_ms: preview::total_open_ms(std::slice::from_ref(day)),
+            length_ms: preview::total_open_ms(std::slice::from_ref(day)).as_millis(),
             notes: notes.map(|n| format_note(loaded, day.date, n)).collect(),
         })
     };
@@ -114,7 +114,7 @@ fn weekly_totals(days: &[CalendarDay]) -> Vec<WeekTotal> {
     let week = |days: &[CalendarDay]| WeekTotal {
         from: days[0].date,
         days: days.len(),
-        length_ms: preview::total_open_ms(days),
+        length_ms: preview::total_open_ms(days).as_millis(),
     };
     days.chunks(7).map(week).collect()
 }

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use meridian_core::ids::Millis;
 use meridian_environment::secrets::{OIDC_CLIENT_SECRET, SecretStore};
 use meridian_environment::settings::web::WebSettings;
+use meridian_time::UtcTime;
 use reqwest::{Client, Url, header};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
@@ -147,7 +147,7 @@ impl CodeFlow {
         &self,
         attempt: &SignInAttempt,
         query: &str,
-        now: Millis,
+        now: UtcTime,
     ) -> Result<Principal, SignInError> {
         let find_parameter = |wanted: &str| {
             let mut pairs = form_urlencoded::parse(query.as_bytes());

@@ -7,10 +7,10 @@ mod tests;
 
 use std::sync::Arc;
 
-use meridian_core::ids::Millis;
 use meridian_environment::env::Network;
 use meridian_environment::settings::access::OidcSettings;
 use meridian_identity::credentials::AccessRole;
+use meridian_time::UtcTime;
 use serde_json::{Map, Value};
 
 use self::keys::JwksCache;
@@ -169,7 +169,7 @@ impl OidcProvider {
     ///
     /// # Errors
     /// [`OidcError`].
-    pub fn authenticate(&self, token: &str, now: Millis) -> Result<Principal, OidcError> {
+    pub fn authenticate(&self, token: &str, now: UtcTime) -> Result<Principal, OidcError> {
         Ok(self.verify_token(token, now, now)?.0)
     }
 
@@ -180,11 +180,15 @@ impl OidcProvider {
     pub(super) fn verify_token(
         &self,
         token: &str,
-        now: Millis,
-        wall_clock: Millis,
-    ) -> Result<(Principal, Option<Millis>), OidcError> {
+        now: UtcTime,
+        wall_clock: UtcTime,
+    ) -> Result<(Principal, Option<UtcTime>), OidcError> {
         let claims = self.keys.verify_token(token)?;
-        let now = if now == 0 { wall_clock } else { now };
+        let now = if now == UtcTime::EPOCH {
+            wall_clock
+        } else {
+            now
+        };
         if !is_valid_at(&claims, now) {
             return Err(OidcError::OutsideValidity);
         }
@@ -192,7 +196,7 @@ impl OidcProvider {
         let until = claims.get("exp").and_then(Value::as_f64).unwrap_or(0.0);
         let from = issued
             .unwrap_or(f64::MAX)
-            .min(now.max(wall_clock) as f64 / 1_000.0);
+            .min(now.max(wall_clock).as_millis() as f64 / 1_000.0);
         if until - from > LIFETIME_S_MAX + CLOCK_SKEW_S {
             return Err(OidcError::Lifetime);
         }
@@ -209,7 +213,10 @@ impl OidcProvider {
             namespace: String::new(),
             name,
         };
-        Ok((principal, issued.map(|issued| (issued * 1_000.0) as Millis)))
+        Ok((
+            principal,
+            issued.map(|issued| UtcTime::from_millis((issued * 1_000.0) as i64)),
+        ))
     }
 
     /// Explains why a user has no role.
@@ -284,8 +291,8 @@ fn find_claim<'a>(claims: &'a Claims, name: &str) -> Option<&'a Value> {
 }
 
 /// Returns true if the token is valid at `now`, in cluster time.
-fn is_valid_at(claims: &Claims, now: Millis) -> bool {
-    let now = now as f64 / 1_000.0;
+fn is_valid_at(claims: &Claims, now: UtcTime) -> bool {
+    let now = now.as_millis() as f64 / 1_000.0;
     let until = claims.get("exp").and_then(Value::as_f64);
     let from = claims.get("nbf").map_or(Some(0.0), Value::as_f64);
     until.is_some_and(|until| now < until + CLOCK_SKEW_S)

@@ -9,6 +9,7 @@ use jsonwebtoken::jwk::{Jwk, JwkSet, PublicKeyUse};
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
 use meridian_environment::env::Environment;
 use meridian_environment::settings::NodeSettings;
+use meridian_time::{Millis, UtcTime};
 use serde_json::json;
 use tempfile::NamedTempFile;
 use tokio::time::sleep;
@@ -17,7 +18,8 @@ use super::keys::REFRESH_INTERVAL_MIN;
 use super::*;
 
 const ISSUER: &str = "https://login.example.com/";
-const NOW: Millis = 1_800_000_000_000;
+const NOW: UtcTime = UtcTime::from_millis(1_800_000_000_000);
+const NOW_SECONDS: i64 = NOW.period(Millis::SECOND);
 
 /// A provider's key. Its id is the name of the algorithm.
 struct SigningKey(Algorithm, EncodingKey);
@@ -61,7 +63,7 @@ impl SigningKey {
         let mut claims = json!({
             "iss": ISSUER,
             "aud": ["mail", "chat"],
-            "exp": NOW / 1_000 + 60,
+            "exp": NOW_SECONDS + 60,
             "email": "Anna@example.com",
             "realm": {"groups": ["helpers"]},
         });
@@ -130,7 +132,7 @@ fn maps_claims_to_a_principal() {
             AccessRole::Supervisor,
         ),
         (
-            json!({"aud": "chat", "exp": NOW / 1_000 - 10}),
+            json!({"aud": "chat", "exp": NOW_SECONDS - 10}),
             AccessRole::Agent,
         ),
     ] {
@@ -151,12 +153,12 @@ fn maps_claims_to_a_principal() {
         (json!({"email_verified": "false"}), lacks("email_verified")),
         (json!({"email_verified": "False"}), lacks("email_verified")),
         (json!({"email_verified": 0}), lacks("email_verified")),
-        (json!({"exp": NOW / 1_000 + 200_000}), OidcError::Lifetime),
-        (json!({"iat": NOW / 1_000 - 200_000}), OidcError::Lifetime),
+        (json!({"exp": NOW_SECONDS + 200_000}), OidcError::Lifetime),
+        (json!({"iat": NOW_SECONDS - 200_000}), OidcError::Lifetime),
         (json!({"aud": null}), lacks("aud")),
         (json!({"exp": null}), lacks("exp")),
-        (json!({"exp": NOW / 1_000 - 60}), OidcError::OutsideValidity),
-        (json!({"nbf": NOW / 1_000 + 60}), OidcError::OutsideValidity),
+        (json!({"exp": NOW_SECONDS - 60}), OidcError::OutsideValidity),
+        (json!({"nbf": NOW_SECONDS + 60}), OidcError::OutsideValidity),
     ] {
         assert_eq!(
             company.authenticate(&key.sign(&claims), NOW),
@@ -253,12 +255,12 @@ fn checks_validity_by_the_wall_clock_until_the_cluster_has_a_time() {
     let key = SigningKey::new(Algorithm::EdDSA);
     publish(&file, vec![key.public_jwk()]);
     let company = provider_with_keys(&file, &[]);
-    let token = key.sign(&json!({"roles": "operator", "nbf": NOW / 1_000}));
-    let later = NOW + 3_600_000;
+    let token = key.sign(&json!({"roles": "operator", "nbf": NOW_SECONDS}));
+    let later = NOW + Millis::HOUR;
 
-    let expired = company.verify_token(&token, 0, later);
+    let expired = company.verify_token(&token, UtcTime::EPOCH, later);
     assert_eq!(expired.err(), Some(OidcError::OutsideValidity));
-    assert!(company.verify_token(&token, 0, NOW).is_ok());
+    assert!(company.verify_token(&token, UtcTime::EPOCH, NOW).is_ok());
     assert!(company.verify_token(&token, NOW, later).is_ok());
 }
 

@@ -10,13 +10,13 @@ pub(super) fn check_channels(workspace: &Workspace) -> CheckResult {
     for (i, channel) in workspace.channels.iter().enumerate() {
         let at = format!("workspace.channels[{i}]");
         let id_max = ID_BYTES_MAX - CHANNEL_NAMESPACE_PREFIX.len();
-        check_length(&format!("{at}.id"), &channel.id, 1, id_max)?;
+        check_length(&format!("{at}.id"), channel.id.as_str(), 1, id_max)?;
 
         if channel.idle_timeout_ms < LEASE_MS.0 {
             let field = format!("{at}.idle_timeout");
             return Err(invalid(field, "is too short", "give at least 5s"));
         }
-        if !channel.api_url.is_empty() && check_destination(&at, &channel.api_url, "").is_err() {
+        if !channel.api_url.is_empty() && check_destination(&at, &channel.api_url, None).is_err() {
             let field = format!("{at}.api_url");
             let fix = "give one such as https://api.telegram.org, or none";
             return Err(invalid(
@@ -40,10 +40,10 @@ fn check_provider_fields(at: &str, channel: &MessengerChannel) -> CheckResult {
 
     for (name, value) in fields {
         let field = format!("{at}.{name}");
-        if is_whatsapp && value.is_empty() {
+        if is_whatsapp && value.is_none() {
             return Err(invalid(field, "is missing", "WhatsApp needs it"));
         }
-        if !is_whatsapp && !value.is_empty() {
+        if !is_whatsapp && value.is_some() {
             return Err(invalid(field, "is only for WhatsApp", "remove it"));
         }
     }

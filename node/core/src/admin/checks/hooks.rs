@@ -7,10 +7,10 @@ use crate::model::{HookFormat, Workspace};
 pub(super) fn check_hooks(workspace: &Workspace) -> CheckResult {
     for (i, hook) in workspace.hooks.iter().enumerate() {
         let at = format!("workspace.hooks[{i}]");
-        check_destination(&at, &hook.url, &hook.url_secret)?;
+        check_destination(&at, &hook.url, hook.url_secret.as_deref())?;
         check_event_names(&at, &hook.events)?;
 
-        if hook.format == HookFormat::Slack && hook.url_secret.is_empty() {
+        if hook.format == HookFormat::Slack && hook.url_secret.is_none() {
             let fix = "put it in a file of --secrets, and name that file in url_secret";
             return Err(invalid(format!("{at}.url"), "is a secret for Slack", fix));
         }
@@ -22,7 +22,7 @@ pub(super) fn check_hooks(workspace: &Workspace) -> CheckResult {
 
     for (i, lookup) in workspace.lookups.iter().enumerate() {
         let at = format!("workspace.lookups[{i}]");
-        check_destination(&at, &lookup.url, &lookup.url_secret)?;
+        check_destination(&at, &lookup.url, lookup.url_secret.as_deref())?;
     }
     Ok(())
 }
@@ -39,12 +39,12 @@ fn check_event_names(at: &str, names: &[String]) -> CheckResult {
 }
 
 /// Requires a URL or the name of a secret one. No error repeats the URL.
-pub(super) fn check_destination(at: &str, url: &str, url_secret: &str) -> CheckResult {
+pub(super) fn check_destination(at: &str, url: &str, url_secret: Option<&str>) -> CheckResult {
     let field = format!("{at}.url");
     match (url, url_secret) {
-        ("", "") => return Err(invalid(field, "is missing", "give url or url_secret")),
-        ("", _) => return Ok(()),
-        (_, "") => {}
+        ("", None) => return Err(invalid(field, "is missing", "give url or url_secret")),
+        ("", Some(_)) => return Ok(()),
+        (_, None) => {}
         _ => return Err(invalid(field, "conflicts with url_secret", "remove one")),
     }
 

@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::Arc;
 
-use meridian_time::format_millis;
+use meridian_time::{Millis, UtcTime, format_millis};
 
 use crate::command::ConfigChange;
 use crate::ids::*;
@@ -121,16 +121,16 @@ impl<'a, K: Ord + Display, V, S> Overlay<'a, K, V, S> {
     }
 }
 
-fn check_timestamp(field: &str, time: Millis) -> CheckResult {
-    if (0..=TIME_MAX).contains(&time) {
+fn check_timestamp(field: &str, time: UtcTime) -> CheckResult {
+    if (UtcTime::EPOCH..=TIME_MAX).contains(&time) {
         return Ok(());
     }
     let problem = format!("{time} is not a valid time");
     Err(invalid(field, problem, format!("give 0 to {TIME_MAX}")))
 }
 
-/// Rejects a duration that is out of range. All numbers are milliseconds.
-fn check_duration(field: &str, value: u32, min: u32, max: u32) -> CheckResult {
+/// Rejects a duration that is out of range.
+fn check_duration(field: &str, value: Millis, min: Millis, max: Millis) -> CheckResult {
     if (min..=max).contains(&value) {
         return Ok(());
     }
@@ -140,8 +140,8 @@ fn check_duration(field: &str, value: u32, min: u32, max: u32) -> CheckResult {
     } else {
         "is too long"
     };
-    let shortest = format_millis(min.into());
-    let longest = format_millis(max.into());
+    let shortest = format_millis(min.to_u64());
+    let longest = format_millis(max.to_u64());
     Err(invalid(
         field,
         problem,
@@ -333,8 +333,18 @@ impl<'a> PendingConfig<'a> {
 fn check_schedule(schedule: &Schedule, at: &str) -> CheckResult {
     check_id(&format!("{at}.id"), schedule.id.as_str())?;
     let cutoff = schedule.offer_cutoff_ms;
-    check_duration(&format!("{at}.offer_cutoff"), cutoff, 0, DAY_MS)?;
-    check_duration(&format!("{at}.handover"), schedule.handover_ms, 0, DAY_MS)?;
+    check_duration(
+        &format!("{at}.offer_cutoff"),
+        cutoff,
+        Millis::ZERO,
+        Millis::DAY,
+    )?;
+    check_duration(
+        &format!("{at}.handover"),
+        schedule.handover_ms.unwrap_or_default(),
+        Millis::ZERO,
+        Millis::DAY,
+    )?;
     check_count(&format!("{at}.spans"), schedule.spans.len(), 0, SPANS_MAX)?;
     check_length(
         &format!("{at}.zone_data"),
@@ -348,7 +358,7 @@ fn check_schedule(schedule: &Schedule, at: &str) -> CheckResult {
         0,
         SOURCE_BYTES_MAX,
     )?;
-    let mut before = Millis::MIN;
+    let mut before = UtcTime::MIN;
     for (i, span) in schedule.spans.iter().enumerate() {
         if span.start >= span.end {
             return Err(invalid(

@@ -1,5 +1,7 @@
 //! Validates a queue's relaxation steps and overflow rules.
 
+use meridian_time::Millis;
+
 use super::PendingConfig;
 use crate::ids::*;
 use crate::limits::*;
@@ -9,7 +11,9 @@ use crate::model::*;
 impl PendingConfig<'_> {
     pub(super) fn check_queue(&self, queue: &Queue, at: &str) -> CheckResult {
         queue.check_fields(at, self)?;
-        if (1..=queue.idle_warning_ms).contains(&queue.idle_timeout_ms) {
+        if let (Some(warning), Some(timeout)) = (queue.idle_warning_ms, queue.idle_timeout_ms)
+            && timeout <= warning
+        {
             return Err(invalid(
                 format!("{at}.idle_timeout"),
                 "does not come after the warning",
@@ -26,7 +30,7 @@ impl PendingConfig<'_> {
         let step = &queue.steps[i];
         let after = format!("{at}.after");
         match i.checked_sub(1).map(|before| queue.steps[before].after_ms) {
-            None if step.after_ms != 0 => {
+            None if step.after_ms != Millis::ZERO => {
                 let problem = "the first step must apply from the start";
                 return Err(invalid(after, problem, "give 0s"));
             }

@@ -18,7 +18,7 @@ fn check_responder(bot: &BotResponder, at: &str) -> CheckResult {
     let is_model = bot.kind == BotKind::Openai;
     let fields = [
         ("url", bot.url.is_empty(), is_called),
-        ("url_secret", bot.url_secret.is_empty(), is_called),
+        ("url_secret", bot.url_secret.is_none(), is_called),
         (
             "signing_secrets",
             bot.signing_secrets.is_empty(),
@@ -26,7 +26,7 @@ fn check_responder(bot: &BotResponder, at: &str) -> CheckResult {
         ),
         ("model", bot.model.is_empty(), is_model),
         ("instructions", bot.instructions.is_empty(), is_model),
-        ("api_key_secret", bot.api_key_secret.is_empty(), is_model),
+        ("api_key_secret", bot.api_key_secret.is_none(), is_model),
     ];
     for (name, is_empty, is_used) in fields {
         if !is_empty && !is_used {
@@ -37,7 +37,7 @@ fn check_responder(bot: &BotResponder, at: &str) -> CheckResult {
     }
 
     if is_called {
-        check_destination(at, &bot.url, &bot.url_secret)?;
+        check_destination(at, &bot.url, bot.url_secret.as_deref())?;
     }
     if is_webhook && bot.signing_secrets.is_empty() {
         let field = format!("{at}.signing_secrets");

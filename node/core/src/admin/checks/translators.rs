@@ -9,7 +9,7 @@ pub(super) fn check_translators(workspace: &Workspace) -> CheckResult {
         check_url(&at, translator)?;
 
         match translator.provider {
-            TranslationProvider::Google if translator.api_key_secret.is_empty() => {
+            TranslationProvider::Google if translator.api_key_secret.is_none() => {
                 let field = format!("{at}.api_key_secret");
                 return Err(invalid(field, "is missing", "name a file of --secrets"));
             }

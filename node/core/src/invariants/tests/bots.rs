@@ -1,5 +1,7 @@
 //! Tests invariant 15.
 
+use meridian_time::UtcTime;
+
 use super::*;
 use crate::state::index::Deadline;
 
@@ -26,7 +28,7 @@ fn find_violation(change: impl FnOnce(&mut Chat)) -> String {
     checked.unwrap_err()
 }
 
-fn set_due(chat: &mut Chat, due: Millis) {
+fn set_due(chat: &mut Chat, due: UtcTime) {
     chat.bot.turn.as_mut().unwrap().due = due;
 }
 
@@ -35,8 +37,8 @@ fn detects_a_visitor_who_is_stuck_with_a_bot() {
     let violations = [
         find_violation(|chat| chat.bot.turn = None),
         find_violation(|chat| chat.people_only = true),
-        find_violation(|chat| set_due(chat, 1)),
-        find_violation(|chat| set_due(chat, 3_600_000)),
+        find_violation(|chat| set_due(chat, UtcTime::from_millis(1))),
+        find_violation(|chat| set_due(chat, UtcTime::from_millis(3_600_000))),
     ];
 
     assert_eq!(

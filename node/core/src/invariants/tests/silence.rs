@@ -13,7 +13,7 @@ fn detects_a_silent_owner_without_a_timer_or_a_handover() {
         let forget_timer = |state: &mut State| {
             state.edit_conversation(&"first".into(), |c| {
                 c.silence = silence;
-                c.idle_due = 0;
+                c.idle_due = None;
                 c.last_visitor_number = c.public_count;
             });
         };

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use meridian_time::UtcTime;
+
 use crate::ids::*;
 use crate::model::Strategy;
 
@@ -13,7 +15,7 @@ pub(crate) struct ReadyRow {
     pub full: Vec<QueueId>,
     /// True if the agent's working day is about to end.
     pub shift_ending: bool,
-    pub idle_since: Millis,
+    pub idle_since: UtcTime,
     pub turn: u64,
     pub pass: u64,
 }
@@ -27,7 +29,7 @@ pub(crate) struct AgentOrderings {
 
 /// Sort key: a value, then the start of idle time, then the id. The value is the turn or pass for a
 /// strategy that takes turns, and otherwise 1 for an ending shift.
-pub(crate) type ReadyKey = (u64, Millis, AgentId);
+pub(crate) type ReadyKey = (u64, UtcTime, AgentId);
 
 /// The available agents of a group, bucketed by load and full queues.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -31,6 +31,8 @@ mod update_chats;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use meridian_time::UtcTime;
+
 use crate::ids::*;
 use crate::model::CloseTarget;
 use crate::model::eligibility::{AgentGroup, ChatGroup, Eligibility, ResolvedStep};
@@ -68,7 +70,7 @@ pub(crate) enum Deadline {
     /// A closed chat leaves the state.
     Evict(ChatId),
     /// A visitor's last agent is no longer preferred.
-    Visitor(String),
+    Visitor(ContactId),
     /// A ramp-up step of an agent ends.
     Ramp(AgentId),
     /// The oldest minute leaves a queue's statistics window.
@@ -90,7 +92,7 @@ pub(crate) enum Deadline {
 }
 
 /// All timers, earliest first.
-pub(crate) type Deadlines = BTreeSet<(Millis, Deadline)>;
+pub(crate) type Deadlines = BTreeSet<(UtcTime, Deadline)>;
 pub(crate) type AgentGroupId = usize;
 pub(crate) type ChatGroupId = usize;
 
@@ -102,13 +104,13 @@ pub(crate) struct Index {
     /// Chats with an agent, by the minute since 1970 in which their handling began.
     pub conversations: BTreeMap<QueueId, BTreeMap<i64, OpenConversations>>,
     /// Waiting chats of present visitors, by the start of their wait.
-    pub arrivals: BTreeMap<QueueId, BTreeSet<(Millis, ChatId)>>,
+    pub arrivals: BTreeMap<QueueId, BTreeSet<(UtcTime, ChatId)>>,
     /// Waiting chats of absent visitors, by the start of their wait.
-    pub backlog: BTreeMap<QueueId, BTreeSet<(Millis, ChatId)>>,
+    pub backlog: BTreeMap<QueueId, BTreeSet<(UtcTime, ChatId)>>,
     /// Pending and escalated chats by their last agent.
     pub parked: BTreeMap<AgentId, BTreeSet<ChatId>>,
     /// Open turns by bot, in the order of their deadlines.
-    pub turns: BTreeMap<AgentId, BTreeSet<(Millis, ChatId)>>,
+    pub turns: BTreeMap<AgentId, BTreeSet<(UtcTime, ChatId)>>,
     /// Chats in line, in serving order. Supports lookup of a chat's position.
     pub order: BTreeMap<QueueId, indexset::BTreeSet<(i64, ChatId)>>,
     pub nodes: BTreeMap<NodeId, BTreeSet<AgentId>>,
@@ -137,9 +139,9 @@ pub(crate) struct Index {
     /// Assists by parent chat, in request order.
     pub assists: BTreeMap<ChatId, BTreeSet<(u32, ChatId)>>,
     /// Chats by contact id. Changes only when a chat starts, is adopted or is evicted.
-    pub contacts: BTreeSet<(String, ChatId)>,
+    pub contacts: BTreeSet<(ContactId, ChatId)>,
     /// Chats by the digest of their network address.
-    pub sources: BTreeSet<(u64, ChatId)>,
+    pub sources: BTreeSet<(SourceDigest, ChatId)>,
     /// Number of chat groups held for each agent.
     pub held_group_counts: BTreeMap<AgentId, usize>,
     /// Chat groups whose overflow conditions depend on a queue, and the queue lengths that trigger
@@ -147,7 +149,7 @@ pub(crate) struct Index {
     pub overflow_dependents: BTreeMap<QueueId, BTreeSet<ChatGroupId>>,
     pub overflow_thresholds: BTreeMap<QueueId, BTreeSet<u32>>,
     /// The next time each queue's statistics window slides.
-    pub slides: BTreeMap<QueueId, Millis>,
+    pub slides: BTreeMap<QueueId, UtcTime>,
     /// The orderings of available agents that queues use.
     pub orders: AgentOrderings,
     /// People at work by queue served.
@@ -208,10 +210,10 @@ pub(crate) struct AgentRow {
     pub schedule: Option<ScheduleId>,
     pub ready: Option<ReadyRow>,
     pub at_work: bool,
-    pub ramp: Option<Millis>,
-    pub break_reminder: Option<Millis>,
-    pub grace: Option<Millis>,
-    pub node: NodeId,
+    pub ramp: Option<UtcTime>,
+    pub break_reminder: Option<UtcTime>,
+    pub grace: Option<UtcTime>,
+    pub node: Option<NodeId>,
 }
 
 /// Index data of a chat that cannot be recomputed from the chat itself.
@@ -219,7 +221,7 @@ pub(crate) struct AgentRow {
 pub(crate) struct ChatRow {
     /// The group, step and sort key of a chat in line.
     pub chat_group: Option<(ChatGroupId, usize, i64)>,
-    pub deadlines: Box<[(Millis, Deadline)]>,
+    pub deadlines: Box<[(UtcTime, Deadline)]>,
 }
 
 /// Chats of a queue by phase.
@@ -275,8 +277,8 @@ impl Index {
         order.map_or(0, |order| order.rank(&backlog_start) as u32)
     }
     /// Returns the waiting chats of the chat's queue whose visitors are as present as its own.
-    pub(crate) fn arrivals_mut(&mut self, chat: &Chat) -> &mut BTreeSet<(Millis, ChatId)> {
-        let queues = if chat.visitor_present() && chat.overdue_since == 0 {
+    pub(crate) fn arrivals_mut(&mut self, chat: &Chat) -> &mut BTreeSet<(UtcTime, ChatId)> {
+        let queues = if chat.visitor_present() && chat.overdue_since.is_none() {
             &mut self.arrivals
         } else {
             &mut self.backlog
@@ -322,8 +324,8 @@ pub(crate) fn remove_member<K: Ord, V: Ord>(
 /// Adds, moves or removes a deadline.
 pub(crate) fn move_deadline(
     deadlines: &mut Deadlines,
-    before: Option<Millis>,
-    after: Option<Millis>,
+    before: Option<UtcTime>,
+    after: Option<UtcTime>,
     what: impl Fn() -> Deadline,
 ) {
     if before == after {

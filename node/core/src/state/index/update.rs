@@ -101,7 +101,9 @@ impl State {
             },
         });
         let break_reminder = self.break_reminder_at(agent);
-        let grace = (agent.presence == Presence::Disconnected).then_some(agent.grace_until);
+        let grace = agent
+            .grace_until
+            .filter(|_| agent.presence == Presence::Disconnected);
         let node = agent.node;
 
         let index = &mut self.index;
@@ -134,8 +136,10 @@ impl State {
         move_deadline(due, before, break_reminder, || Deadline::Break(id.clone()));
         if row.node != node {
             let before = std::mem::replace(&mut row.node, node);
-            remove_member(&mut index.nodes, &before, id);
-            if node != 0 {
+            if let Some(before) = before {
+                remove_member(&mut index.nodes, &before, id);
+            }
+            if let Some(node) = node {
                 index.nodes.entry(node).or_default().insert(id.clone());
             }
         }
@@ -207,13 +211,14 @@ impl State {
 
     /// Returns the queues in which the agent has reached their chat limit.
     pub(crate) fn full_queues(&self, agent: &crate::state::AgentState) -> Vec<QueueId> {
-        let bounded = agent.config.queues.iter().filter(|s| s.max_chats > 0);
+        let queues = agent.config.queues.iter();
+        let bounded = queues.filter_map(|s| Some((&s.queue, s.max_chats?)));
         let held = |queue: &QueueId| {
             let held = self.held_chats(&agent.config.id);
-            held.filter(|c| c.via == *queue).count()
+            held.filter(|c| c.via.as_ref() == Some(queue)).count()
         };
-        let full = bounded.filter(|s| held(&s.queue) >= s.max_chats as usize);
-        let mut full: Vec<QueueId> = full.map(|s| s.queue.clone()).collect();
+        let full = bounded.filter(|(queue, max)| held(queue) >= max.get() as usize);
+        let mut full: Vec<QueueId> = full.map(|(queue, _)| queue.clone()).collect();
         full.sort();
         full
     }

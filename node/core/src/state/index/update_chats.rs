@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use meridian_mutants::{self as mutants, Mutant};
+use meridian_time::Millis;
 
 use crate::ids::*;
 use crate::model::effect::Effect;
-use crate::model::service_level::MINUTE_MS;
 use crate::model::timeline::TimelineEvent;
 use crate::model::*;
 use crate::state::index::{ChatRow, Deadline, Index, remove_member};
@@ -36,15 +36,16 @@ impl Index {
     /// Adds a chat to the bucket for the minute in which its handling began, or removes it.
     fn update_conversations(&mut self, chat: &Chat, up: bool) {
         let minutes = self.conversations.entry(chat.queue.clone()).or_default();
-        let minute = chat.handling_since.div_euclid(MINUTE_MS);
+        let since = chat.handling_since.unwrap_or_default();
+        let minute = since.period(Millis::MINUTE);
         let talks = minutes.entry(minute).or_default();
         if up {
             talks.count += 1;
-            talks.answered_sum += chat.handling_since;
+            talks.answered_sum += since.as_millis();
             return;
         }
         talks.count -= 1;
-        talks.answered_sum -= chat.handling_since;
+        talks.answered_sum -= since.as_millis();
         if talks.count == 0 {
             minutes.remove(&minute);
         }
@@ -119,7 +120,7 @@ impl State {
         for deadline in &row.deadlines {
             index.deadlines.remove(deadline);
         }
-        if let Some(due) = chat.conversation.idle_deadline() {
+        if let Some(due) = chat.conversation.idle_due {
             index.deadlines.remove(&(due, Deadline::Idle(id.clone())));
         }
         if let Some(node) = page_node(chat) {
@@ -205,8 +206,8 @@ impl State {
                 deadlines.push((turn.due, Deadline::Turn(id.clone())));
             }
         }
-        if chat.yields_to_live() {
-            deadlines.push((chat.backlog_due, Deadline::Backlog(id.clone())));
+        if let Some(due) = chat.backlog_due {
+            deadlines.push((due, Deadline::Backlog(id.clone())));
         }
 
         let waits = chat.in_line();
@@ -214,7 +215,7 @@ impl State {
         let index = &mut self.index;
         index.deadlines.extend(deadlines.iter().cloned());
         // Messages move this deadline without reindexing, so it is not in the row.
-        if let Some(due) = chat.conversation.idle_deadline() {
+        if let Some(due) = chat.conversation.idle_due {
             index.deadlines.insert((due, Deadline::Idle(id.clone())));
         }
 

@@ -7,7 +7,8 @@ use meridian_calendar::{
     self as calendar, CalendarError, ClosedPeriod, WeeklyPlan, WeeklyShift, WorkingHours,
 };
 use meridian_core::ids::*;
-use meridian_core::limits;
+use meridian_time::{Millis, UtcTime};
+
 use meridian_core::model::effect::Reject;
 use meridian_core::model::*;
 use meridian_proto::livechat::v1 as api;
@@ -18,7 +19,7 @@ use super::{HORIZON_DAYS, invalid};
 use crate::convert::config::{read_duration_setting, read_timestamp_setting};
 
 /// The default of `Schedule.handover` in config.proto.
-const HANDOVER_DEFAULT_MS: u32 = 120_000;
+const HANDOVER_DEFAULT_MS: Millis = Millis::from_mins(2);
 /// The limit of `Schedule.name` in config.proto.
 const NAME_BYTES_MAX: usize = 128;
 
@@ -32,7 +33,7 @@ pub(super) fn calendar_error(at: &str, error: &CalendarError) -> Reject {
 ///
 /// # Errors
 /// Reports the first invalid field.
-pub fn resolve_schedule(at: &str, s: &api::Schedule, now: Millis) -> Result<Schedule, Reject> {
+pub fn resolve_schedule(at: &str, s: &api::Schedule, now: UtcTime) -> Result<Schedule, Reject> {
     if !s.spans.is_empty() {
         return schedule_from_spans(at, s);
     }
@@ -43,14 +44,14 @@ pub fn resolve_schedule(at: &str, s: &api::Schedule, now: Millis) -> Result<Sche
         breaks,
         closures: parse_closures(at, s)?,
     };
-    let from = now - 7 * Millis::from(limits::DAY_MS);
+    let from = now - Millis::from_days(7);
     let spans = hours
         .resolve(from, HORIZON_DAYS)
         .map_err(|e| calendar_error(at, &e.with_entry_indices(&shifts, &pauses)))?;
 
     Ok(Schedule {
         spans,
-        horizon: from + Millis::from(HORIZON_DAYS) * Millis::from(limits::DAY_MS),
+        horizon: from + Millis::from_days(HORIZON_DAYS.into()),
         zone_data: calendar::zone_data_version().to_owned(),
         ..build_empty_schedule(at, s)?
     })
@@ -67,27 +68,28 @@ fn build_empty_schedule(at: &str, s: &api::Schedule) -> Result<Schedule, Reject>
     }
 
     let offer_cutoff_ms = read_duration_setting(s.offer_cutoff, format_args!("{at}.offer_cutoff"))?;
+    let offer_cutoff_ms = Millis::from(offer_cutoff_ms);
     let handover_ms = match s.handover {
         None => HANDOVER_DEFAULT_MS,
-        given => read_duration_setting(given, format_args!("{at}.handover"))?,
+        given => Millis::from(read_duration_setting(given, format_args!("{at}.handover"))?),
     };
 
     // Equal schedules must have equal sources, however a client writes their durations. The source
     // omits explicit spans, because the core already stores and limits them.
     let source = api::Schedule {
         spans: Vec::new(),
-        offer_cutoff: to_nonzero_duration(offer_cutoff_ms.into()),
-        handover: to_duration(handover_ms.into()).filter(|_| handover_ms != HANDOVER_DEFAULT_MS),
+        offer_cutoff: to_nonzero_duration(offer_cutoff_ms),
+        handover: to_duration(handover_ms).filter(|_| handover_ms != HANDOVER_DEFAULT_MS),
         ..s.clone()
     };
     Ok(Schedule {
         id: ScheduleId::from(s.id.clone()),
         spans: Vec::new(),
-        horizon: Millis::MAX,
+        horizon: UtcTime::MAX,
         zone_data: String::new(),
         source: source.encode_to_vec(),
         offer_cutoff_ms,
-        handover_ms,
+        handover_ms: handover_ms.nonzero(),
         requeue_on_timeout: s.requeue_on_timeout,
     })
 }
@@ -289,7 +291,7 @@ pub fn schedule_to_api(s: &Schedule) -> api::Schedule {
         id: s.id.to_string(),
         ..Default::default()
     });
-    if s.horizon == Millis::MAX {
+    if s.horizon == UtcTime::MAX {
         message.spans = s
             .spans
             .iter()

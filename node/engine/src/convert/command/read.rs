@@ -1,5 +1,7 @@
 //! Converts the commands of the log to those of the routing core.
 
+use meridian_time::{Millis, UtcTime};
+
 use super::*;
 use crate::convert::email::read_ignored_email;
 
@@ -17,8 +19,8 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             new: read_required(follow_up.new, "follow_up_chat.new")?,
             by: conversation::read_participant(follow_up.by)?,
             text: follow_up.text,
-            recipient: follow_up.recipient,
-            visitor_wrote_at: follow_up.visitor_wrote_at,
+            recipient: non_empty(follow_up.recipient),
+            visitor_wrote_at: UtcTime::from_millis(follow_up.visitor_wrote_at),
         })),
         Wire::ReceiveMessage(received) => Command::ReceiveMessage(Box::new(ReceivedMessage {
             new: read_required(received.new, "receive_message.new")?,
@@ -58,7 +60,7 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
                 chat: id(t.chat),
                 purpose: chat::read_purpose(a.purpose)?,
                 to: read_destination(t.to)?,
-                patience_ms: a.patience_ms,
+                patience_ms: read_record(a.patience_ms)?,
                 note: t.note,
             }
         }
@@ -82,7 +84,7 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             escalation: Escalation {
                 channel: e.channel,
                 reference: e.reference,
-                due_ms: e.due_ms,
+                due_ms: Millis::from(e.due_ms),
                 note: e.note,
             },
         },
@@ -103,7 +105,7 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
                     CloseTarget::Region(RegionId::from(id))
                 }
             },
-            until: s.until,
+            until: read_record(s.until)?,
             why: s.reason,
         },
         Wire::SendMessages(batch) => Command::SendMessages(read_record(batch)?),

@@ -80,8 +80,8 @@ impl<'a> VisitorInput<'a> {
     /// Returns the id of the choice that the visitor pressed, or typed as its text or number.
     fn find_choice_id(&self) -> Option<&str> {
         let newest = self.newest?;
-        if !newest.choice_id.is_empty() {
-            return Some(&newest.choice_id);
+        if let Some(id) = &newest.choice_id {
+            return Some(id);
         }
 
         let mut choices = self.choices().iter().zip(1..);

@@ -151,7 +151,7 @@ fn a_choice_works_as_its_id_its_text_or_its_number() {
     assert_eq!(offer.choices[1].id, CHOICE_PERSON);
 
     let press = MessageContent {
-        choice_id: offer.choices[0].id.clone(),
+        choice_id: Some(offer.choices[0].id.clone()),
         .."Passw…".into()
     };
     let entries = [build_entry(Person::Visitor, press)];

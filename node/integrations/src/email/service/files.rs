@@ -58,7 +58,12 @@ impl EmailHandler {
                 }
                 Some(store) => {
                     store
-                        .store_received(&chat.id, caller.origin.payer, file.name, file.content)
+                        .store_received(
+                            &chat.id,
+                            caller.origin.budget_scope,
+                            file.name,
+                            file.content,
+                        )
                         .await?
                 }
             };

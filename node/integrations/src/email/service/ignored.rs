@@ -4,16 +4,17 @@ use std::cmp::Reverse;
 
 use meridian_admission::access::Principal;
 use meridian_core::command::Command;
-use meridian_core::ids::Millis;
+use meridian_core::ids::OrEmpty;
 use meridian_core::limits::EMAIL_HEADER_BYTES_MAX;
 use meridian_core::model::email::IgnoredEmail;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::convert::email::ignored_email_to_api;
 use meridian_proto::livechat::v1::ListIgnoredEmailsResponse;
 use meridian_rpc::text::truncate_text;
+use meridian_time::UtcTime;
 use tonic::Status;
 
-use super::support::Entrance;
+use super::support::EntryPoint;
 use super::{EmailCaller, EmailHandler};
 use crate::email::excerpt::mask_excerpt;
 use crate::email::incoming::IncomingEmail;
@@ -26,12 +27,16 @@ pub(super) struct IgnoreNotice {
 }
 
 impl IgnoreNotice {
-    pub(super) fn new(email: &IncomingEmail, entrance: Option<&Entrance>, now: Millis) -> Self {
+    pub(super) fn new(
+        email: &IncomingEmail,
+        entry_point: Option<&EntryPoint>,
+        now: UtcTime,
+    ) -> Self {
         Self {
             id: email.id.clone(),
             record: IgnoredEmail {
                 at: now,
-                queue: entrance.map(|e| e.queue.clone()).unwrap_or_default(),
+                queue: entry_point.map(|e| e.queue.clone()),
                 from: truncate_text(&email.from, EMAIL_HEADER_BYTES_MAX),
                 subject: mask_excerpt(&email.subject, EMAIL_HEADER_BYTES_MAX),
                 reason: String::new(),
@@ -53,7 +58,7 @@ impl EmailHandler {
         }
 
         let reason: &str = reason.into();
-        tracing::info!(reason, queue = %record.queue, "an email reached no chat");
+        tracing::info!(reason, queue = %record.queue.or_empty(), "an email reached no chat");
         record.reason = reason.to_owned();
         let email = Some(Box::new(record));
         let command = Command::SetIgnoredEmail { id, email };
@@ -67,7 +72,7 @@ impl EmailHandler {
         let state = self.driver.state();
         let name = principal.audit_name(String::new());
         let mut records: Vec<_> = state.ignored_emails().values().collect();
-        records.retain(|record| principal.supervises_queue(&state, &name, record.queue.as_str()));
+        records.retain(|record| principal.supervises_queue(&state, &name, record.queue.or_empty()));
         records.sort_by_key(|record| Reverse(record.at));
 
         ListIgnoredEmailsResponse {

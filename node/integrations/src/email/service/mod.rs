@@ -9,6 +9,7 @@ mod support;
 mod survey;
 mod verification;
 
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use axum::extract::State;
@@ -19,7 +20,7 @@ use meridian_admission::access::widget::WidgetVisit;
 use meridian_admission::access::{Principal, Scope};
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{principal_of, visitor_origin};
-use meridian_core::ids::ChatId;
+use meridian_core::ids::{Actor, ChatId, ContactId};
 use meridian_core::state::Chat;
 use meridian_engine::context::NodeContext;
 use meridian_engine::convert::command::RequestKey;
@@ -54,7 +55,7 @@ pub(crate) fn install(
         from: settings.email.email_from.clone().map(|from| from.email),
         reply_to: settings.email.email_reply_to.clone(),
         limits: EmailLimits::new(),
-        source_waiting_max: settings.access.max_anonymous_waiting,
+        source_waiting_max: NonZeroU32::new(settings.access.max_anonymous_waiting),
         receiving: Semaphore::new(RECEIVING_MAX),
     });
     registry.add_service(EmailServiceServer::from_arc(handler.clone()));
@@ -73,7 +74,7 @@ pub struct EmailHandler {
     reply_to: Option<Address>,
     limits: EmailLimits,
     /// Maximum places of a source in a queue's line.
-    source_waiting_max: u32,
+    source_waiting_max: Option<NonZeroU32>,
     receiving: Semaphore,
 }
 
@@ -124,7 +125,7 @@ impl EmailHandler {
     /// Returns true if a request has been applied already. Its retry counts against no limit.
     ///
     /// Fails without a leader, so that the retries during an outage use up no limit either.
-    pub async fn is_retry(&self, actor: &str, key: &RequestKey) -> Result<bool, Status> {
+    pub async fn is_retry(&self, actor: &Actor, key: &RequestKey) -> Result<bool, Status> {
         if self.from.is_some() {
             self.driver.wait_linearizable().await?;
         }
@@ -170,7 +171,7 @@ impl EmailHandler {
 
     fn check_not_blocked(&self, chat: &Chat) -> Result<(), Status> {
         let state = self.driver.state();
-        let allowed = state.check_not_blocked(&chat.visitor, chat.visit.source);
+        let allowed = state.check_not_blocked(chat.visitor.as_ref(), chat.visit.source);
         allowed.map_err(|reject| reject_status(&reject))
     }
 
@@ -203,10 +204,9 @@ impl EmailHandler {
 
 /// Returns the key under which a chat's visitor is limited.
 fn name_contact(chat: &Chat) -> &str {
-    match chat.visitor.as_str() {
-        "" => chat.id.as_str(),
-        contact => contact,
-    }
+    chat.visitor
+        .as_ref()
+        .map_or(chat.id.as_str(), ContactId::as_str)
 }
 
 async fn post_email(

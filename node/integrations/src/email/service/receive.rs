@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use meridian_core::command::{Command, NewChat};
-use meridian_core::ids::ChatId;
+use meridian_core::ids::{Actor, ChatId, ContactId, OrEmpty};
 use meridian_core::limits::BATCH_MESSAGES_MAX;
 use meridian_core::model::conversation::*;
 use meridian_core::model::effect::{Answer, Reject};
@@ -11,7 +11,6 @@ use meridian_core::state::{Chat, State};
 use meridian_engine::contacts::{continue_chat, continue_contact, list_chats};
 use meridian_engine::convert::command::RequestKey;
 use meridian_identity::address::{normalize_address, remove_tag};
-use meridian_identity::contact_id::format_actor;
 use meridian_proto::livechat::v1::{EmailResult, ReceiveEmailResponse};
 use meridian_rpc::status::{StatusReason, conflict, invalid, overloaded, status_with_reason};
 use meridian_runtime::blocking::block_in_place;
@@ -20,7 +19,7 @@ use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
 use super::ignored::IgnoreNotice;
-use super::support::{EXCERPT_BYTES_MAX, Entrance};
+use super::support::{EXCERPT_BYTES_MAX, EntryPoint};
 use super::{EmailCaller, EmailHandler};
 use crate::email::excerpt::mask_excerpt;
 use crate::email::incoming::sender::{EmailAuthor, IgnoreReason};
@@ -66,9 +65,9 @@ impl EmailHandler {
         let email = email.map_err(|error| invalid("message", &error.to_string()))?;
         self.driver.wait_linearizable().await?;
 
-        let entrance = self.find_entrance(caller, &email.recipients).await?;
-        let notice = IgnoreNotice::new(&email, entrance.as_ref(), self.driver.now());
-        let is_signed = entrance.as_ref().is_some_and(|e| e.chat.is_some());
+        let entry_point = self.find_entry_point(caller, &email.recipients).await?;
+        let notice = IgnoreNotice::new(&email, entry_point.as_ref(), self.driver.now());
+        let is_signed = entry_point.as_ref().is_some_and(|e| e.chat.is_some());
         let author = match email.identify_author(&|to| self.is_own_address(to), is_signed) {
             Ok(author) => author,
             Err(reason) => {
@@ -80,7 +79,7 @@ impl EmailHandler {
             }
         };
 
-        let result = self.route(caller, entrance, email, author).await;
+        let result = self.route(caller, entry_point, email, author).await;
         // The sender may never see the bounce, so the staff gets a record too.
         if result.as_ref().is_err_and(is_bounce) {
             self.record_ignored(caller, notice, IgnoreReason::Refused)
@@ -93,12 +92,12 @@ impl EmailHandler {
     async fn route(
         &self,
         caller: &EmailCaller,
-        entrance: Option<Entrance>,
+        entry_point: Option<EntryPoint>,
         mut email: IncomingEmail,
         mut author: EmailAuthor,
     ) -> Result<ReceiveEmailResponse, Status> {
-        let entrance = entrance.ok_or_else(unknown_address)?;
-        if let Some(chat) = &entrance.chat {
+        let entry_point = entry_point.ok_or_else(unknown_address)?;
+        if let Some(chat) = &entry_point.chat {
             // Mail servers bounce this error. They would retry a failed precondition for days.
             check_sender(&self.driver.state(), &chat.id, &continue_contact(chat)).map_err(
                 |blocked| status_with_reason(StatusReason::Unknown, blocked.to_string()),
@@ -114,9 +113,9 @@ impl EmailHandler {
                 .retain(|copy| !copy.contains(&claim.signature));
         }
 
-        let Some(addressed) = entrance.chat.clone() else {
+        let Some(addressed) = entry_point.chat.clone() else {
             return self
-                .receive_question(caller, &entrance, email, author)
+                .receive_question(caller, &entry_point, email, author)
                 .await;
         };
         let thread = self.list_thread(addressed).await?;
@@ -127,7 +126,7 @@ impl EmailHandler {
         }
         let Some(last) = thread.reach_chat(&author.envelope.from, self.driver.now()) else {
             return self
-                .receive_question(caller, &entrance, email, author)
+                .receive_question(caller, &entry_point, email, author)
                 .await;
         };
 
@@ -141,7 +140,7 @@ impl EmailHandler {
 
         let chat = if last.is_closed() {
             let new = NewChat {
-                queue: entrance.queue,
+                queue: entry_point.queue,
                 excerpt: mask_excerpt(&email.text, EXCERPT_BYTES_MAX),
                 source_waiting_max: self.source_waiting_max,
                 by_email: true,
@@ -195,7 +194,7 @@ impl EmailHandler {
 
     async fn list_thread(&self, addressed: Arc<Chat>) -> Result<ReplyThread, Status> {
         let contact = continue_contact(&addressed);
-        let chats = list_chats(&self.driver, &contact, SEARCHED_CHATS_MAX).await?;
+        let chats = list_chats(&self.driver, Some(&contact), SEARCHED_CHATS_MAX).await?;
         Ok(ReplyThread::new(addressed, chats))
     }
 
@@ -219,7 +218,7 @@ impl EmailHandler {
     ) -> Result<Arc<Chat>, Status> {
         clear_blocked_source(&self.driver.state(), &mut new);
         // Simultaneous replies share the request id, and therefore the new chat.
-        let key = RequestKey::from(new.visit.previous_chat.clone());
+        let key = RequestKey::from(new.visit.previous_chat.or_empty().to_owned());
         self.start_chat(caller, key, new).await
     }
 
@@ -282,7 +281,7 @@ impl EmailHandler {
         key: RequestKey,
         command: Command,
     ) -> Result<Answer, Status> {
-        let actor = format_actor("email", "reply");
+        let actor = Actor::new("email", "reply");
         let written = self
             .driver
             .write(key, actor, caller.origin.clone(), command);
@@ -291,20 +290,20 @@ impl EmailHandler {
 }
 
 /// Rejects a reply if its own chat or contact is blocked. Colleagues share a blocked address.
-fn check_sender(state: &State, chat: &ChatId, contact: &str) -> Result<(), Reject> {
+fn check_sender(state: &State, chat: &ChatId, contact: &ContactId) -> Result<(), Reject> {
     if state.blocks().contains_key(chat) {
         return Err(Reject::Blocked);
     }
-    state.check_not_blocked(contact, 0)
+    state.check_not_blocked(Some(contact), None)
 }
 
 /// Removes a blocked source from the chat that a reply starts. The core would reject the chat.
 fn clear_blocked_source(state: &State, new: &mut NewChat) {
     if state
-        .check_not_blocked(&new.visitor, new.visit.source)
+        .check_not_blocked(new.visitor.as_ref(), new.visit.source)
         .is_err()
     {
-        new.visit.source = 0;
+        new.visit.source = None;
     }
 }
 
@@ -351,10 +350,9 @@ fn unknown_address() -> Status {
 #[cfg(test)]
 mod tests {
     use meridian_core::command::StampedCommand;
-    use meridian_core::limits::DAY_MS;
+    use meridian_core::ids::{REPLY_NAMESPACE, SourceDigest};
     use meridian_core::model::block::{BlockTarget, NewBlock};
-    use meridian_core::model::contact::REPLY_NAMESPACE;
-    use meridian_identity::contact_id::join_contact_id;
+    use meridian_time::{Millis, UtcTime};
 
     use super::*;
 
@@ -364,13 +362,18 @@ mod tests {
             chat: "rude".into(),
             queue: "q".into(),
             target: BlockTarget {
-                visitor: "eve".into(),
-                source: 7,
+                visitor: Some("eve".into()),
+                source: SourceDigest::new(7),
             },
-            duration_ms: DAY_MS,
+            duration_ms: Millis::DAY,
             ..NewBlock::default()
         };
-        let stamped = StampedCommand::new(1, 0, "operator", Command::BlockVisitor(Box::new(block)));
+        let stamped = StampedCommand::new(
+            1,
+            UtcTime::EPOCH,
+            "operator",
+            Command::BlockVisitor(Box::new(block)),
+        );
 
         let mut state = State::default();
         state.apply(&stamped).result.expect("applied");
@@ -380,20 +383,20 @@ mod tests {
     #[test]
     fn a_block_stops_the_replies_of_its_contact_but_not_of_its_address() {
         let state = build_blocked_state();
-        let colleague = join_contact_id(REPLY_NAMESPACE, "polite");
+        let colleague = ContactId::new(REPLY_NAMESPACE, "polite");
 
-        assert!(check_sender(&state, &"older".into(), "eve").is_err());
-        assert!(check_sender(&state, &"rude".into(), "").is_err());
+        assert!(check_sender(&state, &"older".into(), &"eve".into()).is_err());
+        assert!(check_sender(&state, &"rude".into(), &colleague).is_err());
         assert!(check_sender(&state, &"polite".into(), &colleague).is_ok());
 
         for (source, kept) in [(7, 0), (8, 8)] {
             let mut new = NewChat {
-                visitor: colleague.clone(),
+                visitor: Some(colleague.clone()),
                 ..NewChat::default()
             };
-            new.visit.source = source;
+            new.visit.source = SourceDigest::new(source);
             clear_blocked_source(&state, &mut new);
-            assert_eq!(new.visit.source, kept);
+            assert_eq!(new.visit.source, SourceDigest::new(kept));
         }
     }
 }

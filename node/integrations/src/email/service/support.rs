@@ -7,16 +7,17 @@ use std::sync::Arc;
 
 use meridian_admission::access::Principal;
 use meridian_core::command::NewChat;
-use meridian_core::ids::{ChatId, Language, QueueId};
+use meridian_core::ids::{
+    ChatId, ContactId, Language, OrEmpty, QueueId, REPLY_NAMESPACE, non_empty,
+};
 use meridian_core::limits::EMAIL_HEADER_BYTES_MAX;
-use meridian_core::model::contact::{ContactDetails, REPLY_NAMESPACE};
+use meridian_core::model::contact::ContactDetails;
 use meridian_core::model::conversation::VisitContext;
 use meridian_core::state::{Chat, State};
 use meridian_engine::contacts::list_chats;
 use meridian_engine::convert::api::parse_visitor_languages;
 use meridian_engine::convert::command::RequestKey;
 use meridian_identity::address::remove_tag;
-use meridian_identity::contact_id::join_contact_id;
 use meridian_proto::livechat::v1::{EmailResult, ReceiveEmailResponse};
 use meridian_rpc::status::reject_status;
 use tonic::Status;
@@ -33,7 +34,7 @@ use crate::language::infer_language;
 pub(super) const EXCERPT_BYTES_MAX: usize = 500;
 
 /// The place at which an email's new chat starts.
-pub(super) struct Entrance {
+pub(super) struct EntryPoint {
     pub(super) queue: QueueId,
     language: Option<Language>,
     /// The chat of a valid reply address.
@@ -41,12 +42,12 @@ pub(super) struct Entrance {
 }
 
 impl EmailHandler {
-    /// Returns the entrance of a reply address or a support address among the recipients.
-    pub(super) async fn find_entrance(
+    /// Returns the entry point of a reply address or a support address among the recipients.
+    pub(super) async fn find_entry_point(
         &self,
         caller: &EmailCaller,
         recipients: &[String],
-    ) -> Result<Option<Entrance>, Status> {
+    ) -> Result<Option<EntryPoint>, Status> {
         let chat = self.find_addressed_chat(caller, recipients).await?;
         let state = self.driver.state();
         let supports = state.workspace().support_addresses.iter();
@@ -60,7 +61,7 @@ impl EmailHandler {
         if chat.is_none()
             && let Some(support) = addressed.next()
         {
-            return Ok(Some(Entrance {
+            return Ok(Some(EntryPoint {
                 queue: support.queue.clone(),
                 language: support.language.clone(),
                 chat: None,
@@ -76,7 +77,7 @@ impl EmailHandler {
         }
 
         let queue = choose_queue(&state, &caller.principal, chat.as_deref());
-        Ok(queue.map(|queue| Entrance {
+        Ok(queue.map(|queue| EntryPoint {
             queue,
             language: None,
             chat,
@@ -87,15 +88,16 @@ impl EmailHandler {
     pub(super) async fn receive_question(
         &self,
         caller: &EmailCaller,
-        entrance: &Entrance,
+        entry_point: &EntryPoint,
         mut email: IncomingEmail,
         author: EmailAuthor,
     ) -> Result<ReceiveEmailResponse, Status> {
-        let contact = join_contact_id(REPLY_NAMESPACE, &email.id);
-        let chats = list_chats(&self.driver, &contact, usize::MAX).await?;
+        let contact = ContactId::new(REPLY_NAMESPACE, &email.id);
+        let chats = list_chats(&self.driver, Some(&contact), usize::MAX).await?;
         let referenced = self.find_referenced_chat(caller, &email, &author);
         for chat in chats.iter().rev().chain(&referenced) {
-            let is_started = chat.visitor == contact && chat.conversation.last_visitor_number > 0;
+            let is_started = chat.visitor.as_ref() == Some(&contact)
+                && chat.conversation.last_visitor_number > 0;
             if is_started || self.has_email(chat, &email.id).await? {
                 return Ok(respond(EmailResult::Duplicate, chat.id.as_str()));
             }
@@ -118,7 +120,7 @@ impl EmailHandler {
             Some(open) => open,
             None => {
                 let id = self.driver.new_id().into();
-                let mut new = describe_chat(id, contact, entrance, &email, &author)?;
+                let mut new = describe_chat(id, contact, entry_point, &email, &author)?;
                 infer_language(&self.driver, &mut new, &email.text);
                 // Simultaneous deliveries share the request id, and therefore the chat.
                 let key = RequestKey::from(format!("{}-{}", email.id, chats.len()));
@@ -143,14 +145,15 @@ impl EmailHandler {
         }
 
         let state = self.driver.state();
-        let chats = state
-            .chats()
-            .values()
-            .filter(|chat| chat.visit.email_from == *from || chat.details.email == *from);
+        let chats = state.chats().values().filter(|chat| {
+            chat.visit.email_from.as_ref() == Some(from) || chat.details.email == *from
+        });
         let mut open = chats.filter(|chat| !chat.is_closed() && chat.assist.is_none());
         let found = open.find(|chat| {
-            chat.channel == EMAIL_CHANNEL
-                && references.contains(&chat.visit.email_message_id)
+            chat.channel.as_str() == EMAIL_CHANNEL
+                && references
+                    .iter()
+                    .any(|id| id == chat.visit.email_message_id.or_empty())
                 && caller.principal.covers_queue(chat.queue.as_str())
         });
         found.cloned()
@@ -163,7 +166,8 @@ fn choose_queue(state: &State, principal: &Principal, chat: Option<&Chat>) -> Op
     let workspace = state.workspace();
     let agent = chat.and_then(|chat| state.agents().get(chat.answered_by.as_ref()?));
     let mut widgets = workspace.widgets.iter();
-    let widget = widgets.find(|widget| chat.is_some_and(|chat| chat.visit.widget == widget.id));
+    let widget = widgets
+        .find(|widget| chat.is_some_and(|chat| chat.visit.widget.as_ref() == Some(&widget.id)));
 
     let covered = state
         .queues()
@@ -185,30 +189,33 @@ fn choose_queue(state: &State, principal: &Principal, chat: Option<&Chat>) -> Op
 
 fn describe_chat(
     id: ChatId,
-    contact: String,
-    entrance: &Entrance,
+    contact: ContactId,
+    entry_point: &EntryPoint,
     email: &IncomingEmail,
     author: &EmailAuthor,
 ) -> Result<NewChat, Status> {
-    let language = entrance.language.as_ref().map_or("*", |tag| tag.as_str());
+    let language = entry_point
+        .language
+        .as_ref()
+        .map_or("*", |tag| tag.as_str());
     let languages = parse_visitor_languages(&[], language).map_err(|r| reject_status(&r))?;
 
     Ok(NewChat {
         chat: id,
-        queue: entrance.queue.clone(),
+        queue: entry_point.queue.clone(),
         languages,
-        visitor: contact,
+        visitor: Some(contact),
         details: Box::new(ContactDetails {
             name: author.name.clone(),
             email: author.address.clone(),
             ..ContactDetails::default()
         }),
-        channel: EMAIL_CHANNEL.to_owned(),
+        channel: Some(EMAIL_CHANNEL.into()),
         excerpt: mask_excerpt(&email.text, EXCERPT_BYTES_MAX),
         visit: Box::new(VisitContext {
             email_subject: mask_excerpt(&email.subject, EMAIL_HEADER_BYTES_MAX),
-            email_message_id: email.message_id.clone(),
-            email_from: author.envelope.from.clone(),
+            email_message_id: non_empty(email.message_id.as_str()),
+            email_from: non_empty(author.envelope.from.as_str()),
             ..VisitContext::default()
         }),
         by_email: true,
@@ -221,6 +228,7 @@ mod tests {
     use meridian_core::command::{Command, ConfigChange, StampedCommand};
     use meridian_core::model::{SupportAddress, Widget, Workspace};
     use meridian_engine::test_util::{put_queue, start_chat};
+    use meridian_time::UtcTime;
 
     use super::*;
 
@@ -247,7 +255,7 @@ mod tests {
 
         let mut state = State::default();
         for (command, index) in commands.zip(1..) {
-            let stamped = StampedCommand::new(index, 1, "test", command);
+            let stamped = StampedCommand::new(index, UtcTime::from_millis(1), "test", command);
             state.apply(&stamped).result.expect("applied");
         }
 
@@ -266,7 +274,7 @@ mod tests {
         ] {
             let mut chat = Chat::clone(&state.chats()[&ChatId::from("c")]);
             chat.queue = queue.into();
-            chat.visit.widget = widget.into();
+            chat.visit.widget = non_empty(widget);
             assert_eq!(choose_queue(&state, &all, Some(&chat)), Some(chosen.into()));
         }
     }

@@ -7,7 +7,7 @@ use axum::extract::{Request, State};
 use axum::response::{Html, IntoResponse as _, Response};
 use axum::routing::any;
 use meridian_admission::registry::Registry;
-use meridian_core::ids::ChatId;
+use meridian_core::ids::{Actor, ChatId};
 use meridian_core::model::event::SurveyKind;
 use meridian_core::model::quality::{ChatFeedback, Feedback};
 use meridian_core::state::Chat;
@@ -16,8 +16,7 @@ use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_engine::overload::CallSource;
 use meridian_engine::rewrite::record_feedback;
-use meridian_engine::storage_budget::Payer;
-use meridian_identity::contact_id::format_actor;
+use meridian_engine::storage_budget::BudgetScope;
 use meridian_rpc::protocol::SURVEY_PATH;
 use meridian_rpc::status::invalid;
 use tonic::Status;
@@ -99,7 +98,7 @@ impl SurveyHandler {
         let origin = WriteOrigin {
             source: Some(source),
             visitor: true,
-            payer: Payer::Address(source.address),
+            budget_scope: BudgetScope::Address(source.address),
             ..WriteOrigin::default()
         };
         let new = ChatFeedback {
@@ -109,7 +108,7 @@ impl SurveyHandler {
         };
 
         let key = RequestKey::default();
-        let actor = format_actor("chat", id.as_str());
+        let actor = Actor::new("chat", id.as_str());
         record_feedback(&self.driver, key, actor, origin, new).await
     }
 

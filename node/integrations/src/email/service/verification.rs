@@ -5,11 +5,10 @@ use std::sync::Arc;
 use data_encoding::HEXLOWER;
 use meridian_admission::request::request_key;
 use meridian_core::command::Command;
-use meridian_core::ids::ChatId;
+use meridian_core::ids::{Actor, ChatId};
 use meridian_core::state::{Chat, State};
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::{WriteError, WriteOrigin};
-use meridian_identity::contact_id::format_actor;
 use meridian_identity::credentials::tokens::{derive_secret, equals_secret};
 use meridian_proto::livechat::v1::{SendVerificationCodeRequest, VerifyEmailRequest};
 use meridian_rpc::status::{conflict, invalid};
@@ -31,7 +30,7 @@ impl EmailHandler {
             return Err(conflict("this node sends no email; set --smtp"));
         }
 
-        let actor = format_actor("chat", chat.id.as_str());
+        let actor = Actor::new("chat", chat.id.as_str());
         let details = &chat.details;
         if !details.email.is_empty()
             && !details.email_verified
@@ -77,7 +76,7 @@ impl EmailHandler {
             index: guess.index,
             is_correct: guess.is_correct,
         };
-        let actor = format_actor("chat", chat.id.as_str());
+        let actor = Actor::new("chat", chat.id.as_str());
         self.driver.write(guess.key, actor, origin, command).await?;
 
         if !guess.is_correct {

@@ -123,7 +123,9 @@ async fn outsiders_reads_and_all_sharing_by_the_staff_are_audited() {
     .await;
     fixture.put_key("sue", AccessRole::Supervisor, "sue").await;
     // Reads are merged within periods of ten minutes, so begin one.
-    fixture.skip_time(600_000 - driver.now() % 600_000).await;
+    fixture
+        .skip_time(600_000 - driver.now().as_millis() % 600_000)
+        .await;
     let mut anna = fixture.log_in("anna").await;
     let visitor = fixture.open_chat(json!({"visitorId": "vera"})).await;
     anna.accept_offer(&fixture).await;

@@ -50,7 +50,7 @@ async fn start_bank() -> AuthFixture {
     fixture.put_key("bruno", AccessRole::Agent, "bruno").await;
     // The chats of the sample must be in one week.
     let now = fixture.node.driver().now();
-    fixture.skip_time(DAY_MS - now % DAY_MS).await;
+    fixture.skip_time(DAY_MS - now.as_millis() % DAY_MS).await;
 
     let put = json!({
         "workspace": {"name": "test", "reviewSampleSize": 1},

@@ -101,7 +101,7 @@ async fn a_session_lasts_one_shift_and_no_longer_than_its_key() {
         assert_eq!(is_valid(&fixture, &signed.unwrap()).await, is_accepted);
     }
 
-    fixture.skip_time(SESSION_MS).await;
+    fixture.skip_time(SESSION_MS.as_millis()).await;
     assert!(!is_valid(&fixture, &session).await);
     fixture.node.stop().await;
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use meridian_core::command::{Command, ConfigChange, NewChat, StampedCommand};
 use meridian_core::model::conversation::{EntryList, EntryRow, MessageBatch, Participant};
-use meridian_core::model::retention::{day_of, days_to_ms};
+use meridian_core::model::retention::day_of;
 use meridian_core::model::{Queue, WantedLanguage};
 use meridian_core::state::{Chat, State};
 use meridian_engine::RULES;
@@ -18,6 +18,7 @@ use meridian_proto::log::v1 as log;
 use meridian_raft::state_machine::{ArchiveEditor, StateMachineStore};
 use meridian_storage::archive::RecordBundle;
 use meridian_storage::{Db, RocksStorage};
+use meridian_time::{Millis, UtcTime};
 
 use crate::cluster::QUEUE;
 
@@ -83,7 +84,7 @@ fn write_day(
     let mut at = 0;
     for number in numbers {
         chat.id = format!("{number:020x}{:016x}", scramble(number)).into();
-        chat.visitor = visitor_id(number);
+        chat.visitor = Some(visitor_id(number).into());
         chat.details.name = format!("Customer {number}");
         chat.details.email = email_address(number);
         chat.details.email_verified = true;
@@ -105,7 +106,7 @@ fn write_day(
     }
     let file = log::ArchiveFile {
         queue: QUEUE.to_owned(),
-        day: day_of(chat.closed),
+        day: day_of(chat.closed.context("the chat is open")?),
         ..Default::default()
     };
     Ok(editor.add_file(writer, file)?.map_or(0, |file| file.bytes))
@@ -140,7 +141,12 @@ fn play_chat(day: i64, messages: usize) -> anyhow::Result<(Chat, Vec<EntryRow>)>
     ];
     let (mut state, mut rows) = (State::default(), Vec::new());
     for (index, command) in (1..).zip(commands) {
-        let outcome = state.apply(&StampedCommand::new(index, days_to_ms(day), "", command));
+        let outcome = state.apply(&StampedCommand::new(
+            index,
+            UtcTime::from_period(day, Millis::DAY),
+            "",
+            command,
+        ));
         outcome.result?;
         rows.extend(outcome.entries);
     }

@@ -144,7 +144,7 @@ async fn streams_end_when_the_websites_token_expires() {
     let mut streams = None;
     for lifetime_s in [5, 40] {
         // The node allows 30 seconds of clock skew.
-        let exp = site.fixture.node.driver().now() / 1_000 - 30 + lifetime_s;
+        let exp = site.fixture.node.driver().now().as_millis() / 1_000 - 30 + lifetime_s;
         let mut alice = site.sign_in(&alice, json!({"sub": "alice", "exp": exp}));
         streams = try_watch_chat(&mut alice, &chat).await;
         if streams.is_some() {

@@ -8,6 +8,7 @@ mod restricted;
 mod table;
 
 use meridian_engine::grants::issue_chat_link;
+use meridian_time::Millis;
 
 use super::super::pages::WebsiteKey;
 use super::*;
@@ -60,7 +61,7 @@ impl Website {
 
     /// Returns a copy of a browser whose page has a token with these claims.
     fn sign_in(&self, browser: &Browser, mut claims: Value) -> Browser {
-        let now_s = self.fixture.node.driver().now() / 1_000;
+        let now_s = self.fixture.node.driver().now().as_millis() / 1_000;
         let fields = claims.as_object_mut().unwrap();
         fields.entry("aud").or_insert("shop".into());
         fields.entry("exp").or_insert((now_s + 3_600).into());
@@ -70,7 +71,7 @@ impl Website {
     /// Returns the page of a mail's link, and a new browser that has opened it.
     fn open_link(&self, chat: &Value, lifetime_ms: i64) -> (String, Browser) {
         let driver = self.fixture.node.driver();
-        let until = driver.now() + lifetime_ms;
+        let until = driver.now() + Millis::new(lifetime_ms);
         let state = driver.state();
         let chat = &state.chats()[&chat.as_str().unwrap().into()];
         let link = issue_chat_link(chat, &state, until).unwrap();

@@ -220,7 +220,7 @@ async fn supervisors_see_only_the_ignored_email_of_their_queues() {
     for queue in ["bank", "q", ""] {
         let email = IgnoredEmail {
             at: fixture.node.driver().now(),
-            queue: queue.into(),
+            queue: meridian_core::ids::non_empty(queue),
             ..IgnoredEmail::default()
         };
         let command = Command::SetIgnoredEmail {
