@@ -66,6 +66,7 @@ impl State {
         index.chat_group_ids.clear();
         index.chat_groups.clear();
         index.free_chat_group_ids.clear();
+        self.work.due.clear();
         index.heavy.clear();
         index.held.clear();
         index.held_group_counts.clear();
@@ -239,6 +240,7 @@ impl State {
         }
         (rows.steps, rows.fits, rows.waiting) = Default::default();
         index.free_chat_group_ids.push(chat_group);
+        self.work.due.remove(&chat_group);
     }
 
     /// Returns the id of a chat group, creating the group if needed.

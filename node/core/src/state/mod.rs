@@ -93,6 +93,8 @@ pub(crate) struct PendingWork {
     /// Agent groups in which an agent became available or gained capacity.
     pub(crate) agent_groups: BTreeSet<AgentGroupId>,
     /// Return times of deferred chats by chat group, cached for one command.
+    ///
+    /// A group's id is reused, and differs between replicas. An entry must end with its group.
     pub(crate) due: BTreeMap<ChatGroupId, ReturnTime>,
 }
 

@@ -20,6 +20,7 @@ impl State {
         };
         self.work.agent_groups.clear();
         self.work.chat_groups.clear();
+        self.work.due.clear();
 
         let now = self.meta.now;
         for schedule in self.schedules.values() {
