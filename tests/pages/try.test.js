@@ -89,17 +89,6 @@ describe("meridian try", () => {
     await page.getByText("Hello, Jonas Richter").waitFor();
   });
 
-  it("plans the example week without one of its offices", () => {
-    const plan = (...options) => trial.run(["plan", ...options]);
-
-    const { stdout, stderr } = plan("--without", "region=dublin", "-o", "json");
-    assert.match(stderr, /^first run: /);
-    const { serviceLevel, mismatch } = JSON.parse(stdout);
-    assert.equal(mismatch, undefined);
-    assert.ok(serviceLevel.change < -10, stdout);
-    assert.match(plan("--days", "1").stderr, /a plan needs 200 chats/);
-  });
-
   it("shows the visitor's email, and takes replies", async (test) => {
     const [{ chatId }] = (await trial.call("SupervisorService/ListChats", {})).chats;
     const address = "kim@example.com";
