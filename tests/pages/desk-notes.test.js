@@ -78,6 +78,25 @@ describe("notes at the desk", () => {
     await visitor.waitForThread(["Hello", "#4411 has shipped"]);
   });
 
+  it("holds back a reply with blanks before its #", async (test) => {
+    const { desk, visitor, type } = await startChat(test, "blanks");
+    await type(" #rude\n");
+    assert.equal(await desk.field.inputValue(), " #rude");
+    await desk.press("Control+m", "Enter");
+    await expectNotes(desk, visitor, ["#rude"]);
+  });
+
+  it("keeps a note with a stray Tab", async (test) => {
+    const { desk, visitor, type } = await startChat(test, "tab");
+    await desk.click("Note");
+    await type("Looks like fraud");
+    await desk.press("Tab", "Space");
+    assert.equal(await desk.field.getAttribute("aria-label"), "Note");
+    await desk.press("Escape");
+    await desk.click("Add note");
+    await expectNotes(desk, visitor, ["Looks like fraud"]);
+  });
+
   it("switches by Ctrl M on any layout, but not by a key that types", async (test) => {
     const { desk } = await startChat(test, "layouts");
     const pressM = (fields) => desk.field.dispatchEvent("keydown", { code: "KeyM", ...fields });

@@ -31,7 +31,7 @@ effect(() => {
 export const focusComposer = () => document.getElementById("composer")?.focus();
 
 /** In release 0.1, a leading "#" switched the mode. Its writer may still expect that. */
-const startsWithHash = (/** @type {DeskChat} */ chat) => chat.draft.text.value.startsWith("#");
+const startsWithHash = (/** @type {DeskChat} */ chat) => /^\s*#/.test(chat.draft.text.value);
 
 /** Puts a "#" from outside the field into it, so that the words after it run no commands. */
 export function beginWithHash(/** @type {DeskChat} */ chat) {
@@ -69,7 +69,9 @@ export function findModeCommand(/** @type {DeskChat} */ chat) {
     setNoteMode(chat.id, toNote);
     focusComposer();
   }
-  return { label: t(toNote ? "note" : "replyToVisitor"), controlKey: MODE_KEY, run };
+  // After a stray Tab in the field, the next space or Enter would press the button.
+  const label = t(toNote ? "note" : "replyToVisitor");
+  return { label, controlKey: MODE_KEY, skipsTab: true, run };
 }
 
 /** @param {DeskChat} chat */

@@ -18,6 +18,7 @@ import { t } from "./text.js";
  * @property {string} [controlKey] A letter that runs it together with Ctrl, also in a field.
  * @property {string} [detail]
  * @property {boolean} [pressed]
+ * @property {boolean} [skipsTab] Keeps its button out of the tab order. It then needs a shortcut.
  */
 
 const { button, dialog, div, form, h2, input, kbd, label, p, span } = tags;
@@ -35,6 +36,7 @@ export function renderButton(command, className = "") {
     {
       type: "button",
       class: className,
+      tabIndex: command.skipsTab ? -1 : undefined,
       "aria-pressed": command.pressed,
       "aria-keyshortcuts": command.controlKey ? `Control+${command.controlKey}` : key,
       onClick: () => attempt(command.run),
