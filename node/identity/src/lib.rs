@@ -1,4 +1,4 @@
-//! Says who a caller is: roles, tokens, sessions, contact ids and email addresses.
+//! Identifies callers: roles, tokens, sessions, contact ids and email addresses.
 
 pub mod address;
 pub mod contact_id;
