@@ -22,18 +22,18 @@ use openraft::network::{
     RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential,
 };
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
-    StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 
 use self::pipeline::Pipeline;
-use crate::convert::{self, MalformedMessage};
+use crate::convert::MalformedMessage;
 use crate::peers::{Lane, Peers};
 use crate::state_machine::StateReader;
-use crate::types::{Config, LogId, NodeId, RaftNode, StoredSnapshot, Vote};
+use crate::types::{Config, NodeId, RaftNode, StoredSnapshot, Vote};
 use crate::wire;
 
 /// An append stream stalls after this multiple of the hard limit, plus the transfer time of its
@@ -93,13 +93,6 @@ impl Peer {
         self.client(Lane::Bulk)
     }
 
-    fn paused_error(&self) -> RpcError {
-        Unreachable::from_string(
-            "no majority responds: replication is paused so that another node can be elected",
-        )
-        .into()
-    }
-
     pub(crate) fn timeout_error(&self, action: RPCTypes, after: Duration) -> Timeout<Config> {
         Timeout {
             action,
@@ -123,41 +116,22 @@ impl Peer {
         }
     }
 
-    /// Answers a log-matching probe without a round trip, if the result is known.
-    ///
-    /// A new leader bisects to find where a follower's log matches, at one round trip per step. On
-    /// a wide-area network that takes longer than the election. But every leader has all committed
-    /// entries, and followers report their commit index when they vote.
-    ///
-    /// Only `prev_log_id` is acknowledged. openraft would count an acknowledged entry of the
-    /// request as proof that the follower is alive.
-    fn answer_probe_locally(&self, request: &AppendEntriesRequest<Config>) -> Option<LogId> {
-        let before = request.prev_log_id?;
-        let term = request.vote.leader_id.term;
-        // A request is not a probe if it is empty or continues from the matched position.
-        let answer = !request.entries.is_empty()
-            && Some(before) > self.peers.matched(self.target, term)
-            && Some(before) <= self.peers.reported_committed(self.target, term);
-        answer.then(|| {
-            self.peers.record_match(self.target, term, before);
-            before
-        })
-    }
-
     /// Records an append result, and fails if the follower has lost acknowledged entries. Such a
     /// follower counts neither as alive nor towards a majority, until it is being rebuilt.
     pub(crate) fn check_append_result(
         &self,
         term: u64,
-        result: StreamAppendResult<Config>,
-    ) -> Result<StreamAppendResult<Config>, RpcError> {
+        result: AppendResult<Config>,
+    ) -> Result<AppendResult<Config>, RpcError> {
         match &result {
             Ok(Some(matched)) => self.peers.record_match(self.target, term, *matched),
             // Its floor stands in for the entries that it had acknowledged.
-            Err(StreamAppendError::Conflict(_)) if self.peers.is_rebuilding(self.target) => {
+            Err(AppendError::Conflict { .. }) if self.peers.is_rebuilding(self.target) => {
                 self.peers.reset_progress(self.target);
             }
-            Err(StreamAppendError::Conflict(lacking)) => {
+            Err(AppendError::Conflict {
+                log_id: lacking, ..
+            }) => {
                 let matched = self.peers.matched(self.target, term);
                 if let Some(matched) = matched.filter(|matched| lacking.index <= matched.index) {
                     if self.peers.mark_reverted(self.target, term) {
@@ -173,7 +147,7 @@ impl Peer {
                     return Err(Unreachable::from_string(what).into());
                 }
             }
-            Ok(None) | Err(StreamAppendError::HigherVote(_)) => {}
+            Ok(None) | Err(AppendError::HigherVote(_)) => {}
         }
         Ok(result)
     }
@@ -198,8 +172,7 @@ impl RaftNetworkV2<Config> for Peer {
         &mut self,
         request: AppendEntriesRequest<Config>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Config>, RpcError> {
-        let last = wire::last_log_id(&request);
+    ) -> Result<AppendResult<Config>, RpcError> {
         let term = request.vote.leader_id.term;
         let message = wire::encode_append(self.peers.route(self.target), request);
         let mut client = self.client(Lane::Control)?;
@@ -208,17 +181,14 @@ impl RaftNetworkV2<Config> for Peer {
             .call_with_timeout(RPCTypes::AppendEntries, option.soft_ttl(), call)
             .await?;
         let result = wire::decode_append_reply(&reply).map_err(malformed)?;
-        Ok(match self.check_append_result(term, result)? {
-            Ok(matched) if matched != last => AppendEntriesResponse::PartialSuccess(matched),
-            result => result.into(),
-        })
+        self.check_append_result(term, result)
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         mut input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<Config>, RpcError>>, RpcError>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<Config>, RpcError>>, RpcError>>
     where
         S: Stream<Item = AppendEntriesRequest<Config>> + OptionalSend + Unpin + 'static,
     {
@@ -231,13 +201,6 @@ impl RaftNetworkV2<Config> for Peer {
             let Some(first) = input.next().await else {
                 return Ok(Box::pin(futures::stream::empty()) as BoxStream<'s, _>);
             };
-            if let Some(known) = self.answer_probe_locally(&first) {
-                let answer = futures::stream::once(async move { Ok(Ok(Some(known))) });
-                return Ok(Box::pin(answer) as BoxStream<'s, _>);
-            }
-            if self.peers.is_paused() {
-                return Err(self.paused_error());
-            }
             let stall = option.hard_ttl() * STALL_FACTOR;
             let stall = self.peers.extend_timeout(self.target, stall);
             // The previous stream must drain before this one sends.
@@ -261,7 +224,6 @@ impl RaftNetworkV2<Config> for Peer {
         request: VoteRequest<Config>,
         option: RPCOption,
     ) -> Result<VoteResponse<Config>, RpcError> {
-        let term = request.vote.leader_id.term;
         let message = wire::encode_vote_request(self.peers.route(self.target), &request);
         let mut client = self.client(Lane::Control)?;
         let sent = Instant::now();
@@ -271,8 +233,6 @@ impl RaftNetworkV2<Config> for Peer {
             .await?;
         self.peers
             .record_clock(self.target, UtcTime::from_millis(reply.clock_ms), sent);
-        let committed = convert::decode_log_id_opt(reply.committed.as_ref());
-        self.peers.record_committed(self.target, term, committed);
         wire::decode_vote_reply(&reply).map_err(malformed)
     }
 
@@ -282,7 +242,6 @@ impl RaftNetworkV2<Config> for Peer {
         option: RPCOption,
     ) -> Result<VoteResponse<Config>, RpcError> {
         self.peers.mark_campaigning(option.hard_ttl());
-        let term = request.vote.leader_id.term;
         let message = wire::encode_vote_request(self.peers.route(self.target), &request);
         let mut client = self.client(Lane::Control)?;
         let sent = Instant::now();
@@ -292,8 +251,6 @@ impl RaftNetworkV2<Config> for Peer {
             .await?;
         self.peers
             .record_clock(self.target, UtcTime::from_millis(reply.clock_ms), sent);
-        let committed = convert::decode_log_id_opt(reply.committed.as_ref());
-        self.peers.record_committed(self.target, term, committed);
         wire::decode_vote_reply(&reply).map_err(malformed)
     }
 
@@ -318,9 +275,6 @@ impl RaftNetworkV2<Config> for Peer {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<Config>, StreamingError<Config>> {
-        if self.peers.is_paused() {
-            return Err(self.paused_error().into());
-        }
         if self.peers.is_diverged(self.peers.node_id()) {
             let error: RpcError = Unreachable::from_string("a diverged state is not copied").into();
             return Err(error.into());

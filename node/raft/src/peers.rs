@@ -11,7 +11,6 @@ use std::time::Duration;
 use meridian_proto::peer::v1 as pb;
 use meridian_proto::peer::v1::peer_client::PeerClient;
 use meridian_time::{Millis, UtcTime};
-use openraft::raft::{StreamAppendError, StreamAppendResult};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
@@ -25,7 +24,7 @@ pub use self::ping::{PingError, PingFailure};
 use crate::clocks::ClockReading;
 use crate::progress::{PeerProgress, RoundTrips, in_term};
 use crate::timing::Timing;
-use crate::types::{Config, LogId, NodeId, RaftNode};
+use crate::types::{LogId, NodeId, RaftNode};
 
 /// The header that names the cluster.
 pub const CLUSTER_HEADER: &str = "meridian-cluster";
@@ -130,7 +129,6 @@ struct PeersInner {
     /// Runs connections and proposals, even if a task of another runtime starts them.
     runtime: Handle,
     timing: Timing,
-    last_quorum_ack: Mutex<Option<Instant>>,
     addresses: Mutex<BTreeMap<NodeId, RaftNode>>,
     channels: Mutex<BTreeMap<NodeId, PeerChannels>>,
     progress: Mutex<BTreeMap<NodeId, PeerProgress>>,
@@ -168,7 +166,6 @@ impl Peers {
             connector,
             runtime: Handle::current(),
             timing,
-            last_quorum_ack: Mutex::default(),
             addresses: Mutex::default(),
             channels: Mutex::default(),
             progress: Mutex::default(),
@@ -294,30 +291,6 @@ impl Peers {
         address.unwrap_or(uri)
     }
 
-    /// Records the last committed and durable entry that `id` reported in the election for `term`.
-    pub fn record_committed(&self, id: NodeId, term: u64, committed: Option<LogId>) {
-        let committed = committed.map(|committed| (term, committed));
-        self.0.progress.lock().entry(id).or_default().committed = committed;
-    }
-
-    /// Drops the reported commit position once an append response confirms or contradicts it.
-    /// Dropping it earlier would cost a round trip for each remaining log-matching probe.
-    pub fn expire_committed(&self, id: NodeId, term: u64, answer: &StreamAppendResult<Config>) {
-        let mut known = self.0.progress.lock();
-        let Some(known) = known.get_mut(&id) else {
-            return;
-        };
-        let committed = in_term(known.committed, term);
-        let needed = match answer {
-            Ok(matched) => *matched < committed,
-            Err(StreamAppendError::Conflict(lacking)) => Some(*lacking) > committed,
-            Err(StreamAppendError::HigherVote(_)) => false,
-        };
-        if !needed {
-            known.committed = None;
-        }
-    }
-
     /// Records the clock that `id` reported for a request sent at `sent`.
     pub fn record_clock(&self, id: NodeId, clock_ms: UtcTime, sent: Instant) {
         let sample = ClockSample {
@@ -336,11 +309,6 @@ impl Peers {
             earliest: sample.clock_ms + since(sample.received),
             latest: sample.clock_ms + since(sample.sent),
         })
-    }
-
-    /// Returns the commit position that `id` reported in the election for `term`.
-    pub fn reported_committed(&self, id: NodeId, term: u64) -> Option<LogId> {
-        in_term(self.0.progress.lock().get(&id)?.committed, term)
     }
 
     /// Records that `id` acknowledged `position` to this leader in `term`.
@@ -407,18 +375,6 @@ impl Peers {
             .campaign_until
             .lock()
             .is_some_and(|until| Instant::now() < until)
-    }
-
-    /// Sets the time of this leader's election or last quorum acknowledgement. `None` if it is not
-    /// the leader or is the only voter.
-    pub fn set_last_quorum_ack(&self, at: Option<Instant>) {
-        *self.0.last_quorum_ack.lock() = at;
-    }
-
-    /// True if this leader must pause replication, so that the others can elect a new one.
-    pub fn is_paused(&self) -> bool {
-        let last_ack = *self.0.last_quorum_ack.lock();
-        last_ack.is_some_and(|at| self.0.timing.should_pause(at.elapsed()))
     }
 
     fn open_channel(&self, to: NodeId, uri: &str, lane: Lane) -> Result<Channel, String> {

@@ -13,8 +13,6 @@ pub(crate) const SAMPLES_MIN: usize = 3;
 /// The known state of a peer's log. Each field is valid for one term.
 #[derive(Default)]
 pub(crate) struct PeerProgress {
-    /// The last committed and durable entry that the peer reported in an election.
-    pub(crate) committed: Option<(u64, LogId)>,
     /// The furthest position it acknowledged to this node as its leader.
     pub(crate) matched: Option<(u64, LogId)>,
     /// The term in which the peer was found to have lost acknowledged entries.

@@ -14,14 +14,14 @@ use meridian_runtime::log_throttle::LogThrottle;
 use meridian_tls::Identity;
 use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::raft::{StreamAppendError, StreamAppendResult, VoteRequest, VoteResponse};
+use openraft::raft::{AppendError, AppendResult, VoteRequest, VoteResponse};
 use parking_lot::Mutex;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::campaign::LeaderContact;
 use crate::peers::{CLUSTER_HEADER, CLUSTER_UUID_HEADER, Peers};
 use crate::state_machine::{StateMachineStore, StateReader};
-use crate::types::{Config, LogId, NodeId, Vote};
+use crate::types::{Config, NodeId, Vote};
 use crate::{convert, wire};
 
 /// Maximum number of requests in flight per forwarding stream. Further ones wait in the stream.
@@ -119,12 +119,8 @@ impl PeerService {
         Ok(route.from)
     }
 
-    fn vote_reply(
-        &self,
-        response: &VoteResponse<Config>,
-        committed: Option<LogId>,
-    ) -> Response<pb::VoteReply> {
-        let reply = wire::encode_vote_reply(response, committed, self.clock.now().as_millis());
+    fn vote_reply(&self, response: &VoteResponse<Config>) -> Response<pb::VoteReply> {
+        let reply = wire::encode_vote_reply(response, self.clock.now().as_millis());
         Response::new(reply)
     }
 
@@ -168,8 +164,8 @@ impl PeerService {
 }
 
 /// Records leader contact, unless the sender has been deposed.
-fn record_leader_contact(leader_contact: &LeaderContact, answer: &StreamAppendResult<Config>) {
-    if !matches!(answer, Err(StreamAppendError::HigherVote(_))) {
+fn record_leader_contact(leader_contact: &LeaderContact, answer: &AppendResult<Config>) {
+    if !matches!(answer, Err(AppendError::HigherVote(_))) {
         leader_contact.record_contact();
     }
 }
@@ -235,13 +231,11 @@ impl peer_server::Peer for PeerService {
         self.check_route(&identity, message.route.as_ref())?;
         let request = wire::decode_append(message).map_err(malformed)?;
         self.record_leader_request(&request.vote);
-        let (prev, last) = (request.prev_log_id, wire::last_log_id(&request));
-        let response = self
+        let result = self
             .raft
             .append_entries(request)
             .await
             .map_err(stopped_status)?;
-        let result = response.into_stream_result(prev, last);
         record_leader_contact(&self.leader_contact, &result);
         Ok(Response::new(wire::encode_append_reply(result)))
     }
@@ -255,19 +249,10 @@ impl peer_server::Peer for PeerService {
         self.check_route(&identity, message.route.as_ref())?;
         let request = wire::decode_vote_request(&message).map_err(malformed)?;
         if let Some(denied) = self.deny_if_log_lost(&request) {
-            return Ok(self.vote_reply(&denied, None));
+            return Ok(self.vote_reply(&denied));
         }
-        let (applied, before) = (self.reader.last_applied(), self.current_vote());
-        let vote = request.vote;
         let response = self.raft.vote(request).await.map_err(stopped_status)?;
-        // Granting a new vote has already synced all earlier writes. A second fsync would double
-        // the response time.
-        let committed = if response.vote_granted && before != vote {
-            applied
-        } else {
-            self.reader.sync_applied().await
-        };
-        Ok(self.vote_reply(&response, committed))
+        Ok(self.vote_reply(&response))
     }
 
     async fn pre_vote(
@@ -279,12 +264,10 @@ impl peer_server::Peer for PeerService {
         let from = self.check_route(&identity, message.route.as_ref())?;
         let request = wire::decode_vote_request(&message).map_err(malformed)?;
         if let Some(denied) = self.deny_if_log_lost(&request) {
-            return Ok(self.vote_reply(&denied, None));
+            return Ok(self.vote_reply(&denied));
         }
         let candidate_log = request.last_log_id;
-        let (response, committed) =
-            tokio::join!(self.raft.pre_vote(request), self.reader.sync_applied());
-        let mut response = response.map_err(stopped_status)?;
+        let mut response = self.raft.pre_vote(request).await.map_err(stopped_status)?;
         // Two nodes that campaign within half a round trip would grant each other's pre-vote, then
         // split the vote. With equal logs, the higher ID proceeds. Denying a pre-vote is always
         // safe, and this lasts only during our own campaign.
@@ -295,7 +278,7 @@ impl peer_server::Peer for PeerService {
         if goes_first && response.last_log_id == candidate_log {
             response.vote_granted = false;
         }
-        Ok(self.vote_reply(&response, committed))
+        Ok(self.vote_reply(&response))
     }
 
     async fn transfer_leader(

@@ -243,8 +243,6 @@ pub(crate) fn spawn_watcher(
     let (sender, status) = watch::channel(RaftStatus::from_metrics(&metrics, &peers, &timing));
     spawn_task(async move {
         let mut known: BTreeMap<NodeId, RaftNode> = BTreeMap::new();
-        // The term and start time of this node's leadership.
-        let mut leadership = None;
         loop {
             let copy = RaftStatus::from_metrics(&metrics, &peers, &timing);
             let members = copy.members.iter().map(|(id, m)| (id, &m.node));
@@ -252,20 +250,6 @@ pub(crate) fn spawn_watcher(
                 known = members.map(|(id, node)| (*id, node.clone())).collect();
                 peers.set_members(known.clone());
             }
-            leadership = match leadership {
-                _ if copy.role != RaftRole::Leader => None,
-                Some((term, since)) if term == copy.term => Some((term, since)),
-                _ => Some((copy.term, Instant::now())),
-            };
-            let alone = copy
-                .members
-                .iter()
-                .all(|(id, m)| !m.voter || *id == copy.node_id);
-            peers.set_last_quorum_ack(
-                leadership
-                    .filter(|_| !alone)
-                    .map(|(_, since)| copy.last_quorum_ack.map_or(since, |at| at.max(since))),
-            );
             let mut same_state = true;
             sender.send_if_modified(|last| {
                 same_state = last.has_same_state(&copy);

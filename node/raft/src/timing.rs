@@ -252,13 +252,10 @@ impl Timing {
     ///
     /// A failed election adds [`Timing::election_retry_bound`].
     pub fn failover_bound(&self) -> Duration {
-        // openraft ticks 64/13 times per heartbeat. The lease and the wait each end on a tick.
-        let tick = self.heartbeat_ms * 13 / 64 + 1;
         Duration::from_millis(
             2 * self.election_max_ms
                 + 5 * self.worst_round_trip_ms
                 + ELECTION_SYNCS * self.slowest_sync_ms
-                + 2 * tick
                 + ELECTION_WORK_MS,
         )
     }
@@ -288,20 +285,6 @@ impl Timing {
         self.failover_bound() + self.node_lost_after()
     }
 
-    /// True if a leader whose last quorum acknowledgement was `ago` should pause replication.
-    ///
-    /// A leader that can send but not receive would block elections forever. One that stopped for
-    /// good would not notice recovery. So it alternates between pausing and probing. openraft does
-    /// this only for heartbeats, but appends also delay elections.
-    pub(crate) fn should_pause(&self, ago: Duration) -> bool {
-        let over = ago.checked_sub(self.election_max());
-        over.is_some_and(|over| (over.as_millis() / u128::from(self.probe_ms())).is_multiple_of(2))
-    }
-
-    fn probe_ms(&self) -> u64 {
-        3 * self.election_max_ms
-    }
-
     /// openraft's configuration with these times. A snapshot is taken every `snapshot_every`
     /// entries; `log_to_keep` entries before it stay, for followers that lag a little.
     pub(crate) fn raft_config(
@@ -320,7 +303,7 @@ impl Timing {
             allow_log_reversion: Some(true),
             // A leader without a quorum pauses, so that a one-way partition cannot block elections
             // forever.
-            quorum_loss_probe_interval: Some(self.probe_ms()),
+            quorum_loss_probe_interval: Some(3 * self.election_max_ms),
             // A restarted leader asks for votes: its state may be older than what it once served.
             enable_leader_restore: Some(false),
             // A removed leader stays until the others have learned of its removal.
@@ -332,9 +315,7 @@ impl Timing {
             snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(snapshot_every),
             max_in_snapshot_log_to_keep: log_to_keep,
             purge_batch_size: (log_to_keep / 4).max(1),
-            // As long as the log still holds what a follower lacks, sending that is cheaper.
-            replication_lag_threshold: snapshot_every + log_to_keep,
-            backoff: format!("{}ms ...1000ms", self.heartbeat_ms / 2),
+            backoff: Some(format!("{}ms ...1000ms", self.heartbeat_ms / 2)),
             ..openraft::Config::default()
         }
     }
@@ -369,16 +350,6 @@ mod tests {
     fn failover_bound_is_short_on_wan_and_lan() {
         assert!(Timing::derive(220, 50).unwrap().failover_bound() < Duration::from_secs(4));
         assert!(Timing::derive(1, 50).unwrap().failover_bound() < Duration::from_millis(1_500));
-    }
-
-    #[test]
-    fn leader_without_quorum_alternates_pause_and_probe() {
-        let timing = Timing::new((0, 0), 100, (200, 500)).unwrap();
-        let quiet = |ms| timing.should_pause(Duration::from_millis(ms));
-        assert!(!quiet(0) && !quiet(499));
-        assert!(quiet(500) && quiet(1_999));
-        assert!(!quiet(2_000) && !quiet(3_499));
-        assert!(quiet(3_500));
     }
 
     #[test]

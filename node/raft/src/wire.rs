@@ -2,7 +2,7 @@
 
 use meridian_proto::peer::v1 as pb;
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderError,
+    AppendEntriesRequest, AppendError, AppendResult, ConflictHint, TransferLeaderError,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
@@ -13,7 +13,7 @@ use crate::convert::{
     MalformedMessage, decode_entry, decode_log_id, decode_log_id_opt, decode_vote, encode_entry,
     encode_log_id, encode_log_id_opt, encode_vote,
 };
-use crate::types::{Config, LogId};
+use crate::types::Config;
 
 /// Encodes an append request.
 pub fn encode_append(
@@ -66,27 +66,24 @@ fn check_contiguous(request: &AppendEntriesRequest<Config>) -> Result<(), Malfor
     Ok(())
 }
 
-/// Returns the log ID that a fully successful append acknowledges.
-pub fn last_log_id(request: &AppendEntriesRequest<Config>) -> Option<LogId> {
-    request
-        .entries
-        .last()
-        .map(|entry| entry.log_id)
-        .or(request.prev_log_id)
-}
-
 /// Encodes an append response.
-pub fn encode_append_reply(result: StreamAppendResult<Config>) -> pb::AppendReply {
+pub fn encode_append_reply(result: AppendResult<Config>) -> pb::AppendReply {
     use pb::append_reply::Outcome;
-    pb::AppendReply {
-        outcome: Some(match result {
-            Ok(matched) => Outcome::Matched(pb::Matched {
-                log_id: encode_log_id_opt(matched.as_ref()),
-            }),
-            Err(StreamAppendError::Conflict(id)) => Outcome::Conflict(encode_log_id(&id)),
-            Err(StreamAppendError::HigherVote(vote)) => Outcome::HigherVote(encode_vote(&vote)),
+
+    let mut reply = pb::AppendReply::default();
+    reply.outcome = Some(match result {
+        Ok(matched) => Outcome::Matched(pb::Matched {
+            log_id: encode_log_id_opt(matched.as_ref()),
         }),
-    }
+        Err(AppendError::Conflict { log_id, hint }) => {
+            reply.hint = hint.map(|hint| pb::ConflictHint {
+                log_ids: hint.log_ids.iter().map(encode_log_id).collect(),
+            });
+            Outcome::Conflict(encode_log_id(&log_id))
+        }
+        Err(AppendError::HigherVote(vote)) => Outcome::HigherVote(encode_vote(&vote)),
+    });
+    reply
 }
 
 /// Decodes an append response.
@@ -95,20 +92,26 @@ pub fn encode_append_reply(result: StreamAppendResult<Config>) -> pb::AppendRepl
 /// [`MalformedMessage`].
 pub fn decode_append_reply(
     message: &pb::AppendReply,
-) -> Result<StreamAppendResult<Config>, MalformedMessage> {
+) -> Result<AppendResult<Config>, MalformedMessage> {
     use pb::append_reply::Outcome;
+
     Ok(match &message.outcome {
         Some(Outcome::Matched(matched)) => Ok(decode_log_id_opt(matched.log_id.as_ref())),
-        Some(Outcome::Conflict(id)) => Err(StreamAppendError::Conflict(decode_log_id(id))),
-        Some(Outcome::HigherVote(vote)) => {
-            Err(StreamAppendError::HigherVote(decode_vote(Some(vote))?))
-        }
+        Some(Outcome::Conflict(id)) => Err(AppendError::Conflict {
+            log_id: decode_log_id(id),
+            hint: message.hint.as_ref().map(decode_hint),
+        }),
+        Some(Outcome::HigherVote(vote)) => Err(AppendError::HigherVote(decode_vote(Some(vote))?)),
         None => {
             return Err(MalformedMessage(
                 "the outcome of an append is missing".to_owned(),
             ));
         }
     })
+}
+
+fn decode_hint(hint: &pb::ConflictHint) -> ConflictHint<Config> {
+    ConflictHint::new(hint.log_ids.iter().map(decode_log_id).collect())
 }
 
 /// Prefix of the metadata keys that are forwarded with a status.
@@ -149,7 +152,8 @@ pub fn encode_vote_request(
         route,
         vote: Some(encode_vote(&request.vote)),
         last_log_id: encode_log_id_opt(request.last_log_id.as_ref()),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
+        transfer_from: request.leadership_transfer_from.as_ref().map(encode_vote),
     }
 }
 
@@ -164,22 +168,19 @@ pub fn decode_vote_request(
         decode_vote(message.vote.as_ref())?,
         decode_log_id_opt(message.last_log_id.as_ref()),
     );
-    request.leadership_transfer = message.leadership_transfer;
+    if let Some(leader) = &message.transfer_from {
+        request.leadership_transfer_from = Some(decode_vote(Some(leader))?);
+    }
     Ok(request)
 }
 
-/// Encodes a vote response. `committed` is this node's last committed and durable entry. `clock_ms`
-/// is its wall-clock time.
-pub fn encode_vote_reply(
-    response: &VoteResponse<Config>,
-    committed: Option<LogId>,
-    clock_ms: i64,
-) -> pb::VoteReply {
+/// Encodes a vote response. `clock_ms` is this node's wall-clock time.
+pub fn encode_vote_reply(response: &VoteResponse<Config>, clock_ms: i64) -> pb::VoteReply {
     pb::VoteReply {
         vote: Some(encode_vote(&response.vote)),
         granted: response.vote_granted,
         last_log_id: encode_log_id_opt(response.last_log_id.as_ref()),
-        committed: encode_log_id_opt(committed.as_ref()),
+        committed: None,
         clock_ms,
     }
 }
@@ -273,7 +274,7 @@ mod tests {
     use openraft::entry::RaftEntry as _;
 
     use super::*;
-    use crate::types::{Entry, Vote};
+    use crate::types::{Entry, LogId, Vote};
 
     #[test]
     fn an_append_with_a_gap_is_malformed() {
@@ -298,6 +299,20 @@ mod tests {
             };
             let decoded = decode_append(encode_append(None, request));
             assert_eq!(decoded.is_ok(), is_valid, "{prev:?} {indexes:?}");
+        }
+    }
+
+    #[test]
+    fn conflict_keeps_its_hint() {
+        let id = |index| LogId::new(1.into(), index);
+        // An empty hint means an empty log. 0.1 sends no hint.
+        for log_ids in [Some(vec![id(3), id(7)]), Some(vec![]), None] {
+            let conflict = Err(AppendError::Conflict {
+                log_id: id(9),
+                hint: log_ids.map(ConflictHint::new),
+            });
+            let decoded = decode_append_reply(&encode_append_reply(conflict.clone()));
+            assert_eq!(decoded.unwrap(), conflict);
         }
     }
 

@@ -67,7 +67,7 @@ pub fn raft(data: &[u8]) {
         3 => check_round_trip(
             data,
             |m: peer::VoteReply| wire::decode_vote_reply(&m),
-            |r| wire::encode_vote_reply(&r, None, 0),
+            |r| wire::encode_vote_reply(&r, 0),
         ),
         4 => check_round_trip(
             data,
@@ -88,12 +88,6 @@ pub fn raft(data: &[u8]) {
         _ => check_round_trip(data, convert::decode_snapshot_meta, |m| {
             convert::encode_snapshot_meta(1, &m)
         }),
-    }
-    if let Ok(message) = peer::AppendRequest::decode(data)
-        && let Ok(request) = wire::decode_append(message)
-    {
-        let last = request.entries.last().map(|e| e.log_id);
-        assert_eq!(wire::last_log_id(&request), last.or(request.prev_log_id));
     }
     if let Ok(refusal) = peer::ForwardError::decode(data) {
         let status = wire::decode_status(refusal);

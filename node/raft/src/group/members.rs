@@ -300,8 +300,7 @@ impl RaftGroup {
     /// Transfers leadership to `to` and waits until it leads.
     ///
     /// Commands are rejected during the transfer. So `to` must have responded recently, and must
-    /// first acknowledge the current log. If the transfer stalls, the other candidates are tried in
-    /// turn, because openraft cannot cancel it.
+    /// first acknowledge the current log. An election follows if the transfer stalls.
     ///
     /// # Errors
     /// [`MemberError::Lagging`], [`MemberError::Unresponsive`], [`MemberError::TooFar`] or
@@ -313,40 +312,12 @@ impl RaftGroup {
         }
         self.check_transfer_target(&status, to).await?;
 
-        // Heartbeats stop during the transfer, so choose the fallback candidates first.
         let status = self.require_leader()?;
-        let mut others = rank_candidates(&status, self.timing.silence_max());
-        others.retain(|id| *id != to);
-        // Covers the request, the vote, log matching and the first append. The target may also have
-        // to write missing entries.
-        let time_limit = self.timing.election_max() + 5 * self.timing.worst_round_trip();
-
-        let mut successor = to;
-        loop {
-            self.raft.trigger().transfer_leader(successor).await?;
-            if self.wait_new_leader(status.term, time_limit).await {
-                break;
-            }
-
-            let now = self.status();
-            let others = if (now.role, now.term) == (RaftRole::Leader, status.term) {
-                &mut others
-            } else {
-                // An election is already in progress.
-                &mut Vec::new()
-            };
-            let Some(next) = others.pop() else {
-                self.wait_new_leader(status.term, self.timing.failover_bound())
-                    .await;
-                break;
-            };
-            tracing::warn!(
-                successor,
-                next,
-                "leadership transfer stalled; trying the next candidate"
-            );
-            successor = next;
-        }
+        self.raft.trigger().transfer_leader(to).await?;
+        let time_limit = self.timing.election_max() + self.timing.failover_bound();
+        let mut watch = self.watch_status();
+        let elected = watch.wait_for(|now| now.term > status.term && now.leader.is_some());
+        drop(timeout(time_limit, elected).await);
 
         let leader = self.status().leader_node();
         if leader.as_ref().is_some_and(|(id, _)| *id == to) {
@@ -432,13 +403,6 @@ impl RaftGroup {
             }),
             _ => Ok(()),
         }
-    }
-
-    /// Waits for a leader of a term after `term`. Returns `false` on timeout.
-    async fn wait_new_leader(&self, term: u64, time_limit: Duration) -> bool {
-        let mut watch = self.watch_status();
-        let reached = watch.wait_for(|status| status.term > term && status.leader.is_some());
-        matches!(timeout(time_limit, reached).await, Ok(Ok(_)))
     }
 
     fn require_leader(&self) -> Result<RaftStatus, MemberError> {

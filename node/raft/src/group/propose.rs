@@ -3,7 +3,7 @@
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
 use openraft::errors::{Fatal, RaftError};
-use openraft::raft::WriteResult;
+use openraft::raft::{WriteOption, WriteResult};
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::{COMMAND_BYTES_MAX, RaftGroup};
@@ -40,7 +40,10 @@ impl RaftGroup {
             rules,
             bytes: command.into(),
         }));
-        let written = self.raft.client_write_many(proposals).await;
+        let written = self
+            .raft
+            .client_write_many(proposals, WriteOption::default())
+            .await;
         let results = written.map_err(stopped_error)?;
 
         // The task holds the permit until the batch ends, even if the caller stops waiting.

@@ -10,6 +10,7 @@ use meridian_runtime::spawn_task;
 use meridian_storage::keys::MetaKey;
 use meridian_storage::{Db, Storage};
 use openraft::Raft;
+use openraft::errors::RaftError;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -152,10 +153,13 @@ impl RaftGroup {
             machine,
         );
         // Raft applies the committed entries while it starts.
-        let raft = started.await.map_err(|fatal| match reader.failure() {
-            Some(failure) => StartError::Apply(failure.to_owned()),
-            None => fatal.into(),
-        })?;
+        let raft = started
+            .await
+            .map_err(|error| match (reader.failure(), error) {
+                (Some(failure), _) => StartError::Apply(failure.to_owned()),
+                (None, RaftError::Fatal(fatal)) => fatal.into(),
+                (None, RaftError::APIError(error)) => StartError::Config(error.to_string()),
+            })?;
 
         let status = status::spawn_watcher(raft.metrics(), peers.clone(), config.timing.clone());
         spawn_task(probe_members(

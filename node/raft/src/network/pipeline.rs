@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::{Stream, StreamExt};
 use meridian_proto::peer::v1 as pb;
 use openraft::network::RPCTypes;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use prost::Message;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -84,7 +84,7 @@ impl<'s, S: Stream<Item = AppendEntries> + Unpin> Pipeline<'s, S> {
     }
 
     /// Returns the next response, or `None` at the end of the stream.
-    pub(crate) async fn next(&mut self) -> Result<Option<StreamAppendResult<Config>>, RpcError> {
+    pub(crate) async fn next(&mut self) -> Result<Option<AppendResult<Config>>, RpcError> {
         loop {
             match self.next_event().await {
                 PipelineEvent::Sent(bytes) => self.in_flight.record_sent(bytes, Instant::now()),
@@ -92,9 +92,6 @@ impl<'s, S: Stream<Item = AppendEntries> + Unpin> Pipeline<'s, S> {
                 PipelineEvent::Reply(Some(Ok(reply))) => {
                     self.in_flight.record_response(Instant::now());
                     let result = wire::decode_append_reply(&reply).map_err(malformed)?;
-                    self.peer
-                        .peers
-                        .expire_committed(self.peer.target, self.term, &result);
                     return self.peer.check_append_result(self.term, result).map(Some);
                 }
                 PipelineEvent::Reply(Some(Err(status))) => {

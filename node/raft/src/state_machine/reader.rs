@@ -39,14 +39,6 @@ impl StateReader {
         *self.0.last_applied.lock()
     }
 
-    /// Syncs the log and returns the position applied before the call, which is committed and
-    /// durable. Returns `None` if nothing is applied or the fsync fails.
-    pub async fn sync_applied(&self) -> Option<LogId> {
-        let last_applied = self.last_applied()?;
-        self.0.db.wait_synced().await.ok()?;
-        Some(last_applied)
-    }
-
     /// Subscribes to the applied index, which starts at 0.
     pub fn watch_applied(&self) -> watch::Receiver<u64> {
         self.0.applied.subscribe()

@@ -382,11 +382,11 @@ fn long_apply_does_not_block_the_runtime() {
     });
     let seen = runtime.spawn(async move {
         begun.notified().await;
-        (reader.last_applied(), reader.sync_applied().await, reader)
+        (reader.last_applied(), reader)
     });
     let seen = runtime.block_on(async { expect_soon("another task runs", seen).await });
-    let (before, durable, reader) = seen.unwrap();
-    assert_eq!((before, durable), (None, None));
+    let (before, reader) = seen.unwrap();
+    assert_eq!(before, None);
     drop(end_it);
     let machine = runtime.block_on(applied).unwrap();
     assert_eq!(reader.state_hash().0, 2);

@@ -163,7 +163,7 @@ async fn leadership_moves_on_request_and_nothing_is_lost() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn stalled_transfer_tries_the_next_voter() {
+async fn stalled_transfer_ends_in_an_election() {
     let cluster = RaftTestCluster::uninitialized(3, steady_timing(), None).await;
     let network = ProxyNetwork::with_delay(&cluster, Duration::ZERO).await;
     cluster.initialize().await;
@@ -188,7 +188,7 @@ async fn stalled_transfer_tries_the_next_voter() {
     let Err(MemberError::Stalled { leader, .. }) = result else {
         panic!("{result:?}");
     };
-    assert_eq!(leader, Some((third, cluster.node(third))));
+    assert!(leader.is_some_and(|(id, _)| id != to));
     network.isolate(to, false);
     let (_, reply) = cluster.propose(&add_command("a", 1)).await;
     assert_eq!(super::decode_number(&reply), 2);

@@ -85,7 +85,7 @@ async fn learner_is_confirmed_after_commit() {
     let response = raft
         .append_entries(append(vec![membership_entry], None, None))
         .await;
-    assert!(response.unwrap().is_success());
+    assert!(response.unwrap().is_ok());
     let named = |status: &RaftStatus| status.members.contains_key(&1);
     cluster.wait_status(1, "it is named", named).await;
     assert!(!cluster.group(1).status().is_confirmed_member());
@@ -93,7 +93,7 @@ async fn learner_is_confirmed_after_commit() {
     let response = raft
         .append_entries(append(vec![], Some(at), Some(at)))
         .await;
-    assert!(response.unwrap().is_success());
+    assert!(response.unwrap().is_ok());
     cluster
         .wait_status(1, "it belongs", RaftStatus::is_confirmed_member)
         .await;

@@ -64,7 +64,7 @@ async fn wiped_voter_neither_stops_the_leader_nor_votes() {
         .await;
     let whole = Some(LogId::new(term.into(), status.last_log));
     let mut request = VoteRequest::new(Vote::new(term + 1, asker), whole);
-    request.leadership_transfer = true;
+    request.leadership_transfer_from = Some(Vote::new_committed(term, leader));
     let option = RPCOption::new(PATIENCE);
     let answer = peer.vote(request.clone(), option.clone()).await.unwrap();
     assert!(!answer.vote_granted, "it may have acknowledged more");
@@ -126,8 +126,7 @@ async fn rebuilding_voter_keeps_its_term_and_denies_shorter_logs() {
         .await;
     let option = RPCOption::new(PATIENCE);
     for (last, is_granted) in [(LogId::new(term.into(), index + 4), false), (floor, true)] {
-        let mut request = VoteRequest::new(Vote::new(term + 100, asker), Some(last));
-        request.leadership_transfer = true;
+        let request = VoteRequest::new(Vote::new(term + 100, asker), Some(last));
         let answer = peer.vote(request, option.clone()).await.unwrap();
         assert_eq!(answer.vote_granted, is_granted, "{last}");
     }
