@@ -212,7 +212,10 @@ impl TlsTestNode {
             from,
             to: 1,
         });
-        let mut request = tonic::Request::new(PingRequest { route });
+        let mut request = tonic::Request::new(PingRequest {
+            route,
+            ..Default::default()
+        });
         request
             .metadata_mut()
             .insert("meridian-cluster", "meridian".parse().unwrap());

@@ -197,6 +197,7 @@ mod tests {
             },
             voter,
             fault: None,
+            impairment: None,
             matched: None,
             last_ack: None,
             round_trip: None,

@@ -9,7 +9,9 @@ use meridian_engine::driver::{Driver, WriteError};
 use meridian_engine::replica;
 use meridian_environment::dial::PeerDialer;
 use meridian_proto::livechat::v1::*;
-use meridian_raft::{MemberError, RaftGroup, RaftMember, RaftNode, RaftStatus, ReplicaFault};
+use meridian_raft::{
+    MemberError, RaftGroup, RaftMember, RaftNode, RaftStatus, ReplicaFault, StallCause,
+};
 use meridian_rpc::status::{StatusReason, conflict, invalid, status_with_reason};
 use meridian_tls::address::parse_address;
 use tokio::time::{Instant, timeout_at};
@@ -184,10 +186,18 @@ pub(super) fn list_replica_faults(status: &RaftStatus) -> Vec<Finding> {
 fn describe_fault(id: NodeId, fault: ReplicaFault) -> Finding {
     let rebuild = format!("run `meridian cluster rebuild {id}`");
     let (severity, fix) = match fault {
-        ReplicaFault::Diverged | ReplicaFault::LostEntries => (Severity::Critical, rebuild),
-        ReplicaFault::Lagging => (
+        ReplicaFault::Diverged | ReplicaFault::Stalled(StallCause::LostEntries) => {
+            (Severity::Critical, rebuild)
+        }
+        ReplicaFault::Stalled(StallCause::HungDisk) => {
+            (Severity::Critical, "check its disk".to_owned())
+        }
+        ReplicaFault::Stalled(StallCause::Unknown) => (
             Severity::Warning,
-            format!("check that it runs; if it never catches up, {rebuild}"),
+            format!(
+                "check its disk, and that large packets pass its peer links; if it never catches \
+                 up, {rebuild}"
+            ),
         ),
         ReplicaFault::Rebuilding => (Severity::Warning, "wait until it has caught up".to_owned()),
     };

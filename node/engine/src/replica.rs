@@ -81,6 +81,8 @@ pub struct RoutingStateMachine {
 pub struct ReplicaProgress {
     /// Last index applied.
     pub index: u64,
+    /// The moment at which that index was applied or restored.
+    pub applied_at: Option<Instant>,
     /// Time of the earliest deadline.
     pub next_deadline: Option<UtcTime>,
     /// The time of the last command.
@@ -194,7 +196,8 @@ impl RoutingStateMachine {
     }
 
     fn publish_progress(&self) {
-        let before = self.progress.borrow().log_time;
+        let last = *self.progress.borrow();
+        let before = last.log_time;
         let state = self.shared.read();
 
         let mut log_time = LogTime {
@@ -206,8 +209,11 @@ impl RoutingStateMachine {
         if log_time != before || before.applied.is_none() {
             log_time.applied = Some(Instant::now());
         }
+        let index = state.meta().index;
+        let applied_at = last.applied_at.filter(|_| last.index == index);
         let now = ReplicaProgress {
-            index: state.meta().index,
+            index,
+            applied_at: applied_at.or_else(|| Some(Instant::now())),
             next_deadline: state.next_deadline(),
             log_time,
             checkpoint: self.checkpoint,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_engine::driver::{Driver, ISOLATED_TIMEOUT};
-use meridian_raft::Timing;
+use meridian_raft::{Pace, PaceTracker, Timing};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 /// Minimum time for a majority to answer pings. A busy machine may be silent for less.
@@ -24,42 +24,6 @@ impl Freshness {
             self.confirmed = Some(probed_at);
         }
         self.confirmed
-    }
-}
-
-/// The progress of this replica, compared with the leader's.
-#[derive(Debug, PartialEq, Eq)]
-enum ReplicaPace {
-    /// It applies the leader's entries in time.
-    Current,
-    /// An entry is overdue.
-    Lagging,
-    /// An entry is not applied yet, but not overdue either.
-    Undecided,
-}
-
-/// Measures the time until this replica applies an index that a probe returned.
-#[derive(Default)]
-struct PaceTracker {
-    awaited: Option<(Instant, u64)>,
-}
-
-impl PaceTracker {
-    fn record_probe(&mut self, committed: u64, applied: u64, lag_max: Duration) -> ReplicaPace {
-        let is_in_time = self.awaited.is_some_and(|(at, _)| at.elapsed() < lag_max);
-        if self.awaited.is_some_and(|(_, index)| index > applied) {
-            if is_in_time {
-                return ReplicaPace::Undecided;
-            }
-            return ReplicaPace::Lagging;
-        }
-
-        self.awaited = Some((Instant::now(), committed));
-        if is_in_time || committed <= applied {
-            ReplicaPace::Current
-        } else {
-            ReplicaPace::Undecided
-        }
     }
 }
 
@@ -122,7 +86,7 @@ pub async fn monitor_isolation(driver: Arc<Driver>, timing: Timing) {
             freshness.next = Some((probed_at, index));
             silence = Duration::ZERO;
 
-            let pace = pace_tracker.record_probe(index, applied, timing.node_lost_after());
+            let pace = pace_tracker.record_sample(index, applied, timing.node_lost_after());
             record_pace(&driver, pace, current_at);
             lifecycle.is_lagging()
         } else {
@@ -134,6 +98,10 @@ pub async fn monitor_isolation(driver: Arc<Driver>, timing: Timing) {
 
             if is_alone || silence >= isolated_after {
                 lifecycle.set_isolated_since(Some(current_at));
+                // The leader's calls may still arrive. It then learns that this node's do not.
+                if let Ok(group) = driver.group() {
+                    group.doubt_links();
+                }
             }
             clients_evicted || is_alone || silence >= leave_after
         };
@@ -177,7 +145,7 @@ async fn is_in_minority(driver: &Driver, timing: &Timing, last_contact: Instant)
 
 /// Marks this node as lagging, or clears the mark. A leader never lags, because no other node is
 /// ahead of it. A node that is still starting only catches up.
-fn record_pace(driver: &Driver, pace: ReplicaPace, current_at: Instant) {
+fn record_pace(driver: &Driver, pace: Pace, current_at: Instant) {
     let lifecycle = driver.lifecycle();
     let link_lags = driver
         .group()
@@ -185,43 +153,10 @@ fn record_pace(driver: &Driver, pace: ReplicaPace, current_at: Instant) {
     let is_lagging = match pace {
         _ if driver.is_leader() => false,
         _ if link_lags => true,
-        ReplicaPace::Lagging => lifecycle.is_ready() || lifecycle.is_lagging(),
-        ReplicaPace::Undecided => lifecycle.is_lagging(),
-        ReplicaPace::Current => false,
+        Pace::Lagging => lifecycle.is_ready() || lifecycle.is_lagging(),
+        Pace::Undecided => lifecycle.is_lagging(),
+        Pace::Current => false,
     };
 
     lifecycle.set_lagging_since(is_lagging.then_some(current_at));
-}
-
-#[cfg(test)]
-mod tests {
-    use tokio::time::advance;
-
-    use super::*;
-
-    const LAG_MAX: Duration = Duration::from_secs(3);
-
-    #[tokio::test(start_paused = true)]
-    async fn replica_lags_once_an_index_is_overdue() {
-        let mut tracker = PaceTracker::default();
-        // Each second: the leader's index, the applied index, and the verdict.
-        let probes = [
-            (10, 10, ReplicaPace::Current),
-            // Under load, a replica is always a little behind.
-            (20, 19, ReplicaPace::Current),
-            (30, 29, ReplicaPace::Current),
-            (40, 29, ReplicaPace::Undecided),
-            (50, 29, ReplicaPace::Undecided),
-            (60, 29, ReplicaPace::Lagging),
-            // The overdue index alone is no proof of recovery.
-            (70, 30, ReplicaPace::Undecided),
-            (80, 79, ReplicaPace::Current),
-        ];
-
-        for (committed, applied, pace) in probes {
-            let found = tracker.record_probe(committed, applied, LAG_MAX);
-            assert_eq!(found, pace, "at {committed}");
-            advance(Duration::from_secs(1)).await;
-        }
-    }
 }

@@ -12,6 +12,7 @@ mod join_request;
 mod node_urls;
 pub mod offline;
 mod orphans;
+mod outage;
 mod placement;
 mod promotion;
 mod start;
@@ -91,6 +92,7 @@ pub fn install(
     registry.add_task(archive::scrub_files(driver.clone()));
     registry.add_task(archive::repair_files(driver.clone()));
     registry.add_task(isolation::monitor_isolation(driver.clone(), timing.clone()));
+    registry.add_task(outage::monitor_outages(driver.clone()));
     registry.add_task(divergence::monitor_divergence(driver.clone()));
     registry.add_task(promotion::run_promotions(driver.clone()));
     registry.add_task(node_urls::announce_node_url(

@@ -1,5 +1,5 @@
-//! The leader's periodic tasks: deadlines, lost nodes, schedules and the token secret. Every node
-//! runs them, but followers do nothing.
+//! The leader's periodic tasks: deadlines, probes, lost nodes, schedules and the token secret.
+//! Every node runs them, but followers do nothing.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use meridian_engine::convert::{api, command};
 use meridian_engine::driver::Driver;
 use meridian_engine::language;
 use meridian_proto::livechat::v1 as pb;
-use meridian_raft::RaftRole;
+use meridian_raft::{PROBE_INTERVAL, RaftRole};
 use meridian_time::{Millis, UtcTime};
 use prost::Message as _;
 use tokio::time::{Instant, sleep};
@@ -27,32 +27,29 @@ const SCHEDULE_REFRESH_INTERVAL: Duration = Duration::from_secs(3_600);
 const ALARM_DAYS_LEFT: i64 = 30;
 /// Schedules are resolved again in commands of about this many bytes.
 const CHUNK_BYTES: usize = 1 << 20;
-/// Maximum sleep before rechecking a deadline. Cluster time may step after the machines were
-/// suspended.
-const SLEEP_MAX: Duration = Duration::from_secs(10);
+/// Pause after a tick that was not proposed.
+const TICK_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Proposes a tick whenever the earliest deadline is due. Ends when the node stops.
+///
+/// In a quiet cluster the tick is also the probe, which shows that writes commit.
 pub async fn run_ticks(driver: Arc<Driver>) {
     let mut progress = driver.progress();
     loop {
         let due = progress.borrow_and_update().next_deadline;
         let wait = async {
-            match due {
-                Some(at) => loop {
-                    let left = at.since(driver.now()).to_std();
-                    if left.is_zero() {
-                        break;
-                    }
-                    sleep(left.min(SLEEP_MAX)).await;
-                },
-                None => std::future::pending().await,
+            let probe_in = PROBE_INTERVAL.saturating_sub(driver.last_write_age());
+            let due_in = due.map_or(probe_in, |at| at.since(driver.now()).to_std());
+            let left = due_in.min(probe_in);
+            if !left.is_zero() {
+                sleep(left).await;
             }
         };
         tokio::select! {
             () = wait => {
                 if !driver.is_leader() {
                     // Only the leader ticks. Wait for progress or for leadership.
-                    let Ok(group) = driver.group() else { sleep(Duration::from_millis(50)).await; continue };
+                    let Ok(group) = driver.group() else { sleep(TICK_RETRY_INTERVAL).await; continue };
                     let mut leading = group.watch_status();
                     tokio::select! {
                         changed = progress.changed() => if changed.is_err() { return },
@@ -61,8 +58,8 @@ pub async fn run_ticks(driver: Arc<Driver>) {
                         () = driver.lifecycle().stopped() => return,
                     }
                 } else if let Err(e) = driver.propose_as_leader(Command::Tick).await {
-                    tracing::debug!(error = %e, "a tick was not proposed");
-                    sleep(Duration::from_millis(20)).await;
+                    tracing::trace!(error = %e, "a tick was not proposed");
+                    sleep(TICK_RETRY_INTERVAL).await;
                 }
             }
             changed = progress.changed() => if changed.is_err() { return },

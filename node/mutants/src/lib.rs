@@ -99,10 +99,14 @@ pub enum Mutant {
     OtherRulesApplied,
     /// An owner who never writes has no deadline.
     SilenceIgnored,
+    /// A leader whose writes are stuck goes on sending heartbeats.
+    StuckLeaderStays,
+    /// A node stays ready although no write commits.
+    OutageIsGreen,
 }
 
 /// All mutants.
-pub const ALL: [Mutant; 45] = [
+pub const ALL: [Mutant; 47] = [
     Mutant::AcceptsOldOffers,
     Mutant::AcceptsWithoutOffer,
     Mutant::SessionsUnfenced,
@@ -148,6 +152,8 @@ pub const ALL: [Mutant; 45] = [
     Mutant::FormerOwnerWrites,
     Mutant::OtherRulesApplied,
     Mutant::SilenceIgnored,
+    Mutant::StuckLeaderStays,
+    Mutant::OutageIsGreen,
 ];
 
 #[cfg(feature = "enabled")]

@@ -10,6 +10,9 @@
 //! campaigns as soon as all leases have expired. The next one campaigns a slot later, unless a
 //! leader or a new term has appeared.
 //!
+//! A voter whose writes were stuck campaigns last. It often has the longest log, but its extra
+//! entries reached no majority.
+//!
 //! Each voter computes its own rank, so lost responses can give two voters the same slot. That
 //! costs only time, because Raft's rules still decide the election. A campaign starts with a
 //! pre-vote, which is denied while a leader is alive.
@@ -75,6 +78,7 @@ struct CampaignCandidate {
     id: NodeId,
     /// The end of its log.
     last_log: u64,
+    has_stuck_writes: bool,
     /// The last contact with the leader. `None` if the voter relies on openraft's timeout.
     last_contact: Option<Instant>,
 }
@@ -83,8 +87,10 @@ struct CampaignCandidate {
 /// IDs, as for competing pre-votes. Terms are ignored: a candidate with a stale term loses, and the
 /// next one campaigns.
 fn campaign_rank(own: &CampaignCandidate, others: &[CampaignCandidate]) -> u32 {
-    let priority =
-        |candidate: &CampaignCandidate| (Reverse(candidate.last_log), Reverse(candidate.id));
+    let priority = |candidate: &CampaignCandidate| {
+        let log = Reverse(candidate.last_log);
+        (candidate.has_stuck_writes, log, Reverse(candidate.id))
+    };
     let before = others.iter().filter(|candidate| {
         candidate.last_contact.is_some() && priority(candidate) < priority(own)
     });
@@ -125,6 +131,7 @@ pub(crate) async fn run_campaigns(
         let own = CampaignCandidate {
             id: now.node_id,
             last_log: status.borrow().last_log,
+            has_stuck_writes: peers.own_condition().has_stuck_writes,
             last_contact: Some(heard),
         };
 
@@ -137,10 +144,13 @@ pub(crate) async fn run_campaigns(
         let lease = timing.election_max() + Duration::from_millis(1);
         let lease_end = heard_by_any.map_or(heard, |at| at.max(heard)) + lease;
         let term = status.borrow().term;
-        sleep_until(
-            lease_end.max(Instant::now()) + timing.campaign_slot() * campaign_rank(&own, &others),
-        )
-        .await;
+        let slot =
+            lease_end.max(Instant::now()) + timing.campaign_slot() * campaign_rank(&own, &others);
+        // openraft's random timer must not overtake the others.
+        if own.has_stuck_writes {
+            peers.defer_campaign(slot);
+        }
+        sleep_until(slot).await;
 
         // Yield to a live leader or to another node's campaign.
         if leader_contact.last_contact() != Some(heard) || status.borrow().term != term {
@@ -177,6 +187,7 @@ async fn poll_candidates(
         Some(CampaignCandidate {
             id,
             last_log: reply.last_log,
+            has_stuck_writes: reply.writes_stuck,
             last_contact: ago.and_then(|ago| (sent + half_way).checked_sub(ago)),
         })
     });
@@ -192,6 +203,7 @@ mod tests {
         CampaignCandidate {
             id,
             last_log,
+            has_stuck_writes: false,
             last_contact,
         }
     }
@@ -212,6 +224,16 @@ mod tests {
             campaign_rank(&own, &others)
         });
         assert_eq!(turns, [3, 1, 2, 0]);
+    }
+
+    #[test]
+    fn candidate_with_stuck_writes_is_last() {
+        let stuck = CampaignCandidate {
+            has_stuck_writes: true,
+            ..candidate(9, 99)
+        };
+        assert_eq!(campaign_rank(&candidate(1, 10), &[stuck]), 0);
+        assert_eq!(campaign_rank(&stuck, &[candidate(1, 10)]), 1);
     }
 
     #[test]

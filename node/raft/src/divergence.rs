@@ -12,14 +12,23 @@ use meridian_storage::{Batch, StorageError};
 
 use crate::group::RaftGroup;
 
+/// The number of its latest hashes that a node offers. Each node samples the log at its own times.
+const SAMPLES_MAX: usize = 3;
+
 impl RaftGroup {
     /// Offers this node's hashes to its peers. Returns a log index at which a majority of the
     /// voters has another hash, if there is one.
     ///
-    /// Busy replicas share the index of `checkpoint`, and idle ones that of their current state.
+    /// Busy replicas share the index of `checkpoint`, and quiet ones that of a recent sample.
     pub fn compare_state(&self, checkpoint: Option<StateHash>) -> Option<u64> {
         let (index, hash) = block_in_place(|| self.state_hash());
         let mut own = vec![StateHash { index, hash }];
+        let earlier = self.peers.state_hashes(self.peers.node_id()).into_iter();
+        own.extend(
+            earlier
+                .filter(|sample| sample.index < index)
+                .take(SAMPLES_MAX - 1),
+        );
         own.extend(checkpoint);
         // Index 0 also stands for a node that has applied nothing.
         own.retain(|own| own.index > 0);

@@ -216,8 +216,8 @@ pub enum MemberError {
     InitialVoterUnreachable(String),
     /// Too few reachable voters would remain.
     #[error(
-        "only {left} of {voters} voters would be reachable, and a majority needs {needed}: bring \
-         others back first, or add voters"
+        "only {left} of {voters} voters would be reachable and in sync, and a majority needs \
+         {needed}: bring others back first, or add voters"
     )]
     WouldLoseQuorum {
         /// Number of voters after the change.

@@ -1,4 +1,4 @@
-//! The faults of a replica, which decide whether it may lead and whether it counts.
+//! The conditions of a member, which decide whether it counts and whether it should lead.
 
 /// A reason why a member's replica cannot serve.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -9,12 +9,9 @@ pub enum ReplicaFault {
     /// It has set its data aside, and has not caught up yet.
     #[error("it is being rebuilt from its peers")]
     Rebuilding,
-    /// It lacks entries that it had acknowledged. Only the leader knows this.
-    #[error("it has lost log entries that it had acknowledged")]
-    LostEntries,
-    /// It is a voter, and its log is far behind. Only the leader knows this.
-    #[error("its log is far behind the leader's")]
-    Lagging,
+    /// It runs, but syncs no new entries.
+    #[error("{0}")]
+    Stalled(StallCause),
 }
 
 impl ReplicaFault {
@@ -22,4 +19,29 @@ impl ReplicaFault {
     pub fn counts_for_majority(self) -> bool {
         self == Self::Diverged
     }
+}
+
+/// The known cause of a stall. It chooses the operator's cure, and decides nothing else.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum StallCause {
+    /// The member reports that its fsync does not return.
+    #[error("its fsync hangs")]
+    HungDisk,
+    /// It lacks entries that it had acknowledged. Only the leader knows this.
+    #[error("it has lost log entries that it had acknowledged")]
+    LostEntries,
+    /// It syncs entries late or not at all. Only the leader knows this.
+    #[error("it has not synced the leader's recent entries")]
+    Unknown,
+}
+
+/// A reason to prefer another leader. An impaired voter still leads if no other can.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum Impairment {
+    /// Its writes were stuck, and it has not proved its links to a majority since.
+    #[error("its writes were stuck recently")]
+    StuckWrites,
+    /// Its fsyncs are often slower than its timing allows.
+    #[error("its disk is slow")]
+    SlowDisk,
 }

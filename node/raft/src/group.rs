@@ -1,6 +1,7 @@
 //! Runs one Raft group on this node.
 
 mod barrier;
+mod majority;
 mod members;
 mod propose;
 mod rebuild;
@@ -71,6 +72,7 @@ pub struct RaftGroup {
     _snapshot_task: Arc<AbortOnDropHandle<()>>,
     _opener_task: Arc<AbortOnDropHandle<()>>,
     _rebuild_task: Arc<AbortOnDropHandle<()>>,
+    _health_task: Arc<AbortOnDropHandle<()>>,
     /// Cancelled when the leader has ordered a rebuild.
     rebuild_due: CancellationToken,
     leader_contact: LeaderContact,

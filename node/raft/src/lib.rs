@@ -15,6 +15,7 @@ pub mod error;
 mod fault;
 mod forwarder;
 pub mod group;
+mod health;
 mod log_cache;
 pub mod log_store;
 pub mod machine;
@@ -38,8 +39,9 @@ pub mod wire;
 mod tests;
 
 pub use error::{MemberError, ProposeError, ReadError, SnapshotError, StartError};
-pub use fault::ReplicaFault;
+pub use fault::{Impairment, ReplicaFault, StallCause};
 pub use group::{GroupConfig, RaftGroup};
+pub use health::{OUTAGE_AFTER, PROBE_INTERVAL, Pace, PaceTracker, WRITE_OVERDUE};
 pub use machine::{ApplyOutput, StateMachine, WriteSet};
 pub use peers::{Connector, DirectConnector, PingFailure};
 pub use replay::ReplayError;

@@ -40,6 +40,15 @@ use crate::wire;
 /// pending bytes.
 const STALL_FACTOR: u32 = 3;
 
+/// Minimum throughput of a working link. Bytes in flight extend timeouts at this rate, so that
+/// large entries pass slow links. Keep-alive pings detect dead connections.
+const FLOOR_BYTES_PER_SECOND: u64 = 256 << 10;
+
+/// Returns the time that `bytes` need on the slowest working link.
+pub(crate) fn estimate_transfer_time(bytes: u64) -> Duration {
+    Duration::from_millis(bytes * 1_000 / FLOOR_BYTES_PER_SECOND)
+}
+
 pub(crate) type RpcError = RPCError<Config>;
 
 /// Makes the clients openraft asks for.
@@ -91,6 +100,15 @@ impl Peer {
     /// A client for log entries.
     pub(crate) fn bulk_client(&self) -> Result<PeerClient<Channel>, RpcError> {
         self.client(Lane::Bulk)
+    }
+
+    /// Fails while this leader is silent in `term`. Any append would renew a follower's lease.
+    pub(crate) fn check_not_silent(&self, term: u64) -> Result<(), RpcError> {
+        if self.peers.is_silent(term) {
+            let what = "this leader is silent, so that another can be elected";
+            return Err(Unreachable::from_string(what).into());
+        }
+        Ok(())
     }
 
     pub(crate) fn timeout_error(&self, action: RPCTypes, after: Duration) -> Timeout<Config> {
@@ -174,13 +192,19 @@ impl RaftNetworkV2<Config> for Peer {
         option: RPCOption,
     ) -> Result<AppendResult<Config>, RpcError> {
         let term = request.vote.leader_id.term;
+        self.check_not_silent(term)?;
+
         let message = wire::encode_append(self.peers.route(self.target), request);
         let mut client = self.client(Lane::Control)?;
         let call = client.heartbeat(self.peers.request(message));
         let reply = self
             .call_with_timeout(RPCTypes::AppendEntries, option.soft_ttl(), call)
-            .await?;
-        let result = wire::decode_append_reply(&reply).map_err(malformed)?;
+            .await;
+
+        let complaint = reply.as_ref().ok().and_then(|reply| reply.link_unproven_ms);
+        self.peers
+            .record_complaint(self.target, term, complaint.map(Duration::from_millis));
+        let result = wire::decode_append_reply(&reply?).map_err(malformed)?;
         self.check_append_result(term, result)
     }
 
@@ -208,6 +232,7 @@ impl RaftNetworkV2<Config> for Peer {
             if tokio::time::timeout(stall, drained).await.is_err() {
                 return Err(self.timeout_error(RPCTypes::AppendEntries, stall).into());
             }
+            self.check_not_silent(first.vote.leader_id.term)?;
             let pipeline = Pipeline::start(self, first, input, stall)?;
             let results = futures::stream::unfold(Some(pipeline), |pipeline| async move {
                 let mut pipeline = pipeline?;
@@ -241,6 +266,10 @@ impl RaftNetworkV2<Config> for Peer {
         request: VoteRequest<Config>,
         option: RPCOption,
     ) -> Result<VoteResponse<Config>, RpcError> {
+        if self.peers.is_campaign_deferred() {
+            return Err(Unreachable::from_string("this node campaigns last").into());
+        }
+
         self.peers.mark_campaigning(option.hard_ttl());
         let message = wire::encode_vote_request(self.peers.route(self.target), &request);
         let mut client = self.client(Lane::Control)?;

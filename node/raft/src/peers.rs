@@ -2,6 +2,7 @@
 
 mod health;
 mod lag;
+mod links;
 mod ping;
 
 use std::collections::BTreeMap;
@@ -18,6 +19,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Channel, Endpoint, Server};
 
+pub(crate) use self::health::OwnCondition;
 use self::health::OwnHealth;
 use self::lag::LinkLags;
 pub use self::ping::{PingError, PingFailure};
@@ -139,7 +141,10 @@ struct PeersInner {
     last_pings: Mutex<BTreeMap<NodeId, pb::PingReply>>,
     clocks: Mutex<BTreeMap<NodeId, ClockSample>>,
     campaign_until: Mutex<Option<Instant>>,
+    campaign_deferred_until: Mutex<Option<Instant>>,
     lags: Mutex<LinkLags>,
+    /// The start of the doubt about each link that no large ping has passed since.
+    unproven_links: Mutex<BTreeMap<NodeId, Instant>>,
     health: Mutex<OwnHealth>,
 }
 
@@ -175,7 +180,9 @@ impl Peers {
             last_pings: Mutex::default(),
             clocks: Mutex::default(),
             campaign_until: Mutex::default(),
+            campaign_deferred_until: Mutex::default(),
             lags: Mutex::default(),
+            unproven_links: Mutex::default(),
             health: Mutex::default(),
         })))
     }
@@ -329,6 +336,17 @@ impl Peers {
         known.entry(id).or_default().reverted.replace(term) != Some(term)
     }
 
+    /// Records the bytes that `id` must receive before it can acknowledge more.
+    pub(crate) fn set_transfer_bytes(&self, id: NodeId, bytes: u64) {
+        self.0.progress.lock().entry(id).or_default().transfer_bytes = bytes;
+    }
+
+    /// Returns the bytes that `id` must receive before it can acknowledge more.
+    pub(crate) fn transfer_bytes(&self, id: NodeId) -> u64 {
+        let progress = self.0.progress.lock();
+        progress.get(&id).map_or(0, |log| log.transfer_bytes)
+    }
+
     /// Registers an append stream to `id`, which lasts until the guard is dropped.
     pub fn start_append_stream(&self, id: NodeId) -> DropGuard {
         let ended = CancellationToken::new();
@@ -375,6 +393,16 @@ impl Peers {
             .campaign_until
             .lock()
             .is_some_and(|until| Instant::now() < until)
+    }
+
+    /// Holds back this node's pre-votes until `until`.
+    pub(crate) fn defer_campaign(&self, until: Instant) {
+        *self.0.campaign_deferred_until.lock() = Some(until);
+    }
+
+    /// True while this node's pre-votes are held back.
+    pub(crate) fn is_campaign_deferred(&self) -> bool {
+        *self.0.campaign_deferred_until.lock() > Some(Instant::now())
     }
 
     fn open_channel(&self, to: NodeId, uri: &str, lane: Lane) -> Result<Channel, String> {

@@ -3,6 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use crate::types::LogId;
 
 /// Number of samples kept. At one every five seconds, they span under two minutes.
@@ -10,13 +12,19 @@ const SAMPLES_MAX: usize = 20;
 /// Minimum number of samples for a percentile.
 pub(crate) const SAMPLES_MIN: usize = 3;
 
-/// The known state of a peer's log. Each field is valid for one term.
+/// The known state of a peer's log. A field with a term is valid only in that term.
 #[derive(Default)]
 pub(crate) struct PeerProgress {
     /// The furthest position it acknowledged to this node as its leader.
     pub(crate) matched: Option<(u64, LogId)>,
     /// The term in which the peer was found to have lost acknowledged entries.
     pub(crate) reverted: Option<u64>,
+    /// The term in which the peer syncs entries too late.
+    pub(crate) overdue: Option<u64>,
+    /// The time since which the peer reports that it cannot prove its link to this leader.
+    pub(crate) complaint_since: Option<(u64, Instant)>,
+    /// The bytes that the peer must receive before it can acknowledge more.
+    pub(crate) transfer_bytes: u64,
 }
 
 impl PeerProgress {
@@ -32,9 +40,9 @@ impl PeerProgress {
     }
 }
 
-/// Returns the position if it was recorded in `term`.
-pub(crate) fn in_term(known: Option<(u64, LogId)>, term: u64) -> Option<LogId> {
-    known.and_then(|(of, position)| (of == term).then_some(position))
+/// Returns the value if it was recorded in `term`.
+pub(crate) fn in_term<T>(known: Option<(u64, T)>, term: u64) -> Option<T> {
+    known.and_then(|(of, value)| (of == term).then_some(value))
 }
 
 /// Recent round-trip times to one peer. Percentiles are cached, because reads far outnumber

@@ -228,7 +228,7 @@ impl peer_server::Peer for PeerService {
     ) -> Result<Response<pb::AppendReply>, Status> {
         let identity = self.check_cluster(&request)?;
         let message = request.into_inner();
-        self.check_route(&identity, message.route.as_ref())?;
+        let leader = self.check_route(&identity, message.route.as_ref())?;
         let request = wire::decode_append(message).map_err(malformed)?;
         self.record_leader_request(&request.vote);
         let result = self
@@ -237,7 +237,13 @@ impl peer_server::Peer for PeerService {
             .await
             .map_err(stopped_status)?;
         record_leader_contact(&self.leader_contact, &result);
-        Ok(Response::new(wire::encode_append_reply(result)))
+
+        // This node's own calls may not reach the leader, so the reply carries its complaint.
+        let unproven_for = self.peers.link_unproven_for(leader);
+        Ok(Response::new(pb::AppendReply {
+            link_unproven_ms: unproven_for.map(|age| age.as_millis() as u64),
+            ..wire::encode_append_reply(result)
+        }))
     }
 
     async fn vote(
@@ -386,7 +392,9 @@ impl peer_server::Peer for PeerService {
         request: Request<pb::PingRequest>,
     ) -> Result<Response<pb::PingReply>, Status> {
         let identity = self.check_cluster(&request)?;
-        self.check_route(&identity, request.into_inner().route.as_ref())?;
+        let message = request.into_inner();
+        self.check_route(&identity, message.route.as_ref())?;
+        let condition = self.peers.own_condition();
         let last_log = self.raft.metrics().borrow_watched().last_log_index;
         let ago = self
             .leader_contact
@@ -401,6 +409,10 @@ impl peer_server::Peer for PeerService {
             state_hashes: self.peers.state_hashes(self.peers.node_id()),
             rebuilding: self.peers.is_rebuilding(self.peers.node_id()),
             diverged: self.peers.is_diverged(self.peers.node_id()),
+            padding: message.padding,
+            disk_hangs: condition.is_disk_hung,
+            disk_slow: condition.is_disk_slow,
+            writes_stuck: condition.has_stuck_writes,
         }))
     }
 }

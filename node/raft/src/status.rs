@@ -11,7 +11,7 @@ use openraft::{Instant as _, ServerState};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::fault::ReplicaFault;
+use crate::fault::{Impairment, ReplicaFault};
 use crate::peers::Peers;
 use crate::timing::Timing;
 use crate::types::{Config, NodeId, RaftNode};
@@ -24,7 +24,7 @@ pub(crate) type MetricsReceiver = WatchReceiverOf<Config, RaftMetrics<Config>>;
 /// command would cost more than the command.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Maximum lag in entries of a voter or of a learner to promote. With more, commits stall while it
+/// Maximum lag in entries of the next leader, or of a learner to promote. With more, commits stall while it
 /// catches up. Entries in flight count as lag, so this must exceed one round trip's worth. For
 /// example, 10,000 entries per second over 220 ms are 2,200.
 pub const LAG_MAX: u64 = 5_000;
@@ -53,6 +53,8 @@ pub struct RaftMember {
     pub voter: bool,
     /// The known fault of its replica.
     pub fault: Option<ReplicaFault>,
+    /// The reason to prefer another leader, as the member last reported it.
+    pub impairment: Option<Impairment>,
     /// The highest index known to be replicated to the member. Set only on the leader.
     pub matched: Option<u64>,
     /// Send time of the last message that the member acknowledged. Set only on the leader, for
@@ -62,6 +64,13 @@ pub struct RaftMember {
     pub round_trip: Option<Duration>,
     /// True if the round-trip time exceeds [`Timing::round_trip_max`].
     pub too_far: bool,
+}
+
+impl RaftMember {
+    /// Returns true if the member has answered this leader within `silence_max`.
+    pub fn responded_within(&self, silence_max: Duration) -> bool {
+        self.last_ack.is_some_and(|at| at.elapsed() <= silence_max)
+    }
 }
 
 /// A copy of a node's state in its group. Indexes are 0 before the first entry.
@@ -137,14 +146,15 @@ impl RaftStatus {
                 .nodes()
                 .map(|(&id, node)| {
                     let round_trip = peers.round_trip(id);
-                    let lag = matched(id).map_or(0, |at: u64| last_log.saturating_sub(at));
-                    let lags = voters.contains(&id) && lag > LAG_MAX;
+                    let last_ack = last_ack(id);
+                    let is_heard = last_ack.is_some_and(|at| at.elapsed() < timing.silence_max());
                     let member = RaftMember {
                         node: node.clone(),
                         voter: voters.contains(&id),
-                        fault: peers.find_fault(id, metrics.current_term, lags),
+                        fault: peers.find_fault(id, metrics.current_term, is_heard),
+                        impairment: peers.find_impairment(id),
                         matched: matched(id),
-                        last_ack: last_ack(id),
+                        last_ack,
                         round_trip,
                         too_far: round_trip.is_some_and(|rtt| rtt > timing.round_trip_max()),
                     };
@@ -201,6 +211,12 @@ impl RaftStatus {
             && self.failure == other.failure
             && self.members.keys().eq(other.members.keys())
             && self.members.values().zip(other.members.values()).all(alike)
+    }
+
+    /// Returns the ids of the voters, in order.
+    pub fn voter_ids(&self) -> impl Iterator<Item = NodeId> + '_ {
+        let voters = self.members.iter().filter(|(_, member)| member.voter);
+        voters.map(|(id, _)| *id)
     }
 
     /// True if `id` is a voter.

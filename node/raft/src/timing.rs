@@ -29,6 +29,13 @@ const ELECTION_SYNCS: u64 = 4;
 /// A node is not declared lost sooner than this: a busy machine may be silent for a second or two.
 const SILENCE_FLOOR: Duration = Duration::from_secs(3);
 
+/// Minimum time for a large ping on a new connection.
+const LINK_CHECK_FLOOR: Duration = Duration::from_secs(3);
+/// Round trips of that ping: TCP, TLS, and slow start in both directions, with room to spare.
+const LINK_CHECK_ROUND_TRIPS: u32 = 8;
+/// Time that a stall lasts beyond a link check, so that a link gets a second one.
+const STALL_MARGIN: Duration = Duration::from_secs(2);
+
 /// An invalid combination of timeouts.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TimingError {
@@ -270,6 +277,16 @@ impl Timing {
     /// timeouts, so that delayed messages do not drop a region's sessions.
     pub fn node_lost_after(&self) -> Duration {
         (self.election_max() * 2).max(SILENCE_FLOOR)
+    }
+
+    /// Returns the time in which a large ping must pass a new connection.
+    pub fn link_check_timeout(&self) -> Duration {
+        (self.worst_round_trip() * LINK_CHECK_ROUND_TRIPS).max(LINK_CHECK_FLOOR)
+    }
+
+    /// Returns the time without progress after which a voter or a leader counts as stuck.
+    pub fn stall_limit(&self) -> Duration {
+        self.link_check_timeout() + STALL_MARGIN
     }
 
     /// Returns the time without a confirmed leader after which a node rejects writes. It exceeds

@@ -15,6 +15,7 @@ use crate::identity::{self, DirectoryState};
 use crate::keys::{self, MetaKey};
 use crate::owner_filter::OwnerFilter;
 use crate::record;
+use crate::sync_monitor::SyncMonitor;
 use crate::watermark::SyncWatermark;
 
 /// An open database. Dropping the last reference syncs and closes it.
@@ -22,6 +23,7 @@ pub struct Db {
     // Drop order matters: the flusher stops first, then the engine closes. Only then does `closed`
     // signal that the directory is free.
     flusher: Option<Flusher>,
+    sync_monitor: SyncMonitor,
     engine: Arc<dyn Engine>,
     data_dir: PathBuf,
     dir: PathBuf,
@@ -70,10 +72,17 @@ impl Db {
                 ),
             });
         }
-        let flusher = Flusher::start(engine.clone(), synced, storage.sync_latency());
+        let sync_monitor = SyncMonitor::default();
+        let flusher = Flusher::start(
+            engine.clone(),
+            synced,
+            storage.sync_latency(),
+            sync_monitor.clone(),
+        );
         let flusher = flusher.map_err(StorageError::io(&dir))?;
         Ok(Arc::new(Self {
             flusher: Some(flusher),
+            sync_monitor,
             engine,
             data_dir: data_dir.to_owned(),
             dir,
@@ -113,6 +122,7 @@ impl Db {
         let dir = data_dir.join("db");
         Ok(Some(Self {
             flusher: None,
+            sync_monitor: SyncMonitor::default(),
             engine: storage.open_read_only(&dir)?,
             data_dir: data_dir.to_owned(),
             dir,
@@ -240,6 +250,11 @@ impl Db {
             let _ = done.send(result);
         }));
         synced.await.unwrap_or_else(|_| Err(flusher_ended()))
+    }
+
+    /// Returns the monitor of this database's fsyncs.
+    pub fn sync_monitor(&self) -> &SyncMonitor {
+        &self.sync_monitor
     }
 
     /// Blocking version of [`Db::wait_synced`].

@@ -32,6 +32,7 @@ use tokio::sync::Notify;
 
 use crate::engine::{Engine, SyncLatency};
 use crate::error::{EngineError, StorageError};
+use crate::sync_monitor::SyncMonitor;
 use crate::watermark::SyncWatermark;
 
 /// A callback that runs once all earlier writes are durable, or the fsync has failed.
@@ -64,19 +65,20 @@ impl Flusher {
         engine: Arc<dyn Engine>,
         synced: SyncWatermark,
         sync_latency: Option<SyncLatency>,
+        monitor: SyncMonitor,
     ) -> std::io::Result<Self> {
         let syncer = WalSyncer::new(engine, synced);
         match sync_latency {
-            None => Self::start_thread(syncer),
-            Some(latency) => Ok(Self::start_task(syncer, latency)),
+            None => Self::start_thread(syncer, monitor),
+            Some(latency) => Ok(Self::start_task(syncer, latency, monitor)),
         }
     }
 
-    fn start_thread(syncer: WalSyncer) -> std::io::Result<Self> {
+    fn start_thread(syncer: WalSyncer, monitor: SyncMonitor) -> std::io::Result<Self> {
         let (queue, jobs) = channel();
         let thread = std::thread::Builder::new()
             .name("meridian-flush".to_owned())
-            .spawn(move || run_flush_thread(syncer, &jobs))?;
+            .spawn(move || run_flush_thread(syncer, &jobs, &monitor))?;
 
         Ok(Self::Thread {
             queue: Some(queue),
@@ -84,14 +86,14 @@ impl Flusher {
         })
     }
 
-    fn start_task(syncer: WalSyncer, latency: SyncLatency) -> Self {
+    fn start_task(syncer: WalSyncer, latency: SyncLatency, monitor: SyncMonitor) -> Self {
         let disk = Arc::new(Mutex::new(SimulatedFlushQueue {
             syncer,
             queue: Vec::new(),
         }));
         let wake = Arc::new(Notify::new());
 
-        let task = tokio::spawn(run_flush_task(disk.clone(), wake.clone(), latency));
+        let task = tokio::spawn(run_flush_task(disk.clone(), wake.clone(), latency, monitor));
         Self::Task { disk, wake, task }
     }
 
@@ -162,10 +164,13 @@ async fn run_flush_task(
     disk: Arc<Mutex<SimulatedFlushQueue>>,
     wake: Arc<Notify>,
     latency: SyncLatency,
+    monitor: SyncMonitor,
 ) {
     loop {
         wake.notified().await;
+        monitor.record_start();
         tokio::time::sleep(latency.get()).await;
+        monitor.record_end();
         flush_queue(&disk);
     }
 }
@@ -256,7 +261,7 @@ impl WalSyncer {
     }
 }
 
-fn run_flush_thread(mut syncer: WalSyncer, jobs: &Receiver<FlushJob>) {
+fn run_flush_thread(mut syncer: WalSyncer, jobs: &Receiver<FlushJob>, monitor: &SyncMonitor) {
     while let Ok(first) = jobs.recv() {
         // Drain the queue before the fsync. A callback that arrives later may follow a write that
         // this fsync misses.
@@ -270,7 +275,9 @@ fn run_flush_thread(mut syncer: WalSyncer, jobs: &Receiver<FlushJob>) {
         if waiting.is_empty() {
             syncer.flush_to_os();
         } else {
+            monitor.record_start();
             syncer.sync_and_notify(waiting);
+            monitor.record_end();
         }
     }
 

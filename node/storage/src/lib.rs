@@ -31,6 +31,7 @@ pub mod record;
 #[cfg(feature = "rocks")]
 mod rocks;
 pub mod snapshot;
+mod sync_monitor;
 mod watermark;
 
 #[cfg(test)]
@@ -49,3 +50,4 @@ pub use memory::MemoryStorage;
 pub use owner_filter::OwnerFilter;
 #[cfg(feature = "rocks")]
 pub use rocks::RocksStorage;
+pub use sync_monitor::{SyncCounts, SyncMonitor};

@@ -28,7 +28,7 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
 use meridian_proto::peer::v1::{CommandBatch, CommandResult};
-use meridian_raft::NodeId;
+use meridian_raft::{NodeId, WRITE_OVERDUE};
 use meridian_runtime::spawn_task;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::yield_now;
@@ -163,7 +163,14 @@ impl Driver {
         // The timeout starts after queueing. With only the remainder, the leader would appear slow.
         let until = self.request_deadline();
         let attempt = |leader| self.attempt_batch(leader, batch);
-        let results = self.retry_unless_isolated(until, attempt).await?;
+        let mut sent = std::pin::pin!(self.retry_unless_isolated(until, attempt));
+        let results = match timeout(WRITE_OVERDUE, &mut sent).await {
+            Ok(results) => results?,
+            Err(_) => {
+                self.group()?.doubt_links();
+                sent.await?
+            }
+        };
 
         let last = results.values().map(|result| result.index).max();
         if let Some(index @ 1..) = last {

@@ -1,4 +1,4 @@
-//! Tracks whether this node is ready, isolated, lagging, diverged or stopping.
+//! Tracks whether this node is ready, isolated, lagging, in an outage, diverged or stopping.
 
 use std::time::Duration;
 
@@ -12,10 +12,18 @@ use super::ISOLATED_TIMEOUT;
 #[derive(Default)]
 pub struct Lifecycle {
     ready: watch::Sender<bool>,
+    conditions: Mutex<ReadyConditions>,
     isolated_since: watch::Sender<Option<Instant>>,
     lagging_since: Mutex<Option<Instant>>,
     diverged: watch::Sender<bool>,
     stop: watch::Sender<bool>,
+}
+
+/// The two verdicts on readiness that come and go. Separate tasks set them.
+#[derive(Default)]
+struct ReadyConditions {
+    is_joined: bool,
+    is_in_outage: bool,
 }
 
 impl Lifecycle {
@@ -29,14 +37,27 @@ impl Lifecycle {
         *self.ready.borrow()
     }
 
-    /// Marks this node ready to accept agents, unless it has diverged.
+    /// Marks this node ready to accept agents, unless it has diverged or is in an outage.
     pub fn set_ready(&self) {
-        self.ready.send_modify(|ready| *ready = !self.is_diverged());
+        self.update_readiness(|conditions| conditions.is_joined = true);
     }
 
     /// Marks this node as not ready; the streams of agents and of visitors' pages end.
     pub fn set_not_ready(&self) {
-        self.ready.send_replace(false);
+        self.update_readiness(|conditions| conditions.is_joined = false);
+    }
+
+    /// Marks the start or the end of an outage, during which this node is not ready.
+    pub fn set_outage(&self, is_in_outage: bool) {
+        self.update_readiness(|conditions| conditions.is_in_outage = is_in_outage);
+    }
+
+    fn update_readiness(&self, change: impl FnOnce(&mut ReadyConditions)) {
+        let mut conditions = self.conditions.lock();
+        change(&mut conditions);
+
+        let is_ready = conditions.is_joined && !conditions.is_in_outage && !self.is_diverged();
+        self.ready.send_replace(is_ready);
     }
 
     /// Waits until this node is not ready. Agent streams end then.

@@ -1,6 +1,8 @@
 //! Explains why this node accepts no agents.
 
-use meridian_raft::ReplicaFault;
+use std::time::Duration;
+
+use meridian_raft::{OUTAGE_AFTER, RaftStatus, ReplicaFault};
 use meridian_time::UtcTime;
 use tokio::sync::watch;
 
@@ -10,6 +12,26 @@ impl Driver {
     /// Returns true if this node serves clients. Every check of readiness uses this definition.
     pub fn can_serve(&self) -> bool {
         self.lifecycle.is_ready() && self.drain_deadline().borrow().is_none()
+    }
+
+    /// Returns the time since this node applied a command, or else since it started.
+    pub fn last_write_age(&self) -> Duration {
+        let applied_at = self.progress.borrow().applied_at;
+        applied_at.map_or(Duration::ZERO, |at| at.elapsed())
+    }
+
+    /// Returns true if this node has been unable to get writes applied for too long (invariant 28).
+    ///
+    /// The leader's probes show whether any write commits. They pass a link that drops only large
+    /// packets, and a node applies them before its own disk has synced them.
+    pub fn is_in_outage(&self) -> bool {
+        let Ok(group) = self.group() else {
+            return false;
+        };
+
+        self.last_write_age() >= OUTAGE_AFTER
+            || group.sync_running_for() >= OUTAGE_AFTER
+            || group.is_leader_link_stuck()
     }
 
     /// Returns the reason why this node accepts no agents, or `None` if it is ready.
@@ -47,6 +69,10 @@ impl Driver {
                  members add-learner`";
             return Some(format!("it belongs to no cluster yet: {fix}"));
         }
+        if group.sync_running_for() >= group.timing().node_lost_after() {
+            let s = group.sync_running_for().as_secs();
+            return Some(format!("its fsync has hung for {s} s: check its disk"));
+        }
         if let Some(next) = group.gate().next {
             return Some(format!(
                 "an upgrade has paused writes until a majority of the voters runs rules {next}"
@@ -55,7 +81,14 @@ impl Driver {
         if let Some(since) = self.lifecycle.isolated_since() {
             let s = since.elapsed().as_secs();
             return Some(format!(
-                "no leader with a majority has answered it for {s} s"
+                "no leader with a majority has answered it for {s} s{}",
+                list_stalls(&status)
+            ));
+        }
+        if let Some(leader) = status.leader.filter(|_| group.is_leader_link_stuck()) {
+            return Some(format!(
+                "large packets do not pass between it and the leader, node {leader}: check the MTU \
+                 of that path"
             ));
         }
         if self.lifecycle.is_lagging() {
@@ -67,6 +100,11 @@ impl Driver {
         Some(match status.leader {
             None => "no leader is known: a majority of the voters must run and reach each other"
                 .to_owned(),
+            Some(_) if self.last_write_age() >= OUTAGE_AFTER => format!(
+                "it has applied no write for {} s{}",
+                self.last_write_age().as_secs(),
+                list_stalls(&status)
+            ),
             Some(leader) if status.applied < status.committed => format!(
                 "it has applied {} of the {} entries that node {leader} has committed",
                 status.applied, status.committed
@@ -81,4 +119,13 @@ impl Driver {
     pub fn drain_deadline(&self) -> watch::Receiver<Option<UtcTime>> {
         self.subscriptions.drain_deadline()
     }
+}
+
+/// Returns the voters that are known to be stalled, as the end of a reason.
+fn list_stalls(status: &RaftStatus) -> String {
+    let stalls = status.members.iter().filter_map(|(id, member)| {
+        let fault = member.fault.filter(|fault| !fault.counts_for_majority())?;
+        Some(format!("; node {id}: {fault}"))
+    });
+    stalls.collect()
 }

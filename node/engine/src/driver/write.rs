@@ -7,6 +7,7 @@ use meridian_core::command::Command;
 use meridian_core::ids::Actor;
 use meridian_core::model::effect::Answer;
 use meridian_proto::peer::v1::CommandResult;
+use meridian_raft::WRITE_OVERDUE;
 use meridian_telemetry::metrics;
 use meridian_telemetry::traces;
 use meridian_time::UtcTime;
@@ -51,6 +52,27 @@ pub struct WriteOutcome {
     pub answer: Answer,
 }
 
+/// Records a write's duration when dropped. Pages give up before the server does, so in an outage
+/// most writes never finish.
+struct WriteTimer {
+    command: &'static str,
+    began: Instant,
+    result: Option<&'static str>,
+}
+
+impl Drop for WriteTimer {
+    fn drop(&mut self) {
+        let took = self.began.elapsed();
+        // A caller that leaves sooner has not waited in vain.
+        let unfinished = if took < WRITE_OVERDUE {
+            "cancelled"
+        } else {
+            "unavailable"
+        };
+        metrics::observe_write(self.command, self.result.unwrap_or(unfinished), took);
+    }
+}
+
 impl Driver {
     /// Prepares and executes a client's write at most once. Retries across leader changes with the
     /// same request id, which the replicated state deduplicates.
@@ -70,8 +92,13 @@ impl Driver {
         let reservation = origin.reservation.as_ref();
         let began = reservation.map_or_else(Instant::now, |held| held.requested_at);
 
+        let mut timer = WriteTimer {
+            command: name,
+            began,
+            result: None,
+        };
         let written = self.prepare_write(request, actor, origin, command).await;
-        metrics::observe_write(name, label_result(&written), began.elapsed());
+        timer.result = Some(label_result(&written));
         written
     }
 

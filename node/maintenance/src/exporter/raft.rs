@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use meridian_engine::driver::Driver;
 use meridian_engine::gauges::{MetricInfo, register_gauge};
-use meridian_raft::{NodeId, RaftMember, RaftRole, RaftStatus};
+use meridian_raft::{NodeId, RaftMember, RaftRole, RaftStatus, ReplicaFault};
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
 
@@ -16,6 +16,7 @@ const RESPONSIVE_WITHIN: Duration = Duration::from_secs(5);
 /// Registers the metrics of this module.
 pub(super) fn register_metrics(meter: &Meter, driver: &Arc<Driver>) {
     register_status(meter, driver);
+    register_progress(meter, driver);
     register_members(meter, driver);
     register_placement(meter, driver);
 }
@@ -130,21 +131,48 @@ fn register_status(meter: &Meter, driver: &Arc<Driver>) {
     });
 }
 
+fn register_progress(meter: &Meter, driver: &Arc<Driver>) {
+    let about = (
+        "meridian.last_write_age",
+        "s",
+        "Time since this node applied a command. The leader proposes one every few seconds. Absent \
+         until the node is a member.",
+    );
+    register_gauge(meter, driver, about, |d, emit| {
+        if d.group()
+            .is_ok_and(|raft| !raft.status().members.is_empty())
+        {
+            emit(d.last_write_age().as_secs_f64(), &[]);
+        }
+    });
+
+    let about = (
+        "meridian.storage.fsync_running",
+        "s",
+        "Age of the fsync in progress; 0 = there is none.",
+    );
+    register_gauge(meter, driver, about, |d, emit| {
+        if let Ok(raft) = d.group() {
+            emit(raft.sync_running_for().as_secs_f64(), &[]);
+        }
+    });
+}
+
 fn voters(status: &RaftStatus) -> impl Iterator<Item = (&NodeId, &RaftMember)> {
     status.members.iter().filter(|(_, m)| m.voter)
 }
 
 fn is_responsive(status: &RaftStatus, id: NodeId, member: &RaftMember) -> bool {
-    let heard = member
-        .last_ack
-        .is_some_and(|at| at.elapsed() < RESPONSIVE_WITHIN);
-    heard || id == status.node_id
+    member.responded_within(RESPONSIVE_WITHIN) || id == status.node_id
 }
 
 fn fault_tolerance(status: &RaftStatus) -> i64 {
-    let answering = voters(status).filter(|(id, m)| is_responsive(status, **id, m));
+    let working = voters(status).filter(|(id, member)| {
+        let stores = member.fault.is_none_or(ReplicaFault::counts_for_majority);
+        stores && is_responsive(status, **id, member)
+    });
     let majority = voters(status).count() / 2 + 1;
-    answering.count() as i64 - majority as i64
+    working.count() as i64 - majority as i64
 }
 
 /// Registers lag, liveness and round trip for each member.

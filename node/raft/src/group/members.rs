@@ -4,8 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt as _;
-use futures::stream::FuturesUnordered;
 use openraft::{ChangeMembers, Raft};
 use tokio::sync::{Mutex, OwnedMutexGuard, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -129,7 +127,7 @@ impl RaftGroup {
             self.probe_learner(&status, *id).await?;
         }
 
-        let before = voter_ids(&status);
+        let before = BTreeSet::from_iter(status.voter_ids());
         let mut after = &before | ids;
         if let Some(old) = replaces
             && after.remove(&old)
@@ -156,7 +154,7 @@ impl RaftGroup {
         if let Some(PingError::Rejected(why)) = self.ping_failures().remove(&id).map(|u| u.error) {
             return Err(MemberError::WrongCluster { id, why });
         }
-        if !responded_within(member, max) {
+        if !member.responded_within(max) {
             return Err(MemberError::Unresponsive { id, max });
         }
         check_lag(&status, id)?;
@@ -184,92 +182,6 @@ impl RaftGroup {
         self.check_distance(id, member)
     }
 
-    /// Checks that a majority of voters responds and stores entries without `nodes`.
-    ///
-    /// # Errors
-    /// [`MemberError::TooFewVoters`], [`MemberError::Uncounted`] or
-    /// [`MemberError::WouldLoseQuorum`].
-    pub async fn check_quorum_without(&self, nodes: &BTreeSet<NodeId>) -> Result<(), MemberError> {
-        let status = self.require_leader()?;
-        self.check_working_majority(&status, &voter_ids(&status), nodes)
-            .await
-    }
-
-    /// Returns true if a majority of the voters responds to this node, with or without a leader.
-    pub async fn reaches_majority(&self) -> bool {
-        let status = self.status();
-        let voters = voter_ids(&status);
-        let excluded = BTreeSet::new();
-        self.check_majority(&status, &voters, &excluded)
-            .await
-            .is_ok()
-    }
-
-    /// Checks that a majority of `voters` responds and stores new entries without `excluded`.
-    async fn check_working_majority(
-        &self,
-        status: &RaftStatus,
-        voters: &BTreeSet<NodeId>,
-        excluded: &BTreeSet<NodeId>,
-    ) -> Result<(), MemberError> {
-        let mut absent = excluded.clone();
-        for &id in voters.difference(excluded) {
-            let fault = status.members.get(&id).and_then(|member| member.fault);
-            let Some(fault) = fault.filter(|fault| !fault.counts_for_majority()) else {
-                continue;
-            };
-
-            absent.insert(id);
-            if voters.difference(&absent).count() <= voters.len() / 2 {
-                return Err(MemberError::Uncounted { id, fault });
-            }
-        }
-
-        self.check_majority(status, voters, &absent).await
-    }
-
-    /// Checks that a majority of `voters` responds without `excluded`. Pings them, because a
-    /// recently heard voter may have failed since, or may be about to drop its data.
-    async fn check_majority(
-        &self,
-        status: &RaftStatus,
-        voters: &BTreeSet<NodeId>,
-        excluded: &BTreeSet<NodeId>,
-    ) -> Result<(), MemberError> {
-        let (others, needed) = (voters - excluded, voters.len() / 2 + 1);
-        if others.len() < needed {
-            return Err(MemberError::TooFewVoters {
-                voters: voters.len(),
-                left: others.len(),
-                needed,
-            });
-        }
-
-        let time_limit = self.timing.node_lost_after();
-        let answers = |id: NodeId| async move {
-            let Some(member) = status.members.get(&id) else {
-                return false;
-            };
-            if id == status.node_id {
-                return !self.is_rebuilding();
-            }
-            let ping = timeout(time_limit, self.peers.query_state(id, &member.node));
-            matches!(ping.await, Ok(Ok(reply)) if !reply.rebuilding)
-        };
-        let pings: FuturesUnordered<_> = others.into_iter().map(answers).collect();
-        let reachable = pings.filter(|there| std::future::ready(*there));
-        // Stop waiting once a majority has responded.
-        let left = reachable.take(needed).count().await;
-        if left == needed {
-            return Ok(());
-        }
-        Err(MemberError::WouldLoseQuorum {
-            voters: voters.len(),
-            left,
-            needed,
-        })
-    }
-
     /// Removes a member permanently; its ID is never reused. A leader that removes itself steps
     /// down afterwards.
     ///
@@ -283,7 +195,7 @@ impl RaftGroup {
         };
         let ids = BTreeSet::from([id]);
         let change = if member.voter {
-            let left = &voter_ids(&status) - &ids;
+            let left = &BTreeSet::from_iter(status.voter_ids()) - &ids;
             if left.is_empty() {
                 return Err(MemberError::LastVoter { id });
             }
@@ -350,6 +262,11 @@ impl RaftGroup {
         rank_candidates(&self.status(), self.timing.silence_max())
     }
 
+    /// Returns true if large packets pass between this node and `id`, in both directions.
+    pub async fn is_link_sound(&self, id: NodeId) -> bool {
+        self.peers.check_link(id).await.is_ok()
+    }
+
     /// Checks that `id` can take over leadership without a noticeable pause.
     async fn check_transfer_target(
         &self,
@@ -367,7 +284,7 @@ impl RaftGroup {
         }
         self.check_distance(id, member)?;
         let max = self.timing.silence_max();
-        if !responded_within(member, max) {
+        if !member.responded_within(max) {
             return Err(MemberError::Unresponsive { id, max });
         }
 
@@ -405,7 +322,7 @@ impl RaftGroup {
         }
     }
 
-    fn require_leader(&self) -> Result<RaftStatus, MemberError> {
+    pub(super) fn require_leader(&self) -> Result<RaftStatus, MemberError> {
         let status = self.status();
         if status.role == RaftRole::Leader {
             return Ok(status);
@@ -500,29 +417,18 @@ fn not_a_member(id: NodeId) -> MemberError {
     MemberError::Unsuitable { id, what }
 }
 
-fn voter_ids(status: &RaftStatus) -> BTreeSet<NodeId> {
-    let voters = status.members.iter().filter(|(_, member)| member.voter);
-    voters.map(|(id, _)| *id).collect()
-}
-
 /// Returns the voters that can take over leadership, best last.
 fn rank_candidates(status: &RaftStatus, silence_max: Duration) -> Vec<NodeId> {
     let voters = status.members.iter().filter(|(id, member)| {
         let other = member.voter && member.fault.is_none() && **id != status.node_id;
-        other && !member.too_far && responded_within(member, silence_max)
+        other && !member.too_far && member.responded_within(silence_max)
     });
     let mut candidates: Vec<_> = voters
         .filter(|(id, _)| check_lag(status, **id).is_ok())
-        .map(|(id, member)| (member.matched, *id))
+        .map(|(id, member)| (member.impairment.is_none(), member.matched, *id))
         .collect();
     candidates.sort_unstable();
-    candidates.into_iter().map(|(_, id)| id).collect()
-}
-
-fn responded_within(member: &RaftMember, silence_max: Duration) -> bool {
-    member
-        .last_ack
-        .is_some_and(|at| at.elapsed() <= silence_max)
+    candidates.into_iter().map(|(_, _, id)| id).collect()
 }
 
 fn check_lag(status: &RaftStatus, id: NodeId) -> Result<(), MemberError> {

@@ -20,6 +20,7 @@ use super::{RaftGroup, members, rebuild, snapshot};
 use crate::campaign::{self, LeaderContact};
 use crate::error::StartError;
 use crate::forwarder::Forwarder;
+use crate::health::HealthMonitor;
 use crate::log_store::LogStore;
 use crate::machine::StateMachine;
 use crate::network::PeerNetwork;
@@ -187,6 +188,12 @@ impl RaftGroup {
             status: status.clone(),
             timing: config.timing.clone(),
         };
+        let health = HealthMonitor::new(
+            peers.clone(),
+            status.clone(),
+            config.timing.clone(),
+            db.sync_monitor().clone(),
+        );
         let rebuilt = rebuild::finish_rebuild(raft.clone(), peers.clone(), reader.clone());
 
         Ok(Self {
@@ -197,6 +204,7 @@ impl RaftGroup {
             _snapshot_task: Arc::new(AbortOnDropHandle::new(spawn_task(snapshots))),
             _opener_task: Arc::new(AbortOnDropHandle::new(spawn_task(opener.run()))),
             _rebuild_task: Arc::new(AbortOnDropHandle::new(spawn_task(rebuilt))),
+            _health_task: Arc::new(AbortOnDropHandle::new(spawn_task(health.run()))),
             rebuild_due: CancellationToken::new(),
             leader_contact,
             timing: config.timing,

@@ -13,14 +13,10 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use crate::network::{Peer, RpcError, malformed};
+use crate::network::{Peer, RpcError, estimate_transfer_time, malformed};
 use crate::response_stream::ResponseStream;
 use crate::types::Config;
 use crate::wire;
-
-/// Minimum throughput of a working link. Bytes in flight extend the timeout at this rate, so that
-/// large entries pass slow links. Keep-alive pings detect dead connections.
-const FLOOR_BYTES_PER_SECOND: u64 = 256 << 10;
 
 type AppendEntries = AppendEntriesRequest<Config>;
 
@@ -43,6 +39,7 @@ enum PipelineEvent {
     InputEnded,
     Reply(Option<Result<pb::AppendReply, Status>>),
     Stalled,
+    Silenced(RpcError),
 }
 
 impl<'s, S: Stream<Item = AppendEntries> + Unpin> Pipeline<'s, S> {
@@ -86,8 +83,12 @@ impl<'s, S: Stream<Item = AppendEntries> + Unpin> Pipeline<'s, S> {
     /// Returns the next response, or `None` at the end of the stream.
     pub(crate) async fn next(&mut self) -> Result<Option<AppendResult<Config>>, RpcError> {
         loop {
+            let oldest = self.in_flight.oldest_bytes() as u64;
+            self.peer.peers.set_transfer_bytes(self.peer.target, oldest);
+
             match self.next_event().await {
                 PipelineEvent::Sent(bytes) => self.in_flight.record_sent(bytes, Instant::now()),
+                PipelineEvent::Silenced(error) => return Err(error),
                 PipelineEvent::InputEnded => self.outbound = None,
                 PipelineEvent::Reply(Some(Ok(reply))) => {
                     self.in_flight.record_response(Instant::now());
@@ -115,11 +116,12 @@ impl<'s, S: Stream<Item = AppendEntries> + Unpin> Pipeline<'s, S> {
     async fn next_event(&mut self) -> PipelineEvent {
         let route = self.peer.peers.route(self.peer.target);
         let Self {
+            peer,
+            term,
             requests,
             outbound,
             replies,
             in_flight: under_way,
-            ..
         } = self;
         let take = async {
             let Some(outbound) = outbound else {
@@ -133,6 +135,9 @@ impl<'s, S: Stream<Item = AppendEntries> + Unpin> Pipeline<'s, S> {
             let Some(request) = requests.next().await else {
                 return PipelineEvent::InputEnded;
             };
+            if let Err(error) = peer.check_not_silent(*term) {
+                return PipelineEvent::Silenced(error);
+            }
             let message = wire::encode_append(route, request);
             let bytes = message.encoded_len();
             permit.send(message);
@@ -170,6 +175,10 @@ impl InFlightAppends {
         self.lengths.is_empty()
     }
 
+    fn oldest_bytes(&self) -> usize {
+        self.lengths.front().copied().unwrap_or(0)
+    }
+
     fn record_sent(&mut self, bytes: usize, now: Instant) {
         if self.lengths.is_empty() {
             self.since = now;
@@ -184,7 +193,7 @@ impl InFlightAppends {
     }
 
     fn timeout(&self) -> Duration {
-        self.stall + Duration::from_millis(self.bytes as u64 * 1_000 / FLOOR_BYTES_PER_SECOND)
+        self.stall + estimate_transfer_time(self.bytes as u64)
     }
 
     fn deadline(&self) -> Instant {

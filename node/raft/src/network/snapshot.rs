@@ -9,6 +9,7 @@ use meridian_proto::peer::v1 as pb;
 use meridian_storage::snapshot::SnapshotFile;
 use openraft::errors::Unreachable;
 use openraft::network::RPCTypes;
+use prost::Message as _;
 use tonic::Code;
 
 use super::{Peer, RpcError, malformed};
@@ -28,6 +29,7 @@ impl Peer {
         snapshot: SnapshotFile,
         limit: Duration,
     ) -> Result<Vote, RpcError> {
+        self.peers.set_transfer_bytes(self.target, 0);
         for digest in self.find_missing_files(&snapshot, limit).await? {
             let (reader, name) = (self.reader.clone(), digest.clone());
             let opened = run_blocking_io(move || reader.archive().open_file(&name)).await;
@@ -76,7 +78,12 @@ impl Peer {
         let path = file.path().to_owned();
         let digest = start.archive_digest.clone();
         let progress = Arc::new(AtomicU64::new(0));
-        let parts = snapshot_parts(start, file, progress.clone());
+        let peers = self.peers.clone();
+        let target = self.target;
+        let parts = snapshot_parts(start, file, progress.clone()).inspect(move |part| {
+            let bytes = peers.transfer_bytes(target) + part.encoded_len() as u64;
+            peers.set_transfer_bytes(target, bytes);
+        });
         let mut client = self.bulk_client()?;
         let mut call = std::pin::pin!(client.snapshot(self.peers.request(parts)));
         // A large file may take long, so time out only without progress.

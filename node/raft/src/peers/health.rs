@@ -1,9 +1,13 @@
 //! Tracks the condition of this node's replica, and of those of its peers.
 
+use std::time::Duration;
+
 use meridian_proto::peer::v1::StateHash;
+use tokio::time::Instant;
 
 use super::Peers;
-use crate::fault::ReplicaFault;
+use crate::fault::{Impairment, ReplicaFault, StallCause};
+use crate::progress::in_term;
 use crate::types::{LogId, NodeId};
 
 /// The condition of this node's replica, which its ping replies report.
@@ -12,6 +16,18 @@ pub(super) struct OwnHealth {
     state_hashes: Vec<StateHash>,
     is_diverged: bool,
     vote_floor: Option<LogId>,
+    condition: OwnCondition,
+    /// The term in which this leader sends nothing, and the end of that silence.
+    silent_until: Option<(u64, Instant)>,
+}
+
+/// The verdicts of the [health monitor](crate::health) on this node.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct OwnCondition {
+    pub is_disk_hung: bool,
+    pub is_disk_slow: bool,
+    pub has_stuck_writes: bool,
+    pub is_leader_link_stuck: bool,
 }
 
 impl Peers {
@@ -67,18 +83,82 @@ impl Peers {
         pings.get(&id).is_some_and(|ping| ping.rebuilding)
     }
 
-    /// Returns the fault of the replica of `id` that is known in `term`. It may be this node.
-    pub(crate) fn find_fault(&self, id: NodeId, term: u64, lags: bool) -> Option<ReplicaFault> {
-        let reverted = self.0.progress.lock().get(&id).and_then(|log| log.reverted);
+    /// Sets the verdicts on this node.
+    pub(crate) fn set_own_condition(&self, condition: OwnCondition) {
+        self.0.health.lock().condition = condition;
+    }
 
-        if self.is_rebuilding(id) {
-            Some(ReplicaFault::Rebuilding)
-        } else if reverted == Some(term) {
-            Some(ReplicaFault::LostEntries)
-        } else if lags {
-            Some(ReplicaFault::Lagging)
-        } else {
-            self.is_diverged(id).then_some(ReplicaFault::Diverged)
+    /// Returns the verdicts on this node.
+    pub(crate) fn own_condition(&self) -> OwnCondition {
+        self.0.health.lock().condition
+    }
+
+    /// Returns the verdicts that `id` last reported on itself. It may be this node.
+    fn reported_condition(&self, id: NodeId) -> OwnCondition {
+        if id == self.0.from {
+            return self.own_condition();
         }
+
+        let pings = self.0.last_pings.lock();
+        pings
+            .get(&id)
+            .map_or_else(OwnCondition::default, |ping| OwnCondition {
+                is_disk_hung: ping.disk_hangs,
+                is_disk_slow: ping.disk_slow,
+                has_stuck_writes: ping.writes_stuck,
+                is_leader_link_stuck: false,
+            })
+    }
+
+    /// Stops this leader's heartbeats and appends in `term` for a while.
+    pub(crate) fn fall_silent(&self, term: u64, duration: Duration) {
+        self.0.health.lock().silent_until = Some((term, Instant::now() + duration));
+    }
+
+    /// Returns true if this leader must send nothing in `term`.
+    pub(crate) fn is_silent(&self, term: u64) -> bool {
+        let until = in_term(self.0.health.lock().silent_until, term);
+        until.is_some_and(|until| Instant::now() < until)
+    }
+
+    /// Records the term in which `id` syncs entries too late, or that it keeps up.
+    pub(crate) fn set_overdue(&self, id: NodeId, term: Option<u64>) {
+        self.0.progress.lock().entry(id).or_default().overdue = term;
+    }
+
+    /// Returns the fault of the replica of `id` that is known in `term`. It may be this node.
+    /// `is_heard` is true if the member has recently answered this node's heartbeats.
+    pub(crate) fn find_fault(&self, id: NodeId, term: u64, is_heard: bool) -> Option<ReplicaFault> {
+        if self.is_rebuilding(id) {
+            return Some(ReplicaFault::Rebuilding);
+        }
+
+        // A member that is down is reported as such.
+        let is_up = is_heard || !self.0.ping_failures.lock().contains_key(&id);
+        let stall = self.find_stall(id, term).filter(|_| is_up);
+        let divergence = self.is_diverged(id).then_some(ReplicaFault::Diverged);
+        stall.map(ReplicaFault::Stalled).or(divergence)
+    }
+
+    fn find_stall(&self, id: NodeId, term: u64) -> Option<StallCause> {
+        if self.reported_condition(id).is_disk_hung {
+            return Some(StallCause::HungDisk);
+        }
+
+        let progress = self.0.progress.lock();
+        let log = progress.get(&id)?;
+        if log.reverted == Some(term) {
+            return Some(StallCause::LostEntries);
+        }
+        (log.overdue == Some(term)).then_some(StallCause::Unknown)
+    }
+
+    /// Returns the reason to prefer another leader to `id`, if any. It may be this node.
+    pub(crate) fn find_impairment(&self, id: NodeId) -> Option<Impairment> {
+        let condition = self.reported_condition(id);
+        if condition.has_stuck_writes {
+            return Some(Impairment::StuckWrites);
+        }
+        condition.is_disk_slow.then_some(Impairment::SlowDisk)
     }
 }

@@ -41,7 +41,8 @@ impl Peers {
         let mut slow_pings = 0;
         while self.is_member(id) {
             let sent = Instant::now();
-            let response = timeout(LAGGING_TIMEOUT, self.send_ping(client.clone(), id)).await;
+            let ping = self.send_ping(client.clone(), id, Vec::new());
+            let response = timeout(LAGGING_TIMEOUT, ping).await;
             let round_trip = sent.elapsed();
             if !matches!(response, Ok(Ok(_))) || round_trip <= time_limit {
                 break;

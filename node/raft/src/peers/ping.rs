@@ -94,15 +94,27 @@ impl Peers {
         node: &RaftNode,
         time_limit: Duration,
     ) -> Result<(), PingError> {
+        let reply = self.ping_apart(id, node, Vec::new(), time_limit).await;
+        reply.map(drop)
+    }
+
+    /// Pings a member on a new connection.
+    pub(super) async fn ping_apart(
+        &self,
+        id: NodeId,
+        node: &RaftNode,
+        padding: Vec<u8>,
+        time_limit: Duration,
+    ) -> Result<pb::PingReply, PingError> {
         let uri = self.0.connector.uri(id, node);
-        let channel = self.open_channel(id, &uri, Lane::Control);
+        let channel = self.open_channel_with(id, &uri, Lane::Control, time_limit);
         let client = PeerClient::new(channel.map_err(PingError::Unreachable)?);
-        match tokio::time::timeout(time_limit, self.send_ping(client, id)).await {
-            Ok(answer) => answer.map(drop),
-            Err(_) => Err(PingError::Unreachable(format!(
-                "no answer within {time_limit:?}"
-            ))),
-        }
+
+        let ping = tokio::time::timeout(time_limit, self.send_ping(client, id, padding));
+        ping.await.unwrap_or_else(|_| {
+            let what = format!("no answer within {time_limit:?}");
+            Err(PingError::Unreachable(what))
+        })
     }
 
     async fn ping_lane(
@@ -115,7 +127,7 @@ impl Peers {
             .client(id, node, lane)
             .map_err(PingError::Unreachable)?;
         let sent = Instant::now();
-        let reply = self.send_ping(client, id).await?;
+        let reply = self.send_ping(client, id, Vec::new()).await?;
         // On the bulk lane, the ping may have queued behind entries.
         if lane == Lane::Control {
             self.record_clock(id, UtcTime::from_millis(reply.clock_ms), sent);
@@ -128,9 +140,10 @@ impl Peers {
         &self,
         mut client: PeerClient<Channel>,
         id: NodeId,
+        padding: Vec<u8>,
     ) -> Result<pb::PingReply, PingError> {
         let route = self.route(id);
-        let call = client.ping(self.request(pb::PingRequest { route }));
+        let call = client.ping(self.request(pb::PingRequest { route, padding }));
         match call.await {
             Ok(reply) => Ok(reply.into_inner()),
             Err(status) if status.code() == Code::PermissionDenied => {

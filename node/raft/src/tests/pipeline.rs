@@ -216,6 +216,7 @@ async fn stalled_stream_stops_pulling_and_bounds_reconnects() {
         let matched = pb::append_reply::Outcome::Matched(pb::Matched { log_id });
         let reply = pb::AppendReply {
             outcome: Some(matched),
+            ..Default::default()
         };
         answers.send(Ok(reply)).await.unwrap();
         (prev, requests, answers)

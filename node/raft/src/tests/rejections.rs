@@ -27,7 +27,13 @@ async fn ping(
     route: Option<pb::Route>,
 ) -> Code {
     let answer = client
-        .ping(request_from(cluster, pb::PingRequest { route }))
+        .ping(request_from(
+            cluster,
+            pb::PingRequest {
+                route,
+                ..Default::default()
+            },
+        ))
         .await;
     answer.map_or_else(|status| status.code(), |_| Code::Ok)
 }
@@ -43,7 +49,10 @@ async fn rejects_misaddressed_messages() {
     assert_eq!(ping(&mut client, "test", route(1, 1)).await, Code::Ok);
     let other = ping(&mut client, "other", route(1, 1)).await;
     assert_eq!(other, Code::PermissionDenied, "another cluster");
-    let bare = Request::new(pb::PingRequest { route: route(1, 1) });
+    let bare = Request::new(pb::PingRequest {
+        route: route(1, 1),
+        ..Default::default()
+    });
     let bare = client.ping(bare).await.unwrap_err();
     assert_eq!(bare.code(), Code::PermissionDenied, "no cluster");
     let other = ping(&mut client, "test", route(2, 1)).await;

@@ -1,0 +1,42 @@
+//! Takes this node out of service while it gets no write applied (invariant 28).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use meridian_engine::driver::Driver;
+use meridian_mutants::{self as mutants, Mutant};
+use tokio::time::sleep;
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Keeps the node's readiness in line with [`Driver::is_in_outage`]. Runs until the node stops.
+pub(crate) async fn monitor_outages(driver: Arc<Driver>) {
+    let lifecycle = driver.lifecycle();
+    let mut progress = driver.progress();
+    let mut was_in_outage = false;
+
+    loop {
+        tokio::select! {
+            () = sleep(CHECK_INTERVAL) => {}
+            // The first command ends an outage at once.
+            Ok(()) = progress.changed(), if was_in_outage => {}
+            () = lifecycle.stopped() => return,
+        }
+
+        let is_in_outage = driver.is_in_outage() && !mutants::is(Mutant::OutageIsGreen);
+        if std::mem::replace(&mut was_in_outage, is_in_outage) == is_in_outage {
+            continue;
+        }
+
+        let was_ready = lifecycle.is_ready();
+        lifecycle.set_outage(is_in_outage);
+        match (was_ready, lifecycle.is_ready()) {
+            (true, false) => {
+                let reason = driver.not_ready_reason().unwrap_or_default();
+                tracing::error!(reason, "writes do not commit, so this node is not ready");
+            }
+            (false, true) => tracing::info!("writes commit again; accepting clients"),
+            _ => {}
+        }
+    }
+}
