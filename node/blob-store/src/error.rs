@@ -66,7 +66,7 @@ pub enum BackupStoreError {
     Ambiguous {
         /// The newest backup.
         newest: String,
-        /// A backup of another cluster, or with a higher log index.
+        /// A backup of another cluster, or one that the newest does not continue.
         other: String,
     },
     /// An archive file of the backup is not in the store.

@@ -9,6 +9,7 @@ use futures::TryStreamExt as _;
 use crate::directory::io_error;
 use crate::encryption::decrypt_file;
 use crate::names::BACKUP_EXTENSION;
+use crate::thinning::list_takeovers;
 use crate::{BackupId, BackupIdentity, BackupPart, BackupStore, BackupStoreError, is_s3_url};
 
 /// Reads one backup, and decrypts it if needed. Its methods block.
@@ -159,10 +160,12 @@ async fn find_newest(store: &BackupStore) -> Result<String, BackupStoreError> {
     let rival = named
         .iter()
         .rfind(|(_, id)| id.cluster != newest.cluster || id.log_index > newest.log_index);
+    let takeovers = list_takeovers(&backups);
+    let displaced = takeovers.first().map(|takeover| &takeover.before.file.key);
 
-    match rival {
+    match rival.map(|&(other, _)| other).or(displaced) {
         None => Ok(name.clone()),
-        Some((other, _)) => Err(BackupStoreError::Ambiguous {
+        Some(other) => Err(BackupStoreError::Ambiguous {
             newest: store.full_name(name),
             other: store.full_name(other),
         }),

@@ -42,6 +42,11 @@ impl StoredBackup {
         named.min(self.file.written_ms)
     }
 
+    /// Returns the lineage in its name, unless it was renamed.
+    pub(crate) fn lineage(&self) -> Option<&str> {
+        self.id.as_ref().map(|id| id.lineage.as_str())
+    }
+
     /// Returns a key that sorts backups from the oldest to the newest.
     pub(crate) fn age_order(&self) -> (i64, Option<u64>, i64) {
         let log_index = self.id.as_ref().map(|id| id.log_index);

@@ -288,24 +288,43 @@ fn thinning_spares_manual_backups_other_lineages_and_the_last_complete_one() {
     assert_eq!(days, [2, 90]);
 }
 
+/// Returns the backup of a cluster that began empty at `began_ms`, and has since added an entry per
+/// second.
+fn stored_by_idle_cluster(lineage: &str, began_ms: i64, at_ms: i64) -> StoredBackup {
+    let mut backup = stored_at(at_ms, BackupKind::Scheduled);
+    let id = backup.id.as_mut().unwrap();
+    id.lineage = lineage.into();
+    id.log_index = 4 + (at_ms - began_ms) as u64 / 1_000;
+    backup
+}
+
 #[test]
 fn an_empty_new_cluster_spares_the_last_backup_of_its_predecessor() {
-    let mut kept = vec![
-        stored_at(DAY_MS, BackupKind::Scheduled),
-        stored_at(2 * DAY_MS, BackupKind::Scheduled),
-    ];
-    let last = kept[1].clone();
+    let last = stored_at(2 * HOUR_MS, BackupKind::Scheduled);
+    let mut kept = vec![stored_at(HOUR_MS, BackupKind::Scheduled), last.clone()];
 
-    for day in 40..=70 {
-        let mut empty = stored_at(day * DAY_MS, BackupKind::Scheduled);
-        let id = empty.id.as_mut().unwrap();
-        id.lineage = "bbbb".into();
-        id.log_index = 4;
-        kept.push(empty);
-
+    // Its log is the longer one after two hours.
+    let began_ms = 40 * DAY_MS;
+    for now_ms in (began_ms..=began_ms + KEEP_MS).step_by(HOUR_MS as usize) {
+        kept.push(stored_by_idle_cluster("bbbb", began_ms, now_ms));
         thin(&mut kept);
-        assert_eq!(kept[0] == last, day < 70, "day {day}");
+        assert_eq!(kept[0] == last, now_ms < began_ms + KEEP_MS, "{now_ms}");
     }
+}
+
+#[test]
+fn a_second_empty_cluster_spares_the_last_backup_of_the_real_one() {
+    let last = stored_at(HOUR_MS, BackupKind::Scheduled);
+    let mut kept = vec![last.clone()];
+
+    for (lineage, first_day) in [("bbbb", 40), ("cccc", 45)] {
+        let began_ms = first_day * DAY_MS;
+        for day in first_day..first_day + 5 {
+            kept.push(stored_by_idle_cluster(lineage, began_ms, day * DAY_MS));
+            thin(&mut kept);
+        }
+    }
+    assert_eq!(kept[0], last);
 }
 
 #[tokio::test]
@@ -423,12 +442,27 @@ async fn an_empty_new_cluster_does_not_pass_for_the_newest_backup() {
     let newest = f.write(&job_at(2 * DAY_MS, &[])).await.name;
     assert!(f.open(None).await.unwrap().full_name().ends_with(&newest));
 
-    let mut empty = job_at(3 * DAY_MS, &[]);
-    empty.id.log_index = 4;
-    empty.id.lineage = "bbbb".into();
-    f.write(&empty).await;
-    let error = f.open(None).await.err().unwrap().to_string();
-    assert!(error.contains(&newest), "{error}");
+    // The empty cluster's log grows, although nobody uses it.
+    for (day, log_index) in [(3, 4), (30, 1_000_000)] {
+        let mut empty = job_at(day * DAY_MS, &[]);
+        empty.id.log_index = log_index;
+        empty.id.lineage = "bbbb".into();
+        f.write(&empty).await;
+
+        let error = f.open(None).await.err().unwrap().to_string();
+        assert!(error.contains(&newest), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_restored_cluster_has_the_newest_backup() {
+    let f = StoreFixture::new().await;
+    f.write(&job_at(DAY_MS, &[])).await;
+
+    let mut restored = job_at(2 * DAY_MS, &[]);
+    restored.id.lineage = "bbbb".into();
+    let newest = f.write(&restored).await.name;
+    assert!(f.open(None).await.unwrap().full_name().ends_with(&newest));
 }
 
 #[tokio::test]

@@ -37,7 +37,8 @@ pub(crate) fn select_obsolete(
 ) -> Vec<&StoredBackup> {
     let newest_complete = backups.iter().rfind(|b| b.kind != BackupKind::Partial);
     let newest_good = newest_complete.or(backups.last());
-    let spared = [newest_good, find_predecessor(backups, now_ms, keep_ms)];
+    let mut spared = select_takeover_backups(backups, now_ms, keep_ms);
+    spared.extend(newest_good);
 
     let mut periods = BTreeSet::new();
     let mut obsolete = Vec::new();
@@ -45,36 +46,71 @@ pub(crate) fn select_obsolete(
         let age_ms = now_ms - backup.taken_ms();
         let period_ms = if age_ms < DAY_MS { HOUR_MS } else { DAY_MS };
         // A restored cluster, or a trial of one, must not displace the backups of the original.
-        let lineage = backup.id.as_ref().map(|id| &id.lineage);
+        let lineage = backup.lineage();
         let period = backup.taken_ms().div_euclid(period_ms);
         let is_last_of_period = periods.insert((lineage, backup.kind, period_ms, period));
 
         let is_wanted = age_ms < HOUR_MS || backup.kind == BackupKind::Manual || is_last_of_period;
-        if !spared.contains(&Some(backup)) && (age_ms >= keep_ms || !is_wanted) {
+        if !spared.contains(&backup) && (age_ms >= keep_ms || !is_wanted) {
             obsolete.push(backup);
         }
     }
     obsolete
 }
 
-/// Returns the last complete backup of an earlier cluster whose log was longer than the current
-/// one's. The current cluster may be an empty one that was started by mistake, so that backup stays
-/// until the current cluster's own backups expire.
-fn find_predecessor(backups: &[StoredBackup], now_ms: i64, keep_ms: i64) -> Option<&StoredBackup> {
-    let current = backups.last()?.id.as_ref()?;
-    let oldest_own = backups.iter().find(|backup| {
-        let id = backup.id.as_ref();
-        id.is_some_and(|id| id.lineage == current.lineage)
-    })?;
-    if now_ms - oldest_own.taken_ms() >= keep_ms {
-        return None;
+/// A change of the cluster that writes to a store, to one with a shorter log.
+///
+/// The new cluster may be an empty one that was started by mistake. Even an idle log grows, so only
+/// the new cluster's first backup after the change reveals it.
+pub(crate) struct StoreTakeover<'a> {
+    /// A backup of the earlier cluster.
+    pub before: &'a StoredBackup,
+    /// The current cluster's next backup.
+    pub after: &'a StoredBackup,
+}
+
+/// Lists a takeover for each backup that the current cluster does not continue, newest first.
+/// `backups` is sorted oldest first, and the current cluster wrote the last.
+pub(crate) fn list_takeovers(backups: &[StoredBackup]) -> Vec<StoreTakeover<'_>> {
+    let newest_first = backups.iter().rev();
+    let mut named = newest_first.filter_map(|backup| Some((backup, backup.id.as_ref()?)));
+    let Some((mut after, mut own)) = named.next() else {
+        return Vec::new();
+    };
+
+    let mut takeovers = Vec::new();
+    for (before, id) in named {
+        if id.lineage == own.lineage {
+            after = before;
+            own = id;
+        } else if id.log_index > own.log_index {
+            takeovers.push(StoreTakeover { before, after });
+        }
+    }
+    takeovers
+}
+
+/// Selects each displaced cluster's last complete backup, and the backup that reveals the takeover.
+/// They stay until the current cluster's own backups expire.
+fn select_takeover_backups(
+    backups: &[StoredBackup],
+    now_ms: i64,
+    keep_ms: i64,
+) -> Vec<&StoredBackup> {
+    let current = backups.last().and_then(StoredBackup::lineage);
+    let oldest_own = backups.iter().find(|backup| backup.lineage() == current);
+    if oldest_own.is_none_or(|backup| now_ms - backup.taken_ms() >= keep_ms) {
+        return Vec::new();
     }
 
-    let mut complete = backups.iter().filter(|b| b.kind != BackupKind::Partial);
-    complete.rfind(|backup| {
-        let id = backup.id.as_ref();
-        id.is_some_and(|id| id.lineage != current.lineage && id.log_index > current.log_index)
-    })
+    let mut lineages = BTreeSet::new();
+    let mut selected = Vec::new();
+    for StoreTakeover { before, after } in list_takeovers(backups) {
+        if before.kind != BackupKind::Partial && lineages.insert(before.lineage()) {
+            selected.extend([before, after]);
+        }
+    }
+    selected
 }
 
 impl BackupStore {
