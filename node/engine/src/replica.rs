@@ -39,6 +39,7 @@ use meridian_time::{Millis, UtcTime};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio::time::Instant;
+use tracing::Span;
 
 use crate::cluster_time::LogTime;
 use crate::convert::{command, entity, history};
@@ -258,6 +259,19 @@ pub fn fingerprint(key: &[u8], value: &[u8]) -> u64 {
     hash ^ (hash >> 33)
 }
 
+/// Opens the span of a command, as a child of the context in its log entry.
+fn open_apply_span(stamped: &StampedCommand, traceparent: &str) -> Span {
+    // The leader's own ticks belong to no trace. Each would start one on every node.
+    if matches!(stamped.command, Command::Tick) && traceparent.is_empty() {
+        return Span::none();
+    }
+
+    let request_id = stamped.request_id.or_empty();
+    let span = tracing::info_span!("apply", index = stamped.index, %request_id);
+    traces::set_parent(&span, traceparent);
+    span
+}
+
 /// Wakes the tasks that a command concerns, although it has no [`Effect`] for them.
 ///
 /// Open streams check their credentials again when woken.
@@ -389,8 +403,7 @@ impl StateMachine for RoutingStateMachine {
         self.checkpoint_hash(index, stamped.at);
 
         let began = std::time::Instant::now();
-        let span = tracing::info_span!("apply", index, request_id = %stamped.request_id.or_empty());
-        traces::set_parent(&span, &traceparent);
+        let span = open_apply_span(&stamped, &traceparent);
         let _entered = span.enter();
 
         let shared = self.shared.clone();
