@@ -357,10 +357,13 @@ impl Reporting {
             let changed = open.filter(|chat| (indexed + 1..=newest).contains(&chat.index));
             changed.map(|chat| chat.id.clone()).collect()
         };
-        self.index_chats(&ids).await?;
 
-        self.edit_store(move |store| store.complete_open_chats(through))
-            .await?;
+        // Ticks advance the index of an idle cluster. They are no reason to write to the store.
+        if !ids.is_empty() {
+            self.index_chats(&ids).await?;
+            self.edit_store(move |store| store.complete_open_chats(through))
+                .await?;
+        }
         self.progress
             .send_modify(|progress| progress.cursor.open_through = through);
         Ok(())

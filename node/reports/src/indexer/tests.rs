@@ -2,6 +2,7 @@
 
 use futures::FutureExt as _;
 use futures::future::try_join_all;
+use meridian_core::command::Command;
 use meridian_engine::test_util::{TestNode, put_queue, start_chat};
 use meridian_report_store::{ChatSearch, QueueScope};
 
@@ -96,10 +97,18 @@ async fn indexes_a_busy_chat_only_for_a_search() {
     driver.write_as_node(start_chat("late")).await.unwrap();
     reporting.catch_up().await.unwrap();
     assert_eq!(count_indexed(&reporting), 3);
+    assert_eq!(reporting.read_cursor().open_through, busy);
+
+    // A tick moves the cursor, but only in memory.
+    let late = driver.state().meta().index;
+    reporting.index_open_chats(late, late).await.unwrap();
+    let tick = driver.write_as_node(Command::Tick).await.unwrap().index;
+    reporting.index_open_chats(tick, tick).await.unwrap();
+    assert_eq!(reporting.read_cursor().open_through, tick);
 
     // A restart does not index them again.
     reporting.open_store().await.unwrap();
-    assert_eq!(reporting.read_cursor().open_through, busy);
+    assert_eq!(reporting.read_cursor().open_through, late);
     node.stop().await;
 }
 
