@@ -30,6 +30,8 @@ mod tests;
 const CLOCK_SKEW_MAX_MS: u64 = 500;
 /// Attempts to observe all nodes at the same log index, to compare their state hashes.
 const HASH_ATTEMPTS: usize = 10;
+/// Pause between those attempts, so that an entry in flight reaches all nodes.
+const HASH_PAUSE: Duration = Duration::from_millis(100);
 /// Minimum timeout for a node's diagnostics, which load an earlier state and replay commands for
 /// several seconds.
 const DIAGNOSTICS_TIMEOUT: Duration = Duration::from_secs(60);
@@ -534,6 +536,7 @@ async fn check_state_hashes(
         if seen.values().any(|hashes| hashes.len() == nodes) {
             return None;
         }
+        tokio::time::sleep(HASH_PAUSE).await;
     }
     Some(DoctorFinding {
         severity: Severity::Notice,

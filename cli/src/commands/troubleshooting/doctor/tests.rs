@@ -204,6 +204,20 @@ fn reports_an_unreachable_node() {
 }
 
 #[tokio::test]
+async fn waits_for_an_entry_in_flight_to_compare_states() {
+    let began = Instant::now();
+    let fetch_statuses = async || {
+        let mut statuses: Vec<_> = healthy_nodes().into_iter().map(|n| n.status).collect();
+        if began.elapsed() < HASH_PAUSE {
+            statuses[2].applied_index -= 1;
+        }
+        statuses
+    };
+
+    assert_eq!(check_state_hashes(3, fetch_statuses).await, None);
+}
+
+#[tokio::test]
 async fn reports_diverged_or_incomparable_replicas() {
     let statuses = |change: &dyn Fn(&mut api::GetClusterStatusResponse)| {
         let mut statuses: Vec<_> = healthy_nodes().into_iter().map(|n| n.status).collect();
