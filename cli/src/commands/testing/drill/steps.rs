@@ -420,21 +420,31 @@ impl<'a> Drill<'a> {
     }
 
     /// Waits until a node has a leader and has applied all entries committed before the wait.
+    ///
+    /// It must also have no fault. The leader counts a stopped voter as stalled, until it has
+    /// synced the later entries too.
     async fn wait_caught_up(&self, id: u64, began: Instant) -> Result<(), String> {
         let mut committed = None;
         loop {
+            let mut has_applied = false;
+            let mut has_fault = false;
             for node in &self.nodes {
                 let Ok(answer) = cluster::fetch_status(&node.cluster).await else {
                     continue;
                 };
                 let status = answer.value;
-                if node.status.node_id != id {
+                let mut faults = status.replica_faults.iter();
+                has_fault |= faults.any(|fault| fault.id == id.to_string());
+                if node.status.node_id == id {
+                    has_applied = status.leader_id != 0
+                        && committed.is_some_and(|decided| status.applied_index >= decided);
+                } else {
                     committed = committed.or(Some(status.committed_index));
-                } else if status.leader_id != 0
-                    && committed.is_some_and(|decided| status.applied_index >= decided)
-                {
-                    return Ok(());
                 }
+            }
+
+            if has_applied && !has_fault {
+                return Ok(());
             }
             if began.elapsed() > RECOVERY_TIMEOUT {
                 return Err(format!("node {id} did not catch up in time"));
