@@ -13,6 +13,7 @@ use meridian_environment::settings::web::PageFiles;
 use meridian_maintenance::offline::OfflineCommand;
 use meridian_node::Node;
 use meridian_planning::{example, plan};
+use meridian_telemetry::log_writer;
 use meridian_telemetry::traces::Telemetry;
 use rustix::process::{Resource, Rlimit};
 use sd_notify::NotifyState;
@@ -52,9 +53,12 @@ fn main() -> ExitCode {
     } else {
         let mut settings = NodeSettings::parse();
         settings.web.embedded_pages = Some(load_embedded_pages);
-        raise_file_limit(&mut settings).and_then(|()| start_runtime(&settings))
+        log_writer::start_writer()
+            .context("the log's thread did not start")
+            .and_then(|()| raise_file_limit(&mut settings))
+            .and_then(|()| start_runtime(&settings))
     };
-    match done {
+    let code = match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(e) => {
             // Print one line: a backtrace would hide the fix. Some errors already include their
@@ -66,10 +70,13 @@ fn main() -> ExitCode {
                 }
             }
 
-            eprintln!("error: {message}");
+            log_writer::write_notice(&format!("error: {message}"));
             ExitCode::FAILURE
         }
-    }
+    };
+
+    log_writer::flush_lines();
+    code
 }
 
 /// File descriptors reserved for the database and for peers.
@@ -104,11 +111,11 @@ fn raise_file_limit(settings: &mut NodeSettings) -> anyhow::Result<()> {
     }
 
     if settings.max_connections > fit {
-        eprintln!(
+        log_writer::write_notice(&format!(
             "note: allowing {fit} connections instead of {}, because the open file limit is \
              {files} (ulimit -n, LimitNOFILE)",
             settings.max_connections
-        );
+        ));
         settings.max_connections = fit;
     }
     Ok(())

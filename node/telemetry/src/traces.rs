@@ -18,6 +18,7 @@ use tracing_opentelemetry::OpenTelemetrySpanExt as _;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::prelude::*;
 
+use crate::log_writer::LogWriter;
 use crate::logging;
 
 /// Resource attributes that identify a node. Every metric has them as labels.
@@ -61,12 +62,12 @@ impl Telemetry {
     }
 
     /// Starts logging, and tracing if there is a collector. Call [`TelemetryGuard::stop`] before
-    /// exiting, or the last spans are lost.
+    /// exiting, or the last spans are lost. The lines need [`crate::log_writer::start_writer`].
     ///
     /// # Errors
     /// The OpenTelemetry environment variables are invalid, or logging has already started.
     pub fn start(&self) -> Result<TelemetryGuard, Box<dyn std::error::Error + Send + Sync>> {
-        let mut lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
+        let mut lines = tracing_subscriber::fmt::layer().with_writer(LogWriter::default);
         if !std::io::stderr().is_terminal() {
             // Colour codes break searching in files and journals.
             lines.set_ansi(false);

@@ -1,13 +1,24 @@
-//! Tests that a running node's log filter can be changed, and reverts automatically.
+//! Tests that a running node's log filter can be changed, and that its log never blocks it.
 
+use std::fs::File;
+use std::io::{BufRead as _, BufReader};
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::Command;
+
+use meridian_local_cluster::{PATIENCE, free_ports};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::{ToMillis as _, to_nonzero_duration};
+use tokio::sync::oneshot;
+use tokio::time::timeout;
 use tonic::Code;
 use tonic::transport::Channel;
 use tonic_types::StatusExt as _;
 
-use crate::cluster::{spawn_node, wait_until};
+use crate::cluster::desktop::start_chat;
+use crate::cluster::world::apply_anna_config;
+use crate::cluster::{Process, spawn_node, wait_until};
 
 /// The message logged on each filter change, if the new filter allows it.
 const CHANGED: &str = "log filter changed by an operator";
@@ -32,7 +43,7 @@ async fn set_filter(
 #[tokio::test]
 async fn log_filter_changes_at_runtime_and_reverts() {
     let dir = tempfile::tempdir().expect("a directory");
-    let ports = meridian_local_cluster::free_ports(2).expect("ports");
+    let ports = free_ports(2).expect("ports");
     let node = spawn_node(dir.path(), 1, ports[0], ports[1], &[]);
     let admin = AdminServiceClient::new(node.channel.clone());
     let now = async || {
@@ -83,4 +94,99 @@ async fn log_filter_changes_at_runtime_and_reverts() {
         assert_eq!(violations[0].field, field);
     }
     assert_eq!(now().await, Some(usual));
+}
+
+/// Returns the node's count of dropped log lines, if it serves its metrics.
+async fn scrape_dropped_lines(metrics: SocketAddr) -> Option<f64> {
+    let client = reqwest::Client::builder().no_proxy().timeout(PATIENCE);
+    let request = client
+        .build()
+        .ok()?
+        .get(format!("http://{metrics}/metrics"));
+    let page = request.send().await.ok()?.text().await.ok()?;
+
+    let mut lines = page.lines();
+    let line = lines.find(|line| line.starts_with("meridian_log_lines_dropped_total"))?;
+    line.rsplit(' ').next()?.parse().ok()
+}
+
+/// Starts a cluster of one node that logs to a pipe, and logs until it drops lines. Returns the
+/// node and the pipe, which nothing has read.
+async fn start_with_full_pipe(dir: &Path) -> (Process, File) {
+    let path = dir.join("1.log");
+    let made = Command::new("mkfifo").arg(&path).status();
+    assert!(made.expect("mkfifo runs").success());
+    // Opening only one end would wait for the other.
+    let both_ends = File::options().read(true).write(true).open(&path);
+    let both_ends = both_ends.expect("a pipe");
+    let pipe = File::open(&path).expect("a pipe");
+
+    let ports = free_ports(3).expect("ports");
+    let metrics = ports[2];
+    let flag = format!("--metrics-listen={metrics}");
+    let node = spawn_node(dir, 1, ports[0], ports[1], &[&flag]);
+    drop(both_ends);
+    // A failing test would otherwise hang while it reads the log.
+    std::fs::remove_file(&path).expect("removed");
+
+    let mut admin = AdminServiceClient::new(node.channel.clone());
+    let request = InitializeClusterRequest {
+        members: vec![Member {
+            node_id: 1,
+            region_id: "r1".into(),
+            peer_address: node.peer_listen.to_string(),
+            ..Default::default()
+        }],
+    };
+    wait_until("the cluster is initialized", async || {
+        let mut admin = admin.clone();
+        admin.initialize_cluster(request.clone()).await.is_ok()
+    })
+    .await;
+    apply_anna_config(std::slice::from_ref(&node)).await;
+    assert_eq!(scrape_dropped_lines(metrics).await, Some(0.0));
+
+    set_filter(&mut admin, "h2=trace", 600_000).await;
+    wait_until("lines are dropped", async || {
+        let mut admin = admin.clone();
+        for _ in 0..50 {
+            let filter = admin.get_log_filter(GetLogFilterRequest {}).await;
+            filter.expect("a filter");
+        }
+        scrape_dropped_lines(metrics).await > Some(0.0)
+    })
+    .await;
+    (node, pipe)
+}
+
+#[tokio::test]
+async fn unread_log_delays_neither_a_chat_nor_the_exit() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (mut node, _pipe) = start_with_full_pipe(dir.path()).await;
+
+    let started = timeout(PATIENCE, start_chat(&node, "unread")).await;
+    started.expect("the chat starts in time");
+    node.stop_cleanly().await;
+}
+
+#[tokio::test]
+async fn returning_reader_gets_the_number_of_dropped_lines_and_the_last_lines() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (mut node, pipe) = start_with_full_pipe(dir.path()).await;
+    set_filter(&mut AdminServiceClient::new(node.channel.clone()), "", 0).await;
+
+    let (report, reported) = oneshot::channel();
+    let reader = tokio::task::spawn_blocking(move || {
+        let mut lines = BufReader::new(pipe).lines().map_while(Result::ok);
+        let _ = report.send(lines.find(|line| line.contains("log lines were dropped")));
+        Vec::from_iter(lines)
+    });
+    let warning = timeout(PATIENCE, reported).await.expect("in time");
+    let warning = warning.expect("a reader").expect("a warning");
+    assert!(warning.contains("dropped="), "{warning}");
+
+    node.stop_cleanly().await;
+    let rest = reader.await.expect("a reader");
+    let has_stop = rest.iter().any(|line| line.ends_with("stopping"));
+    assert!(has_stop, "{rest:?}");
 }

@@ -214,7 +214,10 @@ async fn oidc_token_is_the_only_credential_needed() {
     })
     .await;
     assert_eq!(try_open_session(&node, &anna).await, Code::Unauthenticated);
+    wait_until("the rejection is logged", async || {
+        node.log().contains("call rejected")
+    })
+    .await;
     let log = node.log();
-    assert!(log.contains("call rejected"), "{log}");
     assert!(!log.contains("eyJ"), "there is a token in it: {log}");
 }

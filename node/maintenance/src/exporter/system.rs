@@ -6,6 +6,7 @@ use std::time::Duration;
 use meridian_engine::driver::Driver;
 use meridian_engine::gauges::{MetricReader, register_counter, register_gauge};
 use meridian_storage::EngineStats;
+use meridian_telemetry::log_writer;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
 use rustix::time::{ClockId, clock_gettime};
@@ -18,6 +19,7 @@ const HASH_BITS: u32 = 48;
 pub(super) fn register_metrics(meter: &Meter, driver: &Arc<Driver>) {
     register_storage(meter, driver);
     register_process(meter, driver);
+    register_logging(meter, driver);
     register_consistency(meter, driver);
 }
 
@@ -162,6 +164,18 @@ fn register_process(meter: &Meter, driver: &Arc<Driver>) {
     let began = Instant::now();
     register_gauge(meter, driver, about, move |_, emit| {
         emit(began.elapsed().as_secs_f64(), &[]);
+    });
+}
+
+/// Registers the count of dropped log lines.
+fn register_logging(meter: &Meter, driver: &Arc<Driver>) {
+    let about = (
+        "meridian.log.lines_dropped",
+        "{line}",
+        "Log lines that were dropped, because standard error was not read in time or failed.",
+    );
+    register_counter(meter, driver, about, |_, emit| {
+        emit(log_writer::count_dropped_lines() as f64, &[]);
     });
 }
 
