@@ -115,6 +115,10 @@ impl State {
             self.meta.now = at;
         }
 
+        if matches!(stamped.command, Command::EndOutage) {
+            self.meta.outage_ended_at = Some(self.meta.now);
+        }
+
         self.meta.index = stamped.index;
         self.work.dirty.push(EntityKey::Meta);
     }
@@ -288,6 +292,8 @@ impl State {
                 record,
             } => self.rewrite_closed_chat(chat, queue, record),
             Command::Tick => Ok(Answer::Done),
+            // `advance_to` has recorded it, before any deadline fired.
+            Command::EndOutage => Ok(Answer::Done),
             Command::PinLeader { region } => {
                 self.meta.pin = region.clone().map(|region| LeadershipPin {
                     region,
@@ -360,7 +366,12 @@ impl State {
                 break;
             }
 
-            // Clients could not act while there was no leader, so their timeouts restart.
+            if self.postpone_after_outage(&deadline) {
+                continue;
+            }
+
+            // A late deadline shows a pause that was too short for the leader to report. Clients
+            // could not act meanwhile, so their timeouts restart.
             let overdue = self.meta.now - at > OVERDUE_MS;
             match &deadline {
                 Deadline::Shift(schedule) => {

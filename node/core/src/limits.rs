@@ -166,6 +166,12 @@ pub const MAX_MISSED_OFFERS_DEFAULT: u32 = 3;
 /// A deadline that fires later than this was missed for lack of a leader. Client timeouts then
 /// restart.
 pub const OVERDUE_MS: Millis = Millis::from_secs(2);
+/// Shortest time that desks and pages get to reconnect after an outage. It covers the start of the
+/// other nodes, and a client's back-off.
+pub const RECONNECT_MS: Millis = Millis::from_secs(10);
+/// Longest time that a timeout runs anew after an outage. A brief outage must not add days to the
+/// wait for an email's answer.
+pub const RESTARTED_TIMEOUT_MS_MAX: Millis = Millis::from_mins(15);
 /// Wait after which agents reserve capacity for a chat of several units.
 pub const HEAVY_WAITS_MS: Millis = Millis::from_secs(30);
 /// Time before the end of their working day in which an agent ranks behind equally suitable ones.

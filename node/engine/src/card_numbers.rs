@@ -175,6 +175,7 @@ pub fn mask_command<S: Deref<Target = State>>(
         | Command::UnblockVisitor { .. }
         | Command::RevokeBrowser { .. }
         | Command::RewriteClosedChat { .. }
+        | Command::EndOutage
         | Command::Tick
         | Command::PinLeader { .. }
         | Command::PutApiKey(_)

@@ -345,6 +345,7 @@ fn notify_command(subscriptions: &Subscriptions, command: &Command) {
         | Command::AdoptChat(_)
         | Command::RevokeBrowser { .. }
         | Command::RewriteClosedChat { .. }
+        | Command::EndOutage
         | Command::Tick
         | Command::PinLeader { .. }
         | Command::CountInvitations(..)

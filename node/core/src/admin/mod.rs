@@ -1,9 +1,11 @@
 //! Executes the commands of operators: configuration, emergency closes, time and archive runs.
+//! Also postpones timeouts after an outage.
 
 mod access;
 mod archive;
 mod checks;
 mod configure;
 mod emergency_close;
+mod outage;
 mod set_time;
 mod undo;

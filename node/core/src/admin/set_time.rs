@@ -31,6 +31,7 @@ impl Meta {
         if let Some(pin) = &mut self.pin {
             shift_time(&mut pin.at, by);
         }
+        shift_time(&mut self.outage_ended_at, by);
         self.drains.move_times(by);
         self.join_tokens.move_times(by);
     }

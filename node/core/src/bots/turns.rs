@@ -246,15 +246,18 @@ impl State {
         Ok(Answer::Done)
     }
 
-    /// Ends a turn at its deadline. The bot is not blamed if the cluster had no leader then.
+    /// Ends a turn at its deadline. The bot is not blamed if the cluster had no leader then, or an
+    /// outage during the turn.
     pub(crate) fn expire_turn(&mut self, id: &ChatId, had_no_leader: bool) {
         let Some(bot) = self.chats[id].active_agent().cloned() else {
             return;
         };
+        let turn = self.chats[id].bot.turn;
+        let had_outage = turn.is_some_and(|turn| Some(turn.opened_at) < self.meta.outage_ended_at);
 
         let detail = "the bot did not answer in time";
         self.release_bot(id, &bot, EventKind::AgentLost, detail, |_| {});
-        if !had_no_leader {
+        if !had_no_leader && !had_outage {
             self.count_failed_turn(&bot);
         }
     }

@@ -160,6 +160,7 @@ pub(crate) fn describe_command(
         | Command::AdoptChat(_)
         | Command::RevokeBrowser { .. }
         | Command::RewriteClosedChat { .. }
+        | Command::EndOutage
         | Command::Tick
         | Command::CountInvitations(..)
         | Command::SetNodeUrl { .. } => return None,

@@ -463,6 +463,9 @@ pub enum Command {
         /// The encoded record. The proposer reads and changes it, because the core has no rows.
         record: Vec<u8>,
     },
+    /// The cluster did not work until `at`, so the timeouts of agents and visitors restart then.
+    /// The leader puts it before other commands. A repeat only moves the end of the outage.
+    EndOutage,
     /// Time passed: every deadline at or before `at` fires. Proposed only when one is due.
     Tick,
     /// Pins leadership to a region, or unpins it; see [`crate::model::nodes`].
@@ -619,6 +622,7 @@ impl Command {
             | Self::AdoptChat(_)
             | Self::RevokeBrowser { .. }
             | Self::RewriteClosedChat { .. }
+            | Self::EndOutage
             | Self::Tick
             | Self::PinLeader { .. }
             | Self::PutApiKey(_)

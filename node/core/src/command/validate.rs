@@ -296,6 +296,7 @@ impl Command {
             Self::PinLeader { region: None }
             | Self::SignTokens { .. }
             | Self::NodeLost { .. }
+            | Self::EndOutage
             | Self::Tick => Ok(()),
         }
     }

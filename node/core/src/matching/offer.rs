@@ -110,7 +110,7 @@ impl State {
     }
 
     /// Returns the time in which agents must accept a chat. Bots have at most that of a turn.
-    fn offer_timeout(&self, chat: &Chat, to: &[AgentId]) -> Millis {
+    pub(crate) fn offer_timeout(&self, chat: &Chat, to: &[AgentId]) -> Millis {
         if mutants::is(Mutant::OffersStand) {
             return Millis::DAY;
         }

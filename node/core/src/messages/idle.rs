@@ -48,6 +48,20 @@ impl State {
         }
     }
 
+    /// Returns the length of the stage that ends at the chat's idle deadline, if it still applies.
+    pub(crate) fn idle_period(&self, id: &ChatId) -> Option<Millis> {
+        let chat = &self.chats[id];
+        if chat.conversation.silence != OwnerSilence::None {
+            return Some(self.silence_period(chat));
+        }
+
+        let (warning_ms, close_ms) = self.idle_limits(id);
+        if chat.conversation.idle_ends {
+            return close_ms.map(|close| close.saturating_sub(warning_ms.unwrap_or_default()));
+        }
+        warning_ms
+    }
+
     /// Returns the times of the warning and the timeout. An absent visitor gets no warning.
     fn idle_limits(&self, id: &ChatId) -> (Option<Millis>, Option<Millis>) {
         let chat = &self.chats[id];

@@ -3,7 +3,7 @@
 //! The visitor owes no answer meanwhile, so this shares the deadline of an idle visitor.
 
 use meridian_mutants::{self as mutants, Mutant};
-use meridian_time::UtcTime;
+use meridian_time::{Millis, UtcTime};
 
 use crate::chats::assist::AssistParams;
 use crate::chats::transfer::ResolvedTarget;
@@ -89,21 +89,28 @@ impl State {
         self.edit_conversation(id, |c| c.idle_due = due);
     }
 
-    /// Returns the end of a stage that begins now. The warning comes after two thirds of the time.
-    fn silence_due(&self, chat: &Chat) -> UtcTime {
-        let now = self.meta.now;
+    /// Returns the length of the current stage. The warning comes after two thirds of the time.
+    pub(super) fn silence_period(&self, chat: &Chat) -> Millis {
         let thirds = match chat.conversation.silence {
             OwnerSilence::Started => 2,
             _ => 1,
         };
+
+        let queue = self.queues.get(&chat.queue).filter(|_| !chat.is_live());
+        let target = queue.map_or(SILENCE_MS, |q| q.backlog_target_ms.max(SILENCE_MS));
+        target * thirds / 3
+    }
+
+    /// Returns the end of a stage that begins now. Only staffed time counts, unless the visitor
+    /// watches.
+    fn silence_due(&self, chat: &Chat) -> UtcTime {
+        let now = self.meta.now;
+        let period = self.silence_period(chat);
         let Some(queue) = self.queues.get(&chat.queue).filter(|_| !chat.is_live()) else {
-            return now + SILENCE_MS * thirds / 3;
+            return now + period;
         };
 
-        let target = queue.backlog_target_ms.max(SILENCE_MS);
-        add_staffed_time(now, target * thirds / 3, |window| {
-            self.staffed_spans(queue, window)
-        })
+        add_staffed_time(now, period, |window| self.staffed_spans(queue, window))
     }
 
     /// Warns a silent owner, or offers their chat to others.

@@ -37,6 +37,8 @@ pub struct Meta {
     pub now: UtcTime,
     /// Offset added to every leader timestamp; see [`crate::command::Command::SetTime`].
     pub correction: Millis,
+    /// End of the last outage; see [`crate::command::Command::EndOutage`]. `None` = there was none.
+    pub outage_ended_at: Option<UtcTime>,
     /// Log index of the last command.
     pub index: u64,
     /// Sequence number of the next cached request.

@@ -127,6 +127,11 @@ impl Play {
                 self.now = until;
                 return output;
             }
+            // Time passes without a working cluster, and the leader then reports that.
+            "outage" if args.words.contains(&"reported") => {
+                self.now += millis(args.word(1));
+                Command::EndOutage
+            }
             // Time passes without a leader, so deadlines fire with the next command.
             "outage" => {
                 self.now += millis(args.word(1));

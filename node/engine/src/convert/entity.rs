@@ -64,6 +64,7 @@ convert_record! {
     Meta as log::Meta {
         now,
         correction,
+        outage_ended_at,
         example_until,
         untracked_change,
         index,

@@ -2,18 +2,23 @@
 
 use std::sync::Arc;
 
+use meridian_core::command::Command;
+use meridian_core::ids::Actor;
 use meridian_proto::peer::v1 as peer;
 use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
 use meridian_raft::{NodeId, PeerHandler, RaftGroup, RaftNode, RaftRole, RaftStatus, RulesId};
 use meridian_telemetry::metrics;
 use meridian_telemetry::traces;
 use prost::Message as _;
+use tokio::time::Instant;
 use tonic::Status;
 use tracing::Span;
 
 use super::Driver;
 use super::error::{AttemptError, WriteError, retryable, to_peer_status};
-use crate::convert::{command, typing};
+use super::time::NextStamp;
+use crate::convert::command::{self, RequestKey};
+use crate::convert::typing;
 use crate::membership;
 
 impl Driver {
@@ -29,7 +34,8 @@ impl Driver {
             return Err(retryable(WriteError::Diverged));
         }
         let group = self.group().map_err(retryable)?;
-        let at = self.next_stamp()?;
+        let NextStamp { at, gap } = self.next_stamp()?;
+        let term = group.leader_term();
 
         let mut results = vec![peer::CommandResult::default(); commands.len()];
         let mut stamped = Vec::with_capacity(commands.len());
@@ -49,9 +55,22 @@ impl Driver {
             spans.push(span);
         }
 
+        // The report comes first, because any command fires the deadlines that are due.
+        let ends_outage = self.outages.is_outage(term, gap);
+        if ends_outage {
+            let request = RequestKey::default();
+            let actor = Actor::from_node(self.node);
+            let report = command::encode(at, &request, &actor, "", &Command::EndOutage);
+            stamped.insert(0, report);
+        }
+
+        let began = Instant::now();
         let applied = group.propose_batch(stamped).await?;
+        self.outages
+            .record_commit(term, began.elapsed(), ends_outage);
         drop(spans);
 
+        let applied = applied.into_iter().skip(usize::from(ends_outage));
         let proposed = results.iter_mut().filter(|result| result.fault.is_empty());
         for (result, (index, reply)) in proposed.zip(applied) {
             result.index = index;

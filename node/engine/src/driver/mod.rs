@@ -11,6 +11,7 @@ mod forward;
 mod gather;
 mod leader;
 mod lifecycle;
+mod outage;
 mod read;
 mod readiness;
 mod rebuild;
@@ -37,6 +38,7 @@ use tokio::sync::watch;
 
 use self::chat_changes::{CHANGE_BURST, CHANGE_INTERVAL};
 use self::gather::WriteGatherer;
+use self::outage::OutageDetector;
 use crate::cluster_time::ClusterTime;
 use crate::history::HistoryReader;
 use crate::leadership::LeadershipTracker;
@@ -83,6 +85,7 @@ pub struct Driver {
     disk_reading: storage::DiskReading,
     log_throttle: LogThrottle,
     time: ClusterTime,
+    outages: OutageDetector,
     leadership: LeadershipTracker,
     sessions: Arc<Sessions>,
     challenges: OnceLock<Arc<ChallengeBoard>>,
@@ -121,6 +124,7 @@ impl Driver {
             disk_reading: storage::DiskReading::default(),
             log_throttle: LogThrottle::default(),
             time: ClusterTime::default(),
+            outages: OutageDetector::default(),
             leadership,
             sessions: Arc::default(),
             challenges: OnceLock::new(),

@@ -233,6 +233,7 @@ impl Driver {
             | Command::AdoptChat(_)
             | Command::RevokeBrowser { .. }
             | Command::RewriteClosedChat { .. }
+            | Command::EndOutage
             | Command::Tick
             | Command::PinLeader { .. }
             | Command::PutApiKey(_)

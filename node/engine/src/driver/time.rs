@@ -11,6 +11,14 @@ use super::Driver;
 use super::error::AttemptError;
 use crate::cluster_time::LogTime;
 
+/// The leader's time for a new command.
+pub(super) struct NextStamp {
+    /// The time without the operators' corrections.
+    pub at: UtcTime,
+    /// Cluster time since the last applied command; zero if there is none.
+    pub gap: Duration,
+}
+
 impl Driver {
     /// Returns the cluster time, which governs deadlines, working hours and expiry.
     pub fn now(&self) -> UtcTime {
@@ -32,14 +40,20 @@ impl Driver {
     }
 
     /// Returns the time stamp for a new command on the leader.
-    pub(super) fn next_stamp(&self) -> Result<UtcTime, AttemptError> {
+    pub(super) fn next_stamp(&self) -> Result<NextStamp, AttemptError> {
         let log = self.progress.borrow().log_time;
         match self.time_after(log) {
             // A new cluster takes its first time from its voters.
             UtcTime::EPOCH => Err(AttemptError::Retryable(
                 "the clocks of a majority are not known yet".to_owned(),
             )),
-            now => Ok(now.saturating_sub(log.correction)),
+            now => Ok(NextStamp {
+                at: now.saturating_sub(log.correction),
+                gap: match log.now {
+                    UtcTime::EPOCH => Duration::ZERO,
+                    last => now.since(last).to_std(),
+                },
+            }),
         }
     }
 

@@ -365,3 +365,50 @@ async fn slow_silent_owner_is_replaced_across_a_change_of_leader() {
     })
     .await;
 }
+
+/// Stops nodes for lengths around the default grace period. Asserts that an agent keeps their chat.
+async fn assert_outages_keep_the_agent(mut cluster: ThreeRegionCluster, spares_leader: bool) {
+    let mut ana = cluster.sign_on("ana").await;
+    cluster.click_start(EU).await;
+    let mut desk = MessageSender::new(ana.accept_chat(&cluster).await, "desk");
+    desk.send_text(Public, "one moment").await.unwrap();
+    let ScriptedAgent(mut session, mut connection) = ana;
+
+    for seconds in [7, 9, 11, 13, 15, 18] {
+        // The grace period begins before the outage, as when the nodes stop one by one.
+        drop(connection);
+        sleep(SECOND).await;
+
+        let leader = cluster.leader().expect("a leader").1;
+        let stopped = Vec::from_iter((1..=3).filter(|id| !spares_leader || *id != leader));
+        for id in &stopped {
+            cluster.machine(*id).kill();
+        }
+        sleep(seconds * SECOND).await;
+        for id in &stopped {
+            cluster.machine(*id).start().await.unwrap();
+        }
+        let ready = async || cluster.machines.iter().all(SimNode::is_ready);
+        cluster.wait_until("all nodes are ready", 30, ready).await;
+
+        // A page backs off for up to this long.
+        sleep(3 * SECOND).await;
+        let mut nodes = cluster.rotate_from(STAFF, US);
+        connection = session.connect(&mut nodes).await.unwrap();
+        let event = session.next_event(&mut connection).await.unwrap();
+        let Some(Event::Welcome(welcome)) = event else {
+            panic!("{event:?} is no welcome");
+        };
+        assert_eq!(welcome.chats.len(), 1, "after an outage of {seconds} s");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_restart_of_all_nodes_signs_no_agent_off() {
+    run_scenario(async |cluster| assert_outages_keep_the_agent(cluster, false).await).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_loss_of_the_majority_signs_no_agent_off() {
+    run_scenario(async |cluster| assert_outages_keep_the_agent(cluster, true).await).await;
+}
