@@ -183,7 +183,7 @@ async fn slow_default_timing_replaces_a_frozen_leader_across_continents() {
     assert_eq!(list_local_chats(follower).await.get_ref().chats.len(), 2);
 }
 
-/// A new leader commits a blank entry, which no command follows in an idle cluster.
+/// A new leader commits a blank entry. In an idle cluster, only probes follow it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn slow_idle_nodes_do_not_lag_after_an_election() {
     let cluster = LinkedCluster::start(0).await;

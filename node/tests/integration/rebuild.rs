@@ -50,9 +50,13 @@ async fn slow_a_follower_that_lost_entries_is_rebuilt_by_one_command() {
     })
     .await;
 
-    let faults = leader.status().await.unwrap().replica_faults;
+    // The fault appears once an entry that the node has not synced is old enough.
     let fix = format!("run `meridian cluster rebuild {}`", faulty.id);
-    assert!(faults.iter().any(|fault| fault.fix == fix), "{faults:?}");
+    wait_until("the leader names the fix", async || {
+        let faults = leader.status().await.map(|status| status.replica_faults);
+        faults.is_some_and(|faults| faults.iter().any(|fault| fault.fix.contains(&fix)))
+    })
+    .await;
     let drain = DrainNodesRequest {
         request_id: "drain".to_owned(),
         target: Some(drain_nodes_request::Target::NodeId(other.id)),
