@@ -180,6 +180,7 @@ async fn prints_cluster_changes() {
     for line in [
         "node 1 in eu has led for 3m20s",
         "leadership follows the sun",
+        "it is about to move to node 2",
         "2     us      voter    74%     101ms",
         "3     ap      learner  0%      -",
     ] {

@@ -65,7 +65,27 @@ fn leadership_to_api(
         }),
         writes: stats.values().map(|n| n.writes).sum(),
         members: status.members.iter().map(member).collect(),
+        explanation: report
+            .as_ref()
+            .map(|report| report.explanation.clone())
+            .unwrap_or_default(),
+        replica_faults: stats
+            .values()
+            .copied()
+            .filter_map(describe_reported_fault)
+            .collect(),
     }
+}
+
+/// Describes the fault that the leader reports for a member, if any.
+fn describe_reported_fault(member: &peer::leadership::Member) -> Option<Finding> {
+    (!member.fault.is_empty()).then(|| Finding {
+        severity: Severity::Warning.into(),
+        kind: "node".to_owned(),
+        id: member.node.to_string(),
+        problem: format!("the leader reports that {}", member.fault),
+        fix: "see docs/operate/runbooks/replica-lagging.md".to_owned(),
+    })
 }
 
 /// Builds the command for a pin or unpin request.

@@ -197,5 +197,5 @@ async fn slow_cluster_time_ignores_one_wrong_clock_and_can_be_corrected() {
     .await;
     assert!(time_ahead(&nodes, other, "handed-over").await.abs() < 5_000);
     let log = nodes[2].log();
-    assert!(log.contains("wrong_clock=true"), "it never led: {log}");
+    assert!(log.contains(r#"reason="clock""#), "it never led: {log}");
 }

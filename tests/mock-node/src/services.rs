@@ -81,6 +81,8 @@ fn leadership() -> Leadership {
             member(2, "us", 149, 100_200),
             member(3, "ap", 1, 0),
         ],
+        explanation: "it is about to move to node 2".to_owned(),
+        replica_faults: Vec::new(),
     }
 }
 

@@ -55,6 +55,8 @@ fn summary_lines(leadership: &api::Leadership, now_ms: i64) -> Vec<String> {
         }
     }];
 
+    // An older leader gives no explanation.
+    let is_explained = !leadership.explanation.is_empty();
     match &leadership.pin {
         Some(pin) => {
             lines.push(format!(
@@ -63,7 +65,7 @@ fn summary_lines(leadership: &api::Leadership, now_ms: i64) -> Vec<String> {
                 printable(&pin.by),
                 format_relative(pin.created_at.to_millis(), now_ms)
             ));
-            if leadership.region_id != pin.region_id {
+            if leadership.region_id != pin.region_id && !is_explained {
                 lines.push("it moves there once a voter there has caught up".to_owned());
             }
         }
@@ -72,11 +74,13 @@ fn summary_lines(leadership: &api::Leadership, now_ms: i64) -> Vec<String> {
                  latency"
                 .to_owned(),
         ),
-        // The leader has disabled it, or runs an older version.
-        None if leadership.time_as_leader.is_some() => {
+        None if leadership.time_as_leader.is_some() && !is_explained => {
             lines.push("this leader does not follow the sun (--leadership stay)".to_owned());
         }
         None => {}
+    }
+    if is_explained {
+        lines.push(printable(&leadership.explanation));
     }
     lines
 }

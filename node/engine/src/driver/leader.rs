@@ -19,6 +19,7 @@ use super::error::{AttemptError, WriteError, retryable, to_peer_status};
 use super::time::NextStamp;
 use crate::convert::command::{self, RequestKey};
 use crate::convert::typing;
+use crate::leadership::PlacementInput;
 use crate::membership;
 
 impl Driver {
@@ -101,7 +102,12 @@ impl Driver {
             }
             LeaderRequest::Leadership(_) => {
                 let status = require_leadership(group)?;
-                response.leadership = Some(self.leadership.placement_report(group, &status));
+                response.leadership = Some(self.leadership.explain_placement(PlacementInput {
+                    group,
+                    status: &status,
+                    is_ready: self.lifecycle.is_ready(),
+                    meta: self.state().meta(),
+                }));
             }
             LeaderRequest::AddLearner(node) => {
                 let learner = RaftNode {

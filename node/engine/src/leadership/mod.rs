@@ -1,24 +1,31 @@
 //! Statistics and policy for leader placement. `meridian_maintenance::placement` acts on them.
 
+pub mod decision;
 pub mod policy;
+#[cfg(test)]
+mod tests;
 mod writes;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use meridian_core::state::Meta;
 use meridian_proto::peer::v1 as peer;
-use meridian_raft::{NodeId, RaftGroup, RaftMember, RaftStatus};
+use meridian_raft::{NodeId, RaftGroup, RaftMember, RaftStatus, ReplicaFault};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use self::policy::{PlacementView, Voter};
+use self::decision::{DueTransfer, Hysteresis, PlacementRules, SUN_REASON, decide_placement};
+use self::policy::{Obstacle, PlacementView, StayReason, TransferCooldown, Voter};
 use self::writes::WriteCounts;
 
 /// The statistics that a node collects for leader placement.
 pub struct LeadershipTracker {
     /// True if leadership follows the sun.
-    pub follows: bool,
+    follows: bool,
     term_stats: Mutex<Option<TermStats>>,
+    /// The time at which this node last followed the sun.
+    sun_moved_at: Mutex<Option<Instant>>,
 }
 
 /// Statistics for the term that this node leads.
@@ -26,6 +33,28 @@ struct TermStats {
     term: u64,
     since: Instant,
     writes: WriteCounts,
+    hysteresis: Hysteresis,
+}
+
+/// The leader's state, as a placement check reads it.
+#[derive(Clone, Copy)]
+pub struct PlacementInput<'a> {
+    /// The leader's group.
+    pub group: &'a RaftGroup,
+    /// The group's current status.
+    pub status: &'a RaftStatus,
+    /// The replicated pin and drains.
+    pub meta: &'a Meta,
+    /// True if the leader is ready.
+    pub is_ready: bool,
+}
+
+/// The result of one placement check.
+pub struct PlacementCheck {
+    /// The voters and writes that the decision rests on.
+    pub view: PlacementView,
+    /// The transfer that is due, or the reason why leadership stays.
+    pub decision: Result<DueTransfer, StayReason>,
 }
 
 impl LeadershipTracker {
@@ -34,6 +63,7 @@ impl LeadershipTracker {
         Self {
             follows,
             term_stats: Mutex::default(),
+            sun_moved_at: Mutex::default(),
         }
     }
 
@@ -54,12 +84,13 @@ impl LeadershipTracker {
                 term,
                 since: now,
                 writes: WriteCounts::new(now),
+                hysteresis: Hysteresis::default(),
             });
         }
     }
 
     /// Returns the time as leader in this term, and the recent writes by member.
-    pub fn tenure_and_writes(&self, status: &RaftStatus) -> (Duration, BTreeMap<NodeId, u64>) {
+    fn tenure_and_writes(&self, status: &RaftStatus) -> (Duration, BTreeMap<NodeId, u64>) {
         let mut leads = self.term_stats.lock();
         let Some(leads) = leads.as_mut().filter(|leads| leads.term == status.term) else {
             return Default::default();
@@ -69,6 +100,74 @@ impl LeadershipTracker {
         // Removed members forward no more writes.
         counts.retain(|id, _| status.members.contains_key(id));
         (now - leads.since, counts)
+    }
+
+    /// Runs the periodic check, which counts towards the hysteresis.
+    pub fn check_placement(&self, input: PlacementInput<'_>) -> PlacementCheck {
+        let mut hysteresis = self.copy_hysteresis();
+        let check = self.evaluate_placement(input, &mut hysteresis);
+
+        if let Some(leads) = &mut *self.term_stats.lock() {
+            leads.hysteresis = hysteresis;
+        }
+        if check.decision.is_ok_and(|due| due.reason == SUN_REASON) {
+            *self.sun_moved_at.lock() = Some(Instant::now());
+        }
+        check
+    }
+
+    /// Returns the leader's placement statistics, with the result that the next check would have.
+    pub fn explain_placement(&self, input: PlacementInput<'_>) -> peer::Leadership {
+        let check = self.evaluate_placement(input, &mut self.copy_hysteresis());
+        let explanation = match check.decision {
+            Ok(transfer) => format!("it is about to move to node {}", transfer.to),
+            Err(reason) => format!("it stays because {reason}"),
+        };
+
+        peer::Leadership {
+            explanation,
+            ..self.placement_report(input.group, input.status)
+        }
+    }
+
+    fn copy_hysteresis(&self) -> Hysteresis {
+        let leads = self.term_stats.lock();
+        leads
+            .as_ref()
+            .map(|leads| leads.hysteresis.clone())
+            .unwrap_or_default()
+    }
+
+    fn evaluate_placement(
+        &self,
+        input: PlacementInput<'_>,
+        hysteresis: &mut Hysteresis,
+    ) -> PlacementCheck {
+        let (tenure, writes) = self.tenure_and_writes(input.status);
+        let mut view = placement_view(input.group, input.status, writes);
+
+        // A drained node is about to stop, and one with a wrong clock would step down immediately.
+        let wrong_clocks = input.group.skewed_clocks();
+        for (id, voter) in &mut view.voters {
+            let drained = input
+                .meta
+                .drains
+                .contains_key(id)
+                .then_some(Obstacle::Drained);
+            let wrong_clock = wrong_clocks.contains(id).then_some(Obstacle::WrongClock);
+            voter.obstacle = voter.obstacle.or(drained).or(wrong_clock);
+        }
+
+        let rules = PlacementRules {
+            pin: input.meta.pin.as_ref().map(|pin| pin.region.as_str()),
+            follows: self.follows,
+            is_settled: input.is_ready && !input.status.joint,
+            tenure,
+            since_sun_move: self.sun_moved_at.lock().map(|at| at.elapsed()),
+            cooldown: TransferCooldown::from_timing(input.group.timing()),
+        };
+        let decision = decide_placement(&view, &rules, hysteresis);
+        PlacementCheck { view, decision }
     }
 
     /// Returns the leader's placement statistics.
@@ -82,17 +181,22 @@ impl LeadershipTracker {
                 true => view.expected_latency(*id),
                 false => None,
             },
+            fault: status.members[id]
+                .fault
+                .map(|fault| fault.to_string())
+                .unwrap_or_default(),
         };
         peer::Leadership {
             led_ms: led.as_millis().try_into().unwrap_or(u64::MAX),
             follows: self.follows,
             nodes: status.members.keys().map(weighed).collect(),
+            explanation: String::new(),
         }
     }
 }
 
 /// The voters as this leader sees them.
-pub fn placement_view(
+fn placement_view(
     group: &RaftGroup,
     status: &RaftStatus,
     writes: BTreeMap<NodeId, u64>,
@@ -103,10 +207,22 @@ pub fn placement_view(
         let heard = member
             .last_ack
             .is_some_and(|at| at.elapsed() <= silence_max);
+        let is_leader = *id == status.node_id;
+        let is_stalled = matches!(member.fault, Some(ReplicaFault::Stalled(_)));
+
+        let obstacle = match member.fault {
+            Some(fault) if is_stalled || !is_leader => Some(Obstacle::Fault(fault)),
+            // A diverged leader steps down elsewhere.
+            _ if is_leader || fit.contains(id) => None,
+            _ if !heard => Some(Obstacle::Silent),
+            _ if member.too_far => Some(Obstacle::TooFar),
+            _ => Some(Obstacle::Behind),
+        };
         let voter = Voter {
             region: member.node.region.clone(),
-            responsive: heard || *id == status.node_id,
-            eligible: fit.contains(id),
+            responsive: (heard || is_leader) && !is_stalled,
+            obstacle,
+            impairment: member.impairment,
         };
         (*id, voter)
     };

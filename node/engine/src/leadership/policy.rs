@@ -1,4 +1,4 @@
-//! Decides which voter should lead. Pure: uses no clock or network.
+//! Estimates which voter would lead best. Pure: uses no clock or network.
 //!
 //! # Problem
 //! Raft elects any voter, wherever the writes come from. Their origin also moves around the world
@@ -11,10 +11,12 @@
 //! Both inputs are noisy, so a transfer needs a large and lasting gain:
 //!
 //! - The best voter of another region must save both [`GAIN_PERCENT`] and [`GAIN_US`].
+//! - It must still do so if [`DOUBTED_WRITES`] more had come through the leader. A small team's few
+//!   writes must thus be one-sided, while a large team's are hardly affected.
 //! - Its region must win [`STABLE_CHECKS`] checks in a row.
 //! - The leader must have led for the [`TransferCooldown`].
 //!
-//! Few writes or missing round trips cause no transfer. `meridian_maintenance::placement` runs the
+//! Stray writes or missing round trips cause no transfer. [`decision`](super::decision) counts the
 //! checks, and puts drains and an operator's pin first.
 //!
 //! # Rejected alternatives
@@ -27,10 +29,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use meridian_raft::{NodeId, Timing};
+use meridian_raft::{Impairment, NodeId, ReplicaFault, Timing};
 
-/// Minimum number of recent writes for a decision. Fewer mean less than one write per second.
-pub(crate) const WRITES_MIN: u64 = 50;
+/// Minimum number of recent writes for a decision. Fewer mean less than one write per minute.
+pub(crate) const WRITES_MIN: u64 = 20;
+/// Number of recent writes that marks a busy cluster. It takes about one write per second.
+pub(crate) const WRITES_AMPLE: u64 = 70;
+/// Number of writes that are credited to the leader, so that chance alone causes no transfer.
+pub(crate) const DOUBTED_WRITES: u64 = 5;
 /// Minimum gain in mean write latency, in percent. Round trips and write counts are noisy.
 pub(crate) const GAIN_PERCENT: u64 = 20;
 /// Minimum gain in microseconds. Less is not noticeable, and moves within a region gain no more.
@@ -68,8 +74,96 @@ pub struct Voter {
     pub region: String,
     /// True if the voter responded recently and counts towards a majority.
     pub responsive: bool,
-    /// True if the voter can take over: it has also caught up and is not too far away.
-    pub eligible: bool,
+    /// The reason why the voter must not lead, if any.
+    pub obstacle: Option<Obstacle>,
+    /// The reason why the voter would lead badly, if any.
+    pub impairment: Option<Impairment>,
+}
+
+/// A reason why a voter is not chosen to lead.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Obstacle {
+    /// The voter is about to stop.
+    #[error("it is drained")]
+    Drained,
+    /// The voter's clock differs from the majority's.
+    #[error("its clock is wrong")]
+    WrongClock,
+    /// The voter's replica has a fault.
+    #[error("{0}")]
+    Fault(ReplicaFault),
+    /// The voter could lead, but badly.
+    #[error("{0}")]
+    Impaired(Impairment),
+    /// The voter has not responded recently.
+    #[error("it does not answer")]
+    Silent,
+    /// The voter's round trip exceeds the configured limit.
+    #[error("it is too far away for --round-trip-ms")]
+    TooFar,
+    /// The voter's log is behind.
+    #[error("it has not caught up")]
+    Behind,
+}
+
+/// A reason why leadership does not move. Its text completes "it stays because".
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum StayReason {
+    /// The leader is starting, stopping or changing the voters.
+    #[error("the leader is not ready, or the voters are changing")]
+    Unsettled,
+    /// The leader should step down, but no voter can take over.
+    #[error("no other voter can take over, although the leader should step down: {0}")]
+    NoSuccessor(Obstacle),
+    /// The leader is in the pinned region.
+    #[error("the leader is in the pinned region")]
+    Pinned,
+    /// The pinned region has no voter.
+    #[error("the pinned region has no voter")]
+    PinWithoutVoter,
+    /// Following the sun is disabled.
+    #[error("this leader does not follow the sun (--leadership stay)")]
+    NotFollowing,
+    /// The number of recent writes is too low.
+    #[error("there are too few recent writes: {writes} of the {needed} needed")]
+    FewWrites {
+        /// The number of recent writes.
+        writes: u64,
+        /// The minimum for a decision.
+        needed: u64,
+    },
+    /// A round trip that the estimate needs is unknown.
+    #[error("not all round trips are measured yet")]
+    NotMeasured,
+    /// No voter is clearly better.
+    #[error(
+        "no other region would clearly save {percent}% and {ms} ms of the write time",
+        percent = GAIN_PERCENT,
+        ms = GAIN_US / 1_000
+    )]
+    SmallGain,
+    /// The preferred voter cannot take over.
+    #[error("node {to} should lead, but {obstacle}")]
+    Blocked {
+        /// The preferred voter.
+        to: NodeId,
+        /// The reason why it is not chosen.
+        obstacle: Obstacle,
+    },
+    /// Leadership has changed too recently.
+    #[error("it changed recently; node {to} may take over in {left_s} s")]
+    Cooldown {
+        /// The preferred voter.
+        to: NodeId,
+        /// The remaining time, in seconds.
+        left_s: u64,
+    },
+    /// The preferred voter has not won enough checks in a row.
+    #[error("node {to} has been the better leader for less than half a minute")]
+    NotStable {
+        /// The preferred voter.
+        to: NodeId,
+    },
 }
 
 /// The input to the placement policy.
@@ -97,9 +191,14 @@ pub struct TransferPlan {
 }
 
 impl PlacementView {
-    /// Returns the leader's region.
-    pub fn leader_region(&self) -> &str {
-        self.voters.get(&self.leader).map_or("", |v| &v.region)
+    /// Returns a voter's region.
+    pub fn region_of(&self, voter: NodeId) -> &str {
+        self.voters.get(&voter).map_or("", |v| &v.region)
+    }
+
+    /// Returns the number of recent writes through all members.
+    pub fn total_writes(&self) -> u64 {
+        self.writes.values().sum()
     }
 
     /// Returns the round trip between two nodes. Uses the lower of both measurements, because noise
@@ -154,75 +253,81 @@ impl PlacementView {
 
     /// Returns the best voter outside the leader's region, if it is clearly better. The lowest id
     /// wins ties.
-    pub(crate) fn find_better_leader(&self) -> Option<TransferPlan> {
-        if self.writes.values().sum::<u64>() < WRITES_MIN || !self.all_reported() {
-            return None;
+    pub(crate) fn find_better_leader(&self) -> Result<TransferPlan, StayReason> {
+        let writes = self.total_writes();
+        if writes < WRITES_MIN {
+            return Err(StayReason::FewWrites {
+                writes,
+                needed: WRITES_MIN,
+            });
         }
+        let now_us = self.expected_latency(self.leader);
+        let now_us = now_us
+            .filter(|_| self.all_reported())
+            .ok_or(StayReason::NotMeasured)?;
 
-        let now_us = self.expected_latency(self.leader)?;
-        let elsewhere = |v: &Voter| v.eligible && v.region != self.leader_region();
-        let others = self.voters.iter().filter(|(_, v)| elsewhere(v));
-        let expected = others.filter_map(|(id, _)| Some((self.expected_latency(*id)?, *id)));
-        let (then_us, to) = expected.min()?;
+        let home = self.region_of(self.leader);
+        let others = self.voters.iter().filter(|(_, v)| v.region != home);
+        let mut ranked: Vec<(u64, NodeId)> = others
+            .filter_map(|(id, _)| Some((self.expected_latency(*id)?, *id)))
+            .collect();
+        ranked.sort_unstable();
 
-        let clear = then_us.saturating_mul(100) <= now_us.saturating_mul(100 - GAIN_PERCENT)
-            && then_us.saturating_add(GAIN_US) <= now_us;
-        clear.then_some(TransferPlan {
-            to,
-            now_us,
-            then_us,
-        })
+        let mut doubted = self.clone();
+        *doubted.writes.entry(self.leader).or_default() += DOUBTED_WRITES;
+
+        let mut blocked = None;
+        for (then_us, to) in ranked {
+            // The remaining voters are slower than this one.
+            if !self.has_clear_gain(to) || !doubted.has_clear_gain(to) {
+                break;
+            }
+            let Some(obstacle) = self.find_sun_obstacle(to) else {
+                return Ok(TransferPlan {
+                    to,
+                    now_us,
+                    then_us,
+                });
+            };
+            blocked = blocked.or(Some(StayReason::Blocked { to, obstacle }));
+        }
+        Err(blocked.unwrap_or(StayReason::SmallGain))
     }
 
-    /// Returns the best voter in the pinned region. `None` if the leader is already there or no
-    /// voter is eligible.
-    pub fn pin_target(&self, region: &str) -> Option<NodeId> {
-        if self.leader_region() == region {
-            return None;
-        }
-        self.best_voter(|v| v.region == region)
+    /// Returns true if writes would be clearly faster under this voter than under the leader.
+    fn has_clear_gain(&self, voter: NodeId) -> bool {
+        let now_us = self.expected_latency(self.leader);
+
+        now_us
+            .zip(self.expected_latency(voter))
+            .is_some_and(|(now_us, then_us)| {
+                then_us.saturating_mul(100) <= now_us.saturating_mul(100 - GAIN_PERCENT)
+                    && then_us.saturating_add(GAIN_US) <= now_us
+            })
     }
 
-    /// Returns the eligible, `allowed` voter with the lowest write latency. The lowest id wins
-    /// ties.
-    pub fn best_voter(&self, allowed: impl Fn(&Voter) -> bool) -> Option<NodeId> {
-        let voters = self.voters.iter().filter(|(_, v)| v.eligible && allowed(v));
-        let expected = voters.map(|(id, _)| (self.expected_latency(*id).unwrap_or(u64::MAX), *id));
-        expected.min().map(|(_, id)| id)
+    /// Returns the reason why the sun avoids a voter. A slow disk is none if the leader's is slow
+    /// too.
+    fn find_sun_obstacle(&self, voter: NodeId) -> Option<Obstacle> {
+        let voter = self.voters.get(&voter)?;
+        let leader = self.voters.get(&self.leader)?;
+
+        let slow = Some(Impairment::SlowDisk);
+        let both_slow = voter.impairment == slow && leader.impairment == slow;
+        let impairment = voter.impairment.filter(|_| !both_slow);
+        voter.obstacle.or(impairment.map(Obstacle::Impaired))
+    }
+
+    /// Returns the best `allowed` voter that can take over. Prefers no impairment, then the lowest
+    /// write latency, then the lowest id.
+    pub(crate) fn best_voter(&self, allowed: impl Fn(&Voter) -> bool) -> Option<NodeId> {
+        let others = self.voters.iter().filter(|(id, _)| **id != self.leader);
+        let able = others.filter(|(_, v)| v.obstacle.is_none() && allowed(v));
+
+        let best = able.min_by_key(|(id, voter)| {
+            let latency = self.expected_latency(**id).unwrap_or(u64::MAX);
+            (voter.impairment.is_some(), latency, **id)
+        });
+        best.map(|(id, _)| *id)
     }
 }
-
-/// Counts consecutive checks that favour the same region.
-#[derive(Clone, Debug, Default)]
-pub struct Hysteresis {
-    region: String,
-    times: u32,
-}
-
-impl Hysteresis {
-    /// Records one check. Returns a transfer once the result is stable and the cooldown has passed.
-    pub fn record_check(
-        &mut self,
-        view: &PlacementView,
-        tenure: Duration,
-        cooldown: TransferCooldown,
-    ) -> Option<TransferPlan> {
-        let better = view.find_better_leader();
-        let region = better.and_then(|b| Some(view.voters.get(&b.to)?.region.clone()));
-        let Some(region) = region else {
-            *self = Self::default();
-            return None;
-        };
-
-        // The count follows the region, because noise may alternate between its voters.
-        if region != self.region {
-            *self = Self { region, times: 0 };
-        }
-        self.times = self.times.saturating_add(1);
-        better.filter(|_| self.times >= STABLE_CHECKS && tenure >= cooldown.sun)
-    }
-}
-
-#[cfg(test)]
-#[path = "policy_tests.rs"]
-mod tests;

@@ -1,4 +1,7 @@
-//! Counts writes by the node that received them, with a half-life of about a minute.
+//! Counts recent writes by the node that received them.
+//!
+//! The counts have a half-life of about a minute. A small team would then never have enough writes
+//! to judge by, so the last few dozen have a half-life of a quarter of an hour.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,8 +14,12 @@ const ONE: u64 = 1 << 10;
 /// Counts decay by a sixteenth at this interval, a half-life of 55 seconds.
 const STEP: Duration = Duration::from_secs(5);
 const DECAY_DIVISOR: u64 = 16;
+/// Counts decay slowly while their sum is at most this many writes.
+const QUIET_WRITES: u64 = 60;
+/// Replaces [`DECAY_DIVISOR`] while there are few writes, for a half-life of 15 minutes.
+const QUIET_DECAY_DIVISOR: u64 = 256;
 /// All counts are zero after this many steps.
-const STEPS_MAX: u128 = 1_000;
+const STEPS_MAX: u128 = 2_000;
 
 /// Counts writes of one leader, from the beginning of its term on.
 #[derive(Debug)]
@@ -40,7 +47,9 @@ impl WriteCounts {
     pub(super) fn counts(&mut self, now: Instant) -> BTreeMap<NodeId, u64> {
         self.apply_decay(now);
         let counts = self.counts.iter();
-        counts.map(|(node, count)| (*node, count / ONE)).collect()
+        counts
+            .map(|(node, count)| (*node, (count + ONE / 2) / ONE))
+            .collect()
     }
 
     fn apply_decay(&mut self, now: Instant) {
@@ -51,11 +60,14 @@ impl WriteCounts {
         }
         for _ in 0..steps {
             self.at += STEP;
-            self.counts
-                .values_mut()
-                .for_each(|n| *n -= *n / DECAY_DIVISOR);
+            let divisor = if self.counts.values().sum::<u64>() > QUIET_WRITES * ONE {
+                DECAY_DIVISOR
+            } else {
+                QUIET_DECAY_DIVISOR
+            };
+            self.counts.values_mut().for_each(|n| *n -= *n / divisor);
             // Smaller counts would never decay.
-            self.counts.retain(|_, n| *n >= DECAY_DIVISOR);
+            self.counts.retain(|_, n| *n >= QUIET_DECAY_DIVISOR);
         }
     }
 }
@@ -87,8 +99,10 @@ mod tests {
             half,
             "as much as what is left"
         );
-        assert!(writes.counts(after(1_500)).is_empty());
-        writes.record_write(2, after(1_500));
+        let few: u64 = writes.counts(after(1_200)).values().sum();
+        assert!((25..=33).contains(&few), "the last few fade slowly: {few}");
+        assert!(writes.counts(after(9_000)).is_empty());
+        writes.record_write(2, after(9_000));
         assert!(writes.counts(after(60_000)).is_empty(), "long ago");
     }
 }

@@ -258,7 +258,7 @@ fn register_placement(meter: &Meter, driver: &Arc<Driver>) {
                 "meridian.leadership.writes",
                 "{write}",
                 "On the leader: recent writes received through a member, with a half-life of \
-                 about a minute.",
+                 about a minute, or longer if there are few.",
             ),
             |w| Some(w.writes as f64),
         ),

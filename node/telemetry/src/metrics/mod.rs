@@ -112,7 +112,7 @@ pub fn install_instruments(meter: &Meter) {
             .u64_counter("meridian.leadership.moves")
             .with_unit("{move}")
             .with_description(
-                "Leadership transfers by this node, by reason: sun, pin, clock or operator.",
+                "Leadership transfers by this node, by reason: sun, pin, clock, stalled or operator.",
             )
             .build(),
     };
