@@ -216,6 +216,24 @@ fn describe_fault(id: NodeId, fault: ReplicaFault) -> Finding {
     }
 }
 
+/// Describes the members that did not answer this node's last ping.
+pub(super) fn list_unreachable_members(group: &RaftGroup, status: &RaftStatus) -> Vec<Finding> {
+    let failures = group.ping_failures().into_iter();
+    failures
+        .filter(|(id, _)| status.members.contains_key(id))
+        .map(|(id, failure)| Finding {
+            severity: Severity::Warning.into(),
+            kind: "node".to_owned(),
+            id: id.to_string(),
+            problem: format!(
+                "node {} cannot reach it at {} ({})",
+                status.node_id, failure.address, failure.error
+            ),
+            fix: "start it, or make that address reachable".to_owned(),
+        })
+        .collect()
+}
+
 /// Rejects an address that another reachable member uses.
 ///
 /// An unreachable member may have lost its disk, and its machine may rejoin under a new id.

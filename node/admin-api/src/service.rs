@@ -62,6 +62,8 @@ const APPLY_ATTEMPTS_MAX: usize = 32;
 const LOG_FILTER_TTL: Duration = Duration::from_secs(15 * 60);
 /// Maximum length of a log filter in the audit log.
 const FILTER_CHARS_MAX: usize = 100;
+/// Maximum time that a node waits for its state hash while it is not ready.
+const STATE_HASH_WAIT: Duration = Duration::from_secs(1);
 /// Maximum time that a call waits for a snapshot.
 const SNAPSHOT_WAIT: Duration = Duration::from_secs(60);
 
@@ -439,7 +441,14 @@ impl AdminService for AdminHandler {
     ) -> Result<Response<GetClusterStatusResponse>, Status> {
         let group = self.driver.group()?;
         let status = group.status();
-        let (applied_index, state_hash) = block_in_place(|| group.state_hash());
+        let (applied_index, state_hash) = block_in_place(|| {
+            if self.driver.lifecycle().is_ready() {
+                return group.state_hash();
+            }
+            // A write to a hung disk holds the state's lock, and must not hide the cause.
+            let hash = group.state_reader().state_hash_within(STATE_HASH_WAIT);
+            hash.unwrap_or((status.applied, 0))
+        });
         let mut waits = membership::promotion_blockers(self.driver.state(), group, &status);
         let invited = {
             let state = self.driver.state();
@@ -475,6 +484,7 @@ impl AdminService for AdminHandler {
             not_ready: self.driver.not_ready_reason().unwrap_or_default(),
             replica_faults: members::list_replica_faults(&status),
             join_tokens: invited,
+            unreachable_members: members::list_unreachable_members(group, &status),
             writes_in_flight: self.driver.write_queue().in_flight() as u32,
             writes_waiting: self.driver.write_queue().waiting() as u32,
         }))

@@ -86,7 +86,13 @@ impl WallboardFeed {
             .lifecycle()
             .stale_since()
             .map_or(0, |since| since.elapsed().as_millis() as u64);
-        board.staleness = to_nonzero_duration(stale_ms);
+        // A node can follow a leader and still apply nothing.
+        let outage_ms = if self.driver.is_in_outage() {
+            self.driver.last_write_age().as_millis() as u64
+        } else {
+            0
+        };
+        board.staleness = to_nonzero_duration(stale_ms.max(outage_ms));
         latest
             .insert((board, Instant::now() + UPDATE_INTERVAL))
             .clone()

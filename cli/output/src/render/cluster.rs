@@ -49,7 +49,7 @@ impl ClusterReport {
             }
         }
         problems.extend(find_disagreements(&responses, &status));
-        problems.extend(find_lagging_voters(&responses, &status));
+        problems.extend(find_failing_voters(&responses, &status));
         problems.extend(find_replica_faults(&responses));
         problems
             .extend(describe_barrier(&status).map(|(problem, fix)| format!("{problem}; {fix}")));
@@ -208,7 +208,8 @@ fn find_disagreements(
         for (b, other) in &responses[i + 1..] {
             let index = one.applied_index;
             let same = other.applied_index != index || other.state_hash == one.state_hash;
-            if !same && other.cluster_id == one.cluster_id {
+            let is_known = one.state_hash != 0 && other.state_hash != 0;
+            if is_known && !same && other.cluster_id == one.cluster_id {
                 found.push(format!(
                     "{a} and {b} hold different states at index {index}"
                 ));
@@ -226,8 +227,8 @@ fn find_replica_faults(responses: &[(&str, &api::GetClusterStatusResponse)]) -> 
         .collect()
 }
 
-/// Reports voters that lag or whose position is unknown.
-fn find_lagging_voters(
+/// Reports voters that lag, or that neither this command nor another node can reach.
+fn find_failing_voters(
     responses: &[(&str, &api::GetClusterStatusResponse)],
     newest: &api::GetClusterStatusResponse,
 ) -> Vec<String> {
@@ -244,18 +245,20 @@ fn find_lagging_voters(
     for voter in newest.members.iter().filter(|m| m.voter) {
         let id = voter.node_id;
         let known = leader.and_then(|l| l.members.iter().find(|m| m.node_id == id));
-        let position = match responses.iter().find(|s| s.node_id == id) {
+        let own = responses.iter().find(|s| s.node_id == id);
+        let position = match own {
             Some(own) => Some(own.applied_index),
             None => known.map(|m| m.matched_index).filter(|index| *index > 0),
         };
-        match position {
-            None => found.push(format!(
-                "voter {id} did not answer; name its endpoint with --endpoint"
-            )),
-            Some(index) if index + LAG_MAX < committed => found.push(format!(
+        let mut failed_pings = responses.iter().flat_map(|s| &s.unreachable_members);
+        let failed_ping = failed_pings.find(|ping| own.is_none() && ping.id == id.to_string());
+
+        if let Some(ping) = failed_ping {
+            found.push(format!("voter {id}: {}; {}", ping.problem, ping.fix));
+        } else if let Some(index) = position.filter(|index| index + LAG_MAX < committed) {
+            found.push(format!(
                 "voter {id} lags: it is at index {index} of {committed}"
-            )),
-            Some(_) => {}
+            ));
         }
     }
     found
@@ -388,25 +391,31 @@ mod tests {
             let stranger = response_mut(answers, 2);
             (stranger.cluster_id, stranger.applied_index) = ("d".to_owned(), 1);
         });
+        assert_eq!(reported, ["n3 belongs to cluster 'd', not 'c'"]);
+    }
+
+    #[test]
+    fn one_follower_reports_what_it_knows_of_the_others() {
+        let mut follower = healthy_status(2);
+        let report = |status| ClusterReport::new(vec![("n2".to_owned(), Ok(status))]);
+        assert!(report(follower.clone()).expect("it answered").is_healthy());
+
+        follower.unreachable_members = vec![api::Finding {
+            id: "3".to_owned(),
+            problem: "node 2 cannot reach it".to_owned(),
+            fix: "start it".to_owned(),
+            ..Default::default()
+        }];
         assert_eq!(
-            reported,
-            [
-                "n3 belongs to cluster 'd', not 'c'",
-                "voter 3 did not answer; name its endpoint with --endpoint"
-            ]
+            report(follower).expect("it answered").problems(),
+            ["voter 3: node 2 cannot reach it; start it"]
         );
     }
 
     #[test]
     fn reports_lagging_and_unreachable_voters() {
         let reported = problems_after(|answers| answers[2].1 = Err("refused".to_owned()));
-        assert_eq!(
-            reported,
-            [
-                "n3 is unreachable: refused",
-                "voter 3 did not answer; name its endpoint with --endpoint"
-            ]
-        );
+        assert_eq!(reported, ["n3 is unreachable: refused"]);
         // The leader reports the position of a voter that was not queried.
         let reported = problems_after(|answers| {
             answers.pop();

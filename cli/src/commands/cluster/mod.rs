@@ -7,6 +7,7 @@ pub mod deliveries;
 pub mod deploy;
 pub mod email;
 pub mod hooks;
+pub(super) mod leader_faults;
 pub(super) mod nodes;
 mod restore;
 mod set_time;
@@ -36,6 +37,8 @@ use crate::time::parse_millis;
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
     /// Show the status of every endpoint; exits with 1 if the cluster is unhealthy
+    ///
+    /// One endpoint is enough. That node reports what it and the leader know of the other voters.
     Status(WatchArgs),
     /// List, add, promote and delete members
     Members(MembersCommand),
@@ -69,11 +72,12 @@ pub enum ClusterCommand {
     Rebuild(RebuildArgs),
     /// Show the leader, transfer leadership, or pin it to a region
     ///
-    /// Without options, shows the leader, the origin of writes, and the estimated write latency
-    /// under each voter.
+    /// Without options, shows the leader, why leadership stays there, the origin of writes, and the
+    /// estimated write latency under each voter.
     ///
     /// Leadership follows the sun. It moves to another region once writes would be clearly faster
-    /// there for 30 seconds. It moves at most once a minute.
+    /// there for 30 seconds. It moves at most once a minute, and avoids a voter with a slow disk.
+    /// A move needs 20 recent writes.
     Leader(LeaderCommand),
     /// Write a snapshot on the first endpoint that responds
     Snapshot,
@@ -270,7 +274,7 @@ fn is_access_denied(error: &CliError) -> bool {
 
 /// Combines the responses of all endpoints into one status.
 pub(super) async fn collect_status(context: &Context) -> Result<ClusterReport, CliError> {
-    let mut answers = fetch_all_statuses(&context.cluster).await;
+    let mut answers = leader_faults::fetch_full_statuses(&context.cluster).await;
     // Prefer a rejection, so that an authorization error does not look like a network problem.
     if answers.iter().all(|(_, answer)| answer.is_err())
         && let Some(at) = answers

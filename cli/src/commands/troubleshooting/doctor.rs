@@ -14,6 +14,7 @@ use serde::Serialize;
 
 use crate::client::ClusterClient;
 use crate::commands::Context;
+use crate::commands::cluster::leader_faults::add_leader_faults;
 use crate::commands::cluster::{failure_reason, fetch_status};
 use crate::error::CliError;
 use crate::output::{DisplayClock, TableCell, Tabular, pluralize};
@@ -35,6 +36,9 @@ const HASH_PAUSE: Duration = Duration::from_millis(100);
 /// Minimum timeout for a node's diagnostics, which load an earlier state and replay commands for
 /// several seconds.
 const DIAGNOSTICS_TIMEOUT: Duration = Duration::from_secs(60);
+/// Maximum timeout for the diagnostics of a node that is out of order. They may hang with its disk,
+/// and must not delay the cause, which its status gives.
+const OUTAGE_DIAGNOSTICS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Arguments of `meridian doctor`.
 #[derive(Debug, Args)]
@@ -45,8 +49,26 @@ pub struct DoctorCommand {}
 #[serde(rename_all = "lowercase")]
 enum Severity {
     Notice,
+    /// A warning about a layout that may be intended. It does not fail the run, because a run that
+    /// always fails would hide real faults.
+    #[serde(rename = "warning")]
+    Layout,
     Warning,
     Critical,
+}
+
+impl Severity {
+    fn fails_run(self) -> bool {
+        self >= Self::Warning
+    }
+
+    fn as_str(self) -> &'static str {
+        match self {
+            Self::Notice => "notice",
+            Self::Layout | Self::Warning => "warning",
+            Self::Critical => "critical",
+        }
+    }
 }
 
 /// One finding and its fix.
@@ -64,9 +86,8 @@ impl Tabular for DoctorFinding {
         self.subject.clone()
     }
     fn row(&self, _: &DisplayClock) -> Vec<TableCell> {
-        let severity = format!("{:?}", self.severity).to_lowercase();
         vec![
-            severity.into(),
+            self.severity.as_str().into(),
             self.subject.clone().into(),
             self.problem.clone().into(),
             self.fix.clone().into(),
@@ -86,7 +107,7 @@ struct NodeDiagnosis {
 /// Runs the command.
 ///
 /// # Errors
-/// Fails if there is a warning or a critical finding, or if no node responds.
+/// Fails if a finding needs a fix, or if no node responds.
 pub async fn run(context: &Context, _: &DoctorCommand) -> Result<(), CliError> {
     let DoctorReport {
         findings: found,
@@ -98,13 +119,19 @@ pub async fn run(context: &Context, _: &DoctorCommand) -> Result<(), CliError> {
         let note = format!("the newest backup is {age} old");
         context.output.print_note(&note);
     }
-    let bad = found.iter().filter(|f| f.severity > Severity::Notice);
+    let bad = found.iter().filter(|f| f.severity.fails_run());
     match bad.count() {
         0 => {
+            let notices = found.iter().filter(|f| f.severity == Severity::Notice);
+            let notices = notices.count();
+            if notices < found.len() {
+                let note = "a warning about the layout does not fail this check";
+                context.output.print_note(note);
+            }
             context.output.print_note(&format!(
                 "{} checked, {}, no problems",
                 pluralize(asked, "node"),
-                pluralize(found.len(), "notice")
+                pluralize(notices, "notice")
             ));
             Ok(())
         }
@@ -133,9 +160,14 @@ pub(super) async fn diagnose_cluster(context: &Context) -> Result<DoctorReport, 
     });
     let (mut nodes, mut found, mut unreachable) = (Vec::new(), Vec::new(), Vec::new());
     let mut rejection = None;
+    let mut undiagnosed = Vec::new();
     for (endpoint, answer) in join_all(diagnoses).await {
         match answer {
-            Ok(node) => nodes.push(node),
+            Ok((node, None)) => nodes.push(node),
+            Ok((node, Some(failure))) => {
+                undiagnosed.push(node);
+                found.push(failure);
+            }
             Err(why) => {
                 found.push(unreachable_finding(&endpoint, &why));
                 unreachable.push((endpoint, failure_reason(&why)));
@@ -145,21 +177,32 @@ pub(super) async fn diagnose_cluster(context: &Context) -> Result<DoctorReport, 
             }
         }
     }
-    if nodes.is_empty() {
+    if nodes.is_empty() && undiagnosed.is_empty() {
         // Prefer a rejection, so that an authorization error does not look like a network problem.
         return Err(rejection.unwrap_or(CliError::Unreachable { tried: unreachable }));
     }
     nodes.sort_by(|a, b| a.endpoint.cmp(&b.endpoint));
+    check_clocks(&nodes, &mut found);
+    secrets::check_secrets(&nodes, &mut found);
+
+    let reachable: BTreeSet<_> = nodes.iter().map(|n| n.endpoint.clone()).collect();
+    let statuses = async || fetch_statuses(context, &reachable).await;
+    if !nodes.is_empty() {
+        found.extend(check_state_hashes(joined_nodes(&nodes).len(), statuses).await);
+    }
+
+    // The remaining checks need only a node's status.
+    nodes.extend(undiagnosed);
+    let known = nodes
+        .iter_mut()
+        .map(|n| (n.endpoint.as_str(), &mut n.status));
+    let known: Vec<_> = known.collect();
+    add_leader_faults(&context.cluster, known).await;
     check_agreement(&nodes, &mut found);
     check_membership(&nodes, &mut found);
     readiness::check_barrier(&nodes, &mut found);
     readiness::check_readiness(&nodes, &mut found);
-    check_clocks(&nodes, &mut found);
-    secrets::check_secrets(&nodes, &mut found);
     add_node_findings(&nodes, &mut found);
-    let reachable: BTreeSet<_> = nodes.iter().map(|n| n.endpoint.clone()).collect();
-    let statuses = async || fetch_statuses(context, &reachable).await;
-    found.extend(check_state_hashes(joined_nodes(&nodes).len(), statuses).await);
     // Sort by severity. Equal findings from several replicas become adjacent and are merged.
     let sort_key = |f: &DoctorFinding| (Reverse(f.severity), f.subject.clone(), f.problem.clone());
     found.sort_by_cached_key(sort_key);
@@ -182,26 +225,48 @@ fn unreachable_finding(endpoint: &str, why: &CliError) -> DoctorFinding {
     }
 }
 
+/// Queries one node. Also returns a finding if it is out of order and gave only its status.
 async fn diagnose_node(
     endpoint: String,
     cluster: &ClusterClient,
-) -> Result<NodeDiagnosis, CliError> {
+) -> Result<(NodeDiagnosis, Option<DoctorFinding>), CliError> {
     let status = crate::commands::cluster::fetch_status(cluster).await?.value;
+    let is_out_of_order = readiness::is_out_of_order(&status);
+    let client = if is_out_of_order {
+        cluster.with_max_timeout(OUTAGE_DIAGNOSTICS_TIMEOUT)
+    } else {
+        cluster.with_min_timeout(DIAGNOSTICS_TIMEOUT)
+    };
+
     let (began, before) = (Instant::now(), now_ms());
-    let long = cluster.with_min_timeout(DIAGNOSTICS_TIMEOUT);
-    let examined = long.call(api::DiagnoseRequest {}, AdminServiceClient::diagnose);
-    let examined = examined.await?.value;
+    let examined = client.call(api::DiagnoseRequest {}, AdminServiceClient::diagnose);
+    let examined = match examined.await {
+        Ok(answer) => answer.value,
+        Err(why) if is_out_of_order => {
+            let failure = readiness::describe_skipped_checks(status.node_id, &why);
+            let node = NodeDiagnosis {
+                endpoint,
+                status,
+                diagnostics: api::DiagnoseResponse::default(),
+                clock_offset_ms: (0, 0),
+            };
+            return Ok((node, Some(failure)));
+        }
+        Err(why) => return Err(why),
+    };
+
     // The node read its clock during the round trip, before it ran the diagnostics.
     let processing = Duration::from_millis(examined.duration.to_millis());
     let round_trip = began.elapsed().saturating_sub(processing);
     let took = i64::try_from(round_trip.as_millis()).unwrap_or(i64::MAX);
     let ahead = examined.started_at.to_millis() - before;
-    Ok(NodeDiagnosis {
+    let node = NodeDiagnosis {
         endpoint,
         status,
         diagnostics: examined,
         clock_offset_ms: (ahead - took, ahead),
-    })
+    };
+    Ok((node, None))
 }
 
 /// Returns the nodes that belong to a cluster, or all nodes if none does.
@@ -375,7 +440,7 @@ fn check_membership(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
             "`meridian cluster init`",
         ),
         1 => report(
-            Severity::Warning,
+            Severity::Layout,
             "only one voter: losing it loses all data since the last backup".to_owned(),
             "add two more (`meridian cluster join-token`)",
         ),
@@ -397,12 +462,13 @@ fn check_membership(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
     for (region, count) in regions {
         if voters.len() > 1 && voters.len() - count < majority {
             report(
-                Severity::Warning,
+                Severity::Layout,
                 format!(
                     "region {region} has {count} of {} voters: there is no majority without it",
                     voters.len()
                 ),
-                "spread the voters over at least three regions, each with fewer than half",
+                "unless this is intended, spread the voters over at least three regions, each \
+                 with fewer than half",
             );
         }
     }
@@ -411,7 +477,7 @@ fn check_membership(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
         report(
             Severity::Notice,
             format!("node {} was not checked", member.node_id),
-            "make sure that it runs and that you pass its endpoint; if it is permanently lost, \
+            "pass its endpoint to check its disk, state and secrets; if it is permanently lost, \
              replace it (`meridian cluster join-token`, `--replaces`)",
         );
     }
@@ -516,6 +582,10 @@ async fn check_state_hashes(
     let mut seen: BTreeMap<u64, BTreeMap<u64, u64>> = BTreeMap::new();
     for _ in 0..HASH_ATTEMPTS {
         for status in statuses().await {
+            // A node that is not ready may be unable to read its hash.
+            if status.state_hash == 0 && !status.not_ready.is_empty() {
+                continue;
+            }
             let at = seen.entry(status.applied_index).or_default();
             at.insert(status.node_id, status.state_hash);
         }

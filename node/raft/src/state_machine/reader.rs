@@ -29,6 +29,13 @@ impl StateReader {
         (index, live.machine.state_hash())
     }
 
+    /// Returns the applied index and the state hash at it, unless applying blocks for `limit`.
+    pub fn state_hash_within(&self, limit: Duration) -> Option<(u64, u64)> {
+        let mut live = self.0.live.try_lock_for(limit)?;
+        let index = live.last_applied.map_or(0, |id| id.index);
+        Some((index, live.machine.state_hash()))
+    }
+
     /// Subscribes to the errors of failed snapshots.
     pub fn snapshot_failure(&self) -> watch::Receiver<String> {
         self.0.snapshot_failure.subscribe()

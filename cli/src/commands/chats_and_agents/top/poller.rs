@@ -222,8 +222,10 @@ async fn fetch_config_if_changed(
 }
 
 async fn poll_nodes(context: &Context) -> ModelUpdate {
-    let answers =
-        cluster::fetch_all_statuses(&context.cluster.with_max_timeout(NODE_TIMEOUT)).await;
+    let answers = cluster::leader_faults::fetch_full_statuses(
+        &context.cluster.with_max_timeout(NODE_TIMEOUT),
+    )
+    .await;
     let closed = |failure: &CliError| match failure {
         CliError::Server(error) => error.code == Code::PermissionDenied,
         _ => false,

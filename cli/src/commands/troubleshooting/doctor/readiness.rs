@@ -1,26 +1,52 @@
 //! Checks that every member serves clients, as `cluster status` and `/readyz` do.
 
+use meridian_proto::livechat::v1 as api;
+
 use super::{DoctorFinding, NodeDiagnosis, Severity};
+use crate::commands::cluster::failure_reason;
+use crate::error::CliError;
 use crate::render::describe_barrier;
 
-/// Reports members that are not ready, unless another finding gives the reason.
+/// Returns true if a node is not ready for another reason than a drain. A node names its drain only
+/// if it would otherwise be ready.
+pub(super) fn is_out_of_order(status: &api::GetClusterStatusResponse) -> bool {
+    !status.not_ready.is_empty() && !status.not_ready.starts_with("drained by ")
+}
+
+/// Reports members that are out of order. A fault replaces that finding, unless no node works.
 pub(super) fn check_readiness(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
+    let is_outage = nodes.iter().all(|node| is_out_of_order(&node.status));
+    let severity = if is_outage {
+        Severity::Critical
+    } else {
+        Severity::Warning
+    };
+
     for status in nodes.iter().map(|node| &node.status) {
         let id = status.node_id;
-        let member = status.members.iter().find(|member| member.node_id == id);
-        let should_serve = member.is_some_and(|member| member.drain.is_none());
+        let is_member = status.members.iter().any(|member| member.node_id == id);
         let mut faults = nodes.iter().flat_map(|node| &node.status.replica_faults);
         let has_fault = faults.any(|fault| fault.id == id.to_string());
 
-        if should_serve && !has_fault && !status.not_ready.is_empty() {
+        if is_member && is_out_of_order(status) && (is_outage || !has_fault) {
             found.push(DoctorFinding {
-                severity: Severity::Warning,
+                severity,
                 subject: format!("node {id}"),
                 problem: format!("it is not ready: {}", status.not_ready),
                 fix: "retry if it has just started; see docs/operate/runbooks/node-not-ready.md"
                     .to_owned(),
             });
         }
+    }
+}
+
+/// Describes a node that gave its status, but no diagnostics.
+pub(super) fn describe_skipped_checks(id: u64, why: &CliError) -> DoctorFinding {
+    DoctorFinding {
+        severity: Severity::Warning,
+        subject: format!("node {id}"),
+        problem: format!("its own checks did not finish: {}", failure_reason(why)),
+        fix: "run `meridian doctor` again once it is ready".to_owned(),
     }
 }
 

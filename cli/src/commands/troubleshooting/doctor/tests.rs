@@ -121,7 +121,7 @@ fn reports_fragile_membership() {
     assert_single_finding(Critical, "membership", "no cluster is formed", |nodes| {
         edit_members(nodes, Vec::clear);
     });
-    assert_single_finding(Warning, "membership", "only one voter", |nodes| {
+    assert_single_finding(Layout, "membership", "only one voter", |nodes| {
         nodes.truncate(1);
         edit_members(nodes, |members| members.truncate(1));
     });
@@ -148,7 +148,7 @@ fn reports_fragile_membership() {
         },
     );
     assert_single_finding(
-        Warning,
+        Layout,
         "membership",
         "region eu has 2 of 3 voters",
         |nodes| {
@@ -279,4 +279,35 @@ fn reports_a_node_that_is_not_ready_or_its_fault() {
             fix: "run `meridian cluster rebuild 3`".to_owned(),
         }];
     });
+}
+
+#[test]
+fn an_intended_layout_fails_only_beside_a_real_fault() {
+    let fails = |nodes: &[NodeDiagnosis]| run_checks(nodes).iter().any(|f| f.severity.fails_run());
+    let mut nodes = healthy_nodes();
+    edit_members(&mut nodes, |members| members[1].region_id = "eu".to_owned());
+    assert!(!fails(&nodes));
+
+    nodes[2].status.not_ready = "it lags".to_owned();
+    assert!(fails(&nodes));
+}
+
+#[test]
+fn neither_a_drain_nor_a_fault_hides_an_outage() {
+    let mut nodes = healthy_nodes();
+    edit_members(&mut nodes, |members| {
+        members[0].drain = Some(api::Drain::default());
+    });
+    nodes[0].status.not_ready = "drained by operator:ann".to_owned();
+    assert_eq!(run_checks(&nodes), []);
+
+    nodes.truncate(1);
+    nodes[0].status.not_ready = "no write for 20 s".to_owned();
+    nodes[0].status.replica_faults = vec![api::Finding {
+        id: "1".to_owned(),
+        ..Default::default()
+    }];
+    let found = run_checks(&nodes);
+    let cause = found.iter().find(|f| f.problem.contains("no write"));
+    assert_eq!(cause.map(|f| f.severity), Some(Severity::Critical));
 }
