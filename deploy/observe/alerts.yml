@@ -12,13 +12,22 @@ groups:
           summary: "{{ $labels.instance }} is unreachable"
           runbook_url: docs/operate/runbooks/node-down.md
 
-      - alert: MeridianNoLeader
-        expr: max by (meridian_cluster) (meridian_raft_leader) == 0
-        for: 30s
+      - alert: MeridianWritesStopped
+        # Fires for each cluster of the last hour, unless one of its nodes has just applied a write.
+        # A node's first ten seconds prove nothing, because a restart resets the age.
+        # The last line covers a Prometheus that has reached no node for longer.
+        expr: >
+          (
+            count by (meridian_cluster) (last_over_time(meridian_last_write_age_seconds[1h]))
+            unless on (meridian_cluster)
+            ((meridian_last_write_age_seconds < 15) < ignoring (group) (process_uptime_seconds - 10))
+          )
+          or on () (max(up{job="meridian"}) == 0)
+        for: 45s
         labels: {severity: critical}
         annotations:
-          summary: "Cluster {{ $labels.meridian_cluster }} has no leader and cannot accept chats"
-          runbook_url: docs/operate/runbooks/no-leader.md
+          summary: "No node of {{ or $labels.meridian_cluster \"Meridian\" }} is seen to apply writes, so chats have stopped"
+          runbook_url: docs/operate/runbooks/writes-stopped.md
 
       - alert: MeridianNoFaultTolerance
         expr: min by (meridian_cluster) (meridian_raft_fault_tolerance) <= 0
@@ -108,9 +117,11 @@ groups:
   - name: meridian-calls
     rules:
       - alert: MeridianWritesFailing
+        # MeridianWritesStopped covers a full outage.
         expr: >
           sum by (meridian_cluster) (rate(meridian_write_duration_seconds_count{result=~"unavailable|busy|fault"}[5m]))
           / sum by (meridian_cluster) (rate(meridian_write_duration_seconds_count[5m])) > 0.01
+          unless min by (meridian_cluster) (meridian_last_write_age_seconds) >= 15
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -154,7 +165,12 @@ groups:
   - name: meridian-storage
     rules:
       - alert: MeridianFsyncSlow
+        # The histogram holds only finished calls, so the first part looks for one that hangs.
         expr: >
+          max by (meridian_cluster, meridian_node) (meridian_storage_fsync_running_seconds)
+          > on (meridian_cluster, meridian_node) group_left ()
+          meridian_storage_fsync_limit_seconds
+          or
           histogram_quantile(0.99, sum by (meridian_cluster, meridian_node, le) (
             rate(meridian_storage_fsync_duration_seconds_bucket[10m])
           ))

@@ -18,22 +18,67 @@ tests:
               summary: a:9101 is unreachable
               runbook_url: docs/operate/runbooks/node-down.md
 
-  - interval: 30s
+  - interval: 15s
     input_series:
-      # In c, only one node has no leader; another alert covers that. In d, no node has one.
-      - {series: 'meridian_raft_leader{meridian_cluster="c", meridian_node="1"}', values: '2x20'}
-      - {series: 'meridian_raft_leader{meridian_cluster="c", meridian_node="2"}', values: '0x20'}
-      - {series: 'meridian_raft_leader{meridian_cluster="d", meridian_node="1"}', values: '1 0x20'}
-      - {series: 'meridian_raft_leader{meridian_cluster="d", meridian_node="2"}', values: '1 0x20'}
+      # Each fault begins right after the first sample.
+      # Hung disks, a barrier and a missing leader all look alike.
+      - {series: 'meridian_last_write_age_seconds{meridian_cluster="stuck", meridian_node="1"}', values: '1+15x20'}
+      - {series: 'process_uptime_seconds{meridian_cluster="stuck", meridian_node="1"}', values: '600+15x20'}
+      - {series: 'meridian_last_write_age_seconds{meridian_cluster="stuck", meridian_node="2"}', values: '1+15x20'}
+      - {series: 'process_uptime_seconds{meridian_cluster="stuck", meridian_node="2"}', values: '600+15x20'}
+      # An upgrade is interrupted, and a node keeps restarting.
+      - {series: 'meridian_last_write_age_seconds{meridian_cluster="restarting", meridian_node="1"}', values: '1+15x20'}
+      - {series: 'process_uptime_seconds{meridian_cluster="restarting", meridian_node="1"}', values: '600+15x20'}
+      - {series: 'meridian_last_write_age_seconds{meridian_cluster="restarting", meridian_node="2"}', values: '1 2 17 2 17 2 17 2 17'}
+      - {series: 'process_uptime_seconds{meridian_cluster="restarting", meridian_node="2"}', values: '600 4 19 4 19 4 19 4 19'}
+      # All nodes are down, or are not scraped.
+      - {series: 'meridian_last_write_age_seconds{meridian_cluster="down", meridian_node="1"}', values: '1 stale'}
+      - {series: 'process_uptime_seconds{meridian_cluster="down", meridian_node="1"}', values: '600 stale'}
+      # One node is isolated, and the others work.
+      - {series: 'meridian_last_write_age_seconds{meridian_cluster="isolated", meridian_node="1"}', values: '1+15x20'}
+      - {series: 'process_uptime_seconds{meridian_cluster="isolated", meridian_node="1"}', values: '600+15x20'}
+      - {series: 'meridian_last_write_age_seconds{meridian_cluster="isolated", meridian_node="2"}', values: '2x20'}
+      - {series: 'process_uptime_seconds{meridian_cluster="isolated", meridian_node="2"}', values: '600+15x20'}
+      # An upgrade finishes within half a minute.
+      - {series: 'meridian_last_write_age_seconds{meridian_cluster="upgraded", meridian_node="1"}', values: '1 stale 1 2x17'}
+      - {series: 'process_uptime_seconds{meridian_cluster="upgraded", meridian_node="1"}', values: '600 stale 3+15x18'}
     alert_rule_test:
-      - {alertname: MeridianNoLeader, eval_time: 30s}
-      - alertname: MeridianNoLeader
+      - {alertname: MeridianWritesStopped, eval_time: 1m}
+      - alertname: MeridianWritesStopped
         eval_time: 1m30s
         exp_alerts:
-          - exp_labels: {severity: critical, meridian_cluster: d}
+          - exp_labels: {severity: critical, meridian_cluster: stuck}
             exp_annotations:
-              summary: "Cluster d has no leader and cannot accept chats"
-              runbook_url: docs/operate/runbooks/no-leader.md
+              summary: No node of stuck is seen to apply writes, so chats have stopped
+              runbook_url: docs/operate/runbooks/writes-stopped.md
+          - exp_labels: {severity: critical, meridian_cluster: restarting}
+            exp_annotations:
+              summary: No node of restarting is seen to apply writes, so chats have stopped
+              runbook_url: docs/operate/runbooks/writes-stopped.md
+          - exp_labels: {severity: critical, meridian_cluster: down}
+            exp_annotations:
+              summary: No node of down is seen to apply writes, so chats have stopped
+              runbook_url: docs/operate/runbooks/writes-stopped.md
+
+  - interval: 15s
+    input_series:
+      # Prometheus has never reached a node.
+      - {series: 'up{job="meridian", instance="a:9101"}', values: '0x20'}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="MeridianWritesStopped", alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{labels: "{}", value: 1}]
+
+  - interval: 15s
+    input_series:
+      # A long outage pages once, although its writes fail too.
+      - {series: 'meridian_last_write_age_seconds{meridian_cluster="c", meridian_node="1"}', values: '1+15x60'}
+      - {series: 'process_uptime_seconds{meridian_cluster="c", meridian_node="1"}', values: '600+15x60'}
+      - {series: 'meridian_write_duration_seconds_count{meridian_cluster="c", result="unavailable"}', values: '0+10x60'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{severity="critical"})
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="MeridianWritesStopped"}', value: 1}]
 
   - interval: 30s
     input_series:
@@ -259,6 +304,10 @@ tests:
       - {series: 'meridian_storage_fsync_duration_seconds_bucket{meridian_cluster="c", meridian_node="2", le="0.05"}', values: '0+100x30'}
       - {series: 'meridian_storage_fsync_duration_seconds_bucket{meridian_cluster="c", meridian_node="2", le="+Inf"}', values: '0+100x30'}
       - {series: 'meridian_storage_fsync_limit_seconds{meridian_cluster="c", meridian_node="2"}', values: '0.05x30'}
+      # An fsync of node 3 never returns.
+      - {series: 'meridian_storage_fsync_running_seconds{meridian_cluster="c", meridian_node="2"}', values: '0.002x30'}
+      - {series: 'meridian_storage_fsync_running_seconds{meridian_cluster="c", meridian_node="3"}', values: '0+60x30'}
+      - {series: 'meridian_storage_fsync_limit_seconds{meridian_cluster="c", meridian_node="3"}', values: '0.05x30'}
     alert_rule_test:
       - {alertname: MeridianFsyncSlow, eval_time: 10m}
       - alertname: MeridianFsyncSlow
@@ -267,6 +316,10 @@ tests:
           - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "1"}
             exp_annotations:
               summary: The disk of node 1 takes 150ms for an fsync
+              runbook_url: docs/operate/runbooks/fsync-slow.md
+          - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "3"}
+            exp_annotations:
+              summary: The disk of node 3 takes 15m 0s for an fsync
               runbook_url: docs/operate/runbooks/fsync-slow.md
 
   - interval: 1m
