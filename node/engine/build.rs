@@ -1,6 +1,10 @@
 //! Generates the conversions of configuration objects from the protos, and the rules id.
 
+#[path = "src/rules_dependencies.rs"]
+mod rules_dependencies;
+
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use sha2::{Digest as _, Sha256};
 
@@ -23,6 +27,13 @@ const RULES_SOURCES: [&str; 15] = [
     "../../proto/proto/livechat/v1/types.proto",
 ];
 
+/// The manifests of the crates whose dependencies can change the result of a command.
+const RULES_MANIFESTS: [&str; 3] = [
+    "../core/Cargo.toml",
+    "../time/Cargo.toml",
+    "../../proto/schema/Cargo.toml",
+];
+
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
     meridian_schema::codegen::write_node_files(&out)?;
@@ -32,8 +43,40 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         println!("cargo:rerun-if-changed={source}");
         hash_sources(Path::new(source), &mut digest)?;
     }
+    hash_dependencies(&mut digest)?;
+    digest.update(read_compiler_release()?);
+
     let id = u64::from_be_bytes(digest.finalize()[..8].try_into()?);
     Ok(std::fs::write(out.join("rules.rs"), id.to_string())?)
+}
+
+fn hash_dependencies(digest: &mut Sha256) -> std::io::Result<()> {
+    let lock = read_input("../../Cargo.lock")?;
+    let mut manifests = Vec::new();
+    for path in RULES_MANIFESTS {
+        manifests.push(read_input(path)?);
+    }
+
+    for dependency in rules_dependencies::list_dependencies(&lock, &manifests) {
+        digest.update(dependency);
+    }
+    Ok(())
+}
+
+fn read_input(path: &str) -> std::io::Result<String> {
+    println!("cargo:rerun-if-changed={path}");
+    std::fs::read_to_string(path)
+}
+
+/// Returns the compiler's release number, which is equal on all platforms. Its standard library
+/// sorts, and knows the case of letters.
+fn read_compiler_release() -> Result<String, Box<dyn std::error::Error>> {
+    let compiler = std::env::var("RUSTC")?;
+    let printed = Command::new(compiler).arg("--version").output()?.stdout;
+    let printed = String::from_utf8(printed)?;
+
+    let release = printed.split_whitespace().nth(1);
+    Ok(release.ok_or("rustc names no version")?.to_owned())
 }
 
 /// Hashes the code under `path`. Comments and unit tests decide nothing, so they are left out.

@@ -23,6 +23,8 @@ pub mod prepare;
 pub mod replay;
 pub mod replica;
 pub mod rewrite;
+#[cfg(test)]
+mod rules_dependencies;
 pub mod sessions;
 pub mod storage_budget;
 pub mod subscriptions;
