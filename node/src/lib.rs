@@ -2,6 +2,8 @@
 //!
 //! ARCHITECTURE.md shows the crates. Each adds its services and tasks to one `Registry`.
 
+mod outdated;
+
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,14 +26,19 @@ use meridian_environment::tasks::Tasks;
 use meridian_environment::tls::Tls;
 use meridian_integrations::IntegrationError;
 use meridian_maintenance::acme::{AcmeClient, AcmeSettingsError};
+use meridian_maintenance::backup::reject_newer_data;
 use meridian_maintenance::{MaintenanceError, exporter};
-use meridian_raft::{NodeId, RaftGroup, RaftRole, StartError, Timing, TimingError};
+use meridian_raft::{
+    NodeId, RaftGroup, RaftRole, RebuildObstacle, RulesError, StartError, Timing, TimingError,
+};
 use meridian_runtime::spawn_task;
 use meridian_tls::TlsError;
 use meridian_web::server::{ClientPort, serve_clients};
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio_util::task::TaskTracker;
+
+pub use self::outdated::wait_for_rebuild;
 
 /// Time allowed to write the counts of invitations before a stop.
 const LAST_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -49,6 +56,14 @@ pub enum NodeError {
     /// Raft or the data directory failed.
     #[error(transparent)]
     Raft(#[from] StartError),
+    /// The data directory needs other rules, and the peers cannot replace it yet.
+    #[error("{refusal}. No rebuild yet: {obstacle}")]
+    Outdated {
+        /// The reason why the node did not start.
+        refusal: RulesError,
+        /// The reason why it is not rebuilt.
+        obstacle: RebuildObstacle,
+    },
     /// An address cannot be listened on.
     #[error("{flag} {address}: {why}")]
     Listen {
@@ -174,7 +189,7 @@ impl Node {
             &mut registry,
         );
 
-        let group = context.start_raft(machine).await?;
+        let group = context.start_raft(machine, reject_newer_data).await?;
         let exporters =
             exporter::start_exporters(&context, reporting, backups.schedule, scrapes, collector);
         let metrics_task = spawn_task(exporters.map_err(NodeError::Metrics)?);

@@ -1,5 +1,6 @@
 //! The `meridian-node` binary.
 
+use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -11,8 +12,9 @@ use meridian_environment::otlp;
 use meridian_environment::settings::NodeSettings;
 use meridian_environment::settings::web::PageFiles;
 use meridian_maintenance::offline::OfflineCommand;
-use meridian_node::Node;
+use meridian_node::{Node, NodeError, wait_for_rebuild};
 use meridian_planning::{example, plan};
+use meridian_raft::StartError;
 use meridian_telemetry::log_writer;
 use meridian_telemetry::traces::Telemetry;
 use rustix::process::{Resource, Rlimit};
@@ -27,6 +29,10 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// Time that the blocking tasks of each runtime get to finish after the node has stopped.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(2_500);
+
+/// Longest wait for a rebuild under systemd, which then starts the node again. A start must fail
+/// there, so that dpkg and `meridian deploy` bring back the previous build after a wrong order.
+const SYSTEMD_REBUILD_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The web pages. They are embedded here, so that editing one does not recompile the library.
 #[derive(rust_embed::Embed)]
@@ -192,13 +198,24 @@ async fn run_node(mut settings: NodeSettings, mut environment: Environment) -> a
         region: settings.region.clone(),
     };
     let telemetry = telemetry.start().map_err(|e| anyhow!("telemetry: {e}"))?;
-    let node = Node::start(settings, environment).await?;
+    let mut stop = pin!(shutdown_signal());
+    let node = match Node::start(settings, environment.clone()).await {
+        Err(NodeError::Raft(StartError::Rules(refusal))) => {
+            let time_limit = std::env::var_os("NOTIFY_SOCKET").map(|_| SYSTEMD_REBUILD_TIMEOUT);
+            tokio::select! {
+                asked = &mut stop => return asked,
+                waited = wait_for_rebuild(settings, &environment, refusal, time_limit) => waited?,
+            }
+            Node::start(settings, environment).await?
+        }
+        started => started?,
+    };
     // Lets systemd start dependent units. Does nothing without systemd.
     if let Err(e) = sd_notify::notify(&[NotifyState::Ready]) {
         tracing::warn!(error = %e, "failed to notify systemd");
     }
     let failure = tokio::select! {
-        asked = shutdown_signal() => {
+        asked = &mut stop => {
             asked?;
             None
         }

@@ -10,7 +10,7 @@ use meridian_environment::env::Environment;
 use meridian_environment::secrets::SecretStore;
 use meridian_environment::settings::{LeadershipMode, NodeSettings};
 use meridian_environment::tls::Tls;
-use meridian_raft::{GroupConfig, RaftGroup, StartError, Timing};
+use meridian_raft::{DataCheck, GroupConfig, RaftGroup, StartError, Timing};
 use meridian_telemetry::metrics;
 
 use crate::driver::Driver;
@@ -88,17 +88,22 @@ impl NodeContext {
         (context, machine)
     }
 
-    /// Opens the data directory and starts Raft. The driver can write from then on.
+    /// Opens the data directory and starts Raft. The driver can write from then on. `check_data`
+    /// runs first if a build with other rules wrote the data.
     ///
     /// # Errors
     /// [`StartError`].
     pub fn start_raft(
         &self,
         machine: RoutingStateMachine,
+        check_data: DataCheck,
     ) -> BoxFuture<'_, Result<RaftGroup, StartError>> {
+        let mut config = self.configure_group();
+        config.check_data = check_data;
+
         let started = async {
             meridian_storage::set_sync_observer(metrics::observe_sync);
-            let group = RaftGroup::start(self.configure_group(), machine).await?;
+            let group = RaftGroup::start(config, machine).await?;
 
             self.driver.replica().attach_group(group.clone());
             if group.is_diverged() {

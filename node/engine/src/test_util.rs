@@ -39,7 +39,10 @@ impl TestNode {
         let timing = timing.expect("valid defaults");
 
         let (context, machine) = NodeContext::new(&settings, Environment::real(), timing, None);
-        let group = context.start_raft(machine).await.expect("started");
+        let group = context
+            .start_raft(machine, |_| Ok(()))
+            .await
+            .expect("started");
         let voters = [(1, RaftNode::default())].into();
         group.initialize(voters, "uuid").await.expect("a cluster");
 

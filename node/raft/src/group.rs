@@ -3,6 +3,7 @@
 mod barrier;
 mod majority;
 mod members;
+mod outdated;
 mod propose;
 mod rebuild;
 mod snapshot;
@@ -43,7 +44,8 @@ use crate::status::{RaftRole, RaftStatus};
 use crate::timing::Timing;
 use crate::types::{Config, NodeId, RaftNode};
 
-pub use start::GroupConfig;
+pub use outdated::{OutdatedReplica, RebuildObstacle};
+pub use start::{DataCheck, GroupConfig};
 
 /// The longest command, in bytes. One must always fit into a message between nodes.
 pub const COMMAND_BYTES_MAX: usize = 8 << 20;
@@ -97,6 +99,7 @@ impl RaftGroup {
             peers: self.peers.clone(),
             reader: self.reader.clone(),
             handler,
+            rebuilds: Arc::new(self.clone()),
             leader_contact: self.leader_contact.clone(),
             clock: self.clock.clone(),
             log_throttle: Arc::default(),

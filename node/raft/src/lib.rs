@@ -40,7 +40,7 @@ mod tests;
 
 pub use error::{MemberError, ProposeError, ReadError, SnapshotError, StartError};
 pub use fault::{Impairment, ReplicaFault, StallCause};
-pub use group::{GroupConfig, RaftGroup};
+pub use group::{DataCheck, GroupConfig, OutdatedReplica, RaftGroup, RebuildObstacle};
 pub use health::{OUTAGE_AFTER, PROBE_INTERVAL, Pace, PaceTracker, WRITE_OVERDUE};
 pub use machine::{ApplyOutput, StateMachine, WriteSet};
 pub use peers::{Connector, DirectConnector, PingFailure};

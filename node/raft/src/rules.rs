@@ -53,10 +53,10 @@ pub enum RulesError {
     /// The node was switched without a barrier, or before it had applied the barrier.
     #[error(
         "this data directory needs rules {needed}, and this build has rules {own}; nothing was \
-         changed. Start the build for which `meridian-node rules` prints {needed}. If the cluster \
-         has moved on, that build catches up, exits, and names the next one. Only if all nodes are \
-         to run this build, use `meridian deploy --package` or `meridian cluster upgrade --rules \
-         {own}`. See {RUNBOOK}"
+         changed. The node rebuilds from its peers once a majority of the voters serves with this \
+         build. To move the cluster there, use `meridian deploy --package` or `meridian cluster \
+         upgrade --rules {own}`. If the cluster is to keep its build, or most voters show this \
+         message, start the build for which `meridian-node rules` prints {needed}. See {RUNBOOK}"
     )]
     NoBarrier {
         /// The rules of the directory.
@@ -79,8 +79,8 @@ pub enum RulesError {
     /// The log continues under other rules.
     #[error(
         "the log continues under rules {needed}, and this build has rules {own}. Install the build \
-         for which `meridian-node rules` prints {needed}, and start it on this data directory. See \
-         {RUNBOOK}"
+         for which `meridian-node rules` prints {needed}, or the cluster's present one, and start \
+         it on this data directory. See {RUNBOOK}"
     )]
     Switched {
         /// The rules of the next entries.

@@ -21,7 +21,7 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::campaign::LeaderContact;
 use crate::peers::{CLUSTER_HEADER, CLUSTER_UUID_HEADER, Peers};
 use crate::state_machine::{StateMachineStore, StateReader};
-use crate::types::{Config, NodeId, Vote};
+use crate::types::{Config, NodeId, RulesId, Vote};
 use crate::{convert, wire};
 
 /// Maximum number of requests in flight per forwarding stream. Further ones wait in the stream.
@@ -43,6 +43,13 @@ pub trait PeerHandler: Send + Sync + 'static {
     async fn read_index(&self, group: u32, from: NodeId) -> Result<u64, Status>;
 }
 
+/// Decides whether a member may replace its data.
+#[tonic::async_trait]
+pub(crate) trait RebuildHandler: Send + Sync + 'static {
+    /// Answers member `id`, whose build has `rules` and cannot use its data.
+    async fn answer_rebuild_request(&self, id: NodeId, rules: RulesId) -> pb::RebuildReply;
+}
+
 /// The identity in a peer's certificate. `None` without TLS, where all local callers are trusted.
 type PeerIdentity = Option<Arc<Identity>>;
 
@@ -54,6 +61,7 @@ pub struct PeerService {
     pub(crate) peers: Peers,
     pub(crate) reader: StateReader,
     pub(crate) handler: Arc<dyn PeerHandler>,
+    pub(crate) rebuilds: Arc<dyn RebuildHandler>,
     pub(crate) leader_contact: LeaderContact,
     /// The clock reported to peers.
     pub(crate) clock: Arc<dyn Clock>,
@@ -330,6 +338,18 @@ impl peer_server::Peer for PeerService {
         self.check_route(&identity, message.route.as_ref())?;
         let digests = self.select_missing(message.digests).await?;
         Ok(Response::new(pb::FindMissingFilesReply { digests }))
+    }
+
+    async fn request_rebuild(
+        &self,
+        request: Request<pb::RebuildRequest>,
+    ) -> Result<Response<pb::RebuildReply>, Status> {
+        let identity = self.check_cluster(&request)?;
+        let message = request.into_inner();
+        let from = self.check_route(&identity, message.route.as_ref())?;
+        let rules = RulesId(message.rules);
+        let reply = self.rebuilds.answer_rebuild_request(from, rules).await;
+        Ok(Response::new(reply))
     }
 
     async fn forward(

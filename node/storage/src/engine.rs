@@ -37,6 +37,9 @@ pub trait Storage: Send + Sync {
         self.open(dir, false)
     }
 
+    /// Notes that a closed database's directory was renamed. Only a simulated disk needs this.
+    fn follow_rename(&self, _from: &Path, _to: &Path) {}
+
     /// True if `dir` is not empty.
     fn has_data(&self, dir: &Path) -> bool;
 

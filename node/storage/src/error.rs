@@ -115,7 +115,8 @@ pub enum StorageError {
     /// An intact record has a field or a value that this build does not know.
     #[error(
         "{place} holds data of a newer build, which this build would damage ({what}): run the \
-         newer build. To go back, restore a backup from before the upgrade"
+         newer build. If writes are paused, cancel the rollback with `meridian cluster upgrade \
+         --rules` and that build's rules id. To go back, restore a backup from before the upgrade"
     )]
     NewerData {
         /// The file, or the directory and the record in it.

@@ -35,6 +35,8 @@ pub enum MetaKey {
     Diverged,
     /// The end of the leader's log when it ordered a rebuild.
     RebuildOrder,
+    /// The leader's position when it agreed to replace data that needs other rules.
+    Outdated,
     /// The position that a rebuilding node must reach before its own log counts in elections.
     VoteFloor,
     /// The last index known to be committed.
@@ -57,6 +59,7 @@ impl MetaKey {
             Self::Vote => "vote",
             Self::Diverged => "diverged",
             Self::RebuildOrder => "rebuild-order",
+            Self::Outdated => "outdated",
             Self::VoteFloor => "vote-floor",
             Self::Committed => "committed",
             Self::Purged => "purged",

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use crate::engine::{Batch, BatchOp, Engine, RawRecord, ReadView, Records, Storage, SyncLatency};
 use crate::error::{EngineError, StorageError};
 use crate::files::{CrashSwitch, FileSyncer};
+use crate::identity::PENDING;
 use crate::keys;
 
 /// In-memory databases, one per directory. Clones share them, so a database can be reopened.
@@ -152,7 +153,9 @@ impl MemoryStorage {
     /// lacks RocksDB's own checksums, which would.
     pub fn flip_bit(&self, mut choose: impl FnMut(usize) -> usize) -> Option<String> {
         let disks = self.disks.lock();
-        let disk = disks.values().next()?;
+        // A database that a rebuild has set aside is never read again.
+        let aside = Path::new(PENDING).join("db");
+        let (_, disk) = disks.iter().find(|(dir, _)| !dir.ends_with(&aside))?;
         let mut disk = disk.lock();
         let filled = disk
             .durable
@@ -200,11 +203,7 @@ impl MemoryStorage {
 
     /// Moves the database at `from` to `to`.
     pub fn move_database(self, from: &Path, to: &Path) -> Self {
-        let mut disks = self.disks.lock();
-        if let Some(disk) = disks.remove(from) {
-            disks.insert(to.to_owned(), disk);
-        }
-        drop(disks);
+        self.follow_rename(from, to);
         self
     }
 
@@ -250,6 +249,13 @@ impl Storage for MemoryStorage {
             return Err(StorageError::Locked { dir });
         }
         Ok(Arc::new(MemoryEngine(disk.clone())))
+    }
+
+    fn follow_rename(&self, from: &Path, to: &Path) {
+        let mut disks = self.disks.lock();
+        if let Some(disk) = disks.remove(from) {
+            disks.insert(to.to_owned(), disk);
+        }
     }
 
     fn has_data(&self, dir: &Path) -> bool {

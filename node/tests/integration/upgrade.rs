@@ -1,11 +1,16 @@
 //! Tests switching real nodes to a build with other rules, in the right order and in wrong ones.
 
+use std::net::SocketAddr;
+
+use meridian_local_cluster::free_ports;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::{BeginUpgradeRequest, BeginUpgradeResponse};
 
 use crate::cluster::desktop::start_chat;
-use crate::cluster::world::apply_anna_config;
-use crate::cluster::{PROGRAM, Process, start_cluster, wait_ready};
+use crate::cluster::world::{anna_state, apply_anna_config};
+use crate::cluster::{
+    PROGRAM, Process, start_cluster, start_steady_cluster, wait_ready, wait_until,
+};
 
 const NEXT_BUILD: &str = "--imitate-next-rules";
 
@@ -16,9 +21,27 @@ fn start_build(node: &mut Process, is_next: bool) {
     node.restart();
 }
 
-async fn expect_refusal(node: &mut Process, words: &str) {
-    assert!(!node.exit().await.success());
-    assert!(node.log_tail().contains(words), "{}", node.log_tail());
+/// Returns the status and the text of a page, if the port answers.
+async fn fetch_page(address: SocketAddr, path: &str) -> Option<(u16, String)> {
+    let client = reqwest::Client::builder().no_proxy().build();
+    let request = client
+        .expect("a client")
+        .get(format!("http://{address}{path}"));
+    let response = request.send().await.ok()?;
+    Some((response.status().as_u16(), response.text().await.ok()?))
+}
+
+/// Waits until `/readyz` fails with `words`, and checks that the node is alive.
+async fn wait_alive_but_not_ready(metrics: SocketAddr, words: &str) {
+    wait_until(words, async || {
+        let page = fetch_page(metrics, "/readyz").await;
+        page.is_some_and(|(status, text)| status == 503 && text.contains(words))
+    })
+    .await;
+    assert_eq!(
+        fetch_page(metrics, "/healthz").await.expect("a page").0,
+        200
+    );
 }
 
 async fn request_upgrade(node: &Process, rules: String) -> BeginUpgradeResponse {
@@ -35,7 +58,7 @@ async fn request_upgrade(node: &Process, rules: String) -> BeginUpgradeResponse 
 }
 
 #[tokio::test]
-async fn slow_nodes_switch_together_and_one_that_was_down_follows() {
+async fn slow_nodes_switch_together_and_one_that_was_early_rebuilds() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = start_cluster(dir.path()).await;
     apply_anna_config(&nodes).await;
@@ -49,9 +72,22 @@ async fn slow_nodes_switch_together_and_one_that_was_down_follows() {
     let next = format!("{:016x}", rules ^ 1);
 
     // One node alone cannot switch.
+    wait_ready(&nodes[2]).await;
+    nodes[2].stop_cleanly().await;
+    let metrics = free_ports(1).expect("a port")[0];
+    nodes[2]
+        .arguments
+        .push(format!("--metrics-listen={metrics}"));
+    start_build(&mut nodes[2], true);
+    wait_alive_but_not_ready(metrics, &format!("cluster upgrade --rules {next}")).await;
+
+    // It has changed nothing, so its previous build still works.
+    nodes[2].stop_cleanly().await;
+    start_build(&mut nodes[2], false);
+    wait_ready(&nodes[2]).await;
     nodes[2].stop_cleanly().await;
     start_build(&mut nodes[2], true);
-    expect_refusal(&mut nodes[2], &format!("cluster upgrade --rules {next}")).await;
+    wait_alive_but_not_ready(metrics, "runs a build with other rules").await;
 
     let barrier = request_upgrade(&nodes[0], next.clone()).await;
     assert_eq!(barrier.next_rules, next);
@@ -62,14 +98,43 @@ async fn slow_nodes_switch_together_and_one_that_was_down_follows() {
     }
     wait_ready(&nodes[0]).await;
 
-    start_build(&mut nodes[2], false);
-    expect_refusal(&mut nodes[2], &format!("continues under rules {next}")).await;
-    start_build(&mut nodes[2], true);
     wait_ready(&nodes[2]).await;
+    let replaced = dir.path().join("3/replaced");
+    wait_until("the old data is deleted", async || {
+        replaced.read_dir().expect("a rebuild").next().is_none()
+    })
+    .await;
 
     // The request id survived the switch, so the retry finds its chat.
     assert_eq!(start_chat(&nodes[2], "before").await.chat_id, chat.chat_id);
     let status = nodes[2].status().await.expect("it answers");
     assert_eq!(status.rules, next);
     assert_eq!(status.next_rules, "");
+}
+
+#[tokio::test]
+async fn slow_an_upgrade_is_cancelled_while_no_node_is_ready() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let nodes = start_steady_cluster(dir.path(), &[]).await;
+    apply_anna_config(&nodes).await;
+    let rules = nodes[0].wait_status().await.rules;
+
+    request_upgrade(&nodes[0], "00000000000000ab".to_owned()).await;
+    for node in &nodes {
+        wait_until("the node is not ready", async || {
+            let page = fetch_page(node.listen, "/readyz").await;
+            page.is_some_and(|(status, _)| status == 503)
+        })
+        .await;
+
+        let page = fetch_page(node.listen, "/desk").await;
+        assert_eq!(page.expect("a page").0, 200);
+        anna_state(node).await;
+    }
+
+    request_upgrade(&nodes[1], rules).await;
+    for node in &nodes {
+        wait_ready(node).await;
+    }
+    start_chat(&nodes[2], "after").await;
 }

@@ -66,14 +66,10 @@ async function switchNodes(cluster, build) {
   await cluster.run("wait", "cluster", "--for", "ready");
 }
 
-/** Lets a node that missed the barrier catch up on its old build, and then switches it. */
-async function bringBack(cluster, node, build) {
-  await cluster.launch(node);
-  await eventually(() => {
-    assert.ok(node.child.exitCode, "the old build exits with an error");
-    assert.ok(node.log.includes(build.rules), "it names the rules that it needs");
-  });
-  await restart(cluster, node, build);
+/** Starts a node that missed the barrier on the new build, and waits until it has rebuilt. */
+async function bringBack(cluster, node, { binaries }) {
+  await cluster.launch(Object.assign(node, { binaries }));
+  await eventually(() => assert.match(node.log, /this replica is rebuilt/));
 }
 
 /** Keeps both sides talking until `work` ends. Returns the time of the slowest exchange. */

@@ -9,9 +9,9 @@ use anyhow::Context as _;
 use meridian_environment::env::{Environment, MailServer, Network as _, SeededRandom};
 use meridian_environment::settings::NodeSettings;
 use meridian_environment::settings::join::JoinSettings;
-use meridian_node::Node;
+use meridian_node::{Node, NodeError, wait_for_rebuild};
 use meridian_proto::livechat::v1::*;
-use meridian_raft::{RaftGroup, RaftRole, RaftStatus};
+use meridian_raft::{RaftGroup, RaftRole, RaftStatus, StartError};
 use meridian_runtime::clock::Clock;
 use meridian_storage::MemoryStorage;
 use meridian_time::UtcTime;
@@ -38,6 +38,8 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum wait for a node to reach its crash point.
 const CRASH_POINT_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Time after which the operator stops waiting for a rebuild, and installs the other build.
+const REBUILD_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum number of builds that one start tries in turn.
 const BUILD_SWITCHES_MAX: usize = 8;
 
@@ -175,8 +177,8 @@ impl SimNode {
         };
     }
 
-    /// Starts the node from the data on its disk. If its build refuses and asks for the other one,
-    /// that is installed and started, as an operator would do.
+    /// Starts the node from the data on its disk. If the wanted build refuses that data, the node
+    /// rebuilds from its peers. Without a sound majority, the operator installs the other build.
     ///
     /// # Errors
     /// The node fails to start.
@@ -186,7 +188,9 @@ impl SimNode {
             match self.start_build().await {
                 Err(error) if self.build.is_refusal(&error.to_string()) => {
                     self.carry_over_disk(MemoryStorage::kill, None);
-                    self.build = self.build.other();
+                    if !self.try_rebuild(error).await? {
+                        self.build = self.build.other();
+                    }
                 }
                 started => return started,
             }
@@ -194,7 +198,28 @@ impl SimNode {
         anyhow::bail!("node {} starts on neither build", self.id)
     }
 
-    async fn start_build(&mut self) -> anyhow::Result<()> {
+    /// Begins a rebuild after a refused start, and crashes in it. Returns false if none begins.
+    async fn try_rebuild(&mut self, error: anyhow::Error) -> anyhow::Result<bool> {
+        let Ok(NodeError::Raft(StartError::Rules(refusal))) = error.downcast::<NodeError>() else {
+            return Ok(false);
+        };
+        if self.build != self.environment.builds.wanted() {
+            return Ok(false);
+        }
+
+        let (settings, env) = self.prepare_start();
+        let waited = wait_for_rebuild(&settings, &env, refusal, Some(REBUILD_TIMEOUT)).await;
+        self.carry_over_disk(MemoryStorage::kill, None);
+        if waited.is_err() {
+            return Ok(false);
+        }
+
+        self.start_build().await?;
+        self.kill();
+        Ok(true)
+    }
+
+    fn prepare_start(&mut self) -> (NodeSettings, Environment) {
         self.incarnation += 1;
         let settings = NodeSettings {
             node_id: self.id,
@@ -222,6 +247,11 @@ impl SimNode {
                 builds.observe_build(self.build, checker)
             }),
         };
+        (settings, env)
+    }
+
+    async fn start_build(&mut self) -> anyhow::Result<()> {
+        let (settings, env) = self.prepare_start();
         let node = Node::start(&settings, env).await?;
         if let Ok(group) = node.driver().group() {
             let (mut status, checker) = (group.watch_status(), self.environment.checker.clone());

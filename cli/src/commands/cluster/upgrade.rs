@@ -60,7 +60,8 @@ fn describe_upgrade(next: &str, response: &api::BeginUpgradeResponse) -> String 
         ),
     };
     for node in &response.missing_nodes {
-        text += &format!("\nnode {node} did not answer; it must catch up on its present build");
+        text +=
+            &format!("\nnode {node} did not answer; on the new build, it rebuilds from its peers");
     }
     text
 }

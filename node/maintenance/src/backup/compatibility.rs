@@ -32,17 +32,40 @@ pub fn check_data(storage: &dyn Storage, data: &Path) -> Result<bool, StorageErr
     check_database(storage, data)
 }
 
+/// Rejects the data of a newer build before a node starts on it.
+///
+/// Damage does not prevent the start, because a running node repairs its archive from its peers.
+///
+/// # Errors
+/// [`StorageError::NewerData`] or [`StorageError::NewerFormat`].
+pub fn reject_newer_data(db: &Db) -> Result<(), StorageError> {
+    match check_records(db) {
+        Err(error @ (StorageError::NewerData { .. } | StorageError::NewerFormat { .. })) => {
+            return Err(error);
+        }
+        Err(error) => tracing::warn!(%error, "damage ended the check for a newer build's data"),
+        Ok(()) => {}
+    }
+    Ok(())
+}
+
 fn check_database(storage: &dyn Storage, data: &Path) -> Result<bool, StorageError> {
     let Some(db) = Db::open_read_only(storage, data)? else {
         return Ok(false);
     };
+    check_records(&db)?;
+    Ok(true)
+}
+
+fn check_records(db: &Db) -> Result<(), StorageError> {
+    let data = db.data_dir();
     let view = db.view();
-    snapshots::visit_records(&db, &*view, GROUP, &mut |family, key, value| {
+    snapshots::visit_records(db, &*view, GROUP, &mut |family, key, value| {
         check_record(data, family, key, value)
     })?;
 
     let folder = archive::directory_in(data);
-    let files = snapshots::live_manifest(&db, &*view, GROUP)?.list_files(&*view)?;
+    let files = snapshots::live_manifest(db, &*view, GROUP)?.list_files(&*view)?;
     let mut bytes_read = 0;
     for file in files.iter().rev() {
         visit_archive_file(&folder, file, |path, block| {
@@ -57,7 +80,7 @@ fn check_database(storage: &dyn Storage, data: &Path) -> Result<bool, StorageErr
             break;
         }
     }
-    Ok(true)
+    Ok(())
 }
 
 /// Checks history rows from the file at `path`.

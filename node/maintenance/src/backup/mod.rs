@@ -35,7 +35,7 @@ use parking_lot::Mutex;
 
 pub use self::api_keys::RestoredKeys;
 pub use self::attachments::SentFile;
-pub use self::compatibility::check_data;
+pub use self::compatibility::{check_data, reject_newer_data};
 pub use self::secrets::RESTORE_NOTICE;
 pub use meridian_raft::backup::ensure_empty;
 

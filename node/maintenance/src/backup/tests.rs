@@ -114,6 +114,7 @@ async fn check_data_rejects_all_that_this_build_does_not_know() {
         db.write(put).expect("written");
         db.sync_blocking().expect("synced");
         let checked = check_data(&RocksStorage, &data);
+        assert_eq!(reject_newer_data(&db).is_ok(), checked.is_ok());
 
         let mut delete = Batch::default();
         delete.delete(family, stored_key);

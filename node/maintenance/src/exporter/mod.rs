@@ -33,6 +33,9 @@ use tonic::transport::Channel;
 mod raft;
 mod routing;
 mod system;
+mod waiting;
+
+pub use self::waiting::serve_waiting_probes;
 
 /// Registers the instruments for Prometheus, an OTLP collector, or both. The returned future serves
 /// and exports until the node stops.

@@ -3,11 +3,14 @@
 //! The node keeps its vote and a floor: the end of every log that it may have acknowledged. Until
 //! it has applied the floor, it votes as if its log ended there, and never campaigns.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_proto::log::v1 as log_pb;
+use meridian_runtime::blocking::spawn_blocking;
 use meridian_storage::keys::{self, MetaKey};
-use meridian_storage::{Batch, Db, StorageError, rebuild};
+use meridian_storage::rebuild::{self, OldData};
+use meridian_storage::{Batch, Db, StorageError};
 use openraft::Raft;
 
 use super::{GroupConfig, RaftGroup};
@@ -54,22 +57,26 @@ impl RaftGroup {
     }
 }
 
-/// Replaces the data by a database with only the vote and the floor, if a rebuild is due. Blocks.
-pub(super) fn begin_rebuild(config: &GroupConfig) -> Result<(), StorageError> {
+/// Opens the database. If a rebuild is due, that is a new one with only the vote and the floor.
+/// Blocks.
+pub(super) fn open_database(config: &GroupConfig) -> Result<Arc<Db>, StorageError> {
     let storage = &*config.storage;
-    let Some(old_dir) = rebuild::set_data_aside(&storage.files(), &config.data_dir)? else {
-        return Ok(());
+    let Some(old_dir) = rebuild::set_data_aside(storage, &config.data_dir)? else {
+        return Db::open(storage, &config.data_dir);
     };
 
     let group = config.group;
     let old = Db::open(storage, &old_dir)?;
     old.claim(&config.identity())?;
     let vote: Option<log_pb::Vote> = old.get_meta(group, MetaKey::Vote)?;
+    let ordered = read_log_id(&old, group, MetaKey::RebuildOrder)?;
+    let outdated = read_log_id(&old, group, MetaKey::Outdated)?;
     // The leader's log covers entries that a rolled-back directory has forgotten. An earlier floor
     // still holds if that rebuild did not finish.
     let floor = LogStore::new(old.clone(), group)
         .last_log_id()?
-        .max(read_log_id(&old, group, MetaKey::RebuildOrder)?)
+        .max(ordered)
+        .max(outdated)
         .max(read_log_id(&old, group, MetaKey::VoteFloor)?);
     drop(old);
 
@@ -87,19 +94,26 @@ pub(super) fn begin_rebuild(config: &GroupConfig) -> Result<(), StorageError> {
     db.write(batch)?;
     db.sync_blocking()?;
 
-    let kept = rebuild::keep_old_data(&db)?;
+    // A crash can leave the record of a rebuild that never began, so the later record counts.
+    let old_data = if outdated > ordered {
+        OldData::Outdated
+    } else {
+        OldData::Suspect
+    };
+    let kept = rebuild::keep_old_data(&db, old_data)?;
     tracing::warn!(old_data = %kept.display(), "rebuilding this replica from its peers");
-    Ok(())
+    Ok(db)
 }
 
-/// Lets this node campaign again once it has applied its floor.
+/// Lets this node campaign again once it has applied its floor. Then deletes outdated data.
 pub(super) async fn finish_rebuild(
     raft: Raft<Config, StateMachineStore>,
     peers: Peers,
     reader: StateReader,
 ) {
     let Some(floor) = peers.vote_floor() else {
-        return;
+        // A crash may have interrupted the deletion.
+        return delete_outdated_data(reader).await;
     };
 
     let mut applied = reader.watch_applied();
@@ -119,6 +133,23 @@ pub(super) async fn finish_rebuild(
     peers.set_vote_floor(None);
     raft.runtime_config().elect(true);
     tracing::info!("this replica is rebuilt");
+    delete_outdated_data(reader).await;
+}
+
+/// Deletes the data that a finished rebuild has replaced because it needed other rules.
+async fn delete_outdated_data(reader: StateReader) {
+    if rebuild::list_outdated_data(reader.db()).is_empty() {
+        return;
+    }
+    // The new copy must be durable first. A failed fsync stops the node.
+    if reader.db().wait_synced().await.is_err() {
+        return;
+    }
+
+    let deleted = spawn_blocking(move || rebuild::delete_outdated_data(reader.db()));
+    if let Ok(Err(error)) = deleted.await {
+        tracing::error!(%error, "the data from before the rebuild remains; delete it by hand");
+    }
 }
 
 /// Reads a record that holds a log position.

@@ -8,7 +8,7 @@ use meridian_runtime::blocking::spawn_blocking;
 use meridian_runtime::clock::{Clock, WallClock};
 use meridian_runtime::spawn_task;
 use meridian_storage::keys::MetaKey;
-use meridian_storage::{Db, Storage};
+use meridian_storage::{Db, Storage, StorageError};
 use openraft::Raft;
 use openraft::errors::RaftError;
 use tokio::sync::Semaphore;
@@ -30,6 +30,9 @@ use crate::state_machine::StateMachineStore;
 use crate::status;
 use crate::timing::Timing;
 use crate::types::NodeId;
+
+/// Checks that this build can read all data in a database. Blocks.
+pub type DataCheck = fn(&Db) -> Result<(), StorageError>;
 
 /// Startup configuration of a group.
 #[derive(Clone)]
@@ -58,6 +61,8 @@ pub struct GroupConfig {
     pub clock: Arc<dyn Clock>,
     /// Maximum number of commands in flight. More are rejected with [`ProposeError::Busy`].
     pub in_flight_max: usize,
+    /// Runs before Raft starts on data that a build with other rules wrote last.
+    pub check_data: DataCheck,
 }
 
 impl GroupConfig {
@@ -86,6 +91,7 @@ impl GroupConfig {
             replay_bytes: 0,
             clock: Arc::new(WallClock),
             in_flight_max: 10_000,
+            check_data: |_| Ok(()),
         }
     }
 
@@ -227,14 +233,16 @@ fn open_stores(
     config: &GroupConfig,
     machine: impl StateMachine,
 ) -> Result<(Arc<Db>, LogStore, StateMachineStore), StartError> {
-    rebuild::begin_rebuild(config)?;
-    let db = Db::open(&*config.storage, &config.data_dir)?;
+    let db = rebuild::open_database(config)?;
     db.claim(&config.identity())?;
 
     let snapshots = config.data_dir.join("snapshots");
     let machine = StateMachineStore::open(db.clone(), config.group, snapshots, Box::new(machine))?;
     let log = LogStore::new(db.clone(), config.group);
     machine.check_rules(config.node_id, &log)?;
+    if machine.is_from_other_rules() {
+        (config.check_data)(&db)?;
+    }
     machine.enable_replay(&log, config.replay_bytes);
 
     Ok((db, log, machine))

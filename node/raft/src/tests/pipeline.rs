@@ -107,6 +107,13 @@ impl peer_server::Peer for MockFollower {
         not_mocked()
     }
 
+    async fn request_rebuild(
+        &self,
+        _: Request<pb::RebuildRequest>,
+    ) -> Result<Response<pb::RebuildReply>, Status> {
+        not_mocked()
+    }
+
     async fn ping(&self, _: Request<pb::PingRequest>) -> Result<Response<pb::PingReply>, Status> {
         not_mocked()
     }

@@ -1,14 +1,21 @@
 //! Tests switching between builds whose rules count differently.
 
-use meridian_storage::RocksStorage;
+use std::time::Duration;
+
+use meridian_storage::{RocksStorage, StorageError};
+use tokio::time::sleep;
 
 use super::cluster::{RaftTestCluster, expect_soon};
 use super::{add_command, decode_number};
 use crate::backup::{OfflineStore, RestoreError};
-use crate::{NodeId, ProposeError, RaftGroup, RulesError, RulesId, StartError};
+use crate::{
+    NodeId, OutdatedReplica, ProposeError, RaftGroup, RebuildObstacle, RulesError, RulesId,
+    StartError,
+};
 
 const OLD: RulesId = RulesId(0);
 const NEW: RulesId = RulesId(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Adds 1 to a counter, or 2 under the new rules. Returns the log index and the sum.
 async fn count(cluster: &RaftTestCluster) -> (u64, u64) {
@@ -48,8 +55,128 @@ async fn wait_open(cluster: &RaftTestCluster, rules: RulesId) {
     }
 }
 
+/// Stops a node, and returns its replica as the new build finds it.
+async fn stop_outdated(cluster: &mut RaftTestCluster, id: NodeId) -> OutdatedReplica {
+    cluster.group(id).flush_state().await.unwrap();
+    cluster.kill(id).await;
+    expect_refusal(cluster, id).await;
+
+    let opened = OutdatedReplica::open(cluster.config(id), NEW).await;
+    opened.unwrap().expect("it has peers")
+}
+
+/// Asks for a rebuild until the leader puts it off with `words`. It must not agree meanwhile.
+async fn wait_postponed(replica: &mut OutdatedReplica, words: &str) {
+    expect_soon(words, async {
+        loop {
+            let obstacle = replica.request_rebuild().await.unwrap();
+            if obstacle.expect("no rebuild").to_string().contains(words) {
+                return;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    })
+    .await;
+}
+
 #[tokio::test]
-async fn nodes_switch_at_the_barrier_and_a_late_one_catches_up_first() {
+async fn late_node_rebuilds_once_the_cluster_is_sound_without_it() {
+    let mut cluster = RaftTestCluster::new(3).await;
+    let (index, _) = count(&cluster).await;
+    cluster.assert_converged(index).await;
+    let mut replica = stop_outdated(&mut cluster, 3).await;
+    count(&cluster).await;
+
+    close_log(&cluster, NEW).await;
+    let obstacle = replica.request_rebuild().await.unwrap();
+    assert!(matches!(obstacle, Some(RebuildObstacle::OtherRules(_))));
+    for id in [1, 2] {
+        restart(&mut cluster, id, NEW).await;
+    }
+    wait_open(&cluster, NEW).await;
+    let (index, _) = count(&cluster).await;
+    cluster.assert_converged(index).await;
+
+    wait_postponed(&mut replica, "snapshot").await;
+    for id in [1, 2] {
+        let group = cluster.group(id);
+        group.take_snapshot().await.unwrap();
+        group.expire_log(group.gate().barrier).await.unwrap();
+    }
+    expect_soon("the leader agrees", async {
+        while replica.request_rebuild().await.unwrap().is_some() {
+            sleep(POLL_INTERVAL).await;
+        }
+    })
+    .await;
+
+    // The old data outlasts a crash, as long as the node has not caught up.
+    for id in [1, 2] {
+        cluster.kill(id).await;
+    }
+    restart(&mut cluster, 3, NEW).await;
+    restart(&mut cluster, 3, NEW).await;
+    let old_data = cluster.config(3).data_dir.join("replaced/outdated-1");
+    assert!(cluster.group(3).is_rebuilding() && old_data.is_dir());
+
+    restart(&mut cluster, 1, NEW).await;
+    restart(&mut cluster, 2, NEW).await;
+    let (index, sum) = count(&cluster).await;
+    assert_eq!(sum, 6);
+    cluster.assert_converged(index).await;
+    expect_soon("the old data is deleted", async {
+        while old_data.exists() {
+            sleep(POLL_INTERVAL).await;
+        }
+    })
+    .await;
+    cluster.shutdown().await;
+}
+
+#[tokio::test]
+async fn outdated_majority_keeps_its_data() {
+    let mut cluster = RaftTestCluster::new(3).await;
+    let (index, _) = count(&cluster).await;
+    cluster.assert_converged(index).await;
+    let second = stop_outdated(&mut cluster, 2).await;
+    let third = stop_outdated(&mut cluster, 3).await;
+
+    for mut replica in [second, third] {
+        assert!(replica.request_rebuild().await.unwrap().is_some());
+    }
+    for id in [2, 3] {
+        restart(&mut cluster, id, OLD).await;
+        assert!(!cluster.group(id).is_rebuilding());
+    }
+    assert_eq!(count(&cluster).await.1, 2);
+    cluster.shutdown().await;
+}
+
+#[tokio::test]
+async fn start_checks_only_the_data_of_other_rules() {
+    let mut cluster = RaftTestCluster::new(1).await;
+    count(&cluster).await;
+    cluster.group(1).shutdown().await;
+    cluster.kill(1).await;
+    let mut config = cluster.config(1);
+    config.check_data = |_| {
+        Err(StorageError::NewerData {
+            place: "the history".to_owned(),
+            what: "a setting".to_owned(),
+        })
+    };
+
+    cluster.rules = NEW;
+    let refused = RaftGroup::start(config.clone(), cluster.create_counter()).await;
+    assert!(matches!(refused, Err(StartError::Storage(_))));
+
+    cluster.rules = OLD;
+    let started = RaftGroup::start(config, cluster.create_counter()).await;
+    started.unwrap().shutdown().await;
+}
+
+#[tokio::test]
+async fn nodes_switch_at_the_barrier_and_a_late_one_can_catch_up_first() {
     let mut cluster = RaftTestCluster::new(3).await;
     let (index, _) = count(&cluster).await;
     cluster.assert_converged(index).await;

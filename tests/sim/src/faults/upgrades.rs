@@ -114,6 +114,11 @@ impl SimNemesis {
         rng: &mut ChaCha8Rng,
     ) -> anyhow::Result<()> {
         let wanted = self.environment.builds.wanted();
+        // A node that is down comes back on the wanted build alone.
+        for node in self.nodes.iter_mut().filter(|node| !node.is_running()) {
+            node.build = wanted;
+        }
+
         for id in self.running_except(&[]) {
             let behind = |one: &usize| self.nodes[*one].build != wanted;
             if let Some(one) = self.index_of(id).filter(behind)

@@ -119,8 +119,7 @@ pub enum DeployError {
     )]
     NotStarted,
     #[error(
-        "all servers have the package, except {0}; run the same command again once that is back, \
-         and before you install another package"
+        "all servers have the package, except {0}; run the same command again once that is back"
     )]
     Unfinished(String),
     #[error("another `meridian deploy` uses {0}; wait for it")]

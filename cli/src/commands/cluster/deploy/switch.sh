@@ -1,5 +1,4 @@
 # shellcheck shell=bash
-# Usage: switch.sh [catch-up]
 # Restarts the node on the staged build, which is faster than installing its package. Brings back
 # the previous build if the node does not start.
 cd /usr/lib/meridian/staged
@@ -16,11 +15,6 @@ use_build() { # DIRECTORY
     systemctl daemon-reload
   }
 }
-
-# A node that missed the barrier exits once its old build has applied it.
-if [ "${1:-}" = catch-up ] && systemctl start meridian-node 2>/dev/null; then
-  timeout 600 bash -c 'while systemctl is-active --quiet meridian-node; do sleep 0.5; done' || true
-fi
 
 rm -rf previous
 mkdir previous

@@ -72,11 +72,11 @@ impl StagedServer {
         self.installed_rules != self.package_rules
     }
 
-    async fn switch(&mut self, output: &Output, arguments: &[&str]) -> Result<(), DeployError> {
+    async fn switch(&mut self, output: &Output) -> Result<(), DeployError> {
         let host = &self.ssh.host;
         output.print_note(&format!("{host}: restarting on the package's build"));
 
-        let switched = self.ssh.run(&SWITCH, arguments, b"").await;
+        let switched = self.ssh.run(&SWITCH, &[], b"").await;
         self.is_switched = switched.is_ok();
         self.is_running = switched.is_ok();
         switched.map(drop)
@@ -173,10 +173,10 @@ impl Upgrade<'_> {
 
         let is_alone = status.members.len() == 1;
         for server in self.servers.iter_mut().filter(|s| !s.is_switched) {
+            // A node that missed the barrier rebuilds from its peers.
             let is_behind = !is_alone && server.has_other_rules();
-            let arguments: &[&str] = if is_behind { &["catch-up"] } else { &[] };
             if (is_behind || !server.is_running)
-                && let Err(error) = server.switch(self.output, arguments).await
+                && let Err(error) = server.switch(self.output).await
             {
                 self.output.print_note(&error.to_string());
             }
@@ -192,7 +192,7 @@ impl Upgrade<'_> {
             } else if !is_alone {
                 waits::wait_for_health(self.connect_running()?).await?;
             }
-            self.servers[index].switch(self.output, &[]).await?;
+            self.servers[index].switch(self.output).await?;
         }
         waits::wait_for_rules(self.connect_running()?, &rules).await
     }
@@ -243,7 +243,7 @@ impl Upgrade<'_> {
             .servers
             .iter_mut()
             .filter(|server| server.is_running && !server.is_switched);
-        let results = join_all(pending.map(|server| server.switch(output, &[]))).await;
+        let results = join_all(pending.map(|server| server.switch(output))).await;
         for error in results.into_iter().filter_map(Result::err) {
             output.print_note(&error.to_string());
         }
