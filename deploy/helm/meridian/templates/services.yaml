@@ -38,6 +38,8 @@ metadata:
   labels:
     {{- include "meridian.labels" $ | nindent 4 }}
 spec:
+  # A node that is not ready still serves pages, reads and operators. Pages ask it for its readiness.
+  publishNotReadyAddresses: true
   selector:
     {{- include "meridian.selector" $ | nindent 4 }}
     apps.kubernetes.io/pod-index: {{ . | quote }}
