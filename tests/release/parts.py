@@ -45,6 +45,12 @@ NAMESPACES = (
 )
 ROOT_USER = Need("needs root", '[ "$(id -u)" = 0 ]')
 DEBIAN = Need("needs Debian's package tools", "command -v dpkg-deb")
+# The commit of 0.1.0.
+FIRST_RELEASE = "a218201d"
+FIRST_RELEASE_SOURCES = Need(
+    "the clone lacks the commit of 0.1.0",
+    f'[ -n "${{MERIDIAN_OLD_BIN:-}}" ] || git cat-file -e {FIRST_RELEASE}',
+)
 
 TOOLS = '"${CARGO_TARGET_DIR:-$PWD/target}"/tools'
 OUTPUT = '"${CARGO_TARGET_DIR:-$PWD/target}"'
@@ -199,6 +205,20 @@ def list_parts(is_smallest):
             unshare --map-root-user --net node --test --test-reporter=spec outage/upgrades.js
             """,
             (*BROWSER, *NAMESPACES),
+            minutes_max=90,
+        ),
+        Part(
+            "first-release",
+            "three nodes of 0.1.0 move to this build; MERIDIAN_OLD_BIN saves building 0.1.0",
+            PROGRAMS
+            + f"""
+            if [ -z "${{MERIDIAN_OLD_BIN:-}}" ]; then
+              REVISION={FIRST_RELEASE} bash tests/upgrade/build.sh debug cargo build --locked --bin meridian --bin meridian-node
+              MERIDIAN_OLD_BIN={OUTPUT}/{FIRST_RELEASE}/debug
+            fi
+            python3 tests/upgrade/from_release.py "$MERIDIAN_OLD_BIN" "$MERIDIAN_BIN"
+            """,
+            (COMPILER, FIRST_RELEASE_SOURCES),
             minutes_max=90,
         ),
         Part(

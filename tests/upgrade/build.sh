@@ -2,19 +2,24 @@
 # Usage: build.sh DIRECTORY COMMAND...
 # Runs a cargo build on a copy of the sources with next.patch. DIRECTORY is the profile's directory,
 # such as debug. The programs end up in next/DIRECTORY of the target directory.
+# With REVISION, it builds that commit unpatched instead, in REVISION/DIRECTORY.
 set -euo pipefail
 . "$(dirname "$0")/../scripts/common.sh"
 cd "$ROOT"
 
-next="$TARGET/next"
+next="$TARGET/${REVISION:-next}"
 rm -rf "$next/sources"
 mkdir -p "$next/sources"
-git ls-files -z --cached --others --exclude-standard | tar --create --null --ignore-failed-read --files-from - |
-  tar --extract --touch --directory "$next/sources"
+if [ -n "${REVISION:-}" ]; then
+  git archive "$REVISION" | tar --extract --touch --directory "$next/sources"
+else
+  git ls-files -z --cached --others --exclude-standard | tar --create --null --ignore-failed-read --files-from - |
+    tar --extract --touch --directory "$next/sources"
+  patch --strip 1 --no-backup-if-mismatch --directory "$next/sources" <tests/upgrade/next.patch
+fi
 # `make setup` names the prebuilt RocksDB there. A copy inside the checkout inherits that file, and a
 # second one would double its flags.
 [ ! -d .cargo ] || [[ $next == "$ROOT"/* ]] || cp -r .cargo "$next/sources"
-patch --strip 1 --no-backup-if-mismatch --directory "$next/sources" <tests/upgrade/next.patch
 
 # Start with the first build's dependencies. The copied sources are newer, so cargo compiles them.
 if [ -d "$TARGET/$1/deps" ] && [ ! -d "$next/$1" ]; then
