@@ -14,6 +14,7 @@ pub mod plan;
 mod privacy;
 mod roster;
 mod service;
+mod succession;
 mod time;
 mod upgrade;
 

@@ -50,7 +50,7 @@ use tonic::{Request, Response, Status};
 use crate::backup::{BackupHandler, PartStream};
 use crate::diagnostics::{DeliveryFacts, FileFacts, NodeFacts, TimeFacts, diagnose};
 use crate::plan::ApplyPlan;
-use crate::{leadership, members, nodes, time, upgrade};
+use crate::{leadership, members, nodes, succession, time, upgrade};
 
 /// Maximum size of an unpaginated configuration: the message limit minus the envelope.
 const UNPAGED_BYTES_MAX: usize = ADMIN_BYTES_MAX - 1_024;
@@ -561,6 +561,21 @@ impl AdminService for AdminHandler {
         Ok(Response::new(RebuildNodeResponse {}))
     }
 
+    async fn reinstate_cluster(
+        &self,
+        request: Request<ReinstateClusterRequest>,
+    ) -> Result<Response<ReinstateClusterResponse>, Status> {
+        let principal = principal_of(&request);
+        let dismissed = succession::reinstate_cluster(&self.driver).await?;
+        for uuid in &dismissed {
+            let what = format!("reinstated the cluster, which cluster {uuid} had replaced");
+            self.record_audit(&principal, what);
+        }
+        Ok(Response::new(ReinstateClusterResponse {
+            dismissed_cluster_uuids: dismissed,
+        }))
+    }
+
     async fn add_learner(
         &self,
         request: Request<AddLearnerRequest>,
@@ -756,10 +771,11 @@ impl AdminService for AdminHandler {
             store: self.reporting.report_health(),
             ..NodeFacts::collect(group, &self.dial, replayed, times, files, deliveries)
         };
+        let successor = succession::describe_successor(&self.driver);
         // Hold the lock until the work ends, even if the caller has disconnected.
         let findings = spawn_blocking(move || {
             let _guard = guard;
-            diagnose(&copy, &facts)
+            Vec::from_iter(successor.into_iter().chain(diagnose(&copy, &facts)))
         });
         let findings = findings.await;
         Ok(Response::new(DiagnoseResponse {

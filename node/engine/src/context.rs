@@ -109,6 +109,8 @@ impl NodeContext {
             if group.is_diverged() {
                 self.driver.lifecycle().set_diverged();
             }
+            let is_superseded = group.find_successor().is_some();
+            self.driver.lifecycle().set_superseded(is_superseded);
             if let Some(tls) = &self.tls {
                 self.driver.attach_challenges(tls.challenges());
             }

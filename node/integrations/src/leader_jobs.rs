@@ -68,9 +68,16 @@ async fn run_leader_jobs<J: LeaderJobs>(driver: Arc<Driver>, jobs: J) {
     loop {
         changes.borrow_and_update();
         let is_stopping = driver.lifecycle().is_stopping();
-        let leads = driver.is_leader() && !is_stopping;
+        let is_superseded = driver.lifecycle().is_superseded();
+        let is_leader = driver.is_leader();
+        let leads = is_leader && !is_stopping && !is_superseded;
 
-        let mut due = jobs.list_claimed();
+        // The successor has the same outbox, so a superseded node starts no job at all.
+        let mut due = if is_superseded {
+            Vec::new()
+        } else {
+            jobs.list_claimed()
+        };
         if leads {
             due.extend(jobs.list_due(&driver, &running));
         } else if !J::MUST_FINISH {
@@ -91,7 +98,8 @@ async fn run_leader_jobs<J: LeaderJobs>(driver: Arc<Driver>, jobs: J) {
         let ended = tokio::select! {
             biased;
             () = driver.lifecycle().stopped(), if !is_stopping => Vec::new(),
-            () = wait_leadership(&driver, !leads), if !is_stopping => Vec::new(),
+            () = wait_leadership(&driver, !is_leader), if !is_stopping => Vec::new(),
+            () = driver.lifecycle().wait_superseded(!is_superseded) => Vec::new(),
             Some(keys) = ended.next() => keys,
             _ = changes.changed(), if leads => Vec::new(),
             () = jobs.wait_due(&driver, &running), if leads => Vec::new(),
@@ -133,7 +141,10 @@ pub(crate) async fn sleep_until_due(delay: Option<Duration>) {
 pub(crate) async fn write_report(driver: &Driver, report: Command) {
     loop {
         match driver.write_as_node(report.clone()).await {
-            Ok(_) | Err(WriteError::Stopping | WriteError::Rejected(_)) => return,
+            Ok(_)
+            | Err(WriteError::Stopping | WriteError::Superseded | WriteError::Rejected(_)) => {
+                return;
+            }
             Err(error) => tracing::debug!(%error, command = report.name(), "a job's report failed"),
         }
         sleep(WRITE_RETRY).await;

@@ -51,11 +51,21 @@ async fn check_state(driver: &Driver, group: &RaftGroup) {
     }
 }
 
-/// Runs `task` until it ends or this node diverges.
-pub(crate) async fn run_until_diverged(driver: Arc<Driver>, task: impl Future<Output = ()>) {
-    tokio::select! {
-        biased;
-        () = driver.lifecycle().wait_diverged() => {}
-        () = task => {}
+/// Runs a task until it ends or this node diverges. Drops the task while the node is superseded,
+/// and starts a new one if the cluster is reinstated.
+pub(crate) async fn run_unless_retired<F: Future<Output = ()>>(
+    driver: Arc<Driver>,
+    start_task: impl Fn() -> F,
+) {
+    let lifecycle = driver.lifecycle();
+    loop {
+        lifecycle.wait_superseded(false).await;
+        let task = start_task();
+        tokio::select! {
+            biased;
+            () = lifecycle.wait_diverged() => return,
+            () = lifecycle.wait_superseded(true) => {}
+            () = task => return,
+        }
     }
 }

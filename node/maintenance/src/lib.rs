@@ -16,6 +16,7 @@ mod outage;
 mod placement;
 mod promotion;
 mod start;
+mod succession;
 pub mod timers;
 
 use std::net::SocketAddr;
@@ -94,6 +95,8 @@ pub fn install(
     registry.add_task(isolation::monitor_isolation(driver.clone(), timing.clone()));
     registry.add_task(outage::monitor_outages(driver.clone()));
     registry.add_task(divergence::monitor_divergence(driver.clone()));
+    registry.add_task(succession::monitor_successors(driver.clone()));
+    registry.add_task(succession::announce_succession(driver.clone()));
     registry.add_task(promotion::run_promotions(driver.clone()));
     registry.add_task(node_urls::announce_node_url(
         driver.clone(),
@@ -101,9 +104,9 @@ pub fn install(
     ));
     registry.add_task(start::announce_start(driver.clone()));
 
-    if let Some(schedule) = &schedule {
-        let backups = schedule.clone().run_backups();
-        registry.add_task(divergence::run_until_diverged(driver.clone(), backups));
+    if let Some(schedule) = schedule.clone() {
+        let backups = move || schedule.clone().run_backups();
+        registry.add_task(divergence::run_unless_retired(driver.clone(), backups));
     }
     if let Some(join_client) = join_client {
         registry.add_task(join_client.run(driver.clone()));

@@ -29,6 +29,12 @@ use self::download::DownloadedBackup;
 
 /// Maximum length of an operator's name, as elsewhere in the audit log.
 const ACTOR_BYTES_MAX: usize = limits::NAME_BYTES_MAX - "operator:".len();
+/// The summary's line for a new cluster that replaces its source.
+const REPLACEMENT_NOTICE: &str =
+    "This cluster replaces the old one, whose nodes stop serving once they hear of it.";
+/// The summary's line for a new cluster that leaves its source alone.
+const TRIAL_NOTICE: &str = "This is a trial restore, which stops nothing: old nodes that run or \
+     return go on serving. After a disaster, restore with --replace-cluster instead.";
 
 /// Verify data and create clusters from it. Only `check-data` works on a running node's directory.
 #[derive(Debug, Parser)]
@@ -56,7 +62,8 @@ pub enum OfflineCommand {
     },
     /// Create the first node of a new cluster from a backup
     ///
-    /// The original cluster is not changed. Nodes of the two clusters reject each other.
+    /// Without --replace-cluster, this is a trial that stops nothing. Nodes of the two clusters
+    /// reject each other.
     Restore {
         /// The backup and the place for its attachments
         #[command(flatten)]
@@ -69,7 +76,7 @@ pub enum OfflineCommand {
     /// majority
     ///
     /// Keeps every log entry of that node, committed or not. Data that only the lost nodes had is
-    /// gone. Never start the old nodes again. Old and new nodes reject each other.
+    /// gone. Old nodes stop serving once they hear of the new cluster.
     Recover {
         /// Data directory of the surviving node. It is not changed
         #[arg(long)]
@@ -102,6 +109,10 @@ pub struct RestoreSourceArgs {
     /// Restore the chats without their attachments
     #[arg(long, conflicts_with = "attachments")]
     pub skip_attachments: bool,
+    /// Replace the backup's cluster, after a disaster: its nodes stop serving once they hear of
+    /// the new one. Without this, the restore is a trial that stops nothing
+    #[arg(long)]
+    pub replace_cluster: bool,
 }
 
 /// The first node of a new cluster.
@@ -308,7 +319,10 @@ fn recover_cluster(
     let keys = backup.sort_api_keys(None)?;
 
     let node = first.first_node(backup.header(), env.new_id());
-    let audit = first.restore_audit(from, true, env.clock.now());
+    let audit = RestoreAudit {
+        loss_accepted: true,
+        ..first.restore_audit(from, true, env.clock.now())
+    };
     let inputs = RestoreInputs {
         archive_folder: &archive::directory_in(from),
         erased: &BTreeSet::new(),
@@ -317,7 +331,11 @@ fn recover_cluster(
     backup.restore(&*env.storage, &first.data_dir, &node, &audit, &inputs)?;
 
     let steps = first.describe_next_steps(backup.header(), &node);
-    Ok(steps + &salvaged.warnings + &describe_keys(&keys))
+    let keys = describe_keys(&keys);
+    Ok(format!(
+        "{steps}{}{keys}\n{REPLACEMENT_NOTICE}",
+        salvaged.warnings
+    ))
 }
 
 async fn restore_cluster(
@@ -338,10 +356,12 @@ async fn restore_cluster(
         (None, count) => return Err(OfflineError::NoAttachmentStore(count)),
     };
 
+    let replaces_source = source.replace_cluster;
     run_blocking(move || {
         let backup = &download.backup;
         let node = first.first_node(backup.header(), env.new_id());
-        let audit = first.restore_audit(Path::new(&download.name), false, env.clock.now());
+        let from = Path::new(&download.name);
+        let audit = first.restore_audit(from, replaces_source, env.clock.now());
         let inputs = RestoreInputs {
             archive_folder: &download.folder,
             erased: &download.erased,
@@ -352,8 +372,13 @@ async fn restore_cluster(
         let steps = first.describe_next_steps(backup.header(), &node);
         let keys = describe_keys(&keys);
         let tokens = backup::RESTORE_NOTICE;
+        let effect = if replaces_source {
+            REPLACEMENT_NOTICE
+        } else {
+            TRIAL_NOTICE
+        };
         Ok(format!(
-            "Restored {}.\n{steps}{files}{keys}\n{tokens}",
+            "Restored {}.\n{steps}{files}{keys}\n{tokens}\n{effect}",
             download.name
         ))
     })
@@ -427,11 +452,12 @@ impl NewClusterArgs {
         Ok(near.map_or_else(std::env::temp_dir, Path::to_owned))
     }
 
-    fn restore_audit(&self, from: &Path, loss_accepted: bool, at: UtcTime) -> RestoreAudit {
+    fn restore_audit(&self, from: &Path, replaces_source: bool, at: UtcTime) -> RestoreAudit {
         RestoreAudit {
             actor: Actor::new("operator", &self.actor),
             from: from.display().to_string(),
-            loss_accepted,
+            loss_accepted: false,
+            replaces_source,
             at,
         }
     }

@@ -76,7 +76,7 @@ pub async fn detect_lost_nodes(driver: Arc<Driver>, silence: Duration) {
     while driver.lifecycle().pause(silence / 4).await {
         let Ok(group) = driver.group() else { continue };
         let status = group.status();
-        if status.role != RaftRole::Leader {
+        if status.role != RaftRole::Leader || driver.lifecycle().is_superseded() {
             leading = None;
             continue;
         }

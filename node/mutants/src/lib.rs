@@ -57,6 +57,8 @@ pub enum Mutant {
     ReplicasDiffer,
     /// A node whose state differs from the majority's goes on serving.
     DivergenceIgnored,
+    /// A node goes on serving after it has heard of its cluster's successor.
+    TwinKeepsServing,
     /// A snapshot omits data.
     SnapshotLacks,
     /// A restart omits data.
@@ -106,7 +108,7 @@ pub enum Mutant {
 }
 
 /// All mutants.
-pub const ALL: [Mutant; 47] = [
+pub const ALL: [Mutant; 48] = [
     Mutant::AcceptsOldOffers,
     Mutant::AcceptsWithoutOffer,
     Mutant::SessionsUnfenced,
@@ -131,6 +133,7 @@ pub const ALL: [Mutant; 47] = [
     Mutant::ReadsStale,
     Mutant::ReplicasDiffer,
     Mutant::DivergenceIgnored,
+    Mutant::TwinKeepsServing,
     Mutant::SnapshotLacks,
     Mutant::RestartLacks,
     Mutant::ChecksumIgnored,

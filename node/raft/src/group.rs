@@ -8,6 +8,7 @@ mod propose;
 mod rebuild;
 mod snapshot;
 mod start;
+mod succession;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;

@@ -4,6 +4,7 @@ mod health;
 mod lag;
 mod links;
 mod ping;
+mod succession;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,6 +24,7 @@ pub(crate) use self::health::OwnCondition;
 use self::health::OwnHealth;
 use self::lag::LinkLags;
 pub use self::ping::{PingError, PingFailure};
+use self::succession::SuccessionLedger;
 use crate::clocks::ClockReading;
 use crate::progress::{PeerProgress, RoundTrips, in_term};
 use crate::timing::Timing;
@@ -127,6 +129,7 @@ struct PeersInner {
     from: NodeId,
     cluster: MetadataValue<Ascii>,
     cluster_uuid: Mutex<Option<MetadataValue<Ascii>>>,
+    succession: SuccessionLedger,
     connector: Arc<dyn Connector>,
     /// Runs connections and proposals, even if a task of another runtime starts them.
     runtime: Handle,
@@ -168,6 +171,7 @@ impl Peers {
             from,
             cluster,
             cluster_uuid: Mutex::default(),
+            succession: SuccessionLedger::default(),
             connector,
             runtime: Handle::current(),
             timing,

@@ -127,6 +127,19 @@ impl PeerService {
         Ok(route.from)
     }
 
+    /// Checks a ping's cluster and route. Exchanges successions also with another cluster.
+    fn admit_ping(&self, request: &Request<pb::PingRequest>) -> Result<(), Status> {
+        let identity = request.extensions().get::<PeerIdentity>();
+        let route = request.get_ref().route.as_ref();
+        let sender = self.check_route(&identity.cloned().flatten(), route);
+        if let Ok(from) = &sender {
+            self.peers.hear_successions(*from, request.metadata());
+        }
+
+        let admitted = self.check_cluster(request).and(sender).map(drop);
+        admitted.map_err(|status| self.peers.reject_with_successions(status))
+    }
+
     fn vote_reply(&self, response: &VoteResponse<Config>) -> Response<pb::VoteReply> {
         let reply = wire::encode_vote_reply(response, self.clock.now().as_millis());
         Response::new(reply)
@@ -411,16 +424,15 @@ impl peer_server::Peer for PeerService {
         &self,
         request: Request<pb::PingRequest>,
     ) -> Result<Response<pb::PingReply>, Status> {
-        let identity = self.check_cluster(&request)?;
+        self.admit_ping(&request)?;
         let message = request.into_inner();
-        self.check_route(&identity, message.route.as_ref())?;
         let condition = self.peers.own_condition();
         let last_log = self.raft.metrics().borrow_watched().last_log_index;
         let ago = self
             .leader_contact
             .last_contact()
             .map(|at| at.elapsed().as_millis());
-        Ok(Response::new(pb::PingReply {
+        Ok(self.peers.reply_with_successions(pb::PingReply {
             rules: self.reader.rules().0,
             last_log: last_log.unwrap_or(0),
             led_ms_ago: ago.and_then(|ago| ago.try_into().ok()),

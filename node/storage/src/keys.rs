@@ -33,6 +33,8 @@ pub enum MetaKey {
     Vote,
     /// The index at which the state was found to differ from the majority's.
     Diverged,
+    /// The clusters that have replaced this one.
+    Successors,
     /// The end of the leader's log when it ordered a rebuild.
     RebuildOrder,
     /// The leader's position when it agreed to replace data that needs other rules.
@@ -58,6 +60,7 @@ impl MetaKey {
             Self::Identity => "identity",
             Self::Vote => "vote",
             Self::Diverged => "diverged",
+            Self::Successors => "successors",
             Self::RebuildOrder => "rebuild-order",
             Self::Outdated => "outdated",
             Self::VoteFloor => "vote-floor",

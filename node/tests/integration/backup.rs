@@ -16,7 +16,7 @@ use tonic::Code;
 use crate::cluster::world::{always_open, apply_config, support_agent};
 use crate::cluster::{Process, retry_on_nodes, spawn_node, start_cluster, wait_until};
 
-async fn start_chat(nodes: &[Process], request_id: &str) -> Chat {
+pub async fn start_chat(nodes: &[Process], request_id: &str) -> Chat {
     let request = StartChatRequest {
         request_id: request_id.into(),
         visitor_id: request_id.into(),

@@ -36,6 +36,7 @@ mod search;
 mod sessions;
 mod sign_in_links;
 mod stolen_backup;
+mod succession;
 mod trace;
 mod upgrade;
 mod visitors;

@@ -198,6 +198,13 @@ impl AdminService for MockServices {
         not_mocked()
     }
 
+    async fn reinstate_cluster(
+        &self,
+        _: Request<ReinstateClusterRequest>,
+    ) -> MockResult<ReinstateClusterResponse> {
+        not_mocked()
+    }
+
     async fn promote_member(
         &self,
         _: Request<PromoteMemberRequest>,

@@ -1,5 +1,7 @@
 //! Real nodes, each with a simulated clock, disk and network interface.
 
+mod recovery;
+
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

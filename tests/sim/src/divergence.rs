@@ -111,7 +111,7 @@ async fn check_aftermath(net: &SimNetwork, nodes: &mut [SimNode]) -> anyhow::Res
 }
 
 /// Starts three configured nodes. The last has written the lost agent's record to its disk.
-async fn start_cluster(dir: PathBuf) -> anyhow::Result<(SimNetwork, Vec<SimNode>)> {
+pub(crate) async fn start_cluster(dir: PathBuf) -> anyhow::Result<(SimNetwork, Vec<SimNode>)> {
     let net = SimNetwork::new(1);
     for (a, b) in [(0, 1), (0, 2), (1, 2)] {
         net.set_delay(a, b, Duration::from_millis(5), Duration::from_millis(6));
@@ -178,7 +178,7 @@ fn delete_agent_record(node: &SimNode) -> anyhow::Result<()> {
     Ok(engine.sync()?)
 }
 
-async fn start_chat(channel: &Channel, visitor: String) -> Result<(), Status> {
+pub(crate) async fn start_chat(channel: &Channel, visitor: String) -> Result<(), Status> {
     let request = StartChatRequest {
         request_id: visitor.clone(),
         visitor_id: visitor,
@@ -206,7 +206,7 @@ fn ensure_refused<T>(what: &str, result: Result<T, Status>) -> anyhow::Result<()
     Ok(())
 }
 
-async fn wait_until(what: &str, condition: impl Fn() -> bool) -> anyhow::Result<()> {
+pub(crate) async fn wait_until(what: &str, condition: impl Fn() -> bool) -> anyhow::Result<()> {
     let began = Instant::now();
     while !condition() {
         ensure!(began.elapsed() < NOTICE_MAX, "timed out until {what}");

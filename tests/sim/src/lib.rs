@@ -16,4 +16,5 @@ pub mod net;
 pub mod plan;
 pub mod run;
 pub mod runtime;
+pub mod succession;
 pub mod sun;

@@ -9,6 +9,7 @@ use meridian_mutants::{ALL, Mutant};
 use crate::batch::BatchConfig;
 use crate::divergence::{DivergenceLoad, check_divergence};
 use crate::runtime::run_deterministic;
+use crate::succession::check_succession;
 
 /// Maximum number of characters printed for a failure.
 const SHOWN_MAX: usize = 300;
@@ -31,7 +32,12 @@ pub fn catch_mutants(mutants: &[Mutant], first: u64, most: u64, config: &BatchCo
     for &mutant in mutants {
         let with = config.clone().with_mutant(mutant);
         let failure = match mutant {
-            Mutant::DivergenceIgnored => fail_divergence_scenario(first),
+            Mutant::DivergenceIgnored => fail_scenario(first, mutant, || {
+                run_deterministic(first, |dir| check_divergence(dir, DivergenceLoad::Idle))
+            }),
+            Mutant::TwinKeepsServing => {
+                fail_scenario(first, mutant, || run_deterministic(first, check_succession))
+            }
             _ => first_to_fail(first, most, &with),
         };
         match failure {
@@ -67,16 +73,19 @@ pub fn catch_mutants(mutants: &[Mutant], first: u64, most: u64, config: &BatchCo
     }
 }
 
-/// Runs the divergence scenario in this process. Returns the error that only its mutant causes.
-fn fail_divergence_scenario(seed: u64) -> Option<(u64, String)> {
-    let run = || run_deterministic(seed, |dir| check_divergence(dir, DivergenceLoad::Idle));
+/// Runs a scenario in this process. Returns the error that only its mutant causes.
+fn fail_scenario(
+    seed: u64,
+    mutant: Mutant,
+    run: impl Fn() -> anyhow::Result<()>,
+) -> Option<(u64, String)> {
     if let Err(why) = run() {
-        println!("the divergence scenario also fails without its mutant: {why:#}");
+        println!("{mutant:?}: its scenario also fails without the mutant: {why:#}");
         return None;
     }
 
     // All other runs have processes of their own.
-    meridian_mutants::choose(Mutant::DivergenceIgnored);
+    meridian_mutants::choose(mutant);
     run().err().map(|why| (seed, format!("{why:#}")))
 }
 

@@ -148,6 +148,8 @@ fn describe_origin(origin: &api::ClusterOrigin) -> String {
             "recovered",
             ", discarding entries that only other nodes had",
         )
+    } else if origin.replaces_source {
+        ("restored", ", replacing its source")
     } else {
         ("restored", "")
     };

@@ -22,7 +22,7 @@ use meridian_proto::time::{ToMillis as _, to_nonzero_duration};
 use meridian_tls::address::parse_address;
 
 use self::nodes::{DrainArgs, JoinTokenArgs, RebuildArgs};
-use self::restore::RecoverArgs;
+use self::restore::{RecoverArgs, ReinstateArgs};
 use self::set_time::SetTimeArgs;
 use self::upgrade::UpgradeArgs;
 use crate::args::{ActorArgs, WatchArgs};
@@ -89,8 +89,16 @@ pub enum ClusterCommand {
     /// entry in that node's log is applied, even if it was never committed. Entries that only the
     /// lost nodes had are gone.
     ///
-    /// Never start the old cluster's nodes again. Old and new nodes reject each other.
+    /// The new cluster replaces the old one, whose nodes stop serving once they hear of it.
     Recover(RecoverArgs),
+    /// Return a cluster to service after a recovery or a restore has replaced it
+    ///
+    /// Stop the nodes of the successor first, or both clusters take chats. The successor's writes
+    /// are not copied back.
+    ///
+    /// One reachable node is enough, because it tells the others. They ignore this successor for
+    /// good, but not a later one.
+    Reinstate(ReinstateArgs),
     /// Correct the cluster's time, forwards or backwards
     ///
     /// `meridian doctor` reports a wrong time. Arrival times and deadlines shift with the
@@ -231,6 +239,7 @@ pub async fn run(context: &Context, command: ClusterCommand) -> Result<(), CliEr
         ClusterCommand::Recover(command) => {
             restore::recover_cluster(&context.output, command).await
         }
+        ClusterCommand::Reinstate(command) => restore::reinstate_cluster(context, command).await,
         ClusterCommand::SetTime(command) => set_time::run(context, command).await,
         ClusterCommand::Upgrade(command) => upgrade::run(context, command).await,
         ClusterCommand::LogLevel(command) => run_log_level(context, command).await,

@@ -1,20 +1,23 @@
 //! `meridian cluster recover` and `meridian backup restore`: create the first node of a new
-//! cluster.
+//! cluster. `meridian cluster reinstate` returns the old cluster to service.
 //!
 //! Only the node binary can open the storage. This module asks for confirmation and runs that
 //! binary.
 
+use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use clap::Args;
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_tls::address::parse_address;
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Serialize;
 use tokio::process::Command;
 
-use crate::commands::{confirm, stop_signal};
+use crate::commands::{Context, confirm, stop_signal};
 use crate::error::CliError;
 use crate::json;
 use crate::node_binary::{NodeBinary, exit_error};
@@ -56,8 +59,20 @@ pub struct RestoreArgs {
     /// Restore the chats without their attachments
     #[arg(long, conflicts_with = "attachments")]
     skip_attachments: bool,
+    /// Replace the backup's cluster, after a disaster: its nodes stop serving once they hear of
+    /// the new one. Without this, the restore is a trial that stops nothing
+    #[arg(long)]
+    replace_cluster: bool,
     #[command(flatten)]
     first: FirstNodeArgs,
+}
+
+/// Arguments of `meridian cluster reinstate`.
+#[derive(Debug, Args)]
+pub struct ReinstateArgs {
+    /// Skip the confirmation prompt
+    #[arg(long)]
+    yes: bool,
 }
 
 /// Settings of the new cluster's first node. The node binary validates them.
@@ -126,7 +141,7 @@ pub async fn recover_cluster(output: &Output, command: RecoverArgs) -> Result<()
             "{summary}\n\
              Entries that only other nodes had are lost. This node's uncommitted entries apply.\n\
              If a majority of the old voters can return, start them instead: that loses no data.\n\
-             Never start the old nodes again. Type the name of the old cluster to confirm:"
+             The old nodes will stop serving. Type the name of the old cluster to confirm:"
         );
         // Match the name against the output of `meridian-node verify`.
         let is_named = |name: &str| summary.contains(&format!("cluster '{name}' "));
@@ -155,10 +170,53 @@ pub async fn restore_backup(output: &Output, command: RestoreArgs) -> Result<(),
             .skip_attachments
             .then(|| "--skip-attachments".into()),
     );
+    flags.extend(command.replace_cluster.then(|| "--replace-cluster".into()));
     command
         .first
         .create_node(output, &program, "restore", &command.from, flags)
         .await
+}
+
+/// Tells every endpoint to ignore the successors of its cluster.
+///
+/// # Errors
+/// Fails if no endpoint responds, or one rejects the request.
+pub async fn reinstate_cluster(context: &Context, command: ReinstateArgs) -> Result<(), CliError> {
+    let question =
+        "Serve clients again? Unless the successor is stopped, both clusters take chats.";
+    confirm::confirm(question, command.yes)?;
+
+    // The first endpoint that responds may belong to the successor.
+    let mut dismissed = BTreeSet::new();
+    let mut unreachable = Vec::new();
+    let mut has_response = false;
+    for (_, node) in context.cluster.per_endpoint() {
+        let request = api::ReinstateClusterRequest {};
+        let call = node.call(request, AdminServiceClient::reinstate_cluster);
+        match call.await {
+            Ok(response) => {
+                has_response = true;
+                dismissed.extend(response.value.dismissed_cluster_uuids);
+            }
+            Err(CliError::Unreachable { tried }) => unreachable.extend(tried),
+            Err(error) => return Err(error),
+        }
+    }
+    if !has_response {
+        return Err(CliError::Unreachable { tried: unreachable });
+    }
+
+    let note = if dismissed.is_empty() {
+        "No node that responded knows of a successor, so nothing was changed.".to_owned()
+    } else {
+        format!(
+            "The nodes ignore cluster {} from now on. `meridian cluster status` shows when they \
+             are ready.",
+            Vec::from_iter(dismissed).join(" and ")
+        )
+    };
+    context.output.print_note(&note);
+    Ok(())
 }
 
 /// Returns `--flag=value`, so that a value cannot be mistaken for a flag.

@@ -167,6 +167,7 @@ const SERVICES: &[(&str, Methods)] = &[
             ("JoinCluster", JOINING_NODES),
             ("DrainNodes", OPERATORS_ONLY),
             ("RebuildNode", OPERATORS_ONLY),
+            ("ReinstateCluster", OPERATORS_ONLY),
             ("AddLearner", OPERATORS_ONLY),
             ("PromoteMember", OPERATORS_ONLY),
             ("RemoveMember", OPERATORS_ONLY),

@@ -306,6 +306,28 @@ impl AccessControl {
             return Err(WriteError::Diverged.into());
         }
 
+        let principal = self.authorize_role(request)?;
+        if self.driver.lifecycle().is_superseded()
+            && !is_about_nodes(path)
+            && !self.may_read_old_data(request, principal.as_ref())
+        {
+            return Err(WriteError::Superseded.into());
+        }
+        Ok(principal)
+    }
+
+    /// Returns true if a superseded node admits the caller. It rejects every write later.
+    fn may_read_old_data<B>(&self, request: &Request<B>, principal: Option<&Principal>) -> bool {
+        let Some(principal) = principal else {
+            // Without authentication, only a visitor's calls can be told from an operator's.
+            return !self.require_auth && !is_public(request.uri().path());
+        };
+        principal.role == AccessRole::Operator || principal.role == AccessRole::Auditor
+    }
+
+    /// Checks the caller's role, and returns the principal of a call that needs authentication.
+    fn authorize_role<B>(&self, request: &Request<B>) -> Result<Option<Principal>, Status> {
+        let path = request.uri().path();
         let Some(rule) = self.rules.find_rule(path) else {
             return Err(Status::unimplemented("there is no such method"));
         };

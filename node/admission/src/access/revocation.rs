@@ -1,7 +1,7 @@
 //! Ends open streams when their key is deleted, or their token or session is revoked.
 //!
 //! A widget's stream also ends when the website's token or the link expires. All clients' streams
-//! end when the node's state differs from the majority's.
+//! end when the node's state differs from the majority's, or another cluster replaces its cluster.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -32,6 +32,8 @@ pub(crate) struct StreamGuard {
     /// `None` if the cluster cannot revoke the caller's credentials.
     proof: Option<StreamProof>,
     ends_on_divergence: bool,
+    /// False for an operator's stream that a superseded node has admitted.
+    ends_on_succession: bool,
 }
 
 #[derive(Clone)]
@@ -55,10 +57,11 @@ impl StreamGuard {
             driver: driver.clone(),
             proof: StreamProof::from_request(driver, request),
             ends_on_divergence: !is_about_nodes(path),
+            ends_on_succession: !is_about_nodes(path) && !driver.lifecycle().is_superseded(),
         })
     }
 
-    /// Wraps a gRPC body, so that it ends with a status after a revocation or a divergence.
+    /// Wraps a gRPC body, so that it ends with a status once the stream may not stay open.
     pub(crate) fn guard_body(self, body: Body) -> Body {
         Body::new(RevocableBody(Some((body, self.wait_end().boxed()))))
     }
@@ -68,6 +71,9 @@ impl StreamGuard {
             biased;
             () = self.driver.lifecycle().wait_diverged(), if self.ends_on_divergence => {
                 WriteError::Diverged.into()
+            }
+            () = self.driver.lifecycle().wait_superseded(true), if self.ends_on_succession => {
+                WriteError::Superseded.into()
             }
             () = self.wait_revoked() => {
                 unauthenticated("the token was revoked or has expired: get a new one")

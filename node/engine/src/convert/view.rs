@@ -470,6 +470,7 @@ pub fn cluster_origin_to_api(origin: log::ClusterOrigin) -> api::ClusterOrigin {
         actor: origin.actor,
         from: origin.from,
         loss_accepted: origin.loss_accepted,
+        replaces_source: origin.replaced.is_some() || origin.loss_accepted,
         cluster_uuid: origin.cluster_uuid,
         version: origin.version,
         from_cluster_id: source.cluster_id,

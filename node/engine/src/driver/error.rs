@@ -58,6 +58,9 @@ pub enum WriteError {
     /// This node's state differs from the majority's.
     #[error("this node's state differs from the majority's; use another node")]
     Diverged,
+    /// A recovery or a restore has replaced this node's cluster.
+    #[error("another cluster has replaced this node's cluster; use a node of that one")]
+    Superseded,
     /// The write is committed, but this replica did not apply it in time.
     #[error("{}", ReplicaError::Lagging)]
     Lagging,
@@ -103,9 +106,10 @@ impl From<WriteError> for Status {
             }
             WriteError::NoLeader(_) => StatusReason::NoLeader,
             WriteError::Starting => StatusReason::Starting,
-            WriteError::Stopping | WriteError::Drained | WriteError::Diverged => {
-                StatusReason::Stopping
-            }
+            WriteError::Stopping
+            | WriteError::Drained
+            | WriteError::Diverged
+            | WriteError::Superseded => StatusReason::Stopping,
             WriteError::Lagging => StatusReason::ReplicaLags,
             WriteError::NotYet(_) => StatusReason::Lagging,
             WriteError::ChangeRejected(reason) => return conflict(reason),

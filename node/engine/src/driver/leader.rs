@@ -34,6 +34,10 @@ impl Driver {
         if self.lifecycle.is_diverged() {
             return Err(retryable(WriteError::Diverged));
         }
+        // Ticks stop too, so no deadline or retention changes the old data.
+        if self.lifecycle.is_superseded() {
+            return Err(retryable(WriteError::Superseded));
+        }
         let group = self.group().map_err(retryable)?;
         let NextStamp { at, gap } = self.next_stamp()?;
         let term = group.leader_term();

@@ -1,5 +1,6 @@
-//! Tracks whether this node is ready, isolated, lagging, in an outage, diverged or stopping.
+//! Tracks whether this node is ready, and the conditions that keep it from being so.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -12,18 +13,14 @@ use super::ISOLATED_TIMEOUT;
 #[derive(Default)]
 pub struct Lifecycle {
     ready: watch::Sender<bool>,
-    conditions: Mutex<ReadyConditions>,
     isolated_since: watch::Sender<Option<Instant>>,
     lagging_since: Mutex<Option<Instant>>,
     diverged: watch::Sender<bool>,
+    superseded: watch::Sender<bool>,
+    /// True if this node is ready unless it has diverged or is superseded.
+    is_fit: AtomicBool,
+    is_in_outage: AtomicBool,
     stop: watch::Sender<bool>,
-}
-
-/// The two verdicts on readiness that come and go. Separate tasks set them.
-#[derive(Default)]
-struct ReadyConditions {
-    is_joined: bool,
-    is_in_outage: bool,
 }
 
 impl Lifecycle {
@@ -37,27 +34,29 @@ impl Lifecycle {
         *self.ready.borrow()
     }
 
-    /// Marks this node ready to accept agents, unless it has diverged or is in an outage.
+    /// Marks this node ready to accept agents, unless it is retired or in an outage.
     pub fn set_ready(&self) {
-        self.update_readiness(|conditions| conditions.is_joined = true);
+        self.is_fit.store(true, Ordering::SeqCst);
+        self.update_readiness();
     }
 
     /// Marks this node as not ready; the streams of agents and of visitors' pages end.
     pub fn set_not_ready(&self) {
-        self.update_readiness(|conditions| conditions.is_joined = false);
+        self.is_fit.store(false, Ordering::SeqCst);
+        self.update_readiness();
     }
 
     /// Marks the start or the end of an outage, during which this node is not ready.
     pub fn set_outage(&self, is_in_outage: bool) {
-        self.update_readiness(|conditions| conditions.is_in_outage = is_in_outage);
+        self.is_in_outage.store(is_in_outage, Ordering::SeqCst);
+        self.update_readiness();
     }
 
-    fn update_readiness(&self, change: impl FnOnce(&mut ReadyConditions)) {
-        let mut conditions = self.conditions.lock();
-        change(&mut conditions);
-
-        let is_ready = conditions.is_joined && !conditions.is_in_outage && !self.is_diverged();
-        self.ready.send_replace(is_ready);
+    fn update_readiness(&self) {
+        self.ready.send_modify(|ready| {
+            let is_in_outage = self.is_in_outage.load(Ordering::SeqCst);
+            *ready = self.is_fit.load(Ordering::SeqCst) && !is_in_outage && !self.is_retired();
+        });
     }
 
     /// Waits until this node is not ready. Agent streams end then.
@@ -81,6 +80,30 @@ impl Lifecycle {
     pub async fn wait_diverged(&self) {
         let mut diverged = self.diverged.subscribe();
         drop(diverged.wait_for(|diverged| *diverged).await);
+    }
+
+    /// Returns true if another cluster has replaced this node's cluster.
+    pub fn is_superseded(&self) -> bool {
+        *self.superseded.borrow()
+    }
+
+    /// Marks this node as superseded, or clears the mark. A superseded node is not ready.
+    pub fn set_superseded(&self, is_superseded: bool) {
+        let update = |known: &mut bool| std::mem::replace(known, is_superseded) != is_superseded;
+        if self.superseded.send_if_modified(update) {
+            self.update_readiness();
+        }
+    }
+
+    /// Waits until [`Lifecycle::is_superseded`] returns `wanted`.
+    pub async fn wait_superseded(&self, wanted: bool) {
+        let mut superseded = self.superseded.subscribe();
+        drop(superseded.wait_for(|now| *now == wanted).await);
+    }
+
+    /// Returns true if this node has diverged or is superseded. Only an operator can undo either.
+    pub fn is_retired(&self) -> bool {
+        self.is_diverged() || self.is_superseded()
     }
 
     /// Returns the time of the last contact with a leader, if this node is isolated. Its state may

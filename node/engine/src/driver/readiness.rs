@@ -39,6 +39,9 @@ impl Driver {
         if self.can_serve() {
             return None;
         }
+        if let Some(reason) = self.superseded_reason() {
+            return Some(reason);
+        }
         if self.lifecycle.is_ready() && self.drain_deadline().borrow().is_some() {
             let (id, state) = (self.node, self.state());
             let by = state.meta().drains.get(&id).map(|drain| drain.by.as_str());
@@ -113,6 +116,15 @@ impl Driver {
                 format!("the leader, node {leader}, has not yet confirmed that this node is back")
             }
         })
+    }
+
+    /// Names the successor and the next steps, if another cluster has replaced this one.
+    pub fn superseded_reason(&self) -> Option<String> {
+        let successor = self.group().ok()?.find_successor()?;
+        Some(format!(
+            "cluster {successor} has replaced this one in a recovery or restore: stop this node; \
+             or, to keep this cluster, stop that one and run `meridian cluster reinstate`"
+        ))
     }
 
     /// Watches the drain deadline, in cluster time. `None` if the node is not drained.

@@ -131,6 +131,9 @@ impl Driver {
         origin: &WriteOrigin,
         command: &Command,
     ) -> Result<WriteOutcome, WriteError> {
+        if self.lifecycle.is_superseded() {
+            return Err(WriteError::Superseded);
+        }
         command.validate().map_err(WriteError::Rejected)?;
         self.admit_change(request, actor, origin, command)?;
         let mut charge = self.admit_text(request, actor, origin, command)?;

@@ -41,7 +41,8 @@ impl AttachmentStore {
     /// Writes this node's marker, then sweeps periodically while it leads. Runs until aborted.
     pub(crate) async fn run_sweeps(self: Arc<Self>) {
         let interval = Duration::from_secs(self.settings.attachment_sweep_seconds);
-        while !self.knows_cluster() {
+        let lifecycle = self.driver.lifecycle();
+        while !self.knows_cluster() || lifecycle.is_superseded() {
             sleep(POLL_INTERVAL).await;
         }
         while let Err(error) = self.write_marker().await {
@@ -50,7 +51,7 @@ impl AttachmentStore {
         }
         loop {
             let began = Instant::now();
-            let delay = if !self.driver.is_leader() {
+            let delay = if !self.driver.is_leader() || lifecycle.is_superseded() {
                 POLL_INTERVAL
             } else if let Err(error) = self.sweep_store().await {
                 tracing::warn!(%error, "attachments were not swept; run `meridian doctor`");

@@ -187,6 +187,8 @@ pub struct RestoreAudit {
     pub from: String,
     /// True if the operator accepted losing data that only other nodes had.
     pub loss_accepted: bool,
+    /// True if the new cluster replaces the source, whose nodes then stop serving.
+    pub replaces_source: bool,
     /// Time of the restore, in UTC milliseconds.
     pub at: UtcTime,
 }
@@ -242,7 +244,10 @@ impl VerifiedBackup {
         audit: &RestoreAudit,
         inputs: &RestoreInputs,
     ) -> Result<(), RestoreError> {
+        let stored = self.header().membership.clone().unwrap_or_default();
+        let former_members = stored.membership.unwrap_or_default();
         let origin = log::ClusterOrigin {
+            replaced: audit.replaces_source.then_some(former_members),
             at: audit.at.as_millis(),
             actor: audit.actor.to_string(),
             from: audit.from.clone(),

@@ -145,6 +145,7 @@ impl RaftGroup {
         // Set the cluster UUID before serving, so that no request from another cluster is ever
         // accepted.
         peers.set_members(reader.members());
+        peers.load_successors(&db)?;
         if rebuild::read_log_id(&db, config.group, MetaKey::Diverged)?.is_some() {
             peers.set_diverged();
         }

@@ -143,8 +143,14 @@ impl Peers {
         padding: Vec<u8>,
     ) -> Result<pb::PingReply, PingError> {
         let route = self.route(id);
-        let call = client.ping(self.request(pb::PingRequest { route, padding }));
-        match call.await {
+        let call = client.ping(self.request_with_successions(pb::PingRequest { route, padding }));
+        let answer = call.await;
+        // With TLS, the connection has verified that the certificate belongs to `id`.
+        match &answer {
+            Ok(reply) => self.hear_successions(id, reply.metadata()),
+            Err(status) => self.hear_successions(id, status.metadata()),
+        }
+        match answer {
             Ok(reply) => Ok(reply.into_inner()),
             Err(status) if status.code() == Code::PermissionDenied => {
                 Err(PingError::Rejected(status.message().to_owned()))

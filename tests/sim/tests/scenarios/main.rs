@@ -7,6 +7,7 @@ mod divergence;
 mod leadership;
 mod seeds;
 mod shrinking;
+mod succession;
 mod sun;
 
 use std::collections::BTreeMap;
