@@ -52,6 +52,8 @@ pub struct FollowUpdate {
     pub typing_notes: Vec<api::Author>,
     /// The chat, if it changed. Only visitors get it.
     pub chat: Option<api::VisitorChat>,
+    /// The cluster's UUID, in the first update from each node.
+    pub cluster_uuid: String,
 }
 
 /// An event of a [`ConversationFollower`].
@@ -80,7 +82,8 @@ impl ConversationFollower {
     /// Returns the next event, or `None` once the chat is closed or access has ended. Cancel safe.
     ///
     /// # Errors
-    /// A node rejects the reader. `DATA_LOSS` means that a node repeated or omitted a number.
+    /// A node rejects the reader. `DATA_LOSS` means that a node repeated or omitted a number, or
+    /// that the cluster was restored or recovered.
     pub async fn next_event(&mut self) -> Result<Option<FollowEvent>, Status> {
         self.0.try_next().await
     }
@@ -107,6 +110,8 @@ struct FollowState<C> {
     options: FollowOptions,
     /// The last delivered numbers, indexed by [`EntryList`].
     position: [u32; 2],
+    /// The cluster to which the position belongs; empty = unknown.
+    cluster_uuid: String,
     updates: Option<NodeUpdates>,
     /// The time by which a stream that is behind must advance.
     lag_deadline: Option<Instant>,
@@ -121,6 +126,7 @@ impl<C: Transport> FollowState<C> {
             participant,
             options,
             position: [options.after_number, options.after_note_number],
+            cluster_uuid: String::new(),
             updates: None,
             lag_deadline: None,
             failure: None,
@@ -157,12 +163,26 @@ impl<C: Transport> FollowState<C> {
             (None, false) => self.open_visitor_stream().await?,
         };
         let (mut update, last) = self.wait_update(&mut updates).await?;
+        self.check_cluster(&update.cluster_uuid)?;
         self.accept_batch(EntryList::Public, &mut update.messages)
             .await?;
         self.accept_batch(EntryList::Internal, &mut update.notes)
             .await?;
         (self.updates, self.finished) = (Some(updates), last);
         Ok(update)
+    }
+
+    /// Fails if an update comes from another cluster, in which the position means other entries.
+    fn check_cluster(&mut self, uuid: &str) -> Result<(), Status> {
+        if self.cluster_uuid.is_empty() {
+            uuid.clone_into(&mut self.cluster_uuid);
+        }
+        if uuid.is_empty() || uuid == self.cluster_uuid {
+            return Ok(());
+        }
+        Err(Status::data_loss(
+            "the cluster was restored or recovered; follow the conversation again from its start",
+        ))
     }
 
     /// Waits for an update. Fails if the stream ends, stays silent or stays behind.
@@ -254,6 +274,7 @@ impl<C: Transport> FollowState<C> {
                 messages,
                 activity: update.activity.unwrap_or_default(),
                 chat: update.chat,
+                cluster_uuid: update.cluster_uuid,
                 ..Default::default()
             };
             (update, closed && complete)
@@ -286,6 +307,7 @@ impl<C: Transport> FollowState<C> {
                 activity: update.activity.unwrap_or_default(),
                 typing_notes: update.typing_notes,
                 chat: None,
+                cluster_uuid: update.cluster_uuid,
             };
             (converted, update.last)
         });
@@ -354,6 +376,25 @@ mod tests {
 
         state.read_event().await.unwrap();
         assert!(seconds_until_reconnect(state).await >= delay.as_secs());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn reports_a_restored_cluster() {
+        let updates = ["a", "", "a", "b"].map(|uuid| {
+            let update = FollowUpdate {
+                cluster_uuid: uuid.to_owned(),
+                ..Default::default()
+            };
+            Ok((update, false))
+        });
+        let mut state = follow_batches(Vec::new());
+        state.updates = Some(stream::iter(updates).boxed());
+
+        for _ in 0..3 {
+            state.read_event().await.unwrap();
+        }
+        let error = state.read_event().await.unwrap_err();
+        assert_eq!(error.code(), Code::DataLoss);
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,6 +1,6 @@
 // The chats on the desk, and the streams of their conversations.
-import { computed, signal } from "@preact/signals";
-import { call, retry, watch } from "../shared/api.js";
+import { batch, computed, signal } from "@preact/signals";
+import { call, restores, retry, watch } from "../shared/api.js";
 import { Draft } from "../shared/composer.js";
 import { stripDirection } from "../shared/content.js";
 import { Conversation } from "../shared/conversation.js";
@@ -242,6 +242,17 @@ export class DeskChat {
     if (this.isOwned) this.conversation.markRead();
   }
 
+  /** Forgets the entries and positions of a replaced cluster. The draft stays. */
+  reset() {
+    this.conversation.reset();
+    this.#readNumber.value = this.#readNoteNumber.value = 0;
+    this.earlierLines.value = {};
+    this.state.value = { ...this.state.value, logIndex: "0" };
+    this.refreshContext();
+    // A chat that is gone has no stream.
+    if (this.gone.value) this.conversation.loadNewest().catch(checkSignIn);
+  }
+
   /** Queues the draft. Its text goes with the last file. */
   async sendDraft() {
     const internal = this.writesNote;
@@ -405,6 +416,7 @@ export class ChatFeed {
   constructor(getReader, getWriter = getReader) {
     this.getReader = getReader;
     this.getWriter = getWriter;
+    restores.subscribe((count) => count && this.#reload());
   }
 
   get chats() {
@@ -445,6 +457,12 @@ export class ChatFeed {
   close() {
     clearTimeout(this.#timer);
     this.#stream.value?.close();
+  }
+
+  /** Loads every conversation anew. */
+  #reload() {
+    batch(() => chats.value.forEach((chat) => chat.feed === this && chat.reset()));
+    this.open();
   }
 
   #follow() {

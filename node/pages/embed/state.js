@@ -1,6 +1,6 @@
 // The visitor's thread of chats, and the calls that load and change it.
 import { batch, computed, effect, signal } from "@preact/signals";
-import { ApiError, call, createId, retry, watch } from "../shared/api.js";
+import { ApiError, call, createId, restores, retry, watch } from "../shared/api.js";
 import { Conversation } from "../shared/conversation.js";
 import { playChime } from "../shared/elements.js";
 import { parseTimestamp, toDuration } from "../shared/time.js";
@@ -39,6 +39,13 @@ export class ThreadChat {
     this.id = info.chatId ?? "";
     this.info = signal(info);
     this.store = new Conversation(this.id, () => stream.value?.reconnect());
+  }
+
+  /** Forgets the entries and read marks of a replaced cluster. */
+  reset() {
+    this.store.reset();
+    this.readNumber.value = 0;
+    this.isStreamed.value = this.isRequested = false;
   }
 
   get unread() {
@@ -283,6 +290,14 @@ setInterval(() => {
 // The team may have closed the chat to block its visitor.
 const isClosed = computed(() => chat.value.phase === "CHAT_PHASE_CLOSED");
 isClosed.subscribe((closed) => closed && open.peek() && loadOutlook().catch(() => {}));
+
+restores.subscribe((count) => {
+  if (!count) return;
+  stream.value?.close();
+  batch(() => thread.value.forEach((item) => item.reset()));
+  follow();
+  refresh().catch(report);
+});
 
 wakeUps.subscribe((count) => count && refresh().catch(report));
 

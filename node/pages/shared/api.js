@@ -18,6 +18,10 @@ export const reloadPage = () => (nodes ?? location).reload();
 /** The version of the pages on the node that answered last. */
 export let nodeVersion = "";
 
+let clusterUuid = "";
+/** Counts the restores and recoveries under this page. Each reuses the numbers of lost entries. */
+export const restores = signal(0);
+
 /** The credentials of a page that needs more than its cookie. */
 export const credentials = {
   /** @type {(chatId?: string) => Record<string, string>} */
@@ -117,6 +121,10 @@ export async function fetchChecked(url, options = {}, chatId = url.match(/chat_i
     let response = await send();
     if (response.status === 401 && (await credentials.renew())) response = await send();
     nodeVersion = response.headers.get("meridian-pages") ?? "";
+    const knownUuid = clusterUuid;
+    clusterUuid = response.headers.get("meridian-cluster-uuid") || knownUuid;
+    // Subscribers close their streams at once, so no answer to an old position is applied.
+    if (knownUuid && knownUuid !== clusterUuid) restores.value++;
     if (response.ok) return response;
 
     // A proxy refuses a large body with a page of its own.

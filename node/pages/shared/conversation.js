@@ -89,6 +89,15 @@ export class Conversation {
     });
   }
 
+  /** Forgets what a replaced cluster has sent, and repeats the messages that only it confirmed. */
+  reset() {
+    this.messages.entries.value = [];
+    this.notes.entries.value = [];
+    this.activity.value = {};
+    this.#readNumber = 0;
+    for (const unsent of this.unsent.value) if (unsent.state === "stored") this.enqueue(unsent);
+  }
+
   /**
    * Queues a message or a note. One call is in flight.
    * @param {Api.OutgoingMessage} message

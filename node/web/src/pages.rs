@@ -47,6 +47,8 @@ use crate::sign_in::{SIGN_OUT_TIMEOUT, SignIn};
 const VISITOR_HEADER: &str = "meridian-visitor";
 /// Response header with the version of this node's pages.
 const VERSION_HEADER: &str = "meridian-pages";
+/// Response header with the cluster's UUID. A page loads its conversations anew if that changes.
+const CLUSTER_HEADER: &str = "meridian-cluster-uuid";
 
 /// Serves the desk, the wallboard and the widget, and passes other requests to the API.
 pub struct PageServer {
@@ -279,7 +281,10 @@ impl PageServer {
             None => page.store_token("", Millis::ZERO),
         });
         let version = [(VERSION_HEADER, self.assets.read().version.clone())];
-        Ok((cookie, version, response).into_response())
+        // A page that probes a superseded node must not take it for the current cluster.
+        let is_current = !self.driver.lifecycle().is_superseded();
+        let cluster = is_current.then(|| [(CLUSTER_HEADER, self.driver.cluster_uuid())]);
+        Ok((cookie, version, cluster, response).into_response())
     }
 
     /// Verifies the credentials of a widget's call, and replaces them by its visit.

@@ -58,6 +58,7 @@ impl ConversationHandler {
                 activity: Some(delta.activity),
                 chat: delta.chat,
                 event_id: watch.cursors[0].after_number.to_string(),
+                cluster_uuid: std::mem::take(&mut watch.cluster_uuid),
             };
             Ok(Some((update, (watch, page))))
         });
@@ -94,6 +95,7 @@ impl ConversationHandler {
                 chat_id: watch.cursors[i].chat_id.clone(),
                 last: watch.followers[i].finished,
                 event_id: format_staff_id(&watch.cursors),
+                cluster_uuid: std::mem::take(&mut watch.cluster_uuid),
                 ..StaffUpdate::default()
             };
             match delta {
@@ -159,6 +161,8 @@ async fn check_cursor(
 struct ConversationWatch {
     driver: Arc<Driver>,
     caller: ChatCaller,
+    /// Empty after the first update.
+    cluster_uuid: String,
     cursors: Vec<ConversationCursor>,
     /// One for each cursor.
     followers: Vec<ChatFollower>,
@@ -179,6 +183,7 @@ impl ConversationWatch {
         Self {
             driver: driver.clone(),
             caller,
+            cluster_uuid: driver.cluster_uuid(),
             signal: driver.subscriptions().subscribe_chats(ids.clone()),
             followers: ids.map(ChatFollower::new).collect(),
             cursors,

@@ -148,6 +148,15 @@ impl Driver {
             .is_ok_and(|g| g.watch_status().borrow().role == RaftRole::Leader)
     }
 
+    /// Returns the cluster's UUID, which a restore or a recovery changes. Empty before a join.
+    pub fn cluster_uuid(&self) -> String {
+        let Ok(group) = self.group() else {
+            return String::new();
+        };
+        let status = group.watch_status();
+        status.borrow().cluster_uuid().to_owned()
+    }
+
     /// Returns the id of this node.
     pub fn node_id(&self) -> NodeId {
         self.node
