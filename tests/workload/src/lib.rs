@@ -8,6 +8,7 @@ mod acknowledged;
 mod agent_actions;
 pub mod agents;
 pub mod audit;
+pub mod availability;
 pub mod bots;
 pub mod chat_model;
 #[allow(dead_code)] // The history checker does not compare the states around a rejection.
