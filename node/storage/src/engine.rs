@@ -10,6 +10,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use tokio::sync::watch;
+
 use crate::error::{EngineError, StorageError};
 use crate::files::FileSyncer;
 
@@ -230,18 +232,33 @@ impl Batch {
 }
 
 /// The fsync latency of a simulated disk, shared by clones.
-#[derive(Clone)]
-pub struct SyncLatency(pub(crate) Arc<AtomicU64>);
+#[derive(Clone, Default)]
+pub struct SyncLatency {
+    micros: Arc<AtomicU64>,
+    is_hung: watch::Sender<bool>,
+}
 
 impl SyncLatency {
     /// Returns the latency.
     pub fn get(&self) -> Duration {
-        Duration::from_micros(self.0.load(Ordering::Relaxed))
+        Duration::from_micros(self.micros.load(Ordering::Relaxed))
     }
 
     /// Sets the latency.
     pub fn set(&self, latency: Duration) {
         let micros = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
-        self.0.store(micros, Ordering::Relaxed);
+        self.micros.store(micros, Ordering::Relaxed);
+    }
+
+    /// Makes fsyncs hang, or lets the one in progress end.
+    pub fn set_hung(&self, is_hung: bool) {
+        self.is_hung.send_replace(is_hung);
+    }
+
+    /// Waits for the duration of one fsync, and then for as long as the disk hangs.
+    pub(crate) async fn wait_fsync(&self) {
+        tokio::time::sleep(self.get()).await;
+        let mut is_hung = self.is_hung.subscribe();
+        drop(is_hung.wait_for(|is_hung| !*is_hung).await);
     }
 }

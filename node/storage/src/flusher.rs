@@ -169,7 +169,7 @@ async fn run_flush_task(
     loop {
         wake.notified().await;
         monitor.record_start();
-        tokio::time::sleep(latency.get()).await;
+        latency.wait_fsync().await;
         monitor.record_end();
         flush_queue(&disk);
     }

@@ -60,7 +60,7 @@ impl MemoryStorage {
     /// Creates an empty storage whose fsyncs take `sync_latency` on the runtime's clock, without a
     /// thread.
     pub fn simulated(sync_latency: Duration) -> Self {
-        let latency = SyncLatency(Arc::default());
+        let latency = SyncLatency::default();
         latency.set(sync_latency);
         Self::from_parts(Some(latency), Disks::new(), CrashSwitch::default())
     }
@@ -82,6 +82,14 @@ impl MemoryStorage {
     pub fn set_sync_latency(&self, latency: Duration) {
         if let Some(current) = &self.sync_latency {
             current.set(latency);
+        }
+    }
+
+    /// Makes the fsyncs of a simulated disk hang, or lets them end. A blocking fsync still passes,
+    /// because it would stop the simulation's only thread.
+    pub fn set_sync_hung(&self, is_hung: bool) {
+        if let Some(latency) = &self.sync_latency {
+            latency.set_hung(is_hung);
         }
     }
 
