@@ -26,6 +26,10 @@ const RECONNECT_TIME: Duration = Duration::from_secs(2 * (RESPONSE_TIMEOUT.as_se
 const TIME_PER_CHAT: Duration = Duration::from_secs(12);
 /// Time limit for the nodes to converge after the last fault.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The pause between comparisons of the states. Several fit between two probes of the leader.
+const CONVERGENCE_INTERVAL: Duration = Duration::from_millis(400);
+/// The time for the commands that were in flight when the nodes first agreed.
+const IN_FLIGHT_TIME: Duration = Duration::from_secs(2);
 /// Time limit for a read after the last fault.
 pub(crate) const AUDIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of timelines requested concurrently.
@@ -82,7 +86,10 @@ pub async fn wait_chats_finished(harness: &WorkloadHarness) -> anyhow::Result<()
     Ok(())
 }
 
-/// Waits until all nodes stay in the same state. Returns its log index and hash.
+/// Waits until all nodes are in the same state, and again a while later. Returns its log index and
+/// hash.
+///
+/// The log never rests, because an idle leader writes probes. The nodes may differ in between.
 ///
 /// # Errors
 /// The nodes do not converge in time.
@@ -91,24 +98,21 @@ pub async fn wait_converged(
     states: impl AsyncFn() -> Vec<Option<(u64, u64)>>,
 ) -> anyhow::Result<(u64, u64)> {
     let began = Instant::now();
-    let mut same = 0;
+    let mut first_match: Option<Instant> = None;
     loop {
         let states = states().await;
         let equal = states.windows(2).all(|pair| pair[0] == pair[1]);
-        match states.first().copied().flatten().filter(|_| equal) {
-            // Require three matches in a row, in case a command was in flight.
-            Some(at) if same == 2 => {
-                trace.log_event(format!("converged at log index {}", at.0));
-                return Ok(at);
-            }
-            Some(_) => same += 1,
-            None => same = 0,
+        if let Some(at) = states.first().copied().flatten().filter(|_| equal)
+            && first_match.get_or_insert_with(Instant::now).elapsed() >= IN_FLIGHT_TIME
+        {
+            trace.log_event(format!("converged at log index {}", at.0));
+            return Ok(at);
         }
         ensure!(
             began.elapsed() < CONVERGENCE_TIMEOUT,
             "the cluster did not converge: {states:?}"
         );
-        sleep(Duration::from_secs(1)).await;
+        sleep(CONVERGENCE_INTERVAL).await;
     }
 }
 

@@ -33,6 +33,8 @@ use tokio::time::Instant;
 
 /// The time in promises 27 and 28.
 pub const PROMISED_TIME: Duration = Duration::from_secs(15);
+/// The length of the text in a large write. It exceeds the usual MTU of 1,500 bytes.
+pub const LARGE_WRITE_BYTES: usize = 2_000;
 
 /// The size of a write. An applied write also proves that smaller ones can pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -12,6 +12,13 @@ use meridian_client::EntryList;
 use meridian_proto::livechat::v1::{AuthorRole, ConversationEntry, EntryKind};
 use meridian_proto::time::ToMillis as _;
 
+use crate::availability::LARGE_WRITE_BYTES;
+
+/// The filler at the start of a large text. It has no letters, so it suggests no language.
+pub(crate) const PADDING: &str = "~";
+/// The texts of a chat whose number is a multiple of this are large.
+const LARGE_TEXT_EVERY: usize = 4;
+
 /// A list and a number in it.
 type EntryPosition = (EntryList, u32);
 
@@ -38,9 +45,12 @@ struct ComposedText {
 }
 
 impl ConversationChecker {
-    /// Returns a new, unique text for a list.
+    /// Returns a new, unique text for a list. Some texts need more than one packet.
     pub(crate) fn compose_text(&mut self, list: EntryList, fenced: bool) -> String {
-        let text = format!("{list:?} text {}", self.composed.len() + 1);
+        let number = self.composed.len() + 1;
+        let is_large = number.is_multiple_of(LARGE_TEXT_EVERY);
+        let padding = PADDING.repeat(if is_large { LARGE_WRITE_BYTES } else { 0 });
+        let text = format!("{padding}{list:?} text {number}");
         self.composed.insert(
             text.clone(),
             ComposedText {

@@ -13,6 +13,7 @@ use tokio::time::sleep;
 use tonic::{Code, Status};
 
 use crate::chat_model::visitor_read_op;
+use crate::conversation_checker::PADDING;
 use crate::harness::{ClientHost, RunPhase, WorkloadHarness, random_delay};
 
 /// Time limit for a talker's last calls after the last fault.
@@ -161,9 +162,10 @@ impl WorkloadTalker {
         let response = self.sender.send_messages(list, messages.collect()).await?;
         self.check_receipt(list, &texts, response);
         let number = response.last_number;
+        let shown = Vec::from_iter(texts.iter().map(|text| text.trim_start_matches(PADDING)));
         self.harness
             .trace
-            .log_event(format!("{} stores {texts:?} up to {number}", self.chat));
+            .log_event(format!("{} stores {shown:?} up to {number}", self.chat));
         if self.random.random_bool(0.2) {
             self.sender.participant.nodes.rotate();
             let repeated = self.sender.repeat_last().await?;
