@@ -166,6 +166,12 @@ impl BudgetCluster {
         Ok(())
     }
 
+    /// Commits a command without effect, which postpones the leader's next probe.
+    pub async fn write_tick(&self) -> anyhow::Result<()> {
+        self.leader().propose_as_leader(Command::Tick).await?;
+        Ok(())
+    }
+
     /// Writes the applied changes of all nodes to their disks.
     pub async fn flush_states(&self) -> anyhow::Result<()> {
         for node in &self.nodes {

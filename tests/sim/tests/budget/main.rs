@@ -37,6 +37,8 @@ const WINDOW: Duration = Duration::from_secs(10);
 const DRAIN_TIME: Duration = Duration::from_secs(3);
 /// The time for the flush at the end of a window.
 const FLUSH_TIME: Duration = Duration::from_millis(100);
+/// The ticks in every window. They leave no pause for the leader's probes, whose number would vary.
+const TICKS: u32 = 4;
 /// The round trip to the leader during a count.
 const NEAR_ROUND_TRIP: Duration = Duration::from_millis(2);
 /// A round trip to the leader that exceeds all other delays of an action together.
@@ -115,6 +117,9 @@ async fn count_work(
     actions: impl Future<Output = anyhow::Result<()>>,
 ) -> anyhow::Result<WorkCounts> {
     sleep(DRAIN_TIME).await;
+    cluster.write_tick().await?;
+    // The followers apply the tick before they flush.
+    sleep(FLUSH_TIME).await;
     cluster.flush_states().await?;
     sleep(FLUSH_TIME).await;
 
@@ -125,6 +130,12 @@ async fn count_work(
         Instant::now() + DRAIN_TIME <= end,
         "the actions wait too long to fit their window"
     );
+
+    let pause = (end - FLUSH_TIME - Instant::now()) / (TICKS + 1);
+    for _ in 0..TICKS {
+        sleep(pause).await;
+        cluster.write_tick().await?;
+    }
 
     sleep_until(end - FLUSH_TIME).await;
     cluster.flush_states().await?;
