@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use meridian_engine::driver::Driver;
 use meridian_environment::env::{Environment, MailServer, Network as _, SeededRandom};
 use meridian_environment::settings::NodeSettings;
 use meridian_environment::settings::join::JoinSettings;
@@ -223,6 +224,7 @@ impl SimNode {
 
     fn prepare_start(&mut self) -> (NodeSettings, Environment) {
         self.incarnation += 1;
+        self.set_fsync_hung(false);
         let settings = NodeSettings {
             node_id: self.id,
             region: region_name(self.region),
@@ -326,6 +328,8 @@ impl SimNode {
     /// The shutdown times out.
     pub async fn stop(&mut self) -> anyhow::Result<()> {
         if let Some(node) = self.running.take() {
+            // No process can stop gracefully on a hung disk.
+            self.set_fsync_hung(false);
             let stopped = timeout(STOP_TIMEOUT, node.stop()).await;
             stopped.with_context(|| format!("node {} does not stop", self.id))?;
             self.carry_over_disk(MemoryStorage::kill, None);
@@ -486,6 +490,16 @@ impl SimNode {
     /// Adds latency to every fsync. Zero restores the normal speed.
     pub fn set_extra_fsync_latency(&self, by: Duration) {
         self.disk.set_sync_latency(self.fsync_latency + by);
+    }
+
+    /// Makes every fsync hang, or ends that. A start and a graceful stop end it too.
+    pub fn set_fsync_hung(&self, is_hung: bool) {
+        self.disk.set_sync_hung(is_hung);
+    }
+
+    /// Returns the node's driver while it runs.
+    pub fn driver(&self) -> Option<&Arc<Driver>> {
+        self.running.as_ref().map(Node::driver)
     }
 
     /// Returns the log index and hash of the node's state.

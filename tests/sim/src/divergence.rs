@@ -11,15 +11,16 @@ use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceCl
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
 use meridian_storage::{Batch, Storage as _, keys};
-use meridian_workload::fixture::{AGENTS, RunCalendar, test_configuration};
+use meridian_workload::fixture::{AGENTS, test_configuration};
 use meridian_workload::harness::ClusterChannels as _;
-use meridian_workload::operator::{OPERATOR, form_cluster};
+use meridian_workload::operator::OPERATOR;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use crate::cluster::{ORIGIN_MS, SimEnvironment, SimNode, sim_settings};
+use crate::cluster::SimNode;
 use crate::net::SimNetwork;
+use crate::small_cluster::SmallCluster;
 
 /// The last of the three nodes, which loses a record of its state.
 const FAULTY: u64 = 3;
@@ -112,37 +113,11 @@ async fn check_aftermath(net: &SimNetwork, nodes: &mut [SimNode]) -> anyhow::Res
 
 /// Starts three configured nodes. The last has written the lost agent's record to its disk.
 pub(crate) async fn start_cluster(dir: PathBuf) -> anyhow::Result<(SimNetwork, Vec<SimNode>)> {
-    let net = SimNetwork::new(1);
-    for (a, b) in [(0, 1), (0, 2), (1, 2)] {
-        net.set_delay(a, b, Duration::from_millis(5), Duration::from_millis(6));
-    }
-    let origin = Instant::now();
-    let day_length = Duration::from_secs(24 * 3_600);
-    let calendar = RunCalendar {
-        origin,
-        origin_ms: ORIGIN_MS,
-        begins: origin,
-        day_length,
-        ends: origin + day_length,
-    };
-    let environment = SimEnvironment {
-        net: net.clone(),
+    let SmallCluster {
+        net,
+        nodes,
         calendar,
-        dir,
-        settings: sim_settings(),
-        mail_server: None,
-        checker: None,
-        builds: Default::default(),
-    };
-
-    let mut nodes = Vec::new();
-    for id in 1..=FAULTY {
-        let place = (id, id as usize % 3);
-        let mut node = SimNode::new(&environment, place, id, Duration::from_millis(1));
-        node.start().await?;
-        nodes.push(node);
-    }
-    form_cluster(&net, nodes.iter().map(SimNode::member).collect()).await?;
+    } = SmallCluster::start(dir).await?;
     wait_until("all are ready", || nodes.iter().all(SimNode::is_ready)).await?;
 
     let mut configuration = test_configuration(&calendar, AGENTS, false);

@@ -1,6 +1,7 @@
 //! Injects and heals faults.
 
 pub mod clocks;
+mod half_failures;
 mod leaders;
 mod members;
 mod upgrades;
@@ -20,6 +21,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use tonic::transport::Channel;
 
+use crate::availability::check_write_ages;
 use crate::cluster::SimNode;
 use crate::net::SimNetwork;
 use crate::plan::{SimFault, SimPlan};
@@ -46,6 +48,10 @@ pub struct SimNemesis {
     wrong_clocks: Option<ChaCha8Rng>,
     /// Random stream for upgrades and rollbacks, if enabled.
     upgrades: Option<ChaCha8Rng>,
+    /// Random stream for half failures, if enabled.
+    half_failures: Option<ChaCha8Rng>,
+    /// The time at which the present half failure heals.
+    half_failure_ends: Option<Instant>,
     /// The time of the last request for a barrier.
     last_request: Option<Instant>,
     /// The time after which no request for an unwanted build can take effect.
@@ -84,6 +90,8 @@ impl SimNemesis {
             log_conflicts: plan.fault_rng(SimFault::LogConflict),
             wrong_clocks: plan.fault_rng(SimFault::LargeClockSkew),
             upgrades: plan.fault_rng(SimFault::Upgraded),
+            half_failures: plan.fault_rng(SimFault::HalfFailure),
+            half_failure_ends: None,
             last_request: None,
             requests_end: Instant::now(),
             replacing: None,
@@ -95,7 +103,7 @@ impl SimNemesis {
     /// Injects and heals random faults until `end`.
     ///
     /// # Errors
-    /// A node fails to restart.
+    /// A node fails to restart, or its time or its readiness is wrong.
     pub async fn run_until(&mut self, end: Instant) -> anyhow::Result<()> {
         let hour = (end - Instant::now()).as_millis() as u64 / 24;
         while Instant::now() < end {
@@ -125,7 +133,9 @@ impl SimNemesis {
             if self.maybe_skew_clock() {
                 self.count_fault(SimFault::LargeClockSkew);
             }
+            self.maybe_fail_half();
             self.check_time_not_ahead()?;
+            check_write_ages(&self.nodes)?;
         }
         Ok(())
     }
@@ -141,6 +151,7 @@ impl SimNemesis {
     /// A node fails to restart, or a membership change fails.
     pub async fn heal_all(&mut self) -> anyhow::Result<()> {
         self.log_event("healing all faults");
+        self.end_half_failure();
         self.heal_network_and_disks();
         self.nodes.iter().for_each(SimNode::set_steps_unbounded);
         self.reap_crashed();
@@ -366,6 +377,8 @@ impl SimNemesis {
             | SimFault::Upgraded
             | SimFault::Invited
             | SimFault::LogConflict
+            | SimFault::HalfFailure
+            | SimFault::LoneHalfFailure
             | SimFault::LargeClockSkew => return Ok(false),
         }
         Ok(true)

@@ -4,11 +4,13 @@
 //! It runs the production code, from the gRPC services and openraft down to the log and the state.
 //! An in-memory engine replaces RocksDB, whose threads cannot be scheduled deterministically.
 
+pub mod availability;
 pub mod batch;
 pub mod builds;
 pub mod cluster;
 pub mod divergence;
 pub mod faults;
+pub mod half_failure;
 pub mod mail;
 pub mod message_faults;
 pub mod mutation;
@@ -16,5 +18,6 @@ pub mod net;
 pub mod plan;
 pub mod run;
 pub mod runtime;
+mod small_cluster;
 pub mod succession;
 pub mod sun;

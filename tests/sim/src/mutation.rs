@@ -1,18 +1,31 @@
 //! Tests the simulation itself: each mutant must make some run fail.
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use meridian_mutants::{ALL, Mutant};
 
+use crate::availability::check_closed_barrier;
 use crate::batch::BatchConfig;
 use crate::divergence::{DivergenceLoad, check_divergence};
+use crate::half_failure::{FaultTarget, HalfFailure, LinkDirection, check_half_failure};
 use crate::runtime::run_deterministic;
+use crate::small_cluster::SmallCluster;
 use crate::succession::check_succession;
 
 /// Maximum number of characters printed for a failure.
 const SHOWN_MAX: usize = 300;
+
+/// A scripted run that catches one mutant.
+#[derive(Clone, Copy, Debug)]
+enum MutantScenario {
+    Divergence,
+    StuckLeader,
+    ClosedBarrier,
+    Succession,
+}
 
 /// Parses the name of a mutant.
 ///
@@ -27,18 +40,28 @@ pub fn parse_mutant(name: &str) -> Result<Mutant, String> {
 ///
 /// Aborts if a run also fails without the mutant.
 pub fn catch_mutants(mutants: &[Mutant], first: u64, most: u64, config: &BatchConfig) -> ExitCode {
+    // This process cannot return to the correct code once it has chosen a mutant.
+    for scenario in mutants.iter().copied().filter_map(MutantScenario::find) {
+        if let Err(why) = scenario.run(first) {
+            println!("the scenario {scenario:?} also fails without its mutant: {why:#}");
+            return ExitCode::FAILURE;
+        }
+    }
+
     let mut unseen = Vec::new();
     let mut table = Vec::new();
     for &mutant in mutants {
         let with = config.clone().with_mutant(mutant);
-        let failure = match mutant {
-            Mutant::DivergenceIgnored => fail_scenario(first, mutant, || {
-                run_deterministic(first, |dir| check_divergence(dir, DivergenceLoad::Idle))
-            }),
-            Mutant::TwinKeepsServing => {
-                fail_scenario(first, mutant, || run_deterministic(first, check_succession))
+        let failure = match MutantScenario::find(mutant) {
+            Some(scenario) => {
+                // All other runs have processes of their own.
+                meridian_mutants::choose(mutant);
+                scenario
+                    .run(first)
+                    .err()
+                    .map(|why| (first, format!("{why:#}")))
             }
-            _ => first_to_fail(first, most, &with),
+            None => first_to_fail(first, most, &with),
         };
         match failure {
             Some((seed, why)) => {
@@ -73,20 +96,38 @@ pub fn catch_mutants(mutants: &[Mutant], first: u64, most: u64, config: &BatchCo
     }
 }
 
-/// Runs a scenario in this process. Returns the error that only its mutant causes.
-fn fail_scenario(
-    seed: u64,
-    mutant: Mutant,
-    run: impl Fn() -> anyhow::Result<()>,
-) -> Option<(u64, String)> {
-    if let Err(why) = run() {
-        println!("{mutant:?}: its scenario also fails without the mutant: {why:#}");
-        return None;
+impl MutantScenario {
+    /// Returns the scenario for a mutant that random runs catch rarely or never.
+    fn find(mutant: Mutant) -> Option<Self> {
+        match mutant {
+            Mutant::DivergenceIgnored => Some(Self::Divergence),
+            Mutant::StuckLeaderStays => Some(Self::StuckLeader),
+            Mutant::OutageIsGreen => Some(Self::ClosedBarrier),
+            Mutant::TwinKeepsServing => Some(Self::Succession),
+            _ => None,
+        }
     }
 
-    // All other runs have processes of their own.
-    meridian_mutants::choose(mutant);
-    run().err().map(|why| (seed, format!("{why:#}")))
+    /// Runs the scenario in this process, with the mutant that was chosen last.
+    fn run(self, seed: u64) -> anyhow::Result<()> {
+        run_deterministic(seed, move |dir| self.check(dir))
+    }
+
+    async fn check(self, dir: PathBuf) -> anyhow::Result<()> {
+        match self {
+            Self::Divergence => check_divergence(dir, DivergenceLoad::Idle).await,
+            Self::Succession => check_succession(dir).await,
+            Self::StuckLeader => {
+                let cluster = SmallCluster::start(dir).await?;
+                let failure = HalfFailure::LargePacketsDropped(LinkDirection::Outbound);
+                check_half_failure(&cluster.net, &cluster.nodes, failure, FaultTarget::Leader).await
+            }
+            Self::ClosedBarrier => {
+                let cluster = SmallCluster::start(dir).await?;
+                check_closed_barrier(&cluster.net, &cluster.nodes).await
+            }
+        }
+    }
 }
 
 /// Returns the first failing seed and its error.

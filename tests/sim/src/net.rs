@@ -1,7 +1,8 @@
 //! An in-memory network that delivers bytes in order after a seeded delay.
 //!
 //! A partition holds data back until it heals. A connection reset or a host crash drops the data in
-//! flight.
+//! flight. A link may also drop only large packets. As with TCP, the first one then holds back all
+//! later data of its connection, while other connections still work.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -33,6 +34,8 @@ pub const PEER_PORT: u16 = 7101;
 const WINDOW: usize = 256 << 10;
 /// Time limit for establishing a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The size of the packets that establish a connection.
+const HANDSHAKE_BYTES: usize = 60;
 /// Minimum and maximum one-way delay within a region.
 const LOCAL_DELAY: (Duration, Duration) = (Duration::from_micros(100), Duration::from_micros(400));
 
@@ -50,6 +53,8 @@ struct SimNetworkState {
     slower: BTreeMap<(usize, usize), f64>,
     /// Directions in which nothing arrives.
     cut: BTreeSet<(Host, Host)>,
+    /// Directions in which only packets of at most this many bytes arrive.
+    packet_limits: BTreeMap<(Host, Host), usize>,
     healed: Arc<Notify>,
     /// The number of crashes of each host.
     incarnations: BTreeMap<Host, u64>,
@@ -71,6 +76,7 @@ impl SimNetwork {
             delay: BTreeMap::new(),
             slower: BTreeMap::new(),
             cut: BTreeSet::new(),
+            packet_limits: BTreeMap::new(),
             healed: Arc::new(Notify::new()),
             incarnations: BTreeMap::new(),
             resets: Vec::new(),
@@ -123,6 +129,18 @@ impl SimNetwork {
         state.healed.notify_waiters();
     }
 
+    /// Drops the packets above `bytes_max` in one direction. The limit outlasts [`Self::heal`].
+    pub fn limit_packets(&self, from: Host, to: Host, bytes_max: usize) {
+        self.0.lock().packet_limits.insert((from, to), bytes_max);
+    }
+
+    /// Removes all limits on packets. Data that was held back is delivered.
+    pub fn clear_packet_limits(&self) {
+        let mut state = self.0.lock();
+        state.packet_limits.clear();
+        state.healed.notify_waiters();
+    }
+
     /// Closes all connections and listeners of a host.
     pub fn crash(&self, host: Host) {
         let mut state = self.0.lock();
@@ -147,12 +165,12 @@ impl SimNetwork {
         self.0.lock().sample_delay(from, to)
     }
 
-    /// Waits until traffic from one host to the other is not blocked.
-    async fn wait_unblocked(&self, from: Host, to: Host) {
+    /// Waits until a packet of this size can pass from one host to the other.
+    async fn wait_unblocked(&self, from: Host, to: Host, bytes: usize) {
         loop {
             let healed = {
                 let state = self.0.lock();
-                if !state.cut.contains(&(from, to)) {
+                if state.can_pass(from, to, bytes) {
                     return;
                 }
                 state.healed.clone()
@@ -160,7 +178,7 @@ impl SimNetwork {
             let waits = healed.notified();
             tokio::pin!(waits);
             waits.as_mut().enable();
-            if !self.0.lock().cut.contains(&(from, to)) {
+            if self.0.lock().can_pass(from, to, bytes) {
                 return;
             }
             waits.await;
@@ -198,8 +216,8 @@ impl SimNetwork {
             return Err(refused());
         };
         let reached = async {
-            self.wait_unblocked(from, to).await;
-            self.wait_unblocked(to, from).await;
+            self.wait_unblocked(from, to, HANDSHAKE_BYTES).await;
+            self.wait_unblocked(to, from, HANDSHAKE_BYTES).await;
             tokio::time::sleep(self.sample_delay(from, to) + self.sample_delay(to, from)).await;
         };
         if tokio::time::timeout(CONNECT_TIMEOUT, reached)
@@ -243,6 +261,11 @@ impl SimNetwork {
 impl SimNetworkState {
     fn incarnation(&mut self, host: Host) -> u64 {
         *self.incarnations.entry(host).or_default()
+    }
+
+    fn can_pass(&self, from: Host, to: Host, bytes: usize) -> bool {
+        let limit = self.packet_limits.get(&(from, to));
+        !self.cut.contains(&(from, to)) && limit.is_none_or(|most| bytes <= *most)
     }
 
     fn reset_connections(&mut self, which: impl Fn(Host, Host) -> bool) {
@@ -294,7 +317,8 @@ async fn forward_bytes(
     let mut open = true;
     let mut buffer = vec![0; 16 << 10];
     loop {
-        let next = in_flight.front().map(|packet| packet.arrives);
+        let front = in_flight.front();
+        let next = front.map(|packet| (packet.arrives, packet.bytes.len()));
         if next.is_none() && !open {
             let _ = write.shutdown().await;
             return;
@@ -332,11 +356,12 @@ async fn forward_bytes(
     }
 }
 
-async fn wait_arrival(net: &SimNetwork, from: Host, to: Host, at: Option<Instant>) {
-    if let Some(at) = at {
+/// Waits until a packet arrives, given its earliest arrival and its size.
+async fn wait_arrival(net: &SimNetwork, from: Host, to: Host, packet: Option<(Instant, usize)>) {
+    if let Some((at, bytes)) = packet {
         tokio::time::sleep_until(at).await;
+        net.wait_unblocked(from, to, bytes).await;
     }
-    net.wait_unblocked(from, to).await;
 }
 
 /// The network as one host sees it.

@@ -68,10 +68,16 @@ pub enum SimFault {
     MailFaults,
     /// An operator upgrades to other rules or rolls back, sometimes in the wrong order.
     Upgraded,
+    /// A node half works for over 15 s, beside the other faults. Its links lose large packets or
+    /// one direction, or its disk hangs or is slow.
+    HalfFailure,
+    /// A node half works after all other faults have healed, so that promises 27 and 28 apply in
+    /// full.
+    LoneHalfFailure,
 }
 
 /// Faults with their own random streams, so that adding one does not change the plan of a seed.
-const INDEPENDENT_FAULTS: [SimFault; 8] = [
+const INDEPENDENT_FAULTS: [SimFault; 10] = [
     SimFault::MessageFaults,
     SimFault::CrashPoint,
     SimFault::Drained,
@@ -80,6 +86,8 @@ const INDEPENDENT_FAULTS: [SimFault; 8] = [
     SimFault::LargeClockSkew,
     SimFault::MailFaults,
     SimFault::Upgraded,
+    SimFault::HalfFailure,
+    SimFault::LoneHalfFailure,
 ];
 
 /// The parameters of a simulation run.

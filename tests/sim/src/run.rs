@@ -153,6 +153,9 @@ pub async fn run_simulation(plan: SimPlan, dir: &Path, trace: Trace) -> anyhow::
         anyhow::ensure!(nemesis.has_corrupt_node_exited(), late);
         nemesis.finish_replacement().await?;
     }
+    if let Some(mut rng) = plan.fault_rng(SimFault::LoneHalfFailure) {
+        nemesis.maybe_check_half_failure(&mut rng).await?;
+    }
     phase.send_replace(RunPhase::Cooldown);
     promises::check_open_chats_listed(&harness, &mut auditor).await?;
     arrivals.await.context("a visitor panicked")?;

@@ -4,6 +4,7 @@
 
 mod conversation;
 mod divergence;
+mod half_failures;
 mod leadership;
 mod seeds;
 mod shrinking;

@@ -16,8 +16,10 @@ const SLOW_SEEDS: RangeInclusive<u64> = 5..=200;
 const PARTS: usize = 3;
 
 /// The counts that the slow seeds must exceed together, so that idle runs cannot pass.
-const ACTIVITY_MIN: [(&str, u64); 9] = [
+const ACTIVITY_MIN: [(&str, u64); 11] = [
     ("faults", 1_000),
+    ("faults.HalfFailure", 3),
+    ("faults.LoneHalfFailure", 3),
     ("commands", 20_000),
     ("commands.archive_chats", 200),
     ("commands.erase_chats", 200),
