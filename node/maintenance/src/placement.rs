@@ -61,7 +61,15 @@ async fn check_placement(driver: &Driver, group: &RaftGroup) {
     });
     let Ok(transfer) = decision else { return };
 
+    // A voter forgets at a restart that its writes were stuck, and may never have led.
     let to = transfer.to;
+    if !group.is_link_sound(to).await {
+        return tracing::warn!(
+            to,
+            "leadership stays: large packets do not reach the next leader"
+        );
+    }
+
     tracing::info!(
         to,
         reason = transfer.reason,
