@@ -46,6 +46,35 @@ pub enum ChaosFault {
     DiskCorrupted,
     /// A node is lost permanently and replaced.
     Replaced,
+    /// The leader's peer links drop large packets, as a tunnel with a wrong MTU does.
+    LeaderLargePacketsLost,
+    /// A follower's peer links drop large packets.
+    FollowerLargePacketsLost,
+    /// The leader's peer links lose one direction, for longer than an outage may stay green.
+    LeaderOneWayLoss,
+    /// A follower's peer links lose one direction, for longer than an outage may stay green.
+    FollowerOneWayLoss,
+    /// The leader's fsync hangs.
+    LeaderFsyncHung,
+    /// A follower's fsync hangs.
+    FollowerFsyncHung,
+    /// The leader's fsync is slower than its settings allow for.
+    LeaderDiskSlow,
+    /// A follower's fsync is slower than its settings allow for.
+    FollowerDiskSlow,
+}
+
+/// A fault that leaves a node running and answering its clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HalfFailure {
+    /// Its peer links drop large packets.
+    LargePacketsLost,
+    /// Its peer links drop all inbound or all outbound packets.
+    OneWayLoss,
+    /// Its fsync never returns.
+    FsyncHung,
+    /// Its fsync returns late.
+    DiskSlow,
 }
 
 impl ChaosFault {
@@ -60,6 +89,10 @@ impl ChaosFault {
                 | Self::OneWayPartition
                 | Self::LinkDown
                 | Self::PacketFaults
+                | Self::LeaderLargePacketsLost
+                | Self::FollowerLargePacketsLost
+                | Self::LeaderOneWayLoss
+                | Self::FollowerOneWayLoss
         );
         !needs_namespaces || on == SandboxKind::Namespaces
     }

@@ -3,6 +3,7 @@
 //! Each node has its own network and disk. Every response is checked against the committed log.
 
 mod artifacts;
+mod availability;
 mod fault;
 mod load;
 mod minority;
@@ -43,6 +44,9 @@ struct ChaosOptions {
     /// Faults to inject [default: all]
     #[arg(long, value_delimiter = ',')]
     faults: Option<Vec<ChaosFault>>,
+    /// Faults to leave out
+    #[arg(long, value_delimiter = ',')]
+    except: Vec<ChaosFault>,
     /// Path of the node binary [default: next to this program]
     #[arg(long)]
     node: Option<PathBuf>,
@@ -124,7 +128,7 @@ fn run_chaos(
         Some(faults) => faults.clone(),
         None => ChaosFault::value_variants().to_vec(),
     };
-    faults.retain(|fault| fault.is_possible(sandbox));
+    faults.retain(|fault| fault.is_possible(sandbox) && !options.except.contains(fault));
     ensure!(!faults.is_empty(), "none of these faults is possible here");
     let plan = ChaosPlan {
         sandbox,

@@ -1,5 +1,8 @@
 //! Injects and heals faults.
 
+mod half_failure;
+
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -15,6 +18,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::fault::ChaosFault;
+use crate::fault::HalfFailure::{DiskSlow, FsyncHung, LargePacketsLost, OneWayLoss};
 use crate::packets::PacketFaults;
 use crate::partitions::Partitions;
 use crate::process::{NodeProcess, ProcessContext, timing};
@@ -34,6 +38,8 @@ pub struct ChaosNemesis {
     pub nodes: Vec<NodeProcess>,
     /// Measured recovery times.
     pub recoveries: recovery::Recoveries,
+    /// The longest pause of writes through a sound node, by half failure.
+    pub longest_pauses: BTreeMap<ChaosFault, Duration>,
     /// Times until the minority of a partition rejected writes.
     pub rejections: minority::RejectionSamples,
     /// Session expiries after long region outages.
@@ -72,6 +78,7 @@ impl ChaosNemesis {
             next_id: machines.len() as u64 + 1,
             nodes: machines,
             recoveries: recovery::Recoveries::default(),
+            longest_pauses: BTreeMap::new(),
             expiries: Vec::new(),
             load_answered: watch::Sender::new(0),
             corrupt_refused: 0,
@@ -191,6 +198,20 @@ impl ChaosNemesis {
                 let leads = self.random.random_bool(0.3);
                 self.kill_nodes(&[if leads { leader } else { other }])?
             }
+            ChaosFault::LeaderLargePacketsLost => {
+                return self.fail_half(fault, LargePacketsLost, leader).await;
+            }
+            ChaosFault::FollowerLargePacketsLost => {
+                return self.fail_half(fault, LargePacketsLost, other).await;
+            }
+            ChaosFault::LeaderOneWayLoss => return self.fail_half(fault, OneWayLoss, leader).await,
+            ChaosFault::FollowerOneWayLoss => {
+                return self.fail_half(fault, OneWayLoss, other).await;
+            }
+            ChaosFault::LeaderFsyncHung => return self.fail_half(fault, FsyncHung, leader).await,
+            ChaosFault::FollowerFsyncHung => return self.fail_half(fault, FsyncHung, other).await,
+            ChaosFault::LeaderDiskSlow => return self.fail_half(fault, DiskSlow, leader).await,
+            ChaosFault::FollowerDiskSlow => return self.fail_half(fault, DiskSlow, other).await,
         };
         let survivors = (0..nodes.len()).filter(|n| !lost.contains(n));
         let survivors: Vec<_> = survivors.map(|n| nodes[n]).collect();
@@ -249,7 +270,9 @@ impl ChaosNemesis {
     /// A node crashed, panicked or cannot be restarted.
     pub async fn heal_all(&mut self) -> anyhow::Result<()> {
         self.context.sandbox.set_packet_faults(PacketFaults::NONE);
+        self.context.sandbox.set_narrow_links(&[]);
         for machine in &mut self.nodes {
+            machine.set_fsync_delay(Duration::ZERO)?;
             self.context.sandbox.unblock_all(machine.id)?;
             machine.set_clock_skew(0)?;
             machine.signal(Signal::CONT)?;

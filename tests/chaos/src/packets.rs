@@ -1,7 +1,7 @@
 //! Routes packets between namespaces with regional latency, and optionally loses, duplicates or
 //! reorders them.
 
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +22,9 @@ const LOCAL_DELAY: Duration = Duration::from_micros(250);
 /// Maximum jitter, as a fraction of the delay.
 const JITTER: f64 = 0.05;
 /// The longest packet.
-const MTU: u16 = 1_400;
+const MTU: u16 = 1_500;
+/// The longest packet that passes a narrow link. The sender is not told of the others.
+const NARROW_MTU: usize = 1_400;
 
 /// Faults applied to packets between regions.
 #[derive(Clone, Copy, Debug)]
@@ -57,6 +59,8 @@ pub struct PacketRouter {
 struct PacketRouterState {
     interfaces: BTreeMap<Ipv4Addr, TunInterface>,
     faults: PacketFaults,
+    /// The links that drop large packets in both directions.
+    narrow_links: BTreeSet<(Ipv4Addr, Ipv4Addr)>,
     random: ChaCha8Rng,
     /// The arrival time of the newest packet on each path, which keeps packets in order.
     last: BTreeMap<(Ipv4Addr, Ipv4Addr), Instant>,
@@ -86,6 +90,7 @@ impl PacketRouter {
         let shared = PacketRouterState {
             interfaces: BTreeMap::new(),
             faults: PacketFaults::NONE,
+            narrow_links: BTreeSet::new(),
             random: ChaCha8Rng::seed_from_u64(seed),
             last: BTreeMap::new(),
             count: 0,
@@ -129,6 +134,11 @@ impl PacketRouter {
         self.shared.lock().faults = faults;
     }
 
+    /// Makes exactly these links drop large packets, in both directions.
+    pub fn set_narrow_links(&self, links: BTreeSet<(Ipv4Addr, Ipv4Addr)>) {
+        self.shared.lock().narrow_links = links;
+    }
+
     fn send(&self, bytes: &[u8]) {
         let address = |at: usize| {
             let bytes: [u8; 4] = bytes.get(at..at + 4)?.try_into().ok()?;
@@ -151,6 +161,12 @@ impl PacketRouter {
 impl PacketRouterState {
     /// Returns the zero, one or two copies of a packet that will arrive.
     fn schedule_packet(&mut self, from: Ipv4Addr, to: Ipv4Addr, bytes: &[u8]) -> Vec<IpPacket> {
+        let is_narrow =
+            self.narrow_links.contains(&(from, to)) || self.narrow_links.contains(&(to, from));
+        if is_narrow && bytes.len() > NARROW_MTU {
+            return Vec::new();
+        }
+
         let (Some(source), Some(target)) = (self.interfaces.get(&from), self.interfaces.get(&to))
         else {
             return Vec::new();

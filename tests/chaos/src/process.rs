@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::Write as _;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::ExitStatus;
+use std::process::{Command, ExitStatus};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use meridian_workload::harness::{ClientHost, ClusterChannels as _};
 use meridian_workload::operator::OPERATOR;
 use tokio::time::{sleep, timeout};
 
-use crate::sandbox::{CLIENT_PORT, CLUSTER, PEER_PORT, Sandbox};
+use crate::sandbox::{CLIENT_PORT, CLUSTER, METRICS_PORT, PEER_PORT, Sandbox};
 use crate::trace_reader::TraceReader;
 
 /// Margin for jitter on the round trip configured in the nodes.
@@ -110,6 +110,7 @@ impl NodeProcess {
         command.args(flags.to_arguments());
         for (flag, value) in [
             ("--cluster", CLUSTER.to_owned()),
+            ("--metrics-listen", format!("{address}:{METRICS_PORT}")),
             ("--ca", certificate("ca", "pem")),
             ("--cert", certificate(&own, "pem")),
             ("--key", certificate(&own, "key")),
@@ -123,6 +124,8 @@ impl NodeProcess {
             command.arg(flag).arg(value);
         }
         FakeClock::File(&self.file_path("clock")).apply_to(&mut command)?;
+        add_preload(&mut command, &sandbox.fsync_library());
+        command.env("FSYNC_DELAY_FILE", self.file_path("fsync"));
 
         // Register the trace before the node can respond to any client.
         self.context.trace_reader.add_file(self.id, apply_trace);
@@ -279,6 +282,14 @@ impl NodeProcess {
         write_clock_offset(&self.file_path("clock"), ms).context("a clock")
     }
 
+    /// Delays each fsync of the node, also one that is already waiting.
+    ///
+    /// # Errors
+    /// The file cannot be written.
+    pub fn set_fsync_delay(&self, delay: Duration) -> anyhow::Result<()> {
+        std::fs::write(self.file_path("fsync"), delay.as_millis().to_string()).context("a disk")
+    }
+
     /// Returns the node's cluster status, if it responds.
     pub async fn status(&self) -> Option<GetClusterStatusResponse> {
         let region = self.region;
@@ -318,6 +329,16 @@ impl NodeProcess {
     fn file_path(&self, name: &str) -> PathBuf {
         self.context.sandbox.dir.join(format!("{}.{name}", self.id))
     }
+}
+
+/// Adds a library to those that a command preloads.
+fn add_preload(command: &mut Command, library: &Path) {
+    let mut libraries = library.as_os_str().to_owned();
+    if let Some((_, Some(others))) = command.get_envs().find(|(name, _)| *name == "LD_PRELOAD") {
+        libraries.push(":");
+        libraries.push(others);
+    }
+    command.env("LD_PRELOAD", libraries);
 }
 
 fn worst_round_trip_ms(sandbox: &Sandbox) -> u64 {

@@ -65,6 +65,8 @@ pub struct ChaosReport {
     pub bound_one_lost_ms: u128,
     /// Recovery times, by fault.
     pub recovery: BTreeMap<String, Recovery>,
+    /// The longest pause of small or large writes through a sound node, by half failure, in ms.
+    pub longest_pause_ms: BTreeMap<String, u128>,
     /// Times until the minority of a partition rejected writes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rejections: Option<RejectionSummary>,

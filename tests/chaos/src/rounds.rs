@@ -204,6 +204,11 @@ pub async fn run_rounds(
         bound_ms: bound.as_millis(),
         bound_one_lost_ms: bound_one_lost.as_millis(),
         recovery: nemesis.recoveries.summarize(bound, bound_one_lost),
+        longest_pause_ms: nemesis
+            .longest_pauses
+            .iter()
+            .map(|(fault, pause)| (format!("{fault:?}"), pause.as_millis()))
+            .collect(),
         rejections: nemesis.rejections.summarize(nemesis.rejection_bound),
         session_expiry: sessions::ExpirySummary::from_samples(&nemesis.expiries),
         final_state: outcome

@@ -1,7 +1,7 @@
 //! Gives each node a network namespace and a small disk.
 //!
 //! Everything lives in private namespaces that disappear with the process. Without namespace
-//! support, nodes use loopback addresses, and network and disk faults are disabled.
+//! support, nodes use loopback addresses, without network faults and full disks.
 
 use std::collections::BTreeSet;
 use std::io::Write as _;
@@ -35,6 +35,8 @@ const CERTIFICATES: &str = "certificates";
 pub const CLIENT_PORT: u16 = 7001;
 /// The port for peers.
 pub const PEER_PORT: u16 = 7101;
+/// The port for metrics and probes.
+pub const METRICS_PORT: u16 = 9101;
 /// The size of a node's disk. It is too small for RocksDB to preallocate its write-ahead log, so a
 /// full disk fails the next write.
 const DISK_MIB: u64 = 64;
@@ -83,7 +85,7 @@ pub fn enter_namespaces() -> anyhow::Result<SandboxKind> {
         let why = String::from_utf8_lossy(&tried.stderr);
         let why = why.trim();
         eprintln!(
-            "chaos: namespaces are unavailable, so network and disk faults are disabled: {why}"
+            "chaos: namespaces are unavailable, so network faults and full disks are disabled: {why}"
         );
         return Ok(SandboxKind::Loopback);
     }
@@ -112,6 +114,7 @@ impl Sandbox {
             ca: authority,
             client_tls: client_config(Some(people), Pem::read(&ca)?.root_store()?)?,
         };
+        sandbox.compile_fsync_library()?;
         if kind == SandboxKind::Loopback {
             return Ok(Arc::new(sandbox));
         }
@@ -145,6 +148,29 @@ impl Sandbox {
         if let Some(router) = &self.router {
             router.set_faults(faults);
         }
+    }
+
+    /// Makes exactly these links between nodes drop large packets.
+    pub fn set_narrow_links(&self, links: &[(u64, u64)]) {
+        if let Some(router) = &self.router {
+            let addresses = links
+                .iter()
+                .map(|&(one, other)| (self.node_address(one), self.node_address(other)));
+            router.set_narrow_links(addresses.collect());
+        }
+    }
+
+    /// Returns the path of the library that delays the fsync of a process.
+    pub fn fsync_library(&self) -> PathBuf {
+        self.dir.join("slow_fsync.so")
+    }
+
+    fn compile_fsync_library(&self) -> anyhow::Result<()> {
+        let source = self.dir.join("slow_fsync.c").display().to_string();
+        std::fs::write(&source, include_str!("slow_fsync.c")).with_context(|| source.clone())?;
+
+        let library = self.fsync_library().display().to_string();
+        run_command("cc", &["-shared", "-fPIC", "-o", &library, &source])
     }
 
     /// Creates a node's certificate, namespace and empty disk.

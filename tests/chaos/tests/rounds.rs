@@ -1,4 +1,4 @@
-//! One round of each kind of fault on real processes; `make chaos` goes on for longer.
+//! One round of each short fault and of one half failure; `make chaos` goes on for longer.
 
 // Its unit test runs here, so that the program is not compiled a second time.
 #[path = "../src/artifacts.rs"]
@@ -7,10 +7,27 @@ mod artifacts;
 use std::path::Path;
 use std::process::Command;
 
+/// The half failures that only `make chaos` injects, because each one outlasts the promised time.
+const LONG_FAULTS: [&str; 7] = [
+    "follower-large-packets-lost",
+    "leader-one-way-loss",
+    "follower-one-way-loss",
+    "leader-fsync-hung",
+    "follower-fsync-hung",
+    "leader-disk-slow",
+    "follower-disk-slow",
+];
+
 #[test]
-fn slow_invariants_hold_under_every_fault() {
+fn slow_invariants_hold_and_writes_resume_under_faults() {
     let run = Command::new(env!("CARGO_BIN_EXE_chaos"))
-        .args(["--rounds", "19", "--out"])
+        .args([
+            "--rounds",
+            "20",
+            "--except",
+            &LONG_FAULTS.join(","),
+            "--out",
+        ])
         .arg(Path::new(env!("CARGO_TARGET_TMPDIR")).join("chaos"))
         .output()
         .expect("chaos runs");
@@ -22,7 +39,7 @@ fn slow_invariants_hold_under_every_fault() {
         let counts = report[field].as_object().into_iter().flatten();
         counts.filter_map(|(_, n)| n.as_u64()).sum::<u64>()
     };
-    assert_eq!(count("faults"), 19, "{report}");
+    assert_eq!(count("faults"), 20, "{report}");
     // A run that serves no chats must not pass.
     assert!(report["chats"].as_u64() > Some(50), "{report}");
     assert!(report["accepted"].as_u64() > Some(40), "{report}");
@@ -37,18 +54,24 @@ fn slow_invariants_hold_under_every_fault() {
     for none in ["acknowledged_lost", "double_owners", "over_capacity"] {
         assert_eq!(report[none], 0, "{report}");
     }
-    // Every kind of fault is possible in namespaces; on loopback fewer are, and come more than
-    // once.
+    // All these faults are possible in namespaces; on loopback fewer are, and come more than once.
     let kinds = report["faults"].as_object().map_or(0, |kinds| kinds.len());
     let expected = if report["sandbox"] == "namespaces" {
-        19
+        20
     } else {
         12
     };
     assert_eq!(kinds, expected, "{report}");
     let rejections = report["rejections"]["first"]["rounds"].as_u64();
-    let splits = (expected == 19).then_some(2);
+    let splits = (expected == 20).then_some(2);
     assert_eq!(rejections, splits, "{report}");
+
+    if report["sandbox"] == "namespaces" {
+        let pause_ms = report["longest_pause_ms"]["LeaderLargePacketsLost"].as_u64();
+        let pause_ms = pause_ms.expect("the leader lost large packets");
+        println!("writes resumed {pause_ms} ms after the leader's appends got stuck");
+        assert!(pause_ms <= 15_000, "{report}");
+    }
 }
 
 /// This is in the slow tier for its tools: network namespaces need `ip` and `iptables`.
