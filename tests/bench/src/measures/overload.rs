@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use parking_lot::Mutex;
@@ -97,7 +97,7 @@ impl LevelStats {
 /// Measures the capacity, each load level, and the capacity again.
 ///
 /// # Errors
-/// A cluster does not start.
+/// A cluster does not start, or the load causes an election.
 pub async fn measure_overload(bench: &BenchContext) -> anyhow::Result<Section> {
     let rounds = alternate_builds(bench, play_round).await?;
 
@@ -130,7 +130,8 @@ fn describe_method(bench: &BenchContext) -> String {
          punctual one completes in that time. During the flood, {AGENTS} answered chats carry \
          {MESSAGE_RATE} messages a second, each timed until a stream on another node delivers it. \
          Nodes and clients use separate halves of the CPUs, so rejected clients do not starve the \
-         nodes. Each round ends by measuring the capacity again, which shows the machine's drift."
+         nodes. Each round ends by measuring the capacity again, which shows the machine's drift. \
+         An election fails the benchmark."
     )
 }
 
@@ -295,6 +296,7 @@ async fn play_round(bench: &BenchContext) -> anyhow::Result<Round> {
     affinity.switch_to(Half::Clients)?;
     cluster.add_agents(AGENTS, 1).await?;
 
+    let first_term = read_term(&cluster).await?;
     let channels = cluster.channels(CLIENTS, None).await?;
     let capacity_before = measure_capacity(bench, &channels, "before").await?;
     let capacity = bench.capacity.map_or(capacity_before, f64::from);
@@ -334,6 +336,10 @@ async fn play_round(bench: &BenchContext) -> anyhow::Result<Round> {
     levels.extend([(FLOOD, flood), (AFTER, after)]);
     let capacity_after = measure_capacity(bench, &channels, "after").await?;
 
+    let elections = read_term(&cluster).await? - first_term;
+    eprintln!("  elections: {elections}");
+    ensure!(elections == 0, "the load caused {elections} elections");
+
     if let Some(exited) = agents.try_join_next() {
         eprintln!("  an agent lost its session: {exited:?}");
     }
@@ -348,6 +354,16 @@ async fn play_round(bench: &BenchContext) -> anyhow::Result<Round> {
         all_messages: all_messages.lock().clone(),
         memory: [memory_before, memory_after],
     })
+}
+
+/// Returns the highest Raft term of any node.
+async fn read_term(cluster: &BenchCluster) -> anyhow::Result<u64> {
+    let mut highest = 0;
+    for node in &cluster.nodes.nodes {
+        let status = node.status().await.map_err(anyhow::Error::msg)?;
+        highest = status.term.max(highest);
+    }
+    Ok(highest)
 }
 
 /// Returns the highest resident memory of any node, in MiB.
