@@ -60,6 +60,7 @@ PROGRAMS = """
     export MERIDIAN_BIN="$(realpath "${MERIDIAN_BIN:-$BIN}")"
     PATH="$MERIDIAN_BIN:$PATH"
 """
+PYTHON_IN_NAMESPACE = "unshare --map-root-user --net python3 -B"
 DEV_SIM = 'cargo build $CARGO_FLAGS --bin sim && "$BIN/sim"'
 
 
@@ -113,6 +114,44 @@ def list_parts(is_smallest):
             "messages flow again in time after the loss of a region",
             "make test-failover " + size("ROUNDS=10 FAULTS=", "ROUNDS=1 FAULTS=killed"),
             (*BROWSER, *NAMESPACES),
+        ),
+        Part(
+            "alerts",
+            "no signal stays green during an outage, and a real Prometheus pages",
+            PROGRAMS
+            + f'{PYTHON_IN_NAMESPACE} tests/health/alerts.py "$MERIDIAN_BIN" '
+            + f"{TOOLS}/prometheus/usr/bin/prometheus {OUTPUT}/alerts"
+            + size("", " --only upgrade"),
+            (COMPILER, need_tools("prometheus"), *NAMESPACES),
+        ),
+        Part(
+            "slow-snapshot",
+            "a new node's snapshot over the slowest link causes no election",
+            PROGRAMS + f'{PYTHON_IN_NAMESPACE} tests/health/snapshot.py "$MERIDIAN_BIN" {OUTPUT}/slow-snapshot',
+            (COMPILER, *NAMESPACES),
+        ),
+        Part(
+            "overload",
+            "the overload benchmark causes no election",
+            # Only the whole workspace includes the benchmarks.
+            "cargo build ${CARGO_FLAGS/--workspace} --workspace --bin bench --bin meridian-node && "
+            + f'"$BIN/bench" --out {OUTPUT}/bench --only overload --flood-only '
+            + size("--rounds 1", "--quick"),
+            (COMPILER,),
+        ),
+        Part(
+            "idle",
+            "an idle cluster sends little more than 0.1.0; MERIDIAN_OLD_BIN saves building that",
+            PROGRAMS
+            + f"""
+            if [ -z "${{MERIDIAN_OLD_BIN:-}}" ]; then
+              REVISION={FIRST_RELEASE} bash tests/upgrade/build.sh "${{BIN##*/}}" cargo build $CARGO_FLAGS --bin meridian --bin meridian-node
+              MERIDIAN_OLD_BIN={OUTPUT}/{FIRST_RELEASE}/"${{BIN##*/}}"
+            fi
+            {PYTHON_IN_NAMESPACE} tests/health/idle.py "$MERIDIAN_OLD_BIN" "$MERIDIAN_BIN" {OUTPUT}/idle --seconds {size(120, 60)}
+            """,
+            (COMPILER, FIRST_RELEASE_SOURCES, *NAMESPACES),
+            minutes_max=90,
         ),
         Part(
             "plan",
