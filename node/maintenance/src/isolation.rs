@@ -93,7 +93,7 @@ pub async fn monitor_isolation(driver: Arc<Driver>, timing: Timing) {
             // No entry arrives during an election, which is not this node's fault.
             pace_tracker = PaceTracker::default();
             let is_alone =
-                lifecycle.is_ready() && is_in_minority(&driver, &timing, last_contact).await;
+                lifecycle.is_fit() && is_in_minority(&driver, &timing, last_contact).await;
             silence = last_contact.elapsed();
 
             if is_alone || silence >= isolated_after {
@@ -106,7 +106,7 @@ pub async fn monitor_isolation(driver: Arc<Driver>, timing: Timing) {
             clients_evicted || is_alone || silence >= leave_after
         };
 
-        if is_unfit && lifecycle.is_ready() {
+        if is_unfit && lifecycle.is_fit() {
             clients_evicted = true;
             lifecycle.set_not_ready();
             let reason = driver.not_ready_reason().unwrap_or_default();
@@ -153,7 +153,7 @@ fn record_pace(driver: &Driver, pace: Pace, current_at: Instant) {
     let is_lagging = match pace {
         _ if driver.is_leader() => false,
         _ if link_lags => true,
-        Pace::Lagging => lifecycle.is_ready() || lifecycle.is_lagging(),
+        Pace::Lagging => lifecycle.is_fit() || lifecycle.is_lagging(),
         Pace::Undecided => lifecycle.is_lagging(),
         Pace::Current => false,
     };

@@ -64,6 +64,8 @@ async fn check_placement(driver: &Driver, group: &RaftGroup) {
     // A voter forgets at a restart that its writes were stuck, and may never have led.
     let to = transfer.to;
     if !group.is_link_sound(to).await {
+        // The next check then prefers another voter.
+        group.doubt_links();
         return tracing::warn!(
             to,
             "leadership stays: large packets do not reach the next leader"
@@ -81,7 +83,10 @@ async fn check_placement(driver: &Driver, group: &RaftGroup) {
         "transferring leadership"
     );
     match group.transfer_leader(to).await {
-        Ok(()) => metrics::observe_leader_transfer(transfer.reason),
+        Ok(()) => {
+            driver.leadership().record_transfer(transfer.reason);
+            metrics::observe_leader_transfer(transfer.reason);
+        }
         // Nothing changed, or another node leads now. The next check decides again.
         Err(error) => tracing::info!(to, %error, "leadership transfer failed"),
     }

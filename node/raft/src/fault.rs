@@ -38,7 +38,7 @@ pub enum StallCause {
 /// A reason to prefer another leader. An impaired voter still leads if no other can.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Impairment {
-    /// Its writes were stuck, and it has not proved its links to a majority since.
+    /// Its writes were stuck, and its links are not proven again.
     #[error("its writes were stuck recently")]
     StuckWrites,
     /// Its fsyncs are often slower than its timing allows.

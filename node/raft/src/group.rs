@@ -1,6 +1,7 @@
 //! Runs one Raft group on this node.
 
 mod barrier;
+mod condition;
 mod majority;
 mod members;
 mod outdated;

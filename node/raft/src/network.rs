@@ -199,12 +199,11 @@ impl RaftNetworkV2<Config> for Peer {
         let call = client.heartbeat(self.peers.request(message));
         let reply = self
             .call_with_timeout(RPCTypes::AppendEntries, option.soft_ttl(), call)
-            .await;
+            .await?;
 
-        let complaint = reply.as_ref().ok().and_then(|reply| reply.link_unproven_ms);
-        self.peers
-            .record_complaint(self.target, term, complaint.map(Duration::from_millis));
-        let result = wire::decode_append_reply(&reply?).map_err(malformed)?;
+        let complaint = reply.link_unproven_ms.map(Duration::from_millis);
+        self.peers.record_complaint(self.target, term, complaint);
+        let result = wire::decode_append_reply(&reply).map_err(malformed)?;
         self.check_append_result(term, result)
     }
 

@@ -3,8 +3,6 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use tokio::time::Instant;
-
 use crate::types::LogId;
 
 /// Number of samples kept. At one every five seconds, they span under two minutes.
@@ -21,8 +19,8 @@ pub(crate) struct PeerProgress {
     pub(crate) reverted: Option<u64>,
     /// The term in which the peer syncs entries too late.
     pub(crate) overdue: Option<u64>,
-    /// The time since which the peer reports that it cannot prove its link to this leader.
-    pub(crate) complaint_since: Option<(u64, Instant)>,
+    /// The time for which the peer has doubted its link to this leader.
+    pub(crate) complaint: Option<(u64, Duration)>,
     /// The bytes that the peer must receive before it can acknowledge more.
     pub(crate) transfer_bytes: u64,
 }

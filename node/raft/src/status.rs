@@ -24,9 +24,9 @@ pub(crate) type MetricsReceiver = WatchReceiverOf<Config, RaftMetrics<Config>>;
 /// command would cost more than the command.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Maximum lag in entries of the next leader, or of a learner to promote. With more, commits stall while it
-/// catches up. Entries in flight count as lag, so this must exceed one round trip's worth. For
-/// example, 10,000 entries per second over 220 ms are 2,200.
+/// Maximum lag in entries of the next leader, or of a learner to promote. With more, commits stall
+/// while it catches up. Entries in flight count as lag, so this must exceed one round trip's worth.
+/// For example, 10,000 entries per second over 220 ms are 2,200.
 pub const LAG_MAX: u64 = 5_000;
 
 /// A node's current role in its group.
@@ -53,7 +53,7 @@ pub struct RaftMember {
     pub voter: bool,
     /// The known fault of its replica.
     pub fault: Option<ReplicaFault>,
-    /// The reason to prefer another leader, as the member last reported it.
+    /// The known reason to prefer another leader.
     pub impairment: Option<Impairment>,
     /// The highest index known to be replicated to the member. Set only on the leader.
     pub matched: Option<u64>,

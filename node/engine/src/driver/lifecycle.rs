@@ -17,7 +17,6 @@ pub struct Lifecycle {
     lagging_since: Mutex<Option<Instant>>,
     diverged: watch::Sender<bool>,
     superseded: watch::Sender<bool>,
-    /// True if this node is ready unless it has diverged or is superseded.
     is_fit: AtomicBool,
     is_in_outage: AtomicBool,
     stop: watch::Sender<bool>,
@@ -32,6 +31,11 @@ impl Lifecycle {
     /// Returns true if this node has joined a cluster and accepts agents.
     pub fn is_ready(&self) -> bool {
         *self.ready.borrow()
+    }
+
+    /// Returns true if this node is ready, or would be without an outage or its retirement.
+    pub fn is_fit(&self) -> bool {
+        self.is_fit.load(Ordering::SeqCst)
     }
 
     /// Marks this node ready to accept agents, unless it is retired or in an outage.

@@ -110,10 +110,14 @@ impl LeadershipTracker {
         if let Some(leads) = &mut *self.term_stats.lock() {
             leads.hysteresis = hysteresis;
         }
-        if check.decision.is_ok_and(|due| due.reason == SUN_REASON) {
+        check
+    }
+
+    /// Records a successful transfer for `reason`. One for the sun starts its cooldown.
+    pub fn record_transfer(&self, reason: &str) {
+        if reason == SUN_REASON {
             *self.sun_moved_at.lock() = Some(Instant::now());
         }
-        check
     }
 
     /// Returns the leader's placement statistics, with the result that the next check would have.

@@ -262,11 +262,6 @@ impl RaftGroup {
         rank_candidates(&self.status(), self.timing.silence_max())
     }
 
-    /// Returns true if large packets pass between this node and `id`, in both directions.
-    pub async fn is_link_sound(&self, id: NodeId) -> bool {
-        self.peers.check_link(id).await.is_ok()
-    }
-
     /// Checks that `id` can take over leadership without a noticeable pause.
     async fn check_transfer_target(
         &self,

@@ -199,7 +199,7 @@ impl RaftGroup {
             peers.clone(),
             status.clone(),
             config.timing.clone(),
-            db.sync_monitor().clone(),
+            &reader,
         );
         let rebuilt = rebuild::finish_rebuild(raft.clone(), peers.clone(), reader.clone());
 

@@ -156,7 +156,8 @@ impl Peers {
     /// Returns the reason to prefer another leader to `id`, if any. It may be this node.
     pub(crate) fn find_impairment(&self, id: NodeId) -> Option<Impairment> {
         let condition = self.reported_condition(id);
-        if condition.has_stuck_writes {
+        let is_unproven = self.link_unproven_for(id) >= Some(self.0.timing.link_check_timeout());
+        if condition.has_stuck_writes || is_unproven {
             return Some(Impairment::StuckWrites);
         }
         condition.is_disk_slow.then_some(Impairment::SlowDisk)

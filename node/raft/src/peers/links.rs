@@ -10,7 +10,6 @@ use tokio::time::{Instant, sleep_until};
 
 use super::{Peers, PingError};
 use crate::progress::in_term;
-use crate::status::RaftStatus;
 use crate::types::NodeId;
 
 /// Larger than a jumbo frame, so that at least one packet has the full size.
@@ -33,9 +32,9 @@ impl Peers {
     }
 
     /// Marks the links to the other voters as unproven.
-    pub(crate) fn doubt_links(&self, status: &RaftStatus) {
+    pub(crate) fn doubt_links(&self, voters: impl Iterator<Item = NodeId>) {
         let mut unproven = self.0.unproven_links.lock();
-        for id in status.voter_ids().filter(|id| *id != self.0.from) {
+        for id in voters.filter(|id| *id != self.0.from) {
             unproven.entry(id).or_insert_with(Instant::now);
         }
     }
@@ -58,57 +57,12 @@ impl Peers {
     }
 
     /// Records how long follower `id` has doubted its link to this leader, by its last heartbeat.
-    ///
-    /// Only the time since this leader first heard of it counts. The doubt may date from a
-    /// partition that has just healed.
     pub(crate) fn record_complaint(&self, id: NodeId, term: u64, age: Option<Duration>) {
-        let mut progress = self.0.progress.lock();
-        let complaint = &mut progress.entry(id).or_default().complaint_since;
-        let now = Instant::now();
-        let first_heard = in_term(*complaint, term).unwrap_or(now);
-
-        *complaint = age.map(|age| (term, now - age.min(now - first_heard)));
+        self.0.progress.lock().entry(id).or_default().complaint = age.map(|age| (term, age));
     }
 
-    /// Returns how long follower `id` has complained about its link to this leader, or zero.
-    pub(crate) fn complaint_age(&self, id: NodeId, term: u64) -> Duration {
-        let progress = self.0.progress.lock();
-        let since = progress
-            .get(&id)
-            .and_then(|log| in_term(log.complaint_since, term));
-        since.map_or(Duration::ZERO, |since| since.elapsed())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use tokio::time::advance;
-
-    use super::*;
-    use crate::{DirectConnector, Timing};
-
-    #[tokio::test(start_paused = true)]
-    async fn complaint_lasts_only_while_both_sides_see_it() {
-        let timing = Timing::derive(5, 50).unwrap();
-        let peers = Peers::new("test", 1, 1, Arc::new(DirectConnector), timing).unwrap();
-        // Each second: the term, the age that the follower reports, and the age that counts.
-        let heartbeats = [
-            (3, Some(600), 0),
-            (3, Some(601), 1),
-            (3, Some(602), 2),
-            // The link passed a check, and the next write is overdue too.
-            (3, Some(1), 1),
-            (4, Some(2), 0),
-            (4, None, 0),
-            (4, Some(9), 0),
-        ];
-
-        for (term, reported, counted) in heartbeats {
-            peers.record_complaint(2, term, reported.map(Duration::from_secs));
-            assert_eq!(peers.complaint_age(2, term), Duration::from_secs(counted));
-            advance(Duration::from_secs(1)).await;
-        }
+    /// Returns how long follower `id` has doubted its link to this leader, if it does.
+    pub(crate) fn complaint_age(&self, id: NodeId, term: u64) -> Option<Duration> {
+        in_term(self.0.progress.lock().get(&id)?.complaint, term)
     }
 }

@@ -1,0 +1,30 @@
+//! Reports the condition of this node's links and disk; see [`crate::health`].
+
+use std::time::Duration;
+
+use super::RaftGroup;
+use crate::types::NodeId;
+
+impl RaftGroup {
+    /// Reports that a write of this node is overdue. Its links count as unproven until large pings
+    /// pass them.
+    pub fn doubt_links(&self) {
+        self.peers.doubt_links(self.status().voter_ids());
+    }
+
+    /// Returns true if large packets pass between this node and `id`, in both directions.
+    pub async fn is_link_sound(&self, id: NodeId) -> bool {
+        self.peers.check_link(id).await.is_ok()
+    }
+
+    /// Returns true if large packets have not passed between this node and its leader for
+    /// [`crate::OUTAGE_AFTER`].
+    pub fn is_leader_link_stuck(&self) -> bool {
+        self.peers.own_condition().is_leader_link_stuck
+    }
+
+    /// Returns the age of this node's fsync in progress, or zero.
+    pub fn sync_running_for(&self) -> Duration {
+        self.state_reader().db().sync_monitor().running_for()
+    }
+}
