@@ -284,6 +284,7 @@ mod tests {
             leader_id: 1,
             applied_index: 9,
             committed_index: 9,
+            state_hash: 7,
             members: [1, 2, 3].map(member).into(),
             ..Default::default()
         }

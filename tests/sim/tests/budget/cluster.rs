@@ -14,6 +14,7 @@ use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_environment::env::{Environment, Network as _, SeededRandom};
 use meridian_environment::settings::NodeSettings;
 use meridian_node::Node;
+use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
 use meridian_raft::RaftNode;
 use meridian_runtime::clock::Clock;
 use meridian_sim::net::{FIRST_CLIENT_HOST, SimNetwork};
@@ -161,6 +162,11 @@ impl BudgetCluster {
         while self.leader().now() < later {
             sleep(Duration::from_secs(1)).await;
         }
+
+        // Until those pings, its own clock looked wrong, so it may have stepped down.
+        sleep(START_TIME).await;
+        let back = LeaderRequest::TransferLeader(1);
+        self.leader().change_cluster(back).await?;
 
         self.leader().write_as_node(Command::Tick).await?;
         Ok(())

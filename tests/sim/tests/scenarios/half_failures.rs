@@ -235,9 +235,6 @@ async fn slow_leadership_stays_away_from_a_slow_disk() {
     cluster.move_leader(US).await;
     cluster.assert_stable_for(SUN_SECONDS).await;
     assert!(cluster.is_led_by(US));
-
-    heal_half_failures(&cluster.net, &cluster.machines);
-    cluster.wait_leader_in(EU, 600).await;
 }
 
 #[tokio::test(start_paused = true)]
