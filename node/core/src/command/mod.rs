@@ -466,7 +466,7 @@ pub enum Command {
     /// The cluster did not work until `at`, so the timeouts of agents and visitors restart then.
     /// The leader puts it before other commands. A repeat only moves the end of the outage.
     EndOutage,
-    /// Time passed: every deadline at or before `at` fires. Proposed only when one is due.
+    /// Time passed: every deadline at or before `at` fires. Also the probe of a quiet cluster.
     Tick,
     /// Pins leadership to a region, or unpins it; see [`crate::model::nodes`].
     PinLeader {
