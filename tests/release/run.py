@@ -159,7 +159,7 @@ def main():
     parts = [part for part in known if part.name in options.names or not options.names]
     if options.list:
         for part in parts:
-            print(f"{part.name:12}{part.about}{' (release build)' if part.builds_release else ''}")
+            print(f"{part.name:15}{part.about}{' (release build)' if part.builds_release else ''}")
         return 0
     if "CARGO_FLAGS" not in os.environ:
         parser.error("run this through `make test-release`")
@@ -175,7 +175,7 @@ def main():
     if prebuilt := os.environ.get("MERIDIAN_BIN"):
         print(f"with the prebuilt programs of {prebuilt}, where a part can use them")
     for name, outcome in outcomes.items():
-        print(f"{name:12}{outcome.status:9}{outcome.note}")
+        print(f"{name:15}{outcome.status:9}{outcome.note}")
     return choose_exit_code(outcomes)
 
 
