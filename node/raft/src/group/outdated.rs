@@ -93,14 +93,7 @@ impl OutdatedReplica {
             return Ok(None);
         }
 
-        let peers = Peers::new(
-            &config.cluster_id,
-            config.group,
-            config.node_id,
-            config.connector.clone(),
-            config.timing.clone(),
-        )
-        .map_err(StartError::Config)?;
+        let peers = config.build_peers()?;
         Ok(Some(Self {
             config,
             rules,

@@ -95,6 +95,18 @@ impl GroupConfig {
         }
     }
 
+    /// Creates this node's client for its peers, without connecting.
+    pub(super) fn build_peers(&self) -> Result<Peers, StartError> {
+        Peers::new(
+            &self.cluster_id,
+            self.group,
+            self.node_id,
+            self.connector.clone(),
+            self.timing.clone(),
+        )
+        .map_err(StartError::Config)
+    }
+
     /// Returns the owner of the data directory.
     pub(super) fn identity(&self) -> log_pb::Identity {
         log_pb::Identity {
@@ -125,14 +137,7 @@ impl RaftGroup {
             )
             .validate()
             .map_err(|error| StartError::Config(error.to_string()))?;
-        let peers = Peers::new(
-            &config.cluster_id,
-            config.group,
-            config.node_id,
-            config.connector.clone(),
-            config.timing.clone(),
-        )
-        .map_err(StartError::Config)?;
+        let peers = config.build_peers()?;
 
         let store_config = config.clone();
         let opened = spawn_blocking(move || open_stores(&store_config, machine));
