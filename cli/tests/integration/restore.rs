@@ -74,7 +74,7 @@ async fn recovery_needs_confirmation_and_keeps_chats() {
         ["cluster", "recover"],
         ["--from", &from],
         ["--data-dir", &to],
-        ["--node-id", "7"],
+        ["--node-id", "1"],
         ["--region", "eu-west"],
         ["--peer-address", "127.0.0.1:7101"],
     ];
@@ -122,11 +122,11 @@ async fn recovery_needs_confirmation_and_keeps_chats() {
     let printed = out(&named);
     assert_eq!(named.status.code(), Some(0), "{printed}");
     assert!(
-        printed.contains("holds node 7 of the new cluster 'meridian'"),
+        printed.contains("holds node 1 of the new cluster 'meridian'"),
         "{printed}"
     );
 
-    let made = &recovered_status(7, &new, &chat).await["status"]["origins"][0];
+    let made = &recovered_status(1, &new, &chat).await["status"]["origins"][0];
     assert_eq!(made["actor"], "operator:tester", "{made}");
     assert_eq!(
         (&made["from"], &made["lossAccepted"]),

@@ -121,7 +121,7 @@ pub struct NewClusterArgs {
     /// Data directory of the new node. Must be empty or not exist
     #[arg(long)]
     pub data_dir: PathBuf,
-    /// Id of the new node, 1 or higher
+    /// Id of the new node. To replace a cluster, give the id of one of its members
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     pub node_id: u64,
     /// Region of the new node
@@ -173,6 +173,17 @@ pub enum OfflineError {
         flag: &'static str,
         /// The problem and its fix.
         problem: &'static str,
+    },
+    /// The first node of a successor has an id that the old nodes do not know.
+    #[error(
+        "--node-id: node {id} was not a member, so old nodes would ignore it and go on serving; \
+         give one of: {members}"
+    )]
+    NotFormerMember {
+        /// The given id.
+        id: u64,
+        /// The ids of the old cluster's members.
+        members: String,
     },
     /// The temporary directory cannot be created.
     #[error("{}: {why}", dir.display())]
@@ -316,6 +327,7 @@ fn recover_cluster(
 ) -> Result<String, OfflineError> {
     let salvaged = backup::salvage(&*env.storage, from, scratch.join("copy"), before_index)?;
     let backup = VerifiedBackup::open(salvaged.file.path())?;
+    first.check_former_member(backup.header())?;
     let keys = backup.sort_api_keys(None)?;
 
     let node = first.first_node(backup.header(), env.new_id());
@@ -346,6 +358,9 @@ async fn restore_cluster(
 ) -> Result<String, OfflineError> {
     let identity = source.identity.as_deref();
     let download = DownloadedBackup::fetch(&source.from, identity, scratch).await?;
+    if source.replace_cluster {
+        first.check_former_member(download.backup.header())?;
+    }
     let keys = download.sort_api_keys().await?;
 
     // The files come first, so that a complete data directory means a complete restore.
@@ -438,6 +453,22 @@ impl NewClusterArgs {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Rejects an id that the old cluster lacks. Its nodes hear of a successor only from members.
+    fn check_former_member(&self, header: &log::SnapshotHeader) -> Result<(), OfflineError> {
+        let stored = header.membership.clone().unwrap_or_default();
+        let nodes = stored.membership.unwrap_or_default().nodes;
+        let ids: BTreeSet<u64> = nodes.into_keys().collect();
+        if ids.is_empty() || ids.contains(&self.node_id) {
+            return Ok(());
+        }
+
+        let members: Vec<String> = ids.iter().map(u64::to_string).collect();
+        Err(OfflineError::NotFormerMember {
+            id: self.node_id,
+            members: members.join(", "),
+        })
     }
 
     /// Returns the closest existing ancestor of the data directory, to hold a temporary copy.

@@ -482,8 +482,9 @@ async fn slow_snapshots_do_not_grow_and_new_nodes_copy_the_archive() {
     let events = list_events(&nodes[0]).await;
     drop(nodes);
     let survivor = dir.join("4").display().to_string();
-    let (recovered, _) =
-        restore_and_start(dir, 5, &["recover", "--accept-loss", "--from", &survivor]);
+    let new_dir = tempfile::tempdir().expect("a directory");
+    let recover = ["recover", "--accept-loss", "--from", &survivor];
+    let (recovered, _) = restore_and_start(new_dir.path(), 4, &recover);
     assert_eq!(count_exported(&recovered, KEPT).await, all);
     assert_eq!(list_events(&recovered).await[..events.len()], events);
 }

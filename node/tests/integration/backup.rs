@@ -357,7 +357,12 @@ async fn slow_recovers_from_one_node_after_losing_the_majority() {
     );
     assert!(!dir.join("21").exists());
 
-    let (one, _) = restore_and_start(dir, 21, &[&recover[..], &["--accept-loss"]].concat());
+    let recover = [&recover[..], &["--accept-loss"]].concat();
+    let stranger = output_text(&run_offline(&[&recover[..], &first, &rest].concat()));
+    assert!(stranger.contains("give one of: 1, 2, 3"), "{stranger}");
+
+    let new_dir = tempfile::tempdir().expect("a directory");
+    let (one, _) = restore_and_start(new_dir.path(), 3, &recover);
     for chat in &chats[1..] {
         assert_eq!(phase(&one, chat).await, Some(ChatPhase::Waiting));
     }

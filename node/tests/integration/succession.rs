@@ -99,6 +99,16 @@ async fn slow_only_a_replacement_stops_the_old_cluster() {
     // No old node knows this address, so the successor must dial.
     let elsewhere = free_ports(1).unwrap()[0];
     let replace = [&restore[..], &["--replace-cluster"]].concat();
+    let data = format!("--data-dir={}", dir.join("9").display());
+    let first = [
+        data.as_str(),
+        "--node-id=9",
+        "--region=r3",
+        "--peer-address=127.0.0.1:1",
+    ];
+    let stranger = output_text(&run_offline(&[&replace[..], &first[..]].concat()));
+    assert!(stranger.contains("give one of: 1, 2, 3"), "{stranger}");
+
     let (restored, _) = start_new_cluster(&dir.join("restored"), elsewhere, &replace).await;
     wait_superseded(&europe, &restored).await;
 }

@@ -38,8 +38,8 @@ pub enum BackupCommand {
     List(ListBackupsArgs),
     /// Create the first node of a new cluster from a backup
     ///
-    /// Works offline and does not affect the original cluster. Nodes of the two clusters reject
-    /// each other.
+    /// Works offline. Without --replace-cluster, this is a trial that stops nothing. Nodes of the
+    /// two clusters reject each other.
     Restore(RestoreArgs),
 }
 

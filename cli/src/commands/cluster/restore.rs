@@ -81,7 +81,7 @@ struct FirstNodeArgs {
     /// Data directory of the new node; must be empty or not exist
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
-    /// Id of the new node, 1 or greater
+    /// Id of the new node. To replace a cluster, give the id of one of its members
     #[arg(long, value_name = "ID")]
     node_id: u64,
     /// Region in which the new node runs
