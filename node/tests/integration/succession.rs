@@ -88,6 +88,16 @@ async fn slow_only_a_replacement_stops_the_old_cluster() {
     start_chat(std::slice::from_ref(&recovered), "in America").await;
     assert_eq!(phase(&europe[0], &early).await, Some(ChatPhase::Waiting));
     download_backup(&europe[0], None, &dir.join("old.backup")).await;
+    wait_until("the old leader refuses an upgrade", async || {
+        let upgrade = BeginUpgradeRequest {
+            rules: "00000000000000ab".to_owned(),
+            ..Default::default()
+        };
+        let mut admin = AdminServiceClient::new(europe[0].channel.clone());
+        let rejection = admin.begin_upgrade(upgrade).await.unwrap_err();
+        rejection.message().contains("has replaced this one")
+    })
+    .await;
 
     for node in &europe {
         let mut admin = AdminServiceClient::new(node.channel.clone());

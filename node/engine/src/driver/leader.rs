@@ -92,6 +92,11 @@ impl Driver {
         request: LeaderRequest,
     ) -> Result<peer::ForwardedResponse, AttemptError> {
         let group = self.group().map_err(retryable)?;
+        if changes_cluster(&request)
+            && let Some(reason) = self.superseded_reason()
+        {
+            return Err(AttemptError::Rejected(reason));
+        }
         let mut response = peer::ForwardedResponse::default();
 
         match request {
@@ -195,6 +200,18 @@ impl Driver {
             "node {id} is not a member of this cluster: stop it"
         )))
     }
+}
+
+/// Returns true if a request changes the members, their data or the rules.
+fn changes_cluster(request: &LeaderRequest) -> bool {
+    matches!(
+        request,
+        LeaderRequest::AddLearner(_)
+            | LeaderRequest::Promote(_)
+            | LeaderRequest::Remove(_)
+            | LeaderRequest::Rebuild(_)
+            | LeaderRequest::CloseLog(_)
+    )
 }
 
 /// Returns the group's status if this node leads, or else a leader hint.
