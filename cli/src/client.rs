@@ -33,6 +33,8 @@ const PING_INTERVAL: Duration = Duration::from_secs(4);
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(1));
 /// Minimum time for another round. A shorter one would hide the node's error behind a timeout.
 const ROUND_TIME_MIN: Duration = Duration::from_millis(100);
+/// Time in which a node rejects a write during an outage. A shorter silence proves nothing.
+const REJECTION_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// Sends a call with the given request headers.
 type SendAttempt<'a> = dyn Fn(Channel, MetadataMap) -> PendingAttempt<'a> + 'a;
@@ -311,8 +313,12 @@ impl ClusterClient {
         timed: bool,
     ) -> Result<NodeResponse<()>, CliError> {
         let started = Instant::now();
+        let node_count = u32::try_from(self.nodes.len()).unwrap_or(u32::MAX);
         let mut retries = 0;
+        let mut earlier_error: Option<CliError> = None;
         loop {
+            let round_time = self.timeout.saturating_sub(started.elapsed());
+            let is_short = round_time / node_count < REJECTION_TIME_MAX;
             let mut tried = Vec::new();
             let mut last_error: Option<ServerError> = None;
             let mut retryable = self.retry_connect;
@@ -370,9 +376,10 @@ impl ClusterClient {
             let left = self.timeout.saturating_sub(started.elapsed());
             let wait = last_error.as_ref().and_then(|s| s.retry_after);
             let wait = wait.unwrap_or(BACKOFF.delay(retries));
-            let error = match last_error {
-                None => CliError::Unreachable { tried },
-                Some(error) => CliError::Server(Box::new(error)),
+            let error = match (last_error, earlier_error.take()) {
+                (Some(error), _) => CliError::Server(Box::new(error)),
+                (None, Some(earlier @ CliError::Server(_))) if is_short => earlier,
+                (None, _) => CliError::Unreachable { tried },
             };
             if !retryable || left <= wait + ROUND_TIME_MIN {
                 return Err(error);
@@ -383,6 +390,7 @@ impl ClusterClient {
             if started.elapsed() + ROUND_TIME_MIN > self.timeout {
                 return Err(error);
             }
+            earlier_error = Some(error);
             retries += 1;
         }
     }
@@ -664,6 +672,30 @@ mod tests {
 
         assert!(matches!(called, Err(CliError::Server(_))));
         assert_eq!(attempts.get(), 1);
+    }
+
+    #[tokio::test]
+    async fn a_short_silence_does_not_hide_the_error() {
+        let node = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", node.local_addr().unwrap());
+        let client = cluster(&url, &CredentialArgs::default()).unwrap();
+        let client = client.with_max_timeout(REJECTION_TIME_MAX);
+        let has_rejected = Cell::new(false);
+
+        let reject_once =
+            async |_: &mut HealthClient<Channel>, _: Request<()>| -> Result<Response<()>, Status> {
+                if has_rejected.replace(true) {
+                    std::future::pending::<()>().await;
+                }
+                Err(Status::unavailable("paused"))
+            };
+        let called = client.call((), reject_once).await;
+
+        // A busy machine may use up the time before the first attempt.
+        assert_eq!(
+            matches!(called, Err(CliError::Server(_))),
+            has_rejected.get()
+        );
     }
 
     #[test]

@@ -4,7 +4,8 @@ use std::net::SocketAddr;
 
 use meridian_local_cluster::free_ports;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
-use meridian_proto::livechat::v1::{BeginUpgradeRequest, BeginUpgradeResponse};
+use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
+use meridian_proto::livechat::v1::{BeginUpgradeRequest, BeginUpgradeResponse, StartChatRequest};
 
 use crate::cluster::desktop::start_chat;
 use crate::cluster::world::{anna_state, apply_anna_config};
@@ -131,6 +132,25 @@ async fn slow_an_upgrade_is_cancelled_while_no_node_is_ready() {
         assert_eq!(page.expect("a page").0, 200);
         anna_state(node).await;
     }
+
+    // Only the rejection in an outage has these words; a write that times out has others.
+    let mut visitors = VisitorServiceClient::new(nodes[0].channel.clone());
+    let chat = StartChatRequest {
+        request_id: "paused".to_owned(),
+        visitor_id: "paused".to_owned(),
+        queue_id: "support".to_owned(),
+        languages: vec!["en".to_owned()],
+        ..Default::default()
+    };
+    let rejection = visitors
+        .start_chat(chat)
+        .await
+        .expect_err("the log is closed");
+    assert_eq!(rejection.code(), tonic::Code::Unavailable, "{rejection}");
+    assert!(
+        rejection.message().contains("runs rules 00000000000000ab"),
+        "{rejection}"
+    );
 
     request_upgrade(&nodes[1], rules).await;
     for node in &nodes {

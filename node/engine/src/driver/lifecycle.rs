@@ -18,7 +18,7 @@ pub struct Lifecycle {
     diverged: watch::Sender<bool>,
     superseded: watch::Sender<bool>,
     is_fit: AtomicBool,
-    is_in_outage: AtomicBool,
+    outage: watch::Sender<bool>,
     stop: watch::Sender<bool>,
 }
 
@@ -52,13 +52,13 @@ impl Lifecycle {
 
     /// Marks the start or the end of an outage, during which this node is not ready.
     pub fn set_outage(&self, is_in_outage: bool) {
-        self.is_in_outage.store(is_in_outage, Ordering::SeqCst);
+        self.outage.send_replace(is_in_outage);
         self.update_readiness();
     }
 
     fn update_readiness(&self) {
         self.ready.send_modify(|ready| {
-            let is_in_outage = self.is_in_outage.load(Ordering::SeqCst);
+            let is_in_outage = *self.outage.borrow();
             *ready = self.is_fit.load(Ordering::SeqCst) && !is_in_outage && !self.is_retired();
         });
     }
@@ -144,6 +144,17 @@ impl Lifecycle {
         while isolated.wait_for(Option::is_some).await.is_ok() {
             let back = isolated.wait_for(Option::is_none);
             if timeout(ISOLATED_TIMEOUT, back).await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Waits until this node has been in an outage for [`ISOLATED_TIMEOUT`] without interruption.
+    pub(super) async fn wait_outage(&self) {
+        let mut outage = self.outage.subscribe();
+        while outage.wait_for(|lasts| *lasts).await.is_ok() {
+            let over = outage.wait_for(|lasts| !*lasts);
+            if timeout(ISOLATED_TIMEOUT, over).await.is_err() {
                 return;
             }
         }

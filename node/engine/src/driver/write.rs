@@ -36,6 +36,14 @@ pub struct WriteOrigin {
     pub reservation: Option<Arc<WriteReservation>>,
 }
 
+impl WriteOrigin {
+    /// Returns false for the node's own writes, also those on behalf of a visitor.
+    fn is_client(&self) -> bool {
+        self.source
+            .is_some_and(|source| source != CallSource::default())
+    }
+}
+
 /// A permit that a call holds before its command is complete.
 #[derive(Debug)]
 pub struct WriteReservation {
@@ -154,7 +162,11 @@ impl Driver {
         // Other writes hold their permits longer while the clients' runtime lags. That keeps a
         // flood in the fair queue, and out of the runtime's own queue.
         let batch_permit = permit.take_if(|_| is_conversation_write(command));
-        let committed = self.gatherer.commit_command(bytes, batch_permit).await;
+        let committed = tokio::select! {
+            biased;
+            committed = self.gatherer.commit_command(bytes, batch_permit) => committed,
+            error = self.wait_outage_error(), if origin.is_client() => Err(error),
+        };
         let written = committed.and_then(decode_outcome);
 
         charge.is_kept = match &written {
@@ -171,7 +183,7 @@ impl Driver {
     /// unlimited reads, mostly for chats that are then rejected.
     ///
     /// # Errors
-    /// [`WriteError::Busy`], or [`WriteError::NoLeader`] on an isolated node.
+    /// [`WriteError::Busy`], or [`WriteError::NoLeader`] on an isolated node or in an outage.
     pub async fn reserve_new_chat(&self, origin: &mut WriteOrigin) -> Result<(), WriteError> {
         let requested_at = Instant::now();
         let permit = self.acquire_permit(origin, WritePriority::NewChat).await;
@@ -208,7 +220,16 @@ impl Driver {
             () = self.lifecycle.wait_isolated() => {
                 Err(self.no_leader_error("earlier writes are waiting for a leader".to_owned()))
             }
+            error = self.wait_outage_error(), if origin.is_client() => Err(error),
         }
+    }
+
+    /// Waits until a client's write must fail because of an outage, and returns the cause. The
+    /// write has a moment to commit first, because the outage may just have ended.
+    async fn wait_outage_error(&self) -> WriteError {
+        self.lifecycle.wait_outage().await;
+        let cause = self.not_ready_reason();
+        self.no_leader_error(cause.unwrap_or_else(|| "writes did not commit".to_owned()))
     }
 
     /// Returns the error for a write that got no permit.
