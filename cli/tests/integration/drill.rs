@@ -7,7 +7,7 @@ use meridian_local_cluster::{Signal, send_signal};
 use serde_json::{Value, json};
 
 use crate::support::real::RealNode;
-use crate::support::{command, err, meridian, out, read_millis, read_u64};
+use crate::support::{command, err, meridian, out, read_millis, read_u64, repeat_until};
 
 /// Three nodes: one in `eu` and a majority of two in `us`. Node 1 leads.
 struct DrillTestCluster {
@@ -342,6 +342,12 @@ async fn slow_interrupted_drill_rolls_back() {
     );
     assert_eq!(cluster.leader_id().await, 1);
     let status = cluster.run_cli(&["cluster", "status"]).await;
+    assert_eq!(status.status.code(), Some(0), "{}", err(&status));
+
+    // One follower is enough to judge the cluster, once its pings reach node 1 again.
+    let via_follower = ["cluster", "status", "--endpoint", &cluster.urls[1]];
+    let is_healthy = |output: &Output| output.status.success();
+    let status = repeat_until(async || meridian(&via_follower).await, is_healthy).await;
     assert_eq!(status.status.code(), Some(0), "{}", err(&status));
 }
 

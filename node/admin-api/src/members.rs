@@ -10,7 +10,7 @@ use meridian_engine::replica;
 use meridian_environment::dial::PeerDialer;
 use meridian_proto::livechat::v1::*;
 use meridian_raft::{
-    MemberError, RaftGroup, RaftMember, RaftNode, RaftStatus, ReplicaFault, StallCause,
+    MemberError, PingError, RaftGroup, RaftMember, RaftNode, RaftStatus, ReplicaFault, StallCause,
 };
 use meridian_rpc::status::{StatusReason, conflict, invalid, status_with_reason};
 use meridian_tls::address::parse_address;
@@ -229,9 +229,22 @@ pub(super) fn list_unreachable_members(group: &RaftGroup, status: &RaftStatus) -
                 "node {} cannot reach it at {} ({})",
                 status.node_id, failure.address, failure.error
             ),
-            fix: "start it, or make that address reachable".to_owned(),
+            fix: suggest_ping_fix(&failure.error).to_owned(),
         })
         .collect()
+}
+
+/// Returns the next step for a member whose ping has failed.
+pub(super) fn suggest_ping_fix(error: &PingError) -> &'static str {
+    match error {
+        PingError::Rejected(_) => {
+            "a node runs at that address: check its cluster, its id and its certificate"
+        }
+        // A node that waits for a rebuild does not listen for peers.
+        PingError::Unreachable(_) => {
+            "start it, or read its log if it runs, or make that address reachable"
+        }
+    }
 }
 
 /// Rejects an address that another reachable member uses.

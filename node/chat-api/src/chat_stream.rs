@@ -179,7 +179,7 @@ impl<T: Clone + PartialEq> ChatStream<T> {
                     return redirect_client(send, "the node is stopping").await;
                 }
                 () = driver.lifecycle().wait_not_ready(), if *is_visitor => {
-                    return redirect_client(send, "the node is isolated or lagging").await;
+                    return redirect_client(send, "the node is not ready").await;
                 }
                 () = drain.wait_due(driver, false) => {
                     return redirect_client(send, "the node is drained").await;

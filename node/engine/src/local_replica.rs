@@ -25,7 +25,7 @@ const READS_MAX: usize = 64;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReplicaError {
     /// The Raft group has not started yet.
-    #[error("this node is starting, isolated or lagging; try again shortly, or another node")]
+    #[error("this node is starting or not ready; try again shortly, or another node")]
     Starting,
     /// The Raft group has stopped.
     #[error("this node is shutting down; retry on another node with the same request id")]

@@ -43,7 +43,7 @@ pub use fault::{Impairment, ReplicaFault, StallCause};
 pub use group::{DataCheck, GroupConfig, OutdatedReplica, RaftGroup, RebuildObstacle};
 pub use health::{OUTAGE_AFTER, PROBE_INTERVAL, Pace, PaceTracker, WRITE_OVERDUE};
 pub use machine::{ApplyOutput, StateMachine, WriteSet};
-pub use peers::{Connector, DirectConnector, PingFailure};
+pub use peers::{Connector, DirectConnector, PingError, PingFailure};
 pub use replay::ReplayError;
 pub use rules::{InvalidRulesId, RulesError, RulesGate};
 pub use service::PeerHandler;

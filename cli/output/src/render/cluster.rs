@@ -122,6 +122,14 @@ pub fn describe_barrier(status: &api::GetClusterStatusResponse) -> Option<(Strin
     Some((problem, fix))
 }
 
+/// Returns true if a node is not ready because of the barrier that `newest` reports.
+pub fn is_paused_by_barrier(
+    status: &api::GetClusterStatusResponse,
+    newest: &api::GetClusterStatusResponse,
+) -> bool {
+    !newest.next_rules.is_empty() && status.not_ready.contains(&newest.next_rules)
+}
+
 /// Describes a pending join token of a node in one line.
 fn describe_join_token(join_token: &api::JoinToken) -> String {
     let place = match join_token.replaces_node_id {
@@ -151,7 +159,7 @@ fn describe_origin(origin: &api::ClusterOrigin) -> String {
     } else if origin.replaces_source {
         ("restored", ", replacing its source")
     } else {
-        ("restored", "")
+        ("restored", ", as a trial that stops no old node")
     };
 
     format!(
@@ -188,12 +196,23 @@ fn find_disagreements(
         found.push("no leader is known: nothing can be changed until one is elected".to_owned());
     }
     for (i, (a, one)) in responses.iter().enumerate() {
-        if !one.not_ready.is_empty() {
+        if !one.not_ready.is_empty() && !is_paused_by_barrier(one, newest) {
             found.push(format!("{a} is not ready: {}", one.not_ready));
         }
         if one.cluster_id != newest.cluster_id {
             let (own, other) = (printable(&one.cluster_id), printable(&newest.cluster_id));
             found.push(format!("{a} belongs to cluster '{own}', not '{other}'"));
+            continue;
+        }
+        if !is_same_cluster(one, newest) {
+            let (own, other) = (
+                printable(&one.cluster_uuid),
+                printable(&newest.cluster_uuid),
+            );
+            found.push(format!(
+                "the endpoints belong to two clusters: {a} is in {own}, others are in {other}; \
+                 stop one of them, see docs/operate/runbooks/disaster.md#if-old-nodes-return"
+            ));
             continue;
         }
         match one.leader_id {
@@ -211,7 +230,7 @@ fn find_disagreements(
             let index = one.applied_index;
             let same = other.applied_index != index || other.state_hash == one.state_hash;
             let is_known = one.state_hash != 0 && other.state_hash != 0;
-            if is_known && !same && other.cluster_id == one.cluster_id {
+            if is_known && !same && is_same_cluster(one, other) {
                 found.push(format!(
                     "{a} and {b} hold different states at index {index}"
                 ));
@@ -219,6 +238,15 @@ fn find_disagreements(
         }
     }
     found
+}
+
+/// Returns true unless the names or the UUIDs differ. A node that has not joined yet has no UUID.
+fn is_same_cluster(
+    one: &api::GetClusterStatusResponse,
+    other: &api::GetClusterStatusResponse,
+) -> bool {
+    let is_known = !one.cluster_uuid.is_empty() && !other.cluster_uuid.is_empty();
+    one.cluster_id == other.cluster_id && (!is_known || one.cluster_uuid == other.cluster_uuid)
 }
 
 /// Reports each fault of a replica once, however many nodes know of it.
@@ -234,7 +262,7 @@ fn find_failing_voters(
     responses: &[(&str, &api::GetClusterStatusResponse)],
     newest: &api::GetClusterStatusResponse,
 ) -> Vec<String> {
-    let own = |(_, s): &&(&str, &api::GetClusterStatusResponse)| s.cluster_id == newest.cluster_id;
+    let own = |(_, s): &&(&str, &api::GetClusterStatusResponse)| is_same_cluster(s, newest);
     let responses: Vec<_> = responses.iter().filter(own).map(|(_, s)| *s).collect();
     // Only the leader knows the other members' log positions.
     let leader = responses.iter().find(|s| s.node_id == newest.leader_id);
@@ -244,6 +272,7 @@ fn find_failing_voters(
         .max()
         .unwrap_or(0);
     let mut found = Vec::new();
+    let mut silent = 0;
     for voter in newest.members.iter().filter(|m| m.voter) {
         let id = voter.node_id;
         let known = leader.and_then(|l| l.members.iter().find(|m| m.node_id == id));
@@ -256,12 +285,19 @@ fn find_failing_voters(
         let failed_ping = failed_pings.find(|ping| own.is_none() && ping.id == id.to_string());
 
         if let Some(ping) = failed_ping {
+            silent += 1;
             found.push(format!("voter {id}: {}; {}", ping.problem, ping.fix));
         } else if let Some(index) = position.filter(|index| index + LAG_MAX < committed) {
             found.push(format!(
                 "voter {id} lags: it is at index {index} of {committed}"
             ));
         }
+    }
+
+    let voters = newest.members.iter().filter(|m| m.voter).count();
+    if silent > 0 && silent * 2 >= voters {
+        let runbook = "docs/operate/runbooks/writes-stopped.md";
+        found.push(format!("no majority of the voters answers: see {runbook}"));
     }
     found
 }
@@ -395,6 +431,27 @@ mod tests {
             (stranger.cluster_id, stranger.applied_index) = ("d".to_owned(), 1);
         });
         assert_eq!(reported, ["n3 belongs to cluster 'd', not 'c'"]);
+        let reported = problems_after(|answers| {
+            for (i, uuid) in ["old", "old", "new"].into_iter().enumerate() {
+                response_mut(answers, i).cluster_uuid = uuid.to_owned();
+            }
+            response_mut(answers, 0).term = 2;
+            response_mut(answers, 2).leader_id = 3;
+        });
+        assert_eq!(reported.len(), 1, "{reported:?}");
+        assert!(reported[0].contains("two clusters: n3"), "{reported:?}");
+    }
+
+    #[test]
+    fn reports_a_pause_once() {
+        let reported = problems_after(|answers| {
+            for i in 0..3 {
+                let paused = response_mut(answers, i);
+                paused.next_rules = "00ab".to_owned();
+                paused.not_ready = "it waits for rules 00ab".to_owned();
+            }
+        });
+        assert_eq!(reported.len(), 1, "{reported:?}");
     }
 
     #[test]
@@ -410,9 +467,16 @@ mod tests {
             ..Default::default()
         }];
         assert_eq!(
-            report(follower).expect("it answered").problems(),
+            report(follower.clone()).expect("it answered").problems(),
             ["voter 3: node 2 cannot reach it; start it"]
         );
+
+        follower.unreachable_members.push(api::Finding {
+            id: "1".to_owned(),
+            ..Default::default()
+        });
+        let alone = report(follower).expect("it answered");
+        assert!(alone.problems()[2].starts_with("no majority"), "{alone:?}");
     }
 
     #[test]

@@ -21,7 +21,10 @@ mod version;
 pub use access::format_hex;
 pub use changes::{count_changes, render_diff};
 pub use chat::{describe_for_agent, format_chat_change, format_offer, render_chat, summarize_chat};
-pub use cluster::{ClusterReport, EndpointStatusResult, LAG_MAX, describe_barrier, newest_status};
+pub use cluster::{
+    ClusterReport, EndpointStatusResult, LAG_MAX, describe_barrier, is_paused_by_barrier,
+    newest_status,
+};
 pub use conversation::{format_entry, merge_lists};
 pub use estimated_wait::describe_availability;
 pub use explanation::render_explanation;

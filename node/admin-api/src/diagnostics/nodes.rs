@@ -3,6 +3,7 @@
 use meridian_time::Millis;
 
 use super::*;
+use crate::members::suggest_ping_fix;
 
 /// Largest configurable round trip, in ms.
 const ROUND_TRIP_MS_MAX: u64 = 1_000;
@@ -55,6 +56,7 @@ pub(super) fn check_voters_reachable(facts: &NodeFacts, found: &mut Vec<Finding>
     }
     for (id, PingFailure { address, error }) in unreached() {
         let region = facts.members.get(id).map_or("REGION", |(region, _)| region);
+        let fix = suggest_ping_fix(error);
         add_findings(
             found,
             (severity, "node"),
@@ -63,9 +65,8 @@ pub(super) fn check_voters_reachable(facts: &NodeFacts, found: &mut Vec<Finding>
                 "this voter does not answer at {address} ({error}): {answer} of {voters} voters answer, and the cluster stops below {majority}"
             ),
             &format!(
-                "start it, or make that address reachable; if it has moved, run `meridian cluster \
-                 members add-learner {id}={region}@HOST:PORT` with the new address (it stays a \
-                 voter)"
+                "{fix}; if it has moved, run `meridian cluster members add-learner \
+                 {id}={region}@HOST:PORT` with the new address (it stays a voter)"
             ),
         );
     }

@@ -472,6 +472,13 @@ fn a_voter_that_does_not_answer_is_reported_with_its_address() {
     );
     let fix = "add-learner 3=ap@HOST:PORT";
     assert!(found.fix.contains(fix), "{found:?}");
+    let rejected = PingFailure {
+        error: PingError::Rejected("another cluster".to_owned()),
+        ..unreached.clone()
+    };
+    world.facts.unreached.insert(3, rejected);
+    let found = world.assert_one_finding(Severity::Critical, "node 3", "it rejects this node");
+    assert!(!found.fix.contains("start it"), "{found:?}");
     // Without a majority, report this node instead of each unreachable one.
     world.facts.unreached.insert(2, unreached.clone());
     let text = "it reaches 1 of 3 voters and 2 are needed";

@@ -307,7 +307,7 @@ impl StreamSession {
                 () = self.out.closed() => end = Some(StreamSessionEnd::Lost),
                 () = self.driver.lifecycle().stopped() => end = self.redirect_client("the node is stopping").await,
                 () = self.driver.lifecycle().wait_not_ready() => {
-                    end = self.redirect_client("the node is isolated or lagging").await;
+                    end = self.redirect_client("the node is not ready").await;
                 }
                 Some(reply) = replies.recv() => end = match reply {
                     Some(reply) => {

@@ -247,7 +247,7 @@ async fn wait_redirect(driver: Arc<Driver>) -> Status {
     let reason = tokio::select! {
         biased;
         () = driver.lifecycle().stopped() => "is stopping",
-        () = driver.lifecycle().wait_not_ready() => "is isolated or lagging",
+        () = driver.lifecycle().wait_not_ready() => "is not ready",
         () = drain.wait_due(&driver, false) => "is drained",
     };
     stream_ended(&format!(

@@ -116,7 +116,8 @@ impl Driver {
 
     pub(super) fn no_leader_error(&self, reason: String) -> WriteError {
         WriteError::NoLeader(match self.lifecycle.isolated_since() {
-            Some(_) => "no leader with a majority answers this node: use a node in another region"
+            Some(_) => "no leader with a majority answers this node: try another node; if most \
+                        voters are down, see docs/operate/runbooks/writes-stopped.md"
                 .to_owned(),
             None => reason,
         })

@@ -111,12 +111,16 @@ impl Driver {
             }
             LeaderRequest::Leadership(_) => {
                 let status = require_leadership(group)?;
-                response.leadership = Some(self.leadership.explain_placement(PlacementInput {
-                    group,
-                    status: &status,
-                    is_ready: self.lifecycle.is_ready(),
-                    meta: self.state().meta(),
-                }));
+                let not_ready = self.not_ready_reason();
+                response.leadership = Some(self.leadership.explain_placement(
+                    PlacementInput {
+                        group,
+                        status: &status,
+                        is_ready: self.lifecycle.is_ready(),
+                        meta: self.state().meta(),
+                    },
+                    not_ready.as_deref(),
+                ));
             }
             LeaderRequest::AddLearner(node) => {
                 let learner = RaftNode {

@@ -121,11 +121,19 @@ impl LeadershipTracker {
     }
 
     /// Returns the leader's placement statistics, with the result that the next check would have.
-    pub fn explain_placement(&self, input: PlacementInput<'_>) -> peer::Leadership {
+    /// `not_ready` is the cause if the leader is not ready.
+    pub fn explain_placement(
+        &self,
+        input: PlacementInput<'_>,
+        not_ready: Option<&str>,
+    ) -> peer::Leadership {
         let check = self.evaluate_placement(input, &mut self.copy_hysteresis());
-        let explanation = match check.decision {
-            Ok(transfer) => format!("it is about to move to node {}", transfer.to),
-            Err(reason) => format!("it stays because {reason}"),
+        let explanation = match (check.decision, not_ready) {
+            (Ok(transfer), _) => format!("it is about to move to node {}", transfer.to),
+            (Err(StayReason::Unsettled), Some(cause)) => {
+                format!("it stays because the leader is not ready: {cause}")
+            }
+            (Err(reason), _) => format!("it stays because {reason}"),
         };
 
         peer::Leadership {

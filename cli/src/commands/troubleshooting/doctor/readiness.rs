@@ -5,7 +5,7 @@ use meridian_proto::livechat::v1 as api;
 use super::{DoctorFinding, NodeDiagnosis, Severity};
 use crate::commands::cluster::failure_reason;
 use crate::error::CliError;
-use crate::render::describe_barrier;
+use crate::render::{describe_barrier, is_paused_by_barrier};
 
 /// Returns true if a node is not ready for another reason than a drain. A node names its drain only
 /// if it would otherwise be ready.
@@ -14,6 +14,7 @@ pub(super) fn is_out_of_order(status: &api::GetClusterStatusResponse) -> bool {
 }
 
 /// Reports members that are out of order. A fault replaces that finding, unless no node works.
+/// So do the findings about a barrier and about a successor.
 pub(super) fn check_readiness(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
     let is_outage = nodes.iter().all(|node| is_out_of_order(&node.status));
     let severity = if is_outage {
@@ -22,7 +23,14 @@ pub(super) fn check_readiness(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFin
         Severity::Warning
     };
 
-    for status in nodes.iter().map(|node| &node.status) {
+    let newest = find_newest(nodes);
+    for node in nodes {
+        let status = &node.status;
+        let is_paused = newest.is_some_and(|newest| is_paused_by_barrier(status, newest));
+        if is_paused || reports_successor(node) {
+            continue;
+        }
+
         let id = status.node_id;
         let is_member = status.members.iter().any(|member| member.node_id == id);
         let mut faults = nodes.iter().flat_map(|node| &node.status.replica_faults);
@@ -40,6 +48,18 @@ pub(super) fn check_readiness(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFin
     }
 }
 
+/// Returns true if a node's own findings say that it is superseded.
+fn reports_successor(node: &NodeDiagnosis) -> bool {
+    let mut findings = node.diagnostics.findings.iter();
+    findings.any(|finding| finding.problem.contains("has replaced its cluster"))
+}
+
+/// Returns the status of the node that has applied the most entries.
+fn find_newest(nodes: &[NodeDiagnosis]) -> Option<&api::GetClusterStatusResponse> {
+    let statuses = nodes.iter().map(|node| &node.status);
+    statuses.max_by_key(|status| status.applied_index)
+}
+
 /// Describes a node that gave its status, but no diagnostics.
 pub(super) fn describe_skipped_checks(id: u64, why: &CliError) -> DoctorFinding {
     DoctorFinding {
@@ -52,10 +72,7 @@ pub(super) fn describe_skipped_checks(id: u64, why: &CliError) -> DoctorFinding 
 
 /// Reports an upgrade that has paused writes.
 pub(super) fn check_barrier(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
-    let statuses = nodes.iter().map(|node| &node.status);
-    let newest = statuses.max_by_key(|status| status.applied_index);
-
-    if let Some((problem, fix)) = newest.and_then(describe_barrier) {
+    if let Some((problem, fix)) = find_newest(nodes).and_then(describe_barrier) {
         found.push(DoctorFinding {
             severity: Severity::Critical,
             subject: "cluster".to_owned(),

@@ -282,6 +282,24 @@ fn reports_a_node_that_is_not_ready_or_its_fault() {
 }
 
 #[test]
+fn a_pause_or_a_successor_is_not_reported_again_as_unreadiness() {
+    let mut nodes = healthy_nodes();
+    nodes[0].status.not_ready = "cluster b has replaced this one".to_owned();
+    nodes[0].diagnostics.findings = vec![api::Finding {
+        problem: "cluster b has replaced its cluster".to_owned(),
+        ..Default::default()
+    }];
+    for node in &mut nodes[1..] {
+        node.status.next_rules = "00ab".to_owned();
+        node.status.not_ready = "it waits for rules 00ab".to_owned();
+    }
+
+    let mut found = Vec::new();
+    readiness::check_readiness(&nodes, &mut found);
+    assert_eq!(found, []);
+}
+
+#[test]
 fn an_intended_layout_fails_only_beside_a_real_fault() {
     let fails = |nodes: &[NodeDiagnosis]| run_checks(nodes).iter().any(|f| f.severity.fails_run());
     let mut nodes = healthy_nodes();
