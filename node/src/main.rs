@@ -154,6 +154,18 @@ async fn shutdown_signal() -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Starts the node. First waits for a rebuild if its data needs other rules.
+async fn start_node(settings: &NodeSettings, environment: Environment) -> Result<Node, NodeError> {
+    match Node::start(settings, environment.clone()).await {
+        Err(NodeError::Raft(StartError::Rules(refusal))) => {
+            let time_limit = std::env::var_os("NOTIFY_SOCKET").map(|_| SYSTEMD_REBUILD_TIMEOUT);
+            wait_for_rebuild(settings, &environment, refusal, time_limit).await?;
+            Node::start(settings, environment).await
+        }
+        started => started,
+    }
+}
+
 fn start_runtime(settings: &NodeSettings) -> anyhow::Result<()> {
     let runtime = build_runtime("node")?;
     let client_runtime = build_runtime("clients")?;
@@ -199,16 +211,11 @@ async fn run_node(mut settings: NodeSettings, mut environment: Environment) -> a
     };
     let telemetry = telemetry.start().map_err(|e| anyhow!("telemetry: {e}"))?;
     let mut stop = pin!(shutdown_signal());
-    let node = match Node::start(settings, environment.clone()).await {
-        Err(NodeError::Raft(StartError::Rules(refusal))) => {
-            let time_limit = std::env::var_os("NOTIFY_SOCKET").map(|_| SYSTEMD_REBUILD_TIMEOUT);
-            tokio::select! {
-                asked = &mut stop => return asked,
-                waited = wait_for_rebuild(settings, &environment, refusal, time_limit) => waited?,
-            }
-            Node::start(settings, environment).await?
-        }
-        started => started?,
+    let node = tokio::select! {
+        // The handlers must be installed before the node serves, or a signal would kill it.
+        biased;
+        asked = &mut stop => return asked,
+        node = start_node(settings, environment) => node?,
     };
     // Lets systemd start dependent units. Does nothing without systemd.
     if let Err(e) = sd_notify::notify(&[NotifyState::Ready]) {
