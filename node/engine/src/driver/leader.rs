@@ -6,11 +6,13 @@ use meridian_core::command::Command;
 use meridian_core::ids::Actor;
 use meridian_proto::peer::v1 as peer;
 use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
-use meridian_raft::{NodeId, PeerHandler, RaftGroup, RaftNode, RaftRole, RaftStatus, RulesId};
+use meridian_raft::{
+    NodeId, PeerHandler, RaftGroup, RaftNode, RaftRole, RaftStatus, RulesId, WRITE_OVERDUE,
+};
 use meridian_telemetry::metrics;
 use meridian_telemetry::traces;
 use prost::Message as _;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use tonic::Status;
 use tracing::Span;
 
@@ -153,6 +155,7 @@ impl Driver {
             LeaderRequest::Promote(id) => group.promote(id).await?,
             LeaderRequest::CheckQuorumWithout(spare) => {
                 let nodes = spare.nodes.into_iter().collect();
+                self.commit_probe().await;
                 group.check_quorum_without(&nodes).await?;
             }
             LeaderRequest::PendingReason(id) => {
@@ -165,7 +168,10 @@ impl Driver {
                 let scheduled = group.schedule_rebuild(leader_log).await;
                 scheduled.map_err(|e| AttemptError::Internal(e.to_string()))?;
             }
-            LeaderRequest::Remove(id) => group.remove_member(id).await?,
+            LeaderRequest::Remove(id) => {
+                self.commit_probe().await;
+                group.remove_member(id).await?;
+            }
             LeaderRequest::TransferLeader(id) => {
                 group.transfer_leader(id).await?;
                 if id != self.node {
@@ -175,6 +181,13 @@ impl Driver {
         }
 
         Ok(response)
+    }
+
+    /// Gives the voters a new entry to sync, so that a check of the majority judges their disks as
+    /// they are now. If it fails, that check names the cause.
+    pub(super) async fn commit_probe(&self) {
+        let probe = Box::pin(self.propose_as_leader(Command::Tick));
+        drop(timeout(WRITE_OVERDUE, probe).await);
     }
 
     /// Rejects a command from a build with other rules, because this one may not understand it.

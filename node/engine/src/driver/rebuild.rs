@@ -30,6 +30,7 @@ impl Driver {
         };
         let mut absent: BTreeSet<_> = self.state().meta().drains.keys().copied().collect();
         absent.insert(id);
+        self.commit_probe().await;
         group.check_quorum_without(&absent).await?;
 
         if id == self.node {
