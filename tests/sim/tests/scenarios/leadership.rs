@@ -85,9 +85,9 @@ async fn slow_the_first_campaign_wins_however_slow_the_disks() {
         };
         let mut cluster =
             ThreeRegionCluster::start_idle(node_settings, Duration::from_millis(ms)).await;
-        cluster
-            .wait_until("one leads", 30, async || cluster.leader().is_some())
-            .await;
+        // A voter of a new cluster cannot vote again before its first entry arrives.
+        let are_ready = async || cluster.machines.iter().all(SimNode::is_ready);
+        cluster.wait_until("all are ready", 30, are_ready).await;
         let (_, old) = cluster.leader().expect("one leads");
         cluster.machine(old).lose_power(0);
         let began = Instant::now();
