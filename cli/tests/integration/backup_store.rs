@@ -130,7 +130,7 @@ async fn restores_a_cluster_from_s3() {
     assert_eq!(chats.as_array().map(Vec::len), Some(1), "{chats}");
 
     let status = meridian(&store, &["cluster", "status", "--endpoint", &url]).await;
-    let expected = format!("from {file}: cluster 'meridian'");
+    let expected = format!("from {file}, as a trial that stops no old node: cluster 'meridian'");
     assert!(out(&status).contains(&expected), "{}", out(&status));
 
     // A flipped bit is detected, and nothing is restored.
