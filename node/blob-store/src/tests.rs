@@ -442,7 +442,7 @@ async fn an_empty_new_cluster_does_not_pass_for_the_newest_backup() {
     let newest = f.write(&job_at(2 * DAY_MS, &[])).await.name;
     assert!(f.open(None).await.unwrap().full_name().ends_with(&newest));
 
-    // The empty cluster's log grows, although nobody uses it.
+    // The leader's probes make the empty cluster's log grow.
     for (day, log_index) in [(3, 4), (30, 1_000_000)] {
         let mut empty = job_at(day * DAY_MS, &[]);
         empty.id.log_index = log_index;
