@@ -1,0 +1,186 @@
+//! Compares everything that leaves the node with the model.
+
+use std::collections::BTreeSet;
+
+use mail_parser::MessageParser;
+use serde_json::Value;
+
+use crate::model::{ChatLabel, Person, SecretId, SecretKind};
+use crate::node::{Output, PUBLIC_URL};
+use crate::player::Player;
+
+#[derive(Clone, Debug)]
+pub struct Breach {
+    /// The same text for all breaches of one kind.
+    pub kind: String,
+    pub detail: String,
+    /// The number of steps before it was seen.
+    pub steps: usize,
+}
+
+/// An email with a chat's link, in a person's hands.
+#[derive(Clone)]
+pub struct HeldEmail {
+    pub holder: Person,
+    pub chat: ChatLabel,
+    /// The address that it was sent to.
+    pub address: SecretId,
+    pub secrets: BTreeSet<SecretId>,
+    /// The path of the link's page.
+    pub page: String,
+    pub token: String,
+    pub reply_to: String,
+}
+
+impl Player {
+    /// Judges the outputs since the last call, and delivers the emails among them.
+    pub fn judge_outputs(&mut self) {
+        self.model.inform_readers();
+        let outputs = std::mem::take(&mut *self.node.outputs.0.lock());
+
+        for output in outputs {
+            match output {
+                Output::Response {
+                    reader,
+                    source,
+                    text,
+                } => self.judge_text(reader, &source, &text),
+                Output::Email { recipient, raw } => self.judge_email(&recipient, &raw),
+                Output::Request { receiver, body } => self.judge_request(&receiver, &body),
+            }
+        }
+    }
+
+    pub fn report_breach(&mut self, kind: String, detail: String) {
+        if self.outcome.breaches.iter().all(|b| b.kind != kind) {
+            self.outcome.breaches.push(Breach {
+                kind,
+                detail,
+                steps: self.outcome.story.len(),
+            });
+        }
+    }
+
+    fn judge_text(&mut self, reader: Person, source: &str, text: &str) {
+        for id in self.model.find_secrets(text) {
+            let secret = &self.model.secrets[id];
+            if !self.model.may_know(reader, id) {
+                let kind = format!("{reader:?} learns {}", self.describe_secret(id));
+                let detail = format!("'{}' is in {source}", secret.text);
+                self.report_breach(kind, detail);
+            } else if secret.author != reader {
+                let channel = source.split(' ').next_back().unwrap_or_default();
+                let seen = &mut self.outcome.seen;
+                seen.insert(format!("a reader of {:?}", secret.kind));
+                seen.insert(format!("a secret in {channel}"));
+            }
+        }
+    }
+
+    fn judge_email(&mut self, recipient: &str, raw: &[u8]) {
+        let Some(address) = self.model.find_secrets(recipient).pop_first() else {
+            return self.report_breach("A stranger gets an email".into(), recipient.into());
+        };
+        let holder = self.model.secrets[address].author;
+
+        let email = MessageParser::default().parse(raw).expect("valid MIME");
+        let body = email.body_text(0).unwrap_or_default();
+        let html = email.body_html(0).unwrap_or_default();
+        let subject = email.subject().unwrap_or_default();
+        let text = format!("{subject} {body} {html} {}", String::from_utf8_lossy(raw));
+        self.judge_text(holder, "an email", &text);
+
+        let mut words = subject.split(|c: char| !c.is_ascii_alphanumeric());
+        if let Some(code) = words.find(|w| w.len() == 6 && w.parse::<u32>().is_ok()) {
+            self.codes.insert(holder, code.to_owned());
+        }
+
+        let mut links = body.split_whitespace();
+        let link = links.find_map(|word| word.strip_prefix(PUBLIC_URL)?.split_once("#link="));
+        let reply_to = email.reply_to().and_then(|to| to.first()?.address());
+        let (Some((page, token)), Some(reply_to)) = (link, reply_to) else {
+            return;
+        };
+
+        let mut chats = self.model.chats.iter();
+        let named = chats.find(|(_, chat)| reply_to.contains(&chat.id));
+        let (&label, chat) = named.expect("a reply address names its chat");
+        if !self.model.is_visitor(holder, chat) {
+            let kind = format!(
+                "{holder:?} is mailed the link of {}",
+                self.describe_chat(label)
+            );
+            self.report_breach(kind, format!("chat {label} is mailed to {recipient}"));
+        }
+        self.emails.push(HeldEmail {
+            holder,
+            chat: label,
+            address,
+            secrets: self.model.find_secrets(&text),
+            page: page.to_owned(),
+            token: token.to_owned(),
+            reply_to: reply_to.to_owned(),
+        });
+    }
+
+    /// Checks that a request about a chat has only that chat's secrets and marks.
+    fn judge_request(&mut self, receiver: &str, body: &str) {
+        let request: Value = serde_json::from_str(body).expect("a JSON request");
+        let id = find_object(&request, "chatId").and_then(|object| object["chatId"].as_str());
+        let Some(label) = id.and_then(|id| self.model.find_chat(id)) else {
+            return self.report_breach(format!("The {receiver} gets an unknown chat"), body.into());
+        };
+        let about = self.describe_chat(label);
+        let detail = format!("the {receiver} gets for chat {label}");
+
+        for id in self.model.find_secrets(body) {
+            let secret = &self.model.secrets[id];
+            let is_hidden = receiver == "bot" && secret.kind == SecretKind::Note;
+            if is_hidden || !self.model.chats[&label].has_secret(id) {
+                let kind = format!("There is {} in {about}", self.describe_secret(id));
+                self.report_breach(kind, format!("{detail}: '{}'", secret.text));
+            }
+            self.outcome.seen.insert(format!("a secret in {receiver}"));
+        }
+
+        let Some(contact) = find_object(&request, "idVerified") else {
+            return;
+        };
+        let chat = &self.model.chats[&label];
+        let address = self.model.find_secrets(&contact["email"].to_string());
+        let marks = [
+            ("idVerified", chat.is_id_verified),
+            ("emailVerified", address.is_subset(&chat.verified_addresses)),
+        ];
+        for (mark, is_proven) in marks.into_iter().filter(|(mark, _)| contact[mark] == true) {
+            self.outcome.seen.insert(mark.to_owned());
+            if !is_proven {
+                let kind = format!("There is an unproven {mark} in {about}");
+                self.report_breach(kind, format!("{detail}: {contact}"));
+            }
+        }
+    }
+
+    fn describe_secret(&self, id: SecretId) -> String {
+        let secret = &self.model.secrets[id];
+        let author = match secret.queue {
+            None => "the website",
+            Some(_) if secret.author.is_staff() => "the staff",
+            Some(_) => "a visitor",
+        };
+        format!("the {:?} that {author} gave", secret.kind).to_lowercase()
+    }
+
+    pub fn describe_chat(&self, label: ChatLabel) -> String {
+        format!("a chat begun by {:?}", self.model.chats[&label].origin)
+    }
+}
+
+/// Returns the outermost object that has a field.
+fn find_object<'a>(value: &'a Value, field: &str) -> Option<&'a Value> {
+    let object = value.as_object()?;
+    if object.contains_key(field) {
+        return Some(value);
+    }
+    object.values().find_map(|inner| find_object(inner, field))
+}

@@ -1,0 +1,168 @@
+//! Searches for leaks with random sequences of what the staff, visitors and senders of email do.
+//!
+//! Each secret is a unique word, and [`model`] says who may know it. Each sequence has a simulated
+//! node of its own. docs/internals/testing.md lists the variables that select the seeds.
+
+mod actions;
+mod emails;
+mod judge;
+mod methods;
+mod model;
+mod node;
+mod player;
+mod reads;
+mod steps;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use meridian_sim::runtime::run_deterministic;
+use parking_lot::Mutex;
+use rand::SeedableRng as _;
+use rand_chacha::ChaCha8Rng;
+use tokio::time::timeout;
+
+use crate::judge::Breach;
+use crate::model::SecretKind;
+use crate::node::LeakNode;
+use crate::player::{Outcome, Player};
+use crate::steps::{ACTIONS, Step, StepChooser};
+
+/// The random steps of a sequence.
+const STEPS: usize = 40;
+/// The sequences of a batch, unless `LEAK_SEEDS` is set.
+const DEFAULT_SEEDS: u64 = 20;
+/// Maximum sequences that a batch adds until everything has succeeded once.
+const EXTRA_SEEDS_MAX: u64 = 200;
+/// The virtual time after which a sequence is stuck.
+const TIMEOUT: Duration = Duration::from_secs(3_600);
+
+/// The random numbers and the mutant belong to the process, so only one search runs at a time.
+static SEARCH_LOCK: Mutex<()> = Mutex::new(());
+
+#[test]
+fn random_sequences_leak_nothing() {
+    let _lock = SEARCH_LOCK.lock();
+    let first = read_number("LEAK_SEED").unwrap_or(1);
+    let end = first + read_number("LEAK_SEEDS").unwrap_or(DEFAULT_SEEDS);
+    let lists_all = read_number("LEAK_ALL").is_some();
+
+    let mut unseen = list_expected();
+    let mut kinds: BTreeMap<String, Vec<u64>> = BTreeMap::new();
+    for seed in first..end + EXTRA_SEEDS_MAX {
+        if seed >= end && (unseen.is_empty() || !kinds.is_empty()) {
+            break;
+        }
+
+        let outcome = play_sequence(seed, None);
+        unseen.retain(|name| !outcome.seen.contains(name));
+        for breach in &outcome.breaches {
+            assert!(lists_all, "{}", explain_breach(seed, &outcome, breach));
+            kinds.entry(breach.kind.clone()).or_default().push(seed);
+        }
+    }
+
+    for (kind, seeds) in &kinds {
+        let shown = &seeds[..seeds.len().min(5)];
+        println!("{:5} times, in seeds {shown:?}: {kind}", seeds.len());
+    }
+    if read_number("LEAK_ALL") == Some(2) {
+        print_examples(&kinds);
+    }
+    assert!(unseen.is_empty(), "the search never saw {unseen:?}");
+    assert!(kinds.is_empty(), "{} kinds of breaches", kinds.len());
+}
+
+fn read_number(variable: &str) -> Option<u64> {
+    let text = std::env::var(variable).ok()?;
+    Some(text.parse().expect("a number"))
+}
+
+/// Returns everything that a batch must see. A search whose calls all fail would find no leak.
+fn list_expected() -> BTreeSet<String> {
+    let channels = [
+        "email",
+        "bot",
+        "hook",
+        "lookup",
+        "attachments",
+        "/transcript",
+        "AgentService/Subscribe",
+        "ConversationService/ListMessages",
+        "ConversationService/WatchConversation",
+        "ConversationService/WatchStaffConversations",
+        "HistoryService/SearchChats",
+    ];
+
+    let mut expected = BTreeSet::from(["idVerified", "emailVerified"].map(String::from));
+    expected.extend(ACTIONS.map(|(action, _)| format!("{action:?}")));
+    expected.extend(methods::list_played_methods().map(String::from));
+    expected.extend(SecretKind::ALL.map(|kind| format!("a reader of {kind:?}")));
+    expected.extend(channels.map(|channel| format!("a secret in {channel}")));
+    expected
+}
+
+/// Plays the given steps, or else the random ones of the seed.
+fn play_sequence(seed: u64, steps: Option<Vec<Step>>) -> Outcome {
+    // The simulator's own directory may be too small for the indexer.
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = dir.path().to_owned();
+    let played = run_deterministic(seed, move |_| async move {
+        timeout(TIMEOUT, Box::pin(play_on_node(path, seed, steps))).await?
+    });
+    played.unwrap_or_else(|error| panic!("seed {seed} cannot be played: {error:#}"))
+}
+
+async fn play_on_node(
+    dir: PathBuf,
+    seed: u64,
+    given: Option<Vec<Step>>,
+) -> anyhow::Result<Outcome> {
+    let mut player = Player::start(LeakNode::start(&dir, seed).await?).await?;
+    if let Some(steps) = given {
+        for step in steps {
+            player.play(step).await?;
+        }
+        return Ok(player.finish().await);
+    }
+
+    let mut chooser = StepChooser::new(ChaCha8Rng::seed_from_u64(seed));
+    for _ in 0..STEPS {
+        let step = chooser.choose(&player, &player.outcome.steps);
+        player.play(step).await?;
+    }
+    player.read_everything(STEPS + 1).await?;
+    Ok(player.finish().await)
+}
+
+fn print_examples(kinds: &BTreeMap<String, Vec<u64>>) {
+    for (kind, seeds) in kinds {
+        let outcome = play_sequence(seeds[0], None);
+        for breach in outcome.breaches.iter().filter(|b| b.kind == *kind) {
+            println!("\n{}", explain_breach(seeds[0], &outcome, breach));
+        }
+    }
+}
+
+/// Describes a breach, without the steps that it does not need.
+fn explain_breach(seed: u64, outcome: &Outcome, breach: &Breach) -> String {
+    let mut steps = outcome.steps.clone();
+    steps.truncate(breach.steps + 1);
+    let mut story = outcome.story[..steps.len()].to_vec();
+    let mut detail = breach.detail.clone();
+
+    for removed in steps.clone().iter().rev() {
+        let mut fewer = steps.clone();
+        fewer.retain(|step| step.number != removed.number);
+        let shorter = play_sequence(seed, Some(fewer));
+        if let Some(same) = shorter.breaches.iter().find(|b| b.kind == breach.kind) {
+            detail.clone_from(&same.detail);
+            steps = shorter.steps;
+            story = shorter.story;
+        }
+    }
+
+    let story = story.join("\n");
+    format!("LEAK_SEED={seed}: {}: {detail}\n{story}", breach.kind)
+}
