@@ -163,16 +163,17 @@ impl Player {
 
     fn describe_secret(&self, id: SecretId) -> String {
         let secret = &self.model.secrets[id];
-        let author = match secret.queue {
-            None => "the website",
-            Some(_) if secret.author.is_staff() => "the staff",
-            Some(_) => "a visitor",
+        let source = match secret.queue {
+            None => "the website".to_owned(),
+            Some(queue) if secret.author.is_staff() => format!("the staff in {}", queue.id()),
+            Some(queue) => format!("a visitor in {}", queue.id()),
         };
-        format!("the {:?} that {author} gave", secret.kind).to_lowercase()
+        format!("the {:?} from {source}", secret.kind).to_lowercase()
     }
 
     pub fn describe_chat(&self, label: ChatLabel) -> String {
-        format!("a chat begun by {:?}", self.model.chats[&label].origin)
+        let chat = &self.model.chats[&label];
+        format!("a {} chat begun by {:?}", chat.queue.id(), chat.origin)
     }
 }
 

@@ -46,10 +46,12 @@ fn random_sequences_leak_nothing() {
     let _lock = SEARCH_LOCK.lock();
     let first = read_number("LEAK_SEED").unwrap_or(1);
     let end = first + read_number("LEAK_SEEDS").unwrap_or(DEFAULT_SEEDS);
-    let lists_all = read_number("LEAK_ALL").is_some();
+    let lists_all = std::env::var_os("LEAK_ALL").is_some();
+    let wanted = std::env::var("LEAK_KIND").unwrap_or_default();
 
     let mut unseen = list_expected();
-    let mut kinds: BTreeMap<String, Vec<u64>> = BTreeMap::new();
+    // Each seed has true if an earlier breach of its sequence may be the cause.
+    let mut kinds: BTreeMap<String, Vec<(bool, u64)>> = BTreeMap::new();
     for seed in first..end + EXTRA_SEEDS_MAX {
         if seed >= end && (unseen.is_empty() || !kinds.is_empty()) {
             break;
@@ -57,21 +59,24 @@ fn random_sequences_leak_nothing() {
 
         let outcome = play_sequence(seed, None);
         unseen.retain(|name| !outcome.seen.contains(name));
-        for breach in &outcome.breaches {
-            assert!(lists_all, "{}", explain_breach(seed, &outcome, breach));
-            kinds.entry(breach.kind.clone()).or_default().push(seed);
+        for (position, breach) in outcome.breaches.iter().enumerate() {
+            if breach.kind.contains(&wanted) {
+                assert!(lists_all, "{}", explain_breach(seed, &outcome, breach));
+                let seeds = kinds.entry(breach.kind.clone()).or_default();
+                seeds.push((position > 0, seed));
+            }
         }
     }
 
-    for (kind, seeds) in &kinds {
-        let shown = &seeds[..seeds.len().min(5)];
-        println!("{:5} times, in seeds {shown:?}: {kind}", seeds.len());
+    for (kind, seeds) in &mut kinds {
+        seeds.sort_unstable();
+        let first_count = seeds.iter().filter(|(is_later, _)| !is_later).count();
+        let shown: Vec<_> = seeds.iter().take(3).map(|(_, seed)| seed).collect();
+        let count = seeds.len();
+        println!("{kind}: {count} times, {first_count} as the first breach; seeds {shown:?}");
     }
-    if read_number("LEAK_ALL") == Some(2) {
-        print_examples(&kinds);
-    }
-    assert!(unseen.is_empty(), "the search never saw {unseen:?}");
     assert!(kinds.is_empty(), "{} kinds of breaches", kinds.len());
+    assert!(unseen.is_empty(), "the search never saw {unseen:?}");
 }
 
 fn read_number(variable: &str) -> Option<u64> {
@@ -134,15 +139,6 @@ async fn play_on_node(
     }
     player.read_everything(STEPS + 1).await?;
     Ok(player.finish().await)
-}
-
-fn print_examples(kinds: &BTreeMap<String, Vec<u64>>) {
-    for (kind, seeds) in kinds {
-        let outcome = play_sequence(seeds[0], None);
-        for breach in outcome.breaches.iter().filter(|b| b.kind == *kind) {
-            println!("\n{}", explain_breach(seeds[0], &outcome, breach));
-        }
-    }
 }
 
 /// Describes a breach, without the steps that it does not need.

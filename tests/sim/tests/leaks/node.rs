@@ -295,7 +295,7 @@ fn prepare_settings(dir: &Path) -> anyhow::Result<NodeSettings> {
         "--listen=10.0.0.1:7001",
         "--peer-listen=10.0.0.1:7101",
         "--require-auth",
-        "--smtp=smtp://mail.example",
+        "--smtp=smtp+insecure://mail.example",
         "--email-from=team@shop.example",
         "--email-reply-to=reply@shop.example",
         // Timers are then rare.

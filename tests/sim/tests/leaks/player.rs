@@ -18,7 +18,7 @@ use crate::steps::{Action, Step, is_possible};
 
 pub const WIDGET_PAGE: &str = "/embed/shop";
 /// The virtual time in which a step's emails, hooks and routing finish.
-pub const SETTLE_TIME: Duration = Duration::from_millis(1_200);
+pub const SETTLE_TIME: Duration = Duration::from_millis(250);
 
 /// The result of a sequence.
 #[derive(Default)]
@@ -121,7 +121,9 @@ impl Player {
         if is_done {
             self.outcome.seen.insert(format!("{:?}", step.action));
         }
-        sleep(SETTLE_TIME).await;
+        if !matches!(step.action, Action::Read | Action::Search | Action::Forward) {
+            sleep(SETTLE_TIME).await;
+        }
 
         let way = if step.by_link { ", by an email" } else { "" };
         let chat = step.chat.map(|label| format!(" in chat {label}"));
