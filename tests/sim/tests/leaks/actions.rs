@@ -40,6 +40,7 @@ impl Player {
             Action::StartFromLink => self.start_from_link(step).await,
             Action::Reply | Action::ForgeReply => self.reply_by_email(step).await,
             Action::Read => self.read_chat(step).await,
+            Action::Peek => self.peek_at_chat(step).await,
             Action::Watch => self.watch_chat(step).await,
         }
     }
@@ -396,8 +397,7 @@ impl Player {
 
         Ok(moved.map(|_| {
             self.add_entry(step, label, note);
-            self.model.inform_readers();
-            self.model.chat_mut(label).queue = queue;
+            self.model.move_chat(label, queue);
         }))
     }
 

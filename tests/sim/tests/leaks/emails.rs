@@ -6,7 +6,7 @@ use rand::RngExt as _;
 use serde_json::{Value, json};
 
 use crate::actions::ActionResult;
-use crate::model::{ChatOrigin, ModelChat, Person, Queue, SecretId, SecretKind};
+use crate::model::{ChatLabel, ChatOrigin, ModelChat, Person, Queue, SecretId, SecretKind};
 use crate::node::{format_key, read_text};
 use crate::player::Player;
 use crate::steps::{Action, Step};
@@ -52,6 +52,7 @@ impl Player {
     fn add_email_chat(&mut self, step: &Step, id: &str, queue: Queue, from: SecretId) {
         self.add_chat(step, ModelChat::new(id, ChatOrigin::SupportEmail, queue));
         self.model.add_detail(step.number, from);
+        self.model.chat_mut(step.number).sender = Some(from);
     }
 
     /// Replies from the person's own address, or forges that of the email's recipient.
@@ -75,13 +76,8 @@ impl Player {
         let label = self.model.find_chat(&id).unwrap_or(step.number);
         if label != step.number {
             self.remarks.push(format!("joins chat {label}"));
-        } else if self.model.chats[&email.chat].addresses.contains(&from) {
-            let chat = self.model.continue_chat(email.chat, &id, ChatOrigin::Reply);
-            self.add_chat(step, chat);
         } else {
-            // The reply address has ended, or the sender is not the chat's visitor.
-            let queue = self.look_up_queue(&id).await?;
-            self.add_email_chat(step, &id, queue, from);
+            self.add_reply_chat(step, &id, email.chat, from).await?;
         }
 
         let is_astray = queue == Queue::Restricted
@@ -124,13 +120,34 @@ impl Player {
         Ok(Some(chat.to_owned()))
     }
 
-    async fn look_up_queue(&self, id: &str) -> anyhow::Result<Queue> {
+    /// Adds the chat that a reply has begun. Only the chat's own address may continue its thread.
+    async fn add_reply_chat(
+        &mut self,
+        step: &Step,
+        id: &str,
+        addressed: ChatLabel,
+        from: SecretId,
+    ) -> anyhow::Result<()> {
         let request = json!({"chatId": id});
         let found = self.call_with_key("operator", "SupervisorService/GetChat", request);
-        if found.await?["chat"]["queueId"] == Queue::Open.id() {
-            return Ok(Queue::Open);
+        let found = found.await?["chat"].take();
+        let queue = if found["queueId"] == Queue::Open.id() {
+            Queue::Open
+        } else {
+            Queue::Restricted
+        };
+
+        let previous = found["previousChatId"].as_str();
+        let previous = previous.and_then(|id| self.model.find_chat(id));
+        let may_continue = self.model.chats[&addressed].addresses.contains(&from);
+        match previous.filter(|label| may_continue && self.model.continues(*label, addressed)) {
+            Some(parent) => {
+                let chat = self.model.continue_chat(parent, id, ChatOrigin::Reply);
+                self.add_chat(step, ModelChat { queue, ..chat });
+            }
+            None => self.add_email_chat(step, id, queue, from),
         }
-        Ok(Queue::Restricted)
+        Ok(())
     }
 
     async fn call_with_key(&self, key: &str, method: &str, body: Value) -> anyhow::Result<Value> {

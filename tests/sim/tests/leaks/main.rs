@@ -30,7 +30,7 @@ use crate::player::{Outcome, Player};
 use crate::steps::{ACTIONS, Step, StepChooser};
 
 /// The random steps of a sequence.
-const STEPS: usize = 40;
+const STEPS: usize = 32;
 /// The sequences of a batch, unless `LEAK_SEEDS` is set.
 const DEFAULT_SEEDS: u64 = 20;
 /// Maximum sequences that a batch adds until everything has succeeded once.

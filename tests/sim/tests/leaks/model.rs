@@ -1,6 +1,7 @@
 //! The rules for who may know each secret, and for which chat may be called verified.
 //!
-//! The model uses no code of the product. It learns only which calls succeeded, and their chat ids.
+//! The model uses no code of the product. It learns only which calls succeeded, and which chat they
+//! reached.
 //! Its sets are upper bounds: a chat may carry less than the model allows, but never more.
 //!
 //! A secret belongs to chats. Every reader of a chat may know its secrets, and never forgets them.
@@ -135,6 +136,8 @@ pub struct ModelChat {
     pub queue: Queue,
     /// The visitor whose browser or token may open it.
     pub customer: Option<Person>,
+    /// The address whose email began the thread.
+    pub sender: Option<SecretId>,
     /// The chat that a follow-up, a link or a reply continues.
     pub parent: Option<ChatLabel>,
     /// The messages, notes and files.
@@ -149,7 +152,6 @@ pub struct ModelChat {
     pub link_holders: BTreeSet<(Person, SecretId)>,
     /// True for a follow-up that only its author has acted on.
     pub is_unanswered_follow_up: bool,
-    /// Guides the choice of steps. No rule depends on it.
     pub is_open: bool,
 }
 
@@ -160,6 +162,7 @@ impl ModelChat {
             origin,
             queue,
             customer: None,
+            sender: None,
             parent: None,
             entries: BTreeSet::new(),
             details: BTreeSet::new(),
@@ -257,7 +260,7 @@ impl Model {
         }
     }
 
-    /// Passes the words and the link of an email on to a person.
+    /// Passes the words of an email on to a person.
     pub fn forward(&mut self, person: Person, secrets: &BTreeSet<SecretId>) {
         self.known.extend(secrets.iter().map(|id| (person, *id)));
     }
@@ -276,30 +279,49 @@ impl Model {
     ///
     /// - The customer's detail reaches her own later chats, as if they had inherited it.
     /// - The staff's detail reaches the contact's other chats, but leaves no restricted queue.
-    /// - An address from the staff, and any detail from a link, holds for its chat alone.
+    /// - The staff's address passes only between chats that the customer began, and that exist now.
+    /// - A detail from a link holds for its chat alone.
     pub fn set_detail(&mut self, label: ChatLabel, id: SecretId, by_link: bool) {
         let is_address = self.secrets[id].kind == SecretKind::Address;
-        if is_address {
+        if is_address && self.chats[&label].is_open {
             self.chat_mut(label).addresses.clear();
         }
         self.add_detail(label, id);
 
         let is_by_staff = self.secrets[id].author.is_staff();
-        if by_link || is_by_staff && is_address {
+        let is_own = self.chats[&label].origin == ChatOrigin::Widget;
+        if by_link || is_by_staff && is_address && !is_own {
             return;
         }
 
         let queue = self.chats[&label].queue;
         for other in self.list_contact_chats(label) {
             let chat = &self.chats[&other];
+            let is_own = chat.origin == ChatOrigin::Widget;
             let is_reached = if is_by_staff {
-                queue == Queue::Open || chat.queue == queue
+                let may_read = self.secrets[id].author.may_work_in(chat.queue);
+                let may_pass = queue == Queue::Open || chat.queue == queue;
+                may_pass && (!is_address || is_own && may_read)
             } else {
-                other > label && chat.origin == ChatOrigin::Widget
+                other > label && is_own
             };
             if is_reached {
                 self.add_detail(other, id);
             }
+        }
+    }
+
+    /// Moves a chat. An address that the staff set gets nothing of a restricted queue.
+    pub fn move_chat(&mut self, label: ChatLabel, queue: Queue) {
+        self.inform_readers();
+        let chat = self.chats.get_mut(&label).expect("a known chat");
+        chat.queue = queue;
+
+        if queue == Queue::Restricted {
+            let sender = chat.sender;
+            let is_kept =
+                |id: &SecretId| !self.secrets[*id].author.is_staff() || Some(*id) == sender;
+            chat.addresses.retain(is_kept);
         }
     }
 
@@ -318,8 +340,8 @@ impl Model {
 
     /// Lets a customer's own chat inherit from her other chats.
     ///
-    /// It gets no address that another person set, and nothing that the staff wrote in a restricted
-    /// queue, unless it is in that queue.
+    /// It gets no address that another person set, and no attribute that the staff wrote in a
+    /// restricted queue, unless it is in that queue.
     pub fn inherit_own_details(&mut self, label: ChatLabel) {
         let customer = self.chats[&label].customer;
         let queue = self.chats[&label].queue;
@@ -328,7 +350,9 @@ impl Model {
             let is_leaving = self.chats[&source].queue == Queue::Restricted && queue == Queue::Open;
             for id in self.chats[&source].details.clone() {
                 let secret = &self.secrets[id];
-                let is_confined = is_leaving && secret.queue == Some(Queue::Restricted);
+                let is_confined = is_leaving
+                    && secret.kind == SecretKind::Attribute
+                    && secret.queue == Some(Queue::Restricted);
                 let is_shared_by_staff =
                     secret.author.is_staff() && secret.kind != SecretKind::Address && !is_confined;
                 if Some(secret.author) != customer && !is_shared_by_staff {
@@ -363,6 +387,7 @@ impl Model {
         let previous = &self.chats[&parent];
         let mut chat = ModelChat {
             customer: previous.customer,
+            sender: previous.sender,
             parent: Some(parent),
             details: previous.details.clone(),
             addresses: previous.addresses.clone(),

@@ -121,7 +121,10 @@ impl Player {
         if is_done {
             self.outcome.seen.insert(format!("{:?}", step.action));
         }
-        if !matches!(step.action, Action::Read | Action::Search | Action::Forward) {
+        if !matches!(
+            step.action,
+            Action::Read | Action::Peek | Action::Search | Action::Forward
+        ) {
             sleep(SETTLE_TIME).await;
         }
 

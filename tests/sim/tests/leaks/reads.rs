@@ -63,6 +63,7 @@ impl Player {
         }
 
         if !acts_as_staff(step) {
+            self.apply_claims(step.person);
             self.call(step, "PageService/GetWidget", json!({})).await?;
             return Ok(listed.first().map(drop));
         }
@@ -86,6 +87,24 @@ impl Player {
             self.call(step, method, context.clone()).await?;
         }
         Ok(listed.first().map(drop))
+    }
+
+    /// Reads only a chat's messages and its contact.
+    pub async fn peek_at_chat(&mut self, step: &Step) -> ActionResult {
+        let mut request = self.build_request(step, true, json!({}));
+        if !acts_as_staff(step) {
+            self.apply_claims(step.person);
+            self.call(step, "PageService/GetWidget", json!({})).await?;
+            let listed = self.call(step, "ConversationService/ListMessages", request);
+            return Ok(listed.await?.map(drop));
+        }
+
+        let staff = request["staff"].clone();
+        self.call(step, "FileService/GetTranscript", request)
+            .await?;
+        request = self.build_request(step, false, json!({"agentId": staff["agentId"]}));
+        let context = self.call(step, "PageService/GetChatContext", request);
+        Ok(context.await?.map(drop))
     }
 
     /// Opens the streams of a chat. They stay open while the person's rights change.
@@ -152,16 +171,16 @@ impl Player {
             seed: 0,
         };
         let mut steps = vec![step];
-        step.person = Person::Sue;
-        steps.push(step);
 
-        step.action = Action::Read;
+        step.action = Action::Peek;
         for &label in self.model.chats.keys() {
             step.chat = Some(label);
             for person in [Person::Bea, Person::Max] {
                 step.person = person;
                 step.by_link = false;
-                steps.push(step);
+                if person.is_staff() || !self.browsers[&person].cookies.is_empty() {
+                    steps.push(step);
+                }
 
                 step.by_link = true;
                 if self.find_email(&step).is_some_and(|e| e.chat == label) {

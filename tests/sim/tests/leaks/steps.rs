@@ -39,11 +39,12 @@ pub enum Action {
     Reply,
     ForgeReply,
     Read,
+    Peek,
     Watch,
 }
 
 /// All actions, each with its usual weight.
-pub const ACTIONS: [(Action, u32); 25] = [
+pub const ACTIONS: [(Action, u32); 26] = [
     (Action::Start, 14),
     (Action::SignIn, 2),
     (Action::SignOut, 1),
@@ -67,7 +68,8 @@ pub const ACTIONS: [(Action, u32); 25] = [
     (Action::StartFromLink, 6),
     (Action::Reply, 2),
     (Action::ForgeReply, 2),
-    (Action::Read, 3),
+    (Action::Read, 2),
+    (Action::Peek, 1),
     (Action::Watch, 2),
 ];
 
@@ -171,7 +173,9 @@ pub fn is_possible(player: &Player, step: &Step) -> bool {
         Forward => step.by_link && step.person != Person::Max,
         StartFromLink | Reply => step.by_link,
         ForgeReply => step.by_link && step.person == Person::Max,
-        Send | SendFile | SetPhone | SetAddress | End | EmailTranscript | Read | Watch => true,
+        Send | SendFile | SetPhone | SetAddress | End | EmailTranscript | Read | Peek | Watch => {
+            true
+        }
     }
 }
 
@@ -213,7 +217,9 @@ fn weigh(player: &Player, step: &Step, earlier: &[Step]) -> f64 {
     let mut chats = player.model.chats.iter();
     let Some(label) = step.chat else {
         // A start would only resume the open chat.
-        let is_busy = chats.any(|(_, chat)| chat.is_open && chat.customer == Some(step.person));
+        let is_busy = chats.any(|(_, chat)| {
+            chat.is_open && chat.customer == Some(step.person) && chat.origin == ChatOrigin::Widget
+        });
         return if is_busy { weight / 20.0 } else { weight };
     };
 
@@ -228,6 +234,12 @@ fn weigh(player: &Player, step: &Step, earlier: &[Step]) -> f64 {
     // A chat changes hands where somebody else continues it, or holds its link.
     if player.model.chats[&label].origin != ChatOrigin::Widget || step.by_link {
         weight *= 2.0;
+    }
+
+    // People often go on with their own last step.
+    let last = earlier.last().filter(|last| last.person == step.person);
+    if last.is_some_and(|last| last.chat == step.chat || last.number == label) {
+        weight *= 6.0;
     }
     weight
 }
