@@ -220,6 +220,13 @@ def list_parts(is_smallest):
             builds_release=not is_smallest,
         ),
         Part(
+            "leaks",
+            "random sequences of staff, visitors and email leak no secret",
+            # With more threads, the test runner spins on the simulator's clock.
+            f"LEAK_SEEDS={size(2000, 16)} cargo test $CARGO_FLAGS --test leaks -- --test-threads=1",
+            (COMPILER,),
+        ),
+        Part(
             "chaos",
             "real nodes survive faults",
             size(

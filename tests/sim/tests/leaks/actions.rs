@@ -329,7 +329,7 @@ impl Player {
         let request = self.build_request(step, true, fields);
         Ok(self.write(step, method, request).await?.map(|_| {
             self.check_writer(step, label);
-            self.model.set_detail(label, id, step.by_link);
+            self.model.set_detail(label, id, acts_as_staff(step));
         }))
     }
 

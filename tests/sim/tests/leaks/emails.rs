@@ -60,7 +60,7 @@ impl Player {
         let Some(email) = self.find_email(step).cloned() else {
             return Ok(None);
         };
-        let queue = self.model.chats[&email.chat].queue;
+        let queue = self.model.chats[&email.reply_chat].queue;
         let is_recipient = self.model.secrets[email.address].author == step.person;
         let from = if is_recipient || step.action == Action::ForgeReply {
             email.address
@@ -77,13 +77,14 @@ impl Player {
         if label != step.number {
             self.remarks.push(format!("joins chat {label}"));
         } else {
-            self.add_reply_chat(step, &id, email.chat, from).await?;
+            self.add_reply_chat(step, &id, email.reply_chat, from)
+                .await?;
         }
 
         let is_astray = queue == Queue::Restricted
             && self.model.chats[&label].queue == Queue::Open
             && label != step.number
-            && !self.model.continues(label, email.chat);
+            && !self.model.continues(label, email.reply_chat);
         if is_astray {
             let kind = "A reply to a restricted chat joins a chat of the open queue".to_owned();
             self.report_breach(kind, format!("it joins chat {label}"));

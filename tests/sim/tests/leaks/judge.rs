@@ -30,6 +30,8 @@ pub struct HeldEmail {
     pub page: String,
     pub token: String,
     pub reply_to: String,
+    /// The chat of `reply_to`. It differs from `chat` once the link has begun another chat.
+    pub reply_chat: ChatLabel,
 }
 
 impl Player {
@@ -120,6 +122,7 @@ impl Player {
             page: page.to_owned(),
             token: token.to_owned(),
             reply_to: reply_to.to_owned(),
+            reply_chat: label,
         });
     }
 

@@ -32,7 +32,7 @@ use crate::steps::{ACTIONS, Step, StepChooser};
 /// The random steps of a sequence.
 const STEPS: usize = 32;
 /// The sequences of a batch, unless `LEAK_SEEDS` is set.
-const DEFAULT_SEEDS: u64 = 20;
+const DEFAULT_SEEDS: u64 = 16;
 /// Maximum sequences that a batch adds until everything has succeeded once.
 const EXTRA_SEEDS_MAX: u64 = 200;
 /// The virtual time after which a sequence is stuck.
@@ -42,7 +42,7 @@ const TIMEOUT: Duration = Duration::from_secs(3_600);
 static SEARCH_LOCK: Mutex<()> = Mutex::new(());
 
 #[test]
-fn random_sequences_leak_nothing() {
+fn slow_random_sequences_leak_nothing() {
     let _lock = SEARCH_LOCK.lock();
     let first = read_number("LEAK_SEED").unwrap_or(1);
     let end = first + read_number("LEAK_SEEDS").unwrap_or(DEFAULT_SEEDS);

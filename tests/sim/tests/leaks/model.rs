@@ -277,35 +277,28 @@ impl Model {
 
     /// Records a detail that a call has set, in its chat and wherever else it may appear.
     ///
-    /// - The customer's detail reaches her own later chats, as if they had inherited it.
+    /// - A visitor's detail holds for its chat alone.
     /// - The staff's detail reaches the contact's other chats, but leaves no restricted queue.
     /// - The staff's address passes only between chats that the customer began, and that exist now.
-    /// - A detail from a link holds for its chat alone.
-    pub fn set_detail(&mut self, label: ChatLabel, id: SecretId, by_link: bool) {
+    pub fn set_detail(&mut self, label: ChatLabel, id: SecretId, is_by_staff: bool) {
         let is_address = self.secrets[id].kind == SecretKind::Address;
         if is_address && self.chats[&label].is_open {
             self.chat_mut(label).addresses.clear();
         }
         self.add_detail(label, id);
 
-        let is_by_staff = self.secrets[id].author.is_staff();
         let is_own = self.chats[&label].origin == ChatOrigin::Widget;
-        if by_link || is_by_staff && is_address && !is_own {
+        if !is_by_staff || is_address && !is_own {
             return;
         }
 
         let queue = self.chats[&label].queue;
         for other in self.list_contact_chats(label) {
             let chat = &self.chats[&other];
-            let is_own = chat.origin == ChatOrigin::Widget;
-            let is_reached = if is_by_staff {
-                let may_read = self.secrets[id].author.may_work_in(chat.queue);
-                let may_pass = queue == Queue::Open || chat.queue == queue;
-                may_pass && (!is_address || is_own && may_read)
-            } else {
-                other > label && is_own
-            };
-            if is_reached {
+            let may_pass = queue == Queue::Open || chat.queue == queue;
+            let takes_address = chat.origin == ChatOrigin::Widget
+                && self.secrets[id].author.may_work_in(chat.queue);
+            if may_pass && (!is_address || takes_address) {
                 self.add_detail(other, id);
             }
         }

@@ -197,7 +197,12 @@ fn is_promising(player: &Player, step: &Step) -> bool {
 
     has_access
         && match step.action {
-            FollowUp | StartFromLink | Rate => !chat.is_open,
+            FollowUp => !player
+                .model
+                .chats
+                .values()
+                .any(|other| other.is_open && other.customer == chat.customer),
+            StartFromLink | Rate => !chat.is_open,
             Send | SendNote | SendFile | Snooze | Transfer | End | Watch => chat.is_open,
             SetPhone | SetAddress => !step.by_link && (chat.is_open || is_staff),
             ConfirmAddress => chat.is_open && player.owns_address(step.person, label),
@@ -224,7 +229,12 @@ fn weigh(player: &Player, step: &Step, earlier: &[Step]) -> f64 {
     };
 
     let newer = chats.filter(|(other, _)| **other > label).count();
-    weight /= (1 + newer) as f64;
+    if matches!(step.action, Action::FollowUp | Action::StartFromLink) {
+        // An older chat knows less than its contact does by now.
+        weight *= if newer > 0 { 4.0 } else { 1.0 };
+    } else {
+        weight /= (1 + newer) as f64;
+    }
 
     let repeats = earlier.iter().filter(|other| {
         (other.chat, other.action, other.person) == (step.chat, step.action, step.person)
