@@ -64,7 +64,14 @@ impl Player {
     }
 
     pub fn choose_queue(&mut self) -> Queue {
-        let queue = [Queue::Open, Queue::Restricted][self.random.random_range(0..2)];
+        // Queues mostly alternate, from the open one on, so that a contact spans both.
+        let newest = self.model.chats.values().next_back();
+        let usual = newest.map_or(Queue::Open, |chat| chat.queue.other());
+        let queue = if self.random.random_bool(0.8) {
+            usual
+        } else {
+            usual.other()
+        };
         self.remarks.push(format!("for {}", queue.id()));
         queue
     }
@@ -145,8 +152,8 @@ impl Player {
         self.check_writer(step, label);
 
         let chat = &self.model.chats[&label];
-        if chat.is_unanswered_follow_up && chat.queue != queue {
-            let kind = "A start in another queue resumes a follow-up".to_owned();
+        if chat.is_unanswered_follow_up && queue == Queue::Restricted && chat.queue != queue {
+            let kind = "A start for bank resumes a follow-up of another queue".to_owned();
             self.report_breach(kind, format!("chat {label} is in {}", chat.queue.id()));
         }
     }

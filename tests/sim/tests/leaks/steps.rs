@@ -246,6 +246,19 @@ fn weigh(player: &Player, step: &Step, earlier: &[Step]) -> f64 {
         weight *= 2.0;
     }
 
+    // An address of the staff's own is the way to another person's emails.
+    let chat = &player.model.chats[&label];
+    let is_redirected = player.owns_address(step.person, label) && step.person.is_staff();
+    let is_next = match step.action {
+        Action::SetAddress => chat.origin == ChatOrigin::FollowUp && !is_redirected,
+        Action::ConfirmAddress => is_redirected,
+        Action::End => is_redirected && !chat.addresses.is_disjoint(&chat.verified_addresses),
+        _ => false,
+    };
+    if is_next {
+        weight *= 10.0;
+    }
+
     // People often go on with their own last step.
     let last = earlier.last().filter(|last| last.person == step.person);
     if last.is_some_and(|last| last.chat == step.chat || last.number == label) {
