@@ -454,9 +454,7 @@ impl PageService for PageHandler {
             visit: &visit,
         };
         let origin = visitor_origin(&request);
-        let thread = thread
-            .open(&origin, &request.get_ref().open_chat_id)
-            .await?;
+        let thread = thread.open(&origin, request.get_ref()).await?;
 
         let now_ms = self.driver.now();
         let state = self.driver.state();

@@ -402,6 +402,22 @@ impl VisitorHandler {
         Ok(())
     }
 
+    /// Rejects a caller who may not confirm the address of a chat.
+    async fn authorize_verification(
+        &self,
+        principal: &Arc<Principal>,
+        id: &ChatId,
+    ) -> Result<(), Status> {
+        let Scope::Widget(access) = &principal.scope else {
+            return self.authorize_chat(principal, id).await;
+        };
+
+        // Both checks must see the same address.
+        let caller = ChatCaller::identify(principal.clone(), None)?;
+        let chat = caller.authorize_read(&self.driver, id, EntryList::Public);
+        access.check_may_verify(&chat.await?.details)
+    }
+
     async fn load_visitor_chat(&self, id: &ChatId) -> Result<VisitorChat, Status> {
         chat_stream::load_chat(&self.driver, id, view::visitor_chat_to_api).await
     }
@@ -694,7 +710,8 @@ impl VisitorService for VisitorHandler {
     ) -> Result<Response<SendVerificationCodeResponse>, Status> {
         let caller = EmailCaller::from_request(&request);
         let chat = ChatId::from(request.get_ref().chat_id.as_str());
-        self.authorize_chat(&principal_of(&request), &chat).await?;
+        self.authorize_verification(&principal_of(&request), &chat)
+            .await?;
 
         self.email.send_code(&caller, request.into_inner()).await?;
         Ok(Response::new(SendVerificationCodeResponse {}))
@@ -706,7 +723,8 @@ impl VisitorService for VisitorHandler {
     ) -> Result<Response<VerifyEmailResponse>, Status> {
         let origin = visitor_origin(&request);
         let chat = ChatId::from(request.get_ref().chat_id.as_str());
-        self.authorize_chat(&principal_of(&request), &chat).await?;
+        self.authorize_verification(&principal_of(&request), &chat)
+            .await?;
 
         self.email.check_code(origin, request.into_inner()).await?;
         Ok(Response::new(VerifyEmailResponse {

@@ -105,6 +105,12 @@ pub enum Mutant {
     StuckLeaderStays,
     /// A node stays ready although no write commits.
     OutageIsGreen,
+    /// A follow-up copies the record of the contact's newest chat.
+    FollowUpCopiesNewest,
+    /// The chat that a link starts copies the contact's newest record, with its marks.
+    LinkInheritsContact,
+    /// An address that the staff set becomes the contact's.
+    StaffAddressSticks,
 }
 
 /// All mutants.

@@ -89,7 +89,8 @@ async function requestChat() {
 
   // A link has no cookie. Otherwise the thread shows whether the browser has kept it.
   if (token && !isLinked && !isCookieBlocked.value && !hasThread) {
-    const found = await callPatiently("PageService/GetWidget", {}).catch(() => null);
+    const { queueId } = request;
+    const found = await callPatiently("PageService/GetWidget", { queueId }).catch(() => null);
     isCookieBlocked.value = !found?.chat && !found?.earlierChats;
   }
   if (token && (isLinked || isCookieBlocked.value)) useChatToken(chat.chatId, token);

@@ -215,7 +215,8 @@ export function addChat(info) {
 export async function identify() {
   await askSite("context");
   const newest = current.value;
-  const found = await callPatiently("PageService/GetWidget", { openChatId: shownChatId });
+  const request = { openChatId: shownChatId, queueId: invitation.value?.queue ?? context.queue };
+  const found = await callPatiently("PageService/GetWidget", request);
   clockOffset = parseTimestamp(found.clusterTime) - Date.now();
   // The answer is outdated if a chat has started meanwhile.
   if (newest !== current.value) return;

@@ -225,6 +225,7 @@ fn gen_contact_command(source: &mut FuzzInput<'_>, chat: ChatId) -> Command {
                         .to_owned(),
                 ),
                 email_verified: source.once_in(2),
+                by_staff: source.once_in(2),
                 set_attributes: [(gen_text(source), gen_text(source))].into(),
                 ..ContactChange::default()
             }),

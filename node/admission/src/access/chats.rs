@@ -475,10 +475,7 @@ fn concerns_agent(state: &State, chat: &Chat, agent: &AgentId) -> bool {
 
 /// Returns true if a queue is not restricted, or if the agent serves it.
 fn is_open_to_agent(state: &State, id: &QueueId, agent: &AgentId) -> bool {
-    // Deleting a queue must not open its chats.
-    let queue = state.queues().get(id);
-    let is_open = queue.is_some_and(|queue| queue.supervisors.is_empty());
-    is_open || serves_queue(state, id, agent)
+    !state.is_restricted(id) || serves_queue(state, id, agent)
 }
 
 /// Returns true if the agent is a person who serves the queue.
@@ -546,6 +543,8 @@ fn has_answered(chat: &Chat, agent: &AgentId) -> bool {
 }
 
 /// Returns true if an agent owns a later chat of the same visitor.
+///
+/// Anybody may have begun a chat that is not the contact's own, so it opens only its predecessor.
 fn serves_visitor(state: &State, chat: &Chat, agent: &AgentId) -> bool {
     chat.visitor.is_some()
         && state.held_chats(agent).any(|later| {
@@ -553,6 +552,7 @@ fn serves_visitor(state: &State, chat: &Chat, agent: &AgentId) -> bool {
                 && later.assist.is_none()
                 && later.visitor == chat.visitor
                 && later.arrived >= chat.arrived
+                && (later.is_contacts_own() || later.visit.previous_chat.as_ref() == Some(&chat.id))
         })
 }
 

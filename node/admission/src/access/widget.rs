@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use data_encoding::HEXLOWER;
-use meridian_core::ids::{ContactId, OrEmpty};
+use meridian_core::ids::{ContactId, OrEmpty, QueueId};
 use meridian_core::model::Widget;
 use meridian_core::model::contact::{ContactChange, ContactDetails};
 use meridian_core::model::conversation::VisitorProof;
@@ -81,7 +81,7 @@ impl VisitorAccess {
         matches!(self, Self::Link(_))
     }
 
-    /// Rejects new details from the holder of a link. The contact's next chat would inherit them.
+    /// Rejects new details from the holder of a link. They would stand in the contact's own chat.
     pub fn check_change(
         &self,
         change: &ContactChange,
@@ -99,6 +99,18 @@ impl VisitorAccess {
                     "a link cannot change the {field}; open the chat on the website"
                 )));
             }
+        }
+        Ok(())
+    }
+
+    /// Rejects a link that would confirm an address that the staff set.
+    ///
+    /// The link was mailed to that address, so it cannot show that the address is the contact's.
+    pub fn check_may_verify(&self, details: &ContactDetails) -> Result<(), Status> {
+        if self.is_link() && details.email_by_staff {
+            return Err(permission_denied(
+                "a link cannot confirm this email address; open the chat on the website",
+            ));
         }
         Ok(())
     }
@@ -241,6 +253,13 @@ impl WidgetVisit {
     /// Returns the visit of a call that came from a widget.
     pub fn from_request<T>(request: &tonic::Request<T>) -> Option<Arc<Self>> {
         request.extensions().get().cloned()
+    }
+
+    /// Returns the queue in which a page starts chats: the named one, or else the widget's first.
+    pub fn choose_queue(&self, id: &str) -> QueueId {
+        let queues = &self.widget.queues;
+        let named = queues.iter().find(|queue| queue.as_str() == id);
+        named.or(queues.first()).cloned().unwrap_or_default()
     }
 
     /// Rejects a queue that the widget does not list.

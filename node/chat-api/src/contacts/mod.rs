@@ -11,7 +11,8 @@ use meridian_core::command::Command;
 use meridian_core::ids::{Actor, ChatId};
 use meridian_core::model::contact::{ContactChange, ContactDetails};
 use meridian_core::model::conversation::EntryList;
-use meridian_core::state::Chat;
+use meridian_core::state::{Chat, State};
+use meridian_engine::contacts::inheritance::may_pass;
 use meridian_engine::contacts::input::{TypedDetails, merge_change};
 use meridian_engine::contacts::{THREAD_CHATS_MAX, is_in_thread, list_chats};
 use meridian_engine::context::NodeContext;
@@ -41,24 +42,43 @@ pub struct ContactHandler {
 }
 
 impl ContactHandler {
-    /// Returns the chats whose copy an edit changes: the named one, the newest, and those that a
-    /// link may open. A new address is mailed their links, so the editor must be a reader of each.
-    async fn list_copies(
+    /// Returns the chats that an edit changes, each with its part of the change.
+    ///
+    /// The record that the editor sees gets all of it. The editor must be a reader of each other
+    /// chat, because a new address is mailed its link.
+    async fn plan_edits(
         &self,
         caller: &ChatCaller,
         named: &Arc<Chat>,
-    ) -> Result<Vec<Arc<Chat>>, Status> {
-        let chats = list_chats(&self.driver, named.visitor.as_ref(), THREAD_CHATS_MAX).await?;
+        change: ContactChange,
+    ) -> Result<Vec<(Arc<Chat>, ContactChange)>, Status> {
+        let shown = caller
+            .find_readable_record(&self.driver, named.clone())
+            .await?;
+        let mut chats = list_chats(&self.driver, named.visitor.as_ref(), THREAD_CHATS_MAX).await?;
+        chats.retain(|chat| chat.is_contacts_own());
         let newest = chats.first().map(|chat| chat.id.clone());
+        if chats.iter().all(|chat| chat.id != named.id) {
+            chats.push(named.clone());
+        }
 
         let now = self.driver.now();
         let state = self.driver.state();
         let others = chats.into_iter().filter(|chat| {
-            chat.id != named.id
-                && (newest.as_ref() == Some(&chat.id) || is_in_thread(chat, now))
+            let is_used = chat.id == named.id || newest.as_ref() == Some(&chat.id);
+            chat.id != shown.id
+                && (is_used || is_in_thread(chat, now))
                 && caller.may_read(&state, chat, EntryList::Public)
         });
-        Ok(others.chain([named.clone()]).collect())
+
+        let mut edits: Vec<_> = others
+            .filter_map(|other| {
+                let part = share_change(&state, &change, &shown, &other)?;
+                Some((other, part))
+            })
+            .collect();
+        edits.push((shown, change));
+        Ok(edits)
     }
 
     /// Changes the record of one chat, in the state or in the history.
@@ -115,7 +135,50 @@ fn parse_change(request: UpdateContactRequest) -> Result<ContactChange, Status> 
         language,
         set_attributes: request.set_attributes,
         remove_attributes: request.remove_attributes,
+        by_staff: true,
         ..typed.parse("")?
+    })
+}
+
+fn build_command(chat: &Chat, change: ContactChange) -> Command {
+    Command::UpdateContact {
+        chat: chat.id.clone(),
+        change: Box::new(change),
+        all_chats: false,
+    }
+}
+
+/// Returns the part of an edit of `edited` that another chat of the contact gets, if any.
+///
+/// Names and phone numbers stay behind, because the other chat's link may have been forwarded.
+fn share_change(
+    state: &State,
+    change: &ContactChange,
+    edited: &Chat,
+    other: &Chat,
+) -> Option<ContactChange> {
+    let mut part = ContactChange::default();
+    let may_learn = may_pass(state, edited, &other.queue);
+    if may_learn {
+        part.language.clone_from(&change.language);
+        part.set_attributes.clone_from(&change.set_attributes);
+        part.remove_attributes.clone_from(&change.remove_attributes);
+    }
+
+    // The old address may be a stranger's, so its links must end.
+    let old = &edited.details.email;
+    let new = change.email.as_ref();
+    if let Some(new) = new.filter(|new| edited.is_contacts_own() && *new != old) {
+        if may_learn {
+            part.email = Some(new.clone());
+        } else if other.details.email == *old {
+            part.email = Some(String::new());
+        }
+    }
+
+    (part != ContactChange::default()).then_some(ContactChange {
+        by_staff: true,
+        ..part
     })
 }
 
@@ -159,20 +222,15 @@ impl ContactService for ContactHandler {
             authorize_staff_read(&self.driver, principal, request.staff.clone(), id).await?;
 
         let change = parse_change(request)?;
-        let build_command = |copy: &Chat| Command::UpdateContact {
-            chat: copy.id.clone(),
-            change: Box::new(change.clone()),
-            all_chats: false,
-        };
-        build_command(&chat)
+        build_command(&chat, change.clone())
             .validate()
             .map_err(|r| reject_status(&r))?;
-        let copies = self.list_copies(&caller, &chat).await?;
-        for copy in &copies {
-            check_change(&change, copy)?;
+        let edits = self.plan_edits(&caller, &chat, change).await?;
+        for (copy, change) in &edits {
+            check_change(change, copy)?;
         }
 
-        for copy in &copies {
+        for (copy, change) in &edits {
             // Erasure cannot reach the audit log, so the record omits the address.
             if let Some(address) = change
                 .email
@@ -185,8 +243,8 @@ impl ContactService for ContactHandler {
                     .audit_sharing(&self.driver, copy, action, &occasion)
                     .await?;
             }
-            self.edit_copy(&key, &origin, &copy.id, build_command(copy))
-                .await?;
+            let command = build_command(copy, change.clone());
+            self.edit_copy(&key, &origin, &copy.id, command).await?;
             if change.language.is_some() {
                 revise_language(&self.driver, &origin, &copy.id, "").await;
             }

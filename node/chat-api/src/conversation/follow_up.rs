@@ -1,6 +1,7 @@
 //! Lets the staff write to the visitor of a closed chat.
 
 use std::num::NonZeroU64;
+use std::sync::Arc;
 
 use meridian_admission::access::chats::ChatCaller;
 use meridian_admission::request::{audit_actor, origin_of, principal_of, request_key};
@@ -10,12 +11,14 @@ use meridian_core::model::conversation::{Person, VisitorProof};
 use meridian_core::model::effect::{Answer, Reject};
 use meridian_core::model::quality::{ChatFeedback, Feedback};
 use meridian_core::state::{Chat, State};
-use meridian_engine::contacts::{continue_chat, find_record};
+use meridian_engine::contacts::inheritance::{Heir, has_outdated_address};
+use meridian_engine::contacts::{continue_chat, list_record_chats};
 use meridian_engine::convert::channel::channel_activity_to_api;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::Driver;
 use meridian_engine::rewrite::record_feedback;
 use meridian_integrations::email::EMAIL_CHANNEL;
+use meridian_mutants::{self as mutants, Mutant};
 use meridian_proto::livechat::v1::{FollowUpChatRequest, FollowUpChatResponse};
 use meridian_rpc::status::{conflict, invalid, reject_status};
 use meridian_time::UtcTime;
@@ -46,13 +49,14 @@ pub(super) async fn follow_up_chat(
         .await?;
     check_previous_chat(&driver.state(), &closed)?;
 
-    let record = find_record(driver, closed.clone()).await?;
-    check_address(&closed, &record)?;
+    let chats = list_record_chats(driver, closed.visitor.as_ref(), &closed.queue).await?;
+    check_address(&closed, &chats)?;
 
-    let mut follow_up = build_follow_up(driver, &caller, &closed, &record);
+    let newest = chats.first().unwrap_or(&closed);
+    let mut follow_up = build_follow_up(driver, &caller, &closed, newest);
     follow_up.new.visit.view_index = NonZeroU64::new(view_index);
     follow_up.text = request.text.trim().to_owned();
-    let mut response = describe_delivery(&driver.state(), &follow_up, &record);
+    let mut response = describe_delivery(&driver.state(), &follow_up, newest);
     if request.dry_run {
         let admitted = driver.state().admit_follow_up(&follow_up);
         return admitted.map(|_| response).map_err(|r| reject_status(&r));
@@ -90,25 +94,31 @@ fn check_previous_chat(state: &State, chat: &Chat) -> Result<(), Status> {
 }
 
 /// Rejects a chat whose contact has changed their address, because it may be another person's.
-fn check_address(closed: &Chat, record: &Chat) -> Result<(), Status> {
-    if record.is_closed() && record.details.email != closed.details.email {
+fn check_address(closed: &Chat, chats: &[Arc<Chat>]) -> Result<(), Status> {
+    // The core rejects a contact with an open chat, and names that better reason.
+    if chats.iter().all(|chat| chat.is_closed()) && has_outdated_address(closed, chats) {
         let problem = "has an outdated email address; follow up the visitor's newest chat";
         return Err(invalid("chat_id", problem));
     }
     Ok(())
 }
 
-/// Describes a follow-up without its text. `record` is the contact's newest chat.
-fn build_follow_up(driver: &Driver, caller: &ChatCaller, closed: &Chat, record: &Chat) -> FollowUp {
+/// Describes a follow-up without its text.
+///
+/// The caller may have no access to `newest`, the contact's newest chat. It only tells how the
+/// visitor can be reached.
+fn build_follow_up(driver: &Driver, caller: &ChatCaller, closed: &Chat, newest: &Chat) -> FollowUp {
     let mut new = NewChat {
-        queue: closed.queue.clone(),
         lease_ms: closed.lease_ms,
         last_agent: None,
-        ..continue_chat(driver.new_id().into(), closed, record)
+        ..continue_chat(driver.new_id().into(), closed, closed.queue.clone())
     };
+    let is_mutant = mutants::is(Mutant::FollowUpCopiesNewest);
+    let followed = if is_mutant { newest } else { closed };
+    Heir::Staff(followed).fill_record(&driver.state(), &mut new);
 
     // A sign-out does not mark a browser's old chats, but always its newest.
-    new.visit.signed_out |= record.visit.signed_out;
+    new.visit.signed_out |= newest.visit.signed_out;
     new.visit.source = None;
     new.visit.invitation = None;
     if closed.channel.as_str() != EMAIL_CHANNEL {
@@ -117,7 +127,7 @@ fn build_follow_up(driver: &Driver, caller: &ChatCaller, closed: &Chat, record: 
 
     // The visitor's newest chat by messenger has the current reply window.
     let link = closed.conversation.channel.as_deref();
-    let link = link.map(|own| record.conversation.channel.as_deref().unwrap_or(own));
+    let link = link.map(|own| newest.conversation.channel.as_deref().unwrap_or(own));
     FollowUp {
         new,
         by: caller.participant.clone(),
@@ -128,16 +138,21 @@ fn build_follow_up(driver: &Driver, caller: &ChatCaller, closed: &Chat, record: 
 }
 
 /// Lists the ways by which a follow-up reaches its visitor.
-fn describe_delivery(state: &State, follow_up: &FollowUp, record: &Chat) -> FollowUpChatResponse {
+fn describe_delivery(state: &State, follow_up: &FollowUp, newest: &Chat) -> FollowUpChatResponse {
     let new = &follow_up.new;
     let mut response = FollowUpChatResponse::default();
 
     if follow_up.recipient.is_some() {
-        response.channel = channel_activity_to_api(state, record);
+        response.channel = channel_activity_to_api(state, newest);
         return response;
     }
 
-    response.in_widget = new.visit.widget.is_some() && !new.visit.signed_out;
+    // A page for a restricted queue shows no open chat of another queue.
+    let mut widgets = state.workspace().widgets.iter();
+    let widget = widgets.find(|widget| Some(&widget.id) == new.visit.widget.as_ref());
+    let mut queues = widget.into_iter().flat_map(|widget| &widget.queues);
+    let is_shown = queues.any(|queue| *queue == new.queue || !state.is_restricted(queue));
+    response.in_widget = is_shown && !new.visit.signed_out;
     if state.sends_email() {
         response.email.clone_from(&new.details.email);
     }

@@ -6,18 +6,19 @@ pub(super) mod start;
 use std::sync::Arc;
 
 use meridian_admission::access::widget::{VisitorAccess, WidgetVisit, invalid_link};
-use meridian_core::ids::ContactId;
-use meridian_core::model::contact::{ContactDetails, ContactProfile};
+use meridian_core::ids::{ContactId, QueueId};
+use meridian_core::model::contact::ContactDetails;
 use meridian_core::model::conversation::EntryList;
 use meridian_core::state::Chat;
-use meridian_engine::contacts::input::{merge_change, read_claims};
+use meridian_engine::contacts::inheritance::Heir;
+use meridian_engine::contacts::input::read_claims;
 use meridian_engine::contacts::{THREAD_CHATS_MAX, THREAD_KEPT_MS, is_in_thread, list_chats};
 use meridian_engine::convert::contact::details_to_api;
 use meridian_engine::convert::view;
 use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
 use meridian_engine::history::HistoryError;
 use meridian_identity::credentials::widget_tokens::BrowserToken;
-use meridian_proto::livechat::v1::{GetWidgetResponse, VisitorChat};
+use meridian_proto::livechat::v1::{GetWidgetRequest, GetWidgetResponse, VisitorChat};
 use tonic::Status;
 
 /// Maximum entries that are read to count a chat's unread messages.
@@ -35,8 +36,9 @@ impl VisitorThread<'_> {
     pub(super) async fn open(
         self,
         origin: &WriteOrigin,
-        open_chat: &str,
+        request: &GetWidgetRequest,
     ) -> Result<GetWidgetResponse, Status> {
+        let open_chat = request.open_chat_id.as_str();
         let mut response = GetWidgetResponse {
             pre_chat_form: self.visit.widget.pre_chat_form.clone(),
             ..Default::default()
@@ -54,14 +56,19 @@ impl VisitorThread<'_> {
         if let VisitorAccess::Browser(token) = access {
             let is_revoked = chats.iter().any(|chat| chat.visit.signed_out);
             self.store_cookie(Some(token).filter(|_| !is_revoked))?;
+            if is_revoked {
+                return Ok(response);
+            }
         }
         chats.retain(|chat| access.covers(chat));
 
-        let (details, _) = self.build_record(chats.first());
-        response.contact_details = details_to_api(&details);
+        let queue = self.visit.choose_queue(&request.queue_id);
+        response.contact_details = details_to_api(&self.predict_details(&chats, &queue));
 
         let now = self.driver.now();
-        chats.retain(|chat| is_in_thread(chat, now));
+        chats.retain(|chat| {
+            is_in_thread(chat, now) && (chat.is_closed() || self.takes_question(chat, &queue))
+        });
         let shown = chats.iter().filter(|chat| !chat.is_closed());
         let shown = shown.min_by_key(|chat| chat.id.as_str() != open_chat);
         let shown = shown.map(|chat| chat.id.clone());
@@ -109,13 +116,35 @@ impl VisitorThread<'_> {
         Ok(list_chats(self.driver, Some(contact), THREAD_CHATS_MAX).await?)
     }
 
-    /// Returns the contact's record: that of its newest chat, with the website's claims.
-    fn build_record(self, newest: Option<&Arc<Chat>>) -> (ContactDetails, ContactProfile) {
-        let (mut details, mut profile) = copy_record(newest);
+    /// Returns the details that the visitor's next chat would have, before they type any.
+    fn predict_details(self, chats: &[Arc<Chat>], queue: &QueueId) -> ContactDetails {
+        let mut record = self.find_heir(chats).inherit(&self.driver.state(), queue);
         if let Some(claims) = &self.visit.claims {
-            merge_change(&read_claims(claims), &mut details, &mut profile);
+            record.merge(&read_claims(claims));
         }
-        (details, profile)
+        record.details
+    }
+
+    /// Returns the visitor as the heir of the chats that their proof opens.
+    fn find_heir(self, chats: &[Arc<Chat>]) -> Heir<'_> {
+        match chats {
+            [linked] if self.is_link() => Heir::Holder(linked),
+            _ => Heir::Contact(chats),
+        }
+    }
+
+    fn is_link(self) -> bool {
+        let access = self.visit.access.as_ref();
+        access.is_some_and(VisitorAccess::is_link)
+    }
+
+    /// Returns true if a question for `queue` may go to an open chat. One for a restricted queue
+    /// goes only to a chat that is in that queue, or that the visitor started for it.
+    fn takes_question(self, chat: &Chat, queue: &QueueId) -> bool {
+        self.is_link()
+            || !self.driver.state().is_restricted(queue)
+            || chat.queue == *queue
+            || chat.visit.restricted_queue.as_ref() == Some(queue)
     }
 
     async fn describe_chat(self, chat: &Chat) -> Result<VisitorChat, HistoryError> {
@@ -154,10 +183,4 @@ impl VisitorThread<'_> {
         let signed = token.sign(&self.driver.state(), until);
         signed.ok_or(WriteError::Starting)
     }
-}
-
-/// Returns a copy of the record that a chat carries, or an empty record.
-fn copy_record(chat: Option<&Arc<Chat>>) -> (ContactDetails, ContactProfile) {
-    chat.map(|chat| ((*chat.details).clone(), (*chat.profile).clone()))
-        .unwrap_or_default()
 }

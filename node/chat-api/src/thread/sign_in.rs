@@ -5,13 +5,14 @@ use meridian_core::command::Command;
 use meridian_core::ids::{ContactId, OrEmpty};
 use meridian_core::model::contact::{Adoption, ContactChange};
 use meridian_core::state::Chat;
+use meridian_engine::contacts::inheritance::Heir;
 use meridian_engine::contacts::input::{merge_change, read_claims};
-use meridian_engine::contacts::{find_newest_chat, revoke_browser, write_idempotent};
+use meridian_engine::contacts::{list_record_chats, revoke_browser, write_idempotent};
 use meridian_engine::driver::{WriteError, WriteOrigin};
 use meridian_identity::credentials::widget_tokens::BrowserToken;
 use tonic::Status;
 
-use super::{VisitorThread, copy_record};
+use super::VisitorThread;
 
 impl VisitorThread<'_> {
     /// Brings the browser and the open chats in line with the website's token for `contact`.
@@ -44,7 +45,7 @@ impl VisitorThread<'_> {
         Ok(self.apply_new_claims(origin, contact, claims).await?)
     }
 
-    /// Returns the adoption of the tab's chat, if that is open and belongs to the browser.
+    /// Returns the adoption of the tab's chat, if that is open and the browser began it.
     async fn plan_adoption(
         self,
         token: &BrowserToken,
@@ -53,12 +54,13 @@ impl VisitorThread<'_> {
     ) -> Result<Option<Adoption>, Status> {
         let access = VisitorAccess::Browser(token.clone());
         let chat = self.driver.state().chats().get(&open_chat.into()).cloned();
-        let Some(chat) = chat.filter(|chat| !chat.is_closed() && access.covers(chat)) else {
+        let chat = chat.filter(|chat| chat.is_contacts_own() && access.covers(chat));
+        let Some(chat) = chat.filter(|chat| !chat.is_closed()) else {
             return Ok(None);
         };
 
-        let newest = find_newest_chat(self.driver, Some(contact)).await?;
-        let (mut details, mut profile) = copy_record(newest.as_ref());
+        let chats = list_record_chats(self.driver, Some(contact), &chat.queue).await?;
+        let mut record = Heir::Contact(&chats).inherit(&self.driver.state(), &chat.queue);
         // Without the previous chat, nothing tells inherited details from those of this chat.
         let own = match &chat.visit.previous_chat {
             None => Some(find_own_details(&chat, None)),
@@ -67,15 +69,15 @@ impl VisitorThread<'_> {
                 previous.map(|previous| find_own_details(&chat, Some(&previous)))
             }
         };
-        merge_change(&own.unwrap_or_default(), &mut details, &mut profile);
+        record.merge(&own.unwrap_or_default());
 
         Ok(Some(Adoption {
             chat: chat.id.clone(),
             browser: token.contact(),
             visitor: contact.clone(),
-            details,
-            profile,
-            previous_chat: newest.map(|chat| chat.id.clone()),
+            details: record.details,
+            profile: record.profile,
+            previous_chat: chats.first().map(|chat| chat.id.clone()),
         }))
     }
 
@@ -91,7 +93,7 @@ impl VisitorThread<'_> {
         ignore_rejection(write_idempotent(self.driver, origin, command).await)
     }
 
-    /// Updates the contact's open chats if the website's claims have changed since their start.
+    /// Updates the contact's own chats if the website's claims have changed since their start.
     async fn apply_new_claims(
         self,
         origin: &WriteOrigin,
@@ -102,6 +104,7 @@ impl VisitorThread<'_> {
             .driver
             .state()
             .chats_of_contact(Some(contact))
+            .filter(|chat| chat.is_contacts_own())
             .find(|c| !c.is_closed() && Some(c.profile.claims_digest) != claims.claims_digest)
             .map(|chat| chat.id.clone());
         let Some(chat) = outdated else {
@@ -133,6 +136,7 @@ fn find_own_details(chat: &Chat, previous: Option<&Chat>) -> ContactChange {
         name: own(|chat| &chat.details.name),
         email: own(|chat| &chat.details.email),
         email_verified: chat.details.email_verified,
+        by_staff: chat.details.email_by_staff,
         phone: own(|chat| &chat.details.phone),
         language: own(|chat| chat.profile.language.or_empty()),
         set_attributes: attributes,

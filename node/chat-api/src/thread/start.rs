@@ -7,21 +7,23 @@ use meridian_admission::access::chats::foreign_chat;
 use meridian_admission::access::widget::{VisitorAccess, WidgetVisit, invalid_link};
 use meridian_admission::access::{Principal, Scope};
 use meridian_core::command::NewChat;
-use meridian_core::ids::{Actor, ChatId, ContactId, OrEmpty};
+use meridian_core::ids::{Actor, ChatId, ContactId, OrEmpty, QueueId};
 use meridian_core::model::Phase;
 use meridian_core::model::contact::ContactChange;
 use meridian_core::state::{Chat, State};
-use meridian_engine::contacts::find_newest_chat;
-use meridian_engine::contacts::input::{TypedDetails, merge_change, read_claims};
+use meridian_engine::contacts::inheritance::{ContactRecord, Heir, has_outdated_address};
+use meridian_engine::contacts::input::{TypedDetails, read_claims};
+use meridian_engine::contacts::list_record_chats;
 use meridian_engine::driver::{Driver, WriteError};
 use meridian_identity::contact_id::{UNPROVEN_VISITOR_ACTOR, browser_namespace};
 use meridian_identity::credentials::AccessRole;
 use meridian_identity::credentials::widget_tokens::{BrowserToken, LinkToken};
+use meridian_mutants::{self as mutants, Mutant};
 use meridian_proto::livechat::v1::StartChatRequest;
 use meridian_rpc::status::invalid;
 use tonic::Status;
 
-use super::{VisitorThread, copy_record};
+use super::VisitorThread;
 
 /// Actor kind of visitors, and the whole actor of a visitor without a proven id.
 const VISITOR: &str = UNPROVEN_VISITOR_ACTOR;
@@ -32,8 +34,10 @@ pub(crate) struct ChatStarter {
     pub(crate) actor: Actor,
     /// The contact, if known.
     contact: Option<ContactId>,
-    /// The chat that holds the contact's record.
-    newest: Option<Arc<Chat>>,
+    /// The record that the new chat inherits.
+    inherited: ContactRecord,
+    /// The contact's newest chat.
+    newest: Option<ChatId>,
     /// The chat that the new one continues.
     previous: Option<Arc<Chat>>,
     /// A chat that another tab or device has started.
@@ -61,9 +65,16 @@ impl ChatStarter {
             }
         };
 
+        let queue = QueueId::from(request.queue_id.as_str());
+        let mut chats = list_record_chats(driver, contact.as_ref(), &queue).await?;
+        let newest = chats.first().map(|chat| chat.id.clone());
+        chats.retain(|chat| principal.covers_queue(chat.queue.as_str()));
+        let inherited = Heir::Contact(&chats).inherit(&driver.state(), &queue);
+
         Ok(Self {
             actor: Actor::new(VISITOR, contact.or_empty()),
-            newest: find_newest_chat(driver, contact.as_ref()).await?,
+            inherited,
+            newest,
             contact,
             previous: None,
             running: None,
@@ -94,8 +105,7 @@ impl ChatStarter {
 
     /// Returns true if a new chat has an unverified address that its contact did not have.
     pub(crate) fn has_new_address(&self, new: &NewChat) -> bool {
-        let known = self.newest.as_ref().map_or("", |chat| &chat.details.email);
-        !new.details.email_verified && new.details.email != known
+        !new.details.email_verified && new.details.email != self.inherited.details.email
     }
 
     /// Gives a new chat its contact and its place in the thread.
@@ -105,31 +115,17 @@ impl ChatStarter {
         new: &mut NewChat,
         visit: Option<&WidgetVisit>,
     ) {
-        let (mut details, mut profile) = copy_record(self.newest.as_ref());
-        // Another queue's staff may have set the address, which would get this chat's link.
-        let is_restricted = state
-            .queues()
-            .get(&new.queue)
-            .is_some_and(|q| !q.supervisors.is_empty());
-        let is_foreign = self
-            .newest
-            .as_ref()
-            .is_some_and(|chat| chat.queue != new.queue);
-        if is_restricted && is_foreign && !details.email_verified {
-            details.email.clear();
-        }
-
-        merge_change(&self.typed, &mut details, &mut profile);
+        let mut record = self.inherited.clone();
+        record.merge(&self.typed);
         if let Some(claims) = visit.and_then(|visit| visit.claims.as_ref()) {
-            merge_change(&read_claims(claims), &mut details, &mut profile);
+            record.merge(&read_claims(claims));
         }
+        *new.details = record.details;
+        *new.profile = record.profile;
+
         new.visitor.clone_from(&self.contact);
         new.visit.view_index = NonZeroU64::new(self.view_index);
-        *new.details = details;
-        *new.profile = profile;
-        if let Some(newest) = &self.newest {
-            new.visit.contact_chat = Some(newest.id.clone());
-        }
+        new.visit.contact_chat.clone_from(&self.newest);
 
         if let Some(visit) = visit {
             let previous = self.previous.as_ref();
@@ -139,6 +135,7 @@ impl ChatStarter {
                 .as_ref()
                 .map(VisitorAccess::proof)
                 .unwrap_or_default();
+            new.visit.restricted_queue = state.is_restricted(&new.queue).then(|| new.queue.clone());
             new.visit.previous_chat = previous.map(|c| c.id.clone());
             // A link may continue the chat of a revoked browser, which stays without access.
             new.visit.signed_out = previous.is_some_and(|chat| chat.visit.signed_out);
@@ -159,6 +156,7 @@ impl VisitorThread<'_> {
         let mut starter = ChatStarter {
             actor: VISITOR.into(),
             contact: Some(ContactId::new(&namespace, &self.driver.new_id())),
+            inherited: ContactRecord::default(),
             newest: None,
             previous: None,
             running: None,
@@ -176,23 +174,27 @@ impl VisitorThread<'_> {
             starter.view_index = self.driver.state().meta().index;
         }
 
-        let chats = self.list_owned_chats().await?;
-        let mut readable = chats.iter().filter(|chat| access.covers(chat));
-        starter.previous = readable.clone().next().cloned();
-        starter.newest.clone_from(&starter.previous);
-        starter.running = readable
-            .find(|chat| !matches!(chat.phase, Phase::WrapUp { .. } | Phase::Closed(_)))
+        let mut chats = self.list_owned_chats().await?;
+        let is_browser = matches!(access, VisitorAccess::Browser(_));
+        if is_browser && chats.iter().any(|chat| chat.visit.signed_out) {
+            return Ok(starter);
+        }
+        chats.retain(|chat| access.covers(chat));
+
+        let queue = QueueId::from(request.queue_id.as_str());
+        starter.inherited = self.find_heir(&chats).inherit(&self.driver.state(), &queue);
+        starter.previous = chats.first().cloned();
+        starter.newest = chats.first().map(|chat| chat.id.clone());
+        starter.running = chats
+            .iter()
+            .filter(|chat| !matches!(chat.phase, Phase::WrapUp { .. } | Phase::Closed(_)))
+            .find(|chat| self.takes_question(chat, &queue))
             .map(|chat| chat.id.clone());
 
         match access {
             VisitorAccess::Signed(contact) => {
                 starter.actor = Actor::new(VISITOR, contact.as_str());
                 starter.contact = Some(contact.clone());
-            }
-            VisitorAccess::Browser(_) if chats.iter().any(|chat| chat.visit.signed_out) => {
-                starter.previous = None;
-                starter.newest = None;
-                starter.running = None;
             }
             VisitorAccess::Browser(token) => starter.contact = Some(token.contact()),
             VisitorAccess::Link(link) => self.continue_link(access, link, &mut starter).await?,
@@ -208,16 +210,18 @@ impl VisitorThread<'_> {
         starter: &mut ChatStarter,
     ) -> Result<(), Status> {
         let linked = starter.previous.clone().ok_or_else(invalid_link)?;
-        let newest = find_newest_chat(self.driver, linked.visitor.as_ref()).await?;
-        let newest = newest.unwrap_or_else(|| linked.clone());
-        if starter.running.is_none() && !link.was_sent_to(&newest.details.email) {
+        let chats = list_record_chats(self.driver, linked.visitor.as_ref(), &linked.queue).await?;
+        let keeps_address = link.was_sent_to(&starter.inherited.details.email);
+        if starter.running.is_none() && (!keeps_address || has_outdated_address(&linked, &chats)) {
             return Err(invalid_link());
         }
 
+        if mutants::is(Mutant::LinkInheritsContact) {
+            starter.inherited = Heir::Contact(&chats).inherit(&self.driver.state(), &linked.queue);
+        }
         starter.actor = Actor::new("link", &link.chat);
         starter.contact.clone_from(&linked.visitor);
-        starter.newest = Some(newest);
-        // The linked chat is the only one whose details the holder may learn by guessing.
+        starter.newest = Some(chats.first().unwrap_or(&linked).id.clone());
         access.check_change(&starter.typed, &linked.details)?;
         starter.typed = ContactChange::default();
         Ok(())

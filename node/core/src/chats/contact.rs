@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::ids::{ChatId, ContactId, QueueId};
 use crate::model::conflict::Conflict;
 use crate::model::contact::{Adoption, ContactChange, ContactDetails};
-use crate::model::conversation::Conversation;
+use crate::model::conversation::{Conversation, VisitorProof};
 use crate::model::effect::{Answer, Reject};
 use crate::model::event::Fact;
 use crate::state::{Chat, State};
@@ -14,6 +14,22 @@ use crate::state::{Chat, State};
 const OTHER_ADDRESSES_MAX: usize = 16;
 
 impl Chat {
+    /// Returns true if the contact began the chat, with a proof of their own.
+    ///
+    /// The staff begins a follow-up, and anybody can hold an email's link or reply address.
+    pub fn is_contacts_own(&self) -> bool {
+        let is_own_proof = match self.visit.proof {
+            VisitorProof::SignedIn | VisitorProof::Other => true,
+            VisitorProof::Link | VisitorProof::Email => false,
+        };
+        is_own_proof && !self.visit.follow_up
+    }
+
+    /// Returns true if a website, an API key or a messenger vouched for the person who began it.
+    pub fn is_id_verified(&self) -> bool {
+        self.is_contacts_own() && self.visitor.as_ref().is_some_and(|id| !id.is_anonymous())
+    }
+
     /// Replaces the details, and remembers a former address.
     pub fn replace_details(&mut self, details: ContactDetails) {
         if self.details.email != details.email {
@@ -43,6 +59,13 @@ impl Conversation {
 }
 
 impl State {
+    /// Returns true if a queue names its supervisors. Deleting a queue must not open its chats, so
+    /// an unknown one is restricted too.
+    pub fn is_restricted(&self, queue: &QueueId) -> bool {
+        let known = self.queues.get(queue);
+        known.is_none_or(|queue| !queue.supervisors.is_empty())
+    }
+
     /// Returns a contact's open and recently closed chats, oldest first. `None` has no chats.
     pub fn chats_of_contact(
         &self,
@@ -101,7 +124,21 @@ impl State {
         self.redirect_email(id, &old_address);
     }
 
-    /// Changes the contact in one chat, or in all its chats in the state.
+    /// Deletes an address that the staff set, if the chat has moved to a restricted queue.
+    ///
+    /// The address is mailed the answers and a link, but its author may not read that queue.
+    pub(crate) fn guard_restricted_queue(&mut self, id: &ChatId, former: &QueueId) {
+        let chat = &self.chats[id];
+        if chat.queue == *former || !self.is_restricted(&chat.queue) {
+            return;
+        }
+
+        let mut details = ContactDetails::clone(&chat.details);
+        details.remove_staff_address();
+        self.set_contact_details(id, details);
+    }
+
+    /// Changes the contact in one chat, or also in all its own chats in the state.
     pub(crate) fn update_contact(
         &mut self,
         id: &ChatId,
@@ -112,7 +149,7 @@ impl State {
         let named = &self.chats[id];
         let others = self
             .chats_of_contact(named.visitor.as_ref())
-            .filter(|other| all_chats && other.id != *id);
+            .filter(|other| all_chats && other.id != *id && other.is_contacts_own());
 
         let mut records = Vec::new();
         for chat in others.chain([named]) {

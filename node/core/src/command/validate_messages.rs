@@ -95,6 +95,8 @@ impl VisitContext {
     pub(crate) fn validate(&self) -> Result<(), Reject> {
         check_length("time_zone", self.time_zone.or_empty(), 0, ID_BYTES_MAX)?;
         check_length("widget", self.widget.or_empty(), 0, ID_BYTES_MAX)?;
+        let queue = self.restricted_queue.or_empty();
+        check_length("queue_id", queue, 0, ID_BYTES_MAX)?;
         check_length(
             "invitation",
             self.invitation.or_empty(),

@@ -95,6 +95,7 @@ impl State {
         });
         if is_correct {
             details.email_verified = true;
+            details.email_by_staff = false;
             self.set_contact_details(id, details);
         }
 

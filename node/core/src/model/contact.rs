@@ -1,10 +1,11 @@
 //! Contacts: the people behind chats.
 //!
-//! A contact has no entity. Each chat carries a copy of its record, and the newest chat's copy
-//! counts. Contacts thus leave memory, expire and are erased with their chats.
+//! A contact has no entity. Each chat carries a copy of its record, and the copy in the contact's
+//! newest own chat counts. Contacts thus leave memory, expire and are erased with their chats.
 
 use std::collections::BTreeMap;
 
+use meridian_mutants::{self as mutants, Mutant};
 use meridian_time::UtcTime;
 
 use crate::ids::{ChatId, ContactId, Language, OrEmpty, non_empty};
@@ -34,6 +35,8 @@ pub struct ContactDetails {
     pub email: String,
     /// True if the website vouched for the address, or its code was entered in the chat.
     pub email_verified: bool,
+    /// True if the staff set the address, and the contact has not confirmed it.
+    pub email_by_staff: bool,
     /// Phone number.
     pub phone: String,
 }
@@ -60,6 +63,8 @@ pub struct ContactChange {
     pub email: Option<String>,
     /// True if the website vouches for the new address.
     pub email_verified: bool,
+    /// True if the staff makes the change.
+    pub by_staff: bool,
     /// The new phone number.
     pub phone: Option<String>,
     /// The new language.
@@ -90,6 +95,14 @@ pub struct Adoption {
 }
 
 impl ContactDetails {
+    /// Deletes the address if the staff set it.
+    pub fn remove_staff_address(&mut self) {
+        if self.email_by_staff && !mutants::is(Mutant::StaffAddressSticks) {
+            self.email.clear();
+            self.email_by_staff = false;
+        }
+    }
+
     pub(crate) fn validate(&self) -> CheckResult {
         check_length("name", &self.name, 0, NAME_BYTES_MAX)?;
         check_length("email", &self.email, 0, EMAIL_BYTES_MAX)?;
@@ -115,7 +128,7 @@ impl ContactProfile {
 }
 
 impl ContactChange {
-    /// Applies the change. An address stays verified only while it stays the same.
+    /// Applies the change. An address keeps its marks only while it stays the same.
     pub fn apply_to(&self, details: &mut ContactDetails, profile: &mut ContactProfile) {
         if let Some(name) = &self.name {
             details.name.clone_from(name);
@@ -124,8 +137,17 @@ impl ContactChange {
             details.phone.clone_from(phone);
         }
         if let Some(email) = &self.email {
-            let was_verified = details.email_verified && details.email.eq_ignore_ascii_case(email);
+            let is_same = details.email.eq_ignore_ascii_case(email);
+            let was_verified = is_same && details.email_verified;
             details.email_verified = !email.is_empty() && (self.email_verified || was_verified);
+
+            // A form sends the unchanged address back, which must not make it the visitor's own.
+            let by_staff = if is_same {
+                details.email_by_staff
+            } else {
+                self.by_staff
+            };
+            details.email_by_staff = by_staff && !email.is_empty() && !details.email_verified;
             details.email.clone_from(email);
         }
 

@@ -477,6 +477,8 @@ pub struct VisitContext {
     pub previous_chat: Option<ChatId>,
     /// True if the staff started the chat, to follow up `previous_chat`. The core sets it.
     pub follow_up: bool,
+    /// The restricted queue for which a widget's visitor started the chat, if any.
+    pub restricted_queue: Option<QueueId>,
     /// The widget in which the chat started, if any.
     pub widget: Option<WidgetId>,
     /// True if the browser that owns the chat has signed out, and thus lost its access.

@@ -8,7 +8,8 @@ use meridian_core::model::contact::{Adoption, ContactChange};
 use super::Play;
 use super::objects::Args;
 
-/// Parses `details CHAT [name=] [email=] [phone=] [set=NAME:VALUE,…] [remove=…] [verified] [all]`.
+/// Parses `details CHAT [name=] [email=] [phone=] [set=NAME:VALUE,…] [remove=…]`, with any of
+/// the words `verified`, `staff` and `all`.
 pub fn parse_update(args: &Args<'_>) -> Command {
     let field = |name: &str| args.named.get(name).map(|text| (*text).to_owned());
     let set = args.list("set");
@@ -17,6 +18,7 @@ pub fn parse_update(args: &Args<'_>) -> Command {
         name: field("name"),
         email: field("email"),
         email_verified: args.words.contains(&"verified"),
+        by_staff: args.words.contains(&"staff"),
         phone: field("phone"),
         set_attributes: set.map(|(k, v)| (k.to_owned(), v.to_owned())).collect(),
         remove_attributes: args
@@ -87,6 +89,8 @@ impl Play {
             let details = &chat.details;
             let verified = if details.email_verified {
                 " verified"
+            } else if details.email_by_staff {
+                " by staff"
             } else {
                 ""
             };

@@ -316,7 +316,11 @@ pub fn parse_queue(args: &Args<'_>) -> Command {
         backlog_target_ms: args.ms("backlog_target", 14_400_000),
         keep_card_numbers: false,
         survey: super::quality::parse_queue_survey(args),
-        supervisors: Vec::new(),
+        supervisors: args
+            .list("supervisors")
+            .into_iter()
+            .map(Into::into)
+            .collect(),
         wrap_up_ms: args.ms("wrap", 0),
         max_wait_ms: args.ms("max_wait", 900_000),
         max_size: number("max_size", 1000),

@@ -1,20 +1,22 @@
 //! Finds a contact's chats and record, and revokes browsers.
 //!
-//! Each chat carries a copy of its contact's record, and the newest chat's copy counts.
+//! Each chat carries a copy of its contact's record, and [`inheritance`] says which copy counts.
 
+pub mod inheritance;
 pub mod input;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meridian_core::command::{Command, NewChat};
-use meridian_core::ids::{Actor, ChatId, ContactId, REPLY_NAMESPACE};
+use meridian_core::ids::{Actor, ChatId, ContactId, QueueId, REPLY_NAMESPACE};
 use meridian_core::model::conversation::VisitContext;
 use meridian_core::state::Chat;
 use meridian_identity::credentials::visitor_tokens::VISITOR_TOKEN_MS_MAX;
 use meridian_time::{Millis, UtcTime};
 use tonic::Status;
 
+use self::inheritance::has_same_readers;
 use crate::convert::command::RequestKey;
 use crate::driver::{Driver, WriteError, WriteOrigin};
 use crate::history::HistoryError;
@@ -62,24 +64,39 @@ pub async fn list_chats(
     Ok(chats)
 }
 
-/// Returns the chat that holds a contact's current record.
-pub async fn find_newest_chat(
+/// Returns the chats from which a contact's new chat in `queue` may inherit, newest first.
+pub async fn list_record_chats(
     driver: &Driver,
     contact: Option<&ContactId>,
-) -> Result<Option<Arc<Chat>>, HistoryError> {
+    queue: &QueueId,
+) -> Result<Vec<Arc<Chat>>, HistoryError> {
+    // Each closed chat costs a read, and the newest one usually has the whole record.
     let chats = list_chats(driver, contact, 1).await?;
-    Ok(chats.into_iter().next())
+    let is_enough = chats.first().is_none_or(|chat| {
+        chat.is_contacts_own() && has_same_readers(&driver.state(), chat, queue)
+    });
+    if is_enough {
+        return Ok(chats);
+    }
+
+    list_chats(driver, contact, THREAD_CHATS_MAX).await
 }
 
-/// Returns the chat whose record the staff sees beside `chat`. An open chat shows its own, because
-/// its answers go to that address.
+/// Returns the chat whose record the staff sees and edits beside `chat`.
+///
+/// A closed chat of the contact's own shows the newest one with the same readers. Any other chat
+/// shows its own record, because its answers go to that address.
 pub async fn find_record(driver: &Driver, chat: Arc<Chat>) -> Result<Arc<Chat>, HistoryError> {
-    if !chat.is_closed() {
+    if !chat.is_closed() || !chat.is_contacts_own() {
         return Ok(chat);
     }
 
-    let newest = find_newest_chat(driver, chat.visitor.as_ref()).await?;
-    Ok(newest.unwrap_or(chat))
+    let chats = list_chats(driver, chat.visitor.as_ref(), THREAD_CHATS_MAX).await?;
+    let state = driver.state();
+    let newest = chats
+        .into_iter()
+        .find(|other| other.is_contacts_own() && has_same_readers(&state, other, &chat.queue));
+    Ok(newest.filter(|newest| newest.id > chat.id).unwrap_or(chat))
 }
 
 /// Returns the contact of the chats that continue `chat`. A chat without one gives them its own id.
@@ -88,15 +105,14 @@ pub fn continue_contact(chat: &Chat) -> ContactId {
     known.unwrap_or_else(|| ContactId::new(REPLY_NAMESPACE, chat.id.as_str()))
 }
 
-/// Describes the chat that continues `previous` after its close. `record` has the contact.
-pub fn continue_chat(id: ChatId, previous: &Chat, record: &Chat) -> NewChat {
+/// Describes the chat in `queue` that continues `previous` after its close, without its record.
+pub fn continue_chat(id: ChatId, previous: &Chat, queue: QueueId) -> NewChat {
     NewChat {
         chat: id,
+        queue,
         languages: previous.languages.clone(),
         region: previous.region.clone(),
         visitor: Some(continue_contact(previous)),
-        details: record.details.clone(),
-        profile: record.profile.clone(),
         last_agent: previous.answered_by.clone(),
         skills: previous.skills.clone(),
         vip: previous.vip,
@@ -105,6 +121,7 @@ pub fn continue_chat(id: ChatId, previous: &Chat, record: &Chat) -> NewChat {
         // A browser that has signed out stays without access.
         visit: Box::new(VisitContext {
             previous_chat: Some(previous.id.clone()),
+            restricted_queue: None,
             ..VisitContext::clone(&previous.visit)
         }),
         ..NewChat::default()

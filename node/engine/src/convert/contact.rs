@@ -23,7 +23,8 @@ pub fn details_to_api(details: &ContactDetails) -> Option<api::ContactDetails> {
 
 /// Converts the contact record that a chat carries.
 pub fn contact_to_api(chat: &Chat) -> api::Contact {
-    let own = chat.visitor.as_ref().map(ContactId::split);
+    let own = chat.visitor.as_ref().filter(|_| chat.is_contacts_own());
+    let own = own.map(ContactId::split);
     let email = Some((EMAIL_NAMESPACE, chat.details.email.as_str()));
     let email = email.filter(|_| chat.details.email_verified);
     let identities = own.into_iter().chain(email);
@@ -44,7 +45,9 @@ pub fn contact_to_api(chat: &Chat) -> api::Contact {
     }
 }
 
-convert_record! { ContactDetails as log::ContactDetails { name, email, email_verified, phone } }
+convert_record! {
+    ContactDetails as log::ContactDetails { name, email, email_verified, email_by_staff, phone }
+}
 
 convert_record! {
     ContactProfile as log::ContactProfile { language, attributes, claims_digest, nps_asked_at }
@@ -55,6 +58,7 @@ convert_record! {
         name,
         email,
         email_verified,
+        by_staff,
         phone,
         language,
         set_attributes,

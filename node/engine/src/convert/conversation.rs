@@ -231,6 +231,7 @@ convert_record! {
         invitation,
         previous_chat,
         follow_up,
+        restricted_queue,
         contact_chat,
         view_index,
         email_subject,

@@ -16,7 +16,8 @@ use meridian_core::model::channel::*;
 use meridian_core::model::contact::PHONE_BYTES_MAX;
 use meridian_core::model::conversation::{Attachment, EntryList, MessageContent};
 use meridian_core::model::effect::{Answer, Reject};
-use meridian_engine::contacts::find_newest_chat;
+use meridian_engine::contacts::inheritance::Heir;
+use meridian_engine::contacts::list_record_chats;
 use meridian_engine::convert::api::parse_visitor_languages;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::{WriteError, WriteOrigin};
@@ -265,12 +266,14 @@ impl ChannelGateway {
         if let Some(queue) = open {
             // The chat's own queue decides whether card numbers are masked.
             new.queue = queue;
-        } else if let Some(last) = find_newest_chat(&self.driver, new.visitor.as_ref()).await? {
-            new.details.clone_from(&last.details);
-            new.profile.clone_from(&last.profile);
-            new.last_agent.clone_from(&last.answered_by);
-            new.visit.previous_chat = Some(last.id.clone());
-            new.visit.contact_chat = Some(last.id.clone());
+        } else {
+            let chats = list_record_chats(&self.driver, new.visitor.as_ref(), &new.queue).await?;
+            Heir::Contact(&chats).fill_record(&self.driver.state(), &mut new);
+            if let Some(last) = chats.first() {
+                new.last_agent.clone_from(&last.answered_by);
+                new.visit.previous_chat = Some(last.id.clone());
+                new.visit.contact_chat = Some(last.id.clone());
+            }
         }
 
         // The staff may have corrected the details.

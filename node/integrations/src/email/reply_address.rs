@@ -11,6 +11,7 @@ use lettre::Address;
 use meridian_core::ids::ChatId;
 use meridian_core::model::conversation::VisitorProof;
 use meridian_core::state::{Chat, State};
+use meridian_engine::contacts::inheritance::has_outdated_address;
 use meridian_engine::contacts::is_in_thread;
 use meridian_identity::address::normalize_address;
 use meridian_identity::credentials::tokens::{derive_secret, equals_secret};
@@ -68,14 +69,14 @@ impl ReplyClaim {
 pub(crate) struct ReplyThread {
     /// The chats, oldest first.
     pub(crate) chats: Vec<Arc<Chat>>,
-    /// The chat with the contact's current record.
-    pub(crate) record: Arc<Chat>,
+    /// True if the contact has begun a later chat with another address.
+    is_outdated: bool,
 }
 
 impl ReplyThread {
     /// Selects the thread from the chats of the contact, which come newest first.
     pub(crate) fn new(addressed: Arc<Chat>, of_contact: Vec<Arc<Chat>>) -> Self {
-        let record = of_contact.first().unwrap_or(&addressed).clone();
+        let is_outdated = has_outdated_address(&addressed, &of_contact);
         let mut chats = vec![addressed];
 
         for chat in of_contact.into_iter().rev() {
@@ -86,7 +87,7 @@ impl ReplyThread {
                 chats.push(chat);
             }
         }
-        Self { chats, record }
+        Self { chats, is_outdated }
     }
 
     /// Returns the chat that a reply joins, or continues if it is closed.
@@ -101,7 +102,7 @@ impl ReplyThread {
 
         let is_current = has_address(addressed, from) && is_in_thread(addressed, now);
         let last = self.chats.last().filter(|_| is_current)?;
-        (!last.is_closed() || has_address(&self.record, from)).then_some(last)
+        (!last.is_closed() || !self.is_outdated).then_some(last)
     }
 }
 

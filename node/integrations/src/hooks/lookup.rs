@@ -20,8 +20,7 @@ const TEXT_CHARS_MAX: usize = 500;
 
 /// Returns true if a visitor's id or address is proven, and no address is merely typed.
 pub(crate) fn is_verified(chat: &Chat) -> bool {
-    let is_proven = chat.visitor.as_ref().is_some_and(|id| !id.is_anonymous());
-    chat.details.email_verified || (is_proven && chat.details.email.is_empty())
+    chat.details.email_verified || (chat.is_id_verified() && chat.details.email.is_empty())
 }
 
 impl HookCaller {

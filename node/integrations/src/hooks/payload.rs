@@ -184,7 +184,7 @@ impl HookCaller {
 pub(crate) fn describe_contact(chat: &Chat) -> Value {
     json!({
         "id": chat.visitor.or_empty(),
-        "idVerified": chat.visitor.as_ref().is_some_and(|id| !id.is_anonymous()),
+        "idVerified": chat.is_id_verified(),
         "name": chat.details.name,
         "email": chat.details.email,
         "emailVerified": chat.details.email_verified,

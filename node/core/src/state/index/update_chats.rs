@@ -58,7 +58,9 @@ impl State {
         // The rows are found by the chat's old values, so they must go before it changes.
         let before = self.unindex_chat(id);
         let mut after = Vec::new();
+        let mut staff_queue = None;
         if let Some(chat) = self.chats.get_mut(id).map(Arc::make_mut) {
+            staff_queue = chat.details.email_by_staff.then(|| chat.queue.clone());
             let agent = chat.active_agent().cloned();
             let page = chat.page;
             change(chat);
@@ -90,6 +92,9 @@ impl State {
         }
 
         self.track_chat(id);
+        if let Some(former) = staff_queue {
+            self.guard_restricted_queue(id, &former);
+        }
     }
 
     /// Appends an event to a chat's timeline.

@@ -8,7 +8,8 @@ use meridian_core::limits::BATCH_MESSAGES_MAX;
 use meridian_core::model::conversation::*;
 use meridian_core::model::effect::{Answer, Reject};
 use meridian_core::state::{Chat, State};
-use meridian_engine::contacts::{continue_chat, continue_contact, list_chats};
+use meridian_engine::contacts::inheritance::Heir;
+use meridian_engine::contacts::{THREAD_CHATS_MAX, continue_chat, continue_contact, list_chats};
 use meridian_engine::convert::command::RequestKey;
 use meridian_identity::address::{normalize_address, remove_tag};
 use meridian_proto::livechat::v1::{EmailResult, ReceiveEmailResponse};
@@ -27,8 +28,6 @@ use crate::email::incoming::{IncomingEmail, split_into_messages};
 use crate::email::reply_address::{ReplyClaim, ReplyThread};
 use crate::language::revise_language;
 
-/// Number of a contact's closed chats that are searched for a repeated email.
-const SEARCHED_CHATS_MAX: usize = 5;
 /// Number of a chat's newest entries that are searched for a repeated email.
 const SEARCHED_ENTRIES_MAX: u32 = 200;
 
@@ -139,13 +138,13 @@ impl EmailHandler {
         }
 
         let chat = if last.is_closed() {
-            let new = NewChat {
-                queue: entry_point.queue,
+            let mut new = NewChat {
                 excerpt: mask_excerpt(&email.text, EXCERPT_BYTES_MAX),
                 source_waiting_max: self.source_waiting_max,
                 by_email: true,
-                ..continue_chat(self.driver.new_id().into(), last, &thread.record)
+                ..continue_chat(self.driver.new_id().into(), last, entry_point.queue)
             };
+            Heir::Holder(last).fill_record(&self.driver.state(), &mut new);
             self.start_next_chat(caller, new).await?
         } else {
             last.clone()
@@ -194,7 +193,7 @@ impl EmailHandler {
 
     async fn list_thread(&self, addressed: Arc<Chat>) -> Result<ReplyThread, Status> {
         let contact = continue_contact(&addressed);
-        let chats = list_chats(&self.driver, Some(&contact), SEARCHED_CHATS_MAX).await?;
+        let chats = list_chats(&self.driver, Some(&contact), THREAD_CHATS_MAX).await?;
         Ok(ReplyThread::new(addressed, chats))
     }
 

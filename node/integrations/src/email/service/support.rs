@@ -181,7 +181,7 @@ fn choose_queue(state: &State, principal: &Principal, chat: Option<&Chat>) -> Op
             .support_addresses
             .iter()
             .any(|s| s.queue == **queue);
-        let is_unrestricted = state.queues()[*queue].supervisors.is_empty();
+        let is_unrestricted = !state.is_restricted(queue);
         (is_own, is_agents, is_widgets, has_address, is_unrestricted)
     });
     best.cloned()

@@ -2,6 +2,7 @@
 
 mod abuse;
 mod identity;
+mod inheritance;
 mod links;
 mod records;
 mod restricted;

@@ -163,6 +163,12 @@ async fn concurrent_edits_combine_in_open_and_packed_chats() {
         let edits = edits.map(|edit| site.operate(UPDATE_CONTACT, about(&chat, edit)));
         futures::future::join_all(edits).await;
 
+        let edited = site.get_contact(&chat).await;
+        assert_eq!(edited["details"]["email"], "typed@example.com");
+        if !packed {
+            leave_chat(&mut visitor, &chat).await;
+        }
+
         let many: BTreeMap<_, _> = (0..31).map(|n| (n.to_string(), "x")).collect();
         let too_many = about(&chat, json!({"name": "Lost", "setAttributes": many}));
         let operator = site.fixture.json_caller("operator", json!({}));
@@ -185,14 +191,11 @@ async fn concurrent_edits_combine_in_open_and_packed_chats() {
             .await;
         assert!(!seen.to_string().contains("example.com"), "{seen}");
 
-        // The next chat inherits the record.
+        // The next chat inherits the record, but no address that the staff set.
         let mut visitor = site.sign_in(&visitor, json!({"sub": claims["sub"]}));
         let next = start_chat(&mut visitor, json!({})).await;
         let contact = site.get_contact(&next).await;
-        assert_eq!(
-            contact["details"],
-            json!({"name": "Jo", "email": "typed@example.com"})
-        );
+        assert_eq!(contact["details"], json!({"name": "Jo"}));
         assert_eq!(contact["language"], "pt-BR");
         assert_eq!(
             contact["attributes"],

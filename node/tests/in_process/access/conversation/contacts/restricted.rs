@@ -183,38 +183,6 @@ async fn outsiders_see_no_texts_of_a_chat_and_no_secrets_of_the_configuration() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restricted_chat_inherits_no_unverified_address_from_another_queue() {
-    let fixture = start_bank().await;
-    for (first_queue, is_verified, queue, is_inherited) in [
-        ("q", false, "bank", false),
-        ("q", true, "bank", true),
-        ("bank", false, "bank", true),
-        ("q", false, "q", true),
-    ] {
-        let visitor = new_id();
-        let details = json!({"email": "kim@example.com", "emailVerified": is_verified});
-        let first =
-            json!({"visitorId": visitor, "queueId": first_queue, "contactDetails": details});
-        close_chat(&fixture.open_chat(first).await).await;
-
-        let next = fixture
-            .open_chat(json!({"visitorId": visitor, "queueId": queue}))
-            .await;
-        let operator = fixture.json_caller("operator", next.fields.clone());
-        let found = operator
-            .call_ok("SupervisorService/GetChat", json!({}))
-            .await;
-        let address = &found["chat"]["contactDetails"]["email"];
-        assert_eq!(
-            address.is_string(),
-            is_inherited,
-            "{first_queue} to {queue}"
-        );
-    }
-    fixture.node.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn supervisors_see_only_the_ignored_email_of_their_queues() {
     let fixture = start_bank().await;
     for queue in ["bank", "q", ""] {
