@@ -8,6 +8,7 @@ mod emails;
 mod judge;
 mod methods;
 mod model;
+mod mutants;
 mod node;
 mod player;
 mod reads;
