@@ -33,7 +33,7 @@ pub struct Outcome {
 }
 
 #[derive(Default)]
-pub struct Browser {
+pub struct VisitorBrowser {
     pub cookies: BTreeMap<String, String>,
     /// The website's token; `None` = signed out.
     pub token: Option<String>,
@@ -44,7 +44,7 @@ pub struct Player {
     pub node: LeakNode,
     pub model: Model,
     pub outcome: Outcome,
-    pub browsers: BTreeMap<Person, Browser>,
+    pub browsers: BTreeMap<Person, VisitorBrowser>,
     pub emails: Vec<HeldEmail>,
     /// The newest code in each person's mailboxes.
     pub codes: BTreeMap<Person, String>,
@@ -64,7 +64,7 @@ impl Player {
             node,
             model: Model::default(),
             outcome: Outcome::default(),
-            browsers: Person::ALL.map(|p| (p, Browser::default())).into(),
+            browsers: Person::ALL.map(|p| (p, VisitorBrowser::default())).into(),
             emails: Vec::new(),
             codes: BTreeMap::new(),
             epochs: BTreeMap::new(),
