@@ -5,7 +5,7 @@ use meridian_core::command::Command;
 use meridian_core::ids::{Actor, ChatId, non_empty};
 use meridian_core::model::conversation::*;
 use meridian_core::model::effect::{Answer, Reject};
-use meridian_core::model::email::Envelope;
+use meridian_core::model::email::{Envelope, SenderCheck};
 use meridian_core::state::Chat;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::{Driver, WriteOrigin};
@@ -117,13 +117,16 @@ impl ConversationHandler {
         let envelopes = entries
             .iter()
             .filter_map(|e| e.content.as_ref()?.envelope.as_ref());
+        // A forger must not add a reader in the customer's name.
         let known: Vec<_> = envelopes
+            .filter(|envelope| envelope.sender_check != SenderCheck::Failed)
             .flat_map(|envelope| envelope.addresses())
             .collect();
 
         let mut copies = messages.iter().flat_map(|message| &message.copies);
         if copies.any(|copy| !known.contains(&copy) || parse_recipient(copy).is_none()) {
-            let problem = "has an address that is in none of the chat's emails; remove it";
+            let problem = "has an address that is in none of the chat's emails, \
+                or only in one that failed the sender check; remove it";
             return Err(invalid("copies", problem));
         }
         Ok(())

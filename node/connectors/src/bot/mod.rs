@@ -82,6 +82,9 @@ pub struct TurnMessage {
     /// The name of the attached file; empty = none.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub file_name: String,
+    /// True for an email that is not proven to come from the visitor's address.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub unproven: bool,
 }
 
 /// The author of a [`TurnMessage`].

@@ -21,6 +21,9 @@ const RULES: &str = "You are a bot in a company's support chat. Be brief, and us
     - \"answered\" if you have answered the question\n\
     - \"hand_over\" if you do not know the answer, or the visitor wants a person";
 
+/// Precedes an email whose sender is unproven.
+const UNPROVEN_MARK: &str = "[an email that may not be from the customer] ";
+
 pub(super) async fn ask_model(
     http: &dyn HttpClient,
     endpoint: &ChatEndpoint,
@@ -75,10 +78,11 @@ fn is_visitor(message: &TurnMessage) -> bool {
 }
 
 fn describe_message(message: &TurnMessage) -> String {
+    let mark = if message.unproven { UNPROVEN_MARK } else { "" };
     if message.file_name.is_empty() {
-        return message.text.clone();
+        return format!("{mark}{}", message.text);
     }
-    format!("{} [a file that you cannot open]", message.text)
+    format!("{mark}{} [a file that you cannot open]", message.text)
 }
 
 fn write_system_message(instructions: &str, turn: &TurnRequest) -> String {
@@ -172,6 +176,21 @@ mod tests {
             ChatMessage::new(ChatRole::User, "My parcel\nis late"),
         ];
         assert_eq!(prompt[1..], expected);
+    }
+
+    #[test]
+    fn a_prompt_marks_an_unproven_email() {
+        let turn = TurnRequest {
+            messages: vec![TurnMessage {
+                text: "Refund".to_owned(),
+                unproven: true,
+                ..TurnMessage::default()
+            }],
+            ..TurnRequest::default()
+        };
+
+        let prompt = build_prompt("", &turn);
+        assert_eq!(prompt[1].content, format!("{UNPROVEN_MARK}Refund"));
     }
 
     #[test]

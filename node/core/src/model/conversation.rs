@@ -63,6 +63,12 @@ pub struct ConversationEntry {
 }
 
 impl ConversationEntry {
+    /// Returns true for an email, unless it is proven to come from the address `customer`.
+    pub fn is_unproven_email(&self, customer: &str) -> bool {
+        let envelope = self.content.as_ref().and_then(|c| c.envelope.as_deref());
+        self.by_email && !envelope.is_some_and(|envelope| envelope.is_proven_from(customer))
+    }
+
     /// Returns true for a message whose content was removed.
     pub fn is_removed(&self) -> bool {
         self.kind == EntryKind::Message && self.content.is_none()
@@ -344,6 +350,9 @@ pub struct Conversation {
     pub awaits_visitor: bool,
     /// True if the visitor has undone the staff's end. The staff's next end is final.
     pub reopened: bool,
+    /// True if an email joined that is not proven to be the customer's. The staff, bots and hooks
+    /// then see the visitor as unverified. The contact's record stays, so a forger cannot spoil it.
+    pub has_unproven_email: bool,
     /// Time of the first message that the other side has not answered, if any.
     pub unanswered_since: Option<UtcTime>,
     /// Time of the next idle warning or timeout, or of the next stage of `silence`, if any.

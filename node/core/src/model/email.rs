@@ -9,7 +9,19 @@ use crate::model::validate::{CheckResult, check_count, check_length};
 /// Maximum other recipients that a received email lists.
 pub const RECIPIENTS_SHOWN_MAX: usize = 20;
 
-/// The addresses of an email, in lower case. Its sender chooses them, so they prove nothing.
+/// The mail server's verdict on an email's author. The numbers are those of the public API.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, strum::FromRepr)]
+pub enum SenderCheck {
+    /// The operator has named no mail server, so the author is unproven.
+    #[default]
+    Unchecked = 0,
+    /// The domain of `From` sent the email, and the email names no other author.
+    Passed = 1,
+    /// The mail server has not proven the author.
+    Failed = 2,
+}
+
+/// The addresses of an email, in lower case. Its sender chooses them, and only `from` is checked.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Envelope {
     /// The address in `From`; empty for the staff's answer.
@@ -22,9 +34,21 @@ pub struct Envelope {
     pub copies: Vec<String>,
     /// The sender of the email that this one forwards; empty = none.
     pub forwarded_from: String,
+    /// The mail server's verdict on `from`.
+    pub sender_check: SenderCheck,
 }
 
 impl Envelope {
+    /// Returns true if the mail server has proven that the email is from `address`.
+    pub fn is_proven_from(&self, address: &str) -> bool {
+        self.sender_check == SenderCheck::Passed && self.from.eq_ignore_ascii_case(address)
+    }
+
+    /// Returns true if `From` is `address`, and no check has failed.
+    pub fn may_be_from(&self, address: &str) -> bool {
+        self.sender_check != SenderCheck::Failed && self.from == address
+    }
+
     /// Returns all its addresses.
     pub fn addresses(&self) -> impl Iterator<Item = &String> {
         let senders = [&self.from, &self.reply_to, &self.forwarded_from];

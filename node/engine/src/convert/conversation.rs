@@ -84,7 +84,7 @@ convert_record! {
         attachment,
     }
     write(content) { envelope: content.envelope.as_deref().map(envelope_to_api) }
-    read(stored) { envelope: stored.envelope.map(read_envelope) }
+    read(stored) { envelope: stored.envelope.map(read_envelope).transpose()? }
 }
 
 convert_record! { Attachment as log::Attachment { id, name, size, media_type, sha256, verdict } }
@@ -186,6 +186,7 @@ convert_record! {
         last_removal,
         awaits_visitor,
         reopened,
+        has_unproven_email,
         unanswered_since,
         idle_due,
         idle_ends,

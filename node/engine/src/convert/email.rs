@@ -1,11 +1,13 @@
 //! Converts envelopes and ignored emails. The storage format uses the messages of the public API.
 
 use meridian_core::ids::{OrEmpty, non_empty};
-use meridian_core::model::email::{Envelope, IgnoredEmail};
+use meridian_core::model::email::{Envelope, IgnoredEmail, SenderCheck};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::log::v1 as log;
 use meridian_proto::time::{ToMillis as _, to_timestamp};
 use meridian_time::UtcTime;
+
+use super::CodecError;
 
 pub(super) fn envelope_to_api(envelope: &Envelope) -> api::Envelope {
     api::Envelope {
@@ -14,17 +16,20 @@ pub(super) fn envelope_to_api(envelope: &Envelope) -> api::Envelope {
         reply_to: envelope.reply_to.clone(),
         copies: envelope.copies.clone(),
         forwarded_from: envelope.forwarded_from.clone(),
+        sender_check: envelope.sender_check as i32,
     }
 }
 
-pub(super) fn read_envelope(stored: api::Envelope) -> Box<Envelope> {
-    Box::new(Envelope {
+pub(super) fn read_envelope(stored: api::Envelope) -> Result<Box<Envelope>, CodecError> {
+    let sender_check = SenderCheck::from_repr(stored.sender_check as usize);
+    Ok(Box::new(Envelope {
         from: stored.from_address,
         from_name: stored.from_name,
         reply_to: stored.reply_to,
         copies: stored.copies,
         forwarded_from: stored.forwarded_from,
-    })
+        sender_check: sender_check.ok_or(CodecError::Missing("sender_check"))?,
+    }))
 }
 
 /// Converts an email that reached no chat.

@@ -94,7 +94,11 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         region_id: c.region.as_ref().map(|r| r.to_string()).unwrap_or_default(),
         vip: c.vip,
         contact_id: c.visitor.or_empty().into(),
-        contact_details: details_to_api(&c.details),
+        contact_details: details_to_api(&c.details).map(|details| api::ContactDetails {
+            email_verified: details.email_verified && !c.conversation.has_unproven_email,
+            ..details
+        }),
+        has_unproven_email: c.conversation.has_unproven_email,
         channel: c.channel.to_string(),
         kind: c.kind.or_empty().into(),
         interrupting: c.interrupting,

@@ -67,6 +67,21 @@ pub struct EmailSettings {
     /// mail server must pass them to `meridian email receive`. Off by default.
     #[arg(long, env = "MERIDIAN_EMAIL_REPLY_TO", value_name = "ADDRESS", value_parser = parse_reply_address, requires = "smtp")]
     pub email_reply_to: Option<Address>,
+    /// Trust the mail server with this id to check senders, such as mx.google.com. The id is the
+    /// first word of its Authentication-Results header. Give microsoft-365 for Microsoft 365, which
+    /// writes none. By default, no sender is proven.
+    #[arg(long, env = "MERIDIAN_EMAIL_AUTHSERV_ID", value_name = "ID", value_parser = parse_authserv_id, requires = "email_reply_to")]
+    pub email_authserv_id: Option<String>,
+}
+
+/// Parses the id of a mail server. Rejects other parts of its header, which would never match.
+fn parse_authserv_id(text: &str) -> anyhow::Result<String> {
+    let is_plain = |c: char| c.is_ascii_graphic() && !";=()\",".contains(c);
+    anyhow::ensure!(
+        !text.is_empty() && text.chars().all(is_plain),
+        "give the one word before the header's first semicolon, or microsoft-365"
+    );
+    Ok(text.to_owned())
 }
 
 /// Parses an address that leaves room for the tag of a chat.

@@ -81,7 +81,7 @@ impl BotCaller {
             channel: chat.channel.to_string(),
             languages: languages.collect(),
             contact: describe_contact(chat),
-            messages: list_messages(&entries),
+            messages: list_messages(&entries, &chat.details.email),
             ..TurnRequest::default()
         };
 
@@ -140,8 +140,9 @@ impl BotCaller {
 }
 
 /// Lists the newest messages. The list ends with the visitor's, which is empty if all are removed.
-fn list_messages(entries: &[ConversationEntry]) -> Vec<TurnMessage> {
-    let mut messages: Vec<_> = entries.iter().filter_map(convert_message).collect();
+fn list_messages(entries: &[ConversationEntry], customer: &str) -> Vec<TurnMessage> {
+    let converted = entries.iter().filter_map(|e| convert_message(e, customer));
+    let mut messages: Vec<_> = converted.collect();
 
     // A message that came late in a turn opens the next one, but is stored before the answer.
     let last = messages
@@ -158,7 +159,7 @@ fn list_messages(entries: &[ConversationEntry]) -> Vec<TurnMessage> {
     messages.split_off(too_old.map_or(0, |at| at + 1))
 }
 
-fn convert_message(entry: &ConversationEntry) -> Option<TurnMessage> {
+fn convert_message(entry: &ConversationEntry, customer: &str) -> Option<TurnMessage> {
     let content = entry.content.as_ref()?;
     let author = entry.author.as_ref()?;
     let file = content.attachment.as_ref();
@@ -172,6 +173,7 @@ fn convert_message(entry: &ConversationEntry) -> Option<TurnMessage> {
         text: content.text.clone(),
         choice_id: content.choice_id.clone().unwrap_or_default(),
         file_name: file.map(|file| file.name.clone()).unwrap_or_default(),
+        unproven: entry.is_unproven_email(customer),
     })
 }
 
@@ -199,6 +201,9 @@ fn describe_availability(state: &State, chat: &Chat) -> &'static str {
 
 #[cfg(test)]
 mod tests {
+    use meridian_core::model::email::{Envelope, SenderCheck};
+    use serde_json::{Value, json};
+
     use super::*;
 
     fn build_entry(person: Person, text: Option<&str>) -> ConversationEntry {
@@ -224,13 +229,34 @@ mod tests {
             build_entry(Person::Agent("robo".into()), Some("answer")),
         ];
 
-        let messages = list_messages(&entries);
+        let messages = list_messages(&entries, "");
         let texts: Vec<_> = messages
             .iter()
             .map(|message| message.text.as_str())
             .collect();
         assert_eq!(texts, [long.as_str(), "answer", "late"]);
         assert_eq!(messages[1].from, MessageSide::Bot);
-        assert_eq!(list_messages(&entries[3..])[1], TurnMessage::default());
+        assert_eq!(list_messages(&entries[3..], "")[1], TurnMessage::default());
+    }
+
+    #[test]
+    fn an_email_is_unproven_unless_it_passed_for_the_customers_address() {
+        for (from, sender_check, expected) in [
+            ("kim@example.com", SenderCheck::Passed, Value::Null),
+            ("kim@example.com", SenderCheck::Failed, json!(true)),
+            ("kim@example.com", SenderCheck::Unchecked, json!(true)),
+            ("eve@example.com", SenderCheck::Passed, json!(true)),
+        ] {
+            let mut entry = build_entry(Person::Visitor, Some("Refund"));
+            entry.by_email = true;
+            entry.content.as_mut().unwrap().envelope = Some(Box::new(Envelope {
+                from: from.to_owned(),
+                sender_check,
+                ..Envelope::default()
+            }));
+
+            let messages = json!(list_messages(&[entry], "Kim@example.com"));
+            assert_eq!(messages[0]["unproven"], expected, "{from} {sender_check:?}");
+        }
     }
 }

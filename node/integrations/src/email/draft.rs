@@ -195,7 +195,7 @@ impl EmailDraft {
 
     /// Returns true if an email is from the chat's address.
     fn is_by_customer(&self, envelope: &Envelope) -> bool {
-        envelope.from == normalize_address(&self.chat.details.email)
+        envelope.may_be_from(&normalize_address(&self.chat.details.email))
     }
 
     /// Returns `None` for an entry without text or file.

@@ -140,7 +140,15 @@ impl HookCaller {
         let mut entries = history
             .read_entries(&id, EntryList::Public, numbers)
             .await?;
-        if let Some(content) = entries.pop().and_then(|entry| entry.content) {
+        let entry = entries.pop();
+        let customer = &chat.details.email;
+        if entry
+            .as_ref()
+            .is_some_and(|e| e.is_unproven_email(customer))
+        {
+            data["messageAdded"]["unproven"] = json!(true);
+        }
+        if let Some(content) = entry.and_then(|entry| entry.content) {
             data["messageAdded"]["text"] = json!(content.text);
             if let Some(file) = content.attachment {
                 data["messageAdded"]["fileName"] = json!(file.name);
@@ -182,7 +190,7 @@ impl HookCaller {
 
 /// Describes a chat's visitor. It says which parts are proven, because visitors can type anything.
 pub(crate) fn describe_contact(chat: &Chat) -> Value {
-    json!({
+    let mut contact = json!({
         "id": chat.visitor.or_empty(),
         "idVerified": chat.is_id_verified(),
         "name": chat.details.name,
@@ -190,7 +198,14 @@ pub(crate) fn describe_contact(chat: &Chat) -> Value {
         "emailVerified": chat.details.email_verified,
         "phone": chat.details.phone,
         "attributes": chat.profile.attributes,
-    })
+    });
+
+    // Somebody else may be writing as the visitor.
+    if chat.conversation.has_unproven_email {
+        contact["idVerified"] = json!(false);
+        contact["emailVerified"] = json!(false);
+    }
+    contact
 }
 
 fn build_slack_payload(id: String, text: &str) -> Payload {
@@ -247,6 +262,10 @@ fn describe_event(event: &api::Event, data: &Value) -> String {
             words
         }
     };
+
+    if data["messageAdded"]["unproven"] == true {
+        line += " (unproven sender)";
+    }
 
     let parts = [
         (" in ", &data["queueId"]),
@@ -359,6 +378,15 @@ mod tests {
         for event in [new, of_other_chat, of_other_type] {
             assert_ne!(id, identify_event("c", &event));
         }
+    }
+
+    #[test]
+    fn slack_shows_an_unproven_sender() {
+        let event = build_event("sales", Fact::MessageAdded(api::MessageAdded::default()));
+        let data = json!({"messageAdded": {"text": "Refund", "unproven": true}});
+
+        let line = describe_event(&event, &data);
+        assert_eq!(line, "Message added (unproven sender): Refund");
     }
 
     #[test]

@@ -4,6 +4,7 @@ use jiff::tz::{TimeZone, TimeZoneDatabase};
 use jiff::{SignedDuration, Timestamp};
 use meridian_core::ids::OrEmpty;
 use meridian_core::model::conversation::*;
+use meridian_core::model::email::SenderCheck;
 use meridian_time::Millis;
 
 use super::direction::{isolate_line, replace_controls};
@@ -116,7 +117,15 @@ fn describe_origin(content: &MessageContent) -> String {
         VisitorProof::SignedIn => " (signed in)".to_owned(),
         VisitorProof::Link => " (by an email's link)".to_owned(),
         VisitorProof::Other => String::new(),
-        VisitorProof::Email => format!(" (by email from {})", escape_line(&envelope.from)),
+        VisitorProof::Email => {
+            // The verdict comes first, because the sender chooses the address.
+            let verdict = match envelope.sender_check {
+                SenderCheck::Unchecked => "unchecked",
+                SenderCheck::Passed => "proven",
+                SenderCheck::Failed => "unproven",
+            };
+            format!(" (by {verdict} email from {})", escape_line(&envelope.from))
+        }
     };
 
     if !envelope.copies.is_empty() {

@@ -11,6 +11,7 @@ pub mod smtp;
 mod support;
 mod survey;
 mod transcripts;
+mod unproven;
 mod verification;
 
 use std::path::{Path, PathBuf};

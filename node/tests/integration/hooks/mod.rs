@@ -21,18 +21,18 @@ use crate::curl::curl;
 /// The secret part of the receiver's URL.
 const URL_TOKEN: &str = "T0PSECRET";
 
-fn format_key(byte: u8) -> String {
+pub(crate) fn format_key(byte: u8) -> String {
     format!("whsec_{}", BASE64.encode(&[byte; 32]))
 }
 
 /// A running `receiver.py`. It knows only the newer of the hook's two keys.
-struct Receiver {
+pub(crate) struct Receiver {
     process: Child,
     lines: Lines<BufReader<ChildStdout>>,
 }
 
 impl Receiver {
-    async fn start(port: u16, rejected_text: &str) -> Self {
+    pub(crate) async fn start(port: u16, rejected_text: &str) -> Self {
         let mut process = Command::new(tools("python/bin/python"))
             .args(["-c", include_str!("receiver.py")])
             .args([&port.to_string(), &format_key(2), rejected_text])
@@ -48,7 +48,7 @@ impl Receiver {
         receiver
     }
 
-    async fn next_event(&mut self) -> Value {
+    pub(crate) async fn next_event(&mut self) -> Value {
         let line = tokio::time::timeout(Duration::from_secs(90), self.lines.next_line()).await;
         let line = line.expect("an event in time").unwrap();
         serde_json::from_str(&line.expect("the receiver runs")).unwrap()

@@ -9,6 +9,7 @@ use meridian_core::model::bot::AfterTurn;
 use meridian_core::model::channel::{ChannelNotice, ChannelProgress};
 use meridian_core::model::conversation::{EntryKind, OwnerSilence, ScanVerdict, VisitorProof};
 use meridian_core::model::eligibility::{HoldScope, Ineligibility};
+use meridian_core::model::email::SenderCheck;
 use meridian_core::model::event::{HandlingResult, OfferResult, SurveyKind, WaitCause, WaitResult};
 use meridian_core::model::outbox::{AttemptResult, EmailKind};
 use meridian_core::model::quality::Grade;
@@ -94,6 +95,7 @@ fn stored_numbers_never_change() {
         Offline = 1, Available = 2, Break = 3, Finishing = 4, NotResponding = 5, Disconnected = 6,
     }
     pin_numbers!(ScanVerdict: Unscanned = 0, Clean = 1, Blocked = 2);
+    pin_numbers!(SenderCheck: Unchecked = 0, Passed = 1, Failed = 2);
     pin_numbers!(SupervisionMode: Monitor = 1, Whisper = 2, Barge = 3);
     pin_numbers!(SurveyKind: Csat = 1, Nps = 2, Ces = 3);
     pin_numbers!(VisitorProof: Other = 0, SignedIn = 1, Link = 2, Email = 3);

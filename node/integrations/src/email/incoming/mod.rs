@@ -1,5 +1,6 @@
 //! Parses an email that a mail server has received: its recipients, text, quote and files.
 
+mod authentication;
 mod charset;
 mod html;
 mod mime;
@@ -13,6 +14,7 @@ use data_encoding::HEXLOWER;
 use mail_parser::Message;
 use meridian_core::limits::{EMAIL_HEADER_BYTES_MAX, FILE_NAME_BYTES_MAX, MESSAGE_BYTES_MAX};
 use meridian_core::model::conversation::MessageContent;
+use meridian_core::model::email::SenderCheck;
 use meridian_identity::address::parse_recipient;
 use meridian_identity::credentials::widget_tokens::LINK_TOKEN_PREFIX;
 use sha2::{Digest as _, Sha256};
@@ -61,8 +63,10 @@ pub struct IncomingFile {
 pub struct IncomingEmail {
     /// Identifies the email across repeated deliveries. It is valid as a sender id.
     pub(crate) id: String,
-    /// The address in `From`, in lower case. It proves nothing.
+    /// The address in `From`, in lower case. Only `sender_check` proves it.
     pub(crate) from: String,
+    /// The mail server's verdict on the author. [`Self::authenticate_sender`] sets it.
+    pub(crate) sender_check: SenderCheck,
     /// The name in `From`; may be empty.
     pub(crate) from_name: String,
     /// The subject on one line; may be empty.
@@ -119,6 +123,7 @@ impl IncomingEmail {
             forwarded_from: String::new(),
             bounced_reply_to: bounced.flatten(),
             from,
+            sender_check: SenderCheck::Unchecked,
             from_name: join_words(from_name.unwrap_or_default()),
             subject: join_words(message.subject().unwrap_or_default()),
             message_id: message_id.unwrap_or_default().to_owned(),

@@ -5,10 +5,11 @@
 
 use mail_parser::Message;
 use meridian_core::limits::{EMAIL_HEADER_BYTES_MAX, NAME_BYTES_MAX};
-use meridian_core::model::email::{Envelope, RECIPIENTS_SHOWN_MAX};
+use meridian_core::model::email::{Envelope, RECIPIENTS_SHOWN_MAX, SenderCheck};
 use meridian_identity::address::parse_recipient;
 use meridian_rpc::text::truncate_text;
 
+use super::authentication::AuthenticationHeaders;
 use super::{IncomingEmail, join_words, split_addresses};
 use crate::email::excerpt::mask_excerpt;
 
@@ -77,6 +78,7 @@ pub(crate) struct SenderHeaders {
     /// The ids of the earlier emails of its thread.
     pub(crate) references: Vec<String>,
     reply_to: NamedAddress,
+    authentication: AuthenticationHeaders,
     /// The author's address, if a list has replaced `From`.
     original_from: String,
     /// The addresses in `To` and `Cc`.
@@ -107,6 +109,7 @@ impl SenderHeaders {
         let mut headers = Self {
             references: references.map(ToString::to_string).collect(),
             reply_to: reply_to.map(NamedAddress::from_header).unwrap_or_default(),
+            authentication: AuthenticationHeaders::read(message),
             addressees: addressees.map(str::to_lowercase).collect(),
             ..Self::default()
         };
@@ -187,6 +190,29 @@ fn list_addresses(value: &str) -> impl Iterator<Item = String> {
 }
 
 impl IncomingEmail {
+    /// Sets `sender_check` from the results of the mail server `server_id`, if one is named.
+    pub(crate) fn authenticate_sender(
+        &mut self,
+        server_id: Option<&str>,
+        is_own: &dyn Fn(&str) -> bool,
+    ) {
+        let Some(server_id) = server_id else {
+            return;
+        };
+
+        // A pass covers only `From`. Forms and the team's lists name their author elsewhere.
+        let reply_to = &self.headers.reply_to.address;
+        let names_other = !reply_to.is_empty() && *reply_to != self.from && !is_own(reply_to);
+        let is_author = !names_other && !is_own(&self.from);
+
+        let results = &self.headers.authentication;
+        self.sender_check = if is_author && results.has_aligned_pass(server_id, &self.from) {
+            SenderCheck::Passed
+        } else {
+            SenderCheck::Failed
+        };
+    }
+
     /// Returns the person who wrote the email. `is_own` recognizes the team's addresses.
     ///
     /// A reply to a signed address may come through the customer's own list.
@@ -251,6 +277,7 @@ impl IncomingEmail {
                 forwarded_from: Some(self.forwarded_from.clone())
                     .filter(|first| !is_own(first))
                     .unwrap_or_default(),
+                sender_check: self.sender_check,
             },
         })
     }

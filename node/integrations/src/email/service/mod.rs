@@ -54,6 +54,7 @@ pub(crate) fn install(
         attachments,
         from: settings.email.email_from.clone().map(|from| from.email),
         reply_to: settings.email.email_reply_to.clone(),
+        authserv_id: settings.email.email_authserv_id.clone(),
         limits: EmailLimits::new(),
         source_waiting_max: NonZeroU32::new(settings.access.max_anonymous_waiting),
         receiving: Semaphore::new(RECEIVING_MAX),
@@ -72,6 +73,8 @@ pub struct EmailHandler {
     /// The sender of email; `None` if this node sends none.
     from: Option<Address>,
     reply_to: Option<Address>,
+    /// The id of the mail server whose verdict on a sender counts; `None` = no sender is proven.
+    authserv_id: Option<String>,
     limits: EmailLimits,
     /// Maximum places of a source in a queue's line.
     source_waiting_max: Option<NonZeroU32>,

@@ -61,8 +61,9 @@ impl EmailHandler {
 
         let _permit = self.receiving.acquire().await;
         let email = block_in_place(|| IncomingEmail::parse(raw));
-        let email = email.map_err(|error| invalid("message", &error.to_string()))?;
+        let mut email = email.map_err(|error| invalid("message", &error.to_string()))?;
         self.driver.wait_linearizable().await?;
+        email.authenticate_sender(self.authserv_id.as_deref(), &|to| self.is_own_address(to));
 
         let entry_point = self.find_entry_point(caller, &email.recipients).await?;
         let notice = IgnoreNotice::new(&email, entry_point.as_ref(), self.driver.now());
@@ -131,7 +132,10 @@ impl EmailHandler {
 
         let messages = divide_text(&email)?;
         // The other holders of an email must not use up the customer's limit.
-        if author.envelope.from == normalize_address(&last.details.email) {
+        if author
+            .envelope
+            .may_be_from(&normalize_address(&last.details.email))
+        {
             self.limits.admit_reply(&last.details.email)?;
         } else {
             self.limits.admit_question(&author.envelope)?;
