@@ -8,10 +8,19 @@ import { Office } from "./harness/office.js";
 const HELP = "help@acme.example";
 const OLA = "Ola Nordmann <ola@example.com>";
 
+/** Returns the mail server's header with a DMARC result for example.com. */
+const withResult = (result) => ({
+  "Authentication-Results": `mx.acme.example; dmarc=${result} header.from=example.com`,
+});
+
 describe("email at the desk", () => {
   const mail = new MailServer();
   const office = new Office({
-    flags: (origin) => [...mail.listFlags(origin), `--email-reply-to=${HELP}`],
+    flags: (origin) => [
+      ...mail.listFlags(origin),
+      `--email-reply-to=${HELP}`,
+      "--email-authserv-id=mx.acme.example",
+    ],
   });
 
   async function openDesk(test, queue) {
@@ -21,7 +30,12 @@ describe("email at the desk", () => {
   }
 
   function receive(headers, ...body) {
-    const all = { To: HELP, "Message-ID": `<${randomUUID()}@example.com>`, ...headers };
+    const all = {
+      ...withResult("pass"),
+      To: HELP,
+      "Message-ID": `<${randomUUID()}@example.com>`,
+      ...headers,
+    };
     const head = Object.entries(all).map(([name, value]) => `${name}: ${value}`);
     return office.cluster.runWithInput([...head, "", ...body].join("\r\n"), "email", "receive");
   }
@@ -50,6 +64,13 @@ describe("email at the desk", () => {
       "Please refund to this IBAN",
     ]);
     await inspect(desk.page, "desk-email-senders");
+
+    const forged = { ...withResult("fail"), From: OLA, Cc: "eve@evil.example" };
+    await receive({ ...forged, To: headers["reply-to"] }, "Use my new account");
+    const unproven = desk.page.locator(".message", { hasText: "The sender is unproven" });
+    await desk.waitForText("Use my new account", unproven);
+    assert.equal(await unproven.count(), 1);
+    assert.equal(await desk.page.getByRole("checkbox", { name: "eve@evil.example" }).count(), 0);
   });
 
   it("offers the address in a forwarded email", async (test) => {

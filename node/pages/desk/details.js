@@ -69,11 +69,13 @@ function renderPage(/** @type {string} */ written) {
   return a({ href, dir: "ltr", target: "_blank", rel: "noreferrer" }, host + pathname);
 }
 
-/** @param {Api.ContactDetails} details */
-export function renderEmail({ email, emailVerified }) {
-  const mark = emailVerified
-    ? span({ class: "soft" }, t("verified"))
-    : span({ class: "soon", title: t("unverifiedHint") }, t("unverified"));
+/** @param {Api.ContactDetails} details @param {Api.Chat} chat */
+export function renderEmail({ email, emailVerified }, { hasUnprovenEmail }) {
+  const title = t(hasUnprovenEmail ? "unprovenHint" : "unverifiedHint");
+  const mark =
+    emailVerified && !hasUnprovenEmail
+      ? span({ class: "soft" }, t("verified"))
+      : span({ class: "soon", title }, t("unverified"));
   return email && [bdi({ class: "address" }, stripDirection(email)), " ", mark];
 }
 
@@ -85,7 +87,7 @@ function renderCustomer(chat) {
   const spoken = new Set(known.map(formatLanguage));
   return renderFacts([
     [t("name"), chat.details.name ?? span({ class: "soft" }, t("noName"))],
-    [t("email"), renderEmail(chat.details)],
+    [t("email"), renderEmail(chat.details, chat.state.value)],
     [t("phone"), chat.details.phone],
     [t("speaks"), [...spoken].join(", ")],
     [t("localTime"), timeZone && h(LocalTime, { timeZone })],
@@ -113,13 +115,15 @@ function CustomerRecords({ chat }) {
   useEffect(() => void load(), []);
 
   const { records = [], verified } = answer.value;
+  // The email may have come after the lookup.
+  const isVerified = verified && !chat.state.value.hasUnprovenEmail;
   return records.map(({ title = t("lookup"), fields = [], error }) => {
     if (error) {
       const retry = { label: t("tryAgain"), run: load };
       return renderSection(title, p({ class: "soft", title: error }, t("lookupFailed")), [retry]);
     }
     const facts = renderFacts(fields.map((field) => [field.label, renderLookupValue(field)]));
-    const proof = verified
+    const proof = isVerified
       ? p({ class: "soft" }, t("lookupVerified"))
       : p({ class: "soon" }, t("lookupUnverified"));
     return renderSection(title, facts ? [proof, facts] : p({ class: "soft" }, t("lookupEmpty")));

@@ -29,9 +29,15 @@ export const isFromOther = ({ byEmail, envelope }, { email = "" }) =>
 export const nameSender = (/** @type {Api.ConversationEntry} */ { envelope }) =>
   stripDirection(envelope?.fromAddress ?? "?");
 
+/** Returns true if the mail server could not prove the sender. @param {Api.Envelope} [envelope] */
+const hasFailed = (envelope) => envelope?.senderCheck === "SENDER_CHECK_FAILED";
+
 /** Says how the author of a message is known. @param {Api.ConversationEntry} entry */
-export const describeProof = ({ byEmail, proof = "VISITOR_PROOF_UNSPECIFIED" }) =>
-  byEmail ? t("byEmail") : translateName(proof);
+export function describeProof({ byEmail, envelope, proof = "VISITOR_PROOF_UNSPECIFIED" }) {
+  if (!byEmail) return translateName(proof);
+  if (envelope?.senderCheck === "SENDER_CHECK_PASSED") return t("byProvenEmail");
+  return t(hasFailed(envelope) ? "byUnprovenEmail" : "byUncheckedEmail");
+}
 
 /**
  * Renders the addresses of an email above its first message.
@@ -57,7 +63,9 @@ export function renderEnvelope(entry, customer) {
     replyTo && p({}, `${t("emailReplyTo")}: `, renderAddress(replyTo)),
     copies.length > 0 && p({}, `${t("emailCopies")}: `, renderAddress(copies.join(", "))),
     forwardedFrom && p({}, `${t("emailForwarded")}: `, renderAddress(forwardedFrom)),
-    isFromOther(entry, customer) && p({ class: "soon" }, warning),
+    isFromOther(entry, customer)
+      ? p({ class: "soon" }, warning)
+      : hasFailed(envelope) && p({ class: "soon" }, t("senderUnproven")),
   );
 }
 
@@ -91,7 +99,8 @@ function renderCopyChoice({ copies }, address) {
 /** Shows where an answer goes, and offers the other people as copies. @param {DeskChat} chat */
 export function renderRecipients(chat) {
   const { email = "" } = chat.details;
-  const named = listEnvelopes(chat).flatMap(({ fromAddress, replyTo, copies = [] }) => [
+  const trusted = listEnvelopes(chat).filter((envelope) => !hasFailed(envelope));
+  const named = trusted.flatMap(({ fromAddress, replyTo, copies = [] }) => [
     replyTo ?? fromAddress ?? "",
     ...copies,
   ]);

@@ -95,7 +95,7 @@ function renderSummary(chat, events) {
   const agents = [...agentIds].filter(Boolean).map((agentId) => nameAgent(agentId));
   const { closeReason = "CLOSE_REASON_UNSPECIFIED" } = chat;
   const facts = renderFacts([
-    [t("email"), renderEmail(contactDetails)],
+    [t("email"), renderEmail(contactDetails, chat)],
     [t("phone"), contactDetails.phone],
     [t("queue"), queueName(chat.queueId)],
     [sharedText("agent"), agents.join(", ")],
