@@ -70,10 +70,10 @@ function renderPage(/** @type {string} */ written) {
 }
 
 /** @param {Api.ContactDetails} details @param {Api.Chat} chat */
-export function renderEmail({ email, emailVerified }, { hasUnprovenEmail }) {
-  const title = t(hasUnprovenEmail ? "unprovenHint" : "unverifiedHint");
+export function renderEmail({ email, emailVerified }, { hasUnprovenMessage }) {
+  const title = t(hasUnprovenMessage ? "unprovenHint" : "unverifiedHint");
   const mark =
-    emailVerified && !hasUnprovenEmail
+    emailVerified && !hasUnprovenMessage
       ? span({ class: "soft" }, t("verified"))
       : span({ class: "soon", title }, t("unverified"));
   return email && [bdi({ class: "address" }, stripDirection(email)), " ", mark];
@@ -116,7 +116,7 @@ function CustomerRecords({ chat }) {
 
   const { records = [], verified } = answer.value;
   // The email may have come after the lookup.
-  const isVerified = verified && !chat.state.value.hasUnprovenEmail;
+  const isVerified = verified && !chat.state.value.hasUnprovenMessage;
   return records.map(({ title = t("lookup"), fields = [], error }) => {
     if (error) {
       const retry = { label: t("tryAgain"), run: load };

@@ -82,7 +82,7 @@ pub struct TurnMessage {
     /// The name of the attached file; empty = none.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub file_name: String,
-    /// True for an email that is not proven to come from the visitor's address.
+    /// True for a message by an email's link, and for an email whose sender is unproven.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub unproven: bool,
 }

@@ -21,8 +21,8 @@ const RULES: &str = "You are a bot in a company's support chat. Be brief, and us
     - \"answered\" if you have answered the question\n\
     - \"hand_over\" if you do not know the answer, or the visitor wants a person";
 
-/// Precedes an email whose sender is unproven.
-const UNPROVEN_MARK: &str = "[an email that may not be from the customer] ";
+/// Precedes a message whose sender is unproven.
+const UNPROVEN_MARK: &str = "[a message that may not be from the customer] ";
 
 pub(super) async fn ask_model(
     http: &dyn HttpClient,

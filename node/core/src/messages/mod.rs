@@ -73,8 +73,8 @@ impl State {
                 by_email: batch.by_email,
                 ..self.new_entry(EntryKind::Message, Some(person))
             };
-            if entry.is_unproven_email(&self.chats[id].details.email) {
-                self.edit_conversation(id, |c| c.has_unproven_email = true);
+            if entry.is_unproven(&self.chats[id].details.email) {
+                self.edit_conversation(id, |c| c.has_unproven_message = true);
             }
 
             let position = SenderPosition {

@@ -63,10 +63,17 @@ pub struct ConversationEntry {
 }
 
 impl ConversationEntry {
-    /// Returns true for an email, unless it is proven to come from the address `customer`.
-    pub fn is_unproven_email(&self, customer: &str) -> bool {
-        let envelope = self.content.as_ref().and_then(|c| c.envelope.as_deref());
-        self.by_email && !envelope.is_some_and(|envelope| envelope.is_proven_from(customer))
+    /// Returns true if any holder of an email may have written the entry.
+    ///
+    /// A link proves nothing. An email counts if it is proven to come from the address `customer`.
+    pub fn is_unproven(&self, customer: &str) -> bool {
+        let Some(content) = &self.content else {
+            return false;
+        };
+
+        let envelope = content.envelope.as_deref();
+        let is_proven_email = envelope.is_some_and(|envelope| envelope.is_proven_from(customer));
+        content.proof == VisitorProof::Link || self.by_email && !is_proven_email
     }
 
     /// Returns true for a message whose content was removed.
@@ -350,9 +357,9 @@ pub struct Conversation {
     pub awaits_visitor: bool,
     /// True if the visitor has undone the staff's end. The staff's next end is final.
     pub reopened: bool,
-    /// True if an email joined that is not proven to be the customer's. The staff, bots and hooks
+    /// True if the chat has an unproven email, or a message by a link. The staff, bots and hooks
     /// then see the visitor as unverified. The contact's record stays, so a forger cannot spoil it.
-    pub has_unproven_email: bool,
+    pub has_unproven_message: bool,
     /// Time of the first message that the other side has not answered, if any.
     pub unanswered_since: Option<UtcTime>,
     /// Time of the next idle warning or timeout, or of the next stage of `silence`, if any.

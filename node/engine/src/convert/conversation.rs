@@ -186,7 +186,7 @@ convert_record! {
         last_removal,
         awaits_visitor,
         reopened,
-        has_unproven_email,
+        has_unproven_message,
         unanswered_since,
         idle_due,
         idle_ends,

@@ -95,10 +95,10 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         vip: c.vip,
         contact_id: c.visitor.or_empty().into(),
         contact_details: details_to_api(&c.details).map(|details| api::ContactDetails {
-            email_verified: details.email_verified && !c.conversation.has_unproven_email,
+            email_verified: details.email_verified && !c.conversation.has_unproven_message,
             ..details
         }),
-        has_unproven_email: c.conversation.has_unproven_email,
+        has_unproven_message: c.conversation.has_unproven_message,
         channel: c.channel.to_string(),
         kind: c.kind.or_empty().into(),
         interrupting: c.interrupting,

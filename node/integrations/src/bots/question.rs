@@ -173,7 +173,7 @@ fn convert_message(entry: &ConversationEntry, customer: &str) -> Option<TurnMess
         text: content.text.clone(),
         choice_id: content.choice_id.clone().unwrap_or_default(),
         file_name: file.map(|file| file.name.clone()).unwrap_or_default(),
-        unproven: entry.is_unproven_email(customer),
+        unproven: entry.is_unproven(customer),
     })
 }
 

@@ -142,10 +142,7 @@ impl HookCaller {
             .await?;
         let entry = entries.pop();
         let customer = &chat.details.email;
-        if entry
-            .as_ref()
-            .is_some_and(|e| e.is_unproven_email(customer))
-        {
+        if entry.as_ref().is_some_and(|e| e.is_unproven(customer)) {
             data["messageAdded"]["unproven"] = json!(true);
         }
         if let Some(content) = entry.and_then(|entry| entry.content) {
@@ -201,7 +198,7 @@ pub(crate) fn describe_contact(chat: &Chat) -> Value {
     });
 
     // Somebody else may be writing as the visitor.
-    if chat.conversation.has_unproven_email {
+    if chat.conversation.has_unproven_message {
         contact["idVerified"] = json!(false);
         contact["emailVerified"] = json!(false);
     }

@@ -187,7 +187,7 @@ export default {
   byUnprovenEmail: "بالبريد الإلكتروني، المرسل غير مُثبَت",
   byUncheckedEmail: "بالبريد الإلكتروني، لم يُفحص المرسل",
   senderUnproven: "المرسل غير مُثبَت. ربما كتب هذه الرسالة شخص آخر.",
-  unprovenHint: "لا شيء يثبت أن كل رسائل البريد في هذه المحادثة من العميل.",
+  unprovenHint: "لا شيء يثبت أن كل الرسائل في هذه المحادثة من العميل.",
   VISITOR_PROOF_SIGNED_IN: "بعد تسجيل الدخول",
   VISITOR_PROOF_LINK: "عبر رابط في رسالة بريد",
   emailFrom: "من",

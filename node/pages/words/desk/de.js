@@ -191,7 +191,7 @@ export default {
   byUnprovenEmail: "per E-Mail, Absender nicht belegt",
   byUncheckedEmail: "per E-Mail, Absender nicht geprüft",
   senderUnproven: "Der Absender ist nicht belegt. Diese E-Mail kann von jemand anderem stammen.",
-  unprovenHint: "Nichts belegt, dass jede E-Mail in diesem Chat vom Kunden stammt.",
+  unprovenHint: "Nichts belegt, dass jede Nachricht in diesem Chat vom Kunden stammt.",
   VISITOR_PROOF_SIGNED_IN: "angemeldet",
   VISITOR_PROOF_LINK: "über den Link einer E-Mail",
   emailFrom: "Von",

@@ -190,7 +190,7 @@ export default {
   byUnprovenEmail: "by email, sender unproven",
   byUncheckedEmail: "by email, sender not checked",
   senderUnproven: "The sender is unproven. Somebody else may have written this email.",
-  unprovenHint: "Nothing proves that every email in this chat is from the customer.",
+  unprovenHint: "Nothing proves that every message in this chat is from the customer.",
   VISITOR_PROOF_SIGNED_IN: "signed in",
   VISITOR_PROOF_LINK: "by an email's link",
   emailFrom: "From",

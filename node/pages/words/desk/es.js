@@ -188,7 +188,7 @@ export default {
   byUnprovenEmail: "por correo, remitente no acreditado",
   byUncheckedEmail: "por correo, remitente sin comprobar",
   senderUnproven: "El remitente no está acreditado. Otra persona puede haber escrito este correo.",
-  unprovenHint: "Nada demuestra que todos los correos de este chat sean del cliente.",
+  unprovenHint: "Nada demuestra que todos los mensajes de este chat sean del cliente.",
   VISITOR_PROOF_SIGNED_IN: "con sesión iniciada",
   VISITOR_PROOF_LINK: "por el enlace de un correo",
   emailFrom: "De",

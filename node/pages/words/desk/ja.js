@@ -189,7 +189,7 @@ export default {
   byUnprovenEmail: "メールで受信、差出人を認証できず",
   byUncheckedEmail: "メールで受信、差出人は未検査",
   senderUnproven: "差出人を認証できませんでした。別の人が書いたメールの可能性があります。",
-  unprovenHint: "このチャットのメールがすべてお客様からのものとは確認できていません。",
+  unprovenHint: "このチャットのメッセージがすべてお客様からのものとは確認できていません。",
   VISITOR_PROOF_SIGNED_IN: "ログイン済み",
   VISITOR_PROOF_LINK: "メールのリンクから",
   emailFrom: "差出人",

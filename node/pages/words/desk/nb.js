@@ -188,7 +188,7 @@ export default {
   byUnprovenEmail: "på e-post, avsender ikke bevist",
   byUncheckedEmail: "på e-post, avsender ikke sjekket",
   senderUnproven: "Avsenderen er ikke bevist. Noen andre kan ha skrevet denne e-posten.",
-  unprovenHint: "Ingenting beviser at alle e-postene i denne chatten er fra kunden.",
+  unprovenHint: "Ingenting beviser at alle meldingene i denne chatten er fra kunden.",
   VISITOR_PROOF_SIGNED_IN: "innlogget",
   VISITOR_PROOF_LINK: "via lenken i en e-post",
   emailFrom: "Fra",

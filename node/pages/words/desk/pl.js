@@ -188,7 +188,7 @@ export default {
   byUnprovenEmail: "e-mailem, nadawca niepotwierdzony",
   byUncheckedEmail: "e-mailem, nadawca niesprawdzony",
   senderUnproven: "Nadawca nie jest potwierdzony. Ten e-mail mógł napisać ktoś inny.",
-  unprovenHint: "Nic nie potwierdza, że każdy e-mail w tym czacie pochodzi od klienta.",
+  unprovenHint: "Nic nie potwierdza, że każda wiadomość w tym czacie pochodzi od klienta.",
   VISITOR_PROOF_SIGNED_IN: "po zalogowaniu",
   VISITOR_PROOF_LINK: "przez link z e-maila",
   emailFrom: "Od",

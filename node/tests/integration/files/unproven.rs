@@ -80,7 +80,7 @@ impl CheckingCluster {
             hooked["contact"]["idVerified"] == true,
             hooked["contact"]["emailVerified"] == true,
             described["contactDetails"]["emailVerified"] == true,
-            described["hasUnprovenEmail"] != true,
+            described["hasUnprovenMessage"] != true,
             lookup["verified"] == true,
         ];
         assert_eq!(marks, [expected; 5], "{hooked}");
