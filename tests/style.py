@@ -137,6 +137,17 @@ def find_unknown_targets():
     return [mention for mention in mentions if mention.split()[-1] not in targets]
 
 
+def find_unpinned_actions():
+    """Finds actions of other repositories without a full commit hash and a version comment."""
+    pinned = r"\./\S+|[\w./-]+@[0-9a-f]{40} # v\d\S*"
+    return [
+        f"{path.relative_to(ROOT)}: {action}"
+        for path in ROOT.glob(".github/**/*.y*ml")
+        for action in re.findall(r"^[^#\n]*\buses[\"']? *:\s*(.*)", path.read_text("utf-8"), re.M)
+        if not re.fullmatch(pinned, action)
+    ]
+
+
 def measure(sources):
     """Returns rows of title, figure, limit and findings."""
     rust = {path: text for path, text in sources.items() if path.endswith(".rs")}
@@ -154,6 +165,7 @@ def measure(sources):
     counted = [
         ("broken links in Markdown", 0, find_broken_links()),
         ("mentions of make targets that do not exist", 0, find_unknown_targets()),
+        ("actions that are not pinned by hash", 0, find_unpinned_actions()),
         ("comment lines over 100 columns", 0, wide),
         ("type names in three or more files", 0, find_repeated_types(rust)),
         ("product modules in import cycles", 0, find_import_cycles(product)),

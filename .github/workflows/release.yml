@@ -28,7 +28,7 @@ jobs:
     env:
       STORAGE_DRIVER: vfs
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with:
           persist-credentials: false
       - name: Check that the tag names a frozen version
@@ -40,14 +40,14 @@ jobs:
             { echo "::error::$GITHUB_REF_NAME has no sample; run make freeze"; exit 1; }
       # The scripts find their own helm only on x86-64.
       - if: runner.arch != 'X64'
-        uses: azure/setup-helm@v4
+        uses: azure/setup-helm@1a275c3b69536ee54be43f2070a358922e12c8d4 # v4.3.1
         with:
           version: v4.2.0
       - run: git config --global --add safe.directory "$PWD"
       - run: make test-release ARGS=dist
       - if: failure()
         run: tail -n 200 target/test-release/*.log
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
           name: dist-${{ runner.arch }}
           path: target/dist
@@ -63,7 +63,7 @@ jobs:
       contents: write
       id-token: write
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
         with:
           path: builds
       - name: Check and merge the files of both architectures
@@ -75,7 +75,7 @@ jobs:
           done
           rm -r builds
           sha256sum meridian* >SHA256SUMS
-      - uses: actions/attest-build-provenance@v3
+      - uses: actions/attest-build-provenance@977bb373ede98d70efdf65b84cb5f73e068dcc2a # v3.0.0
         with:
           subject-checksums: SHA256SUMS
       - name: Draft the release

@@ -28,7 +28,7 @@ jobs:
       # The tests create network namespaces.
       options: --privileged --init
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with:
           persist-credentials: false
           # A pull request is tested as a merge, whose first parent is its base.
@@ -39,7 +39,7 @@ jobs:
         run: git diff --exit-code --stat --no-renames --diff-filter=a HEAD^ HEAD -- 'tests/samples/*/*'
       # The scripts find their own helm only on x86-64.
       - if: runner.arch != 'X64'
-        uses: azure/setup-helm@v4
+        uses: azure/setup-helm@1a275c3b69536ee54be43f2070a358922e12c8d4 # v4.3.1
         with:
           version: v4.2.0
       - run: .ci/run
