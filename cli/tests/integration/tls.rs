@@ -806,9 +806,26 @@ async fn keys_are_private_and_not_overwritten() {
 
 /// Fetches the OpenAPI document with curl. Returns the HTTP status or curl's error.
 async fn fetch_openapi(host: &str, node: &TlsTestNode, ca: &Path) -> Result<String, String> {
+    run_curl(host, node, ca, &["-w", "%{http_code}"]).await
+}
+
+/// Returns true if the node sends HSTS under this host name.
+async fn sends_hsts(host: &str, node: &TlsTestNode, ca: &Path) -> bool {
+    let headers = run_curl(host, node, ca, &["-D", "-"]).await.unwrap();
+    headers.contains("strict-transport-security: max-age=31536000")
+}
+
+/// Requests the OpenAPI document. Returns what `options` make curl print, or its error.
+async fn run_curl(
+    host: &str,
+    node: &TlsTestNode,
+    ca: &Path,
+    options: &[&str],
+) -> Result<String, String> {
     let port = node.client.port();
     let result = Command::new("curl")
-        .args(["-sS", "-o", "/dev/null", "-w", "%{http_code}"])
+        .args(["-sS", "-o", "/dev/null"])
+        .args(options)
         .arg("--cacert")
         .arg(ca)
         .args(["--resolve", &format!("{host}:{port}:127.0.0.1")])
@@ -851,6 +868,10 @@ async fn browsers_see_a_public_certificate_and_the_cluster_its_own() {
         fetch_openapi(own, &node, &cluster).await.as_deref(),
         Ok("200")
     );
+
+    assert!(sends_hsts(host, &node, &trusted).await);
+    assert!(!sends_hsts(own, &node, &cluster).await);
+    assert!(!sends_hsts("localhost", &node, &trusted).await);
 
     // The public certificate also covers localhost, but clients that trust the cluster CA do not
     // receive it.

@@ -166,6 +166,11 @@ impl Tls {
         Some(status.earliest_expiry().map_or(Duration::ZERO, time_until))
     }
 
+    /// Returns true if browsers get a public certificate for `host`, and not the cluster's.
+    pub fn has_public_certificate(&self, host: &str) -> bool {
+        self.public.has_host(host)
+    }
+
     /// Returns the state of the ACME certificates. `None` without `--acme`.
     pub fn acme_status(&self) -> Option<AcmeStatus> {
         self.acme_status.read().clone()

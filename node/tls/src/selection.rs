@@ -28,6 +28,11 @@ impl PublicCertificates {
         *self.0.write() = certificates;
     }
 
+    /// Returns true if a certificate names `host`.
+    pub fn has_host(&self, host: &str) -> bool {
+        self.find(host).is_some()
+    }
+
     /// Returns the first certificate that names `host`.
     fn find(&self, host: &str) -> Option<Arc<CertifiedKey>> {
         let name = ServerName::try_from(host).ok()?;

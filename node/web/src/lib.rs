@@ -10,6 +10,7 @@ mod branding;
 pub mod cookies;
 mod errors;
 mod failover;
+mod hsts;
 mod invitations;
 mod json_request;
 mod json_response;

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use futures::FutureExt as _;
+use axum::http::Request;
 use futures::future::BoxFuture;
+use futures::{FutureExt as _, TryFutureExt as _};
 use meridian_admission::access::AccessControl;
 use meridian_admission::access::oidc::code_flow::CodeFlow;
 use meridian_admission::call::Admission;
@@ -17,8 +18,10 @@ use meridian_chat_api::invitations::Inviter;
 use meridian_engine::context::NodeContext;
 use meridian_environment::env::Connections;
 use meridian_environment::tls::ListenerKind;
+use tonic::body::Body;
 use tower::service_fn;
 
+use crate::hsts::{add_hsts, needs_hsts};
 use crate::pages::PageServer;
 use crate::transcode_request;
 
@@ -55,7 +58,12 @@ pub fn serve_clients(
         routes: port.routes,
     };
     let pages = Arc::new(PageServer::new(context, inviter, admission, port.code_flow));
-    let service = service_fn(move |request| pages.clone().serve_request(request));
+    let tls = context.tls.clone();
+    let service = service_fn(move |request: Request<Body>| {
+        let is_needed = needs_hsts(tls.as_deref(), &request);
+        let response = pages.clone().serve_request(request);
+        response.map_ok(move |response| add_hsts(response, is_needed))
+    });
 
     let connections = accept_clients(
         port.connections,
