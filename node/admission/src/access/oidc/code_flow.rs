@@ -221,6 +221,19 @@ impl CodeFlow {
         let response = keys
             .fetch_json::<TokenResponse>(request.body(body), endpoint)
             .await;
+        let response = response.map_err(|why| explain_rejection(why, secret.is_some()));
         Ok(response.map_err(SignInError::Unavailable)?.id_token)
+    }
+}
+
+/// Names the client secret's file in an error that it may have caused. RFC 6749 lets a provider
+/// reject a client with status 400 or 401.
+fn explain_rejection(why: String, has_secret: bool) -> String {
+    if !why.contains(" returned 400") && !why.contains(" returned 401") {
+        why
+    } else if has_secret {
+        format!("{why}; check the file {OIDC_CLIENT_SECRET} in --secrets")
+    } else {
+        format!("{why}; no secret was sent, because --secrets has no file {OIDC_CLIENT_SECRET}")
     }
 }
