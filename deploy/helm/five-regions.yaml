@@ -19,7 +19,8 @@ settings:
   MERIDIAN_EMAIL_FROM: help@example.com
   MERIDIAN_SMTP: smtp://mail.example.com
   MERIDIAN_SMTP_USER: meridian
-  # Each key of the Kubernetes secret is one file, such as smtp-password.
+  # Each key of the Kubernetes secret is one file, such as smtp-password. An API key such as
+  # llm-key also needs llm-key.urls, with the URLs that may receive it.
   MERIDIAN_SECRETS: /secrets
 extraEnvFrom: [{secretRef: {name: meridian-s3}}]
 extraVolumes: [{name: secrets, secret: {secretName: meridian-secrets}}]

@@ -214,6 +214,7 @@ impl Node {
             serve_clients(&context, inviter.clone(), port),
         );
 
+        meridian_integrations::secrets::log_secret_problems(&context);
         log_start(&context, listen, peer_listen);
         Ok(Self {
             driver: context.driver,

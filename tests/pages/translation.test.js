@@ -20,7 +20,7 @@ class StubTranslator {
   /** The texts that it was sent. */
   texts = [];
 
-  constructor() {
+  constructor(secrets) {
     const server = createServer(async (request, response) => {
       const { q, source, target, api_key } = await json(request);
       this.texts.push(q);
@@ -32,6 +32,7 @@ class StubTranslator {
     before(async () => {
       await once(server.listen(0, "127.0.0.1"), "listening");
       this.url = `http://127.0.0.1:${server.address().port}`;
+      writeFileSync(join(secrets, "key.urls"), this.url);
     });
     after(() => server.close().closeAllConnections());
   }
@@ -49,7 +50,7 @@ describe("machine translation", () => {
   const secrets = mkdtempSync(join(tmpdir(), "secrets-"));
   writeFileSync(join(secrets, "key"), KEY);
   after(() => rmSync(secrets, { recursive: true }));
-  const translator = new StubTranslator();
+  const translator = new StubTranslator(secrets);
   const mail = new MailServer();
   const office = new Office({
     size: 3,

@@ -46,6 +46,8 @@ async fn a_failing_channel_is_explained_without_its_token() {
     expect("doctor", "it cannot read a secret").await;
 
     std::fs::write(secrets.path().join("bot"), "7:T0KEN").unwrap();
+    expect("doctor", "write the URL into the file bot.urls").await;
+    std::fs::write(secrets.path().join("bot.urls"), "http://localhost").unwrap();
     let private = "the address is private; allow it with --allow-private-destinations";
     expect(
         "channels list",

@@ -8,7 +8,7 @@ use meridian_admission::registry::Registry;
 use meridian_admission::request::{
     audit_actor, origin_of, principal_of, request_key, wait_consistent,
 };
-use meridian_core::command::Command;
+use meridian_core::command::{Command, ConfigChange};
 use meridian_core::ids::{Actor, NodeId, QueueId, RegionId};
 use meridian_core::limits;
 use meridian_core::model::CloseTarget;
@@ -25,7 +25,9 @@ use meridian_engine::pagination::{self, Paginator};
 use meridian_engine::replay::{ReplayPoint, check_replay};
 use meridian_environment::dial::PeerDialer;
 use meridian_environment::secrets::SecretStore;
+use meridian_environment::secrets::uses::ConfigSecrets;
 use meridian_integrations::Integrations;
+use meridian_integrations::secrets::{check_references, list_new_references};
 use meridian_maintenance::Backups;
 use meridian_proto::livechat::v1::admin_service_server::{AdminService, AdminServiceServer};
 use meridian_proto::livechat::v1::*;
@@ -82,6 +84,7 @@ pub(super) fn install(
         integrations: integrations.clone(),
         reporting,
         secrets: context.secrets.clone(),
+        has_oidc_sign_in: context.settings.has_oidc_sign_in(),
         cached_configuration: Mutex::new(None),
         diagnostics_lock: Arc::default(),
         backups: BackupHandler::new(
@@ -102,6 +105,7 @@ pub struct AdminHandler {
     integrations: Integrations,
     reporting: Arc<Reporting>,
     secrets: SecretStore,
+    has_oidc_sign_in: bool,
     /// The most recently requested past configuration.
     cached_configuration: Mutex<Option<Arc<State>>>,
     /// Allows one diagnostics run at a time, because each copies the whole state.
@@ -128,6 +132,18 @@ impl AdminHandler {
         let then = Arc::new(then);
         *self.cached_configuration.lock() = Some(then.clone());
         Ok(then)
+    }
+
+    /// Rejects a change that names a secret which was not meant for it.
+    async fn check_secrets(&self, changes: &[ConfigChange]) -> Result<(), Status> {
+        let secrets = ConfigSecrets::new(self.secrets.clone());
+        for change in changes {
+            if let ConfigChange::PutWorkspace(workspace) = change {
+                let added = list_new_references(self.driver.state().workspace(), workspace);
+                check_references(&secrets, &added).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Plans and writes a request. Returns `None` if the configuration changed in between.
@@ -162,6 +178,7 @@ impl AdminHandler {
         };
         if plan.has_changes {
             plan.check_size()?;
+            self.check_secrets(&plan.changes).await?;
             let archive = self.driver.state().meta().archive.clone();
             let is_confirmed = request.delete_chats || request.dry_run;
             plan.check_deletions(self.driver.history(), &archive, now, is_confirmed)
@@ -750,8 +767,11 @@ impl AdminService for AdminHandler {
         let (now_ms, began) = (self.driver.wall_clock(), Instant::now());
         let guard = self.diagnostics_lock.clone().lock_owned().await;
         let files = FileFacts::collect(&self.integrations).await;
-        let deliveries =
+        let mut deliveries =
             DeliveryFacts::collect(&self.driver, &self.integrations, &self.secrets).await;
+        if self.has_oidc_sign_in {
+            deliveries.check_client_secret(&self.secrets).await;
+        }
         let secret_digests = deliveries.secret_digests.clone();
         let copy = Arc::new(self.driver.state().clone());
         let log_index = copy.meta().index;

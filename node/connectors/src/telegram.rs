@@ -16,7 +16,8 @@ use sha2::{Digest as _, Sha256};
 use crate::channel::*;
 use crate::http::{HttpClient, HttpRequest, HttpResponse};
 
-const API_URL: &str = "https://api.telegram.org";
+/// The URL of Telegram's own API.
+pub const DEFAULT_API_URL: &str = "https://api.telegram.org";
 const SECRET_HEADER: &str = "x-telegram-bot-api-secret-token";
 /// Maximum length of a message, in UTF-16 code units.
 const TEXT_UNITS_MAX: usize = 4_096;
@@ -35,7 +36,11 @@ pub struct TelegramAdapter {
 impl TelegramAdapter {
     /// Creates the adapter. An empty `api_url` selects Telegram's own.
     pub fn new(http: Arc<dyn HttpClient>, api_url: &str, token: &str) -> Self {
-        let api_url = if api_url.is_empty() { API_URL } else { api_url };
+        let api_url = if api_url.is_empty() {
+            DEFAULT_API_URL
+        } else {
+            api_url
+        };
         Self {
             http,
             api_url: api_url.trim_end_matches('/').to_owned(),

@@ -35,7 +35,7 @@ pub struct NodeContext {
     pub driver: Arc<Driver>,
     /// Calls hooks, bots, translators and messengers.
     pub http: Arc<dyn HttpClient>,
-    /// Reads the secrets that the configuration names.
+    /// Reads any secret. A name from the configuration must go through `ConfigSecrets`.
     pub secrets: SecretStore,
 }
 

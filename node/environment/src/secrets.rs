@@ -3,6 +3,8 @@
 //! Flags and the configuration only name a file, so no secret enters the log or a backup. Each use
 //! reads the file again, so a change needs no restart. No error contains a secret.
 
+pub mod uses;
+
 use std::io;
 use std::path::PathBuf;
 
@@ -33,6 +35,43 @@ pub enum SecretError {
     /// The file is empty or too large.
     #[error("{}: a secret must have 1 to {SECRET_BYTES_MAX} bytes", .0.display())]
     InvalidSize(PathBuf),
+    /// The configuration names a secret that belongs to the node's flags.
+    #[error(
+        "the secret '{0}' belongs to the node, so the configuration cannot use it; give this \
+         feature its own file in --secrets"
+    )]
+    Reserved(String),
+    /// The secret would be sent to a URL that the node's disk does not allow.
+    #[error(
+        "the secret '{0}' may not be sent to this URL; to allow that, write the URL into the file \
+         {0}.urls in --secrets on every node"
+    )]
+    UnlistedUrl(String),
+    /// The secret's name does not mark it as a verify token.
+    #[error(
+        "the secret '{0}' may not serve as a verify token; put the token into a file with \
+         'verify' in its name, such as whatsapp-verify"
+    )]
+    NoVerifyToken(String),
+}
+
+impl SecretError {
+    /// Returns true if the secret has no file.
+    pub fn is_absent(&self) -> bool {
+        match self {
+            Self::NoDirectory(_) => true,
+            Self::Unreadable { why, .. } => why.kind() == io::ErrorKind::NotFound,
+            _ => false,
+        }
+    }
+
+    /// Returns true if the secret was not meant for its use.
+    pub fn is_forbidden(&self) -> bool {
+        matches!(
+            self,
+            Self::Reserved(_) | Self::UnlistedUrl(_) | Self::NoVerifyToken(_)
+        )
+    }
 }
 
 /// The directory of secrets, with one file for each.
@@ -52,7 +91,15 @@ impl SecretStore {
     pub async fn read(&self, name: &str) -> Result<String, SecretError> {
         let store = self.clone();
         let owned = name.to_owned();
-        let read = tokio::task::spawn_blocking(move || store.read_blocking(&owned));
+
+        self.run_blocking(move || store.read_blocking(&owned)).await
+    }
+
+    async fn run_blocking(
+        &self,
+        read: impl FnOnce() -> Result<String, SecretError> + Send + 'static,
+    ) -> Result<String, SecretError> {
+        let read = tokio::task::spawn_blocking(read);
 
         read.await.map_err(|why| SecretError::Unreadable {
             path: self.0.clone().unwrap_or_default(),
@@ -66,10 +113,7 @@ impl SecretStore {
     /// The file exists, but cannot be used.
     pub async fn read_optional(&self, name: &str) -> Result<Option<String>, SecretError> {
         match self.read(name).await {
-            Err(SecretError::NoDirectory(_)) => Ok(None),
-            Err(SecretError::Unreadable { why, .. }) if why.kind() == io::ErrorKind::NotFound => {
-                Ok(None)
-            }
+            Err(error) if error.is_absent() => Ok(None),
             read => read.map(Some),
         }
     }

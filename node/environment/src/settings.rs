@@ -225,6 +225,11 @@ fn parse_listen_address(text: &str) -> Result<SocketAddr, String> {
 }
 
 impl NodeSettings {
+    /// Returns true if the desk signs people in at an OIDC provider.
+    pub fn has_oidc_sign_in(&self) -> bool {
+        self.access.sign_on.issuer.is_some() && self.web.public_url().is_some()
+    }
+
     /// Returns the peer addresses that override those in the membership.
     pub fn peer_address_overrides(&self) -> BTreeMap<u64, String> {
         self.peer_address_overrides.iter().cloned().collect()

@@ -1,5 +1,6 @@
 //! Tests OIDC authentication on a real node.
 
+mod client_secret;
 mod sign_in;
 
 use aws_lc_rs::rand::SystemRandom;

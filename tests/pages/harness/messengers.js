@@ -46,6 +46,9 @@ export class MessengerOffice extends Office {
 
   /** Leads all channels to a new queue, and waits until every node knows that. */
   async hire(queue, names, options) {
+    for (const { channel } of this.messengers) {
+      this.writeSecrets({ [`${channel.token_secret}.urls`]: channel.api_url });
+    }
     const channels = this.messengers.map(({ channel }) => ({ ...channel, queue, language: "en" }));
     const agents = await super.hire(queue, names, { ...options, workspace: { channels } });
     for (const node of this.cluster.nodes) await this.listChats(node);

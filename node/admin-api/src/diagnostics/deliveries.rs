@@ -6,7 +6,7 @@ use meridian_core::model::outbox::{Delivery, DestinationKind};
 use meridian_core::state::State;
 use meridian_engine::driver::Driver;
 use meridian_engine::grants::digest_secret;
-use meridian_environment::secrets::SecretStore;
+use meridian_environment::secrets::{OIDC_CLIENT_SECRET, SecretStore};
 use meridian_integrations::Integrations;
 use meridian_integrations::email::smtp::{SmtpFailure, TEST_TIMEOUT};
 use meridian_integrations::secrets::list_configured_secrets;
@@ -35,6 +35,8 @@ pub struct DeliveryFacts {
     pub(crate) channels: Vec<ChannelStatus>,
     /// The reasons that secrets cannot be read.
     pub(crate) secret_problems: Vec<String>,
+    /// The severity and the problem, if the OIDC client secret has no file.
+    pub(crate) absent_client_secret: Option<(Severity, String)>,
     /// A keyed digest of each secret, by name.
     pub(crate) secret_digests: BTreeMap<String, String>,
 }
@@ -75,6 +77,32 @@ impl DeliveryFacts {
         }
         facts
     }
+
+    /// Checks the OIDC client secret. A public client has none, so its absence is only a warning
+    /// beside a file with a similar name.
+    pub(crate) async fn check_client_secret(&mut self, secrets: &SecretStore) {
+        let Err(error) = secrets.read(OIDC_CLIENT_SECRET).await else {
+            return;
+        };
+        if !error.is_absent() {
+            let problem = error.to_string();
+            if !self.secret_problems.contains(&problem) {
+                self.secret_problems.push(problem);
+            }
+            return;
+        }
+
+        let names = secrets.list_names().await.unwrap_or_default();
+        let similar = names.iter().find(|name| {
+            let name = name.to_lowercase();
+            name.contains("oidc") || name.contains("client")
+        });
+        let problem = format!("it cannot find the file {OIDC_CLIENT_SECRET} in --secrets");
+        self.absent_client_secret = Some(match similar {
+            Some(name) => (Severity::Warning, format!("{problem}, but has '{name}'")),
+            None => (Severity::Notice, problem),
+        });
+    }
 }
 
 pub(super) fn check_deliveries(state: &State, facts: &NodeFacts, found: &mut Vec<Finding>) {
@@ -112,6 +140,11 @@ pub(super) fn check_deliveries(state: &State, facts: &NodeFacts, found: &mut Vec
         let fix = "give every node the same readable files in --secrets; \
                    see docs/operate/runbooks/secret-missing.md";
         found.push(facts.build_finding(Severity::Warning, &what, fix));
+    }
+    if let Some((severity, what)) = &facts.deliveries.absent_client_secret {
+        let fix = "save the OIDC client secret under exactly that name; only a public client \
+                   signs people in without one";
+        found.push(facts.build_finding(*severity, what, fix));
     }
 
     let has_email = state
@@ -206,4 +239,33 @@ fn check_channels(state: &State, facts: &NodeFacts, found: &mut Vec<Finding>) {
 
 fn is_failing(delivery: &Delivery, now: UtcTime) -> bool {
     delivery.attempts >= FAILING_ATTEMPTS || now - delivery.due > LATE_MS
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn names_the_file_of_the_client_secret() {
+        for (name, bytes, absence, is_unreadable) in [
+            (OIDC_CLIENT_SECRET, &b"s"[..], None, false),
+            (OIDC_CLIENT_SECRET, &b"\n"[..], None, true),
+            (OIDC_CLIENT_SECRET, &b"\xff"[..], None, true),
+            ("oidc_secret.txt", &b"s"[..], Some(Severity::Warning), false),
+            ("Client-Secret", &b"s"[..], Some(Severity::Warning), false),
+            ("smtp-password", &b"s"[..], Some(Severity::Notice), false),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            std::fs::write(dir.path().join(name), bytes).unwrap();
+            let secrets = SecretStore::new(Some(dir.path().to_owned()));
+
+            let mut facts = DeliveryFacts::default();
+            facts.check_client_secret(&secrets).await;
+
+            let severity = facts.absent_client_secret.map(|(severity, _)| severity);
+            assert_eq!(severity, absence, "{name}");
+            let problems = facts.secret_problems.concat();
+            assert_eq!(problems.contains(OIDC_CLIENT_SECRET), is_unreadable);
+        }
+    }
 }

@@ -25,7 +25,8 @@ use meridian_core::state::{Chat, State};
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
 use meridian_engine::history::HistoryError;
-use meridian_environment::secrets::{SecretError, SecretStore};
+use meridian_environment::secrets::SecretError;
+use meridian_environment::secrets::uses::{ConfigSecrets, SecretUse};
 use meridian_proto::livechat::v1::TestBotResponse;
 use meridian_proto::livechat::v1::bot_service_server::BotServiceServer;
 use meridian_proto::livechat::v1::bot_test_service_server::BotTestServiceServer;
@@ -43,7 +44,7 @@ pub(crate) fn install(context: &NodeContext, registry: &mut Registry) -> Arc<Bot
     let caller = Arc::new(BotCaller {
         driver: context.driver.clone(),
         http: context.http.clone(),
-        secrets: context.secrets.clone(),
+        secrets: ConfigSecrets::new(context.secrets.clone()),
         replies: ReplyIndex::default(),
         budget: SpendingBudget::for_models(context.settings.access.spending_units_per_day),
     });
@@ -98,11 +99,19 @@ impl<'a> From<&'a BotResponder> for CallTarget<'a> {
     }
 }
 
+/// Returns the use of a language model's API key.
+pub(crate) fn find_key_use(bot: &BotResponder) -> SecretUse {
+    match &bot.url_secret {
+        None => SecretUse::SentTo(bot.url.clone()),
+        Some(name) => SecretUse::SentToSecretUrl(name.clone()),
+    }
+}
+
 /// Asks bots from this node, and implements their services.
 pub struct BotCaller {
     driver: Arc<Driver>,
     http: Arc<dyn HttpClient>,
-    secrets: SecretStore,
+    secrets: ConfigSecrets,
     replies: ReplyIndex,
     budget: SpendingBudget,
 }
@@ -252,7 +261,7 @@ impl BotCaller {
     async fn read_api_key(&self, bot: &BotResponder) -> Result<Option<String>, SecretError> {
         match &bot.api_key_secret {
             None => Ok(None),
-            Some(name) => self.secrets.read(name).await.map(Some),
+            Some(name) => self.secrets.read(name, find_key_use(bot)).await.map(Some),
         }
     }
 

@@ -12,14 +12,15 @@ use std::time::Duration;
 use meridian_admission::registry::Registry;
 use meridian_connectors::channel::{ChannelAdapter, ChannelError, ProviderAccount};
 use meridian_connectors::http::{HttpClient, limit_time};
-use meridian_connectors::telegram::TelegramAdapter;
-use meridian_connectors::whatsapp::{WhatsAppAccount, WhatsAppAdapter};
+use meridian_connectors::telegram::{self, TelegramAdapter};
+use meridian_connectors::whatsapp::{self, WhatsAppAccount, WhatsAppAdapter};
 use meridian_core::ids::{ChannelId, ContactId, OrEmpty};
 use meridian_core::model::outbox::DestinationKind;
 use meridian_core::model::{ChannelProvider, MessengerChannel};
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
-use meridian_environment::secrets::{SecretError, SecretStore};
+use meridian_environment::secrets::SecretError;
+use meridian_environment::secrets::uses::{ConfigSecrets, SecretUse};
 use meridian_proto::livechat::v1::ChannelStatus;
 use meridian_rpc::rate_limit::RateLimiter;
 use tokio::sync::Semaphore;
@@ -44,7 +45,7 @@ pub(crate) fn install(
         driver: context.driver.clone(),
         attachments,
         http: context.http.clone(),
-        secrets: context.secrets.clone(),
+        secrets: ConfigSecrets::new(context.secrets.clone()),
         downloads: Semaphore::new(TRANSFERS_MAX),
         uploads: Semaphore::new(TRANSFERS_MAX),
         reactions: RateLimiter::new(REACTION_BURST, Duration::from_mins(1)),
@@ -60,7 +61,7 @@ pub struct ChannelGateway {
     driver: Arc<Driver>,
     attachments: Option<Arc<AttachmentStore>>,
     http: Arc<dyn HttpClient>,
-    secrets: SecretStore,
+    secrets: ConfigSecrets,
     downloads: Semaphore,
     uploads: Semaphore,
     /// Limits the reactions per contact, because each may rewrite a closed chat.
@@ -79,7 +80,8 @@ impl ChannelGateway {
         channel: &MessengerChannel,
     ) -> Result<Box<dyn ChannelAdapter>, SecretError> {
         let http = self.http.clone();
-        let token = self.secrets.read(&channel.token_secret).await?;
+        let usage = find_token_use(channel);
+        let token = self.secrets.read(&channel.token_secret, usage).await?;
 
         Ok(match channel.provider {
             ChannelProvider::Telegram => {
@@ -90,10 +92,16 @@ impl ChannelGateway {
                     api_url: channel.api_url.clone(),
                     phone_number_id: channel.phone_number_id.or_empty().into(),
                     access_token: token,
-                    app_secret: self.secrets.read(channel.app_secret.or_empty()).await?,
+                    app_secret: self
+                        .secrets
+                        .read(channel.app_secret.or_empty(), SecretUse::Local)
+                        .await?,
                     verify_token: self
                         .secrets
-                        .read(channel.verify_token_secret.or_empty())
+                        .read(
+                            channel.verify_token_secret.or_empty(),
+                            SecretUse::VerifyToken,
+                        )
                         .await?,
                 };
                 Box::new(WhatsAppAdapter::new(http, account))
@@ -148,6 +156,16 @@ impl ChannelGateway {
         let chats = deliveries.filter_map(|(_, id)| state.chats().get(&id.chat));
         chats.filter(|chat| chat.channel == *channel).count() as u32
     }
+}
+
+/// Returns the use of a channel's token.
+pub(crate) fn find_token_use(channel: &MessengerChannel) -> SecretUse {
+    let url = match (channel.api_url.as_str(), channel.provider) {
+        ("", ChannelProvider::Telegram) => telegram::DEFAULT_API_URL,
+        ("", ChannelProvider::Whatsapp) => whatsapp::DEFAULT_API_URL,
+        (url, _) => url,
+    };
+    SecretUse::SentTo(url.to_owned())
 }
 
 /// Describes the reason that a provider posts nothing; empty = none.

@@ -19,7 +19,8 @@ use meridian_core::model::{CustomerLookup, Hook};
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
 use meridian_engine::history::HistoryError;
-use meridian_environment::secrets::{SecretError, SecretStore};
+use meridian_environment::secrets::SecretError;
+use meridian_environment::secrets::uses::{ConfigSecrets, SecretUse};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::hook_service_server::HookServiceServer;
 use meridian_time::Millis;
@@ -40,7 +41,7 @@ pub(crate) fn install(context: &NodeContext, registry: &mut Registry) -> Arc<Hoo
     let caller = Arc::new(HookCaller {
         driver: context.driver.clone(),
         http: context.http.clone(),
-        secrets: context.secrets.clone(),
+        secrets: ConfigSecrets::new(context.secrets.clone()),
         cluster: context.settings.cluster.clone(),
         public_url: context.public_url(),
     });
@@ -87,20 +88,20 @@ pub(crate) struct CallTarget<'a> {
 }
 
 impl CallTarget<'_> {
-    pub(crate) async fn read_url(self, secrets: &SecretStore) -> Result<String, CallError> {
+    pub(crate) async fn read_url(self, secrets: &ConfigSecrets) -> Result<String, CallError> {
         match self.url_secret {
             None => Ok(self.url.to_owned()),
-            Some(name) => Ok(secrets.read(name).await?),
+            Some(name) => Ok(secrets.read(name, SecretUse::Local).await?),
         }
     }
 
     pub(crate) async fn read_keys(
         self,
-        secrets: &SecretStore,
+        secrets: &ConfigSecrets,
     ) -> Result<Vec<SigningKey>, CallError> {
         let mut keys = Vec::new();
         for name in self.signing_secrets {
-            let key = SigningKey::parse(&secrets.read(name).await?);
+            let key = SigningKey::parse(&secrets.read(name, SecretUse::Local).await?);
             keys.push(key.ok_or_else(|| CallError::InvalidKey(name.clone()))?);
         }
         Ok(keys)
@@ -110,7 +111,7 @@ impl CallTarget<'_> {
     pub(crate) async fn probe(
         self,
         http: &dyn HttpClient,
-        secrets: &SecretStore,
+        secrets: &ConfigSecrets,
     ) -> Result<(), CallError> {
         let call = async {
             self.read_keys(secrets).await?;
@@ -145,7 +146,7 @@ impl<'a> From<&'a CustomerLookup> for CallTarget<'a> {
 pub struct HookCaller {
     driver: Arc<Driver>,
     http: Arc<dyn HttpClient>,
-    secrets: SecretStore,
+    secrets: ConfigSecrets,
     cluster: String,
     public_url: Option<String>,
 }

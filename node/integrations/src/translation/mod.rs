@@ -18,7 +18,8 @@ use meridian_core::model::translation::{LanguagePair, TRANSLATION_BYTES_MAX, Tra
 use meridian_core::model::{TranslationProvider, Translator};
 use meridian_core::state::Chat;
 use meridian_engine::context::NodeContext;
-use meridian_environment::secrets::{SecretError, SecretStore};
+use meridian_environment::secrets::SecretError;
+use meridian_environment::secrets::uses::{ConfigSecrets, SecretUse};
 use meridian_runtime::log_throttle::LogThrottle;
 use tokio::time::timeout;
 
@@ -32,7 +33,7 @@ const PROBE_TEXT: &str = "Hello";
 pub(crate) fn install(context: &NodeContext, registry: &mut Registry) -> Arc<TranslationCaller> {
     let caller = Arc::new(TranslationCaller {
         http: context.http.clone(),
-        secrets: context.secrets.clone(),
+        secrets: ConfigSecrets::new(context.secrets.clone()),
         budget: SpendingBudget::for_translators(context.settings.access.spending_units_per_day),
         log_throttle: LogThrottle::default(),
     });
@@ -54,10 +55,19 @@ enum TranslationError {
     TooLong,
 }
 
+/// Returns the URL that receives a translator's texts and its key.
+pub(crate) fn find_base_url(translator: &Translator) -> &str {
+    // The configuration's checks allow an empty URL only for Google.
+    match translator.url.as_str() {
+        "" => GOOGLE_URL,
+        url => url,
+    }
+}
+
 /// Calls translators from this node.
 pub struct TranslationCaller {
     http: Arc<dyn HttpClient>,
-    secrets: SecretStore,
+    secrets: ConfigSecrets,
     budget: SpendingBudget,
     log_throttle: LogThrottle,
 }
@@ -159,9 +169,11 @@ impl TranslationCaller {
         &self,
         translator: &Translator,
     ) -> Result<TranslatorEndpoint, SecretError> {
+        let base_url = find_base_url(translator);
+        let usage = SecretUse::SentTo(base_url.to_owned());
         let api_key = match &translator.api_key_secret {
             None => None,
-            Some(name) => Some(self.secrets.read(name).await?),
+            Some(name) => Some(self.secrets.read(name, usage).await?),
         };
         let protocol = match translator.provider {
             TranslationProvider::Libretranslate => TranslatorProtocol::LibreTranslate,
@@ -170,11 +182,6 @@ impl TranslationCaller {
             TranslationProvider::Openai => TranslatorProtocol::OpenAi {
                 model: translator.model.clone(),
             },
-        };
-        // The configuration's checks allow an empty URL only for Google.
-        let base_url = match translator.url.as_str() {
-            "" => GOOGLE_URL,
-            url => url,
         };
 
         Ok(TranslatorEndpoint {

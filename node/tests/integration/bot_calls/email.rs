@@ -61,6 +61,7 @@ async fn no_bot_mails_a_visitors_text_to_an_unverified_address() {
         ..Default::default()
     };
     let webhook = build_webhook("robo", &server.url);
+    allow_api_key(dir.path(), &[server.url.as_str()]);
     let bots = [own, webhook, build_model("sage", &server.url)];
     configure_bots(&nodes, bots.map(|bot| (bot, 300)).into()).await;
 

@@ -4,6 +4,7 @@ mod email;
 mod model;
 mod python;
 mod scripted;
+mod secrets;
 
 use std::path::Path;
 use std::time::Duration;
@@ -34,6 +35,11 @@ fn write_bot_secrets(dir: &Path) {
     let key = format!("whsec_{}\n", BASE64.encode(&[7; 32]));
     std::fs::write(secrets.join("key"), key).unwrap();
     std::fs::write(secrets.join("api-key"), API_KEY).unwrap();
+}
+
+/// Lets the nodes send `api-key` to these URLs.
+fn allow_api_key(dir: &Path, urls: &[&str]) {
+    std::fs::write(dir.join("secrets/api-key.urls"), urls.join("\n")).unwrap();
 }
 
 async fn start_bot_cluster(dir: &Path) -> Vec<Process> {

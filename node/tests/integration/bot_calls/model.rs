@@ -61,6 +61,7 @@ async fn a_real_model_gives_valid_turns_and_an_invalid_one_leads_to_a_person() {
 
     let dir = tempfile::tempdir().unwrap();
     let nodes = start_bot_cluster(dir.path()).await;
+    allow_api_key(dir.path(), &[url.as_str(), proxy.url.as_str()]);
     let bots = [build_model("sage", &url), build_model("loose", &proxy.url)];
     configure_bots(&nodes, bots.map(|bot| (bot, TIMEOUT_SECONDS)).into()).await;
 

@@ -102,6 +102,7 @@ async fn slow_turns_fail_at_once_wait_for_a_call_and_survive_the_leader() {
         kind: BotKind::Answers.into(),
         ..Default::default()
     };
+    allow_api_key(dir.path(), &[server.url.as_str()]);
     let bots = [webhook, build_model("sage", &server.url), own];
     configure_bots(&nodes, bots.map(|bot| (bot, TIMEOUT_SECONDS)).into()).await;
 
