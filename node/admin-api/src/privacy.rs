@@ -1,5 +1,8 @@
 //! The privacy service: exports and erases the chats of a visitor.
 
+mod correspondent;
+mod shared_chats;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -31,6 +34,8 @@ use meridian_runtime::spawn_task;
 use meridian_time::Millis;
 use tokio::sync::mpsc;
 use tonic::{Request, Response, Status};
+
+use self::shared_chats::SharedExport;
 
 /// Entries in one part of an export. The longest ones still fit into a gRPC message.
 const PART_ENTRIES: u32 = 100;
@@ -103,11 +108,22 @@ impl PrivacyHandler {
         }
     }
 
-    /// Deletes the records of the emails from an address that reached no chat.
-    async fn erase_ignored_emails(&self, email: &str) -> Result<(), Status> {
-        let address = normalize_address(email);
+    /// Deletes the records of a person's emails that reached no chat.
+    ///
+    /// The person is known by `email`, and by the addresses of their chats if that is empty.
+    async fn erase_ignored_emails(&self, email: &str, chats: &[ChatId]) -> Result<(), Status> {
+        let mut addresses = BTreeSet::from([normalize_address(email)]);
+        if email.is_empty() {
+            for id in chats {
+                if let Some(chat) = self.driver.history().find_chat(id).await? {
+                    addresses.extend(chat.list_addresses().map(|own| normalize_address(own)));
+                }
+            }
+        }
+        addresses.remove("");
+
         let mut records = self.driver.state().ignored_emails().clone();
-        records.retain(|_, record| !address.is_empty() && record.from == address);
+        records.retain(|_, record| addresses.contains(&record.from));
 
         let commands = records
             .into_keys()
@@ -219,8 +235,13 @@ impl PrivacyHandler {
         Ok(())
     }
 
-    /// Sends the parts of `chats` until the client disconnects.
-    async fn send_chats(&self, chats: Vec<ChatId>, send: &ExportSender) -> Result<(), Status> {
+    /// Sends the parts of `chats`, and then `shared`, until the client disconnects.
+    async fn send_chats(
+        &self,
+        chats: Vec<ChatId>,
+        shared: SharedExport,
+        send: &ExportSender,
+    ) -> Result<(), Status> {
         let send_part = async |part| {
             send.send(Box::new(Ok(part)))
                 .await
@@ -264,6 +285,12 @@ impl PrivacyHandler {
                 }
             }
         }
+
+        for (_, parts) in shared {
+            for part in parts {
+                send_part(part).await?;
+            }
+        }
         Ok(())
     }
 }
@@ -286,8 +313,11 @@ impl PrivacyService for PrivacyHandler {
                 AddressMatch::Present,
             )
             .await?;
+        let shared = self.export_shared_chats(&request.email, &selection).await?;
         let chats: Vec<ChatId> = selection.into_keys().collect();
-        for some in chats.chunks(AUDITED_CHATS_MAX) {
+        let mut audited = chats.clone();
+        audited.extend(shared.iter().map(|(id, _)| id.clone()));
+        for some in audited.chunks(AUDITED_CHATS_MAX) {
             let ids: Vec<&str> = some.iter().map(ChatId::as_str).collect();
             let what = format!("exported chat {}", ids.join(", "));
             self.write_audited(&actor, &origin, Command::Record { what })
@@ -296,7 +326,7 @@ impl PrivacyService for PrivacyHandler {
         let (send, receive) = mpsc::channel(1);
         let handler = self.clone();
         spawn_task(async move {
-            if let Err(error) = handler.send_chats(chats, &send).await {
+            if let Err(error) = handler.send_chats(chats, shared, &send).await {
                 // The client may have disconnected.
                 let _ = send.send(Box::new(Err(error))).await;
             }
@@ -320,6 +350,8 @@ impl PrivacyService for PrivacyHandler {
             )
             .await?;
         let chats: Vec<ChatId> = selection.keys().cloned().collect();
+        // This comes first, because only the chats lead a retry to the addresses.
+        self.erase_ignored_emails(&request.email, &chats).await?;
         for some in chats.chunks(ERASED_CHATS_MAX) {
             let visitors: BTreeSet<_> =
                 some.iter().filter_map(|id| selection[id].clone()).collect();
@@ -329,17 +361,20 @@ impl PrivacyService for PrivacyHandler {
             };
             self.write_audited(&actor, &origin, command).await?;
         }
-        self.erase_ignored_emails(&request.email).await?;
         // The attachments must not wait for the next sweep.
         if let Some(store) = &self.attachments {
             for chat in &chats {
                 store.sweep_chat(chat).await;
             }
         }
+        let redacted = self
+            .redact_shared_chats(&request.email, &selection, &actor, &origin)
+            .await?;
 
         let nodes_clean_ms = self.driver.now() + Millis::from_days(LOG_DAYS);
         Ok(Response::new(EraseVisitorResponse {
             chat_ids: chats.into_iter().map(String::from).collect(),
+            redacted_chat_ids: redacted.into_iter().map(String::from).collect(),
             nodes_clean_at: to_timestamp(nodes_clean_ms),
             // Until the nodes are clean, a backup of an earlier state can still copy the data.
             backups_clean_at: to_timestamp(nodes_clean_ms + Millis::from_days(BACKUP_DAYS)),

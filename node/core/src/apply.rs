@@ -74,6 +74,8 @@ pub struct Outcome {
     pub erased: Vec<(ChatId, u64)>,
     /// The encoded record of an evicted chat, to write to the history.
     pub rewritten: Option<Vec<u8>>,
+    /// The chat to mark as redacted in the history.
+    pub redacted: Option<ChatId>,
     /// The digest of a received message and the time, to write to the history.
     pub received: Option<(MessageDigest, UtcTime)>,
 }
@@ -243,7 +245,12 @@ impl State {
             Command::MoveChat { chat, to, note } => self.move_chat(chat, to, note, actor),
             Command::SendMessages(batch) => self.send_messages(batch),
             Command::RecordTranslations(batch) => self.record_translations(batch),
-            Command::RemoveMessage { by, row } => self.remove_message(by, row),
+            Command::RemoveMessage {
+                by,
+                row,
+                clears_topic,
+            } => self.remove_message(by, row, *clears_topic),
+            Command::RedactChat(redaction) => self.redact_chat(redaction),
             Command::AnswerTurn(answer) => self.answer_turn(answer),
             Command::FailTurn { chat, turn, reason } => self.fail_turn(chat, *turn, reason),
             Command::RequestPerson { chat } => self.request_person(chat),
@@ -547,6 +554,7 @@ impl State {
             record: work.record,
             erased: work.erased,
             rewritten: work.rewritten,
+            redacted: work.redacted,
             received: work.received,
         }
     }

@@ -156,6 +156,7 @@ pub fn mask_command<S: Deref<Target = State>>(
         | Command::ResumeChat { .. }
         | Command::Supervise { .. }
         | Command::RemoveMessage { .. }
+        | Command::RedactChat(_)
         | Command::EmailTranscript { .. }
         | Command::ClaimDeliveries(_)
         | Command::ReportAttempts(_)

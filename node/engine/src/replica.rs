@@ -321,6 +321,7 @@ fn notify_command(subscriptions: &Subscriptions, command: &Command) {
         | Command::SendMessages(_)
         | Command::RecordTranslations(_)
         | Command::RemoveMessage { .. }
+        | Command::RedactChat(_)
         | Command::EmailTranscript { .. }
         | Command::ClaimDeliveries(_)
         | Command::ReportAttempts(_)

@@ -5,6 +5,7 @@ use meridian_core::ids::{Actor, ChatId};
 use meridian_core::model::conflict::Conflict;
 use meridian_core::model::effect::Reject;
 use meridian_core::model::quality::{ChatFeedback, EvictedChat, Feedback};
+use meridian_core::model::redaction::Redaction;
 use meridian_core::state::Chat;
 use meridian_rpc::status::{not_found, reject_status};
 use sha2::{Digest as _, Sha256};
@@ -56,6 +57,46 @@ pub async fn rewrite_closed_chat(
         }
     }
     Err(WriteError::Busy.into())
+}
+
+/// Writes a redaction of `chat`, in the state or in the history.
+///
+/// Does nothing if the chat has changed since it was read, so the caller must read it again.
+///
+/// # Errors
+/// The write fails.
+pub async fn write_redaction(
+    driver: &Driver,
+    origin: WriteOrigin,
+    chat: &Chat,
+    redaction: Redaction,
+) -> Result<(), WriteError> {
+    let is_in_state = driver.state().chats().contains_key(&chat.id);
+    if is_in_state {
+        let command = Command::RedactChat(Box::new(redaction));
+        let written = driver.write(RequestKey::default(), Actor::default(), origin, command);
+        return match written.await {
+            Ok(_)
+            | Err(WriteError::Rejected(
+                Reject::Unknown { .. } | Reject::Conflict(Conflict::RemovedMeanwhile { .. }),
+            )) => Ok(()),
+            Err(error) => Err(error),
+        };
+    }
+    if !chat.is_closed() {
+        return Ok(());
+    }
+
+    let mut changed = chat.clone();
+    changed.redact(&redaction);
+    let build = |record| {
+        Command::RedactChat(Box::new(Redaction {
+            record,
+            ..redaction
+        }))
+    };
+    replace_record(driver, origin, changed, build).await?;
+    Ok(())
 }
 
 /// Adds feedback to a chat, in the state or in the history. A retry is safe.

@@ -158,6 +158,7 @@ pub fn gen_conversation_command(
             Command::RemoveMessage {
                 by,
                 row: Box::new(EntryRow { chat, list, entry }),
+                clears_topic: false,
             }
         }
         5 => Command::EmailTranscript {

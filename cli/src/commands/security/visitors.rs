@@ -4,6 +4,7 @@ mod blocks;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use meridian_blob_store::BackupStore;
@@ -12,11 +13,15 @@ use meridian_proto::livechat::v1::privacy_service_client::PrivacyServiceClient;
 use meridian_proto::time::ToMillis as _;
 
 use crate::args::ActorArgs;
+use crate::client::ClusterClient;
 use crate::commands::Context;
 use crate::commands::confirm::confirm;
 use crate::error::{CliError, ServerError};
 use crate::output::{encode_json, pluralize};
 use crate::time::rfc3339;
+
+/// Minimum timeout of an export or erasure by address, for which a node reads its whole history.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// Subcommands of `meridian visitors`.
 #[derive(Debug, Subcommand)]
@@ -42,7 +47,8 @@ pub struct VisitorSelection {
     /// Contact id, such as widget.shop:42
     #[arg(required_unless_present_any = ["chat", "email"], conflicts_with_all = ["chat", "email"])]
     visitor: Option<String>,
-    /// Select the chats with this address, and all chats of a contact who has verified it
+    /// Select the chats with this address, all chats of a contact who has verified it, and its
+    /// emails in the chats of others
     #[arg(long, value_name = "ADDRESS", conflicts_with = "chat")]
     email: Option<String>,
     /// Select only this chat, such as that of an anonymous visitor
@@ -87,9 +93,8 @@ async fn export_visitor(context: &Context, selection: VisitorSelection) -> Resul
         chat_id: selection.chat.unwrap_or_default(),
         actor: selection.actor.name,
     };
-    let call = context
-        .cluster
-        .open_stream(request, PrivacyServiceClient::export_visitor);
+    let cluster = choose_client(context, &request.email);
+    let call = cluster.open_stream(request, PrivacyServiceClient::export_visitor);
     let mut answer = call.await?;
     let failed = |status| CliError::Server(Box::new(ServerError::new(&status, &answer.endpoint)));
     let mut chats: Vec<api::ExportedChat> = Vec::new();
@@ -123,7 +128,10 @@ async fn erase_visitor(context: &Context, args: EraseVisitorArgs) -> Result<(), 
     }
     let question = match request.chat_id.as_str() {
         "" if !request.email.is_empty() => {
-            format!("Erase all chats of {} permanently?", request.email)
+            format!(
+                "Erase all chats and emails of {} permanently?",
+                request.email
+            )
         }
         "" => format!(
             "Erase all chats of visitor '{}' permanently?",
@@ -132,8 +140,9 @@ async fn erase_visitor(context: &Context, args: EraseVisitorArgs) -> Result<(), 
         chat => format!("Erase chat '{chat}' permanently?"),
     };
     confirm(&question, args.yes)?;
-    let call = context.call(request, PrivacyServiceClient::erase_visitor);
-    let erased = call.await?;
+    let cluster = choose_client(context, &request.email);
+    let call = cluster.call(request, PrivacyServiceClient::erase_visitor);
+    let erased = call.await?.value;
 
     context
         .output
@@ -151,18 +160,41 @@ async fn erase_visitor(context: &Context, args: EraseVisitorArgs) -> Result<(), 
              with --backups LOCATION, or a restore from there brings the chats back.",
         );
     }
+    if !erased.redacted_chat_ids.is_empty() {
+        context.output.print_note(
+            "A restore of an earlier backup brings back the emails in the chats of others. Repeat \
+             this command after such a restore.",
+        );
+    }
     Ok(())
 }
 
+/// Returns a client that waits long enough for a search by address, if there is one.
+fn choose_client(context: &Context, email: &str) -> ClusterClient {
+    if email.is_empty() {
+        return context.cluster.clone();
+    }
+    context.cluster.with_min_timeout(SEARCH_TIMEOUT)
+}
+
 fn format_erasure(erased: &api::EraseVisitorResponse) -> String {
-    if erased.chat_ids.is_empty() {
+    let mut parts = Vec::new();
+    if !erased.chat_ids.is_empty() {
+        parts.push(pluralize(erased.chat_ids.len(), "chat"));
+    }
+    if !erased.redacted_chat_ids.is_empty() {
+        let chats = pluralize(erased.redacted_chat_ids.len(), "chat");
+        parts.push(format!("their emails and address in {chats} of others"));
+    }
+
+    if parts.is_empty() {
         return "No chat was found: the visitor is unknown, or their chats are already erased."
             .to_owned();
     }
     format!(
         "Erased {}.\nNo running node keeps a copy after {}.\nNo copy is left after {}, when the \
          last backup expires.",
-        pluralize(erased.chat_ids.len(), "chat"),
+        parts.join(", and "),
         rfc3339(erased.nodes_clean_at.to_millis()).unwrap_or_default(),
         rfc3339(erased.backups_clean_at.to_millis()).unwrap_or_default(),
     )

@@ -23,6 +23,8 @@ use super::list::{catch_up, read_newest_number};
 
 /// Number of a chat's newest entries whose addresses may get a copy.
 const COPY_ENTRIES_MAX: u32 = 200;
+/// Number of a chat's first entries that are searched for the message that its topic copies.
+const TOPIC_ENTRIES_MAX: u32 = 100;
 
 impl ConversationHandler {
     /// Appends the messages of a request that are not stored yet.
@@ -158,6 +160,8 @@ impl ConversationHandler {
             if chat.is_closed() {
                 return Err(reject_status(&Reject::chat_closed(&id)));
             }
+            let clears_topic =
+                list == EntryList::Public && is_topic_source(driver, &chat, number).await?;
             let file = entry.content.take().and_then(|content| content.attachment);
             // Concurrent removals share a request id, so only one appends an entry.
             let key = format!("{}/{number}", list as u8).into();
@@ -169,6 +173,7 @@ impl ConversationHandler {
                     list,
                     entry,
                 }),
+                clears_topic,
             };
             driver.write(key, actor, origin, command).await?;
             if let (Some(store), Some(file)) = (&self.attachments, file) {
@@ -177,6 +182,18 @@ impl ConversationHandler {
         }
         Ok(read_newest_number(driver, &chat, list))
     }
+}
+
+/// Returns true if a chat's topic copies the public message `number`.
+async fn is_topic_source(driver: &Driver, chat: &Chat, number: u32) -> Result<bool, Status> {
+    let numbers = 1..=number.min(TOPIC_ENTRIES_MAX);
+    let history = driver.history();
+    let entries = history
+        .read_entries(&chat.id, EntryList::Public, numbers)
+        .await?;
+
+    let source = chat.find_topic_source(&entries);
+    Ok(source.is_some_and(|entry| entry.number == number))
 }
 
 fn build_content(

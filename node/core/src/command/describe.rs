@@ -12,6 +12,7 @@ use crate::ids::{Actor, NodeId, OrEmpty};
 use crate::limits::{AUDIT_OBJECTS_MAX, TIME_MAX};
 use crate::model::CloseTarget;
 use crate::model::block::NewBlock;
+use crate::model::conversation::{EntryList, EntryRow, Participant, Person};
 use crate::model::quality::{ChatFeedback, Feedback};
 
 /// Describes a command for the audit log. Returns `None` for routine commands of agents, visitors
@@ -46,6 +47,10 @@ pub(crate) fn describe_command(
         } => format!("took part in chat '{chat}': {how:?}"),
         Command::MoveChat { chat, to, .. } => format!("moved chat '{chat}' to {to}"),
         Command::CloseChat { chat, .. } => format!("closed chat '{chat}'"),
+        Command::ResolveEscalation {
+            agent: None, chat, ..
+        } => format!("resolved the escalation of chat '{chat}'"),
+        Command::RemoveMessage { by, row, .. } => describe_removal(by, row)?,
         Command::FollowUpChat(follow_up) => {
             format!(
                 "followed up chat '{}'",
@@ -136,10 +141,10 @@ pub(crate) fn describe_command(
         | Command::ResumeChat { .. }
         | Command::SetTags { .. }
         | Command::Escalate { .. }
-        | Command::ResolveEscalation { .. }
+        | Command::ResolveEscalation { agent: Some(_), .. }
         | Command::SendMessages(_)
         | Command::RecordTranslations(_)
-        | Command::RemoveMessage { .. }
+        | Command::RedactChat(_)
         | Command::EmailTranscript { .. }
         | Command::ClaimDeliveries(_)
         | Command::ReportAttempts(_)
@@ -174,7 +179,26 @@ pub(crate) fn find_audited_actor(stamped: &StampedCommand) -> &Actor {
     {
         return &evicted.actor;
     }
+    // All removals in a chat share one actor, so that concurrent ones count as retries.
+    if let Command::RemoveMessage { by, .. } = &stamped.command
+        && let Person::Supervisor(actor) = &by.person
+    {
+        return actor;
+    }
     &stamped.actor
+}
+
+fn describe_removal(by: &Participant, row: &EntryRow) -> Option<String> {
+    let kind = match row.list {
+        EntryList::Public => "message",
+        EntryList::Internal => "note",
+    };
+    let number = row.entry.number;
+
+    match by.person {
+        Person::Supervisor(_) => Some(format!("removed {kind} {number} of chat '{}'", row.chat)),
+        Person::Visitor | Person::Agent(_) => None,
+    }
 }
 
 fn describe_feedback(new: &ChatFeedback) -> Option<String> {

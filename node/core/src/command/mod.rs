@@ -1,6 +1,8 @@
 //! The commands that change the state, and their stateless validation.
 
 pub(crate) mod describe;
+#[cfg(test)]
+mod describe_tests;
 mod received;
 mod validate;
 mod validate_messages;
@@ -26,6 +28,7 @@ use crate::model::language::ResolvedLanguage;
 use crate::model::nodes::JoinToken;
 use crate::model::outbox::{AttemptReport, DeliveryId};
 use crate::model::quality::ChatFeedback;
+use crate::model::redaction::Redaction;
 use crate::model::roster::{RosterEntry, RosterKey};
 use crate::model::translation::TranslationBatch;
 use crate::model::*;
@@ -332,7 +335,11 @@ pub enum Command {
         by: Participant,
         /// The stored row without its content. The proposer reads it, because the core has no rows.
         row: Box<EntryRow>,
+        /// True if the chat's topic copies the message.
+        clears_topic: bool,
     },
+    /// Erases one person's emails and address from the chat of another.
+    RedactChat(Box<Redaction>),
     /// Queues the visitor's transcript in the [`crate::model::outbox`].
     EmailTranscript {
         /// The chat.
@@ -597,6 +604,7 @@ impl Command {
             | Self::SendMessages(_)
             | Self::RecordTranslations(_)
             | Self::RemoveMessage { .. }
+            | Self::RedactChat(_)
             | Self::EmailTranscript { .. }
             | Self::ClaimDeliveries(_)
             | Self::ReportAttempts(_)

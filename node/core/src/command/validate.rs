@@ -184,7 +184,11 @@ impl Command {
                 chat_id(&batch.chat)?;
                 batch.validate()
             }
-            Self::RemoveMessage { by, row } => {
+            Self::RedactChat(redaction) => {
+                chat_id(&redaction.chat)?;
+                check_count("entries", redaction.entries.len(), 0, BATCH_MESSAGES_MAX)
+            }
+            Self::RemoveMessage { by, row, .. } => {
                 chat_id(&row.chat)?;
                 by.validate()?;
                 row.validate_removed()

@@ -8,6 +8,7 @@ mod idle;
 mod ignored;
 mod outbox;
 mod permission;
+mod redaction;
 mod silence;
 mod translation;
 mod verification;
@@ -23,7 +24,7 @@ use crate::model::effect::{Answer, MessageError, Reject};
 use crate::model::timeline::EventKind;
 use crate::model::validate::check_range;
 use crate::model::{Party, Phase};
-use crate::state::State;
+use crate::state::{Chat, State};
 
 impl State {
     /// Appends the messages of a batch that are not stored yet.
@@ -200,6 +201,7 @@ impl State {
         &mut self,
         by: &Participant,
         row: &EntryRow,
+        clears_topic: bool,
     ) -> Result<Answer, Reject> {
         let id = &row.chat;
         let number = row.entry.number;
@@ -209,7 +211,7 @@ impl State {
         let newest = chat.conversation.newest_number(row.list);
         check_range("number", number.into(), 1, newest.into())?;
 
-        if row.list == EntryList::Public && number == 1 {
+        if row.list == EntryList::Public && (number == 1 || clears_topic) {
             self.clear_topic(id);
         }
 
@@ -263,6 +265,21 @@ impl State {
             self.store_if_closed(&mark.chat);
         }
         Ok(Answer::Done)
+    }
+}
+
+impl Chat {
+    /// Returns the message that the topic copies. `messages` are public entries from the first.
+    ///
+    /// An email's chat starts before its message is stored, so an agent or a bot may come first.
+    pub fn find_topic_source<'a>(
+        &self,
+        messages: &'a [ConversationEntry],
+    ) -> Option<&'a ConversationEntry> {
+        messages.iter().find(|entry| {
+            let by_staff = entry.author.as_ref().is_some_and(|a| a.person.is_staff());
+            entry.kind == EntryKind::Message && by_staff == self.visit.follow_up
+        })
     }
 }
 

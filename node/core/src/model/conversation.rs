@@ -351,7 +351,7 @@ pub struct Conversation {
     pub last_visitor_number: u32,
     /// The visitor's messages up to this number have been through translation.
     pub translated_number: u32,
-    /// The number of the last public removal entry; 0 = none.
+    /// The newest public number at the last removal or redaction; 0 = none.
     pub last_removal: u32,
     /// True if the staff wrote the last message, and the chat's agent has not changed since.
     pub awaits_visitor: bool,

@@ -22,6 +22,7 @@ pub mod nodes;
 pub mod outbox;
 pub mod quality;
 pub mod reason;
+pub mod redaction;
 pub mod reply_variable;
 pub mod retention;
 pub mod roster;

@@ -85,6 +85,7 @@ pub(crate) struct PendingWork {
     pub(crate) record: Option<AuditEntry>,
     pub(crate) erased: Vec<(ChatId, u64)>,
     pub(crate) rewritten: Option<Vec<u8>>,
+    pub(crate) redacted: Option<ChatId>,
     pub(crate) received: Option<(MessageDigest, UtcTime)>,
     /// Agents whose load or state changed, some more than once.
     pub(crate) touched: Vec<AgentId>,

@@ -51,6 +51,9 @@ impl EntryChecker {
             if matches!(command, Command::RecordTranslations(b) if b.entries.contains(&row.entry)) {
                 continue;
             }
+            if matches!(command, Command::RedactChat(r) if r.entries.contains(&row.entry)) {
+                continue;
+            }
             let seen = self.chats.entry(row.chat.clone()).or_default();
             let is_open = state.chats().get(&row.chat).is_some_and(|c| !c.is_closed());
             if seen.closed && (is_open || row.list == EntryList::Public) {

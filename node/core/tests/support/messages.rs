@@ -93,6 +93,7 @@ impl Play {
         entry.content = None;
         Command::RemoveMessage {
             by: self.parse_participant(args),
+            clears_topic: false,
             row: Box::new(EntryRow {
                 chat: key.0,
                 list,

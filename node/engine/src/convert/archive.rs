@@ -12,6 +12,10 @@ use super::stored::*;
 
 /// Key prefix of tombstones, which mark erased chats.
 pub const TOMBSTONE_PREFIX: u8 = b'x';
+/// Key prefix of the rows that mark redacted chats. Their older archive copies must be deleted.
+pub const REDACTED_PREFIX: u8 = b'r';
+/// Key prefix of the entries of all chats.
+pub const ENTRY_PREFIX: u8 = b'm';
 const VISITOR_DIGEST_BYTES: usize = 16;
 
 /// Returns the stand-in for a visitor id in keys. RocksDB keeps some deleted keys in its metadata.
@@ -46,7 +50,7 @@ pub fn owner_keys(chat: &Chat) -> impl Iterator<Item = Vec<u8>> + use<> {
 
 /// Returns the key prefix of both lists of a chat's entries.
 pub fn entries_prefix(chat: &ChatId) -> Vec<u8> {
-    [b"m", chat.as_str().as_bytes(), &[0]].concat()
+    [&[ENTRY_PREFIX], chat.as_str().as_bytes(), &[0]].concat()
 }
 
 /// Returns the keys that find a packed chat.
@@ -72,6 +76,11 @@ pub fn tombstone_key(chat: &ChatId) -> Vec<u8> {
     [&[TOMBSTONE_PREFIX], chat.as_str().as_bytes()].concat()
 }
 
+/// Returns the key of the row that marks a chat as redacted. The value is empty.
+pub fn redacted_key(chat: &ChatId) -> Vec<u8> {
+    [&[REDACTED_PREFIX], chat.as_str().as_bytes()].concat()
+}
+
 /// Converts a part of a key to a chat id.
 pub fn parse_chat_id(bytes: &[u8]) -> ChatId {
     String::from_utf8_lossy(bytes).as_ref().into()
@@ -81,7 +90,7 @@ pub fn parse_chat_id(bytes: &[u8]) -> ChatId {
 pub fn chat_of_key(key: &[u8]) -> Option<ChatId> {
     let id = match key.split_first()? {
         (b'c', id) => id,
-        (b'm', rest) => rest.split(|byte| *byte == 0).next()?,
+        (&ENTRY_PREFIX, rest) => rest.split(|byte| *byte == 0).next()?,
         (&OWNER_PREFIX, rest) => rest.get(VISITOR_DIGEST_BYTES..)?,
         _ => return None,
     };

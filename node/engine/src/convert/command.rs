@@ -319,8 +319,9 @@ fn write_command(command: &Command) -> Wire {
             reason: why.clone(),
         }),
         Command::SendMessages(batch) => Wire::SendMessages(batch.to_stored()),
-        Command::RemoveMessage { by, row } => {
-            Wire::RemoveMessage(conversation::write_removal(by, row))
+        Command::RedactChat(redaction) => Wire::RedactChat(redaction.to_stored()),
+        Command::RemoveMessage { by, row, clears_topic } => {
+            Wire::RemoveMessage(conversation::write_removal(by, row, *clears_topic))
         }
         Command::AnswerTurn(answer) => Wire::AnswerTurn(answer.to_stored()),
         Command::SetIgnoredEmail { id, email } => {

@@ -4,6 +4,7 @@ use meridian_core::command::Command;
 use meridian_core::ids::ChatId;
 use meridian_core::model::conversation::*;
 use meridian_core::model::outbox::MailedAnswers;
+use meridian_core::model::redaction::Redaction;
 use meridian_core::model::translation::TranslationBatch;
 use meridian_proto::log::v1 as log;
 use meridian_time::Millis;
@@ -133,24 +134,42 @@ convert_record! {
     }
 }
 
-pub(super) fn write_removal(by: &Participant, row: &EntryRow) -> log::RemoveMessage {
+pub(super) fn write_removal(
+    by: &Participant,
+    row: &EntryRow,
+    clears_topic: bool,
+) -> log::RemoveMessage {
     log::RemoveMessage {
         chat: row.chat.to_string(),
         by: Some(write_participant(by)),
         internal: row.list == EntryList::Internal,
         entry: Some(row.entry.to_stored()),
+        clears_topic,
     }
 }
 
 pub(super) fn read_removal(removal: log::RemoveMessage) -> CodecResult<Command> {
     Ok(Command::RemoveMessage {
         by: read_participant(removal.by)?,
+        clears_topic: removal.clears_topic,
         row: Box::new(EntryRow {
             chat: removal.chat.into(),
             list: EntryList::from_internal(removal.internal),
             entry: read_required(removal.entry, "remove_message.entry")?,
         }),
     })
+}
+
+convert_record! {
+    Redaction as log::RedactChat {
+        chat,
+        queue,
+        checksum,
+        entries,
+        clears_topic,
+        clears_thread,
+        record,
+    }
 }
 
 convert_record! {

@@ -30,6 +30,7 @@ pub fn encode_outcome(outcome: &Outcome) -> impl Iterator<Item = (Vec<u8>, Vec<u
         record,
         erased,
         rewritten,
+        redacted,
         received,
     } = outcome;
     // A row that does not decode would stop every archive run.
@@ -40,7 +41,10 @@ pub fn encode_outcome(outcome: &Outcome) -> impl Iterator<Item = (Vec<u8>, Vec<u
     let tombstones = erased
         .iter()
         .map(|(chat, index)| (archive::tombstone_key(chat), index.to_be_bytes().to_vec()));
-    let chats = chats.chain(tombstones);
+    let marks = redacted
+        .iter()
+        .map(|chat| (archive::redacted_key(chat), Vec::new()));
+    let chats = chats.chain(tombstones).chain(marks);
     let version = version.iter().flat_map(encode_version);
     let record = record.iter().map(encode_record);
     let entries = entries.iter().map(conversation::encode_row);
@@ -210,7 +214,12 @@ pub fn check_record(key: &[u8], value: &[u8]) -> Result<(), CodecError> {
         Some(CLUSTER_ORIGIN_PREFIX) => decode_cluster_origin(value).map(drop),
         Some(event::EVENT_PREFIX) => event::decode_event(value).map(drop),
         // These values are not messages.
-        Some(archive::OWNER_PREFIX | archive::TOMBSTONE_PREFIX | channel::DIGEST_PREFIX) => Ok(()),
+        Some(
+            archive::OWNER_PREFIX
+            | archive::TOMBSTONE_PREFIX
+            | archive::REDACTED_PREFIX
+            | channel::DIGEST_PREFIX,
+        ) => Ok(()),
         _ => Err(CodecError::Missing("the kind of the record")),
     }
 }

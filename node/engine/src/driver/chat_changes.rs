@@ -67,6 +67,7 @@ impl Driver {
             | Command::SendMessages(_)
             | Command::RecordTranslations(_)
             | Command::RemoveMessage { .. }
+            | Command::RedactChat(_)
             | Command::EmailTranscript { .. }
             | Command::ClaimDeliveries(_)
             | Command::ReportAttempts(_)

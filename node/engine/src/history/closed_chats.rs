@@ -236,10 +236,10 @@ fn list_owned(view: &HistoryView, owner: &[u8]) -> Result<BTreeSet<ChatId>, Stor
 }
 
 /// Reads the current record and entries of a closed chat, wherever they are stored.
-pub(super) fn read_whole_chat(
-    view: &HistoryView,
-    id: &ChatId,
-) -> Result<HistoryRecords, StorageError> {
+///
+/// # Errors
+/// [`StorageError`].
+pub fn read_whole_chat(view: &HistoryView, id: &ChatId) -> Result<HistoryRecords, StorageError> {
     let key = history::chat_key(id);
     let mut records = view.read_packed(id.as_str().as_bytes(), &[][..]..=&[0xff][..])?;
     records.retain(|key, _| key.first() != Some(&OWNER_PREFIX));

@@ -8,6 +8,7 @@ mod conversations;
 mod entries;
 mod error;
 mod events;
+mod mentions;
 
 use std::sync::Arc;
 
@@ -21,6 +22,7 @@ use meridian_proto::log::v1 as log;
 use meridian_raft::state_machine::StateReader;
 use meridian_runtime::blocking::spawn_blocking;
 
+pub use self::closed_chats::read_whole_chat;
 pub use self::conversations::WholeConversation;
 pub use self::error::HistoryError;
 use crate::convert::entry_view::pictured_entry_to_api;

@@ -127,6 +127,7 @@ async fn execute_run(driver: &Driver) -> anyhow::Result<()> {
         cursor = edit_archive(group, move |editor| pack::pack_rows(editor, &plan, after)).await?;
     }
 
+    let pruned = pruned.and(edit_archive(group, pack::prune_redacted_chats).await);
     edit_archive(group, pack::delete_stale_listings).await?;
     let shared = plan.clone();
     edit_archive(group, move |editor| {

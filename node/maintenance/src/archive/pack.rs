@@ -6,11 +6,12 @@ use meridian_core::ids::{ChatId, QueueId};
 use meridian_core::model::retention::{ArchivePlan, day_of};
 use meridian_core::state::Chat;
 use meridian_engine::convert::archive::{
-    OWNER_PREFIX, TOMBSTONE_PREFIX, bundle_key, chat_of_key, entries_prefix, owner_keys,
-    tombstone_key,
+    OWNER_PREFIX, REDACTED_PREFIX, TOMBSTONE_PREFIX, bundle_key, chat_of_key, entries_prefix,
+    owner_keys, parse_chat_id, redacted_key, tombstone_key,
 };
 use meridian_engine::convert::channel::{DIGEST_PREFIX, is_digest_expired};
 use meridian_engine::convert::history;
+use meridian_engine::history::read_whole_chat;
 use meridian_proto::log::v1 as log;
 use meridian_raft::state_machine::ArchiveEditor;
 use meridian_storage::StorageError;
@@ -95,13 +96,52 @@ pub(super) fn pack_rows(
             let value = view.read_row(&key)?.unwrap_or_default();
             let chat = decode_chat_row(&key, &value)?;
             file.last_index = file.last_index.max(chat.index);
-            writer.add_bundle(read_bundle(&view, &chat, value)?)?;
+            // A redacted chat is packed whole, so that its older copies can be deleted.
+            let bundle = match view.read_row(&redacted_key(&chat.id))? {
+                Some(_) => bundle_chat(&chat, read_whole_chat(&view, &chat.id)?),
+                None => read_bundle(&view, &chat, value)?,
+            };
+            writer.add_bundle(bundle)?;
         }
         if let Some(file) = editor.add_file(writer, file)? {
             editor.delete_packed_rows(&file)?;
         }
     }
     Ok(cursor)
+}
+
+/// Rewrites the files that hold an outdated copy of a redacted chat.
+pub(super) fn prune_redacted_chats(editor: &ArchiveEditor) -> Result<(), StorageError> {
+    let view = editor.view_flushed()?;
+    let mut outdated: BTreeMap<Vec<u8>, BTreeSet<Vec<u8>>> = BTreeMap::new();
+    for key in view.read_rows(&[REDACTED_PREFIX], &[], usize::MAX)?.keys() {
+        // The redaction wrote the chat's row. Only a whole copy in the newest file replaces it.
+        let id = &key[1..];
+        if view
+            .read_row(&history::chat_key(&parse_chat_id(id)))?
+            .is_some()
+        {
+            continue;
+        }
+
+        let mut blocks = view.locate_bundle(id)?;
+        let newest = blocks.pop().map(|(file, _)| file.digest);
+        for (file, _) in blocks {
+            if Some(&file.digest) != newest.as_ref() {
+                outdated.entry(file.digest).or_default().insert(id.to_vec());
+            }
+        }
+    }
+
+    // A damaged file must not keep the outdated copies in the others.
+    let mut outcome = Ok(());
+    for file in view.list_files()? {
+        if let Some(ids) = outdated.get(&file.digest) {
+            let rewritten = editor.rewrite_file(file, &|key| !ids.contains(&key.id[..]));
+            outcome = outcome.and(rewritten);
+        }
+    }
+    outcome
 }
 
 /// Deletes the listings of chats that have no row. An address that changed after the close leaves

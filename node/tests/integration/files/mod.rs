@@ -1,6 +1,7 @@
 //! Tests attachments, transcripts and email on real nodes, with curl as the client.
 
 mod attachments;
+mod correspondents;
 mod delivery;
 mod disaster;
 mod email;

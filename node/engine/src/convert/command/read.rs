@@ -109,6 +109,7 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             why: s.reason,
         },
         Wire::SendMessages(batch) => Command::SendMessages(read_record(batch)?),
+        Wire::RedactChat(redaction) => Command::RedactChat(read_record(redaction)?),
         Wire::RemoveMessage(removal) => conversation::read_removal(removal)?,
         Wire::SetIgnoredEmail(c) => Command::SetIgnoredEmail {
             id: c.id,
