@@ -1,6 +1,8 @@
 //! Masks payment card numbers before a command is proposed, so that no node stores them.
 
+mod forms;
 mod identifiers;
+mod page_url;
 
 use std::ops::{Deref, Range};
 
@@ -11,7 +13,9 @@ use meridian_core::model::conversation::MessageContent;
 use meridian_core::state::State;
 use sha2::{Digest as _, Sha256};
 
+use self::forms::{find_unusual_card, has_label};
 use self::identifiers::{find_ibans, is_barcode, is_in_link_or_file_name, is_phone_number};
+use self::page_url::mask_page_url;
 
 /// Fewest digits of a card number.
 const DIGITS_MIN: usize = 13;
@@ -25,6 +29,15 @@ const ZEROS: [char; 7] = [
 ];
 /// Most separators between two groups of digits, as in `1234 - 5678`. White space may be longer.
 const SEPARATORS_MAX: usize = 3;
+
+/// The kind of a text that is searched for card numbers.
+#[derive(Clone, Copy, PartialEq)]
+enum TextKind {
+    /// Free text. Its links and file names stay as they are, because masking would break them.
+    Prose,
+    /// The decoded address of a page.
+    PageUrl,
+}
 
 /// The object that leads to a text's queue.
 enum TextOwner<'a> {
@@ -46,16 +59,21 @@ pub fn mask_command<S: Deref<Target = State>>(
     lock_state: impl FnOnce() -> S,
 ) -> Option<Digest> {
     let name = command.name();
+    let mut page_url = None;
     let (owner, texts) = match command {
         Command::StartChat(new) => {
+            let visit = &mut *new.visit;
+            page_url = Some(&mut visit.page_url);
             let mut texts = vec![&mut new.topic, &mut new.details.name];
             texts.push(&mut new.details.phone);
-            texts.extend([&mut new.visit.email_subject, &mut new.excerpt]);
+            texts.extend([&mut visit.email_subject, &mut new.excerpt]);
             texts.extend(new.profile.attributes.values_mut());
             (TextOwner::Queue(&new.queue), texts)
         }
         Command::FollowUpChat(follow_up) => {
             let follow_up = &mut **follow_up;
+            // The page of the earlier chat may have been stored unmasked.
+            page_url = Some(&mut follow_up.new.visit.page_url);
             let texts = vec![&mut follow_up.text];
             (TextOwner::Queue(&follow_up.new.queue), texts)
         }
@@ -195,6 +213,7 @@ pub fn mask_command<S: Deref<Target = State>>(
     let changes: Vec<_> = texts
         .into_iter()
         .filter_map(|text| Some((mask_text(text)?, text)))
+        .chain(page_url.and_then(|url| Some((mask_page_url(url)?, url))))
         .collect();
     if changes.is_empty() {
         return None;
@@ -235,20 +254,33 @@ fn list_message_texts(message: &mut MessageContent) -> impl Iterator<Item = &mut
 pub fn mask_text(text: &str) -> Option<String> {
     text.chars().filter_map(digit_value).nth(DIGITS_MIN - 1)?;
     let original: Vec<char> = text.chars().collect();
-    let mut masked = original.clone();
-    let groups = find_digit_groups(&original);
+    let masked = mask_chars(&original, TextKind::Prose);
+
+    (masked != original).then(|| masked.into_iter().collect())
+}
+
+fn mask_chars(original: &[char], kind: TextKind) -> Vec<char> {
+    let mut masked = original.to_vec();
+    let groups = find_digit_groups(original);
+
     // Candidates may overlap, and either may be the real number.
     for next in 0..groups.len() {
         let previous_end = groups[..next].last().map_or(groups[next].start, |g| g.end);
         let gap_before = &original[previous_end..groups[next].start];
-        let count = count_card_groups(&original, gap_before, &groups[next..]);
-        let positions = groups[next..next + count].iter().cloned().flatten();
-        positions
-            .rev()
-            .skip(DIGITS_KEPT)
-            .for_each(|at| masked[at] = '*');
+        let positions: Vec<usize> =
+            match count_card_groups(original, kind, gap_before, &groups[next..]) {
+                0 => find_unusual_card(original, kind, &groups, next).unwrap_or_default(),
+                count => groups[next..next + count]
+                    .iter()
+                    .cloned()
+                    .flatten()
+                    .collect(),
+            };
+        for at in positions.into_iter().rev().skip(DIGITS_KEPT) {
+            masked[at] = '*';
+        }
     }
-    (masked != original).then(|| masked.into_iter().collect())
+    masked
 }
 
 /// Returns the value of a digit in one of the scripts that keyboards give.
@@ -299,7 +331,12 @@ fn find_digit_groups(text: &[char]) -> Vec<Range<usize>> {
 ///
 /// Groups of the printed sizes may start anywhere. Any others must start or end a row with one
 /// kind of separator, which dates and most order numbers lack.
-fn count_card_groups(text: &[char], gap_before: &[char], groups: &[Range<usize>]) -> usize {
+fn count_card_groups(
+    text: &[char],
+    kind: TextKind,
+    gap_before: &[char],
+    groups: &[Range<usize>],
+) -> usize {
     let start = groups[0].start;
     let follows_plus = text[..start].last() == Some(&'+');
     let gap_after = |i: usize| {
@@ -336,12 +373,22 @@ fn count_card_groups(text: &[char], gap_before: &[char], groups: &[Range<usize>]
             && (has_printed_sizes || !is_inside_row)
             && !is_phone_number(&digits, follows_plus)
             && !is_barcode(&digits)
-            && !is_in_link_or_file_name(text, start..group.end)
+            && !is_part_of_link(text, kind, start..group.end)
         {
             found = i + 1;
         }
     }
     found
+}
+
+/// Returns true if a number belongs to a link or a file name, and must therefore stay.
+///
+/// A page's address is all one link, so it keeps only a number with a label, as in `/orders/`.
+fn is_part_of_link(text: &[char], kind: TextKind, number: Range<usize>) -> bool {
+    match kind {
+        TextKind::Prose => is_in_link_or_file_name(text, number),
+        TextKind::PageUrl => has_label(&text[..number.start]),
+    }
 }
 
 /// Checks the network's prefix and length, and the Luhn check digit.
@@ -368,5 +415,7 @@ fn is_card_number(digits: &[u32]) -> bool {
     lengths.contains(&digits.len()) && weighted.map(|n| n / 10 + n % 10).sum::<u32>() % 10 == 0
 }
 
+#[cfg(test)]
+mod form_tests;
 #[cfg(test)]
 mod tests;
