@@ -115,8 +115,10 @@ export function renderRecipients(chat) {
 }
 
 /** @param {Api.IgnoredEmail} email */
-function describeIgnored({ receivedAt, fromAddress, subject, reason }) {
-  const name = stripDirection(joinParts(fromAddress, subject));
+function describeIgnored({ receivedAt, fromAddress, subject, reason, count }) {
+  const name = count
+    ? t("ignoredCount", { count })
+    : stripDirection(joinParts(fromAddress, subject)) || "?";
   const time = formatMoment(parseTimestamp(receivedAt), now.peek());
   const detail = joinParts(time, translateName(`ignored_${reason}`));
   const fields = [p({}, detail), p({}, t("ignoredHint"))];

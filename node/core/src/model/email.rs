@@ -75,6 +75,8 @@ pub struct IgnoredEmail {
     pub subject: String,
     /// The reason, as the public API names it.
     pub reason: String,
+    /// Above 0 if the record stands for that many emails, which got no records of their own.
+    pub count: u32,
 }
 
 impl IgnoredEmail {

@@ -40,6 +40,7 @@ pub fn ignored_email_to_api(email: &IgnoredEmail) -> api::IgnoredEmail {
         from_address: email.from.clone(),
         subject: email.subject.clone(),
         reason: email.reason.clone(),
+        count: email.count,
     }
 }
 
@@ -60,5 +61,6 @@ pub(super) fn read_ignored_email(stored: api::IgnoredEmail) -> IgnoredEmail {
         from: stored.from_address,
         subject: stored.subject,
         reason: stored.reason,
+        count: stored.count,
     }
 }
