@@ -32,13 +32,16 @@ pub struct Cli {
 }
 
 impl Cli {
-    /// Parses the process arguments. Prints the error and exits if they are invalid.
-    pub fn parse_or_exit() -> Self {
+    /// Parses the process arguments.
+    ///
+    /// # Errors
+    /// Fails if they are invalid, or ask for the help or the version.
+    pub fn parse_arguments() -> Result<Self, clap::Error> {
         let matches = help::lay_out_pages(Self::command()).try_get_matches();
-        let matches = matches.unwrap_or_else(|error| suggest(error, &Self::command()).exit());
-        let mut cli = Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+        let matches = matches.map_err(|error| suggest(error, &Self::command()))?;
+        let mut cli = Self::from_arg_matches(&matches)?;
         cli.global.origins = SettingSources::new(&matches);
-        cli
+        Ok(cli)
     }
 }
 

@@ -21,15 +21,24 @@ use clap::CommandFactory as _;
 pub use meridian_output::{error, json, output, render, time};
 
 use crate::cli::Cli;
+use crate::commands::cluster::email::receive;
 use crate::error::CliError;
 use crate::output::{Format, Output};
 
 /// Parses and runs the command, prints any error, and returns the exit code.
 pub fn main() -> ExitCode {
     completers::complete(Cli::command);
-    let mut cli = Cli::parse_or_exit();
+    let mut cli = match Cli::parse_arguments() {
+        Ok(cli) => cli,
+        // A mistyped flag must not make a mail server bounce email.
+        Err(usage) if usage.use_stderr() && receive::is_requested() => {
+            let _ = usage.print();
+            return ExitCode::from(receive::EXIT_RETRY);
+        }
+        Err(usage) => usage.exit(),
+    };
     let choose_exit_code = if cli.command.is_run_by_mail_server() {
-        commands::cluster::email::receive::choose_exit_code
+        receive::choose_exit_code
     } else {
         CliError::exit_code
     };

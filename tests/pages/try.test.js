@@ -121,8 +121,10 @@ describe("meridian try", () => {
     const receive = (key, input) => trial.run(["email", "receive", "--token", key], input).status;
     const unknown = "To: reply@acme.example\n\nHello";
     assert.equal(receive(token, `Auto-Submitted: auto-replied\n${unknown}`), 0);
-    assert.equal(receive(token, "no email"), 65);
-    assert.equal(receive(token, unknown), 67);
+    assert.equal(receive(token, "no email"), 0);
+    assert.equal(receive(token, unknown), 0);
+    assert.equal(receive(token, ""), 0);
+    assert.equal(trial.run(["email", "receive", "--mistyped"], unknown).status, 75);
     assert.equal(receive(`${token}0`, unknown), 75);
   });
 

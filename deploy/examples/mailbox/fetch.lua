@@ -6,8 +6,6 @@
 
 local DONE = "Meridian-Done"
 local REJECTED = "Meridian-Rejected"
--- The folder for each final exit code. Any other code means: retry.
-local FOLDERS = { [0] = DONE, [65] = REJECTED, [67] = REJECTED }
 -- The staff is told once runs have failed for this long.
 local FAILING_SECONDS_MAX = 15 * 60
 
@@ -36,12 +34,17 @@ local function write_file(path, content)
   assert(file:close())
 end
 
--- Returns the exit code. A pipe would deliver half an email if this program were stopped.
+-- Returns the email's folder, or nil for a retry. A pipe into the command would deliver half an
+-- email if this program were stopped.
 local function submit_email(email)
   write_file(EMAIL_FILE, email)
-  local _, ending, code = os.execute('meridian email receive <"$IMAPFILTER_HOME/email"')
+  local command = assert(io.popen('meridian email receive -o json <"$IMAPFILTER_HOME/email"'))
+  local response = command:read("*a")
+  command:close()
   os.remove(EMAIL_FILE)
-  return ending == "exit" and code
+
+  local result = response:match('"EMAIL_RESULT_(%u+)"')
+  return result and (result == "REFUSED" and REJECTED or DONE)
 end
 
 -- Starts a chat. The notice differs only by its date, so Meridian stores it once a day.
@@ -54,7 +57,7 @@ local function tell_staff(subject, text)
     text,
     "An operator finds the reason with: journalctl -u meridian-mailbox -u meridian-emailproxy",
   }
-  return submit_email(table.concat(lines, "\r\n")) == 0
+  return submit_email(table.concat(lines, "\r\n")) == DONE
 end
 
 -- Counts this run as failed until it ends, so that a crash or a hang is reported too.
@@ -103,7 +106,7 @@ local function pass_email(account, uid)
     return
   end
 
-  local folder = FOLDERS[submit_email(header .. body)]
+  local folder = submit_email(header .. body)
   if folder then
     account.INBOX:move_messages(account[folder], { { account.INBOX, uid } })
   end

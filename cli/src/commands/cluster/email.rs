@@ -28,8 +28,8 @@ pub enum EmailCommand {
     },
     /// Add the reply on standard input to its chat
     ///
-    /// A mail server runs it for each email to --email-reply-to. It exits with 65 or 67 if the
-    /// email should bounce, and with 75 if the server should retry.
+    /// A mail server runs it for each email to --email-reply-to. It exits with 0 if the email
+    /// is in a chat or listed as ignored. Any failure exits with 75, so that the server retries.
     Receive,
 }
 

@@ -146,6 +146,7 @@ impl Company {
         let node = &self.nodes[0];
         let request = ReceiveEmailRequest {
             message: raw.into(),
+            truncated: false,
         };
         let mut client = EmailServiceClient::new(node.channel.clone());
         let response = client.receive_email(request).await.unwrap().into_inner();

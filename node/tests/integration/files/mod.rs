@@ -1,6 +1,7 @@
 //! Tests attachments, transcripts and email on real nodes, with curl as the client.
 
 mod attachments;
+mod bounces;
 mod correspondents;
 mod delivery;
 mod disaster;
@@ -56,6 +57,13 @@ fn assert_fails(response: CurlResponse, status: u16, part: &str) {
         response.status == status && response.body.contains(part),
         "{response:?}"
     );
+}
+
+/// Checks that an email was listed as ignored, and that its mail server got no error.
+#[track_caller]
+fn assert_refused(response: CurlResponse, reason: &str) {
+    let expected = json!({"result": "EMAIL_RESULT_REFUSED", "reason": reason});
+    assert_eq!(expect_json(response), expected);
 }
 
 #[track_caller]

@@ -128,7 +128,7 @@ async fn a_reply_joins_its_chat_once_with_its_quote_and_files() {
             .await,
     );
     assert_eq!(away["result"], "EMAIL_RESULT_AUTOMATIC");
-    assert_fails(m.reply(&"long ".repeat(70_000)).await, 429, "too long");
+    assert_refused(m.reply(&"long ".repeat(70_000)).await, "too_large");
     assert_eq!(m.list_mailed(&m.chat).await.len(), 12);
 
     m.f.send_text(&m.chat, &m.f.as_anna(), "Thanks").await;
@@ -223,7 +223,7 @@ async fn slow_replies_after_the_close_share_one_linked_chat_until_their_limit() 
     for number in 3..=20 {
         expect_json(m.reply(&format!("I am away ({number})")).await);
     }
-    assert_fails(m.reply("I am away (21)").await, 429, "from this mailbox");
+    assert_refused(m.reply("I am away (21)").await, "limit");
 
     m.f.close_chat(&next).await;
     let repeated = expect_json(m.reply("One").await);
@@ -267,18 +267,18 @@ async fn slow_a_reply_after_a_restore_starts_an_unverified_chat() {
     }
 
     let other = m.post("other@example.com", "Subject: Hi", "Three").await;
-    assert_fails(other, 404, "belongs to no chat");
+    assert_refused(other, "unknown_address");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_reply_of_a_blocked_visitor_bounces() {
+async fn the_reply_of_a_blocked_visitor_is_ignored() {
     let dir = tempfile::tempdir().unwrap();
     let m = MailedChat::start(dir.path()).await;
 
     let request = json!({"requestId": unique_id(), "chatId": m.chat});
     m.f.call("ContactService/BlockVisitor", request).await;
 
-    assert_fails(m.reply("Let me in").await, 404, "blocked");
+    assert_refused(m.reply("Let me in").await, "blocked");
 }
 
 #[tokio::test(flavor = "multi_thread")]

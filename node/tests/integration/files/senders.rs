@@ -209,7 +209,7 @@ async fn email_that_reaches_no_chat_is_listed_with_its_reason_until_its_erasure(
             "report",
         ),
         (SUPPORT_ADDRESS, SUPPORT_ADDRESS, "X-Loop: 1", "own"),
-        (KIM, "sales@example.com", "X-Loop: 2", "refused"),
+        (KIM, "sales@example.com", "X-Loop: 2", "unknown_address"),
     ];
 
     for (from, to, header, reason) in cases {

@@ -107,5 +107,5 @@ async fn a_new_email_starts_one_unverified_chat_and_is_answered_in_its_thread() 
         assert_eq!(f.ask_support(0, from, &rest).await, automatic, "{header}");
     }
     let misdirected = f.post_email(0, KIM, "sales@example.com", QUESTION).await;
-    assert_fails(misdirected, 404, "belongs to no chat");
+    assert_refused(misdirected, "unknown_address");
 }

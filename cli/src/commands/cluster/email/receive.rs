@@ -1,30 +1,27 @@
 //! `meridian email receive`.
 
-use std::io::Read as _;
+use std::io::Read;
 
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::email_service_client::EmailServiceClient;
-use tonic::Code;
 
 use crate::commands::Context;
 use crate::error::CliError;
 
-/// `EX_DATAERR` of sysexits.h: the email is not acceptable.
-const EXIT_BAD_EMAIL: u8 = 65;
-/// `EX_NOUSER`: the recipient does not exist.
-const EXIT_NO_RECIPIENT: u8 = 67;
-/// `EX_TEMPFAIL`: the mail server keeps the email and retries.
-const EXIT_RETRY: u8 = 75;
+/// `EX_TEMPFAIL` of sysexits.h: the mail server keeps the email and retries. It bounces the email
+/// after any other failure.
+pub const EXIT_RETRY: u8 = 75;
+/// Maximum size of an email that fits a node's limit on the request.
+const EMAIL_BYTES_MAX: usize = 30_000_000 - 16;
+/// Size of the start of a larger email, from which the node reads the headers.
+const HEAD_BYTES: usize = 100 << 10;
 
 /// Passes the email on standard input to the cluster.
 ///
 /// # Errors
 /// Fails if the cluster does not take the email.
 pub async fn receive_email(context: &Context) -> Result<(), CliError> {
-    let mut message = Vec::new();
-    std::io::stdin().read_to_end(&mut message)?;
-
-    let request = api::ReceiveEmailRequest { message };
+    let request = read_request(std::io::stdin())?;
     let call = context.call(request, EmailServiceClient::receive_email);
     let response = call.await?;
 
@@ -33,25 +30,57 @@ pub async fn receive_email(context: &Context) -> Result<(), CliError> {
         .output
         .print_document(&response, || match response.result() {
             api::EmailResult::Automatic => "ignored an automatic email".to_owned(),
+            api::EmailResult::Refused => format!("ignored the email: {}", response.reason),
             api::EmailResult::Duplicate => format!("chat {chat} has this email already"),
             _ => format!("added the email to chat {chat}"),
         })
 }
 
-/// Returns the exit code that tells a mail server to bounce the email or to keep it.
-///
-/// Only a fault of the email bounces it. A wrong key or a stopped cluster must lose no reply.
-pub fn choose_exit_code(error: &CliError) -> u8 {
-    let error = match error {
-        CliError::Server(error) => error,
-        CliError::OutputClosed => return error.exit_code(),
-        _ => return EXIT_RETRY,
-    };
+/// Reads any input into a request that a node accepts.
+fn read_request(mut input: impl Read) -> std::io::Result<api::ReceiveEmailRequest> {
+    let mut message = Vec::new();
+    let mut start = input.by_ref().take(EMAIL_BYTES_MAX as u64);
+    start.read_to_end(&mut message)?;
 
-    match error.code {
-        Code::NotFound => EXIT_NO_RECIPIENT,
-        Code::InvalidArgument | Code::OutOfRange => EXIT_BAD_EMAIL,
-        Code::ResourceExhausted if error.retry_after.is_none() => EXIT_BAD_EMAIL,
+    let truncated = std::io::copy(&mut input, &mut std::io::sink())? > 0;
+    if truncated {
+        message.truncate(HEAD_BYTES);
+    } else if message.is_empty() {
+        message.push(b'\n');
+    }
+    Ok(api::ReceiveEmailRequest { message, truncated })
+}
+
+/// Returns the exit code that tells a mail server to keep the email, unless the cluster has it.
+pub fn choose_exit_code(error: &CliError) -> u8 {
+    match error {
+        CliError::OutputClosed => crate::error::exit::OK,
         _ => EXIT_RETRY,
+    }
+}
+
+/// Returns true if the program's arguments name this command, even if they are invalid.
+pub fn is_requested() -> bool {
+    let mut arguments = std::env::args_os();
+    arguments.any(|word| word == "email") && arguments.any(|word| word == "receive")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_input_fits_a_request() {
+        for (size, sent, truncated) in [
+            (0, 1, false),
+            (EMAIL_BYTES_MAX, EMAIL_BYTES_MAX, false),
+            (EMAIL_BYTES_MAX + 1, HEAD_BYTES, true),
+        ] {
+            let request = read_request(vec![b'a'; size].as_slice()).expect("a request");
+            assert_eq!(
+                (request.message.len(), request.truncated),
+                (sent, truncated)
+            );
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 mod authentication;
 mod charset;
+pub(crate) mod head;
 mod html;
 mod mime;
 mod quotes;
@@ -24,8 +25,6 @@ use self::sender::SenderHeaders;
 
 /// The headers that name a recipient. Mail servers add the last three from the envelope.
 const RECIPIENT_HEADERS: [&str; 5] = ["to", "cc", "delivered-to", "x-original-to", "envelope-to"];
-/// Further recipients are ignored, because each may cost a read of the history.
-const RECIPIENTS_MAX: usize = 100;
 /// Maximum size of all text parts. It leaves room for markup and embedded pictures.
 const BODY_BYTES_MAX: usize = 8 << 20;
 /// Maximum size of the text after conversion. A chat takes far less from one email.
@@ -33,7 +32,7 @@ const TEXT_BYTES_MAX: usize = 1 << 20;
 /// Maximum size of a text with its attached emails. Further emails stay files.
 const OPENED_BYTES_MAX: usize = 4 * MESSAGE_BYTES_MAX;
 
-/// The reason an email is not read. Its sender sees it in the bounce.
+/// The reason an email is not read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IncomingError {
     /// The input is not an email with a recipient.
@@ -256,10 +255,7 @@ fn list_recipients(message: &Message<'_>) -> Vec<String> {
     let headers = message.headers_raw();
     let headers = headers.filter(|(name, _)| RECIPIENT_HEADERS.contains(&&*name.to_lowercase()));
     let addresses = headers.flat_map(|(_, value)| split_addresses(value));
-    addresses
-        .take(RECIPIENTS_MAX)
-        .map(str::to_lowercase)
-        .collect()
+    addresses.map(str::to_lowercase).collect()
 }
 
 fn split_addresses(text: &str) -> impl Iterator<Item = &str> {

@@ -10,6 +10,7 @@ use meridian_identity::address::parse_recipient;
 use meridian_rpc::text::truncate_text;
 
 use super::authentication::AuthenticationHeaders;
+use super::head::ReceivedHeader;
 use super::{IncomingEmail, join_words, split_addresses};
 use crate::email::excerpt::mask_excerpt;
 
@@ -34,7 +35,17 @@ pub(crate) enum IgnoreReason {
     Report,
     /// An email from the team's own address.
     Own,
-    /// The mail server was told to bounce it.
+    /// No recipient is a support address or a current reply address.
+    UnknownAddress,
+    /// It has too many bytes or parts, or too much text.
+    TooLarge,
+    /// It is no email, or has no content.
+    Unreadable,
+    /// The staff has blocked its chat or contact.
+    Blocked,
+    /// Its sender or its chat has reached a limit.
+    Limit,
+    /// The cluster rejects it for another reason.
     Refused,
 }
 
@@ -96,6 +107,8 @@ pub(crate) struct SenderHeaders {
     unsubscribe_addresses: Option<Vec<String>>,
     /// The mailboxes whose rules have forwarded it.
     forwarders: Vec<String>,
+    /// The last mail server's record of its arrival.
+    pub(crate) received: ReceivedHeader,
 }
 
 impl SenderHeaders {
@@ -111,6 +124,7 @@ impl SenderHeaders {
             reply_to: reply_to.map(NamedAddress::from_header).unwrap_or_default(),
             authentication: AuthenticationHeaders::read(message),
             addressees: addressees.map(str::to_lowercase).collect(),
+            received: ReceivedHeader::read(message),
             ..Self::default()
         };
         for (name, value) in message.headers_raw() {

@@ -17,7 +17,7 @@ use tonic::Status;
 use super::support::EntryPoint;
 use super::{EmailCaller, EmailHandler};
 use crate::email::excerpt::mask_excerpt;
-use crate::email::incoming::IncomingEmail;
+use crate::email::incoming::head::EmailHead;
 use crate::email::incoming::sender::IgnoreReason;
 
 /// The record that is stored if an email reaches no chat.
@@ -27,11 +27,7 @@ pub(super) struct IgnoreNotice {
 }
 
 impl IgnoreNotice {
-    pub(super) fn new(
-        email: &IncomingEmail,
-        entry_point: Option<&EntryPoint>,
-        now: UtcTime,
-    ) -> Self {
+    pub(super) fn new(email: &EmailHead, entry_point: Option<&EntryPoint>, now: UtcTime) -> Self {
         Self {
             id: email.id.clone(),
             record: IgnoredEmail {
@@ -40,6 +36,7 @@ impl IgnoreNotice {
                 from: truncate_text(&email.from, EMAIL_HEADER_BYTES_MAX),
                 subject: mask_excerpt(&email.subject, EMAIL_HEADER_BYTES_MAX),
                 reason: String::new(),
+                count: 0,
             },
         }
     }

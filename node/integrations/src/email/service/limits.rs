@@ -1,14 +1,21 @@
 //! Limits the email that one source can cause. Each node counts for itself.
+//!
+//! Anybody can write a customer's address into `From` or `Reply-To`. No limit on received email
+//! therefore counts by an address alone. Each also counts by the machine that sent the email.
 
 use std::net::IpAddr;
 use std::time::Duration;
 
+use data_encoding::HEXLOWER;
 use meridian_core::model::email::Envelope;
-use meridian_identity::address::normalize_mailbox;
+use meridian_identity::address::{normalize_address, normalize_mailbox};
 use meridian_rpc::rate_limit::RateLimiter;
-use meridian_rpc::status::{StatusReason, rate_limited, status_with_reason};
+use meridian_rpc::status::{StatusReason, limit_exceeded, status_with_reason};
 use meridian_telemetry::metrics;
+use sha2::{Digest as _, Sha256};
 use tonic::Status;
+
+use crate::email::incoming::IncomingEmail;
 
 /// A token bucket per source.
 struct SourceLimit {
@@ -53,7 +60,9 @@ pub(super) struct EmailLimits {
     recipients: SourceLimit,
     /// Emails to a signed reply address, which a forger of `From` does not have.
     repliers: SourceLimit,
-    /// Other received emails, by the address that takes their answer.
+    /// The replies that `repliers` has admitted. The retry of a postponed one is free.
+    admitted_replies: RateLimiter<String>,
+    /// Other received emails, by their addresses and their subject, which a forger does not know.
     authors: SourceLimit,
     /// Emails without a reply address, by `From`. All users of a contact form share one.
     origins: RateLimiter<String>,
@@ -71,6 +80,7 @@ impl EmailLimits {
             // Below the outbox's limit on a mailbox, so that a flood leaves room for answers.
             recipients: SourceLimit::new("to this address", 8, 120),
             repliers: SourceLimit::new("from this mailbox", 20, 10),
+            admitted_replies: RateLimiter::new(1, Duration::from_hours(24)),
             authors: SourceLimit::new("from this mailbox", 20, 10),
             origins: RateLimiter::new(200, Duration::from_secs(15)),
             questions: RateLimiter::new(2_000, Duration::from_secs(1)),
@@ -100,24 +110,42 @@ impl EmailLimits {
     }
 
     /// Counts a reply to an email that went to `address`. It ends the loops that headers miss.
-    pub(super) fn admit_reply(&self, address: &str) -> Result<(), Status> {
-        self.repliers.admit(normalize_mailbox(address))
+    pub(super) fn admit_reply(&self, email: &IncomingEmail, address: &str) -> Result<(), Status> {
+        if self.admitted_replies.check_token(&email.id).is_err() {
+            return Ok(());
+        }
+
+        self.repliers
+            .admit(name_origin(email, &normalize_address(address)))?;
+        // A simultaneous delivery may have taken the token.
+        self.admitted_replies.take_token(email.id.clone()).ok();
+        Ok(())
     }
 
-    /// Counts an email without a reply address. Only its author's own limit bounces it.
-    pub(super) fn admit_question(&self, envelope: &Envelope) -> Result<(), Status> {
-        let origin = normalize_mailbox(&envelope.from);
-        let postpone = |delay| rate_limited("too many new emails; retry", delay);
+    /// Counts an email without a reply address. The limits that authors share only postpone it.
+    pub(super) fn admit_question(
+        &self,
+        email: &IncomingEmail,
+        envelope: &Envelope,
+    ) -> Result<(), Status> {
+        let origin = name_origin(email, &normalize_mailbox(&envelope.from));
+        let postpone = |_: Duration| limit_exceeded("email", "too many new emails; retry");
         // The retries of a postponed email must not use up its author's limit.
         self.origins.check_token(&origin).map_err(postpone)?;
         self.questions.check_token(&()).map_err(postpone)?;
 
-        let author = Some(&envelope.reply_to).filter(|address| !address.is_empty());
+        let reply_to = normalize_mailbox(&envelope.reply_to);
+        let subject = HEXLOWER.encode(&Sha256::digest(email.subject.as_bytes()));
         self.authors
-            .admit(normalize_mailbox(author.unwrap_or(&envelope.from)))?;
+            .admit(format!("{origin} {reply_to} {subject}"))?;
         self.origins.take_token(origin).map_err(postpone)?;
         self.questions.take_token(()).map_err(postpone)
     }
+}
+
+/// Returns the key of an address together with the machine that sent its email.
+fn name_origin(email: &IncomingEmail, address: &str) -> String {
+    format!("{:?} {address}", email.headers.received.client)
 }
 
 #[cfg(test)]
@@ -150,32 +178,77 @@ mod tests {
         assert!(limits.admit_source(source).is_ok());
     }
 
-    /// Returns the number of admitted emails among 3,000. `#` is each email's number.
-    fn count_questions(limits: &EmailLimits, from: &str, reply_to: &str) -> usize {
-        let envelopes = (0..3_000).map(|number| Envelope {
-            from: from.replace('#', &number.to_string()),
-            reply_to: reply_to.replace('#', &number.to_string()),
+    const KIM: &str = "kim@example.com";
+
+    /// Returns an email that the machine `192.0.2.{client}` has sent.
+    fn build_email(client: u8, subject: &str) -> IncomingEmail {
+        let raw = format!(
+            "Received: from a (a [192.0.2.{client}])\nTo: help@example.com\n\
+             Subject: {subject}\n\nHello"
+        );
+        IncomingEmail::parse(raw.as_bytes()).expect("an email")
+    }
+
+    fn build_envelope(from: &str, reply_to: &str) -> Envelope {
+        Envelope {
+            from: from.to_owned(),
+            reply_to: reply_to.to_owned(),
             ..Envelope::default()
-        });
-        envelopes
-            .filter(|e| limits.admit_question(e).is_ok())
-            .count()
+        }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn forged_email_leaves_a_customer_s_replies_alone() {
-        for (from, reply_to, admitted) in [
-            ("kim@example.com", "", 20),
-            ("k.im+#@example.com", "", 20),
-            ("forger#@example.com", "kim@example.com", 20),
-            // A busy contact form, and a flood from many addresses.
-            ("noreply@forms.example", "user#@example.com", 200),
-            ("forger#@example.com", "", 2_000),
+    async fn forged_email_leaves_a_customer_s_limits_alone() {
+        // `#` is each email's number. Kim's own email comes from the machine 1.
+        for (client, from, reply_to, subject, admitted) in [
+            (1, "eve@example.com", KIM, "Lamp", 20),
+            (1, "forger#@example.com", KIM, "Lamp", 300),
+            (1, KIM, "", "Buy", 20),
+            (1, "k.im+#@example.com", "", "Buy", 20),
+            (2, KIM, "", "Lamp", 20),
+            (2, KIM, "", "Buy #", 200),
+            // A busy contact form.
+            (1, "noreply@forms.example", "user#@example.com", "Form", 200),
         ] {
             let limits = EmailLimits::new();
-            assert_eq!(count_questions(&limits, from, reply_to), admitted, "{from}");
-            assert!(limits.admit_reply("kim@example.com").is_ok());
+            let flood = (0..300).filter(|number: &u32| {
+                let [from, reply_to, subject] =
+                    [from, reply_to, subject].map(|text| text.replace('#', &number.to_string()));
+                let envelope = build_envelope(&from, &reply_to);
+                limits
+                    .admit_question(&build_email(client, &subject), &envelope)
+                    .is_ok()
+            });
+            assert_eq!(flood.count(), admitted, "{from} {subject}");
+
+            let own = build_email(1, "Lamp");
+            assert!(
+                limits
+                    .admit_question(&own, &build_envelope(KIM, ""))
+                    .is_ok()
+            );
+            assert!(limits.admit_reply(&own, KIM).is_ok());
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_flood_from_many_addresses_is_bounded() {
+        let limits = EmailLimits::new();
+        let email = build_email(1, "Buy");
+        let envelopes = (0..3_000).map(|number| build_envelope(&format!("{number}@a.example"), ""));
+        let admitted = envelopes.filter(|envelope| limits.admit_question(&email, envelope).is_ok());
+        assert_eq!(admitted.count(), 2_000);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn neither_a_forger_nor_retries_spend_a_customer_s_replies() {
+        let limits = EmailLimits::new();
+        let forged = (0..30).map(|number| build_email(2, &format!("Buy {number}")));
+        let admitted = forged.filter(|email| limits.admit_reply(email, KIM).is_ok());
+        assert_eq!(admitted.count(), 20);
+
+        let own = build_email(1, "Lamp");
+        assert!((0..30).all(|_| limits.admit_reply(&own, KIM).is_ok()));
     }
 
     #[test]

@@ -5,6 +5,7 @@ mod files;
 mod ignored;
 mod limits;
 mod receive;
+mod refusal;
 mod support;
 mod survey;
 mod verification;
@@ -15,6 +16,7 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::response::IntoResponse as _;
 use axum::routing::any;
+use futures::StreamExt as _;
 use lettre::Address;
 use meridian_admission::access::widget::WidgetVisit;
 use meridian_admission::access::{Principal, Scope};
@@ -30,14 +32,13 @@ use meridian_proto::livechat::v1::{
     ListIgnoredEmailsRequest, ListIgnoredEmailsResponse, ReceiveEmailRequest, ReceiveEmailResponse,
 };
 use meridian_rpc::protocol::{EMAIL_BYTES_MAX, EMAIL_PATH};
-use meridian_rpc::status::{invalid, overloaded, permission_denied, reject_status};
+use meridian_rpc::status::{overloaded, permission_denied, reject_status};
 use tokio::sync::Semaphore;
 use tonic::codegen::http::header;
 use tonic::{Request, Response, Status};
 
 use self::limits::{EmailLimits, EmailSource};
 use crate::attachment_store::AttachmentStore;
-use crate::request_body::is_too_large;
 
 /// Number of received emails that are parsed and stored at once.
 const RECEIVING_MAX: usize = 4;
@@ -194,14 +195,17 @@ impl EmailHandler {
         let caller = EmailCaller::from_request(&request);
         caller.check_mail_server()?;
 
-        let body = axum::body::to_bytes(request.into_inner(), EMAIL_BYTES_MAX).await;
-        let body = body.map_err(|error| {
-            if is_too_large(&error) {
-                return invalid("message", &format!("has more than {EMAIL_BYTES_MAX} bytes"));
-            }
-            overloaded("the email did not arrive whole; retry")
-        })?;
-        self.receive(&caller, &body).await
+        // The rest of a large email is read too. A sender that is cut off would retry for days.
+        let mut chunks = request.into_inner().into_data_stream();
+        let mut raw = Vec::new();
+        let mut is_truncated = false;
+        while let Some(chunk) = chunks.next().await {
+            let chunk = chunk.map_err(|_| overloaded("the email did not arrive whole; retry"))?;
+            let room = EMAIL_BYTES_MAX - raw.len();
+            is_truncated |= chunk.len() > room;
+            raw.extend_from_slice(&chunk[..chunk.len().min(room)]);
+        }
+        self.receive(&caller, &raw, is_truncated).await
     }
 }
 
@@ -233,7 +237,10 @@ impl EmailService for EmailHandler {
         let caller = EmailCaller::from_request(&request);
         caller.check_mail_server()?;
 
-        let response = self.receive(&caller, &request.get_ref().message).await?;
+        let email = request.get_ref();
+        let response = self
+            .receive(&caller, &email.message, email.truncated)
+            .await?;
         Ok(Response::new(response))
     }
 

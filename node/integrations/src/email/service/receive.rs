@@ -13,37 +13,50 @@ use meridian_engine::contacts::{THREAD_CHATS_MAX, continue_chat, continue_contac
 use meridian_engine::convert::command::RequestKey;
 use meridian_identity::address::{normalize_address, remove_tag};
 use meridian_proto::livechat::v1::{EmailResult, ReceiveEmailResponse};
-use meridian_rpc::status::{StatusReason, conflict, invalid, overloaded, status_with_reason};
+use meridian_rpc::status::{
+    StatusReason, conflict, invalid, overloaded, reject_status, status_with_reason,
+};
 use meridian_runtime::blocking::block_in_place;
 use meridian_telemetry::metrics::{Operation, count_result};
-use tonic::{Code, Status};
-use tonic_types::StatusExt as _;
+use tonic::Status;
 
 use super::ignored::IgnoreNotice;
+use super::refusal::{choose_refusal, is_chat_gone, is_overdue};
 use super::support::{EXCERPT_BYTES_MAX, EntryPoint};
 use super::{EmailCaller, EmailHandler};
 use crate::email::excerpt::mask_excerpt;
+use crate::email::incoming::head::EmailHead;
 use crate::email::incoming::sender::{EmailAuthor, IgnoreReason};
-use crate::email::incoming::{IncomingEmail, split_into_messages};
+use crate::email::incoming::{IncomingEmail, IncomingError, split_into_messages};
 use crate::email::reply_address::{ReplyClaim, ReplyThread};
 use crate::language::revise_language;
 
 /// Number of a chat's newest entries that are searched for a repeated email.
 const SEARCHED_ENTRIES_MAX: u32 = 200;
+/// Number of an email's reply addresses that count. Each may cost a read of the history.
+const CLAIMS_MAX: usize = 100;
 
 impl EmailHandler {
-    /// Stores an email once, or records why it reached no chat.
+    /// Stores an email once, or records why it reached no chat. Every error asks for a retry.
+    ///
+    /// `is_truncated` says that `raw` is only the start of an email that is too large.
     pub(super) async fn receive(
         &self,
         caller: &EmailCaller,
         raw: &[u8],
+        is_truncated: bool,
     ) -> Result<ReceiveEmailResponse, Status> {
-        let result = self.parse_and_route(caller, raw).await;
+        let result = if is_truncated {
+            self.refuse_unread(caller, raw, IgnoreReason::TooLarge)
+                .await
+        } else {
+            self.parse_and_route(caller, raw).await
+        };
         let name = match result.as_ref().map(ReceiveEmailResponse::result) {
             Ok(EmailResult::Automatic) => "ignored",
             Ok(EmailResult::Duplicate) => "duplicate",
+            Ok(EmailResult::Refused) => "refused",
             Ok(_) => "stored",
-            Err(status) if is_bounce(status) => "refused",
             Err(_) => "postponed",
         };
         count_result(Operation::EmailReceive, name);
@@ -55,18 +68,28 @@ impl EmailHandler {
         caller: &EmailCaller,
         raw: &[u8],
     ) -> Result<ReceiveEmailResponse, Status> {
-        if self.reply_to.is_none() {
+        let _permit = self.receiving.acquire().await;
+        let mut email = match block_in_place(|| IncomingEmail::parse(raw)) {
+            Ok(email) => email,
+            Err(error) => {
+                let reason = match error {
+                    IncomingError::NoRecipient => IgnoreReason::Unreadable,
+                    IncomingError::TooComplex | IncomingError::TooLong => IgnoreReason::TooLarge,
+                };
+                return self.refuse_unread(caller, raw, reason).await;
+            }
+        };
+
+        let is_overdue = is_overdue(email.headers.received, self.driver.now());
+        if self.reply_to.is_none() && !is_overdue {
             return Err(conflict("this node takes no replies; set --email-reply-to"));
         }
-
-        let _permit = self.receiving.acquire().await;
-        let email = block_in_place(|| IncomingEmail::parse(raw));
-        let mut email = email.map_err(|error| invalid("message", &error.to_string()))?;
         self.driver.wait_linearizable().await?;
         email.authenticate_sender(self.authserv_id.as_deref(), &|to| self.is_own_address(to));
 
         let entry_point = self.find_entry_point(caller, &email.recipients).await?;
-        let notice = IgnoreNotice::new(&email, entry_point.as_ref(), self.driver.now());
+        let head = EmailHead::from_email(&email);
+        let notice = IgnoreNotice::new(&head, entry_point.as_ref(), self.driver.now());
         let is_signed = entry_point.as_ref().is_some_and(|e| e.chat.is_some());
         let author = match email.identify_author(&|to| self.is_own_address(to), is_signed) {
             Ok(author) => author,
@@ -80,12 +103,11 @@ impl EmailHandler {
         };
 
         let result = self.route(caller, entry_point, email, author).await;
-        // The sender may never see the bounce, so the staff gets a record too.
-        if result.as_ref().is_err_and(is_bounce) {
-            self.record_ignored(caller, notice, IgnoreReason::Refused)
-                .await?;
+        let failure = result.as_ref().err();
+        match failure.and_then(|status| choose_refusal(status, is_overdue)) {
+            Some(reason) => self.refuse(caller, notice, reason).await,
+            None => result,
         }
-        result
     }
 
     /// Adds a person's email to the chat that its reply address reaches, or else to its own.
@@ -98,10 +120,8 @@ impl EmailHandler {
     ) -> Result<ReceiveEmailResponse, Status> {
         let entry_point = entry_point.ok_or_else(unknown_address)?;
         if let Some(chat) = &entry_point.chat {
-            // Mail servers bounce this error. They would retry a failed precondition for days.
-            check_sender(&self.driver.state(), &chat.id, &continue_contact(chat)).map_err(
-                |blocked| status_with_reason(StatusReason::Unknown, blocked.to_string()),
-            )?;
+            check_sender(&self.driver.state(), &chat.id, &continue_contact(chat))
+                .map_err(|blocked| reject_status(&blocked))?;
         }
 
         email.hide_chat_links();
@@ -132,13 +152,11 @@ impl EmailHandler {
 
         let messages = divide_text(&email)?;
         // The other holders of an email must not use up the customer's limit.
-        if author
-            .envelope
-            .may_be_from(&normalize_address(&last.details.email))
-        {
-            self.limits.admit_reply(&last.details.email)?;
+        let customer = normalize_address(&last.details.email);
+        if author.envelope.may_be_from(&customer) {
+            self.limits.admit_reply(&email, &last.details.email)?;
         } else {
-            self.limits.admit_question(&author.envelope)?;
+            self.limits.admit_question(&email, &author.envelope)?;
         }
 
         let chat = if last.is_closed() {
@@ -175,7 +193,8 @@ impl EmailHandler {
     /// Returns the recipients that have the form of a reply address.
     pub(super) fn parse_claims(&self, recipients: &[String]) -> Vec<ReplyClaim> {
         let parse = |to: &String| ReplyClaim::parse(self.reply_to.as_ref()?, to);
-        recipients.iter().filter_map(parse).collect()
+        let claims = recipients.iter().filter_map(parse);
+        claims.take(CLAIMS_MAX).collect()
     }
 
     /// Returns the chat of the first recipient that is a current reply address.
@@ -271,7 +290,7 @@ impl EmailHandler {
         match self.write(caller, RequestKey::default(), command).await {
             Ok(_) => Ok(respond(EmailResult::Stored, chat.id.as_str())),
             // The retry starts the next chat.
-            Err(status) if status.code() == Code::FailedPrecondition => {
+            Err(status) if is_chat_gone(&status) => {
                 Err(overloaded("the chat has just closed; retry"))
             }
             Err(status) => Err(status),
@@ -322,8 +341,8 @@ pub(super) fn divide_text(email: &IncomingEmail) -> Result<Vec<MessageContent>, 
 
     // One message stays free for the names of refused files.
     if messages.len() >= BATCH_MESSAGES_MAX {
-        let problem = "the email's text is too long; shorten it, or attach it as a file";
-        return Err(status_with_reason(StatusReason::Limit, problem));
+        let problem = "the email's text is too long";
+        return Err(status_with_reason(StatusReason::FileTooLarge, problem));
     }
     Ok(messages)
 }
@@ -332,21 +351,12 @@ pub(super) fn respond(result: EmailResult, chat: &str) -> ReceiveEmailResponse {
     ReceiveEmailResponse {
         result: result.into(),
         chat_id: chat.to_owned(),
+        reason: String::new(),
     }
 }
 
-/// Returns true if a mail server bounces the email for this error, and does not retry.
-fn is_bounce(status: &Status) -> bool {
-    match status.code() {
-        Code::NotFound | Code::InvalidArgument | Code::OutOfRange => true,
-        Code::ResourceExhausted => status.get_details_retry_info().is_none(),
-        _ => false,
-    }
-}
-
-/// The sender reads this text in the bounce.
 fn unknown_address() -> Status {
-    let problem = "this address belongs to no chat; reply to the newest email, or use the website";
+    let problem = "this address belongs to no chat";
     status_with_reason(StatusReason::Unknown, problem)
 }
 

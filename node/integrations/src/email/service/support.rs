@@ -114,7 +114,7 @@ impl EmailHandler {
         // An earlier delivery may have failed after it started the chat.
         let started = chats.iter().find(|chat| !chat.is_closed()).cloned();
         if started.is_none() {
-            self.limits.admit_question(&author.envelope)?;
+            self.limits.admit_question(&email, &author.envelope)?;
         }
         let chat = match started.or(referenced) {
             Some(open) => open,

@@ -15,8 +15,8 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{Html, IntoResponse as _, Response};
 use axum::{Router, routing};
 use mail_parser::{Address, MessageParser};
-use meridian_proto::livechat::v1::ReceiveEmailRequest;
 use meridian_proto::livechat::v1::email_service_client::EmailServiceClient;
+use meridian_proto::livechat::v1::{EmailResult, ReceiveEmailRequest};
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tonic::transport::Channel;
@@ -160,12 +160,20 @@ async fn send_reply(State(site): State<Arc<MailboxSite>>, form: String) -> (Stat
 
     let mut request = tonic::Request::new(ReceiveEmailRequest {
         message: reply.into_bytes(),
+        truncated: false,
     });
     site.token.attach_to(&mut request);
     match EmailServiceClient::new(site.node.clone())
         .receive_email(request)
         .await
     {
+        Ok(response) if response.get_ref().result() == EmailResult::Refused => {
+            let reason = &response.get_ref().reason;
+            (
+                StatusCode::BAD_GATEWAY,
+                format!("Your reply was ignored: {reason}."),
+            )
+        }
         Ok(_) => (StatusCode::OK, "Your reply is in the chat.".to_owned()),
         Err(status) => (StatusCode::BAD_GATEWAY, status.message().to_owned()),
     }

@@ -1,0 +1,127 @@
+//! Reads the headers that remain useful if the rest of an email is too large or unreadable.
+
+use std::net::IpAddr;
+
+use data_encoding::HEXLOWER;
+use mail_parser::{DateTime, Message};
+use meridian_time::UtcTime;
+use sha2::{Digest as _, Sha256};
+
+use super::mime::MimeReader;
+use super::{IncomingEmail, join_words, list_recipients, skip_mbox_line};
+
+/// Size of the start of an email that is searched for headers.
+const HEAD_BYTES_MAX: usize = 100 << 10;
+
+/// The headers that name an email in the ignored list. Any of them may be empty.
+#[derive(Debug, Default)]
+pub(crate) struct EmailHead {
+    /// Identifies the email across repeated deliveries.
+    pub(crate) id: String,
+    pub(crate) from: String,
+    pub(crate) subject: String,
+    pub(crate) recipients: Vec<String>,
+}
+
+impl EmailHead {
+    /// Reads the start of any input.
+    pub(crate) fn parse(raw: &[u8]) -> Self {
+        let raw = skip_mbox_line(raw);
+        let start = &raw[..raw.len().min(HEAD_BYTES_MAX)];
+        let id = format!("email-{}", HEXLOWER.encode(&Sha256::digest(start)[..16]));
+
+        let part = MimeReader::default().read_part(start).ok();
+        let Some(message) = part.and_then(|part| part.headers) else {
+            return Self {
+                id,
+                ..Self::default()
+            };
+        };
+
+        let from = message.from().and_then(|from| from.first()?.address());
+        Self {
+            id,
+            from: from.unwrap_or_default().to_lowercase(),
+            subject: join_words(message.subject().unwrap_or_default()),
+            recipients: list_recipients(&message),
+        }
+    }
+
+    /// Copies the headers of a parsed email.
+    pub(crate) fn from_email(email: &IncomingEmail) -> Self {
+        Self {
+            id: email.id.clone(),
+            from: email.from.clone(),
+            subject: email.subject.clone(),
+            recipients: email.recipients.clone(),
+        }
+    }
+}
+
+/// The topmost `Received` header. The team's mail server writes it, so a sender cannot forge it.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ReceivedHeader {
+    /// The machine that passed the email to that server.
+    pub(crate) client: Option<IpAddr>,
+    /// The time at which that server took the email.
+    pub(crate) at: Option<UtcTime>,
+}
+
+impl ReceivedHeader {
+    pub(super) fn read(message: &Message<'_>) -> Self {
+        let mut headers = message.headers_raw();
+        let topmost = headers.find(|(name, _)| name.eq_ignore_ascii_case("received"));
+        topmost.map_or_else(Self::default, |(_, value)| Self::parse(value))
+    }
+
+    fn parse(value: &str) -> Self {
+        // The client's own name for itself comes first, and may look like an address.
+        let first_line = value.lines().next().unwrap_or_default();
+        let bracketed = first_line.rsplit('[').next().unwrap_or_default();
+        let client = bracketed.split(']').next().unwrap_or_default();
+
+        let date = DateTime::parse_rfc822(value.rsplit(';').next().unwrap_or_default());
+        let date = date.filter(DateTime::is_valid);
+        Self {
+            client: client.trim_start_matches("IPv6:").parse().ok(),
+            at: date.map(|date| UtcTime::from_millis(date.to_timestamp() * 1_000)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_mail_server_names_the_client_and_the_time() {
+        for (client, written) in [
+            ("192.0.2.7", "192.0.2.7"),
+            ("2001:db8::7", "IPv6:2001:db8::7"),
+        ] {
+            let raw = format!(
+                "Received: from [198.51.100.1] (unknown [{written}])\n\
+                 \tby mail.example.com (Postfix) with ESMTP id 1\n\
+                 \tfor <help@example.com>; Sun,  9 Sep 2001 03:46:40 +0200 (CEST)\n\
+                 Received: from a (a [198.51.100.2]); Mon, 1 Jan 1990 00:00:00 +0000\n\
+                 To: help@example.com\n\nHello"
+            );
+            let email = IncomingEmail::parse(raw.as_bytes()).expect("an email");
+
+            let received = email.headers.received;
+            assert_eq!(received.client, client.parse().ok());
+            assert_eq!(received.at, Some(UtcTime::from_millis(1_000_000_000_000)));
+        }
+    }
+
+    #[test]
+    fn an_email_with_too_many_headers_keeps_its_first() {
+        let filler = "X-Filler: a\n".repeat(100_000);
+        let raw = format!("From: Kim@example.com\nTo: help@example.com\nSubject: Hi\n{filler}");
+        assert!(IncomingEmail::parse(raw.as_bytes()).is_err());
+
+        let head = EmailHead::parse(raw.as_bytes());
+        assert_eq!([head.from, head.subject], ["kim@example.com", "Hi"]);
+        assert_eq!(head.recipients, ["help@example.com"]);
+    }
+}
