@@ -104,6 +104,12 @@ def list_parts(is_smallest):
             (COMPILER, need_tools("mailbox")),
         ),
         Part(
+            "postfix",
+            "hostile email makes the guide's Postfix send no email, and a customer's arrives",
+            PROGRAMS + f'unshare --net python3 -B tests/mailbox/postfix.py "$MERIDIAN_BIN" --count {size(200, 20)}',
+            (ROOT_USER, DEBIAN, COMPILER, need_tools("postfix"), *NAMESPACES),
+        ),
+        Part(
             "apertium",
             "two people talk through a real translator",
             PROGRAMS + "cd tests/pages && node run.js apertium/talk.js",

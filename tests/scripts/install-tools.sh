@@ -202,6 +202,11 @@ install_mailbox() {
   cp "$requirements" "$tools/installed"
 }
 
+# Installs the mail server of docs/guides/email.md. Its test uses a configuration of its own.
+install_postfix() {
+  [ -x /usr/sbin/postfix ] || install_packages postfix
+}
+
 # Installs Python, which collects the licences for the package and the image.
 install_python() {
   has_command python3 || install_packages python3
