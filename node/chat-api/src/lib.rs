@@ -37,7 +37,7 @@ pub fn install(
     let inviter = invitations::install(context, reporting, registry);
 
     agent::install(context, registry);
-    contacts::install(context, registry);
+    contacts::install(context, integrations, registry);
     conversation::install(context, integrations, presence.clone(), registry);
     pages::install(context, registry);
     supervisor::install(context, registry);

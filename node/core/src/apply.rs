@@ -261,7 +261,7 @@ impl State {
                 index,
                 is_correct,
             } => self.verify_email(chat, *index, *is_correct),
-            Command::BounceEmail { chat } => Ok(self.bounce_email(chat)),
+            Command::BounceEmail { chat, copies } => Ok(self.bounce_email(chat, copies)),
             Command::SetIgnoredEmail { id, email } => {
                 Ok(self.set_ignored_email(id, email.as_deref()))
             }

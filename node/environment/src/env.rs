@@ -55,9 +55,14 @@ pub trait Network: Send + Sync + 'static {
 pub trait MailServer: Send + Sync + 'static {
     /// Hands over one email. The caller drops the future at its timeout.
     ///
+    /// Returns the recipients that were refused, while at least one other was accepted.
+    ///
     /// # Errors
-    /// The email was not accepted, or the acceptance got lost.
-    async fn send_email(&self, message: &lettre::Message) -> Result<(), DeliveryError>;
+    /// The email was not accepted for anybody, or the acceptance got lost.
+    async fn send_email(
+        &self,
+        message: &lettre::Message,
+    ) -> Result<Vec<lettre::Address>, DeliveryError>;
 }
 
 /// A stream of incoming connections.

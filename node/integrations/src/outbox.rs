@@ -10,6 +10,7 @@ use std::time::Duration;
 use meridian_admission::registry::Registry;
 use meridian_core::command::Command;
 use meridian_core::model::channel::REASON_BYTES_MAX;
+use meridian_core::model::copies::CopyResults;
 use meridian_core::model::outbox::{
     AttemptReport, AttemptResult, Delivery, DeliveryId, DeliveryPolicy, DestinationKind,
 };
@@ -33,11 +34,14 @@ pub(crate) trait DeliverySender: Send + Sync + 'static {
     const KIND: DestinationKind;
 
     /// Reads the content and makes one call. Returns false if nothing was left to send.
+    ///
+    /// An email's copies may arrive though the delivery fails, so their results go into `copies`.
     fn send(
         &self,
         driver: &Driver,
         id: &DeliveryId,
         delivery: &Delivery,
+        copies: &mut CopyResults,
     ) -> impl Future<Output = Result<bool, DeliveryError>> + Send;
 
     /// Counts the result of an attempt.
@@ -197,7 +201,8 @@ async fn attempt_delivery<S: DeliverySender>(
         delivery,
         deadline,
     } = claim;
-    let sent = timeout_at(deadline, sender.send(driver, &id, &delivery)).await;
+    let mut copies = CopyResults::default();
+    let sent = timeout_at(deadline, sender.send(driver, &id, &delivery, &mut copies)).await;
     let sent = sent.unwrap_or_else(|_| Err(DeliveryError::Transient("timed out".into())));
 
     let overdue = driver.now() - delivery.due >= S::KIND.policy().retry_for_ms;
@@ -223,6 +228,7 @@ async fn attempt_delivery<S: DeliverySender>(
             _ => Millis::ZERO,
         },
         reason,
+        copies,
     };
     write_report(driver, Command::ReportAttempts(vec![report])).await;
     !matches!(sent, Err(DeliveryError::Unavailable(_)))

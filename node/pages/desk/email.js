@@ -69,6 +69,24 @@ export function renderEnvelope(entry, customer) {
   );
 }
 
+/**
+ * Names the recipients whose copy of an answer was refused or came back.
+ * @param {Api.TranscriptLine} line
+ * @param {Api.FailedCopy[]} [live] The failures in a chat that is being watched.
+ */
+export function renderFailedCopies({ entry = {}, internal, failedCopies = [] }, live = []) {
+  const addresses = live
+    .filter(({ number }) => !internal && number === entry.number)
+    .flatMap(({ position = 0 }) => entry.envelope?.copies?.[position] ?? []);
+  const failed = [...new Set([...failedCopies, ...addresses])].join(", ");
+  if (!failed) return;
+
+  return p(
+    { class: "byline" },
+    span({ class: "now" }, `${t("copyFailedTo")}: `, renderAddress(failed)),
+  );
+}
+
 /** @param {DeskChat} chat */
 const listEnvelopes = (chat) =>
   chat.conversation.messages.entries.value.flatMap(({ envelope }) => envelope ?? []);

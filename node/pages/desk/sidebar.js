@@ -210,6 +210,7 @@ function renderPendingItem(state) {
     bdi({ class: "soft clipped" }, stripDirection(topic)),
     span({ class: "soft due" }, joinParts(namePhase(state), until)),
     span({ class: "due" }, describeDelivery(state.answerDelivery)),
+    Boolean(state.failedCopyCount) && span({ class: "due now" }, t("copyFailed")),
   );
 }
 

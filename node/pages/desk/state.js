@@ -142,12 +142,12 @@ export function checkSignIn(error) {
 }
 
 /** Words an error in the reader's language, if the desk knows its kind. @param {ApiError} error */
-export function describeError({ code, reason, field }) {
+export function describeError({ code, reason, field, limit }) {
   if (code === "unavailable") return t("unreachable");
 
   const names = field.split(/\W+/).map((name) => FIELD_ALIASES[name] ?? name);
   const advice = names.map((name) => translateName(`invalid_${name}`)).find(Boolean);
-  return advice || translateName(`error_${reason}`);
+  return advice || translateName(`limit_${limit}`) || translateName(`error_${reason}`);
 }
 
 /** Runs an action and puts its failure into `report`. @param {() => unknown} action */

@@ -12,7 +12,13 @@ import { isVisible } from "./alerts.js";
 import { isFromVisitor, isMe, messenger } from "./chats.js";
 import { now } from "./clock.js";
 import { CROSS, openForm, renderButton, renderIconButton } from "./controls.js";
-import { describeProof, isFromOther, nameSender, renderEnvelope } from "./email.js";
+import {
+  describeProof,
+  isFromOther,
+  nameSender,
+  renderEnvelope,
+  renderFailedCopies,
+} from "./email.js";
 import { attempt, checkSignIn, describeError } from "./state.js";
 import { formatDate, joinParts, t, translateName } from "./text.js";
 
@@ -26,6 +32,7 @@ const DELIVERY_TONES = {
   ANSWER_DELIVERY_FAILED: "now",
   ANSWER_DELIVERY_UNDELIVERED: "now",
   ANSWER_DELIVERY_NO_ADDRESS: "soon",
+  ANSWER_DELIVERY_MAILED_TO_FORMER_ADDRESS: "soon",
 };
 
 /** Places each note after the public entry that it follows. @param {Conversation} conversation */
@@ -110,7 +117,7 @@ function renderLine(chat, chatId, line) {
 
   const isCurrent = chatId === chat.id;
   const side = internal ? "internal" : isFromVisitor(entry) ? "visitor" : "staff";
-  const { visitorReadNumber = 0, channel } = chat.conversation.activity.value;
+  const { visitorReadNumber = 0, channel, failedCopies } = chat.conversation.activity.value;
   const live = isCurrent ? channel?.reactions?.find((to) => to.number === key) : undefined;
   const isAnswer = isCurrent && side === "staff";
   const isRead = isAnswer && !chat.channel && number <= visitorReadNumber;
@@ -126,6 +133,7 @@ function renderLine(chat, chatId, line) {
     renderBubble(chat, chatId, line),
     renderChoices(entry),
     renderReaction(live?.text ?? line.reaction),
+    renderFailedCopies(line, isCurrent ? failedCopies : []),
     div(
       { class: "byline" },
       span(

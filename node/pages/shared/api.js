@@ -64,6 +64,8 @@ export class ApiError extends Error {
     this.reason = info.reason ?? "";
     /** The field to correct. @type {string} */
     this.field = info.fieldViolations?.[0]?.field ?? "";
+    /** The name of the limit that was reached. @type {string} */
+    this.limit = info.violations?.[0]?.subject ?? "";
     this.retryMs = parseDuration(info.retryDelay);
     /** True if the same request may succeed later. */
     this.transient = this.retryMs > 0 || TRANSIENT_CODES.includes(code);

@@ -318,6 +318,13 @@ pub fn limit_exceeded(subject: &str, message: &str) -> Status {
     })
 }
 
+/// Returns the error for a limit on `subject` that lasts too long for an automatic retry.
+pub fn quota_used_up(subject: &str, message: &str) -> Status {
+    status_with_details(StatusReason::Limit, message, |d| {
+        d.add_quota_failure_violation(subject, message);
+    })
+}
+
 /// Returns true if an error says that a disk is nearly full.
 pub fn is_disk_low(status: &Status) -> bool {
     let failure = status.get_details_quota_failure();

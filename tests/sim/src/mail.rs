@@ -108,9 +108,12 @@ impl MailState {
 
 #[tonic::async_trait]
 impl MailServer for SimMailServer {
-    async fn send_email(&self, message: &lettre::Message) -> Result<(), DeliveryError> {
+    async fn send_email(
+        &self,
+        message: &lettre::Message,
+    ) -> Result<Vec<lettre::Address>, DeliveryError> {
         match self.record_call(message) {
-            MailResponse::Accept => Ok(()),
+            MailResponse::Accept => Ok(Vec::new()),
             MailResponse::AcceptSilently => Err(DeliveryError::Transient("reset".into())),
             MailResponse::UnknownMailbox => Err(DeliveryError::Permanent("550".into())),
             MailResponse::TryLater => Err(DeliveryError::Transient("451".into())),

@@ -99,6 +99,12 @@ fn list_optional_fields(chat: &api::Chat, clock: &DisplayClock) -> Vec<(&'static
     let is_absent = chat.reconnect_timeout.is_some()
         && !chat.visitor_present
         && chat.phase() != ChatPhase::Closed;
+    let failed_copies = (chat.failed_copy_count > 0).then(|| {
+        format!(
+            "{} not delivered; see meridian chats transcript {}",
+            chat.failed_copy_count, chat.chat_id
+        )
+    });
 
     let fields = [
         ("agent", non_empty(&chat.agent_id)),
@@ -125,6 +131,7 @@ fn list_optional_fields(chat: &api::Chat, clock: &DisplayClock) -> Vec<(&'static
         ("visitor", is_absent.then(|| "absent".to_owned())),
         ("tags", non_empty(&chat.tags.join(", "))),
         ("contact", non_empty(&format_contact(chat))),
+        ("copies", failed_copies),
         ("call back", rfc3339(chat.call_back_at.to_millis())),
         ("escalated", escalated),
         ("topic", non_empty(&chat.topic)),

@@ -212,6 +212,19 @@ impl ChatCaller {
         self
     }
 
+    /// Returns the name under which limits count a staff member; `None` for others and operators.
+    ///
+    /// A supervisor's key may act under any name, so the key counts.
+    pub fn name_limited_staff(&self) -> Option<String> {
+        match &self.participant.person {
+            Person::Agent(agent) => Some(format!("agent:{agent}")),
+            Person::Supervisor(_) if self.principal.role != AccessRole::Operator => {
+                Some(format!("{SUPERVISOR_KIND}:{}", self.principal.name))
+            }
+            Person::Supervisor(_) | Person::Visitor => None,
+        }
+    }
+
     /// Returns the proof with which the caller writes as a visitor.
     pub fn proof(&self) -> VisitorProof {
         match &self.principal.scope {

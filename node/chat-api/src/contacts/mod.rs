@@ -22,6 +22,8 @@ use meridian_engine::convert::contact::contact_to_api;
 use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_engine::prepare::prepare_command;
 use meridian_engine::rewrite::rewrite_closed_chat;
+use meridian_integrations::Integrations;
+use meridian_integrations::email::service::EmailHandler;
 use meridian_integrations::language::revise_language;
 use meridian_proto::livechat::v1::contact_service_server::{ContactService, ContactServiceServer};
 use meridian_proto::livechat::v1::*;
@@ -29,9 +31,10 @@ use meridian_rpc::status::{not_found, reject_status};
 use tonic::{Request, Response, Status};
 
 /// Serves `ContactService`.
-pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
+pub(super) fn install(context: &NodeContext, integrations: &Integrations, registry: &mut Registry) {
     let handler = ContactHandler {
         driver: context.driver.clone(),
+        email: integrations.email.clone(),
     };
     registry.add_service(ContactServiceServer::new(handler));
 }
@@ -39,6 +42,7 @@ pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
 /// Implements `ContactService`.
 pub struct ContactHandler {
     driver: Arc<Driver>,
+    email: Arc<EmailHandler>,
 }
 
 impl ContactHandler {
@@ -225,9 +229,17 @@ impl ContactService for ContactHandler {
         build_command(&chat, change.clone())
             .validate()
             .map_err(|r| reject_status(&r))?;
+        let address = change.email.clone();
         let edits = self.plan_edits(&caller, &chat, change).await?;
         for (copy, change) in &edits {
             check_change(change, copy)?;
+        }
+        if let Some(address) = &address {
+            let addressed = edits
+                .iter()
+                .filter(|(_, part)| part.email.as_ref() == Some(address));
+            let copies: Vec<_> = addressed.map(|(copy, _)| copy.clone()).collect();
+            self.email.admit_staff_change(&caller, &copies, address)?;
         }
 
         for (copy, change) in &edits {

@@ -9,7 +9,7 @@ use meridian_core::model::conversation::{EntryList, Person};
 use meridian_core::state::{Chat, State};
 use meridian_engine::convert::channel::channel_activity_to_api;
 use meridian_engine::convert::entry_view::pictured_author_to_api;
-use meridian_engine::convert::outbox::answer_delivery_to_api;
+use meridian_engine::convert::outbox::{answer_delivery_to_api, failed_copies_to_api};
 use meridian_engine::convert::view;
 use meridian_engine::driver::Driver;
 use meridian_engine::history::HistoryReader;
@@ -204,6 +204,7 @@ impl ChatFollower {
         }
 
         let answer_delivery = (!is_visitor).then(|| answer_delivery_to_api(state, chat));
+        let failed_copies = (!is_visitor).then(|| failed_copies_to_api(chat));
         let view = ReaderView {
             newest_message: conversation.public_count,
             newest_note: reads_notes.then_some(conversation.internal_count),
@@ -212,6 +213,7 @@ impl ChatFollower {
                 agent_read_number: conversation.agent_read,
                 typing,
                 answer_delivery: answer_delivery.unwrap_or_default().into(),
+                failed_copies: failed_copies.unwrap_or_default(),
                 channel: channel_activity_to_api(state, chat).filter(|_| !is_visitor),
             },
             typing_notes,

@@ -18,6 +18,7 @@ use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::Driver;
 use meridian_engine::rewrite::record_feedback;
 use meridian_integrations::email::EMAIL_CHANNEL;
+use meridian_integrations::email::service::EmailHandler;
 use meridian_mutants::{self as mutants, Mutant};
 use meridian_proto::livechat::v1::{FollowUpChatRequest, FollowUpChatResponse};
 use meridian_rpc::status::{conflict, invalid, reject_status};
@@ -27,6 +28,7 @@ use tonic::{Request, Status};
 /// Starts a linked chat with the caller's message. A dry run only checks that it could.
 pub(super) async fn follow_up_chat(
     driver: &Driver,
+    email: &EmailHandler,
     request: Request<FollowUpChatRequest>,
 ) -> Result<FollowUpChatResponse, Status> {
     let origin = origin_of(&request);
@@ -60,6 +62,10 @@ pub(super) async fn follow_up_chat(
     if request.dry_run {
         let admitted = driver.state().admit_follow_up(&follow_up);
         return admitted.map(|_| response).map_err(|r| reject_status(&r));
+    }
+
+    if !response.email.is_empty() {
+        email.admit_follow_up(&caller)?;
     }
 
     let command = Command::FollowUpChat(Box::new(follow_up));

@@ -25,6 +25,7 @@ use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_engine::rewrite::rewrite_closed_chat;
 use meridian_integrations::Integrations;
 use meridian_integrations::attachment_store::AttachmentStore;
+use meridian_integrations::email::service::EmailHandler;
 use meridian_integrations::translation::TranslationCaller;
 use meridian_proto::livechat::v1::conversation_service_server::{
     ConversationService, ConversationServiceServer,
@@ -51,6 +52,7 @@ pub(super) fn install(
         driver: context.driver.clone(),
         presence,
         attachments: integrations.attachments.clone(),
+        email: integrations.email.clone(),
         translations: integrations.translations.clone(),
         rate_limit: RateLimiter::new(
             per_second * BURST_SECONDS,
@@ -66,6 +68,7 @@ pub struct ConversationHandler {
     driver: Arc<Driver>,
     presence: Arc<VisitorPresence>,
     attachments: Option<Arc<AttachmentStore>>,
+    email: Arc<EmailHandler>,
     translations: Arc<TranslationCaller>,
     /// Limits the messages of each person in each chat.
     rate_limit: RateLimiter<(ChatId, Person)>,
@@ -97,7 +100,7 @@ impl ConversationService for ConversationHandler {
         &self,
         request: Request<FollowUpChatRequest>,
     ) -> Result<Response<FollowUpChatResponse>, Status> {
-        let response = follow_up::follow_up_chat(&self.driver, request);
+        let response = follow_up::follow_up_chat(&self.driver, &self.email, request);
         response.await.map(Response::new)
     }
 

@@ -1,5 +1,7 @@
 //! Appends and removes messages.
 
+use std::collections::BTreeSet;
+
 use meridian_admission::access::chats::ChatCaller;
 use meridian_core::command::Command;
 use meridian_core::ids::{Actor, ChatId, non_empty};
@@ -41,7 +43,8 @@ impl ConversationHandler {
             person: &caller.participant.person,
             list: EntryList::from_internal(request.internal),
         };
-        self.check_copies(&chat, scope, &request.messages).await?;
+        self.check_copies(&caller, &chat, scope, &request.messages)
+            .await?;
         let batch = MessageBatch {
             chat: id.clone(),
             by: caller.participant.clone(),
@@ -95,9 +98,11 @@ impl ConversationHandler {
         }
     }
 
-    /// Rejects copies, unless the staff answers an email that names their addresses.
+    /// Rejects copies, unless the staff answers an email that names their addresses. Counts the
+    /// addresses that get their first copy.
     async fn check_copies(
         &self,
+        caller: &ChatCaller,
         chat: &Chat,
         scope: UploadScope<'_>,
         messages: &[OutgoingMessage],
@@ -131,7 +136,9 @@ impl ConversationHandler {
                 or only in one that failed the sender check; remove it";
             return Err(invalid("copies", problem));
         }
-        Ok(())
+
+        self.email
+            .admit_copies(caller, count_first_copies(&entries, messages))
     }
 
     /// Removes the content of a message. Returns the newest number of its list.
@@ -225,4 +232,15 @@ fn build_content(
         proof,
         attachment,
     })
+}
+
+/// Counts the addresses among the copies of `messages` that no answer in `entries` has copied.
+fn count_first_copies(entries: &[ConversationEntry], messages: &[OutgoingMessage]) -> u32 {
+    let answers = entries.iter().filter(|entry| !entry.is_by_visitor());
+    let envelopes = answers.filter_map(|entry| entry.content.as_ref()?.envelope.as_ref());
+    let copied: BTreeSet<_> = envelopes.flat_map(|envelope| &envelope.copies).collect();
+
+    let wanted = messages.iter().flat_map(|message| &message.copies);
+    let wanted: BTreeSet<_> = wanted.collect();
+    wanted.difference(&copied).count() as u32
 }

@@ -157,6 +157,10 @@ impl State {
             let mut profile = chat.profile.clone();
             change.apply_to(&mut details, &mut profile);
             profile.validate()?;
+            // A website's token must always sign its visitor in.
+            if change.claims_digest.is_none() {
+                self.check_new_address(chat, &details.email)?;
+            }
             records.push((chat.id.clone(), details, profile));
         }
 

@@ -21,6 +21,7 @@ use crate::model::bot::TurnAnswer;
 use crate::model::channel::ChannelReceipt;
 use crate::model::contact::{Adoption, ContactChange, ContactDetails, ContactProfile};
 use crate::model::conversation::{EntryRow, MessageBatch, Participant, ReadMark, VisitContext};
+use crate::model::copies::CopyId;
 use crate::model::email::IgnoredEmail;
 use crate::model::hooks::HookRound;
 use crate::model::invitation::{InvitationCohort, InvitationCounts};
@@ -405,10 +406,12 @@ pub enum Command {
         /// True if the guess is right.
         is_correct: bool,
     },
-    /// Records that an email to a chat's address came back.
+    /// Records that an email with a chat's answers came back.
     BounceEmail {
         /// The chat.
         chat: ChatId,
+        /// The copies that came back; empty = the email to the chat's address did.
+        copies: Vec<CopyId>,
     },
     /// Stores or deletes the record of an email that reached no chat.
     SetIgnoredEmail {

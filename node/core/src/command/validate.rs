@@ -10,6 +10,7 @@ use crate::command::{Command, NewChat, TransferTo, count_requested_changes};
 use crate::ids::*;
 use crate::limits::*;
 use crate::model::contact::CONTACT_ID_BYTES_MAX;
+use crate::model::copies::FAILED_COPIES_MAX;
 use crate::model::effect::Reject;
 use crate::model::hooks::{HOOK_ERROR_BYTES_MAX, HOOK_POLICY};
 use crate::model::outbox::DELIVERY_BATCH_MAX;
@@ -196,9 +197,11 @@ impl Command {
             Self::AnswerTurn(answer) => answer.validate(),
             Self::RequestPerson { chat } => chat_id(chat),
             Self::RestoreBot { agent } => id("agent_id", agent.as_str()),
-            Self::SendVerificationCode { chat }
-            | Self::VerifyEmail { chat, .. }
-            | Self::BounceEmail { chat } => chat_id(chat),
+            Self::SendVerificationCode { chat } | Self::VerifyEmail { chat, .. } => chat_id(chat),
+            Self::BounceEmail { chat, copies } => {
+                check_count("copies", copies.len(), 0, FAILED_COPIES_MAX)?;
+                chat_id(chat)
+            }
             Self::SetIgnoredEmail { id, email } => {
                 check_length("id", id, 1, ID_BYTES_MAX)?;
                 email.iter().try_for_each(|email| email.validate())

@@ -6,6 +6,7 @@ use meridian_time::{Millis, UtcTime};
 use crate::ids::{ChatId, NodeId};
 use crate::limits::CLOSED_KEPT_MS;
 use crate::model::conflict::Conflict;
+use crate::model::copies::{CopyId, CopyResults};
 use crate::model::effect::{Answer, Reject};
 use crate::model::outbox::*;
 use crate::state::{Chat, State};
@@ -48,6 +49,9 @@ impl State {
         let finished = conversation.mailed.last_number >= number;
         Some(match conversation.mailed.sent {
             _ if conversation.visitor_read >= number => AnswerDelivery::Read,
+            _ if conversation.mailed.former_number >= number => {
+                AnswerDelivery::MailedToFormerAddress
+            }
             Some(true) if finished => AnswerDelivery::Mailed,
             Some(false) if finished => AnswerDelivery::Failed,
             _ if present || finished => AnswerDelivery::Unread,
@@ -145,7 +149,7 @@ impl State {
 
         // The answers of a failed email get another chance.
         let covered = match mailed.sent {
-            Some(false) => queued,
+            Some(false) => queued.max(mailed.former_number),
             _ => queued.max(mailed.last_number),
         };
         let email = Email {
@@ -167,14 +171,27 @@ impl State {
     }
 
     /// Deletes the emails to a chat's former address, and mails the unread answers to its new one.
+    ///
+    /// A follow-up repeats no answer that was sent. The staff chose its text and may choose its
+    /// address, so each change would mail all recent follow-ups to another stranger.
     pub(crate) fn redirect_email(&mut self, id: &ChatId, old_address: &str) {
-        if self.chats[id].email_address() == old_address {
+        let chat = &self.chats[id];
+        if chat.email_address() == old_address {
             return;
         }
 
+        let before = chat.conversation.mailed;
+        let former_number = if chat.visit.follow_up && before.sent == Some(true) {
+            before.last_number
+        } else {
+            before.former_number
+        };
+
+        self.remember_recipient(id, old_address);
         self.discard_deliveries(id, |d| d.email().is_some_and(|e| e.address == old_address));
         self.edit_mailed_answers(id, |mailed| {
-            mailed.last_number = 0;
+            mailed.last_number = former_number;
+            mailed.former_number = former_number;
             mailed.sent = None;
         });
         self.mail_unread_answers(id);
@@ -232,8 +249,29 @@ impl State {
         });
     }
 
-    /// Marks the mailed answers as failed. Ignores a chat that has left the state.
-    pub(crate) fn bounce_email(&mut self, id: &ChatId) -> Answer {
+    /// Records the results of the copies of an email that has left the outbox.
+    pub(super) fn record_copies(&mut self, id: &ChatId, results: &CopyResults) {
+        // An older email that is being retried must keep its copies.
+        let is_older = |d: &Delivery| d.carries_answers() && d.first_number <= results.last_number;
+        let has_older = self.outbox.deliveries_of(id).any(|(_, d)| is_older(d));
+
+        self.edit_conversation(id, |c| {
+            c.copies.add_failures(&results.failed);
+            if !has_older {
+                c.copies.last_number = c.copies.last_number.max(results.last_number);
+            }
+        });
+        self.store_if_closed(id);
+    }
+
+    /// Marks copies as failed, or else the mailed answers. Ignores a chat that has left the state.
+    pub(crate) fn bounce_email(&mut self, id: &ChatId, copies: &[CopyId]) -> Answer {
+        if !copies.is_empty() {
+            self.edit_conversation(id, |c| c.copies.add_failures(copies));
+            self.store_if_closed(id);
+            return Answer::Done;
+        }
+
         let mailed = self.chats.get(id).map(|chat| chat.conversation.mailed);
         if mailed.is_some_and(|mailed| mailed.sent == Some(true)) {
             self.edit_mailed_answers(id, |mailed| mailed.sent = Some(false));

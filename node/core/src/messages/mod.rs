@@ -8,6 +8,7 @@ mod idle;
 mod ignored;
 mod outbox;
 mod permission;
+mod recipients;
 mod redaction;
 mod silence;
 mod translation;

@@ -11,6 +11,9 @@ impl State {
         for report in reports {
             let dirty = &mut self.work.dirty;
             if let Some(finished) = self.outbox.report_attempt(report, self.meta.now, dirty) {
+                if report.copies.last_number > 0 {
+                    self.record_copies(&report.id.chat, &report.copies);
+                }
                 self.finish_delivery(&report.id.chat, &finished, report.result, &report.reason);
             }
         }

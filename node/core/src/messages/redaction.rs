@@ -14,6 +14,11 @@ impl Chat {
     pub fn redact(&mut self, redaction: &Redaction) {
         self.clear_copies(redaction);
 
+        // A failure names a position among an answer's copies, and erasing one shifts the others.
+        let is_rewritten = |number: u32| redaction.entries.iter().any(|e| e.number == number);
+        let failed = &mut self.conversation.copies.failed;
+        failed.retain(|copy| !is_rewritten(copy.number));
+
         let entries = redaction.entries.iter();
         self.conversation.checksum = entries.fold(self.conversation.checksum, extend_checksum);
     }

@@ -11,6 +11,7 @@ use crate::ids::*;
 use crate::model::access::Digest;
 use crate::model::bot::Choice;
 use crate::model::channel::{ChannelLink, ChannelMarks};
+use crate::model::copies::CopyResults;
 use crate::model::email::Envelope;
 use crate::model::outbox::MailedAnswers;
 use crate::model::translation::Translation;
@@ -380,6 +381,10 @@ pub struct Conversation {
     pub other_addresses: Vec<String>,
     /// The finished emails with unread answers.
     pub mailed: MailedAnswers,
+    /// The former addresses for which an email with answers was queued.
+    pub former_recipients: Vec<String>,
+    /// The results of the copies of answers.
+    pub copies: CopyResults,
     /// The connection to the visitor's messenger; `None` in other chats.
     pub channel: Option<Box<ChannelLink>>,
     /// The latest attempt to verify the visitor's address.

@@ -11,6 +11,7 @@ pub mod channel;
 pub mod conflict;
 pub mod contact;
 pub mod conversation;
+pub mod copies;
 pub mod effect;
 pub mod eligibility;
 pub mod email;

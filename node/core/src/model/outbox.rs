@@ -13,12 +13,15 @@ use meridian_time::{Backoff, Millis, UtcTime};
 use crate::ids::{ChatId, NodeId};
 use crate::model::channel::ChannelItem;
 use crate::model::conflict::Conflict;
+use crate::model::copies::CopyResults;
 use crate::model::effect::Reject;
 
 /// Maximum number of deliveries that one command claims or finishes.
 pub const DELIVERY_BATCH_MAX: usize = 1_000;
 /// Maximum number of transcripts that are emailed per chat.
 pub const TRANSCRIPT_EMAILS_MAX: u32 = 3;
+/// Maximum number of addresses that a chat's answers are emailed to, without copies.
+pub const ANSWER_ADDRESSES_MAX: usize = 3;
 /// Time that a claim outlasts its call, so that the result can reach a new leader.
 const CLAIM_MARGIN_MS: Millis = Millis::from_secs(15);
 /// Delay before the first retry. It doubles with each further one.
@@ -224,6 +227,8 @@ pub struct AttemptReport {
     pub retry_after_ms: Millis,
     /// The reason for a failure, which the staff sees for a messenger.
     pub reason: String,
+    /// The results of an email's copies; empty if none was attempted.
+    pub copies: CopyResults,
 }
 
 /// The cluster-wide switches of the outbox.
@@ -258,6 +263,8 @@ pub struct MailedAnswers {
     pub sent: Option<bool>,
     /// The last time that such an email left the outbox; `None` = never.
     pub finished_at: Option<UtcTime>,
+    /// A follow-up's answers up to this number went to a former address, and are not sent again.
+    pub former_number: u32,
 }
 
 /// The fate of the staff's last answer.
@@ -271,6 +278,8 @@ pub enum AnswerDelivery {
     MailQueued,
     /// The mail server accepted an email.
     Mailed,
+    /// It was emailed to a follow-up's former address, and the current one does not get it.
+    MailedToFormerAddress,
     /// The email was not sent, and is not retried.
     Failed,
     /// The visitor is absent and left no address, or the cluster sends no email.

@@ -4,6 +4,7 @@ use std::num::NonZeroU64;
 
 use meridian_core::command::Command;
 use meridian_core::ids::ChatId;
+use meridian_core::model::copies::CopyResults;
 use meridian_core::model::outbox::{AttemptReport, AttemptResult, Destination};
 
 use super::Play;
@@ -31,6 +32,7 @@ impl Play {
                     result: parse_result(args.word(1)),
                     retry_after_ms: args.ms("retry_after", 0),
                     reason: args.named.get("reason").copied().unwrap_or_default().into(),
+                    copies: CopyResults::default(),
                 });
                 Command::ReportAttempts(reports.collect())
             }
@@ -43,7 +45,10 @@ impl Play {
         let verification = &self.state.chats()[&chat].conversation.verification;
         match args.word(0) {
             "code" => Command::SendVerificationCode { chat },
-            "bounce" => Command::BounceEmail { chat },
+            "bounce" => Command::BounceEmail {
+                chat,
+                copies: Vec::new(),
+            },
             _ => Command::VerifyEmail {
                 index: args.number("index", verification.as_ref().map_or(0, |v| v.index)),
                 is_correct: args.word(2) == "right",

@@ -213,13 +213,16 @@ convert_record! {
         silent_owners,
         transcript_emails,
         other_addresses,
+        former_recipients,
         verification,
         checksum,
         channel,
         senders,
     }
     write(conversation) {
+        copies: write_unless_default(&conversation.copies),
         mailed_number: conversation.mailed.last_number,
+        mailed_former_number: conversation.mailed.former_number,
         mail_sent: conversation.mailed.sent,
         mail_finished_at: conversation.mailed.finished_at.to_stored(),
         first_response_ms: conversation.times.first_ms.map(Millis::to_u64),
@@ -229,8 +232,10 @@ convert_record! {
         visitor_response_ms: conversation.times.visitor_ms.to_u64(),
     }
     read(stored) {
+        copies: read_or_default(stored.copies)?,
         mailed: MailedAnswers {
             last_number: stored.mailed_number,
+            former_number: stored.mailed_former_number,
             sent: stored.mail_sent,
             finished_at: read_record(stored.mail_finished_at)?,
         },

@@ -2,6 +2,7 @@
 
 use std::num::NonZeroU64;
 
+use meridian_core::model::copies::{CopyId, CopyResults};
 use meridian_core::model::outbox::*;
 use meridian_core::state::{Chat, Entity, State};
 use meridian_proto::livechat::v1 as api;
@@ -20,11 +21,26 @@ pub fn answer_delivery_to_api(state: &State, chat: &Chat) -> api::AnswerDelivery
         Some(AnswerDelivery::Unread) => api::AnswerDelivery::Unread,
         Some(AnswerDelivery::MailQueued) => api::AnswerDelivery::MailQueued,
         Some(AnswerDelivery::Mailed) => api::AnswerDelivery::Mailed,
+        Some(AnswerDelivery::MailedToFormerAddress) => api::AnswerDelivery::MailedToFormerAddress,
         Some(AnswerDelivery::Failed) => api::AnswerDelivery::Failed,
         Some(AnswerDelivery::NoAddress) => api::AnswerDelivery::NoAddress,
         Some(AnswerDelivery::Undelivered) => api::AnswerDelivery::Undelivered,
     }
 }
+
+/// Lists the copies of a chat's answers that were refused or came back.
+pub fn failed_copies_to_api(chat: &Chat) -> Vec<api::FailedCopy> {
+    let failed = chat.conversation.copies.failed.iter();
+    let converted = failed.map(|copy| api::FailedCopy {
+        number: copy.number,
+        position: copy.position,
+    });
+    converted.collect()
+}
+
+convert_record! { CopyId as log::CopyId { number, position } }
+
+convert_record! { CopyResults as log::CopyResults { last_number, failed } }
 
 convert_record! { DeliveryId as log::DeliveryId { chat, index } }
 
@@ -70,8 +86,14 @@ pub(super) fn read_delivery(stored: log::Delivery) -> Result<Entity, CodecError>
 
 convert_record! {
     AttemptReport as log::report_attempts::Report { claim, result, retry_after_ms, reason }
-    write(report) { id: Some(report.id.to_stored()) }
-    read(stored) { id: read_required(stored.id, "report.id")? }
+    write(report) {
+        id: Some(report.id.to_stored()),
+        copies: write_unless_default(&report.copies),
+    }
+    read(stored) {
+        id: read_required(stored.id, "report.id")?,
+        copies: read_or_default(stored.copies)?,
+    }
 }
 
 convert_record! { OutboxControl as log::OutboxControl { paused, email_nodes } }

@@ -90,6 +90,7 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         answered_at: to_timestamp(c.answered),
         answered_by: name(&c.answered_by),
         answer_delivery: super::outbox::answer_delivery_to_api(state, c).into(),
+        failed_copy_count: c.conversation.copies.failed.len() as u32,
         weight: c.weight,
         region_id: c.region.as_ref().map(|r| r.to_string()).unwrap_or_default(),
         vip: c.vip,

@@ -9,6 +9,7 @@ use meridian_core::model::MessengerChannel;
 use meridian_core::model::bot::{CHOICE_PERSON, Choice};
 use meridian_core::model::channel::*;
 use meridian_core::model::conversation::{Attachment, EntryList, MessageContent, Person};
+use meridian_core::model::copies::CopyResults;
 use meridian_core::model::outbox::{Delivery, DeliveryId, Destination, DestinationKind};
 use meridian_core::state::Chat;
 use meridian_engine::driver::{Driver, WriteOrigin};
@@ -33,6 +34,7 @@ impl DeliverySender for Arc<ChannelGateway> {
         _: &Driver,
         id: &DeliveryId,
         delivery: &Delivery,
+        _: &mut CopyResults,
     ) -> Result<bool, DeliveryError> {
         let Destination::Channel(item) = delivery.destination else {
             return Ok(false);

@@ -10,6 +10,7 @@ use lettre::message::header::{HeaderName, HeaderValue};
 use lettre::message::{Mailbox, MessageBuilder, MultiPart, SinglePart};
 use lettre::{Address, Message};
 use meridian_core::ids::OrEmpty;
+use meridian_core::model::copies::CopyId;
 use meridian_core::model::outbox::{Delivery, DeliveryId, Email, EmailKind};
 use meridian_core::state::{Chat, State};
 use meridian_engine::contacts::THREAD_KEPT_MS;
@@ -52,6 +53,8 @@ pub(crate) struct ComposedEmail {
     pub(crate) message: Message,
     /// True if it carries a person's answer.
     pub(crate) is_personal: bool,
+    /// The copies of its answers, each with its address in the envelope.
+    pub(crate) copies: Vec<(CopyId, Address)>,
 }
 
 impl Mailer {
@@ -86,6 +89,7 @@ impl Mailer {
             let composed = message.map(|message| ComposedEmail {
                 message,
                 is_personal: false,
+                copies: Vec::new(),
             });
             return Ok(composed.into_iter().collect());
         }
@@ -127,6 +131,7 @@ impl Mailer {
             emails.push(ComposedEmail {
                 message: message.map_err(report_malformed)?,
                 is_personal: has_person && email.kind == EmailKind::Unread,
+                copies: list_copies(&letter),
             });
         }
         Ok(emails)
@@ -273,6 +278,22 @@ impl Mailer {
         let mixed = MultiPart::mixed().multipart(body);
         message.multipart(files.into_iter().fold(mixed, MultiPart::singlepart))
     }
+}
+
+/// Lists a copy for each answer and each further recipient of a letter.
+fn list_copies(letter: &Letter) -> Vec<(CopyId, Address)> {
+    let mut copies = Vec::new();
+    for (position, copy) in (0..).zip(&letter.copies) {
+        let Some(address) = parse_recipient(copy).map(to_ascii_domain) else {
+            continue;
+        };
+
+        for message in &letter.messages {
+            let number = message.number;
+            copies.push((CopyId { number, position }, address.clone()));
+        }
+    }
+    copies
 }
 
 fn report_malformed(error: lettre::error::Error) -> DeliveryError {

@@ -223,7 +223,10 @@ impl EmailDraft {
             name if name.is_empty() => self.brand.team.clone(),
             name => name,
         };
+        // The customer may get an answer again, after a failure or at a new address.
+        let is_copied = entry.number <= self.chat.conversation.copies.last_number;
         Some(LetterMessage {
+            number: entry.number,
             author,
             by_visitor,
             date: self.words.format_date(entry.at, &self.zone),
@@ -234,7 +237,11 @@ impl EmailDraft {
             },
             file,
             attachment: content.attachment,
-            copies: envelope.copies,
+            copies: if is_copied {
+                Vec::new()
+            } else {
+                envelope.copies
+            },
             by_person,
         })
     }

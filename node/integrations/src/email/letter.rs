@@ -25,6 +25,8 @@ pub(super) struct Brand {
 /// A message of the chat in an email.
 #[derive(Clone, Debug)]
 pub(super) struct LetterMessage {
+    /// The public number of its entry.
+    pub(super) number: u32,
     pub(super) author: String,
     pub(super) by_visitor: bool,
     pub(super) date: String,
@@ -231,6 +233,7 @@ mod tests {
     fn names_and_messages_cannot_leave_their_place() {
         let letter = Letter {
             messages: vec![LetterMessage {
+                number: 1,
                 author: "\u{202e}<i>Anna".into(),
                 by_visitor: false,
                 date: "today".into(),

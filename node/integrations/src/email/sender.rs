@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use meridian_core::command::Command;
 use meridian_core::ids::{ChatId, NodeId};
+use meridian_core::model::copies::CopyResults;
 use meridian_core::model::outbox::{Delivery, DeliveryId, DestinationKind, Email, EmailKind};
 use meridian_engine::driver::Driver;
 use meridian_environment::delivery::DeliveryError;
@@ -50,6 +51,7 @@ impl DeliverySender for EmailSender {
         driver: &Driver,
         id: &DeliveryId,
         delivery: &Delivery,
+        copies: &mut CopyResults,
     ) -> Result<bool, DeliveryError> {
         let Some((mailer, server)) = &self.route else {
             return Err(DeliveryError::Unavailable("this node has no --smtp".into()));
@@ -64,14 +66,39 @@ impl DeliverySender for EmailSender {
             return Ok(false);
         }
 
+        let mut results = CopyResults::default();
+        let mut outcome = Ok(true);
         for composed in emails {
             let personal_in = composed.is_personal.then_some(&id.chat);
             if delivery.attempts == 1 && !self.recipients.admit_email(email, personal_in) {
                 return Err(DeliveryError::Limited);
             }
-            server.send_email(&composed.message).await?;
+
+            let recipients = composed.message.envelope().to();
+            let refused = match server.send_email(&composed.message).await {
+                Ok(refused) => refused,
+                Err(error @ DeliveryError::Permanent(_)) => {
+                    outcome = Err(error);
+                    recipients.to_vec()
+                }
+                Err(error) => return Err(error),
+            };
+
+            if outcome.is_ok() && recipients.first().is_some_and(|to| refused.contains(to)) {
+                let problem = "recipient: the SMTP server accepted only copies";
+                outcome = Err(DeliveryError::Permanent(problem.into()));
+            }
+            for (copy, address) in &composed.copies {
+                results.last_number = delivery.last_number;
+                if refused.contains(address) {
+                    results.add_failures(&[*copy]);
+                }
+            }
         }
-        Ok(true)
+
+        // An attempt that ends early reports no copy as finished, so the next one sends them all.
+        *copies = results;
+        outcome
     }
 
     fn count_attempt(result: &'static str) {

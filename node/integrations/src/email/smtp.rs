@@ -77,12 +77,15 @@ pub struct SmtpSession {
     pub steps: Vec<(SmtpStep, String)>,
     /// The failure that ended the session, if any.
     pub failure: Option<SmtpFailure>,
+    /// The recipients that the server refused.
+    pub refused: Vec<Address>,
 }
 
 /// Runs the steps of a session within its time, and lists those that succeed.
 struct StepRunner {
     deadline: Instant,
     steps: Vec<(SmtpStep, String)>,
+    refused: Vec<Address>,
 }
 
 impl StepRunner {
@@ -159,6 +162,7 @@ impl SmtpRelay {
         let mut runner = StepRunner {
             deadline: Instant::now() + time_max,
             steps: Vec::new(),
+            refused: Vec::new(),
         };
         let result = match self.connect(&mut runner).await {
             Ok(mut connection) => {
@@ -172,6 +176,7 @@ impl SmtpRelay {
         SmtpSession {
             steps: runner.steps,
             failure: result.err(),
+            refused: runner.refused,
         }
     }
 
@@ -239,20 +244,7 @@ impl SmtpRelay {
             return Ok(());
         }
 
-        for (position, to) in recipients.into_iter().enumerate() {
-            let description = format!("the server accepts mail to {to}");
-            let rcpt = connection.command(Rcpt::new(to, Vec::new()));
-            match runner
-                .run_step(SmtpStep::Recipient, description, rcpt)
-                .await
-            {
-                // A wrong address among the copies must not keep the answer from the customer.
-                Err(failure) if position > 0 && failure.recipient_refused => {
-                    tracing::warn!("the mail server refused a copy of an email");
-                }
-                result => drop(result?),
-            }
-        }
+        name_recipients(connection, runner, recipients).await?;
 
         let data = async {
             connection.command(Data).await?;
@@ -268,11 +260,56 @@ impl SmtpRelay {
 
 #[tonic::async_trait]
 impl MailServer for SmtpRelay {
-    async fn send_email(&self, message: &Message) -> Result<(), DeliveryError> {
+    async fn send_email(&self, message: &Message) -> Result<Vec<Address>, DeliveryError> {
         let session = self.run_session(Some(message), SESSION_TIMEOUT).await;
-        session
-            .failure
-            .map_or(Ok(()), |failure| Err(failure.into()))
+        match session.failure {
+            Some(failure) => Err(failure.into()),
+            None => Ok(session.refused),
+        }
+    }
+}
+
+/// Names the customer, and then the copies. Fails if the server accepts none of them.
+///
+/// A refusal of the customer fails the session too, unless it is final, so that all is retried.
+/// Any refusal of a copy is final, because a retry would delay or repeat the customer's answer.
+async fn name_recipients(
+    connection: &mut AsyncSmtpConnection,
+    runner: &mut StepRunner,
+    recipients: Vec<Address>,
+) -> Result<(), SmtpFailure> {
+    let has_utf8 = connection
+        .server_info()
+        .supports_feature(Extension::SmtpUtfEight);
+    let count = recipients.len();
+    let mut first_refusal = None;
+
+    for (position, to) in recipients.into_iter().enumerate() {
+        let result = if has_utf8 || to.user().is_ascii() {
+            let description = format!("the server accepts mail to {to}");
+            let rcpt = connection.command(Rcpt::new(to.clone(), Vec::new()));
+            runner
+                .run_step(SmtpStep::Recipient, description, rcpt)
+                .await
+                .map(drop)
+        } else {
+            Err(SmtpFailure::lacks_utf8(true))
+        };
+
+        let Err(failure) = result else {
+            continue;
+        };
+        let is_final = failure.recipient_refused || (position > 0 && failure.is_recoverable);
+        if !is_final {
+            return Err(failure);
+        }
+        runner.refused.push(to);
+        first_refusal = first_refusal.or(Some(failure));
+    }
+
+    match first_refusal {
+        Some(failure) if runner.refused.len() == count => Err(failure),
+        _ => Ok(()),
     }
 }
 
@@ -286,7 +323,7 @@ pub(crate) fn to_ascii_domain(address: Address) -> Address {
     converted.unwrap_or(address)
 }
 
-/// Returns the extensions that an email needs. Fails if the server cannot carry an address.
+/// Returns the extensions that an email needs. Fails if the server cannot carry the sender.
 fn select_parameters(
     connection: &AsyncSmtpConnection,
     from: &Address,
@@ -301,10 +338,11 @@ fn select_parameters(
         .chain([from])
         .any(|a| !a.user().is_ascii())
     {
-        if !server.supports_feature(Extension::SmtpUtfEight) {
-            return Err(SmtpFailure::lacks_utf8(from.user().is_ascii()));
+        if server.supports_feature(Extension::SmtpUtfEight) {
+            parameters.push(MailParameter::SmtpUtfEight);
+        } else if !from.user().is_ascii() {
+            return Err(SmtpFailure::lacks_utf8(false));
         }
-        parameters.push(MailParameter::SmtpUtfEight);
     }
     if !content.is_ascii() && server.supports_feature(Extension::EightBitMime) {
         parameters.push(MailParameter::Body(MailBodyParameter::EightBitMime));

@@ -152,6 +152,7 @@ impl FileService for FileHandler {
             },
             entry: Some(entry_to_api(line.entry, &caller.participant.person)),
             internal: line.list == EntryList::Internal,
+            failed_copies: line.failed_copies,
             response_time: line.response_ms.and_then(to_duration),
         });
         response.lines = lines.collect();
@@ -231,6 +232,10 @@ impl FileService for FileHandler {
         let actor = Actor::new("chat", chat.as_str());
         if origin.visitor && !self.email.is_retry(&actor, &key).await? {
             self.email.admit_email(&source, &found, &address)?;
+        }
+        let is_typed = !origin.visitor && !address.eq_ignore_ascii_case(&found.details.email);
+        if is_typed && !self.email.is_retry(&actor, &key).await? {
+            self.email.admit_staff_address(&caller)?;
         }
 
         // Erasure cannot reach the audit log, so the record omits the address.

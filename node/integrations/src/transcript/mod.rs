@@ -22,6 +22,8 @@ pub(crate) struct MergedEntry {
     pub(crate) list: EntryList,
     /// The response time, for the staff only.
     pub(crate) response_ms: Option<u64>,
+    /// The addresses whose copy has failed, for the staff only.
+    pub(crate) failed_copies: Vec<String>,
 }
 
 /// A position in a transcript.
@@ -110,6 +112,13 @@ impl TranscriptReader {
         self.last_internal.is_some()
     }
 
+    fn list_failed_copies(&self, entry: &ConversationEntry) -> Vec<String> {
+        if !self.is_for_staff() {
+            return Vec::new();
+        }
+        self.chat.conversation.copies.list_failed_addresses(entry)
+    }
+
     /// Reads the next entries. Fails if one is missing, so a transcript is never silently partial.
     pub(crate) async fn read_page(
         &mut self,
@@ -133,6 +142,7 @@ impl TranscriptReader {
                     entry,
                     list: EntryList::Internal,
                     response_ms: None,
+                    failed_copies: Vec::new(),
                 }
             } else {
                 let entry = public.next().ok_or_else(|| {
@@ -141,6 +151,7 @@ impl TranscriptReader {
                 self.cursor.public = entry.number;
                 let response_ms = self.cursor.measure_response(&entry, self.chat.arrived);
                 MergedEntry {
+                    failed_copies: self.list_failed_copies(&entry),
                     entry,
                     list: EntryList::Public,
                     response_ms: response_ms.filter(|_| self.is_for_staff()),

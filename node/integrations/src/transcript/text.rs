@@ -73,6 +73,10 @@ fn describe_entry(line: &MergedEntry, for_staff: bool) -> String {
     if for_staff && let Some(content) = &line.entry.content {
         name += &describe_origin(content);
     }
+    if !line.failed_copies.is_empty() {
+        let addresses = escape_line(&line.failed_copies.join(", "));
+        name += &format!(" (not delivered to {addresses})");
+    }
     if line.list == EntryList::Internal {
         name.insert_str(0, "[note] ");
     }

@@ -13,7 +13,13 @@ import { now } from "../../desk/clock.js";
 import { renderButton } from "../../desk/controls.js";
 import { renderEmail, renderFacts } from "../../desk/details.js";
 import { saveText } from "../../desk/dialogs.js";
-import { describeProof, isFromOther, nameSender, renderEnvelope } from "../../desk/email.js";
+import {
+  describeProof,
+  isFromOther,
+  nameSender,
+  renderEnvelope,
+  renderFailedCopies,
+} from "../../desk/email.js";
 import { locatePage } from "../../desk/pages.js";
 import { attempt, isSupervisor, me } from "../../desk/state.js";
 import { openChat } from "../../desk/supervision.js";
@@ -80,6 +86,7 @@ function renderLine(chat, line, found) {
     div({ class: "bubble" }, renderContent(entry, { t, fileUrl, onError, sentLabel })),
     renderChoices(entry),
     renderReaction(line.reaction),
+    renderFailedCopies(line),
     div({ class: "byline" }, span({}, bdi({}, name), " · ", marks)),
     h(MessageComments, { chatId, line }),
   );

@@ -21,6 +21,8 @@ export default {
   invalid_note: "الملاحظة طويلة جدًا. اختصرها.",
   invalid_reference: "أدخل مرجعًا قصيرًا، مثل رقم التذكرة.",
   invalid_reason: "صف ذلك بكلمات قليلة.",
+  limit_answer_addresses: "أُرسلت الردود إلى ثلاثة عناوين بالفعل. استخدم أحدها.",
+  limit_staff_emails: "راسلت عددًا كبيرًا من المستلمين الجدد. حاول مجددًا بعد عشر دقائق.",
   error_CHAT_CLOSED: "أُغلقت المحادثة.",
   error_NOT_PARTICIPANT: "لا يمكنك الكتابة في هذه المحادثة الآن.",
 
@@ -197,6 +199,8 @@ export default {
   emailForwarded: "محوّلة من",
   otherSender: "هذا ليس عنوان العميل.",
   replyToUnverified: "أُرسلت نيابة عن العميل. لا شيء يثبت ذلك.",
+  copyFailedTo: "لم تصل النسخة إلى",
+  copyFailed: "لم تصل إحدى النسخ",
   answerTo: "الرد على {address}",
   unknownLanguage: "اللغة غير معروفة",
   ignoredEmails: "البريد المتجاهَل",
@@ -216,6 +220,8 @@ export default {
   ANSWER_DELIVERY_UNREAD: "لم يُقرأ بعد",
   ANSWER_DELIVERY_MAIL_QUEUED: "لم يُقرأ بعد. سيُرسل بالبريد الإلكتروني.",
   ANSWER_DELIVERY_MAILED: "أُرسل بالبريد الإلكتروني",
+  ANSWER_DELIVERY_MAILED_TO_FORMER_ADDRESS:
+    "أُرسل إلى العنوان السابق. اكتب مجددًا ليصل إلى العنوان الجديد.",
   ANSWER_DELIVERY_UNDELIVERED: "لم تصل",
   ANSWER_DELIVERY_FAILED: "تعذّر إرسال البريد. تحقق من العنوان.",
   ANSWER_DELIVERY_NO_ADDRESS: "لم يُقرأ، ولا يوجد عنوان بريد. ينتظر الرد في المحادثة.",

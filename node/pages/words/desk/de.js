@@ -22,6 +22,8 @@ export default {
   invalid_note: "Die Notiz ist zu lang.",
   invalid_reference: "Geben Sie eine kurze Referenz ein, etwa eine Ticketnummer.",
   invalid_reason: "Beschreiben Sie es in wenigen Worten.",
+  limit_answer_addresses: "Antworten gingen schon an drei Adressen. Nur diese sind noch möglich.",
+  limit_staff_emails: "Zu viele E-Mails an neue Empfänger. In zehn Minuten geht es wieder.",
   error_CHAT_CLOSED: "Der Chat ist geschlossen.",
   error_NOT_PARTICIPANT: "In diesem Chat ist das Schreiben gerade nicht möglich.",
 
@@ -201,6 +203,8 @@ export default {
   emailForwarded: "Weitergeleitet von",
   otherSender: "Das ist nicht die Adresse des Kunden.",
   replyToUnverified: "Im Namen des Kunden gesendet. Das ist nicht belegt.",
+  copyFailedTo: "Kopie nicht zugestellt an",
+  copyFailed: "Eine Kopie kam nicht an",
   answerTo: "An {address} antworten",
   unknownLanguage: "Sprache unbekannt",
   ignoredEmails: "Ignorierte E-Mails",
@@ -220,6 +224,8 @@ export default {
   ANSWER_DELIVERY_UNREAD: "Noch nicht gelesen",
   ANSWER_DELIVERY_MAIL_QUEUED: "Noch nicht gelesen. Eine E-Mail folgt.",
   ANSWER_DELIVERY_MAILED: "Per E-Mail gesendet",
+  ANSWER_DELIVERY_MAILED_TO_FORMER_ADDRESS:
+    "An die frühere Adresse gesendet. Die neue erhält erst die nächste Antwort.",
   ANSWER_DELIVERY_UNDELIVERED: "Nicht zugestellt",
   ANSWER_DELIVERY_FAILED: "Die E-Mail kam nicht an. Stimmt die Adresse?",
   ANSWER_DELIVERY_NO_ADDRESS:

@@ -22,6 +22,8 @@ export default {
   invalid_note: "The note is too long. Shorten it.",
   invalid_reference: "Enter a short reference, such as a ticket number.",
   invalid_reason: "Describe it in a few words.",
+  limit_answer_addresses: "Answers were already emailed to three addresses. Use one of them.",
+  limit_staff_emails: "You have emailed many new recipients. Try again in ten minutes.",
   error_CHAT_CLOSED: "The chat has closed.",
   error_NOT_PARTICIPANT: "You cannot write in this chat now.",
 
@@ -200,6 +202,8 @@ export default {
   emailForwarded: "Forwarded from",
   otherSender: "This is not the customer's address.",
   replyToUnverified: "Sent on the customer's behalf. Nothing proves that.",
+  copyFailedTo: "Copy not delivered to",
+  copyFailed: "A copy was not delivered",
   answerTo: "Answer {address}",
   unknownLanguage: "Language unknown",
   ignoredEmails: "Ignored email",
@@ -219,6 +223,8 @@ export default {
   ANSWER_DELIVERY_UNREAD: "Not read yet",
   ANSWER_DELIVERY_MAIL_QUEUED: "Not read yet. It will be emailed.",
   ANSWER_DELIVERY_MAILED: "Sent by email",
+  ANSWER_DELIVERY_MAILED_TO_FORMER_ADDRESS:
+    "Sent to the former address. Write again to reach the new one.",
   ANSWER_DELIVERY_UNDELIVERED: "Not delivered",
   ANSWER_DELIVERY_FAILED: "The email failed. Check the address.",
   ANSWER_DELIVERY_NO_ADDRESS: "Not read, and no address to email. The answer waits in the chat.",

@@ -22,6 +22,8 @@ export default {
   invalid_note: "La nota es demasiado larga. Acórtala.",
   invalid_reference: "Escribe una referencia corta, como un número de ticket.",
   invalid_reason: "Descríbelo en pocas palabras.",
+  limit_answer_addresses: "Ya se enviaron respuestas a tres direcciones. Usa una de ellas.",
+  limit_staff_emails: "Has escrito a muchos destinatarios nuevos. Inténtalo en diez minutos.",
   error_CHAT_CLOSED: "El chat se ha cerrado.",
   error_NOT_PARTICIPANT: "Ahora no puedes escribir en este chat.",
 
@@ -198,6 +200,8 @@ export default {
   emailForwarded: "Reenviado de",
   otherSender: "Esta no es la dirección del cliente.",
   replyToUnverified: "Enviado en nombre del cliente. Nada lo demuestra.",
+  copyFailedTo: "Copia no entregada a",
+  copyFailed: "Una copia no se entregó",
   answerTo: "Responder a {address}",
   unknownLanguage: "Idioma desconocido",
   ignoredEmails: "Correos ignorados",
@@ -217,6 +221,8 @@ export default {
   ANSWER_DELIVERY_UNREAD: "Aún sin leer",
   ANSWER_DELIVERY_MAIL_QUEUED: "Aún sin leer. Se enviará por correo.",
   ANSWER_DELIVERY_MAILED: "Enviada por correo",
+  ANSWER_DELIVERY_MAILED_TO_FORMER_ADDRESS:
+    "Enviada a la dirección anterior. Escribe de nuevo para llegar a la nueva.",
   ANSWER_DELIVERY_UNDELIVERED: "No entregado",
   ANSWER_DELIVERY_FAILED: "El correo falló. Revisa la dirección.",
   ANSWER_DELIVERY_NO_ADDRESS: "Sin leer y sin dirección de correo. La respuesta espera en el chat.",

@@ -21,6 +21,9 @@ export default {
   invalid_note: "メモが長すぎます。短くしてください。",
   invalid_reference: "チケット番号などの短い参照番号を入力してください。",
   invalid_reason: "短い言葉で入力してください。",
+  limit_answer_addresses:
+    "回答はすでに3件のアドレスに送信されています。そのいずれかを使用してください。",
+  limit_staff_emails: "新しい宛先へのメールが多すぎます。10分後にもう一度お試しください。",
   error_CHAT_CLOSED: "チャットは終了しています。",
   error_NOT_PARTICIPANT: "現在このチャットには書き込めません。",
 
@@ -199,6 +202,8 @@ export default {
   emailForwarded: "転送元",
   otherSender: "お客様のアドレスではありません。",
   replyToUnverified: "お客様の代理で送信されました。確認はされていません。",
+  copyFailedTo: "Cc が届かなかった宛先",
+  copyFailed: "届かなかった Cc があります",
   answerTo: "{address} に返信",
   unknownLanguage: "言語不明",
   ignoredEmails: "無視されたメール",
@@ -218,6 +223,8 @@ export default {
   ANSWER_DELIVERY_UNREAD: "未読",
   ANSWER_DELIVERY_MAIL_QUEUED: "未読です。メールで送信されます。",
   ANSWER_DELIVERY_MAILED: "メールで送信済み",
+  ANSWER_DELIVERY_MAILED_TO_FORMER_ADDRESS:
+    "以前のアドレスに送信済みです。新しいアドレスに届けるには、もう一度送信してください。",
   ANSWER_DELIVERY_UNDELIVERED: "配信されませんでした",
   ANSWER_DELIVERY_FAILED: "メールを送信できませんでした。アドレスを確認してください。",
   ANSWER_DELIVERY_NO_ADDRESS: "未読で、メールの宛先がありません。回答はチャットに残ります。",

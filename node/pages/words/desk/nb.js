@@ -22,6 +22,8 @@ export default {
   invalid_note: "Notatet er for langt. Kort det ned.",
   invalid_reference: "Skriv en kort referanse, som et saksnummer.",
   invalid_reason: "Beskriv det med få ord.",
+  limit_answer_addresses: "Svar er allerede sendt til tre adresser. Bruk en av dem.",
+  limit_staff_emails: "Du har sendt e-post til mange nye mottakere. Prøv igjen om ti minutter.",
   error_CHAT_CLOSED: "Chatten er lukket.",
   error_NOT_PARTICIPANT: "Du kan ikke skrive i denne chatten nå.",
 
@@ -198,6 +200,8 @@ export default {
   emailForwarded: "Videresendt fra",
   otherSender: "Dette er ikke kundens adresse.",
   replyToUnverified: "Sendt på vegne av kunden. Det er ikke bekreftet.",
+  copyFailedTo: "Kopi ikke levert til",
+  copyFailed: "En kopi kom ikke fram",
   answerTo: "Svar til {address}",
   unknownLanguage: "Ukjent språk",
   ignoredEmails: "Ignorert e-post",
@@ -217,6 +221,8 @@ export default {
   ANSWER_DELIVERY_UNREAD: "Ikke lest ennå",
   ANSWER_DELIVERY_MAIL_QUEUED: "Ikke lest ennå. Det sendes på e-post.",
   ANSWER_DELIVERY_MAILED: "Sendt på e-post",
+  ANSWER_DELIVERY_MAILED_TO_FORMER_ADDRESS:
+    "Sendt til den forrige adressen. Skriv på nytt for å nå den nye.",
   ANSWER_DELIVERY_UNDELIVERED: "Ikke levert",
   ANSWER_DELIVERY_FAILED: "E-posten kom ikke fram. Sjekk adressen.",
   ANSWER_DELIVERY_NO_ADDRESS: "Ikke lest, og ingen e-postadresse. Svaret venter i chatten.",

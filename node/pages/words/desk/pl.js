@@ -22,6 +22,8 @@ export default {
   invalid_note: "Notatka jest za długa. Skróć ją.",
   invalid_reference: "Wpisz krótki identyfikator, np. numer zgłoszenia.",
   invalid_reason: "Opisz to w kilku słowach.",
+  limit_answer_addresses: "Odpowiedzi wysłano już na trzy adresy. Użyj jednego z nich.",
+  limit_staff_emails: "Zbyt wiele e-maili do nowych odbiorców. Spróbuj za dziesięć minut.",
   error_CHAT_CLOSED: "Czat został zamknięty.",
   error_NOT_PARTICIPANT: "Nie możesz teraz pisać w tym czacie.",
 
@@ -198,6 +200,8 @@ export default {
   emailForwarded: "Przekazane od",
   otherSender: "To nie jest adres klienta.",
   replyToUnverified: "Wysłano w imieniu klienta. Nic tego nie potwierdza.",
+  copyFailedTo: "Nie dostarczono kopii do",
+  copyFailed: "Kopia nie dotarła",
   answerTo: "Odpowiedz do {address}",
   unknownLanguage: "Język nieznany",
   ignoredEmails: "Pominięte e-maile",
@@ -217,6 +221,8 @@ export default {
   ANSWER_DELIVERY_UNREAD: "Jeszcze nieprzeczytana",
   ANSWER_DELIVERY_MAIL_QUEUED: "Jeszcze nieprzeczytana. Zostanie wysłana e-mailem.",
   ANSWER_DELIVERY_MAILED: "Wysłana e-mailem",
+  ANSWER_DELIVERY_MAILED_TO_FORMER_ADDRESS:
+    "Wysłana na poprzedni adres. Napisz ponownie, aby dotrzeć na nowy.",
   ANSWER_DELIVERY_UNDELIVERED: "Nie dostarczono",
   ANSWER_DELIVERY_FAILED: "E-mail nie dotarł. Sprawdź adres.",
   ANSWER_DELIVERY_NO_ADDRESS: "Nieprzeczytana, brak adresu e-mail. Odpowiedź czeka w czacie.",

@@ -6,6 +6,7 @@ mod correspondents;
 mod delivery;
 mod disaster;
 mod email;
+mod recipients;
 mod replies;
 mod samples;
 mod senders;

@@ -28,6 +28,10 @@ class Handler:
     async def handle_RCPT(self, server, session, envelope, address, options):
         if address.startswith("unknown@"):
             return f"550 5.1.1 {address} is unknown"
+        if address.startswith("later@"):
+            return "450 4.1.2 domain not found"
+        if address.startswith("denied@"):
+            return "554 5.7.1 access denied"
         envelope.rcpt_tos.append(address)
         return "250 OK"
 

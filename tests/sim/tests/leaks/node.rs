@@ -75,14 +75,17 @@ pub struct OutputLog(pub Mutex<Vec<Output>>);
 
 #[tonic::async_trait]
 impl MailServer for OutputLog {
-    async fn send_email(&self, message: &lettre::Message) -> Result<(), DeliveryError> {
+    async fn send_email(
+        &self,
+        message: &lettre::Message,
+    ) -> Result<Vec<lettre::Address>, DeliveryError> {
         for recipient in message.envelope().to() {
             self.0.lock().push(Output::Email {
                 recipient: recipient.to_string(),
                 raw: message.formatted(),
             });
         }
-        Ok(())
+        Ok(Vec::new())
     }
 }
 

@@ -27,7 +27,7 @@ macro_rules! match_command {
             RestoreBot(RestoreBot) { agent }
             SendVerificationCode(SendVerificationCode) { chat }
             VerifyEmail(VerifyEmail) { chat, index, is_correct }
-            BounceEmail(BounceEmail) { chat }
+            BounceEmail(BounceEmail) { chat, copies }
             EmailTranscript(EmailTranscript) { chat, address }
             ClaimHook(ClaimHook) { hook }
             ReplayHook(ReplayHook) { hook, from }

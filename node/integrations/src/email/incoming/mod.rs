@@ -21,6 +21,7 @@ use meridian_identity::credentials::widget_tokens::LINK_TOKEN_PREFIX;
 use sha2::{Digest as _, Sha256};
 
 use self::mime::{MimePart, MimeReader};
+pub(crate) use self::reports::FailedRecipients;
 use self::sender::SenderHeaders;
 
 /// The headers that name a recipient. Mail servers add the last three from the envelope.
@@ -82,6 +83,8 @@ pub struct IncomingEmail {
     pub(crate) forwarded_from: String,
     /// For a report of a failed delivery: the `Reply-To` of the email that failed.
     pub(crate) bounced_reply_to: Option<String>,
+    /// For a report of a failed delivery: the recipients that it names.
+    pub(crate) failed_recipients: FailedRecipients,
     /// The new text.
     pub text: String,
     /// The text of the earlier email.
@@ -112,15 +115,16 @@ impl IncomingEmail {
         let body = read_body(&content.texts)?;
         let files: Vec<_> = content.files.iter().filter_map(read_file).collect();
         let is_report = reports::is_report(&message);
-        let bounced =
-            is_report.then(|| reports::find_bounced_reply_to(&message, &body, &content.files));
+        let bounce = is_report.then(|| reports::read_bounce(&message, &body, &content.files));
+        let bounce = bounce.flatten();
 
         let mut email = Self {
             id: identify_email(&message, &from, &body, &files),
             headers: SenderHeaders::read(&message),
             is_report,
             forwarded_from: String::new(),
-            bounced_reply_to: bounced.flatten(),
+            bounced_reply_to: bounce.as_ref().map(|bounce| bounce.reply_to.clone()),
+            failed_recipients: bounce.map(|bounce| bounce.recipients).unwrap_or_default(),
             from,
             sender_check: SenderCheck::Unchecked,
             from_name: join_words(from_name.unwrap_or_default()),

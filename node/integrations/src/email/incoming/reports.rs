@@ -20,6 +20,26 @@ const HARMLESS_PHRASES: [&str; 9] = [
     "\nfeedback-type:",
 ];
 
+/// Lines that begin a report's copy of the email. Its `To` and `Cc` name every recipient.
+const COPY_STARTS: [&str; 5] = ["\nreturn-path:", "\nreceived:", "\nfrom:", "\nto:", "\ncc:"];
+/// Further addresses in a report are ignored.
+const NAMED_ADDRESSES_MAX: usize = 50;
+
+/// The recipients that a report names as failed, in lower case. They prove nothing.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct FailedRecipients {
+    pub(crate) addresses: Vec<String>,
+    /// True if fields name them. Other addresses come from prose, and may be a postmaster's.
+    pub(crate) are_exact: bool,
+}
+
+/// A report of a delivery that has failed for good.
+pub(super) struct BounceReport {
+    /// The `Reply-To` of the email that failed.
+    pub(super) reply_to: String,
+    pub(super) recipients: FailedRecipients,
+}
+
 /// Returns true for a report of a failure, a delay, a delivery or a reading.
 pub(super) fn is_report(message: &Message<'_>) -> bool {
     let read = |name: &'static str| message.header_raw(name).unwrap_or_default().to_lowercase();
@@ -35,12 +55,12 @@ pub(super) fn is_report(message: &Message<'_>) -> bool {
         || (may_be_server && SUBJECT_WORDS.iter().any(|word| subject.contains(word)))
 }
 
-/// Returns the `Reply-To` in a report's copy of the email, if the delivery has failed for good.
-pub(super) fn find_bounced_reply_to(
+/// Reads a report, if the delivery has failed for good and its copy of the email has a `Reply-To`.
+pub(super) fn read_bounce(
     message: &Message<'_>,
     body: &str,
     files: &[MimePart<'_>],
-) -> Option<String> {
+) -> Option<BounceReport> {
     let mut report = body.to_lowercase();
     for part in files {
         if matches!(part.media_type().0, "message" | "text") {
@@ -68,5 +88,88 @@ pub(super) fn find_bounced_reply_to(
     // The header may be folded. Each reply address has a plus sign.
     let mut addresses = copy.lines().take(8).flat_map(split_addresses);
     let address = addresses.find(|address| address.contains('+'))?;
-    has_failed.then(|| address.to_owned())
+    has_failed.then(|| BounceReport {
+        reply_to: address.to_owned(),
+        recipients: list_failed_recipients(message, notice),
+    })
+}
+
+/// Takes the recipients from the fields of RFC 3464, from Exim's header, or else from the prose.
+fn list_failed_recipients(message: &Message<'_>, notice: &str) -> FailedRecipients {
+    // Each recipient has a paragraph, with its address before and after any forwarding.
+    let failed = notice.split("\n\n").filter(|paragraph| {
+        let mut actions = paragraph
+            .lines()
+            .filter_map(|line| line.strip_prefix("action:"));
+        actions.any(|action| action.trim_start().starts_with("fail"))
+    });
+    let fields = failed.flat_map(|paragraph| paragraph.split("-recipient:").skip(1));
+    let mut named: Vec<_> = fields
+        .filter_map(|field| split_addresses(field).next())
+        .collect();
+
+    let header = message
+        .header_raw("X-Failed-Recipients")
+        .unwrap_or_default()
+        .to_lowercase();
+    named.extend(split_addresses(&header));
+
+    let are_exact = !named.is_empty();
+    if !are_exact {
+        let starts = COPY_STARTS.iter().filter_map(|start| notice.find(start));
+        let prose = &notice[..starts.min().unwrap_or(notice.len())];
+        named.extend(split_addresses(prose));
+    }
+
+    let named = named.into_iter().take(NAMED_ADDRESSES_MAX);
+    let addresses = named.map(|address| address.trim_matches(['.', '\'']).to_owned());
+    FailedRecipients {
+        addresses: addresses.collect(),
+        are_exact,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::email::incoming::IncomingEmail;
+
+    #[test]
+    fn only_the_failed_recipients_are_named() {
+        let copy = "From: help@acme.example\nTo: kim@example.com\nCc: pia@example.com\n\
+                    Reply-To: reply+b@acme.example\n\nHello";
+        for (header, notice, expected, are_exact) in [
+            (
+                "Subject: Failure",
+                "Final-Recipient: rfc822; kim@example.com\nAction: delayed\n\n\
+                 Original-Recipient: rfc822;Pia@example.com\n\
+                 Final-Recipient: rfc822;\n <pia@home.example>\nAction: failed",
+                "pia@example.com pia@home.example",
+                true,
+            ),
+            (
+                "X-Failed-Recipients: kim@example.com, pia@example.com",
+                "Ask postmaster@example.com",
+                "kim@example.com pia@example.com",
+                true,
+            ),
+            (
+                "Subject: Failure",
+                "pia@example.com... User unknown",
+                "pia@example.com",
+                false,
+            ),
+            ("Subject: Failure", "No such user.", "", false),
+        ] {
+            let raw = format!(
+                "From: mailer-daemon@example.com\nTo: help@acme.example\n{header}\n\n\
+                 {notice}\n\n{copy}\n"
+            );
+            let failed = IncomingEmail::parse(raw.as_bytes())
+                .unwrap()
+                .failed_recipients;
+
+            assert_eq!(failed.addresses.join(" "), expected, "{notice}");
+            assert_eq!(failed.are_exact, are_exact, "{notice}");
+        }
+    }
 }

@@ -6,6 +6,7 @@ mod ignored;
 mod limits;
 mod receive;
 mod refusal;
+mod staff_limits;
 mod support;
 mod survey;
 mod verification;
@@ -38,6 +39,7 @@ use tonic::codegen::http::header;
 use tonic::{Request, Response, Status};
 
 use self::limits::{EmailLimits, EmailSource};
+use self::staff_limits::StaffLimits;
 use crate::attachment_store::AttachmentStore;
 
 /// Number of received emails that are parsed and stored at once.
@@ -57,6 +59,7 @@ pub(crate) fn install(
         reply_to: settings.email.email_reply_to.clone(),
         authserv_id: settings.email.email_authserv_id.clone(),
         limits: EmailLimits::new(),
+        staff_limits: StaffLimits::new(),
         source_waiting_max: NonZeroU32::new(settings.access.max_anonymous_waiting),
         receiving: Semaphore::new(RECEIVING_MAX),
     });
@@ -77,6 +80,7 @@ pub struct EmailHandler {
     /// The id of the mail server whose verdict on a sender counts; `None` = no sender is proven.
     authserv_id: Option<String>,
     limits: EmailLimits,
+    staff_limits: StaffLimits,
     /// Maximum places of a source in a queue's line.
     source_waiting_max: Option<NonZeroU32>,
     receiving: Semaphore,
@@ -164,6 +168,7 @@ impl EmailHandler {
             return Ok(());
         };
         self.check_not_blocked(&chat)?;
+        self.check_new_address(&chat, address)?;
 
         // The new address gets the unread answers again.
         let has_unread = chat.conversation.last_staff_number > chat.conversation.visitor_read;

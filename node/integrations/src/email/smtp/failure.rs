@@ -52,6 +52,8 @@ pub struct SmtpFailure {
     reply: String,
     /// True if the recipient can never get the email.
     pub(super) recipient_refused: bool,
+    /// True if the session can go on with other recipients.
+    pub(super) is_recoverable: bool,
     /// True if the server takes no ordinary password, however correct.
     needs_oauth: bool,
 }
@@ -63,6 +65,7 @@ impl SmtpFailure {
             problem: problem.to_string(),
             reply: String::new(),
             recipient_refused: false,
+            is_recoverable: false,
             needs_oauth: false,
         }
     }
@@ -76,6 +79,7 @@ impl SmtpFailure {
         };
         Self {
             recipient_refused: of_recipient,
+            is_recoverable: of_recipient,
             ..Self::new(step, "the address needs SMTPUTF8, which the server lacks")
         }
     }
@@ -113,6 +117,8 @@ impl SmtpFailure {
             problem: problem.trim_end().to_owned(),
             reply: printable.take(REPLY_CHARS_MAX).collect(),
             recipient_refused: step == SmtpStep::Recipient && blames_recipient(code, status, text),
+            // The server closes the connection after 421.
+            is_recoverable: step == SmtpStep::Recipient && code != 421,
             needs_oauth: step < SmtpStep::Recipient && refuses_passwords(code, status, text),
         }
     }
