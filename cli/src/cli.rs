@@ -164,7 +164,8 @@ impl CliCommand {
     pub fn is_local(&self) -> bool {
         match self {
             Self::Completion(_) | Self::Man(_) | Self::Context(_) | Self::Try(_) => true,
-            Self::Demo(_) | Self::Schedules(_) | Self::Certs(_) | Self::Options => true,
+            Self::Demo(_) | Self::Schedules(_) | Self::Options => true,
+            Self::Certs(command) => command.is_local(),
             // The deployment has its own endpoints and credentials.
             Self::Deploy(_) => true,
             // With `--file`, the configuration does not come from a cluster.
@@ -207,7 +208,7 @@ pub async fn run(cli: Cli, output: Output) -> Result<(), CliError> {
         CliCommand::Deploy(command) => deploy::run(&output, &global, &command).await,
         CliCommand::Try(command) => trial::run(&output, &command).await,
         CliCommand::Schedules(command) => schedules::run(&output, command),
-        CliCommand::Certs(command) => certs::run(&output, command),
+        CliCommand::Certs(command) => certs::run(&output, connect, command).await,
         CliCommand::Coverage(command) if is_local => coverage::run_file(&output, &command),
         CliCommand::Bots(command) if is_local => bots::run_local(&output, command).await,
         CliCommand::Top(command) => top::run(&connect()?, &command).await,

@@ -23,6 +23,8 @@ use meridian_rpc::status::invalid;
 use meridian_time::UtcTime;
 use tonic::{Request, Response, Status};
 
+use crate::certificates;
+
 /// Default and maximum number of audit records per page.
 const AUDIT_PAGE_SIZES: (u32, u32) = (100, 1_000);
 
@@ -132,6 +134,23 @@ impl AccessService for AccessHandler {
         let actor = audit_actor(&principal, request.actor)?;
         self.driver.write(id, actor, origin, command).await?;
         Ok(Response::new(DeleteApiKeyResponse {}))
+    }
+
+    async fn revoke_certificates(
+        &self,
+        request: Request<RevokeCertificatesRequest>,
+    ) -> Result<Response<RevokeCertificatesResponse>, Status> {
+        let response = certificates::revoke_certificates(&self.driver, request).await?;
+        Ok(Response::new(response))
+    }
+
+    async fn list_revoked_certificates(
+        &self,
+        _: Request<ListRevokedCertificatesRequest>,
+    ) -> Result<Response<ListRevokedCertificatesResponse>, Status> {
+        self.driver.wait_linearizable().await?;
+        let response = certificates::list_revocations(&self.driver.state());
+        Ok(Response::new(response))
     }
 
     async fn revoke_tokens(

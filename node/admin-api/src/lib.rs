@@ -4,6 +4,7 @@
 mod access;
 mod accounts;
 mod backup;
+mod certificates;
 mod desk_edits;
 mod diagnostics;
 mod diff;

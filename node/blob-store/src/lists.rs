@@ -14,7 +14,8 @@ const KEYS_EXTENSION: &str = ".keys";
 pub struct ApiKeyList {
     /// The log index of that moment.
     pub log_index: u64,
-    /// A fingerprint of each key, which does not help to guess the key.
+    /// A fingerprint of each key, which does not help to guess the key. Further lines name the
+    /// revoked certificates.
     pub fingerprints: Vec<String>,
 }
 

@@ -320,6 +320,10 @@ impl State {
                 dirty.push(EntityKey::ApiKey(id.clone()));
                 Ok(Answer::Done)
             }
+            Command::RevokeCertificates { name, before } => {
+                self.revoke_certificates(name, *before, actor);
+                Ok(Answer::Done)
+            }
             Command::SignTokens { secret, replace } => {
                 self.sign_tokens(*secret, *replace);
                 Ok(Answer::Done)

@@ -199,6 +199,7 @@ pub fn mask_command<S: Deref<Target = State>>(
         | Command::PinLeader { .. }
         | Command::PutApiKey(_)
         | Command::RemoveApiKey { .. }
+        | Command::RevokeCertificates { .. }
         | Command::SignTokens { .. }
         | Command::RevokeSessions { .. }
         | Command::ChangeAccount { .. }

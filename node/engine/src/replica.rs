@@ -283,6 +283,7 @@ fn notify_command(subscriptions: &Subscriptions, command: &Command) {
     match command {
         Command::PutApiKey(_)
         | Command::RemoveApiKey { .. }
+        | Command::RevokeCertificates { .. }
         | Command::SignTokens { .. }
         | Command::RevokeSessions { .. }
         | Command::ChangeAccount { .. } => subscriptions.notify_credentials(),
@@ -383,6 +384,7 @@ fn concerns_outbox(key: &EntityKey) -> bool {
         | EntityKey::EmergencyClose(_)
         | EntityKey::Block(_)
         | EntityKey::ApiKey(_)
+        | EntityKey::RevokedCertificates(_)
         | EntityKey::TokenSecret
         | EntityKey::RestoredKey(_)
         | EntityKey::RevokedSessions(_)

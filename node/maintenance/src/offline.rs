@@ -339,6 +339,7 @@ fn recover_cluster(
         archive_folder: &archive::directory_in(from),
         erased: &BTreeSet::new(),
         deleted_keys: &[],
+        revoked_certificates: &[],
     };
     backup.restore(&*env.storage, &first.data_dir, &node, &audit, &inputs)?;
 
@@ -381,6 +382,7 @@ async fn restore_cluster(
             archive_folder: &download.folder,
             erased: &download.erased,
             deleted_keys: &keys.deleted,
+            revoked_certificates: &keys.revoked_certificates,
         };
         backup.restore(&*env.storage, &first.data_dir, &node, &audit, &inputs)?;
 
@@ -406,6 +408,9 @@ fn describe_keys(keys: &RestoredKeys) -> String {
     if !keys.deleted.is_empty() {
         let names = keys.deleted.join(", ");
         lines += &format!("\nAPI keys that were deleted after the backup stay deleted: {names}.");
+    }
+    for revoked in &keys.revoked_certificates {
+        lines += &format!("\nThe certificates of '{}' stay revoked.", revoked.name);
     }
     if !keys.kept.is_empty() {
         lines += &format!(

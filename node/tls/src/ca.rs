@@ -16,7 +16,7 @@ use tempfile::NamedTempFile;
 use crate::error::TlsError;
 use crate::files::Pem;
 use crate::identity::{client_uri, node_name};
-use crate::x509::CertificateInfo;
+use crate::x509::{CertificateInfo, ISSUED_PREFIX};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 /// Default validity of a CA, in days.
@@ -137,6 +137,11 @@ impl CertificateAuthority {
     ) -> Result<IssuedCertificate, TlsError> {
         let uri = client_uri(cluster, role, name)?;
         let mut params = self.leaf_params(name, days);
+        // A revocation must tell this certificate from its successor, and validity is backdated.
+        let issued = format!("{ISSUED_PREFIX}{}", Timestamp::now());
+        params
+            .distinguished_name
+            .push(DnType::OrganizationalUnitName, issued);
         params.subject_alt_names = vec![SanType::URI(uri.try_into().map_err(library_error)?)];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         self.issue(params)

@@ -5,8 +5,9 @@
 //!   server's DNS name.
 //! - A client has the URI `meridian://CLUSTER/ROLE/NAME`, the only source of its role.
 //!
-//! The subject is informational.
+//! The subject is informational, except for a client's time of issue.
 
+use jiff::Timestamp;
 use rustls::pki_types::ServerName;
 
 use crate::error::TlsError;
@@ -25,6 +26,8 @@ pub struct Identity {
     pub role: Option<String>,
     /// The node ID, for a node of this cluster.
     pub node: Option<u64>,
+    /// The time of issue, or a time before it. A revocation covers the certificates issued so far.
+    pub issued_at: Timestamp,
 }
 
 impl std::fmt::Display for Identity {
@@ -107,6 +110,7 @@ impl Identity {
             name,
             role,
             node: nodes.pop(),
+            issued_at: info.issued_at,
         })
     }
 }

@@ -8,6 +8,8 @@ use x509_parser::prelude::{ASN1Time, FromDer, GeneralName, X509Certificate, X509
 
 /// Suffix of the DNS names of nodes.
 pub(crate) const NODE_SUFFIX: &str = ".meridian";
+/// Precedes the time of issue in the organizational unit of a client certificate.
+pub(crate) const ISSUED_PREFIX: &str = "issued ";
 
 /// The parsed fields of a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,6 +28,8 @@ pub struct CertificateInfo {
     pub not_before: Timestamp,
     /// End of the validity period.
     pub not_after: Timestamp,
+    /// The time of issue if the subject states it, or else the start of the validity period.
+    pub issued_at: Timestamp,
 }
 
 /// A subject alternative name.
@@ -54,6 +58,7 @@ impl CertificateInfo {
         let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
         let names = parsed.subject_alternative_name().ok()?;
         let names = names.map(|names| &names.value.general_names);
+        let not_before = timestamp(parsed.validity().not_before);
         Some(Self {
             subject: display_name(parsed.subject()),
             subject_der: parsed.subject().as_raw().to_vec(),
@@ -64,8 +69,9 @@ impl CertificateInfo {
                 .collect(),
             issuer: display_name(parsed.issuer()),
             is_ca: parsed.is_ca(),
-            not_before: timestamp(parsed.validity().not_before),
+            not_before,
             not_after: timestamp(parsed.validity().not_after),
+            issued_at: find_issue_time(parsed.subject()).unwrap_or(not_before),
         })
     }
 }
@@ -91,6 +97,11 @@ fn display_name(name: &X509Name) -> String {
         Some(common) => common.to_owned(),
         None => name.to_string(),
     }
+}
+
+fn find_issue_time(subject: &X509Name) -> Option<Timestamp> {
+    let unit = subject.iter_organizational_unit().next()?.as_str().ok()?;
+    unit.strip_prefix(ISSUED_PREFIX)?.parse().ok()
 }
 
 /// Converts a time, saturating. Certificates without expiry use the end of the year 9999, which
@@ -122,5 +133,6 @@ mod tests {
         assert_eq!(facts.names, [SubjectAltName::Dns(name)]);
         assert_eq!(facts.not_before.to_string(), "0001-01-01T00:00:00Z");
         assert_eq!(facts.not_after, Timestamp::MAX);
+        assert_eq!(facts.issued_at, facts.not_before);
     }
 }

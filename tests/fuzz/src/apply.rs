@@ -430,6 +430,10 @@ impl ApplyFuzzer {
                     by: gen_text(source).into(),
                     at: self.gen_timestamp(source),
                 }),
+                1 if source.once_in(2) => Command::RevokeCertificates {
+                    name: gen_text(source),
+                    before: self.gen_timestamp(source),
+                },
                 1 => Command::RemoveApiKey {
                     id: source.choose(&["k1", "k2", ""]).into(),
                 },

@@ -64,6 +64,22 @@ impl Tabular for api::ApiKey {
     }
 }
 
+impl Tabular for api::RevokedCertificates {
+    const HEADER: &'static [&'static str] = &["name", "issued before", "by"];
+
+    fn id(&self) -> String {
+        self.name.clone()
+    }
+
+    fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
+        vec![
+            TableCell::from(&self.name),
+            TableCell::from(clock.format_local(self.issued_before.to_millis())),
+            TableCell::from(&self.revoked_by),
+        ]
+    }
+}
+
 impl Tabular for api::VisitorBlock {
     const HEADER: &'static [&'static str] = &["chat", "contact", "address", "ends", "reason", "by"];
 

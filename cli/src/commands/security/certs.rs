@@ -1,4 +1,4 @@
-//! `meridian certs`: creates a private CA and issues certificates. Works offline.
+//! `meridian certs`: creates a private CA and issues certificates, offline. Revokes them too.
 
 use std::path::PathBuf;
 
@@ -8,7 +8,9 @@ use meridian_tls::files::Pem;
 use meridian_tls::x509::CertificateInfo;
 use serde::Serialize;
 
+use super::revoked_certs::{RevokeCertsArgs, list_revocations, revoke_certificates};
 use crate::args::RoleArg;
+use crate::commands::Context;
 use crate::error::CliError;
 use crate::output::{DisplayClock, Output, TableCell, Tabular, Tone};
 use crate::time::rfc3339;
@@ -28,6 +30,17 @@ pub enum CertsCommand {
     Client(ClientCertArgs),
     /// Show the subject, expiry and issuer of certificates
     Show(ShowCertsArgs),
+    /// Revoke the client certificates that were issued to a name so far
+    Revoke(RevokeCertsArgs),
+    /// List the names whose certificates were revoked
+    Revoked,
+}
+
+impl CertsCommand {
+    /// Returns true if the command needs no cluster.
+    pub fn is_local(&self) -> bool {
+        !matches!(self, Self::Revoke(_) | Self::Revoked)
+    }
 }
 
 /// Options shared by the commands that write certificates.
@@ -160,13 +173,19 @@ struct CertificateOutput {
     valid_until: Option<String>,
 }
 
-/// Runs the command.
+/// Runs the command. Calls `connect` only if it needs the cluster.
 ///
 /// # Errors
 /// Returns [`CliError::Usage`] for an invalid name and [`CliError::Failed`] for a file error.
 /// Nothing is changed in either case.
-pub fn run(output: &Output, command: CertsCommand) -> Result<(), CliError> {
+pub async fn run(
+    output: &Output,
+    connect: impl FnOnce() -> Result<Context, CliError>,
+    command: CertsCommand,
+) -> Result<(), CliError> {
     match command {
+        CertsCommand::Revoke(revoke) => revoke_certificates(&connect()?, revoke).await,
+        CertsCommand::Revoked => list_revocations(&connect()?).await,
         CertsCommand::Init(InitCaArgs { place, days }) => {
             let (_, issued) = CertificateAuthority::new(&place.cluster, days)?;
             place.write_certificate(output, &issued, "ca", |_, key| {

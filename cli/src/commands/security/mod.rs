@@ -4,4 +4,5 @@ pub mod accounts;
 pub mod audit;
 pub mod certs;
 pub mod keys;
+pub mod revoked_certs;
 pub mod visitors;

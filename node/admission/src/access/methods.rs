@@ -226,9 +226,11 @@ const SERVICES: &[(&str, Methods)] = &[
         "livechat.v1.AccessService",
         &[
             ("ListApiKeys", AUDITORS),
+            ("ListRevokedCertificates", AUDITORS),
             ("ListAuditRecords", AUDITORS),
             ("CreateApiKey", OPERATORS_ONLY),
             ("DeleteApiKey", OPERATORS_ONLY),
+            ("RevokeCertificates", OPERATORS_ONLY),
             ("RevokeTokens", OPERATORS_ONLY),
             ("RevokeSessions", OPERATORS_ONLY),
         ],

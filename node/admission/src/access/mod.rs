@@ -6,6 +6,7 @@
 //! Calls are rejected before any lookup, so an error does not reveal which objects exist.
 
 mod audit;
+pub mod certificates;
 pub mod chats;
 pub mod methods;
 pub mod oidc;
@@ -300,6 +301,8 @@ impl AccessControl {
 
     /// Authorizes a call and returns its principal, or `None` if it needs no authentication.
     pub(crate) fn authorize<B>(&self, request: &Request<B>) -> Result<Option<Principal>, Status> {
+        self.check_certificate(request)?;
+
         let path = request.uri().path();
         // Diagnostics and cluster administration go on, so that an operator can rebuild the node.
         if self.driver.lifecycle().is_diverged() && !is_about_nodes(path) {

@@ -1,4 +1,5 @@
-//! Ends open streams when their key is deleted, or their token or session is revoked.
+//! Ends open streams when their key is deleted, or their token, session or certificate is
+//! revoked.
 //!
 //! A widget's stream also ends when the website's token or the link expires. All clients' streams
 //! end when the node's state differs from the majority's, or another cluster replaces its cluster.
@@ -15,12 +16,14 @@ use meridian_engine::driver::{Driver, WriteError};
 use meridian_identity::credentials::tokens;
 use meridian_rpc::status::unauthenticated;
 use meridian_time::UtcTime;
+use meridian_tls::Identity;
 use tokio::time::sleep;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::Bytes;
 use tonic::codegen::http::{HeaderMap, Request, header};
 
+use super::certificates::{certificate_revoked, is_revoked};
 use super::methods::{is_about_nodes, is_stream};
 use super::widget::WidgetVisit;
 use super::{Principal, parse_bearer};
@@ -31,6 +34,8 @@ pub(crate) struct StreamGuard {
     driver: Arc<Driver>,
     /// `None` if the cluster cannot revoke the caller's credentials.
     proof: Option<StreamProof>,
+    /// The certificate of the stream's connection, if it has one.
+    certificate: Option<Arc<Identity>>,
     ends_on_divergence: bool,
     /// False for an operator's stream that a superseded node has admitted.
     ends_on_succession: bool,
@@ -56,6 +61,7 @@ impl StreamGuard {
         is_stream(path).then(|| Self {
             driver: driver.clone(),
             proof: StreamProof::from_request(driver, request),
+            certificate: request.extensions().get::<Arc<Identity>>().cloned(),
             ends_on_divergence: !is_about_nodes(path),
             ends_on_succession: !is_about_nodes(path) && !driver.lifecycle().is_superseded(),
         })
@@ -75,9 +81,22 @@ impl StreamGuard {
             () = self.driver.lifecycle().wait_superseded(true), if self.ends_on_succession => {
                 WriteError::Superseded.into()
             }
+            () = self.wait_certificate_revoked() => certificate_revoked(),
             () = self.wait_revoked() => {
                 unauthenticated("the token was revoked or has expired: get a new one")
             }
+        }
+    }
+
+    async fn wait_certificate_revoked(&self) {
+        let Some(certificate) = &self.certificate else {
+            return std::future::pending().await;
+        };
+
+        let mut changes = self.driver.subscriptions().subscribe_credentials();
+        while !is_revoked(certificate, &self.driver.state()) {
+            // The driver owns the sender.
+            let _ = changes.changed().await;
         }
     }
 

@@ -1,8 +1,11 @@
 //! Changes accounts, and revokes tokens and the staff's sessions.
 
+use meridian_time::UtcTime;
+
 use crate::ids::Actor;
 use crate::model::access::Secret;
 use crate::model::account::AccountChange;
+use crate::model::certificate::RevokedCertificates;
 use crate::model::effect::{Answer, Reject};
 use crate::state::accounts::AccountContext;
 use crate::state::{AgentState, EntityKey, State};
@@ -21,6 +24,26 @@ impl State {
             dirty: &mut self.work.dirty,
         };
         self.accounts.change(name, change, actor, context)
+    }
+
+    /// Revokes a client's certificates, and the sessions that a stolen computer holds with them.
+    ///
+    /// An earlier `before` brings no certificate back.
+    pub(crate) fn revoke_certificates(&mut self, name: &str, before: UtcTime, actor: &Actor) {
+        let known = self.keyring.revoked_certificates.get(name);
+        let revoked = RevokedCertificates {
+            name: name.to_owned(),
+            before: known.map_or(before, |known| known.before.max(before)),
+            by: actor.clone(),
+        };
+        self.keyring
+            .revoked_certificates
+            .insert(name.to_owned(), revoked);
+        self.work
+            .dirty
+            .push(EntityKey::RevokedCertificates(name.to_owned()));
+
+        self.revoke_sessions(name, None);
     }
 
     /// Sets the signing key. A replacement also ends the tokens from before a restore.

@@ -83,6 +83,9 @@ pub(crate) fn describe_command(
             action
         }
         Command::RemoveApiKey { id } => format!("deleted API key '{id}'"),
+        Command::RevokeCertificates { name, before } => {
+            format!("revoked the sessions of '{name}', and the certificates issued before {before}")
+        }
         Command::SignTokens { replace: true, .. } => "ended all tokens of visitors".to_owned(),
         Command::RevokeSessions {
             name,

@@ -490,6 +490,13 @@ pub enum Command {
         /// The name of the key.
         id: String,
     },
+    /// Revokes a client's certificates, and ends the sessions of that name.
+    RevokeCertificates {
+        /// The client, 1..=`limits::NAME_BYTES_MAX` bytes.
+        name: String,
+        /// The time from which newly issued certificates are valid.
+        before: UtcTime,
+    },
     /// Sets the signing key for visitor tokens.
     #[strum(serialize = "set_token_secret")]
     SignTokens {
@@ -638,6 +645,7 @@ impl Command {
             | Self::PinLeader { .. }
             | Self::PutApiKey(_)
             | Self::RemoveApiKey { .. }
+            | Self::RevokeCertificates { .. }
             | Self::SignTokens { .. }
             | Self::RevokeSessions { .. }
             | Self::ChangeAccount { .. }

@@ -269,6 +269,10 @@ impl Command {
                 }
                 check_length("subject", key.subject.or_empty(), 0, NAME_BYTES_MAX)
             }
+            Self::RevokeCertificates { name, before } => {
+                check_length("name", name, 1, NAME_BYTES_MAX)?;
+                check_time("before", *before)
+            }
             Self::RemoveApiKey { id: key } => id("id", key),
             Self::RevokeSessions { name, session } => {
                 check_length("name", name, 1, ACTOR_BYTES_MAX)?;

@@ -9,6 +9,7 @@ use meridian_time::{Millis, UtcTime};
 
 use crate::ids::{Actor, QueueId};
 use crate::limits::{API_KEYS_MAX, REVOCATION_KEPT_MS, SIGN_OUTS_MAX, TIME_MAX};
+use crate::model::certificate::RevokedCertificates;
 use crate::model::conflict::Conflict;
 use crate::model::effect::Reject;
 use crate::model::shift_time;
@@ -70,6 +71,7 @@ pub struct RevokedSessions {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Keyring {
     pub(crate) api_keys: BTreeMap<String, ApiKey>,
+    pub(crate) revoked_certificates: BTreeMap<String, RevokedCertificates>,
     token_secret: Option<Secret>,
     pub(crate) restored_keys: BTreeSet<PublicKey>,
     pub(crate) revoked_sessions: BTreeMap<String, RevokedSessions>,
@@ -79,6 +81,11 @@ impl Keyring {
     /// Returns the API keys by name.
     pub fn api_keys(&self) -> &BTreeMap<String, ApiKey> {
         &self.api_keys
+    }
+
+    /// Returns the revoked certificates by the client's name.
+    pub fn revoked_certificates(&self) -> &BTreeMap<String, RevokedCertificates> {
+        &self.revoked_certificates
     }
 
     /// Returns the signing key for visitor tokens, if set.

@@ -7,6 +7,7 @@ pub mod account;
 pub mod audit;
 pub mod block;
 pub mod bot;
+pub mod certificate;
 pub mod channel;
 pub mod conflict;
 pub mod contact;

@@ -13,6 +13,7 @@ use crate::model::account::Account;
 use crate::model::audit::AuditChain;
 use crate::model::block::VisitorBlock;
 use crate::model::bot::ChatBotState;
+use crate::model::certificate::RevokedCertificates;
 use crate::model::contact::{ContactDetails, ContactProfile};
 use crate::model::conversation::{Conversation, VisitContext};
 use crate::model::email::IgnoredEmail;
@@ -338,6 +339,8 @@ pub enum EntityKey {
     HookCursor(HookId),
     /// [`ApiKey`] by name.
     ApiKey(String),
+    /// [`RevokedCertificates`] by the client's name.
+    RevokedCertificates(String),
     /// The signing key for visitor tokens.
     TokenSecret,
     /// The public key of a cluster from whose backup this one was restored.
@@ -387,6 +390,8 @@ pub enum Entity {
     HookCursor(HookId, HookCursor),
     /// See [`EntityKey::ApiKey`].
     ApiKey(ApiKey),
+    /// See [`EntityKey::RevokedCertificates`].
+    RevokedCertificates(RevokedCertificates),
     /// See [`EntityKey::TokenSecret`].
     TokenSecret(Secret),
     /// See [`EntityKey::RestoredKey`].

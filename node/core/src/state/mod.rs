@@ -153,6 +153,10 @@ impl State {
                 Entity::Delivery(id, delivery) => state.outbox.insert(id, delivery),
                 Entity::HookCursor(id, cursor) => drop(state.hooks.by_id.insert(id, cursor)),
                 Entity::ApiKey(key) => drop(state.keyring.api_keys.insert(key.id.clone(), key)),
+                Entity::RevokedCertificates(revoked) => {
+                    let name = revoked.name.clone();
+                    state.keyring.revoked_certificates.insert(name, revoked);
+                }
                 Entity::RestoredKey(key) => state.keyring.restored_keys.extend([key]),
                 Entity::RevokedSessions(name, revoked) => {
                     state.keyring.revoked_sessions.insert(name, revoked);
@@ -206,6 +210,9 @@ impl State {
             EntityKey::RestoredKey(key) => {
                 Entity::RestoredKey(*self.keyring.restored_keys().get(key)?)
             }
+            EntityKey::RevokedCertificates(name) => {
+                Entity::RevokedCertificates(self.keyring.revoked_certificates().get(name)?.clone())
+            }
             EntityKey::Account(name) => {
                 Entity::Account(name.clone(), self.accounts.by_name.get(name)?.clone())
             }
@@ -235,6 +242,8 @@ impl State {
         add_keys(&mut keys, self.outbox.deliveries(), EntityKey::Delivery);
         add_keys(&mut keys, &self.hooks.by_id, EntityKey::HookCursor);
         add_keys(&mut keys, self.keyring.api_keys(), EntityKey::ApiKey);
+        let clients = self.keyring.revoked_certificates();
+        add_keys(&mut keys, clients, EntityKey::RevokedCertificates);
         keys.extend(self.keyring.token_secret().map(|_| EntityKey::TokenSecret));
         let restored = self.keyring.restored_keys().iter().copied();
         keys.extend(restored.map(EntityKey::RestoredKey));

@@ -50,6 +50,7 @@ pub fn encode_key(key: &EntityKey) -> Vec<u8> {
             .concat();
         }
         EntityKey::ApiKey(id) => (b'k', id.as_bytes()),
+        EntityKey::RevokedCertificates(name) => (b'X', name.as_bytes()),
         EntityKey::TokenSecret => (b'z', &b""[..]),
         EntityKey::RestoredKey(key) => (b'K', &key[..]),
         EntityKey::RevokedSessions(name) => (b'R', name.as_bytes()),
@@ -156,6 +157,7 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
         }),
         Entity::Delivery(id, delivery) => Out::Delivery(outbox::write_delivery(id, delivery)),
         Entity::ApiKey(key) => Out::ApiKey(key.to_stored()),
+        Entity::RevokedCertificates(revoked) => Out::RevokedCertificates(revoked.to_stored()),
         Entity::TokenSecret(secret) => Out::TokenSecret(secret.0.to_vec()),
         Entity::RestoredKey(key) => Out::RestoredKey(key.to_vec()),
         Entity::RevokedSessions(name, revoked) => Out::RevokedSessions(log::RevokedSessions {
@@ -216,6 +218,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
         }
         In::Delivery(delivery) => outbox::read_delivery(delivery)?,
         In::ApiKey(key) => Entity::ApiKey(read_record(key)?),
+        In::RevokedCertificates(stored) => Entity::RevokedCertificates(read_record(stored)?),
         In::RestoredKey(key) => {
             Entity::RestoredKey(access::read_exact_digest(&key, "restored_key")?)
         }

@@ -98,6 +98,7 @@ impl Driver {
             | Command::PinLeader { .. }
             | Command::PutApiKey(_)
             | Command::RemoveApiKey { .. }
+            | Command::RevokeCertificates { .. }
             | Command::SignTokens { .. }
             | Command::RevokeSessions { .. }
             | Command::ChangeAccount { .. }

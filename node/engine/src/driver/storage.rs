@@ -239,6 +239,7 @@ impl Driver {
             | Command::PinLeader { .. }
             | Command::PutApiKey(_)
             | Command::RemoveApiKey { .. }
+            | Command::RevokeCertificates { .. }
             | Command::SignTokens { .. }
             | Command::RevokeSessions { .. }
             | Command::ChangeAccount { .. }

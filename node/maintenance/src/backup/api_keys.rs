@@ -9,6 +9,7 @@ use meridian_engine::convert::{entity, history};
 use meridian_engine::replica::encode_records;
 use meridian_raft::backup::{RestoreError, StateRecord};
 
+use super::certificates::{ListedRevocation, read_revocations};
 use super::erasure::apply_offline;
 use super::pause::read_state;
 use super::{VerifiedBackup, last_applied_index};
@@ -20,6 +21,8 @@ pub struct RestoredKeys {
     pub kept: Vec<String>,
     /// The keys that were deleted after the backup.
     pub deleted: Vec<String>,
+    /// The revocations of certificates, if the list is newer than the backup.
+    pub revoked_certificates: Vec<ListedRevocation>,
     /// The log index up to which deletions are known.
     pub known_through: u64,
 }
@@ -40,6 +43,7 @@ impl VerifiedBackup {
 
         let mut keys = RestoredKeys {
             known_through: later.map_or(backup_index, |list| list.log_index),
+            revoked_certificates: later.map(read_revocations).unwrap_or_default(),
             ..Default::default()
         };
         for (_, value) in read_state(&self.file)? {

@@ -3,6 +3,7 @@
 
 mod api_keys;
 mod attachments;
+mod certificates;
 mod compatibility;
 mod erasure;
 mod pause;
@@ -35,6 +36,7 @@ use parking_lot::Mutex;
 
 pub use self::api_keys::RestoredKeys;
 pub use self::attachments::SentFile;
+pub use self::certificates::ListedRevocation;
 pub use self::compatibility::{check_data, reject_newer_data};
 pub use self::secrets::RESTORE_NOTICE;
 pub use meridian_raft::backup::ensure_empty;
@@ -201,6 +203,8 @@ pub struct RestoreInputs<'a> {
     pub erased: &'a BTreeSet<ChatId>,
     /// The names of the API keys that were deleted after the backup.
     pub deleted_keys: &'a [String],
+    /// The revocations of certificates, including those after the backup.
+    pub revoked_certificates: &'a [ListedRevocation],
 }
 
 impl VerifiedBackup {
@@ -270,6 +274,9 @@ impl VerifiedBackup {
         changes.history.push(record);
         let mut state = pause::pause_deliveries(&self.file, changes.state)?;
         let audit_records = api_keys::delete_keys(&mut state, inputs.deleted_keys, &audit.actor);
+        changes.history.extend(audit_records);
+        let revoked = inputs.revoked_certificates;
+        let audit_records = certificates::repeat_revocations(&mut state, revoked, &audit.actor);
         changes.history.extend(audit_records);
 
         let edits = RestoreEdits {

@@ -50,6 +50,7 @@ pub(super) fn pause_deliveries(
             | Entity::EmergencyClose(..)
             | Entity::Block(..)
             | Entity::ApiKey(_)
+            | Entity::RevokedCertificates(_)
             | Entity::TokenSecret(_)
             | Entity::RestoredKey(_)
             | Entity::RevokedSessions(..)

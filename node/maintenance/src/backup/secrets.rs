@@ -69,6 +69,7 @@ fn remove_secret(key: &[u8], value: &[u8]) -> Option<StateRecord> {
         | Entity::Delivery(..)
         | Entity::HookCursor(..)
         | Entity::ApiKey(_)
+        | Entity::RevokedCertificates(_)
         | Entity::RestoredKey(_)
         | Entity::RevokedSessions(..)
         | Entity::Account(..)

@@ -22,6 +22,7 @@ use tokio::runtime::Handle;
 
 use super::api_keys::fingerprint_key;
 use super::attachments::AttachmentIndex;
+use super::certificates::format_revocation;
 use super::{VerifiedBackup, create_backup, last_applied_index};
 
 const ERASED_PAGE_CHATS: usize = 10_000;
@@ -253,14 +254,18 @@ impl BackupSource {
         }
     }
 
-    /// Lists the API keys of the current state.
+    /// Lists the API keys and the revoked certificates of the current state.
     pub fn list_api_keys(&self) -> ApiKeyList {
         let state = self.driver.state();
         let keys = state.keyring().api_keys().values();
+        let revoked = state.keyring().revoked_certificates().values();
 
         ApiKeyList {
             log_index: state.meta().index,
-            fingerprints: keys.map(fingerprint_key).collect(),
+            fingerprints: keys
+                .map(fingerprint_key)
+                .chain(revoked.map(format_revocation))
+                .collect(),
         }
     }
 

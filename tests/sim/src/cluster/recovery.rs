@@ -44,6 +44,7 @@ impl SimNode {
             archive_folder: &archive::directory_in(&self.dir),
             erased: &BTreeSet::new(),
             deleted_keys: &[],
+            revoked_certificates: &[],
         };
         backup.restore(&self.disk, &dir, &seed, &audit, &inputs)?;
 

@@ -40,6 +40,7 @@ macro_rules! match_command {
             RewriteClosedChat(RewriteClosedChat) { chat, queue, record }
             PinLeader(PinLeader) { region }
             RemoveApiKey(RemoveApiKey) { id }
+            RevokeCertificates(RevokeCertificates) { name, before }
             MarkExample(MarkExample) { until }
             RevokeSessions(RevokeSessions) { name, session }
             DrainNodes(DrainNodes) { nodes, within_ms }
