@@ -30,21 +30,14 @@ function recordStreams(page) {
   return () => origin;
 }
 
+// The third node is on another site, where browsers treat cookies differently.
+const hosts = ["eu.chat.test", "us.chat.test", "ap.other.test"];
+
+const waitForCookies = (page, name, expected = hosts) =>
+  eventually(async () => assert.deepEqual(await listHosts(page, name), [...expected].sort()));
+
 describe("pages that change their node", () => {
-  const provider = new IdentityProvider({ "company-0@acme.example": ["agent"] });
-  before(() => provider.start());
-  after(() => provider.stop());
-  let oidcFlags;
-  // The third node is on another site, where browsers treat cookies differently.
-  const hosts = ["eu.chat.test", "us.chat.test", "ap.other.test"];
-  const office = new Office({
-    size: 3,
-    nodeUrls: hosts,
-    flags: (shared) => [
-      ...(oidcFlags ??= provider.register(shared)),
-      ...["--oidc-domain=acme.example", "--attachments=files"],
-    ],
-  });
+  const office = new Office({ size: 3, nodeUrls: hosts, flags: () => ["--attachments=files"] });
   let eu, us, ap;
   before(async () => {
     [eu, us, ap] = office.cluster.nodes;
@@ -52,9 +45,6 @@ describe("pages that change their node", () => {
     ap.network.delayMs = 110;
   });
   afterEach(() => [eu, us, ap].forEach(({ network }) => network.restore()));
-
-  const waitForCookies = (page, name, expected = hosts) =>
-    eventually(async () => assert.deepEqual(await listHosts(page, name), [...expected].sort()));
 
   /** Opens the website. Its `load` event waits for the tag of a silent node. */
   async function browse(test, site) {
@@ -207,32 +197,6 @@ describe("pages that change their node", () => {
     assert.equal((await post(page, `${us.origin}/desk/redeem`, ticket)).status, 401);
   });
 
-  it("signs in by OIDC from any node, and out on all, even a dark one", async (test) => {
-    await office.hire("company", ["Bruno"]);
-    const desk = await office.createDesk(test, {
-      expectedErrors: [NETWORK_ERRORS, /status of 401/],
-    });
-    const { page } = desk;
-    await page.goto(`${us.origin}/desk`);
-    await desk.click("Use your company account");
-    await page.getByRole("link", { name: "company-0" }).click();
-    await desk.waitForText("Hello, Bruno");
-    await waitForCookies(page, "__Host-desk", ["chat.test", ...hosts]);
-
-    await page.goto(`${eu.origin}/desk`);
-    await desk.waitForText("Hello, Bruno");
-    eu.network.refuse();
-    await desk.click("Sign out");
-    await page.getByLabel("Access key").waitFor();
-    assert.ok(!page.url().startsWith(eu.origin));
-    assert.ok((await listHosts(page, "__Host-desk")).includes(hosts[0]));
-    assert.ok(!(await listHosts(page, "__Host-desk")).includes(hosts[1]));
-
-    eu.network.restore();
-    await page.goto(`${eu.origin}/desk`);
-    await page.getByLabel("Access key").waitFor();
-  });
-
   it("moves a wallboard to the nearest node, and on when that fails", async (test) => {
     const key = await office.cluster.createKey("wall", "wallboard");
     const page = await openPage(test, office.browser, faulty);
@@ -278,5 +242,44 @@ describe("pages that change their node", () => {
       const nodes = await page.locator("html").getAttribute("data-nodes");
       assert.equal(nodes, `${ap.origin} ${us.origin}`);
     });
+  });
+});
+
+describe("a desk that changes its node, with an identity provider", () => {
+  const provider = new IdentityProvider({ "company-0@acme.example": ["agent"] });
+  before(() => provider.start());
+  after(() => provider.stop());
+  let oidcFlags;
+  const office = new Office({
+    size: 3,
+    nodeUrls: hosts,
+    flags: (shared) => [...(oidcFlags ??= provider.register(shared)), "--oidc-domain=acme.example"],
+  });
+
+  it("signs in by OIDC from any node, and out on all, even a dark one", async (test) => {
+    const [eu, us] = office.cluster.nodes;
+    await office.hire("company", ["Bruno"]);
+    const desk = await office.createDesk(test, {
+      expectedErrors: [NETWORK_ERRORS, /status of 401/],
+    });
+    const { page } = desk;
+    await page.goto(`${us.origin}/desk`);
+    await desk.click("Use your company account");
+    await page.getByRole("link", { name: "company-0" }).click();
+    await desk.waitForText("Hello, Bruno");
+    await waitForCookies(page, "__Host-desk", ["chat.test", ...hosts]);
+
+    await page.goto(`${eu.origin}/desk`);
+    await desk.waitForText("Hello, Bruno");
+    eu.network.refuse();
+    await desk.click("Sign out");
+    await page.getByRole("button", { name: "Use your company account" }).waitFor();
+    assert.ok(!page.url().startsWith(eu.origin));
+    assert.ok((await listHosts(page, "__Host-desk")).includes(hosts[0]));
+    assert.ok(!(await listHosts(page, "__Host-desk")).includes(hosts[1]));
+
+    eu.network.restore();
+    await page.goto(`${eu.origin}/desk`);
+    await page.getByRole("button", { name: "Use your company account" }).waitFor();
   });
 });

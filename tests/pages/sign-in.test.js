@@ -4,7 +4,7 @@ import { inspect } from "./harness/browser.js";
 import { IdentityProvider } from "./harness/identity-provider.js";
 import { Office } from "./harness/office.js";
 
-describe("signing in at the desk", () => {
+describe("signing in at the desk through an identity provider", () => {
   const provider = new IdentityProvider({
     "company-0@acme.example": ["agent"],
     "newcomer@acme.example": ["agent"],
@@ -26,7 +26,10 @@ describe("signing in at the desk", () => {
       await desk.click("Use your company account");
       await page.getByRole("link", { name }).click();
     }
-    await page.goto(office.cluster.origin);
+    await page.goto(`${office.cluster.origin}/desk#key=${await office.createKey("company-0")}`);
+    await desk.waitForText("Keys and links do not work here");
+    assert.equal(await page.locator("input").count(), 0);
+
     await signInAs("cancel");
     await desk.waitForText("cancelled or denied");
     await signInAs("cook");
@@ -46,6 +49,10 @@ describe("signing in at the desk", () => {
     await visitor.waitForThread(["Hello", "Welcome"]);
     assert.equal(await page.evaluate(() => document.cookie), "");
   });
+});
+
+describe("signing in at the desk with a key", () => {
+  const office = new Office();
 
   it("asks before a link replaces the session", async (test) => {
     const [own, other] = await office.hire("links", ["Lena", "Mallory"]);

@@ -97,12 +97,19 @@ export function SignInScreen({ onSignIn }) {
     });
   }
 
-  const error = signedOut.value?.error;
+  let error = signedOut.value?.error;
+  if (hasOidc && (error === "key" || error === "link")) error = "oidc_only";
+  const alert = renderError(
+    error === "network" ? t("unreachable") : translateName(`signIn_${error}`),
+  );
+  if (hasOidc) {
+    return renderScreen(t("signIn"), t("signInHint"), alert, renderButton(oidc, "primary"));
+  }
+
   return renderScreen(
     t("signIn"),
     t("signInHint"),
-    renderError(error === "network" ? t("unreachable") : translateName(`signIn_${error}`)),
-    hasOidc && renderButton(oidc, "primary"),
+    alert,
     hasLinks && h(LinkRequestForm, {}),
     form(
       { class: "stack", onSubmit },
@@ -112,7 +119,7 @@ export function SignInScreen({ onSignIn }) {
         autocomplete: "current-password",
         required: true,
       }),
-      button({ class: hasOidc || hasLinks ? "" : "primary" }, t("signIn")),
+      button({ class: hasLinks ? "" : "primary" }, t("signIn")),
     ),
   );
 }

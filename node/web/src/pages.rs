@@ -10,6 +10,7 @@ use std::sync::Arc;
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue, Method, Uri, header};
 use axum::response::{IntoResponse as _, NoContent, Redirect, Response};
+use meridian_admission::access::desk::DeskRequest;
 use meridian_admission::access::oidc::code_flow::{CALLBACK_PATH, CodeFlow};
 use meridian_admission::access::parse_bearer;
 use meridian_admission::access::widget::{WidgetCredentials, WidgetVisit, find_widget};
@@ -64,7 +65,7 @@ pub struct PageServer {
 }
 
 impl PageServer {
-    /// Creates the server. Without `code_flow`, the staff signs in with keys only.
+    /// Creates the server. Without `code_flow`, nobody signs in through an identity provider.
     pub fn new(
         context: &NodeContext,
         inviter: Arc<Inviter>,
@@ -126,6 +127,12 @@ impl PageServer {
 
     async fn answer_page(&self, mut request: Request) -> Response {
         let is_head = request.method() == Method::HEAD;
+        if matches!(
+            WebPage::split_path(request.uri().path()),
+            Some((WebPage::Desk, _))
+        ) {
+            request.extensions_mut().insert(DeskRequest);
+        }
         let caller = self.failover.admit_page(&mut request);
         let routed = self.route_request(request).await;
         let mut response = routed.unwrap_or_else(|status| error_response(&status).into_response());
@@ -243,7 +250,9 @@ impl PageServer {
         let mut options = DocumentOptions {
             origins: Vec::new(),
             failover: self.failover.list_origins(),
-            has_oidc: self.sign_in.code_flow.is_some(),
+            // The desk has no other way in, even if the provider's set-up is incomplete.
+            has_oidc: self.sign_in.code_flow.is_some()
+                || page == WebPage::Desk && !self.sign_in.access.allows_links(),
             emails_links: self.sign_in.access.allows_links() && sends_email,
             has_remote_images: page != WebPage::Wall && has_remote_pictures(&self.driver),
         };

@@ -8,6 +8,7 @@
 mod audit;
 pub mod certificates;
 pub mod chats;
+pub mod desk;
 pub mod methods;
 pub mod oidc;
 pub mod redaction;
@@ -27,7 +28,7 @@ use meridian_engine::driver::{Driver, WriteError};
 use meridian_engine::overload::CallSource;
 use meridian_identity::contact_id::{certificate_namespace, key_namespace};
 use meridian_identity::credentials::AccessRole;
-use meridian_identity::credentials::sessions::SESSION_ROLE_MAX;
+use meridian_identity::credentials::sessions::{SESSION_PREFIX, SESSION_ROLE_MAX};
 use meridian_identity::credentials::tokens::{self, Credential};
 use meridian_rpc::protocol::START_CHAT_PATH;
 use meridian_rpc::rate_limit::RateLimiter;
@@ -391,6 +392,8 @@ impl AccessControl {
 
     /// Returns the principal that a request's credentials prove.
     pub fn authenticate<B>(&self, request: &Request<B>) -> Result<Principal, Status> {
+        self.check_desk_credential(request)?;
+
         if let Some(value) = request.headers().get(header::AUTHORIZATION) {
             let Some(token) = parse_bearer(value) else {
                 return Err(unauthenticated("authorization must be `Bearer TOKEN`"));
@@ -445,7 +448,9 @@ impl AccessControl {
         credential
             .filter(|found| match found {
                 Credential::Session(session) => session.by_link == self.oidc.is_none(),
-                Credential::Key(_) | Credential::Node(_) | Credential::Chat(_) => true,
+                // A session that began with a key would bypass the provider.
+                Credential::Key(_) => self.oidc.is_none() || !token.starts_with(SESSION_PREFIX),
+                Credential::Node(_) | Credential::Chat(_) => true,
             })
             .and_then(Principal::from_credential)
             .ok_or_else(|| self.reject_cluster_token())

@@ -44,6 +44,7 @@ export default {
     "Gehört diese Adresse zum Team, ist ein Link unterwegs. Sehen Sie in Ihr Postfach.",
   tooManyLinks: "Zu viele Anfragen. Versuchen Sie es in einer Minute erneut.",
   signIn_link: "Dieser Link ist benutzt oder abgelaufen. Fordern Sie einen neuen an.",
+  signIn_oidc_only: "Schlüssel und Links gelten hier nicht. Verwenden Sie Ihr Firmenkonto.",
   signIn_key:
     "Dieser Schlüssel gilt hier nicht. Bitten Sie die Administration um einen persönlichen Schlüssel.",
   signIn_denied: "Die Anmeldung wurde abgebrochen oder abgelehnt.",

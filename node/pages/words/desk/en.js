@@ -43,6 +43,7 @@ export default {
   linkRequested: "If this address belongs to the team, a link is on its way. Check your mailbox.",
   tooManyLinks: "Too many requests. Try again in a minute.",
   signIn_link: "This link is used or has expired. Ask for a new one.",
+  signIn_oidc_only: "Keys and links do not work here. Use your company account.",
   signIn_key: "This key does not open the desk. Ask your administrator for a personal key.",
   signIn_denied: "The sign-in was cancelled or denied.",
   signIn_no_role: "Your account has no role for the desk. Ask your administrator.",

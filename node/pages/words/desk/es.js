@@ -43,6 +43,7 @@ export default {
   linkRequested: "Si esta dirección es del equipo, el enlace va en camino. Revisa tu correo.",
   tooManyLinks: "Demasiadas solicitudes. Inténtalo de nuevo en un minuto.",
   signIn_link: "Este enlace ya se usó o ha caducado. Pide uno nuevo.",
+  signIn_oidc_only: "Aquí no sirven las claves ni los enlaces. Usa la cuenta de empresa.",
   signIn_key: "Esta clave no sirve aquí. Pide una clave personal a tu administrador.",
   signIn_denied: "El inicio de sesión se ha cancelado o denegado.",
   signIn_no_role: "Tu cuenta no tiene el rol necesario. Consulta a tu administrador.",

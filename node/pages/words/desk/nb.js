@@ -43,6 +43,7 @@ export default {
   linkRequested: "Hvis adressen tilhører teamet, er en lenke på vei. Sjekk e-posten din.",
   tooManyLinks: "For mange forespørsler. Prøv igjen om et minutt.",
   signIn_link: "Denne lenken er brukt eller utløpt. Be om en ny.",
+  signIn_oidc_only: "Nøkler og lenker virker ikke her. Bruk jobbkontoen.",
   signIn_key: "Nøkkelen gjelder ikke her. Be administratoren om en personlig nøkkel.",
   signIn_denied: "Innloggingen ble avbrutt eller avvist.",
   signIn_no_role: "Kontoen mangler riktig rolle. Spør administratoren.",

@@ -43,6 +43,7 @@ export default {
   linkRequested: "Jeśli ten adres należy do zespołu, link jest w drodze. Sprawdź pocztę.",
   tooManyLinks: "Zbyt wiele żądań. Spróbuj ponownie za minutę.",
   signIn_link: "Ten link został użyty lub wygasł. Poproś o nowy.",
+  signIn_oidc_only: "Klucze i linki tu nie działają. Użyj konta firmowego.",
   signIn_key: "Ten klucz tu nie działa. Poproś administratora o klucz osobisty.",
   signIn_denied: "Logowanie anulowano lub odrzucono.",
   signIn_no_role: "Twoje konto nie ma wymaganej roli. Zapytaj administratora.",
