@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use meridian_admission::access::AccessControl;
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{
     audit_actor, origin_of, parse_digest, principal_of, request_key,
@@ -17,6 +18,7 @@ use meridian_engine::convert::view;
 use meridian_engine::driver::Driver;
 use meridian_engine::pagination::parse_page_size;
 use meridian_identity::credentials::AccessRole;
+use meridian_identity::credentials::operator_links::OPERATOR_LINK_ROLE;
 use meridian_proto::livechat::v1::access_service_server::{AccessService, AccessServiceServer};
 use meridian_proto::livechat::v1::*;
 use meridian_rpc::status::invalid;
@@ -29,9 +31,10 @@ use crate::certificates;
 const AUDIT_PAGE_SIZES: (u32, u32) = (100, 1_000);
 
 /// Serves `AccessService`.
-pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
+pub(super) fn install(context: &NodeContext, access: Arc<AccessControl>, registry: &mut Registry) {
     let handler = AccessHandler {
         driver: context.driver.clone(),
+        access,
     };
     registry.add_service(AccessServiceServer::new(handler));
 }
@@ -39,12 +42,13 @@ pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
 /// Implements `AccessService` for operators and auditors.
 pub struct AccessHandler {
     driver: Arc<Driver>,
+    access: Arc<AccessControl>,
 }
 
 /// Validates the requested key and converts it to the core's type.
 fn new_key(request: &CreateApiKeyRequest) -> Result<access::ApiKey, Status> {
     let key = request.api_key.clone().unwrap_or_default();
-    if AccessRole::from_name(&key.role).is_none() {
+    if AccessRole::from_name(&key.role).is_none() && key.role != OPERATOR_LINK_ROLE {
         let roles = AccessRole::ALL.map(AccessRole::as_str).join(", ");
         let problem = format!("'{}' is unknown; give one of {roles}", key.role);
         return Err(invalid("api_key.role", &problem));
@@ -94,6 +98,9 @@ impl AccessService for AccessHandler {
         let (origin, principal) = (origin_of(&request), principal_of(&request));
         let request = request.into_inner();
         let key = new_key(&request)?;
+        if key.role == OPERATOR_LINK_ROLE {
+            self.access.check_links_allowed()?;
+        }
         let (id, name) = (request_key(&request.request_id, &request)?, key.id.clone());
         let command = Command::PutApiKey(key);
         let actor = audit_actor(&principal, request.actor)?;

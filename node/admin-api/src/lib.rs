@@ -37,7 +37,7 @@ pub fn install(
     access_control: Arc<AccessControl>,
     registry: &mut Registry,
 ) {
-    access::install(context, registry);
+    access::install(context, access_control.clone(), registry);
     accounts::install(context, access_control, registry);
     privacy::install(context, integrations, registry);
     roster::install(context, registry);

@@ -60,6 +60,8 @@ function LinkRequestForm() {
  */
 export function SignInLinkScreen({ token, isSignedIn, onDone }) {
   const name = token.slice(token.indexOf(".") + 1, token.lastIndexOf("."));
+  // An operator's session is shorter than `linkHint` says.
+  const hint = token.startsWith("moperator.") ? "signInHint" : "linkHint";
 
   async function accept() {
     try {
@@ -73,7 +75,7 @@ export function SignInLinkScreen({ token, isSignedIn, onDone }) {
 
   return renderScreen(
     t(isSignedIn ? "switchAccount" : "signIn"),
-    t(isSignedIn ? "switchAccountHint" : "linkHint", { name }),
+    t(isSignedIn ? "switchAccountHint" : hint, { name }),
     renderButton({ label: t("signInAs", { name }), run: accept }, "primary"),
     isSignedIn && renderButton({ label: t("cancel"), run: () => onDone() }),
     renderError(problem.value),

@@ -1,6 +1,7 @@
 //! Tests OIDC authentication on a real node.
 
 mod client_secret;
+mod only_provider;
 mod sign_in;
 
 use aws_lc_rs::rand::SystemRandom;

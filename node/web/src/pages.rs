@@ -42,6 +42,7 @@ use crate::failover::{Failover, answer_preflight};
 use crate::invitations::serve_invitation;
 use crate::readiness::answer_readiness;
 use crate::sign_in::links::LinkRequestLimit;
+use crate::sign_in::operator_links::read_operator_link;
 use crate::sign_in::{SIGN_OUT_TIMEOUT, SignIn};
 
 /// Request header with the website's signed token for a known visitor.
@@ -229,6 +230,10 @@ impl PageServer {
                 None => Ok(self.sign_in.start_oidc(page).await),
             },
             (WebPage::Desk, "/link", false) => {
+                if let Some(token) = read_operator_link(&request) {
+                    return self.sign_in.redeem_operator_link(&token, request).await;
+                }
+
                 let token = headers.get(header::AUTHORIZATION).and_then(parse_bearer);
                 let former = page.read_token(headers);
                 let token = token.unwrap_or_default();

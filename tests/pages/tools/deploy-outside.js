@@ -48,6 +48,13 @@ async function openInNewProfile(url) {
   return page;
 }
 
+/** Opens the sign-in link from the output of `meridian deploy` in a new profile, and accepts it. */
+async function useLink(output) {
+  const page = await openInNewProfile(decode(output).match(/https:\S+#link=\S+/)[0]);
+  await page.getByRole("button", { name: /^Sign in as / }).click();
+  return page;
+}
+
 async function reply(text) {
   await desk.locator("textarea").fill(text);
   await desk.keyboard.press("Enter");
@@ -84,17 +91,22 @@ const actions = {
         `--ignore-certificate-errors-spki-list=${["issuer.pem", "internet.pem"].map(hashKey)}`,
       ],
     });
-    desk = await openInNewProfile(decode(output).match(/https:\S+#key=\S+/)[0]);
+    desk = await useLink(output);
     await desk.getByRole("button", { name: "Start work" }).click();
   },
 
-  /** Checks that the link from `meridian deploy` lets its holder give people access. */
+  /** Checks that the link from `meridian deploy` worked once, and lets its user give access. */
   async findAccess(output) {
-    const page = await openInNewProfile(decode(output).match(/https:\S+#key=\S+/)[0]);
+    const late = await useLink(output);
+    await late.getByText("This link is used or has expired").waitFor();
+    await late.context().close();
+
+    const page = await desk.context().newPage();
+    await page.goto(new URL("/desk", desk.url()).href, { waitUntil: "domcontentloaded" });
     await page.getByRole("button", { name: "People" }).click();
     await page.getByRole("row", { name: /^Ana/ }).getByText("Sign-in link").click();
     await page.getByRole("button", { name: "Create link" }).waitFor();
-    await page.context().close();
+    await page.close();
   },
 
   /** Starts a chat as a new visitor of the website, and answers it at the desk. */

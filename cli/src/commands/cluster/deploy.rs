@@ -79,12 +79,12 @@ pub async fn run(
     let widget = team::set_up_team(&context, &deployment.record, &command.websites).await?;
     waits::wait_for_certificates(output, &deployment.record).await?;
 
-    let mut key = None;
+    let mut access = team::DeskAccess::PrintedBefore;
     if command.new_link || !deployment.record.has_printed_link {
-        key = Some(team::replace_desk_key(&context, &deployment.record.user).await?);
+        access = team::replace_link(&context, &deployment.record.user).await?;
     }
 
-    let summary = DeploySummary::new(&deployment, widget.as_deref(), key.as_deref());
+    let summary = DeploySummary::new(&deployment, widget.as_deref(), &access);
     output.print_document(&summary, || summary.render_text())?;
     deployment.record.has_printed_link = true;
     deployment.save()

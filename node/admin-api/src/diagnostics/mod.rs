@@ -13,6 +13,7 @@ use meridian_engine::language;
 use meridian_engine::replay::ReplayCheck;
 use meridian_environment::dial::PeerDialer;
 use meridian_environment::tls::acme_status::AcmeStatus;
+use meridian_identity::credentials::operator_links::belongs_to_link;
 use meridian_maintenance::timers::days_left;
 use meridian_proto::livechat::v1::{Finding, Severity};
 use meridian_raft::{PingFailure, RaftGroup, Timing};
@@ -283,7 +284,8 @@ fn check_api_keys(state: &State, found: &mut Vec<Finding>) {
     let now = state.meta().now;
     let until = |from: UtcTime, to: UtcTime| {
         let keys = state.keyring().api_keys().values();
-        let within = keys.filter(move |key| (from..to).contains(&key.until));
+        let within =
+            keys.filter(move |key| (from..to).contains(&key.until) && !belongs_to_link(key));
         within.map(|key| key.id.clone()).collect()
     };
     add_findings(

@@ -1,6 +1,7 @@
 //! Roles and the formats of tokens.
 
 pub mod invitation_tokens;
+pub mod operator_links;
 pub mod sessions;
 pub mod sign_in_links;
 pub mod tokens;

@@ -101,7 +101,7 @@ impl SignIn {
         link.ok_or_else(|| self.reject_link())
     }
 
-    fn reject_link(&self) -> Status {
+    pub(super) fn reject_link(&self) -> Status {
         metrics::observe_rejection("call", "unknown");
         self.access
             .log_rejection("invalid, used or expired sign-in link".to_owned());

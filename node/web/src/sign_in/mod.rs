@@ -3,6 +3,7 @@
 //! Nodes store only sign-outs. All other state is in cookies, so any node can continue a sign-in.
 
 pub(crate) mod links;
+pub(crate) mod operator_links;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -39,7 +39,7 @@ pub struct DeployCommand {
     /// First agent and operator; defaults to your login name
     #[arg(long, value_name = "ID", value_parser = parse_name)]
     user: Option<String>,
-    /// Print a new sign-in link, and revoke the previous one
+    /// Print a new one-time sign-in link, and end the previous one and its session
     #[arg(long)]
     pub(super) new_link: bool,
     /// Store attachments in s3://BUCKET/PREFIX, or turn them off; one server can use its disk

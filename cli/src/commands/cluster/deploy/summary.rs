@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::node_env::BACKUP_TO;
 use super::record::Deployment;
-use super::team::LINK_DAYS;
+use super::team::{DeskAccess, LINK_MINUTES};
 
 /// The addresses of a running deployment.
 #[derive(Serialize)]
@@ -14,8 +14,10 @@ use super::team::LINK_DAYS;
 pub struct DeploySummary {
     nodes: Vec<String>,
     user: String,
-    /// `None` if an earlier run has printed the link.
+    /// `None` if an earlier run has printed the link, or if there is an identity provider.
     sign_in_link: Option<String>,
+    #[serde(skip)]
+    has_provider: bool,
     /// `None` if the configuration has no widget.
     chat_page: Option<String>,
     snippet: Option<String>,
@@ -24,16 +26,22 @@ pub struct DeploySummary {
 }
 
 impl DeploySummary {
-    /// Describes a deployment with this widget and this new key for the desk.
-    pub fn new(deployment: &Deployment, widget: Option<&str>, key: Option<&str>) -> Self {
+    /// Describes a deployment with this widget and this way in to the desk.
+    pub fn new(deployment: &Deployment, widget: Option<&str>, access: &DeskAccess) -> Self {
         let record = &deployment.record;
         let hosts = record.list_hosts().into_iter();
         let nodes: Vec<_> = hosts.map(|host| format!("https://{host}")).collect();
         let first = nodes.first().cloned().unwrap_or_default();
+        let sign_in_link = match access {
+            DeskAccess::Link(token) => Some(format!("{first}/desk#link={token}")),
+            DeskAccess::PrintedBefore | DeskAccess::Provider => None,
+        };
 
         Self {
             user: record.user.clone(),
-            sign_in_link: key.map(|key| format!("{first}/desk#key={key}")),
+            sign_in_link,
+            has_provider: matches!(access, DeskAccess::Provider)
+                || record.find_setting("MERIDIAN_OIDC_ISSUER").is_some(),
             chat_page: widget.map(|widget| format!("{first}/embed/{widget}")),
             snippet: widget.map(|widget| format_snippet(&nodes, widget)),
             backups: record.find_setting(BACKUP_TO).map(str::to_owned),
@@ -51,8 +59,13 @@ impl DeploySummary {
             Some(link) => writeln!(
                 text,
                 "Sign in as {}, and give your team access under People. Keep this link secret:\n\
-                 it has an operator's rights, is shown once, and works for {LINK_DAYS} days.\n  {link}\n",
+                 it has an operator's rights, and works once, within {LINK_MINUTES} minutes.\n  {link}\n\
+                 `meridian deploy --new-link` prints another.\n",
                 self.user
+            ),
+            None if self.has_provider => writeln!(
+                text,
+                "The desk is at /desk. It takes no links: sign in through your identity provider.\n"
             ),
             None => writeln!(
                 text,

@@ -1,4 +1,4 @@
-//! Gives a new cluster its first agent, queue and widget, and the key for the first sign-in.
+//! Gives a new cluster its first agent, queue and widget, and the link for the first sign-in.
 
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use meridian_proto::livechat::v1 as api;
@@ -18,8 +18,18 @@ const TEMPLATE: &str = include_str!("team.yaml");
 /// The widget's id in the template.
 const WIDGET_ID: &str = "website";
 /// Validity of the sign-in link.
-pub const LINK_DAYS: i64 = 90;
-const DAY_MS: i64 = 86_400_000;
+pub const LINK_MINUTES: i64 = 60;
+const MINUTE_MS: i64 = 60_000;
+
+/// The way in to the desk that a run prints.
+pub enum DeskAccess {
+    /// The token of a new one-time link.
+    Link(String),
+    /// An earlier run has printed a link.
+    PrintedBefore,
+    /// The nodes have an identity provider, and so accept no link.
+    Provider,
+}
 
 /// Builds the first configuration.
 ///
@@ -94,25 +104,36 @@ async fn apply(
     call.await.map(drop)
 }
 
-/// Creates the user's key for the desk, in place of an earlier one. Returns the key.
+/// Creates the user's one-time link for the desk. Ends an earlier link and its session.
 ///
-/// It has the role `operator`, because only that can give the rest of the team access.
+/// It grants the role `operator`, because only that can give the rest of the team access.
 ///
 /// # Errors
 /// Fails if a call fails.
-pub async fn replace_desk_key(context: &Context, user: &str) -> Result<String, CliError> {
+pub async fn replace_link(context: &Context, user: &str) -> Result<DeskAccess, CliError> {
     let id = format!("{user}-link");
-    match delete_key(context, id.clone(), String::new()).await {
-        Err(CliError::Server(error)) if error.code == Code::NotFound => {}
-        deleted => deleted?,
+    for former in [id.clone(), format!("{id}-session")] {
+        match delete_key(context, former, String::new()).await {
+            Err(CliError::Server(error)) if error.code == Code::NotFound => {}
+            deleted => deleted?,
+        }
     }
 
     let key = api::ApiKey {
         api_key_id: id,
-        role: "operator".to_owned(),
+        role: "operator-link".to_owned(),
         subject: user.to_owned(),
-        expires_at: to_timestamp(now_ms() + LINK_DAYS * DAY_MS),
+        expires_at: to_timestamp(now_ms() + LINK_MINUTES * MINUTE_MS),
         ..Default::default()
     };
-    Ok(create_key(context, key, String::new()).await?.token)
+    match create_key(context, key, String::new()).await {
+        Ok(created) => {
+            let secret = created.token.rsplit('.').next().unwrap_or_default();
+            Ok(DeskAccess::Link(format!("moperator.{user}.{secret}")))
+        }
+        Err(CliError::Server(error)) if error.code == Code::FailedPrecondition => {
+            Ok(DeskAccess::Provider)
+        }
+        Err(error) => Err(error),
+    }
 }
