@@ -672,10 +672,11 @@ impl AdminService for AdminHandler {
     ) -> Result<Response<BeginUpgradeResponse>, Status> {
         let principal = principal_of(&request);
         let request = request.into_inner();
-        let response = upgrade::prepare_upgrade(&self.driver, &request).await?;
-        // The audit log is part of the closed log, so only the node's own log can record this.
+        let actor = audit_actor(&principal, String::new())?;
+        let response = upgrade::prepare_upgrade(&self.driver, actor.clone(), &request).await?;
+        // The audit log lacks a cancellation if this node stops before the log opens.
         tracing::info!(
-            actor = audit_actor(&principal, String::new())?.as_str(),
+            actor = actor.as_str(),
             rules = request.rules,
             dry_run = request.dry_run,
             "an upgrade was requested"

@@ -3,9 +3,12 @@
 use std::net::SocketAddr;
 
 use meridian_local_cluster::free_ports;
+use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
-use meridian_proto::livechat::v1::{BeginUpgradeRequest, BeginUpgradeResponse, StartChatRequest};
+use meridian_proto::livechat::v1::{
+    BeginUpgradeRequest, BeginUpgradeResponse, ListAuditRecordsRequest, StartChatRequest,
+};
 
 use crate::cluster::desktop::start_chat;
 use crate::cluster::world::{anna_state, apply_anna_config};
@@ -56,6 +59,23 @@ async fn request_upgrade(node: &Process, rules: String) -> BeginUpgradeResponse 
         .await
         .expect("a barrier")
         .into_inner()
+}
+
+/// Waits until a node's audit log has an operator's record with these words.
+async fn wait_audited(node: &Process, words: &str) {
+    wait_until(words, async || {
+        let mut access = AccessServiceClient::new(node.channel.clone());
+        let listed = access
+            .list_audit_records(ListAuditRecordsRequest::default())
+            .await;
+        let records = listed
+            .map(|page| page.into_inner().records)
+            .unwrap_or_default();
+        records
+            .iter()
+            .any(|record| record.actor == "operator" && record.action.contains(words))
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -111,6 +131,9 @@ async fn slow_nodes_switch_together_and_one_that_was_early_rebuilds() {
     let status = nodes[2].status().await.expect("it answers");
     assert_eq!(status.rules, next);
     assert_eq!(status.next_rules, "");
+    for node in &nodes {
+        wait_audited(node, &format!("upgrade from rules {rules:016x} to {next}")).await;
+    }
 }
 
 #[tokio::test]
@@ -157,4 +180,6 @@ async fn slow_an_upgrade_is_cancelled_while_no_node_is_ready() {
         wait_ready(node).await;
     }
     start_chat(&nodes[2], "after").await;
+    wait_audited(&nodes[2], "requested the barrier for an upgrade").await;
+    wait_audited(&nodes[2], "cancelled the upgrade").await;
 }
