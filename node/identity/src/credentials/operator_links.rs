@@ -1,7 +1,7 @@
 //! The one-time link with which `meridian deploy` signs an operator in.
 //!
-//! The signing secret must not grant the role `operator`, so the link is an API key. Its role allows
-//! no call. The desk deletes it, and seals a new key with the role `operator` in the session.
+//! The signing secret must not grant the role `operator`, so the link is an API key. Its role
+//! allows no call. The desk deletes it, and seals a new key of an operator in the session.
 
 use meridian_core::model::access::ApiKey;
 

@@ -193,7 +193,7 @@ async fn slow_with_a_provider_no_key_or_link_signs_a_person_in() {
     ];
     restart_with(&mut node, &flags).await;
 
-    // No earlier session and no key opens the desk: in the cookie, as a bearer token, or signing in.
+    // No earlier session and no key opens the desk, whichever way it is sent.
     for token in sessions.iter().map(String::as_str).chain([OPERATOR_KEY]) {
         let mut with_cookie = Browser::new(node.listen);
         with_cookie
