@@ -1,18 +1,20 @@
-//! The account service: gives people one-time links to the desk.
+//! The account service: gives people one-time links to the desk, and shows and ends sessions.
 
 use std::sync::Arc;
 
-use meridian_admission::access::{AccessControl, Principal};
+use meridian_admission::access::{AccessControl, Principal, Scope};
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{audit_actor, origin_of, principal_of, request_key};
 use meridian_core::command::Command;
 use meridian_core::ids::{Actor, OrEmpty, non_empty};
 use meridian_core::model::account::{self, AccountChange, AccountRole};
+use meridian_core::model::session::SessionRecord;
 use meridian_core::state::State;
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
 use meridian_identity::address::{normalize_address, parse_recipient};
 use meridian_identity::credentials::AccessRole;
+use meridian_identity::credentials::sessions::StaffSession;
 use meridian_identity::credentials::sign_in_links::format_link;
 use meridian_proto::livechat::v1::account_service_server::{AccountService, AccountServiceServer};
 use meridian_proto::livechat::v1::*;
@@ -147,7 +149,36 @@ fn account_to_api(name: &str, account: &account::Account, now: UtcTime) -> Optio
         email: account.email.or_empty().into(),
         link_expires_at: link.and_then(|link| to_timestamp(link.until)),
         signed_in_at: to_timestamp(account.signed_in_at),
+        email_unconfirmed: account.is_email_unconfirmed,
     })
+}
+
+fn session_to_api(name: &str, session: &SessionRecord, current: Option<&str>) -> BrowserSession {
+    BrowserSession {
+        session_id: session.id.clone(),
+        name: name.to_owned(),
+        method: session.method.as_str().to_owned(),
+        api_key_id: session.key.or_empty().into(),
+        browser: session.browser.clone(),
+        signed_in_at: to_timestamp(session.started_at),
+        used_at: to_timestamp(session.used_at),
+        current: current == Some(session.id.as_str()),
+    }
+}
+
+/// Returns the name of a caller who is one person. A gateway has no sessions.
+fn find_own_name(principal: &Principal) -> Option<&str> {
+    let Scope::One(name) = &principal.scope else {
+        return None;
+    };
+    Some(name)
+}
+
+/// Returns the id of the session that made a request, if any.
+fn find_calling_session<T>(request: &Request<T>, state: &State, now: UtcTime) -> Option<String> {
+    let header = request.metadata().get("authorization")?.to_str().ok()?;
+    let (_, token) = header.split_once(' ')?;
+    StaffSession::verify(token, state, now).map(|session| session.id)
 }
 
 impl AccountService for AccountHandler {
@@ -219,5 +250,62 @@ impl AccountService for AccountHandler {
         };
         self.driver.write(id, actor, origin, command).await?;
         Ok(Response::new(DeleteAccountResponse {}))
+    }
+
+    async fn list_sessions(
+        &self,
+        request: Request<ListSessionsRequest>,
+    ) -> Result<Response<ListSessionsResponse>, Status> {
+        let principal = principal_of(&request);
+        let ListSessionsRequest { name, everybody } = request.get_ref();
+        let own = find_own_name(&principal);
+        let wanted = if name.is_empty() {
+            own
+        } else {
+            Some(name.as_str())
+        };
+        let sees_all = matches!(principal.role, AccessRole::Operator | AccessRole::Auditor);
+        if !sees_all && (*everybody || wanted != own) {
+            return Err(permission_denied(
+                "only operators and auditors see other people's sessions",
+            ));
+        }
+
+        let now = self.driver.now();
+        let state = self.driver.state();
+        let current = find_calling_session(&request, &state, now);
+        let mut sessions = Vec::new();
+        for name in state.accounts().keys() {
+            if *everybody || wanted == Some(name.as_str()) {
+                let records = state.list_sessions(name, now).into_iter().rev();
+                let shown = records.map(|record| session_to_api(name, record, current.as_deref()));
+                sessions.extend(shown);
+            }
+        }
+        Ok(Response::new(ListSessionsResponse { sessions }))
+    }
+
+    async fn end_session(
+        &self,
+        request: Request<EndSessionRequest>,
+    ) -> Result<Response<EndSessionResponse>, Status> {
+        let origin = origin_of(&request);
+        let principal = principal_of(&request);
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let actor = audit_actor(&principal, request.actor)?;
+        let is_own = find_own_name(&principal) == Some(request.name.as_str());
+        if !is_own && principal.role != AccessRole::Operator {
+            return Err(permission_denied(
+                "only an operator may end another person's session",
+            ));
+        }
+
+        let command = Command::ChangeAccount {
+            name: request.name,
+            change: AccountChange::EndSession(request.session_id),
+        };
+        self.driver.write(id, actor, origin, command).await?;
+        Ok(Response::new(EndSessionResponse {}))
     }
 }

@@ -28,6 +28,7 @@ use std::sync::Arc;
 
 use meridian_core::command::{Command, StampedCommand};
 use meridian_core::ids::OrEmpty;
+use meridian_core::model::account::AccountChange;
 use meridian_core::model::effect::Effect;
 use meridian_core::state::{EntityKey, State};
 use meridian_environment::env::{ApplyEvent, ApplyObserver};
@@ -281,6 +282,11 @@ fn open_apply_span(stamped: &StampedCommand, traceparent: &str) -> Span {
 )]
 fn notify_command(subscriptions: &Subscriptions, command: &Command) {
     match command {
+        // The use of a session ends no credential, and must not wake every stream.
+        Command::ChangeAccount {
+            change: AccountChange::UseSession(_),
+            ..
+        } => {}
         Command::PutApiKey(_)
         | Command::RemoveApiKey { .. }
         | Command::RevokeCertificates { .. }

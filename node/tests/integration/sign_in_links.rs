@@ -285,6 +285,29 @@ impl SignInLinkFixture {
         self.wait_signed_out(&nina).await;
     }
 
+    async fn check_emailed_link_ends_borrowed_session(&mut self) {
+        let address = "zoe@example.com";
+        self.add_agent("zoe").await;
+        invite(&self.mei, json!({"name": "zoe", "email": address})).await;
+        let shown = self.receive_token(address).await;
+        let borrowed = redeem(&self.nodes[0], &shown).await.unwrap();
+
+        invite(&self.mei, json!({"name": "zoe"})).await;
+        let emailed = self.receive_token(address).await;
+        let zoe = redeem(&self.nodes[1], &emailed).await.unwrap();
+        self.wait_signed_out(&borrowed).await;
+        assert_eq!(identify(&zoe).await["agentId"], "zoe");
+
+        // The address may be Mei's, so an operator's link that goes there proves no more than hers.
+        invite(&self.operator, json!({"name": "zoe"})).await;
+        let exposed = self.receive_token(address).await;
+        let mut zoe = redeem(&self.nodes[2], &exposed).await.unwrap();
+        let listed = zoe
+            .call("desk", "AccountService/ListSessions", json!({}))
+            .await;
+        assert_eq!(listed["sessions"][0]["method"], "supervisor_link");
+    }
+
     async fn check_session_survives_failover(&mut self, anna: &Browser) {
         let status = self
             .operator
@@ -320,5 +343,6 @@ async fn slow_links_sign_people_in_and_resist_abuse() {
     fixture.check_requests_reveal_nothing().await;
     fixture.check_supervisor_cannot_take_over(&anna).await;
     fixture.check_newcomer_until_removal().await;
+    fixture.check_emailed_link_ends_borrowed_session().await;
     fixture.check_session_survives_failover(&anna).await;
 }

@@ -43,6 +43,7 @@ use crate::invitations::serve_invitation;
 use crate::readiness::answer_readiness;
 use crate::sign_in::links::LinkRequestLimit;
 use crate::sign_in::operator_links::read_operator_link;
+use crate::sign_in::records::{SignInRecorder, describe_browser};
 use crate::sign_in::{SIGN_OUT_TIMEOUT, SignIn};
 
 /// Request header with the website's signed token for a known visitor.
@@ -89,6 +90,7 @@ impl PageServer {
                 code_flow,
                 link_requests: LinkRequestLimit::new(),
                 link_lookups: LinkRequestLimit::new(),
+                recorder: SignInRecorder::new(driver.clone()),
             },
             web: WebGateway::new(settings, private_network),
             admission: Arc::new(admission),
@@ -172,7 +174,10 @@ impl PageServer {
                     .reload_assets()?
                     .serve_loader(headers)
                     .ok_or_else(missing),
-                (CALLBACK_PATH, _) => Ok(self.sign_in.finish_oidc(&uri, headers).await),
+                (CALLBACK_PATH, _) => {
+                    let source = find_client_address(&request);
+                    Ok(self.sign_in.finish_oidc(&uri, headers, source).await)
+                }
                 (_, Some(file)) => self
                     .assets
                     .read()
@@ -238,10 +243,26 @@ impl PageServer {
                 let former = page.read_token(headers);
                 let token = token.unwrap_or_default();
                 let source = find_client_address(&request);
-                self.sign_in.redeem_link(token, former, source).await
+                let browser = describe_browser(headers);
+                let redeemed = self
+                    .sign_in
+                    .redeem_link(token, former, source, browser)
+                    .await;
+                redeemed
+                    .inspect_err(|status| self.sign_in.recorder.note_error("link", status, source))
             }
             (WebPage::Desk, "/new-link", false) => self.sign_in.request_link(request).await,
-            (_, "/sign-in", false) => self.sign_in.accept_key(page, &request),
+            (WebPage::Desk, "/activity", false) => {
+                let token = page.read_token(headers).unwrap_or_default();
+                self.sign_in.recorder.record_use(&token);
+                Ok(NoContent.into_response())
+            }
+            (_, "/sign-in", false) => {
+                let source = find_client_address(&request);
+                let accepted = self.sign_in.accept_key(page, &request);
+                accepted
+                    .inspect_err(|status| self.sign_in.recorder.note_error("key", status, source))
+            }
             _ => Err(missing()),
         }
     }

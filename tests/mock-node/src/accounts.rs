@@ -45,4 +45,25 @@ impl AccountService for MockServices {
     ) -> Result<Response<DeleteAccountResponse>, Status> {
         Ok(Response::new(DeleteAccountResponse {}))
     }
+
+    async fn list_sessions(
+        &self,
+        _: Request<ListSessionsRequest>,
+    ) -> Result<Response<ListSessionsResponse>, Status> {
+        let sessions = vec![BrowserSession {
+            session_id: "7f3a".to_owned(),
+            name: "ana".to_owned(),
+            method: "emailed_link".to_owned(),
+            browser: "Firefox, Linux".to_owned(),
+            ..Default::default()
+        }];
+        Ok(Response::new(ListSessionsResponse { sessions }))
+    }
+
+    async fn end_session(
+        &self,
+        _: Request<EndSessionRequest>,
+    ) -> Result<Response<EndSessionResponse>, Status> {
+        Ok(Response::new(EndSessionResponse {}))
+    }
 }

@@ -18,6 +18,7 @@ const VISITORS: &[AccessRole] = &[Visitor];
 const AGENTS: &[AccessRole] = &[Agent, Supervisor];
 const PARTICIPANTS: &[AccessRole] = &[Visitor, Agent, Supervisor];
 const STAFF_AND_WALLBOARDS: &[AccessRole] = &[Wallboard, Agent, Auditor, Supervisor];
+const DESK_USERS: &[AccessRole] = &[Agent, Auditor, Supervisor];
 const JOINING_NODES: &[AccessRole] = &[Node];
 const OPERATORS_ONLY: &[AccessRole] = &[];
 
@@ -220,6 +221,8 @@ const SERVICES: &[(&str, Methods)] = &[
             ("CreateSignInLink", SUPERVISORS),
             ("ListAccounts", READERS),
             ("DeleteAccount", OPERATORS_ONLY),
+            ("ListSessions", DESK_USERS),
+            ("EndSession", DESK_USERS),
         ],
     ),
     (

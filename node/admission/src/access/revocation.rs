@@ -1,19 +1,22 @@
 //! Ends open streams when their key is deleted, or their token, session or certificate is
 //! revoked.
 //!
+//! A desk's stream also ends when its session expires or is idle.
 //! A widget's stream also ends when the website's token or the link expires. All clients' streams
 //! end when the node's state differs from the majority's, or another cluster replaces its cluster.
 
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use http_body::Frame;
 use meridian_core::model::access::Secret;
 use meridian_engine::driver::{Driver, WriteError};
-use meridian_identity::credentials::tokens;
+use meridian_identity::credentials::sessions::StaffSession;
+use meridian_identity::credentials::{AccessRole, tokens};
 use meridian_rpc::status::unauthenticated;
 use meridian_time::UtcTime;
 use meridian_tls::Identity;
@@ -27,6 +30,9 @@ use super::certificates::{certificate_revoked, is_revoked};
 use super::methods::{is_about_nodes, is_stream};
 use super::widget::WidgetVisit;
 use super::{Principal, parse_bearer};
+
+/// Time between two checks of a desk's session. No command announces that it has lapsed.
+const SESSION_CHECK_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Ends a stream that may no longer stay open.
 #[derive(Clone)]
@@ -45,6 +51,8 @@ pub(crate) struct StreamGuard {
 enum StreamProof {
     /// The token is verified for the time `opened`, so its expiry does not end the stream.
     Bearer { token: String, opened: UtcTime },
+    /// The token of a desk's session.
+    Session(String),
     /// An OIDC token of this person, and the log index at the stream's start.
     Person { name: String, index: u64 },
     /// A chat token or a widget's visit, and the signing secret at the stream's start.
@@ -128,6 +136,7 @@ impl StreamProof {
                 secret,
                 expiry: None,
             },
+            Some(token) if is_desk_session(driver, token) => Self::Session(token.to_owned()),
             Some(token) if tokens::is_cluster_token(token) => Self::Bearer {
                 token: token.to_owned(),
                 opened: driver.now(),
@@ -147,8 +156,10 @@ impl StreamProof {
     }
 
     fn is_valid(&self, driver: &Driver) -> bool {
+        let now = driver.now();
         let state = driver.state();
         match self {
+            Self::Session(token) => tokens::verify_token(token, &state, now).is_some(),
             Self::Bearer { token, opened } => {
                 tokens::verify_token(token, &state, *opened).is_some()
             }
@@ -161,6 +172,13 @@ impl StreamProof {
     }
 
     async fn wait_expired(&self, driver: &Driver) {
+        if let Self::Session(_) = self {
+            while self.is_valid(driver) {
+                sleep(SESSION_CHECK_INTERVAL).await;
+            }
+            return;
+        }
+
         let Self::Visitor {
             expiry: Some(expiry),
             ..
@@ -172,6 +190,13 @@ impl StreamProof {
         let left = expiry.since(driver.now()).to_std();
         sleep(left).await;
     }
+}
+
+/// Returns true for a valid session of a person. A wallboard's stream outlasts its session.
+fn is_desk_session(driver: &Driver, token: &str) -> bool {
+    let now = driver.now();
+    let session = StaffSession::verify(token, &driver.state(), now);
+    session.is_some_and(|session| session.role != AccessRole::Wallboard.as_str())
 }
 
 /// A body and the wait for its revocation. `None` after the revocation.

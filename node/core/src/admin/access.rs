@@ -1,31 +1,13 @@
-//! Changes accounts, and revokes tokens and the staff's sessions.
+//! Revokes tokens and the staff's sessions.
 
 use meridian_time::UtcTime;
 
 use crate::ids::Actor;
 use crate::model::access::Secret;
-use crate::model::account::AccountChange;
 use crate::model::certificate::RevokedCertificates;
-use crate::model::effect::{Answer, Reject};
-use crate::state::accounts::AccountContext;
 use crate::state::{AgentState, EntityKey, State};
 
 impl State {
-    pub(crate) fn change_account(
-        &mut self,
-        name: &str,
-        change: &AccountChange,
-        actor: &Actor,
-    ) -> Result<Answer, Reject> {
-        let context = AccountContext {
-            meta: &self.meta,
-            agents: &self.agents,
-            outbox: &mut self.outbox,
-            dirty: &mut self.work.dirty,
-        };
-        self.accounts.change(name, change, actor, context)
-    }
-
     /// Revokes a client's certificates, and the sessions that a stolen computer holds with them.
     ///
     /// An earlier `before` brings no certificate back.
@@ -50,6 +32,7 @@ impl State {
     pub(crate) fn sign_tokens(&mut self, secret: Secret, replace: bool) {
         if self.keyring.set_token_secret(secret, replace) {
             self.work.dirty.push(EntityKey::TokenSecret);
+            self.forget_all_sessions();
         }
 
         if replace {

@@ -39,6 +39,7 @@ impl State {
             }
         }
         if !recorded.is_empty() {
+            self.end_outgrown_introductions();
             self.meta.version += 1;
             self.work.version = Some(ConfigVersion {
                 number: self.meta.version,

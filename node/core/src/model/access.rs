@@ -67,6 +67,13 @@ pub struct RevokedSessions {
     pub changed: UtcTime,
 }
 
+impl RevokedSessions {
+    /// Returns true if the session with this id, which began at the log `index`, is revoked.
+    pub fn covers(&self, id: &str, index: u64) -> bool {
+        index < self.before_index || self.signed_out.contains(id)
+    }
+}
+
 /// The cluster's API keys and its signing key for visitor tokens.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Keyring {

@@ -1,4 +1,4 @@
-//! The accounts of people who sign in by link.
+//! The accounts of the staff: their sign-in links and their sessions.
 //!
 //! The core never sees a link's secret. Nodes derive it from the cluster's secret and the link's
 //! log index. An address is no configuration, so neither a file nor a rollback can move it.
@@ -6,14 +6,14 @@
 use meridian_time::{Millis, UtcTime};
 
 use crate::ids::{Actor, ChatId, OrEmpty};
+use crate::limits::{ACTOR_BYTES_MAX, ID_BYTES_MAX};
 use crate::model::contact::EMAIL_BYTES_MAX;
+use crate::model::session::{SessionRecord, SignInMethod};
 use crate::model::shift_time;
 use crate::model::validate::{CheckResult, check_id, check_length};
 
 /// Lifetime of a link, and of a supervisor's right to see the link of a person whom they added.
 pub const LINK_MS: Millis = Millis::DAY;
-/// Maximum sessions per account. A further sign-in ends the oldest.
-pub const ACCOUNT_SESSIONS_MAX: usize = 10;
 /// Maximum number of emails with one link.
 const LINK_EMAILS_MAX: u32 = 3;
 /// Minimum time between two emails with one link.
@@ -42,10 +42,10 @@ impl AccountRole {
     }
 }
 
-/// A person who signs in by link. An empty account marks the name of a removed person as used.
+/// A person who signs in. An empty account marks a name as used.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Account {
-    /// The role of the person's sessions; `None` = no account.
+    /// The role of the sessions from links; `None` = the person gets no links.
     pub role: Option<AccountRole>,
     /// The address that gets the links, if any.
     pub email: Option<String>,
@@ -53,8 +53,12 @@ pub struct Account {
     pub sponsor: Option<Sponsor>,
     /// The unused link.
     pub link: Option<SignInLink>,
-    /// The ids of the open sessions, oldest first.
-    pub sessions: Vec<String>,
+    /// The sessions, least recently used first. Some may have lapsed.
+    pub sessions: Vec<SessionRecord>,
+    /// The supervisor who saw a link of the person, and may therefore hold a session.
+    pub introduced_by: Option<Actor>,
+    /// True if that supervisor entered the address, and no operator has confirmed it.
+    pub is_email_unconfirmed: bool,
     /// Time of the last sign-in by link; `None` = never.
     pub signed_in_at: Option<UtcTime>,
 }
@@ -79,6 +83,8 @@ pub struct SignInLink {
     pub emails: u32,
     /// Time of the last email, if any.
     pub emailed_at: Option<UtcTime>,
+    /// The kind of link, by the people who could see it.
+    pub method: SignInMethod,
 }
 
 impl Account {
@@ -109,7 +115,79 @@ impl Account {
         self.open_link(now + LINK_LEFT_MS_MIN)
     }
 
+    /// Returns the record of a session, even if that has lapsed.
+    pub fn find_session(&self, id: &str) -> Option<&SessionRecord> {
+        self.sessions.iter().find(|session| session.id == id)
+    }
+
+    /// Returns true if a session's cookie has expired.
+    pub(crate) fn has_expired(&self, session: &SessionRecord, now: UtcTime) -> bool {
+        // A session from version 0.1 began no later than the last sign-in.
+        let started_at = session.started_at.or(self.signed_in_at);
+        started_at.is_none_or(|at| now >= at.saturating_add(session.method.lifetime()))
+    }
+
+    /// Drops the records of expired sessions, and returns true if there were any.
+    pub(crate) fn forget_expired(&mut self, now: UtcTime) -> bool {
+        let count = self.sessions.len();
+        let mut sessions = std::mem::take(&mut self.sessions);
+        sessions.retain(|session| !self.has_expired(session, now));
+
+        self.sessions = sessions;
+        self.sessions.len() < count
+    }
+
+    /// Adds a session, and ends those that the introducing supervisor may hold.
+    ///
+    /// Returns the session that had to make room, if any.
+    pub(crate) fn add_session(
+        &mut self,
+        session: SessionRecord,
+        now: UtcTime,
+    ) -> Option<SessionRecord> {
+        let method = session.method;
+        self.forget_expired(now);
+        self.end_sessions_by(SignInMethod::SupervisorLink);
+        // Two links from one mailbox prove the same person.
+        if self.is_email_unconfirmed && method != SignInMethod::EmailedLink {
+            self.end_sessions_by(SignInMethod::EmailedLink);
+        }
+        self.sessions.push(session);
+
+        let is_alike = |other: &SessionRecord| other.method.is_link() == method.is_link();
+        let count = self.sessions.iter().filter(|other| is_alike(other)).count();
+        let oldest = self.sessions.iter().position(is_alike)?;
+        (count > method.sessions_max()).then(|| self.sessions.remove(oldest))
+    }
+
+    fn end_sessions_by(&mut self, method: SignInMethod) {
+        self.sessions.retain(|session| session.method != method);
+    }
+
+    pub(crate) fn end_link_sessions(&mut self) {
+        self.sessions.retain(|session| !session.method.is_link());
+    }
+
+    /// Ends the sessions, the link and the address that the introducing supervisor may control.
+    pub(crate) fn end_introduction(&mut self) {
+        self.introduced_by = None;
+        self.sponsor = None;
+        self.end_sessions_by(SignInMethod::SupervisorLink);
+        self.link
+            .take_if(|link| link.method == SignInMethod::SupervisorLink);
+
+        if std::mem::take(&mut self.is_email_unconfirmed) {
+            self.email = None;
+            self.end_sessions_by(SignInMethod::EmailedLink);
+            self.link.take_if(|link| link.emails > 0);
+        }
+    }
+
     pub(crate) fn move_times(&mut self, by: Millis) {
+        // A session's start stays, because its cookie's expiry does.
+        for session in &mut self.sessions {
+            shift_time(&mut session.used_at, by);
+        }
         if let Some(sponsor) = &mut self.sponsor {
             shift_time(&mut sponsor.until, by);
         }
@@ -140,21 +218,40 @@ pub enum AccountChange {
         link: u64,
         /// The id of the new session.
         session: String,
+        /// The kind of browser and its system; empty = unknown.
+        browser: String,
     },
-    /// Ends the link and all sessions, and forgets the address.
+    /// Records a session that began with a key or at the identity provider.
+    RecordSession(Box<SessionRecord>),
+    /// Restarts the idle time of the session with this id.
+    UseSession(String),
+    /// Ends the session with this id.
+    EndSession(String),
+    /// Ends the link and the sessions from links, and forgets the address.
     Delete,
 }
 
 impl AccountChange {
     pub(crate) fn validate(&self, name: &str) -> CheckResult {
-        check_id("name", name)?;
+        // An identity provider's names need not be plain ids.
+        check_length("name", name, 1, ACTOR_BYTES_MAX)?;
 
         match self {
             Self::CreateLink { email, .. } => {
+                check_id("name", name)?;
                 check_length("email", email.or_empty(), 0, EMAIL_BYTES_MAX)
             }
-            Self::SignIn { session, .. } => check_id("session", session),
-            Self::EmailLink | Self::Delete => Ok(()),
+            Self::SignIn {
+                session, browser, ..
+            } => {
+                check_id("session", session)?;
+                check_length("browser", browser, 0, ID_BYTES_MAX)
+            }
+            Self::RecordSession(session) => session.validate(),
+            Self::UseSession(id) | Self::EndSession(id) => {
+                check_length("session_id", id, 1, ID_BYTES_MAX)
+            }
+            Self::EmailLink | Self::Delete => check_id("name", name),
         }
     }
 
@@ -176,7 +273,9 @@ impl AccountChange {
             }
             Self::SignIn { .. } => format!("signed '{name}' in by link"),
             Self::Delete => format!("deleted the account of '{name}'"),
-            Self::EmailLink => return None,
+            Self::RecordSession(session) => session.describe(name),
+            Self::EndSession(id) => format!("ended session {id} of '{name}'"),
+            Self::EmailLink | Self::UseSession(_) => return None,
         })
     }
 }

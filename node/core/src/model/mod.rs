@@ -29,6 +29,7 @@ pub mod reply_variable;
 pub mod retention;
 pub mod roster;
 pub mod service_level;
+pub mod session;
 pub mod timeline;
 pub mod tracking;
 pub mod translation;

@@ -3,58 +3,95 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use meridian_time::{Millis, UtcTime};
+use meridian_time::Millis;
 
 use crate::ids::{Actor, AgentId};
 use crate::model::account::*;
 use crate::model::conflict::Conflict;
 use crate::model::effect::{Answer, Reject};
 use crate::model::outbox::{Email, EmailKind};
+use crate::model::session::{SessionRecord, SignInMethod};
 use crate::model::validate::unknown_object;
-use crate::state::{AgentState, EntityKey, Meta, Outbox};
+use crate::state::{AgentState, EntityKey, Meta, Outbox, State};
 
-/// The accounts of people who sign in by link.
+/// The accounts of the staff.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Accounts {
     pub(super) by_name: BTreeMap<String, Account>,
 }
 
 /// The parts of the state that a change of an account needs.
-pub(crate) struct AccountContext<'a> {
-    pub meta: &'a Meta,
-    pub agents: &'a BTreeMap<AgentId, Arc<AgentState>>,
-    pub outbox: &'a mut Outbox,
-    pub dirty: &'a mut Vec<EntityKey>,
+struct AccountContext<'a> {
+    meta: &'a Meta,
+    agents: &'a BTreeMap<AgentId, Arc<AgentState>>,
+    outbox: &'a mut Outbox,
+    dirty: &'a mut Vec<EntityKey>,
 }
 
-impl Accounts {
-    pub(crate) fn change(
+/// The values that a new link sets.
+struct LinkGrant<'a> {
+    role: Option<AccountRole>,
+    email: Option<&'a str>,
+    /// The supervisor who will see the link; `None` = an operator.
+    supervisor: Option<&'a Actor>,
+}
+
+impl State {
+    pub(crate) fn change_account(
         &mut self,
         name: &str,
         change: &AccountChange,
         actor: &Actor,
-        mut context: AccountContext<'_>,
     ) -> Result<Answer, Reject> {
+        let accounts = &self.accounts;
+        let mut context = AccountContext {
+            meta: &self.meta,
+            agents: &self.agents,
+            outbox: &mut self.outbox,
+            dirty: &mut self.work.dirty,
+        };
+
         let account = match change {
             AccountChange::CreateLink {
                 role,
                 email,
                 by_operator,
             } => {
-                let account = self.check_link_rights(name, *role, actor, *by_operator, &context)?;
-                context.create_sign_in_link(name, account, *role, email.as_deref())?
+                let account =
+                    accounts.check_link_rights(name, *role, actor, *by_operator, &context)?;
+                let grant = LinkGrant {
+                    role: *role,
+                    email: email.as_deref(),
+                    supervisor: (!*by_operator).then_some(actor),
+                };
+                context.create_sign_in_link(name, account, &grant)?
             }
-            AccountChange::EmailLink => context.email_link(name, self.find_account(name)?)?,
-            AccountChange::SignIn { link, session } => {
-                self.sign_in(name, *link, session, context.meta.now)?
+            AccountChange::EmailLink => context.email_link(name, accounts.find_account(name)?)?,
+            AccountChange::SignIn {
+                link,
+                session,
+                browser,
+            } => context.sign_in(accounts.find_account(name)?, *link, session, browser)?,
+            AccountChange::RecordSession(session) => return self.record_session(name, session),
+            AccountChange::UseSession(id) => return self.use_session(name, id),
+            AccountChange::EndSession(id) => return self.end_listed_session(name, id),
+            AccountChange::Delete => {
+                let mut former = accounts.find_account(name)?;
+                former.end_link_sessions();
+                Account {
+                    sessions: former.sessions,
+                    ..Account::default()
+                }
             }
-            AccountChange::Delete => self.find_account(name).map(|_| Account::default())?,
         };
 
-        self.put(name, account, context.dirty);
+        self.accounts.put(name, account, &mut self.work.dirty);
+        self.forget_expired_sessions();
         Ok(Answer::Done)
     }
+}
 
+impl Accounts {
     fn find_account(&self, name: &str) -> Result<Account, Reject> {
         let account = self.by_name.get(name).filter(|known| known.role.is_some());
         account
@@ -62,7 +99,7 @@ impl Accounts {
             .ok_or_else(|| unknown_object("name", "account", name))
     }
 
-    fn put(&mut self, name: &str, account: Account, dirty: &mut Vec<EntityKey>) {
+    pub(super) fn put(&mut self, name: &str, account: Account, dirty: &mut Vec<EntityKey>) {
         self.by_name.insert(name.to_owned(), account);
         dirty.push(EntityKey::Account(name.to_owned()));
     }
@@ -92,28 +129,6 @@ impl Accounts {
         Ok(account)
     }
 
-    fn sign_in(
-        &self,
-        name: &str,
-        link: u64,
-        session: &str,
-        now: UtcTime,
-    ) -> Result<Account, Reject> {
-        let mut account = self.find_account(name)?;
-        if account.open_link(now).is_none_or(|open| open.index != link) {
-            return Err(Reject::Conflict(Conflict::LinkExpired));
-        }
-
-        account.link = None;
-        account.sponsor = None;
-        account.signed_in_at = Some(now);
-        if account.sessions.len() >= ACCOUNT_SESSIONS_MAX {
-            account.sessions.remove(0);
-        }
-        account.sessions.push(session.to_owned());
-        Ok(account)
-    }
-
     /// Ends one session of an account, or all of them and the link.
     pub(crate) fn end_sessions(
         &mut self,
@@ -126,7 +141,7 @@ impl Accounts {
         };
 
         if let Some(ended) = session {
-            account.sessions.retain(|id| id != ended);
+            account.sessions.retain(|session| session.id != ended);
         } else {
             account.sessions.clear();
             account.link = None;
@@ -194,25 +209,36 @@ impl AccountContext<'_> {
         &mut self,
         name: &str,
         mut account: Account,
-        role: Option<AccountRole>,
-        email: Option<&str>,
+        grant: &LinkGrant<'_>,
     ) -> Result<Account, Reject> {
         // Sessions from the old address or role must not gain from the new one.
-        let role = role.or(account.role).or(Some(AccountRole::Agent));
+        let role = grant.role.or(account.role).or(Some(AccountRole::Agent));
         if role != account.role {
             account.role = role;
-            account.sessions.clear();
+            account.end_link_sessions();
+            account.introduced_by = None;
+            if std::mem::take(&mut account.is_email_unconfirmed) {
+                account.email = None;
+            }
         }
-        if email.is_some() && email != account.email.as_deref() {
-            account.email = email.map(str::to_owned);
-            account.sessions.clear();
+        if let Some(email) = grant.email {
+            if account.email.as_deref() != Some(email) {
+                account.end_link_sessions();
+            }
+            account.email = Some(email.to_owned());
+            account.is_email_unconfirmed = grant.supervisor.is_some();
         }
 
-        let mut link = self.issue_link();
+        let mut link = self.issue_link(SignInMethod::OperatorLink);
+        if let Some(supervisor) = grant.supervisor {
+            account.introduced_by = Some(supervisor.clone());
+            link.method = SignInMethod::SupervisorLink;
+        }
         if self.meta.outbox.sends_email()
             && let Some(address) = &account.email
         {
             self.queue_link(name, address, &mut link)?;
+            mark_exposure(&account, &mut link);
         }
         account.link = Some(link);
         Ok(account)
@@ -235,18 +261,49 @@ impl AccountContext<'_> {
             }));
         }
 
-        let mut link = account.reusable_link(now).unwrap_or(self.issue_link());
+        let fresh = self.issue_link(SignInMethod::EmailedLink);
+        let mut link = account.reusable_link(now).unwrap_or(fresh);
         self.queue_link(name, address, &mut link)?;
+        mark_exposure(&account, &mut link);
         account.link = Some(link);
         Ok(account)
     }
 
-    fn issue_link(&self) -> SignInLink {
+    fn sign_in(
+        &self,
+        mut account: Account,
+        link: u64,
+        session: &str,
+        browser: &str,
+    ) -> Result<Account, Reject> {
+        let now = self.meta.now;
+        let Some(link) = account.open_link(now).filter(|open| open.index == link) else {
+            return Err(Reject::Conflict(Conflict::LinkExpired));
+        };
+
+        let session = SessionRecord {
+            id: session.to_owned(),
+            method: link.method,
+            key: None,
+            browser: browser.to_owned(),
+            index: self.meta.index,
+            started_at: Some(now),
+            used_at: Some(now),
+        };
+        account.add_session(session, now);
+        account.link = None;
+        account.sponsor = None;
+        account.signed_in_at = Some(now);
+        Ok(account)
+    }
+
+    fn issue_link(&self, method: SignInMethod) -> SignInLink {
         SignInLink {
             index: self.meta.index,
             until: self.meta.now + LINK_MS,
             emails: 0,
             emailed_at: None,
+            method,
         }
     }
 
@@ -262,5 +319,12 @@ impl AccountContext<'_> {
         link.emails += 1;
         link.emailed_at = Some(self.meta.now);
         Ok(())
+    }
+}
+
+/// Marks an operator's link as known to a supervisor, if it was emailed to the address they gave.
+fn mark_exposure(account: &Account, link: &mut SignInLink) {
+    if account.is_email_unconfirmed && link.method == SignInMethod::OperatorLink {
+        link.method = SignInMethod::SupervisorLink;
     }
 }

@@ -8,6 +8,7 @@ pub(crate) mod index;
 mod outbox;
 mod quality;
 mod requests;
+mod sessions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -3,6 +3,7 @@
 use meridian_core::command::Command;
 use meridian_core::ids::non_empty;
 use meridian_core::model::account::{Account, AccountChange, SignInLink, Sponsor};
+use meridian_core::model::session::SessionRecord;
 use meridian_proto::log::v1 as log;
 use meridian_proto::log::v1::change_account::{Change, CreateLink, Empty, SignIn};
 
@@ -12,12 +13,47 @@ use super::stored::*;
 
 convert_record! { Sponsor as log::account::Sponsor { actor, until } }
 
-convert_record! { SignInLink as log::account::Link { index, until, emails, emailed_at } }
+convert_record! { SignInLink as log::account::Link { index, until, emails, emailed_at, method } }
 
 convert_record! {
-    Account as log::Account { role, email, sponsor, link, sessions, signed_in_at }
-    write(account) { name: String::new() }
-    read(stored) {}
+    SessionRecord as log::SessionRecord { id, method, key, browser, index, started_at, used_at }
+}
+
+convert_record! {
+    Account as log::Account {
+        role, email, sponsor, link, signed_in_at, introduced_by, is_email_unconfirmed
+    }
+    write(account) {
+        name: String::new(),
+        sessions: write_bare_sessions(account),
+        session_records: write_session_records(account),
+    }
+    read(stored) { sessions: read_sessions(stored.sessions, stored.session_records)? }
+}
+
+/// Returns the ids of the sessions that are as version 0.1 left them. They precede all others.
+fn write_bare_sessions(account: &Account) -> Vec<String> {
+    let sessions = account.sessions.iter();
+    let bare = sessions.filter(|session| session.used_at.is_none());
+    bare.map(|session| session.id.clone()).collect()
+}
+
+fn write_session_records(account: &Account) -> Vec<log::SessionRecord> {
+    let sessions = account.sessions.iter();
+    let used = sessions.filter(|session| session.used_at.is_some());
+    used.map(Stored::to_stored).collect()
+}
+
+fn read_sessions(
+    ids: Vec<String>,
+    records: Vec<log::SessionRecord>,
+) -> CodecResult<Vec<SessionRecord>> {
+    let bare = ids.into_iter().map(|id| SessionRecord {
+        id,
+        ..SessionRecord::default()
+    });
+    let records: Vec<SessionRecord> = read_record(records)?;
+    Ok(bare.chain(records).collect())
 }
 
 pub(super) fn write_change(name: &str, change: &AccountChange) -> log::ChangeAccount {
@@ -32,7 +68,18 @@ pub(super) fn write_change(name: &str, change: &AccountChange) -> log::ChangeAcc
             by_operator,
         }),
         AccountChange::EmailLink => Change::EmailLink(Empty {}),
-        AccountChange::SignIn { link, session } => Change::SignIn(SignIn { link, session }),
+        AccountChange::SignIn {
+            link,
+            session,
+            browser,
+        } => Change::SignIn(SignIn {
+            link,
+            session,
+            browser,
+        }),
+        AccountChange::RecordSession(session) => Change::RecordSession(session.to_stored()),
+        AccountChange::UseSession(id) => Change::UseSession(id),
+        AccountChange::EndSession(id) => Change::EndSession(id),
         AccountChange::Delete => Change::Delete(Empty {}),
     };
 
@@ -51,7 +98,20 @@ pub(super) fn read_change(stored: log::ChangeAccount) -> CodecResult<Command> {
             by_operator: link.by_operator,
         },
         Change::EmailLink(_) => AccountChange::EmailLink,
-        Change::SignIn(SignIn { link, session }) => AccountChange::SignIn { link, session },
+        Change::SignIn(SignIn {
+            link,
+            session,
+            browser,
+        }) => AccountChange::SignIn {
+            link,
+            session,
+            browser,
+        },
+        Change::RecordSession(session) => {
+            AccountChange::RecordSession(Box::new(read_record(session)?))
+        }
+        Change::UseSession(id) => AccountChange::UseSession(id),
+        Change::EndSession(id) => AccountChange::EndSession(id),
         Change::Delete(_) => AccountChange::Delete,
     };
 

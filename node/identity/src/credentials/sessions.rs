@@ -1,26 +1,24 @@
 //! The sessions of the staff's browsers.
 //!
-//! A session is signed, not stored. Only its revocation enters the replicated state, so a sign-out
-//! ends every copy of the cookie on every node. A session from a link lasts longer, and is valid
-//! only while the person's account lists it.
+//! A session from a link is valid only while the person's account lists it. Any other is valid by
+//! its signature until it is revoked, so an operator can sign in while no write commits.
+//! The account's record of a session dates its last use, for the idle limit.
 
 use aws_lc_rs::aead::Aad;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+pub use meridian_core::model::session::{LINK_SESSION_MS, SESSION_MS};
+use meridian_core::model::session::{SessionRecord, SignInMethod};
 use meridian_core::state::State;
 use meridian_time::{Millis, UtcTime};
 use serde::{Deserialize, Serialize};
 
 use super::AccessRole;
 use super::sign_in_links::VerifiedLink;
-use super::tokens::{VALUE_MS_MAX, derive_cipher, sign_value, verify_value, verify_value_within};
+use super::tokens::{derive_cipher, sign_value, verify_value_within};
 
 /// Prefix of staff sessions.
 pub const SESSION_PREFIX: &str = "msession.";
-/// Lifetime of a session: one long shift.
-pub const SESSION_MS: Millis = VALUE_MS_MAX;
-/// Lifetime of a session that began with a link: 30 days.
-pub const LINK_SESSION_MS: Millis = Millis::from_days(30);
 /// The highest role of a session without an API key. Every node's disk has the signing secret,
 /// which must not grant control of the cluster.
 pub const SESSION_ROLE_MAX: AccessRole = AccessRole::Supervisor;
@@ -49,7 +47,7 @@ impl StaffSession {
     /// Creates the session of a person for whom the identity provider vouches.
     pub fn new(name: String, role: AccessRole, state: &State) -> Self {
         Self {
-            id: URL_SAFE_NO_PAD.encode(rand::random::<[u8; 16]>()),
+            id: format!("{:032x}", rand::random::<u128>()),
             name,
             role: role.as_str().to_owned(),
             index: state.meta().index,
@@ -68,6 +66,22 @@ impl StaffSession {
             sealed_key: None,
             by_link: true,
         }
+    }
+
+    /// Returns the record of a session that begins now, without its key and its browser.
+    pub fn to_record(&self, method: SignInMethod, now: UtcTime) -> SessionRecord {
+        SessionRecord {
+            id: self.id.clone(),
+            method,
+            index: self.index,
+            started_at: Some(now),
+            ..SessionRecord::default()
+        }
+    }
+
+    /// Returns the session's record, if this replica has one.
+    pub fn find_record<'a>(&self, state: &'a State) -> Option<&'a SessionRecord> {
+        state.accounts().get(&self.name)?.find_session(&self.id)
     }
 
     /// Returns the time for which the session lasts.
@@ -109,20 +123,22 @@ impl StaffSession {
         sign_value(SESSION_PREFIX, self, state, now + self.lifetime())
     }
 
-    /// Returns `None` if a token is forged, expired, valid for too long or revoked.
+    /// Returns `None` if a token is forged, expired, valid for too long, idle or revoked.
     pub fn verify(token: &str, state: &State, now: UtcTime) -> Option<Self> {
         let session: Self =
             verify_value_within(SESSION_PREFIX, token, state, now, LINK_SESSION_MS)?;
+        let record = session.find_record(state);
+        if record.is_some_and(|record| record.is_idle(now)) {
+            return None;
+        }
         if session.by_link {
             return session.is_listed(state).then_some(session);
         }
 
         // Other sessions must not outlast the record of their revocation.
-        let session: Self = verify_value(SESSION_PREFIX, token, state, now)?;
+        let session: Self = verify_value_within(SESSION_PREFIX, token, state, now, SESSION_MS)?;
         let revoked = state.keyring().revoked_sessions().get(&session.name);
-        let is_revoked = revoked.is_some_and(|revoked| {
-            session.index < revoked.before_index || revoked.signed_out.contains(&session.id)
-        });
+        let is_revoked = revoked.is_some_and(|revoked| revoked.covers(&session.id, session.index));
         (!is_revoked).then_some(session)
     }
 
@@ -133,6 +149,6 @@ impl StaffSession {
         };
 
         account.role.is_some_and(|role| role.as_str() == self.role)
-            && (account.sessions.contains(&self.id) || state.meta().index < self.index)
+            && (account.find_session(&self.id).is_some() || state.meta().index < self.index)
     }
 }

@@ -108,19 +108,29 @@ mod tests {
     }
 
     #[test]
-    fn a_session_lasts_30_days_on_any_replica_unless_it_is_revoked() {
+    fn a_used_session_lasts_30_days_on_any_replica_unless_it_is_revoked() {
         let (mut state, token) = invite_supervisor();
         let lagging = state.clone();
         let link = verify_link(&token, &state, UtcTime::EPOCH).unwrap();
         let sign_in = AccountChange::SignIn {
             link: link.index,
             session: "1".into(),
+            browser: String::new(),
         };
         change_account(&mut state, sign_in);
 
         let session = StaffSession::from_link("1".into(), link, state.meta().index);
         let cookie = session.sign(&state, UtcTime::EPOCH).unwrap();
         assert!(StaffSession::verify(&cookie, &lagging, UtcTime::EPOCH).is_some());
+        for day in (3..30).step_by(3) {
+            let now = UtcTime::EPOCH + Millis::from_days(day);
+            let command = Command::ChangeAccount {
+                name: session.name.clone(),
+                change: AccountChange::UseSession("1".into()),
+            };
+            let stamped = StampedCommand::new(state.meta().index + 1, now, "node:1", command);
+            state.apply(&stamped).result.expect("applied");
+        }
         assert!(
             StaffSession::verify(
                 &cookie,

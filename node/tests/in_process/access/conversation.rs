@@ -8,6 +8,7 @@ mod oversight;
 mod permissions;
 mod quality;
 mod search;
+mod session_records;
 mod sessions;
 mod streams;
 mod waiting;

@@ -192,6 +192,19 @@ async fn sign_in_is_bound_to_one_browser_but_to_no_node() {
     assert_eq!(finish(&mut screen, &state, &code).await, "/wall");
     assert_eq!(identify(&screen, "wall").await["role"], "wallboard");
 
+    wait_until("the sign-ins and a refusal are audited", async || {
+        let mut open = Browser::new(nodes[0].listen);
+        let audit = open.call("desk", "AccessService/ListAuditRecords", json!({}));
+        let audit = audit.await.to_string();
+        let records = [
+            "signed 'olga' in by the identity provider",
+            "signed a wallboard of 'olga'",
+            "refused sign-ins: 1 by the identity provider",
+        ];
+        records.iter().all(|record| audit.contains(record))
+    })
+    .await;
+
     let revoke = async |mut browser: Browser| {
         let request = json!({"requestId": "r"});
         browser

@@ -56,6 +56,7 @@ impl SignIn {
         token: &str,
         former: Option<String>,
         source: Option<IpAddr>,
+        browser: String,
     ) -> Result<Response, Status> {
         self.access.check_links_allowed()?;
         let link = self.find_link(token, source).await?;
@@ -66,6 +67,7 @@ impl SignIn {
             change: AccountChange::SignIn {
                 link: link.index,
                 session: id.clone(),
+                browser,
             },
         };
         let index = match self.driver.write_as_node(command).await {

@@ -1,10 +1,12 @@
 //! Signs the staff in to the desk and the wallboard, with a key or with OpenID Connect.
 //!
-//! Nodes store only sign-outs. All other state is in cookies, so any node can continue a sign-in.
+//! The state of a sign-in is in cookies, so any node can continue it, also while no write commits.
 
 pub(crate) mod links;
 pub(crate) mod operator_links;
+pub(crate) mod records;
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +18,7 @@ use meridian_admission::access::oidc::OidcError;
 use meridian_admission::access::oidc::code_flow::{CodeFlow, SignInAttempt, SignInError};
 use meridian_admission::access::{AccessControl, Principal, Scope, parse_bearer};
 use meridian_core::command::Command;
+use meridian_core::model::session::{SessionRecord, SignInMethod};
 use meridian_engine::driver::{Driver, WriteError};
 use meridian_identity::credentials::AccessRole;
 use meridian_identity::credentials::sessions::{
@@ -29,13 +32,14 @@ use tokio::time::timeout;
 use tonic::{Code, Status};
 
 use self::links::LinkRequestLimit;
+use self::records::{SignInRecorder, describe_browser};
 use crate::cookies::{SetCookie, WebPage, read_cookie, set_cookie};
 use crate::errors::{JSON, error_response};
 
 /// Longest wait for a revocation. The cookie must go even while the cluster has no leader.
 pub(super) const SIGN_OUT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Pause between the attempts to revoke a session.
-const REVOCATION_PAUSE: Duration = Duration::from_secs(1);
+/// Pause between the attempts to record or revoke a session.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The query of a sign-in by link, which must not replace a session unasked.
 const KEEP_SESSION_QUERY: &str = "keep-session";
 /// Lifetime of a wallboard's cookie: the longest that browsers allow.
@@ -54,6 +58,7 @@ pub(super) struct SignIn {
     pub(super) link_requests: LinkRequestLimit,
     /// Limits the unknown links for which this node asks the leader.
     pub(super) link_lookups: LinkRequestLimit,
+    pub(super) recorder: Arc<SignInRecorder>,
 }
 
 impl SignIn {
@@ -96,6 +101,7 @@ impl SignIn {
                      NAME --role wallboard",
                 ));
             }
+            self.recorder.record_wallboard(&principal.name);
             return Ok((page.store_token(key, WALLBOARD_COOKIE_MS), NoContent).into_response());
         }
         if !principal.role.is_staff() || principal.scope == Scope::Any {
@@ -114,8 +120,7 @@ impl SignIn {
             return Ok(describe_switch(&current, &principal));
         }
 
-        let token = self.exchange_key(key, &principal);
-        let token = token.ok_or(WriteError::Starting)?;
+        let token = self.exchange_key(key, &principal, request.headers())?;
         if let Some(former) = former {
             // Other nodes' cookies may hold copies, which the next sign-out would not end.
             self.revoke_session(&former);
@@ -132,21 +137,34 @@ impl SignIn {
         }
     }
 
-    /// Returns a session for an API key or an OIDC token, or `None` without a signing secret.
-    fn exchange_key(&self, key: &str, principal: &Principal) -> Option<String> {
+    /// Returns a session for an API key or an OIDC token, and records it.
+    fn exchange_key(
+        &self,
+        key: &str,
+        principal: &Principal,
+        request: &HeaderMap,
+    ) -> Result<String, Status> {
         // A session must not extend its own life.
         if key.starts_with(SESSION_PREFIX) {
-            return Some(key.to_owned());
+            return Ok(key.to_owned());
         }
 
         let now = self.driver.now();
         let state = self.driver.state();
         let name = principal.audit_name(String::new());
         let mut session = StaffSession::new(name, principal.role, &state);
+        let mut record = session.to_record(SignInMethod::Provider, now);
+        record.browser = describe_browser(request);
         if key.starts_with(API_KEY_PREFIX) {
-            session = session.with_key(key, &state)?;
+            session = session.with_key(key, &state).ok_or(WriteError::Starting)?;
+            record.method = SignInMethod::Key;
+            record.key = Some(principal.name.clone());
         }
-        session.sign(&state, now)
+        let token = session.sign(&state, now).ok_or(WriteError::Starting)?;
+        drop(state);
+
+        self.recorder.record_session(&session, record)?;
+        Ok(token)
     }
 
     /// Ends the page's session on every node. Deletes the cookie even if that takes longer.
@@ -168,7 +186,11 @@ impl SignIn {
         let now = self.driver.now();
         let session = StaffSession::verify(token, &self.driver.state(), now)?;
         let until = now + session.lifetime();
-        let revocation = write_revocation(self.driver.clone(), session, until);
+        let command = Command::RevokeSessions {
+            name: session.name,
+            session: Some(session.id),
+        };
+        let revocation = write_until(self.driver.clone(), command, until);
         Some(tokio::spawn(revocation))
     }
 
@@ -194,13 +216,19 @@ impl SignIn {
     }
 
     /// Handles the browser's return from the provider.
-    pub(super) async fn finish_oidc(&self, uri: &Uri, request: &HeaderMap) -> Response {
+    pub(super) async fn finish_oidc(
+        &self,
+        uri: &Uri,
+        request: &HeaderMap,
+        source: Option<IpAddr>,
+    ) -> Response {
         let (token, now) = (
             read_cookie(request, ATTEMPT_COOKIE).unwrap_or_default(),
             self.driver.now(),
         );
         let pending = tokens::verify_value(ATTEMPT_PREFIX, &token, &self.driver.state(), now);
         let Some((is_wall, attempt)) = pending else {
+            self.recorder.count_refusal("the identity provider", source);
             return self.redirect_with_error(WebPage::Desk, &SignInError::UnknownAttempt);
         };
         let page = if is_wall {
@@ -209,7 +237,7 @@ impl SignIn {
             WebPage::Desk
         };
         match self
-            .open_session(page, &attempt, uri.query().unwrap_or_default())
+            .open_session(page, &attempt, uri.query().unwrap_or_default(), request)
             .await
         {
             Ok([session]) => {
@@ -217,7 +245,10 @@ impl SignIn {
                 let target = Redirect::to(&format!("/{}", page.folder()));
                 (AppendHeaders([session, attempt]), target).into_response()
             }
-            Err(error) => self.redirect_with_error(page, &error),
+            Err(error) => {
+                self.recorder.count_refusal("the identity provider", source);
+                self.redirect_with_error(page, &error)
+            }
         }
     }
 
@@ -230,19 +261,29 @@ impl SignIn {
         page: WebPage<'_>,
         attempt: &SignInAttempt,
         query: &str,
+        request: &HeaderMap,
     ) -> Result<SetCookie, SignInError> {
         let principal = self
             .require_code_flow()?
             .redeem_code(attempt, query, self.driver.now())
             .await?;
-        let role = match page {
+        let (role, method) = match page {
             // An unattended screen must not hold the person's own role.
-            WebPage::Wall => AccessRole::Wallboard,
-            WebPage::Desk | WebPage::Embed(_) => principal.role.min(SESSION_ROLE_MAX),
+            WebPage::Wall => (AccessRole::Wallboard, SignInMethod::Wallboard),
+            WebPage::Desk | WebPage::Embed(_) => {
+                (principal.role.min(SESSION_ROLE_MAX), SignInMethod::Provider)
+            }
         };
         let session = StaffSession::new(principal.name, role, &self.driver.state());
         let token = self.sign_token(SESSION_PREFIX, &session, SESSION_MS)?;
-        tracing::info!(name = session.name, role = session.role, "signed in");
+
+        let record = SessionRecord {
+            browser: describe_browser(request),
+            ..session.to_record(method, self.driver.now())
+        };
+        self.recorder
+            .record_session(&session, record)
+            .map_err(|status| SignInError::Unavailable(status.message().to_owned()))?;
         Ok(page.store_token(&token, SESSION_MS))
     }
 
@@ -291,20 +332,15 @@ fn describe_switch(current: &Principal, next: &Principal) -> Response {
     ([(header::CONTENT_TYPE, JSON)], body.to_string()).into_response()
 }
 
-/// Revokes a session, and returns true if that succeeded. Retries until the session has expired.
-async fn write_revocation(driver: Arc<Driver>, session: StaffSession, until: UtcTime) -> bool {
-    let command = Command::RevokeSessions {
-        name: session.name,
-        session: Some(session.id),
-    };
-
+/// Writes a command, and returns true if that succeeded. Retries through an outage, until `until`.
+async fn write_until(driver: Arc<Driver>, command: Command, until: UtcTime) -> bool {
     while driver.now() < until {
         match driver.write_as_node(command.clone()).await {
             Ok(_) => return true,
             Err(WriteError::Rejected(_)) => break,
-            Err(error) => tracing::debug!(%error, "a session is not revoked yet"),
+            Err(error) => tracing::debug!(%error, "a sign-in or sign-out is not recorded yet"),
         }
-        if !driver.lifecycle().pause(REVOCATION_PAUSE).await {
+        if !driver.lifecycle().pause(RETRY_PAUSE).await {
             break;
         }
     }

@@ -14,6 +14,7 @@ use meridian_core::model::event::{HandlingResult, OfferResult, SurveyKind, WaitC
 use meridian_core::model::outbox::{AttemptResult, EmailKind};
 use meridian_core::model::quality::Grade;
 use meridian_core::model::reason::{Affinity, CandidateVerdict, DecisionReason};
+use meridian_core::model::session::SignInMethod;
 use meridian_core::model::timeline::EventKind;
 use meridian_core::model::{
     AssistPurpose, ChatOutcome, DeferralReason, Party, Presence, SupervisionMode,
@@ -96,6 +97,11 @@ fn stored_numbers_never_change() {
     }
     pin_numbers!(ScanVerdict: Unscanned = 0, Clean = 1, Blocked = 2);
     pin_numbers!(SenderCheck: Unchecked = 0, Passed = 1, Failed = 2);
+    pin_numbers! {
+        SignInMethod:
+        Link = 0, OperatorLink = 1, SupervisorLink = 2, EmailedLink = 3, Key = 4, Provider = 5,
+        Wallboard = 6,
+    }
     pin_numbers!(SupervisionMode: Monitor = 1, Whisper = 2, Barge = 3);
     pin_numbers!(SurveyKind: Csat = 1, Nps = 2, Ces = 3);
     pin_numbers!(VisitorProof: Other = 0, SignedIn = 1, Link = 2, Email = 3);

@@ -20,7 +20,7 @@ async fn present_key(browser: &mut Browser, path: &str, key: &str) -> String {
 }
 
 /// Returns a browser that has signed in, and a copy of its session.
-async fn sign_in(fixture: &AuthFixture, key: &str) -> (Browser, String) {
+pub(super) async fn sign_in(fixture: &AuthFixture, key: &str) -> (Browser, String) {
     let mut browser = Browser::new(fixture.node.listen);
     present_key(&mut browser, "/desk/sign-in", key).await;
 
@@ -28,13 +28,13 @@ async fn sign_in(fixture: &AuthFixture, key: &str) -> (Browser, String) {
     (browser, session)
 }
 
-async fn open_stream(fixture: &AuthFixture, session: &str) -> Streaming<Wallboard> {
+pub(super) async fn open_stream(fixture: &AuthFixture, session: &str) -> Streaming<Wallboard> {
     let request = with_token(WatchWallboardRequest::default(), Some(session));
     let mut client = PageServiceClient::new(fixture.channel.clone());
     client.watch_wallboard(request).await.unwrap().into_inner()
 }
 
-async fn wait_for_error(mut stream: Streaming<Wallboard>) -> Code {
+pub(super) async fn wait_for_error(mut stream: Streaming<Wallboard>) -> Code {
     let ended = async {
         loop {
             match stream.message().await {
@@ -46,7 +46,7 @@ async fn wait_for_error(mut stream: Streaming<Wallboard>) -> Code {
     timeout(TIMEOUT, ended).await.expect("the stream ends")
 }
 
-async fn is_valid(fixture: &AuthFixture, session: &str) -> bool {
+pub(super) async fn is_valid(fixture: &AuthFixture, session: &str) -> bool {
     fixture.call_status(WHO_AM_I, Some(session)).await == Code::Ok
 }
 
