@@ -1,4 +1,4 @@
-//! Tables of accounts, API keys, blocked visitors and audit records.
+//! Tables of accounts, sessions, API keys, blocked visitors and audit records.
 
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::ToMillis as _;
@@ -19,6 +19,30 @@ impl Tabular for api::Account {
             TableCell::from(self.email.clone()),
             format_time(clock, self.link_expires_at.to_millis(), "no link"),
             format_time(clock, self.signed_in_at.to_millis(), "never"),
+        ]
+    }
+}
+
+impl Tabular for api::BrowserSession {
+    const HEADER: &'static [&'static str] =
+        &["name", "session", "by", "browser", "signed in", "last used"];
+
+    fn id(&self) -> String {
+        self.session_id.clone()
+    }
+
+    fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
+        let method = match self.api_key_id.as_str() {
+            "" => self.method.replace('_', " "),
+            key => format!("key {key}"),
+        };
+        vec![
+            TableCell::from(self.name.clone()),
+            TableCell::from(self.session_id.clone()),
+            TableCell::from(method),
+            TableCell::from(self.browser.clone()),
+            format_time(clock, self.signed_in_at.to_millis(), "unknown"),
+            format_time(clock, self.used_at.to_millis(), "unknown"),
         ]
     }
 }

@@ -1,4 +1,4 @@
-//! `meridian accounts`: gives the staff sign-in links.
+//! `meridian accounts`: gives the staff sign-in links, and shows and ends their sessions.
 
 use clap::{Args, Subcommand, ValueEnum};
 use meridian_proto::livechat::v1 as api;
@@ -14,13 +14,17 @@ use crate::error::CliError;
 pub enum AccountsCommand {
     /// Give a person a one-time link that signs them in at the desk
     ///
-    /// The link works once, within a day. The person then stays signed in for 30 days. A new link
-    /// replaces the previous one.
+    /// The link works once, within a day. The person then stays signed in for 30 days, unless
+    /// they are away for four. A new link replaces the previous one.
     Link(CreateLinkArgs),
     /// List the people who sign in by link
     List,
     /// End a person's link and the sessions from links, and forget their address
     Delete(DeleteAccountArgs),
+    /// List the browsers in which people are signed in
+    Sessions(ListSessionsArgs),
+    /// Sign one browser out, on every node
+    EndSession(EndSessionArgs),
 }
 
 /// Arguments of `meridian accounts link`.
@@ -57,6 +61,26 @@ pub struct DeleteAccountArgs {
     actor: ActorArgs,
 }
 
+/// Arguments of `meridian accounts sessions`.
+#[derive(Debug, Args)]
+pub struct ListSessionsArgs {
+    /// The person's name; everybody by default
+    #[arg(add = completers::agent_ids())]
+    name: Option<String>,
+}
+
+/// Arguments of `meridian accounts end-session`.
+#[derive(Debug, Args)]
+pub struct EndSessionArgs {
+    /// The person's name
+    #[arg(add = completers::agent_ids())]
+    name: String,
+    /// The session's id, from `meridian accounts sessions`
+    session: String,
+    #[command(flatten)]
+    actor: ActorArgs,
+}
+
 /// Runs the command.
 ///
 /// # Errors
@@ -66,6 +90,8 @@ pub async fn run(context: &Context, command: AccountsCommand) -> Result<(), CliE
         AccountsCommand::Link(args) => create_link(context, args).await,
         AccountsCommand::List => list_accounts(context).await,
         AccountsCommand::Delete(args) => delete_account(context, args).await,
+        AccountsCommand::Sessions(args) => list_sessions(context, args).await,
+        AccountsCommand::EndSession(args) => end_session(context, args).await,
     }
 }
 
@@ -137,6 +163,33 @@ async fn delete_account(context: &Context, args: DeleteAccountArgs) -> Result<()
     call.await?;
 
     let note = format!("'{}' is signed out, and gets no more links.", args.name);
+    context.output.print_note(&note);
+    Ok(())
+}
+
+/// Lists the sessions of one person, or of everybody.
+async fn list_sessions(context: &Context, args: ListSessionsArgs) -> Result<(), CliError> {
+    let request = api::ListSessionsRequest {
+        everybody: args.name.is_none(),
+        name: args.name.unwrap_or_default(),
+    };
+    let call = context.call(request, AccountServiceClient::list_sessions);
+
+    context.output.print_list(&call.await?.sessions)
+}
+
+/// Ends one session.
+async fn end_session(context: &Context, args: EndSessionArgs) -> Result<(), CliError> {
+    let request = api::EndSessionRequest {
+        request_id: new_request_id(),
+        name: args.name.clone(),
+        session_id: args.session,
+        actor: args.actor.name,
+    };
+    let call = context.call(request, AccountServiceClient::end_session);
+    call.await?;
+
+    let note = format!("That browser of '{}' is signed out.", args.name);
     context.output.print_note(&note);
     Ok(())
 }
