@@ -8,7 +8,7 @@ describe("signing in by link", () => {
   const mail = new MailServer();
   const office = new Office({ flags: (origin) => mail.listFlags(origin) });
 
-  it("works once, lasts 30 days, and can be asked for again", async (test) => {
+  it("works once, lasts 30 days, can be asked for again, and its session ended", async (test) => {
     const [id] = await office.hire("links", ["Ana"]);
     const address = "ana@acme.example";
     await office.cluster.run("accounts", "link", id, `--email=${address}`);
@@ -41,5 +41,15 @@ describe("signing in by link", () => {
     await other.page.goto(await findLink());
     await other.click(`Sign in as ${id}`);
     await other.waitForText("Start work");
+
+    await other.click("Start work");
+    await other.page.getByRole("button", { name: "Ana" }).click();
+    await other.page.getByRole("option", { name: "Sessions" }).click();
+    await other.waitForText("Link from an operator", other.dialog);
+    await inspect(other.page, "desk-sessions");
+    await desk.page.close();
+    await other.dialog.getByRole("button", { name: "End session" }).last().click();
+    await other.dialog.getByText("Link from an operator").waitFor({ state: "detached" });
+    await other.waitForText("This browser", other.dialog);
   });
 });

@@ -147,7 +147,8 @@ function Notices() {
 export function Header() {
   const { agentName, workspaceName = "Meridian" } = me.value;
   const name = agentName ?? me.value.name ?? "";
-  const openAccount = () => openPicker(name, { list: () => [COMMANDS.help, COMMANDS.signOut] });
+  const openAccount = () =>
+    openPicker(name, { list: () => [COMMANDS.help, COMMANDS.sessions, COMMANDS.signOut] });
   return header(
     {},
     div(

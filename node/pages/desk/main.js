@@ -22,6 +22,7 @@ import {
   SwitchScreen,
   renderScreen,
 } from "./screens.js";
+import { watchActivity } from "./sessions.js";
 import { Sidebar } from "./sidebar.js";
 import { checkSignIn, isSupervisor, me, problem, refreshDesk, signedOut } from "./state.js";
 import { pollTeam } from "./supervision.js";
@@ -127,6 +128,7 @@ function refresh() {
 
 render(h(Page, {}), document.body);
 setInterval(refresh, REFRESH_MS);
+watchActivity();
 startClock((sleptMs) => {
   if (phase.value === "working") problem.value = t("slept", { time: formatDuration(sleptMs) });
   reconnectAfterSleep(sleptMs);

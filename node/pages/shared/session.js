@@ -36,6 +36,11 @@ export function requestLink(address) {
   return fetchPagePath("new-link", { method: "POST", body: address });
 }
 
+/** Restarts the session's idle time. */
+export function reportActivity() {
+  return fetchPagePath("activity", { method: "POST" });
+}
+
 /** Ends the session. It outlasts a change of node. */
 export async function signOut() {
   const deadline = Date.now() + 10_000;

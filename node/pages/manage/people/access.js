@@ -3,8 +3,9 @@ import { call } from "../../shared/api.js";
 import { tags } from "../../shared/elements.js";
 import { parseTimestamp } from "../../shared/time.js";
 import { openDialog, openForm, renderButton, renderField } from "../../desk/controls.js";
+import { openSessions } from "../../desk/sessions.js";
 import { announce, checkSignIn, me, sendCommand } from "../../desk/state.js";
-import { t as desk } from "../../desk/text.js";
+import { joinParts, t as desk } from "../../desk/text.js";
 import { addError, openDraftForm } from "./draft.js";
 import { ID_RULES, renderInput, renderSelect } from "./fields.js";
 import { formatDay, t } from "./text.js";
@@ -47,6 +48,12 @@ export function findLinkCommand(view, person) {
   if (dataset.links === "true" && findAccount(view, person.id)?.email) {
     return { label: t("emailLink"), run: () => emailLink(view, person) };
   }
+}
+
+/** Renders an operator's button for a person's sessions. @param {Person} person */
+export function renderSessionsLink({ id, name }) {
+  const run = () => openSessions(id, joinParts(desk("sessions"), name));
+  return isOperator() && renderButton({ label: desk("sessions"), run }, "link");
 }
 
 /** @param {string} text */
@@ -131,15 +138,18 @@ function editAccess(view, person, draft = {}) {
   const roles = /** @type {const} */ (["agent", "supervisor"]).map((role) => [role, t(role)]);
   const hasRoles = isOperator() && view.roster.agents?.some(({ id }) => id === person.id);
 
+  const confirmsEmail = isOperator() && account?.emailUnconfirmed;
+
   // The audit log lists each value that is sent, so unchanged ones stay out.
   const listChanges = () => ({
-    email: draft.email === account?.email ? "" : draft.email,
+    email: draft.email === account?.email && !confirmsEmail ? "" : draft.email,
     role: hasRoles && draft.role !== account?.role ? draft.role : "",
   });
   const removal = { label: t("endAccess"), run: () => confirmEnd(view, person) };
   openDraftForm(t("linkFor", { name: person.name ?? "" }), {
     renderFields: () => [
       renderAddress(draft, Boolean(account?.email)),
+      confirmsEmail && p({ class: "soft" }, t("confirmsEmail")),
       hasRoles && renderSelect(t("role"), draft, "role", roles),
       account?.signedInAt && p({ class: "soft" }, t("changeSignsOut")),
     ],

@@ -16,6 +16,7 @@ import {
   findAccount,
   findLinkCommand,
   isOperator,
+  renderSessionsLink,
 } from "./access.js";
 import {
   describeSchedule,
@@ -134,6 +135,7 @@ function renderPerson(view, agent) {
         { class: "row row-links" },
         renderLink(t("addAbsence"), () => editAbsence(view, { agent: agent.id })),
         link && renderButton(link, "link"),
+        renderSessionsLink(agent),
       ),
   ];
 }
@@ -188,7 +190,8 @@ function renderSupervisors(view) {
     const { name: id } = account;
     const name = view.roster.agents?.find((agent) => agent.id === id)?.name ?? id;
     const link = findLinkCommand(view, { id, name });
-    return [bdi({}, name), renderAccount(account), link && renderButton(link, "link")];
+    const actions = [link && renderButton(link, "link"), renderSessionsLink({ id, name })];
+    return [bdi({}, name), renderAccount(account), div({ class: "row row-links" }, actions)];
   });
   const add = renderAdd(t("addSupervisor"), () => addSupervisor(view));
   return [div({ class: "row" }, add), renderTable([t("name"), t("access"), t("actions")], rows)];

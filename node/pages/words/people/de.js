@@ -79,6 +79,8 @@ export default {
   supervisorHint:
     "Diese Person übernimmt keine Chats. Die Rolle eines Agenten ändern Sie unter Personen beim Anmeldelink.",
   changeSignsOut: "Eine neue Adresse oder Rolle meldet die Person ab.",
+  confirmsEmail:
+    "Die Teamleitung hat diese Adresse eingetragen. Prüfen Sie sie: Ein neuer Link bestätigt sie.",
   createLink: "Link erstellen",
   emailLink: "Link mailen",
   linkInMailbox: "Ein gültiger Link liegt bereits im Postfach.",

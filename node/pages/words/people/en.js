@@ -76,6 +76,7 @@ export default {
   supervisorHint:
     "This supervisor takes no chats. To promote an agent, open the agent's sign-in link under People.",
   changeSignsOut: "A new address or role signs the person out.",
+  confirmsEmail: "A supervisor entered this address. Check it: a new link confirms it.",
   createLink: "Create link",
   emailLink: "Email a link",
   linkInMailbox: "A valid link is already in their mailbox.",

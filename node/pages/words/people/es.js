@@ -76,6 +76,8 @@ export default {
   supervisorHint:
     "Este supervisor no atiende chats. Para ascender a un agente, abra su enlace de acceso en Personas.",
   changeSignsOut: "Una dirección o un rol nuevos cierran la sesión de la persona.",
+  confirmsEmail:
+    "Un supervisor introdujo esta dirección. Compruébela: un enlace nuevo la confirma.",
   createLink: "Crear enlace",
   emailLink: "Enviar enlace",
   linkInMailbox: "Ya tiene un enlace válido en su correo.",

@@ -76,6 +76,7 @@ export default {
   supervisorHint:
     "Denne lederen tar ikke chatter. For å forfremme en agent åpner du agentens innloggingslenke under Personer.",
   changeSignsOut: "Ny adresse eller rolle logger personen ut.",
+  confirmsEmail: "En leder la inn denne adressen. Kontroller den: En ny lenke bekrefter den.",
   createLink: "Lag lenke",
   emailLink: "Send lenke",
   linkInMailbox: "En gyldig lenke ligger allerede i innboksen.",

@@ -76,6 +76,7 @@ export default {
   supervisorHint:
     "Ten kierownik nie prowadzi czatów. Aby awansować konsultanta, otwórz jego link logowania w zakładce Osoby.",
   changeSignsOut: "Nowy adres lub nowa rola wylogowuje tę osobę.",
+  confirmsEmail: "Ten adres wpisał kierownik. Sprawdź go: nowy link go potwierdza.",
   createLink: "Utwórz link",
   emailLink: "Wyślij link",
   linkInMailbox: "Ważny link jest już w skrzynce tej osoby.",
