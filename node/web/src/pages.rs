@@ -235,19 +235,19 @@ impl PageServer {
                 None => Ok(self.sign_in.start_oidc(page).await),
             },
             (WebPage::Desk, "/link", false) => {
-                if let Some(token) = read_operator_link(&request) {
-                    return self.sign_in.redeem_operator_link(&token, request).await;
-                }
-
-                let token = headers.get(header::AUTHORIZATION).and_then(parse_bearer);
-                let former = page.read_token(headers);
-                let token = token.unwrap_or_default();
                 let source = find_client_address(&request);
-                let browser = describe_browser(headers);
-                let redeemed = self
-                    .sign_in
-                    .redeem_link(token, former, source, browser)
-                    .await;
+                let redeemed = match read_operator_link(&request) {
+                    Some(token) => self.sign_in.redeem_operator_link(&token, request).await,
+                    None => {
+                        let token = headers.get(header::AUTHORIZATION).and_then(parse_bearer);
+                        let token = token.unwrap_or_default();
+                        let former = page.read_token(headers);
+                        let browser = describe_browser(headers);
+                        self.sign_in
+                            .redeem_link(token, former, source, browser)
+                            .await
+                    }
+                };
                 redeemed
                     .inspect_err(|status| self.sign_in.recorder.note_error("link", status, source))
             }
