@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use meridian_core::command::Command;
-use meridian_core::ids::{Actor, AgentId, ChatId, ContactId, QueueId};
+use meridian_core::ids::{Actor, AgentId, ChatId, ContactId, QueueId, REPLY_NAMESPACE};
 use meridian_core::limits::AUDIT_BYTES_MAX;
 use meridian_core::model::CloseTarget;
 use meridian_core::model::conversation::{EntryList, Participant, Person, VisitorProof};
@@ -558,14 +558,20 @@ fn has_answered(chat: &Chat, agent: &AgentId) -> bool {
 /// Returns true if an agent owns a later chat of the same visitor.
 ///
 /// Anybody may have begun a chat that is not the contact's own, so it opens only its predecessor.
+/// A contact that an email has named is one thread, which counts as a whole.
 fn serves_visitor(state: &State, chat: &Chat, agent: &AgentId) -> bool {
+    let namespace = chat.visitor.as_ref().map(|id| id.split().0);
+    let is_thread = namespace == Some(REPLY_NAMESPACE);
+
     chat.visitor.is_some()
         && state.held_chats(agent).any(|later| {
             later.agent() == Some(agent)
                 && later.assist.is_none()
                 && later.visitor == chat.visitor
                 && later.arrived >= chat.arrived
-                && (later.is_contacts_own() || later.visit.previous_chat.as_ref() == Some(&chat.id))
+                && (is_thread
+                    || later.is_contacts_own()
+                    || later.visit.previous_chat.as_ref() == Some(&chat.id))
         })
 }
 

@@ -60,8 +60,8 @@ impl ContactHandler {
             .find_readable_record(&self.driver, named.clone())
             .await?;
         let mut chats = list_chats(&self.driver, named.visitor.as_ref(), THREAD_CHATS_MAX).await?;
-        chats.retain(|chat| chat.is_contacts_own());
-        let newest = chats.first().map(|chat| chat.id.clone());
+        let newest = chats.iter().find(|chat| chat.is_contacts_own());
+        let newest = newest.map(|chat| chat.id.clone());
         if chats.iter().all(|chat| chat.id != named.id) {
             chats.push(named.clone());
         }
@@ -163,21 +163,31 @@ fn share_change(
 ) -> Option<ContactChange> {
     let mut part = ContactChange::default();
     let may_learn = may_pass(state, edited, &other.queue);
-    if may_learn {
+    if may_learn && other.is_contacts_own() {
         part.language.clone_from(&change.language);
         part.set_attributes.clone_from(&change.set_attributes);
         part.remove_attributes.clone_from(&change.remove_attributes);
     }
 
-    // The old address may be a stranger's, so its links must end.
+    // The old address may be a stranger's, so its links must end. An edit of a follow-up must not
+    // cost the contact their own address, though.
     let old = &edited.details.email;
-    let new = change.email.as_ref();
-    if let Some(new) = new.filter(|new| edited.is_contacts_own() && *new != old) {
-        if may_learn {
-            part.email = Some(new.clone());
-        } else if other.details.email == *old {
-            part.email = Some(String::new());
-        }
+    let had_old = !old.is_empty() && other.details.email == *old;
+    let is_affected = if other.is_contacts_own() {
+        edited.is_contacts_own() && (may_learn || had_old)
+    } else {
+        had_old
+    };
+    if let Some(new) = change
+        .email
+        .as_ref()
+        .filter(|new| is_affected && *new != old)
+    {
+        part.email = Some(if may_learn {
+            new.clone()
+        } else {
+            String::new()
+        });
     }
 
     (part != ContactChange::default()).then_some(ContactChange {

@@ -93,7 +93,7 @@ impl VisitorThread<'_> {
         ignore_rejection(write_idempotent(self.driver, origin, command).await)
     }
 
-    /// Updates the contact's own chats if the website's claims have changed since their start.
+    /// Updates the contact's open chats if the website's claims have changed since their start.
     async fn apply_new_claims(
         self,
         origin: &WriteOrigin,
@@ -104,7 +104,6 @@ impl VisitorThread<'_> {
             .driver
             .state()
             .chats_of_contact(Some(contact))
-            .filter(|chat| chat.is_contacts_own())
             .find(|c| !c.is_closed() && Some(c.profile.claims_digest) != claims.claims_digest)
             .map(|chat| chat.id.clone());
         let Some(chat) = outdated else {

@@ -138,7 +138,8 @@ impl State {
         self.set_contact_details(id, details);
     }
 
-    /// Changes the contact in one chat, or also in all its own chats in the state.
+    /// Changes the contact in one chat, or in all its chats in the state. In the latter case, the
+    /// chats that others began get only the address, which ends the links to the old one.
     pub(crate) fn update_contact(
         &mut self,
         id: &ChatId,
@@ -149,10 +150,18 @@ impl State {
         let named = &self.chats[id];
         let others = self
             .chats_of_contact(named.visitor.as_ref())
-            .filter(|other| all_chats && other.id != *id && other.is_contacts_own());
+            .filter(|other| all_chats && other.id != *id);
+
+        let address_only = ContactChange {
+            email: change.email.clone(),
+            claims_digest: change.claims_digest,
+            ..ContactChange::default()
+        };
 
         let mut records = Vec::new();
         for chat in others.chain([named]) {
+            let is_foreign = all_chats && !chat.is_contacts_own();
+            let change = if is_foreign { &address_only } else { change };
             let mut details = ContactDetails::clone(&chat.details);
             let mut profile = chat.profile.clone();
             change.apply_to(&mut details, &mut profile);

@@ -11,6 +11,7 @@ use crate::ids::*;
 use crate::model::access::Digest;
 use crate::model::bot::Choice;
 use crate::model::channel::{ChannelLink, ChannelMarks};
+use crate::model::contact::ContactDetails;
 use crate::model::copies::CopyResults;
 use crate::model::email::Envelope;
 use crate::model::outbox::MailedAnswers;
@@ -66,14 +67,16 @@ pub struct ConversationEntry {
 impl ConversationEntry {
     /// Returns true if any holder of an email may have written the entry.
     ///
-    /// A link proves nothing. An email counts if it is proven to come from the address `customer`.
-    pub fn is_unproven(&self, customer: &str) -> bool {
+    /// A link proves nothing. An email counts if it is proven to come from the customer's address,
+    /// unless the staff set that address.
+    pub fn is_unproven(&self, customer: &ContactDetails) -> bool {
         let Some(content) = &self.content else {
             return false;
         };
 
         let envelope = content.envelope.as_deref();
-        let is_proven_email = envelope.is_some_and(|envelope| envelope.is_proven_from(customer));
+        let is_proven_email = !customer.email_by_staff
+            && envelope.is_some_and(|envelope| envelope.is_proven_from(&customer.email));
         content.proof == VisitorProof::Link || self.by_email && !is_proven_email
     }
 

@@ -89,10 +89,15 @@ pub(super) fn has_same_readers(state: &State, chat: &Chat, queue: &QueueId) -> b
 /// then be a stranger's. `chats` are the contact's, newest first.
 pub fn has_outdated_address(chat: &Chat, chats: &[Arc<Chat>]) -> bool {
     let newest = chats.iter().find(|other| other.is_contacts_own());
-    newest.is_some_and(|newest| {
-        newest.id > chat.id
-            && normalize_address(&newest.details.email) != normalize_address(&chat.details.email)
-    })
+    let Some(newest) = newest.filter(|newest| newest.id > chat.id) else {
+        return false;
+    };
+
+    // No chat inherits an address that the staff set, so its absence says nothing.
+    let old = &chat.details;
+    let new = &newest.details;
+    let is_dropped = old.email_by_staff && new.email.is_empty();
+    !is_dropped && normalize_address(&new.email) != normalize_address(&old.email)
 }
 
 fn inherit_own_record(state: &State, chats: &[Arc<Chat>], queue: &QueueId) -> ContactRecord {

@@ -21,6 +21,13 @@ pub fn details_to_api(details: &ContactDetails) -> Option<api::ContactDetails> {
     })
 }
 
+/// Converts a chat's details for the staff. Nothing is verified beside an unproven message.
+pub fn staff_details_to_api(chat: &Chat) -> Option<api::ContactDetails> {
+    let mut details = details_to_api(&chat.details)?;
+    details.email_verified &= !chat.conversation.has_unproven_message;
+    Some(details)
+}
+
 /// Converts the contact record that a chat carries.
 pub fn contact_to_api(chat: &Chat) -> api::Contact {
     let own = chat.visitor.as_ref().filter(|_| chat.is_contacts_own());
@@ -28,6 +35,7 @@ pub fn contact_to_api(chat: &Chat) -> api::Contact {
     let email = Some((EMAIL_NAMESPACE, chat.details.email.as_str()));
     let email = email.filter(|_| chat.details.email_verified);
     let identities = own.into_iter().chain(email);
+    let identities = identities.filter(|_| !chat.conversation.has_unproven_message);
     let identities = identities.map(|(namespace, id)| api::Identity {
         namespace: namespace.to_owned(),
         id: id.to_owned(),
@@ -38,7 +46,7 @@ pub fn contact_to_api(chat: &Chat) -> api::Contact {
 
     api::Contact {
         contact_id: chat.visitor.or_empty().into(),
-        details: details_to_api(&chat.details),
+        details: staff_details_to_api(chat),
         language: language.map(ToString::to_string).unwrap_or_default(),
         attributes: chat.profile.attributes.clone(),
         identities: identities.collect(),

@@ -19,7 +19,7 @@ use meridian_proto::log::v1 as log;
 use meridian_proto::time::{to_duration, to_nonzero_duration, to_timestamp};
 use meridian_time::{Millis, UtcTime};
 
-use super::contact::details_to_api;
+use super::contact::{details_to_api, staff_details_to_api};
 use super::entry_view::format_picture_url;
 use super::working_days::find_shift_change;
 
@@ -95,10 +95,7 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         region_id: c.region.as_ref().map(|r| r.to_string()).unwrap_or_default(),
         vip: c.vip,
         contact_id: c.visitor.or_empty().into(),
-        contact_details: details_to_api(&c.details).map(|details| api::ContactDetails {
-            email_verified: details.email_verified && !c.conversation.has_unproven_message,
-            ..details
-        }),
+        contact_details: staff_details_to_api(c),
         has_unproven_message: c.conversation.has_unproven_message,
         channel: c.channel.to_string(),
         kind: c.kind.or_empty().into(),

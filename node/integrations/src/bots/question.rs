@@ -6,6 +6,7 @@ use meridian_core::command::NewChat;
 use meridian_core::explain::estimated_wait::Availability;
 use meridian_core::ids::QueueId;
 use meridian_core::model::bot::BotTurn;
+use meridian_core::model::contact::ContactDetails;
 use meridian_core::model::conversation::{Author, ConversationEntry, EntryList, Person};
 use meridian_core::state::{Chat, State};
 use meridian_engine::history::HistoryError;
@@ -81,7 +82,7 @@ impl BotCaller {
             channel: chat.channel.to_string(),
             languages: languages.collect(),
             contact: describe_contact(chat),
-            messages: list_messages(&entries, &chat.details.email),
+            messages: list_messages(&entries, &chat.details),
             ..TurnRequest::default()
         };
 
@@ -140,7 +141,7 @@ impl BotCaller {
 }
 
 /// Lists the newest messages. The list ends with the visitor's, which is empty if all are removed.
-fn list_messages(entries: &[ConversationEntry], customer: &str) -> Vec<TurnMessage> {
+fn list_messages(entries: &[ConversationEntry], customer: &ContactDetails) -> Vec<TurnMessage> {
     let converted = entries.iter().filter_map(|e| convert_message(e, customer));
     let mut messages: Vec<_> = converted.collect();
 
@@ -159,7 +160,7 @@ fn list_messages(entries: &[ConversationEntry], customer: &str) -> Vec<TurnMessa
     messages.split_off(too_old.map_or(0, |at| at + 1))
 }
 
-fn convert_message(entry: &ConversationEntry, customer: &str) -> Option<TurnMessage> {
+fn convert_message(entry: &ConversationEntry, customer: &ContactDetails) -> Option<TurnMessage> {
     let content = entry.content.as_ref()?;
     let author = entry.author.as_ref()?;
     let file = content.attachment.as_ref();
@@ -229,24 +230,39 @@ mod tests {
             build_entry(Person::Agent("robo".into()), Some("answer")),
         ];
 
-        let messages = list_messages(&entries, "");
+        let nobody = ContactDetails::default();
+        let messages = list_messages(&entries, &nobody);
         let texts: Vec<_> = messages
             .iter()
             .map(|message| message.text.as_str())
             .collect();
         assert_eq!(texts, [long.as_str(), "answer", "late"]);
         assert_eq!(messages[1].from, MessageSide::Bot);
-        assert_eq!(list_messages(&entries[3..], "")[1], TurnMessage::default());
+        assert_eq!(
+            list_messages(&entries[3..], &nobody)[1],
+            TurnMessage::default()
+        );
     }
 
     #[test]
     fn an_email_is_unproven_unless_it_passed_for_the_customers_address() {
-        for (from, sender_check, expected) in [
-            ("kim@example.com", SenderCheck::Passed, Value::Null),
-            ("kim@example.com", SenderCheck::Failed, json!(true)),
-            ("kim@example.com", SenderCheck::Unchecked, json!(true)),
-            ("eve@example.com", SenderCheck::Passed, json!(true)),
+        for (from, sender_check, email_by_staff, expected) in [
+            ("kim@example.com", SenderCheck::Passed, false, Value::Null),
+            ("kim@example.com", SenderCheck::Passed, true, json!(true)),
+            ("kim@example.com", SenderCheck::Failed, false, json!(true)),
+            (
+                "kim@example.com",
+                SenderCheck::Unchecked,
+                false,
+                json!(true),
+            ),
+            ("eve@example.com", SenderCheck::Passed, false, json!(true)),
         ] {
+            let customer = ContactDetails {
+                email: "Kim@example.com".to_owned(),
+                email_by_staff,
+                ..ContactDetails::default()
+            };
             let mut entry = build_entry(Person::Visitor, Some("Refund"));
             entry.by_email = true;
             entry.content.as_mut().unwrap().envelope = Some(Box::new(Envelope {
@@ -255,7 +271,7 @@ mod tests {
                 ..Envelope::default()
             }));
 
-            let messages = json!(list_messages(&[entry], "Kim@example.com"));
+            let messages = json!(list_messages(&[entry], &customer));
             assert_eq!(messages[0]["unproven"], expected, "{from} {sender_check:?}");
         }
     }

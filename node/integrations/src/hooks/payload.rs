@@ -141,7 +141,7 @@ impl HookCaller {
             .read_entries(&id, EntryList::Public, numbers)
             .await?;
         let entry = entries.pop();
-        let customer = &chat.details.email;
+        let customer = &chat.details;
         if entry.as_ref().is_some_and(|e| e.is_unproven(customer)) {
             data["messageAdded"]["unproven"] = json!(true);
         }

@@ -145,6 +145,30 @@ async fn a_move_to_a_restricted_queue_ends_the_link_of_an_address_that_the_staff
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_new_address_of_the_contact_ends_the_link_of_a_follow_up() {
+    let bank = Bank::start().await;
+    for is_by_website in [true, false] {
+        let mut claims = json!({"sub": new_id(), "email": "lost@example.com"});
+        let mut kim = bank.site.sign_in(&bank.site.open_browser(), claims.clone());
+        let first = play_chat(&mut kim, json!({})).await;
+        let follow_up = bank.follow_up(&first).await;
+        let (_, link) = bank.site.open_link(&follow_up, DAY_MS);
+
+        if is_by_website {
+            claims["email"] = KIM.into();
+            list_thread(&mut bank.site.sign_in(&kim, claims), SHOP).await;
+        } else {
+            bank.act("bea", UPDATE_CONTACT, &first, json!({"email": KIM}))
+                .await;
+        }
+
+        assert!(!can_open(&link, SHOP, &follow_up).await);
+        assert_eq!(bank.read_details(&follow_up).await, json!({"email": KIM}));
+    }
+    bank.site.fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_record_of_a_restricted_chat_reaches_no_follow_up_and_no_older_chat() {
     let bank = Bank::start().await;
     for customer in CUSTOMERS {
