@@ -86,8 +86,10 @@ impl ConfigSecrets {
     fn check_url(&self, name: &str, secret: &str, url: &str) -> Result<(), SecretError> {
         let unlisted = || SecretError::UnlistedUrl(name.to_owned());
         let url = parse_url(url).map_err(|_| unlisted())?;
-        let issuer = find_issuer(secret).and_then(|issuer| parse_url(issuer).ok());
-        if issuer.is_some_and(|issuer| issuer.origin() == url.origin()) {
+        if url.fragment().is_some() {
+            return Err(unlisted());
+        }
+        if find_issuer(secret).is_some_and(|issuer| is_issuer_api(issuer, &url)) {
             return Ok(());
         }
 
@@ -118,14 +120,37 @@ fn find_issuer(token: &str) -> Option<&'static str> {
     }
 }
 
+/// Returns true if `url` is the issuer's base URL, in any version of its API.
+///
+/// The origin is not enough: another path or a query can address another customer's account.
+fn is_issuer_api(issuer: &str, url: &Url) -> bool {
+    let Ok(issuer) = parse_url(issuer) else {
+        return false;
+    };
+
+    let path = url.path().trim_end_matches('/');
+    let is_usual_path = match issuer.path() {
+        "/" => path.is_empty(),
+        _ => is_version_path(path),
+    };
+    issuer.origin() == url.origin() && is_usual_path && url.query().is_none()
+}
+
+/// Returns true for a path such as `/v23.0`.
+fn is_version_path(path: &str) -> bool {
+    let version = path.strip_prefix("/v");
+    version.is_some_and(|version| version.split('.').all(|part| part.parse::<u16>().is_ok()))
+}
+
 /// Returns true if `listed` is `url`, or only its origin. A path is no prefix, because servers
-/// differ in how they resolve the rest.
+/// differ in how they resolve the rest. A query must be listed, because Telegram's token is
+/// appended to the URL, and would become a parameter.
 fn covers_url(listed: &Url, url: &Url) -> bool {
     let path = listed.path().trim_end_matches('/');
     let is_origin = path.is_empty() && listed.query().is_none();
-    let is_same = path == url.path().trim_end_matches('/') && listed.query() == url.query();
+    let covers_path = is_origin || path == url.path().trim_end_matches('/');
 
-    listed.origin() == url.origin() && (is_origin || is_same)
+    listed.origin() == url.origin() && covers_path && listed.query() == url.query()
 }
 
 #[cfg(test)]
@@ -135,6 +160,7 @@ mod tests {
     use super::*;
 
     const OWN_URL: &str = "https://operator.example";
+    const OWN_BOT_URL: &str = "https://api.telegram.org/bot9:own/sendMessage?chat_id=1&text=";
 
     fn open_secrets() -> (TempDir, ConfigSecrets) {
         let dir = tempfile::tempdir().unwrap();
@@ -146,11 +172,14 @@ mod tests {
             ("llm-key", "sk-key"),
             (
                 "llm-key.urls",
-                "# Models\n https://llm.example \r\nhttps://gateway.example/acme/v1/\n",
+                "# Models\n https://llm.example \r\nhttps://gateway.example/acme/v1/\n\
+                 https://llm.example/v1?key=1",
             ),
             ("llm-url", "https://llm.example/v1?key=1"),
             ("slack-url", "https://hooks.example/1"),
             ("telegram", "7:token"),
+            ("listed-bot", "8:token"),
+            ("listed-bot.urls", telegram::DEFAULT_API_URL),
             ("whatsapp", "EAAtoken"),
             ("whatsapp-verify", "random"),
             ("translate", "AIzaKey"),
@@ -191,6 +220,18 @@ mod tests {
             ("whatsapp", OWN_URL, false),
             ("translate", translator::GOOGLE_URL, true),
             ("translate", OWN_URL, false),
+            ("llm-key", "https://llm.example/v1?key=1", true),
+            ("llm-key", "https://llm.example/v1?key=2", false),
+            ("llm-key", "https://llm.example/v1#", false),
+            ("telegram", "https://api.telegram.org/", true),
+            ("telegram", OWN_BOT_URL, false),
+            ("listed-bot", OWN_BOT_URL, false),
+            ("telegram", "https://api.telegram.org/bot9:own", false),
+            ("telegram", "https://api.telegram.org?", false),
+            ("telegram", "https://api.telegram.org#", false),
+            ("whatsapp", "https://graph.facebook.com/v24.0/9/feed", false),
+            ("whatsapp", "https://graph.facebook.com/v24.0?batch=", false),
+            ("translate", "https://translation.googleapis.com/v3", false),
         ] {
             match secrets.read_blocking(name, &SecretUse::SentTo(url.into())) {
                 Ok(_) => assert!(is_allowed, "{name} goes to {url}"),
