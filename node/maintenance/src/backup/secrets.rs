@@ -78,11 +78,54 @@ fn remove_secret(key: &[u8], value: &[u8]) -> Option<StateRecord> {
 }
 
 /// Adds a new signing secret to a state without one, so that the first call can be served.
+/// Drops the records of the sessions that the former secret signed.
 pub(super) fn ensure_secret(mut state: Vec<StateRecord>) -> Vec<StateRecord> {
     let key = entity::encode_key(&EntityKey::TokenSecret);
     if state.iter().all(|(other, _)| *other != key) {
+        for (_, value) in &mut state {
+            if let Ok(Entity::Account(name, mut account)) = entity::decode(value) {
+                account.sessions.clear();
+                *value = entity::encode(&Entity::Account(name, account));
+            }
+        }
+
         let secret = Entity::TokenSecret(Secret(rand::random()));
         state.push((key, entity::encode(&secret)));
     }
     state
+}
+
+#[cfg(test)]
+mod tests {
+    use meridian_core::model::account::Account;
+    use meridian_core::model::session::SessionRecord;
+
+    use super::*;
+
+    fn encode_account(sessions: Vec<SessionRecord>) -> StateRecord {
+        let account = Account {
+            email: Some("ana@example.com".to_owned()),
+            sessions,
+            ..Account::default()
+        };
+        let key = entity::encode_key(&EntityKey::Account("ana".to_owned()));
+        (
+            key,
+            entity::encode(&Entity::Account("ana".to_owned(), account)),
+        )
+    }
+
+    #[test]
+    fn only_a_new_secret_drops_the_sessions() {
+        let signed_in = encode_account(vec![SessionRecord {
+            id: "1".to_owned(),
+            ..SessionRecord::default()
+        }]);
+
+        let mut state = ensure_secret(vec![signed_in.clone()]);
+        assert_eq!(state[0], encode_account(Vec::new()));
+
+        state[0] = signed_in.clone();
+        assert_eq!(ensure_secret(state)[0], signed_in);
+    }
 }
