@@ -298,14 +298,18 @@ impl SignInLinkFixture {
         self.wait_signed_out(&borrowed).await;
         assert_eq!(identify(&zoe).await["agentId"], "zoe");
 
-        // The address may be Mei's, so an operator's link that goes there proves no more than hers.
-        invite(&self.operator, json!({"name": "zoe"})).await;
-        let exposed = self.receive_token(address).await;
-        let mut zoe = redeem(&self.nodes[2], &exposed).await.unwrap();
+        // The address may be Mei's, so an operator's link that does not confirm it deletes it.
+        let created = invite(&self.operator, json!({"name": "zoe"})).await;
+        assert_ne!(created["emailed"], true, "{created}");
+        assert_ne!(created["account"]["email"], address);
+        self.wait_signed_out(&zoe).await;
+
+        let own = find_token(&created["link"]);
+        let mut zoe = redeem(&self.nodes[2], &own).await.unwrap();
         let listed = zoe
             .call("desk", "AccountService/ListSessions", json!({}))
             .await;
-        assert_eq!(listed["sessions"][0]["method"], "supervisor_link");
+        assert_eq!(listed["sessions"][0]["method"], "operator_link");
     }
 
     async fn check_session_survives_failover(&mut self, anna: &Browser) {

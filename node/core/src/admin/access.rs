@@ -49,6 +49,9 @@ impl State {
             .revoke_sessions(name, session, self.meta.index, now);
         self.accounts
             .end_sessions(name, session, &mut self.work.dirty);
+        if session.is_none() {
+            self.end_introductions_by(name);
+        }
 
         let changed = evicted.into_iter().chain([name.to_owned()]);
         self.work
@@ -60,6 +63,7 @@ impl State {
     pub(super) fn revoke_agent(&mut self, agent: &AgentState) {
         let name = agent.config.id.as_str();
         self.accounts.retire(agent, &mut self.work.dirty);
+        self.end_introductions_by(name);
 
         // Covers the sessions that began with an API key or at an identity provider.
         self.keyring

@@ -85,7 +85,13 @@ impl State {
             }
         };
 
+        let former_role = accounts.by_name.get(name).and_then(|former| former.role);
+        let is_demoted =
+            former_role == Some(AccountRole::Supervisor) && account.role != former_role;
         self.accounts.put(name, account, &mut self.work.dirty);
+        if is_demoted || *change == AccountChange::Delete {
+            self.end_introductions_by(name);
+        }
         self.forget_expired_sessions();
         Ok(Answer::Done)
     }
@@ -227,6 +233,9 @@ impl AccountContext<'_> {
             }
             account.email = Some(email.to_owned());
             account.is_email_unconfirmed = grant.supervisor.is_some();
+        } else if grant.supervisor.is_none() && account.is_email_unconfirmed {
+            // The supervisor's address would get this link, and every later one.
+            account.end_introduction();
         }
 
         let mut link = self.issue_link(SignInMethod::OperatorLink);
@@ -238,7 +247,6 @@ impl AccountContext<'_> {
             && let Some(address) = &account.email
         {
             self.queue_link(name, address, &mut link)?;
-            mark_exposure(&account, &mut link);
         }
         account.link = Some(link);
         Ok(account)
@@ -264,7 +272,6 @@ impl AccountContext<'_> {
         let fresh = self.issue_link(SignInMethod::EmailedLink);
         let mut link = account.reusable_link(now).unwrap_or(fresh);
         self.queue_link(name, address, &mut link)?;
-        mark_exposure(&account, &mut link);
         account.link = Some(link);
         Ok(account)
     }
@@ -319,12 +326,5 @@ impl AccountContext<'_> {
         link.emails += 1;
         link.emailed_at = Some(self.meta.now);
         Ok(())
-    }
-}
-
-/// Marks an operator's link as known to a supervisor, if it was emailed to the address they gave.
-fn mark_exposure(account: &Account, link: &mut SignInLink) {
-    if account.is_email_unconfirmed && link.method == SignInMethod::OperatorLink {
-        link.method = SignInMethod::SupervisorLink;
     }
 }

@@ -6,8 +6,8 @@
 //!
 //! # Idea
 //! Such a session counts as the supervisor's until the person proves otherwise. The person's next
-//! sign-in ends it. It also ends before it could read a queue that is closed to the supervisor.
-//! The address goes with it, because it would yield a new link.
+//! sign-in ends it. It also ends before it could read a queue that is closed to the supervisor,
+//! and when the supervisor loses access. The address goes too, because it would yield a new link.
 //!
 //! # Rejected alternatives
 //! Showing supervisors no link would need an operator for each new person on a cluster without
@@ -18,7 +18,7 @@ use meridian_time::UtcTime;
 use crate::ids::{Actor, AgentId};
 use crate::model::account::Account;
 use crate::model::effect::{Answer, Reject};
-use crate::model::session::{SessionRecord, SignInMethod};
+use crate::model::session::SessionRecord;
 use crate::model::validate::{invalid, unknown_object};
 use crate::state::{EntityKey, State};
 
@@ -58,10 +58,7 @@ impl State {
             return Err(invalid("session", "is recorded already", "do not retry"));
         }
 
-        account.sponsor = None;
-        account
-            .link
-            .take_if(|link| link.method == SignInMethod::SupervisorLink);
+        account.end_introduction();
         let session = SessionRecord {
             used_at: Some(now),
             ..session.clone()
@@ -124,16 +121,27 @@ impl State {
 
     /// Ends each supervisor's ways into the accounts of people who now read more than they do.
     pub(crate) fn end_outgrown_introductions(&mut self) {
-        let accounts = self.accounts.by_name.iter();
-        let outgrown: Vec<(String, Account)> = accounts
+        self.end_introductions(Self::serves_beyond);
+    }
+
+    /// Ends the ways into others' accounts of a supervisor who loses their own access.
+    pub(crate) fn end_introductions_by(&mut self, name: &str) {
+        self.end_introductions(|_, _, actor| actor.strip_kind("supervisor") == Some(name));
+    }
+
+    /// Ends the introductions that `is_over` selects by the person's name and their supervisor.
+    fn end_introductions(&mut self, is_over: impl Fn(&Self, &str, &Actor) -> bool) {
+        let state: &Self = self;
+        let accounts = state.accounts.by_name.iter();
+        let ended: Vec<(String, Account)> = accounts
             .filter(|(name, account)| {
                 let supervisor = account.introduced_by.as_ref();
-                supervisor.is_some_and(|supervisor| self.serves_beyond(name, supervisor))
+                supervisor.is_some_and(|supervisor| is_over(state, name, supervisor))
             })
             .map(|(name, account)| (name.clone(), account.clone()))
             .collect();
 
-        for (name, mut account) in outgrown {
+        for (name, mut account) in ended {
             account.end_introduction();
             self.accounts.put(&name, account, &mut self.work.dirty);
         }
@@ -162,7 +170,7 @@ mod tests {
     use super::*;
     use crate::command::{Command, StampedCommand};
     use crate::model::account::AccountChange;
-    use crate::model::session::SESSION_MS;
+    use crate::model::session::{SESSION_MS, SignInMethod};
 
     const START: UtcTime = UtcTime::from_millis(1_000);
 

@@ -1,6 +1,6 @@
 //! Tests the list of sessions, their idle limit, borrowed links, and the audit of sign-ins.
 
-use meridian_core::model::account::AccountChange;
+use meridian_core::model::account::{AccountChange, AccountRole};
 use meridian_core::model::session::{LINK_SESSION_IDLE_MS, SESSION_IDLE_MS};
 use meridian_identity::credentials::sign_in_links::format_link;
 
@@ -189,6 +189,7 @@ async fn a_supervisor_loses_the_session_of_a_person_whom_they_added() {
     let borrowed = borrow_link(&fixture, "zoe").await;
     let stream = open_stream(&fixture, &borrowed).await;
     create_link(&fixture, "operator", json!({"name": "zoe"})).await;
+    assert_eq!(find_address(&fixture, "zoe"), None);
     let own = redeem_link(&fixture, "zoe").await;
     assert_eq!(wait_for_error(stream).await, Code::Unauthenticated);
     create_link(&fixture, "operator", json!({"name": "zoe"})).await;
@@ -202,6 +203,7 @@ async fn a_supervisor_loses_the_session_of_a_person_whom_they_added() {
     fixture.put_key("of-kai", AccessRole::Agent, "kai").await;
     sign_in(&fixture, "of-kai").await;
     assert_eq!(wait_for_error(stream).await, Code::Unauthenticated);
+    assert_eq!(find_address(&fixture, "kai"), None);
 
     // The person never signs in, and joins a restricted queue.
     let borrowed = borrow_link(&fixture, "ida").await;
@@ -232,6 +234,52 @@ async fn a_supervisor_loses_the_session_of_a_person_whom_they_added() {
         put_agent(&fixture, "operator", name, &["q", "bank"]).await;
         let link = fixture.node.driver().state().accounts()[name].link;
         assert_eq!(link.is_some(), is_kept, "{name}");
+    }
+    fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dismissed_supervisor_keeps_no_other_account() {
+    let fixture = AuthFixture::new(FLAGS).await;
+    let driver = fixture.node.driver();
+    fixture
+        .put_key("of-sara", AccessRole::Supervisor, "sara")
+        .await;
+    put_agent(&fixture, "operator", "sara", &["q"]).await;
+
+    let change = |change| Command::ChangeAccount {
+        name: "sara".into(),
+        change,
+    };
+    let revoke = |name: &str, session: Option<&str>| Command::RevokeSessions {
+        name: name.into(),
+        session: session.map(String::from),
+    };
+    let demotion = AccountChange::CreateLink {
+        role: Some(AccountRole::Agent),
+        email: None,
+        by_operator: true,
+    };
+    let certificates = Command::RevokeCertificates {
+        name: "sara".into(),
+        before: driver.now(),
+    };
+
+    for (name, command, is_kept) in [
+        ("zoe", revoke("sara", Some("1")), true),
+        ("kai", revoke("sam", None), true),
+        ("ida", revoke("sara", None), false),
+        ("max", change(AccountChange::Delete), false),
+        ("eva", change(demotion), false),
+        ("lea", certificates, false),
+    ] {
+        let promotion = json!({"name": "sara", "role": "supervisor"});
+        create_link(&fixture, "operator", promotion).await;
+        let borrowed = borrow_link(&fixture, name).await;
+
+        assert!(driver.write_as_node(command).await.is_ok(), "{name}");
+        assert_eq!(is_valid(&fixture, &borrowed).await, is_kept, "{name}");
+        assert_eq!(find_address(&fixture, name).is_some(), is_kept, "{name}");
     }
     fixture.node.stop().await;
 }
