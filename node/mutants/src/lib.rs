@@ -113,7 +113,7 @@ pub enum Mutant {
     StaffAddressSticks,
 }
 
-/// All mutants.
+/// The mutants that the simulation catches. The search for leaks has three of its own.
 pub const ALL: [Mutant; 48] = [
     Mutant::AcceptsOldOffers,
     Mutant::AcceptsWithoutOffer,
