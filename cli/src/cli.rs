@@ -119,7 +119,7 @@ pub enum CliCommand {
     /// Create a private CA and issue node and client certificates
     #[command(subcommand)]
     Certs(certs::CertsCommand),
-    /// Give the staff sign-in links, see their sessions, and end their access
+    /// Manage the staff's sign-in links, sessions and access
     #[command(subcommand)]
     Accounts(accounts::AccountsCommand),
     /// Manage API keys
