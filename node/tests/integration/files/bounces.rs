@@ -59,7 +59,7 @@ async fn check_unread_emails(f: &FilesFixture) {
         assert_eq!(line["queueId"], "support");
     }
 
-    let empty = format!("To: {SUPPORT_ADDRESS}\n\n");
+    let empty = format!("From: {KIM}\nTo: {SUPPORT_ADDRESS}\n\n");
     for raw in ["", "no email", "From: eve@evil.example\n\nHi", &empty] {
         assert_refused(f.post_raw_email(raw).await, "unreadable");
     }

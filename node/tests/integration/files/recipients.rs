@@ -50,8 +50,8 @@ impl FilesFixture {
         expect_json(self.post_email(0, from, "help@example.com", &rest).await);
     }
 
-    async fn read_text(&self, chat: &str, staff: Value) -> String {
-        let request = json!({"chatId": chat, "staff": staff});
+    async fn read_text(&self, chat: &str) -> String {
+        let request = json!({"chatId": chat, "staff": self.as_anna()});
         text_of(&self.call("FileService/GetTranscript", request).await["text"])
     }
 }
@@ -139,13 +139,18 @@ async fn each_recipient_of_an_answer_fails_alone() {
     f.report_bounce(&email, "eve@evil.example").await;
     f.report_bounce(&email, "Pia@Example.com").await;
     f.wait_results(&chat, "MAILED", 4).await;
-    let text = f.read_text(&chat, f.as_anna()).await;
+    let text = f.read_text(&chat).await;
     assert!(
         text.contains(&format!("(not delivered to {refused}, {PIA})")),
         "{text}"
     );
-    let text = f.read_text(&chat, VISITOR).await;
-    assert!(!text.contains("not delivered"), "{text}");
+    let request = json!({"chatId": chat});
+    let link = f.call("FileService/CreateTranscriptLink", request).await;
+    let text = f.follow_link(&text_of(&link["url"])).await.body;
+    assert!(
+        text.contains("We send") && !text.contains("not delivered"),
+        "{text}"
+    );
 
     f.report_bounce(&email, KIM).await;
     f.wait_results(&chat, "FAILED", 4).await;

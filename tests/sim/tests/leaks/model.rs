@@ -279,25 +279,30 @@ impl Model {
     ///
     /// - A visitor's detail holds for its chat alone.
     /// - The staff's detail reaches the contact's other chats, but leaves no restricted queue.
-    /// - The staff's address passes only between chats that the customer began, and that exist now.
+    /// - The staff's address reaches only chats in which its author works. It passes between the
+    ///   customer's own chats, and replaces the former address in chats that others began.
     pub fn set_detail(&mut self, label: ChatLabel, id: SecretId, is_by_staff: bool) {
         let is_address = self.secrets[id].kind == SecretKind::Address;
+        let former = self.chats[&label].addresses.clone();
         if is_address && self.chats[&label].is_open {
             self.chat_mut(label).addresses.clear();
         }
         self.add_detail(label, id);
-
-        let is_own = self.chats[&label].origin == ChatOrigin::Widget;
-        if !is_by_staff || is_address && !is_own {
+        if !is_by_staff {
             return;
         }
 
+        let is_own = self.chats[&label].origin == ChatOrigin::Widget;
         let queue = self.chats[&label].queue;
         for other in self.list_contact_chats(label) {
             let chat = &self.chats[&other];
             let may_pass = queue == Queue::Open || chat.queue == queue;
-            let takes_address = chat.origin == ChatOrigin::Widget
-                && self.secrets[id].author.may_work_in(chat.queue);
+            let is_affected = if chat.origin == ChatOrigin::Widget {
+                is_own
+            } else {
+                !chat.addresses.is_disjoint(&former)
+            };
+            let takes_address = is_affected && self.secrets[id].author.may_work_in(chat.queue);
             if may_pass && (!is_address || takes_address) {
                 self.add_detail(other, id);
             }
