@@ -155,7 +155,7 @@ describe("the week", () => {
     }
 
     await applyExample();
-    const bruno = await startWork(week, "bruno", LISBON);
+    let bruno = await startWork(week, "bruno", LISBON);
     let marta, silent, patient, link, complaint;
 
     await step("Friday: German and French browsers reach an English speaker", async (test) => {
@@ -217,7 +217,10 @@ describe("the week", () => {
     });
 
     await step("Friday: Lisbon's shift ends, and Denver has no Portuguese", async (test) => {
+      // The jump leaves a desk no time to report its use, so its session would end.
+      await bruno.page.close();
       await moveClock("Fri", "15:40", LISBON);
+      bruno = await startWork(test, "bruno", LISBON);
       const visitors = [];
       for (const topic of ["Tenho pressa", "Posso esperar"]) {
         const visitor = await visit(test, ["pt-PT"]);

@@ -8,7 +8,7 @@ import { announce, me, sendCommand, signedOut } from "./state.js";
 import { formatDate, joinParts, t, translateName } from "./text.js";
 import { phase } from "./work.js";
 
-const { bdi, div, p, span, strong } = tags;
+const { bdi, div, p, strong } = tags;
 
 /** Minimum time between two reports of activity. */
 const REPORT_MS = 5 * 60_000;
@@ -67,6 +67,7 @@ export async function openSessions(name = "", title = t("sessions")) {
 /** @param {Api.BrowserSession} session @param {() => unknown} end */
 function renderSession({ browser, method, apiKeyId, signedInAt, usedAt, current }, end) {
   const start = joinParts(
+    current && t("thisBrowser"),
     translateName(`method_${method}`),
     apiKeyId,
     signedInAt && formatDate(parseTimestamp(signedInAt)),
@@ -77,7 +78,6 @@ function renderSession({ browser, method, apiKeyId, signedInAt, usedAt, current 
     div(
       { class: "row" },
       strong({}, bdi({}, browser || t("unknownBrowser"))),
-      current && span({ class: "chip" }, t("thisBrowser")),
       renderButton({ label: t("endSession"), run: end }, "far"),
     ),
     div({ class: "soft" }, start),

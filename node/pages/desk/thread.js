@@ -126,7 +126,10 @@ function renderLine(chat, chatId, line) {
     chat.channel &&
     !entry.removed &&
     messenger.value?.renderProgress(number, chat.conversation.activity.value);
-  const marks = [time, describeProof(entry), internal && t("note"), isRead && t("read")];
+  // A removed email no longer names its sender, who may not have been the customer.
+  const isAnonymous = entry.removed && entry.byEmail;
+  const proof = isAnonymous ? "" : describeProof(entry);
+  const marks = [time, proof, internal && t("note"), isRead && t("read")];
   return div(
     { key, class: `message ${side} ${entry.removed ? "hollow" : ""} ${isOther ? "other" : ""}` },
     renderEnvelope(entry, chat.details),
@@ -138,8 +141,7 @@ function renderLine(chat, chatId, line) {
       { class: "byline" },
       span(
         {},
-        bdi({}, name),
-        " · ",
+        !isAnonymous && [bdi({}, name), " · "],
         joinParts(...marks, ...(messenger.value?.listMarks(entry) ?? [])),
         progress && [" · ", progress],
       ),

@@ -86,14 +86,12 @@ export function drawAddress() {
     );
   }
 
+  // A link proves nothing about its holder, so only the website confirms an address.
+  const verify = sendsEmail && !isLinked && drawLink("verify", sendCode);
   return div(
     { key: "known", class: "box" },
     p({ role: "status" }, t(sendsEmail ? "willEmail" : "willReply", { email })),
-    div(
-      { class: "links" },
-      emailVerified ? small({}, "✓ ", t("verified")) : sendsEmail && drawLink("verify", sendCode),
-      change,
-    ),
+    div({ class: "links" }, emailVerified ? small({}, "✓ ", t("verified")) : verify, change),
   );
 }
 

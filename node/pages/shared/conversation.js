@@ -16,6 +16,8 @@ import { API, ApiError, call, createId, fetchChecked, retry } from "./api.js";
 
 /** An upload fails after this many attempts that broke although the node was reachable. */
 const UPLOAD_ATTEMPTS = 3;
+/** The fields that a removal changes in its message. */
+const REMOVED = { removed: true, text: "", attachment: undefined, envelope: undefined };
 
 /** The newest entries of a list, without gaps. */
 class EntryList {
@@ -40,9 +42,7 @@ class EntryList {
     let number = Math.max(this.last, added.at(-1)?.number ?? 0);
     for (let entry; (entry = byNumber.get(number)); number--) {
       if (translations.has(number)) entry = { ...entry, translation: translations.get(number) };
-      merged.push(
-        removed.has(number) ? { ...entry, removed: true, text: "", attachment: undefined } : entry,
-      );
+      merged.push(removed.has(number) ? { ...entry, ...REMOVED } : entry);
     }
     this.entries.value = merged.reverse();
   }

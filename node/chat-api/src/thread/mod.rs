@@ -71,10 +71,15 @@ impl VisitorThread<'_> {
         });
         let shown = chats.iter().filter(|chat| !chat.is_closed());
         let shown = shown.min_by_key(|chat| chat.id.as_str() != open_chat);
-        let shown = shown.map(|chat| chat.id.clone());
+        let shown = shown.cloned();
+        // Messages go to the shown chat. No other chat must seem to get those of a restricted one.
+        if let Some(shown) = &shown {
+            chats.retain(|chat| chat.is_closed() || self.takes_question(chat, &shown.queue));
+        }
+
         for chat in &chats {
             let view = self.describe_chat(chat).await?;
-            if shown.as_ref() == Some(&chat.id) {
+            if shown.as_ref().is_some_and(|shown| shown.id == chat.id) {
                 response.unread += view.unread;
                 response.chat = Some(view);
             } else if response.earlier_chats.len() < THREAD_CHATS_MAX {

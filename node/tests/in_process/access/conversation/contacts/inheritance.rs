@@ -225,6 +225,9 @@ async fn a_question_for_a_restricted_queue_resumes_no_chat_of_another_queue() {
             assert!(!widget.contains(open.as_str().unwrap()), "{widget}");
             let secret = start_in_bank(&mut kim, json!({})).await;
             assert_eq!(bank.site.get_chat(&secret).await["queueId"], "bank");
+            let thread = list_thread(&mut kim, SHOP).await;
+            assert_eq!(thread[0], secret);
+            assert!(!thread.as_array().unwrap().contains(&open), "{thread}");
 
             // The restricted team may pass the chat on. Kim must then still find it.
             let target = json!({"to": {"queueId": "q"}});
