@@ -6,10 +6,11 @@ use meridian_mutants::Mutant;
 
 use crate::{SEARCH_LOCK, play_sequence};
 
-const LEAKS: [Mutant; 3] = [
-    Mutant::FollowUpCopiesNewest,
-    Mutant::LinkInheritsContact,
-    Mutant::StaffAddressSticks,
+/// Each mutant, with a part of the breach that it stands for. A side effect must not count.
+const LEAKS: [(Mutant, &str); 3] = [
+    (Mutant::FollowUpCopiesNewest, "begun by FollowUp"),
+    (Mutant::LinkInheritsContact, "begun by Link"),
+    (Mutant::StaffAddressSticks, "address from the staff"),
 ];
 /// Maximum sequences for each leak.
 const SEEDS_MAX: u64 = 300;
@@ -25,7 +26,7 @@ fn slow_each_deliberate_leak_is_found() {
         return search_with_mutant(&name);
     }
 
-    for mutant in LEAKS {
+    for (mutant, _) in LEAKS {
         let child = Command::new(std::env::current_exe().expect("the test program"))
             .args([TEST_NAME, "--exact", "--nocapture", "--test-threads=1"])
             .env(MUTANT_VARIABLE, format!("{mutant:?}"))
@@ -48,13 +49,17 @@ fn slow_each_deliberate_leak_is_found() {
     }
 }
 
-/// Prints the first breach that a mutant causes.
+/// Prints the first breach of a mutant's kind.
 fn search_with_mutant(name: &str) {
-    let mutant = LEAKS.into_iter().find(|leak| format!("{leak:?}") == name);
-    meridian_mutants::choose(mutant.expect("a deliberate leak"));
+    let leak = LEAKS
+        .into_iter()
+        .find(|(mutant, _)| format!("{mutant:?}") == name);
+    let (mutant, kind) = leak.expect("a deliberate leak");
+    meridian_mutants::choose(mutant);
 
     for seed in 1..=SEEDS_MAX {
-        if let Some(breach) = play_sequence(seed, None).breaches.first() {
+        let breaches = play_sequence(seed, None).breaches;
+        if let Some(breach) = breaches.iter().find(|breach| breach.kind.contains(kind)) {
             return println!("{FOUND_PREFIX}{seed}: {}", breach.kind);
         }
     }
