@@ -1,13 +1,14 @@
 //! Revokes client certificates, and lists the revocations.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meridian_admission::access::certificates::read_issue_time;
 use meridian_admission::request::{audit_actor, origin_of, principal_of, request_key};
 use meridian_core::command::Command;
 use meridian_core::ids::Actor;
-use meridian_core::model::certificate::RevokedCertificates;
+use meridian_core::model::access::ApiKey;
+use meridian_core::model::certificate::{OperatorNames, RevokedCertificates};
 use meridian_core::state::State;
 use meridian_engine::driver::Driver;
 use meridian_identity::credentials::AccessRole;
@@ -41,15 +42,15 @@ pub(super) async fn revoke_certificates(
     let name = request.name.clone();
     let command = Command::RevokeCertificates { name, before };
     let actor = audit_actor(&principal, request.actor)?;
-    driver.write(id, actor, origin, command).await?;
+    driver.write(id, actor.clone(), origin, command).await?;
 
     // A restarted node serves calls before it has caught up, so its disk must have the revocation.
     let missing_nodes = driver.flush_members().await?;
-    Ok(describe_revocation(
-        &driver.state(),
-        &request.name,
+    let remaining = describe_revocation(&driver.state(), &request.name, &actor);
+    Ok(api::RevokeCertificatesResponse {
         missing_nodes,
-    ))
+        ..remaining
+    })
 }
 
 /// Lists the revocations by name.
@@ -102,47 +103,86 @@ fn choose_cutoff(
     }
 }
 
+/// Lists the access that may remain: first what the name made, then what has no known maker.
 fn describe_revocation(
     state: &State,
     name: &str,
-    missing_nodes: Vec<u64>,
+    caller: &Actor,
 ) -> api::RevokeCertificatesResponse {
-    let names = find_reachable_names(state, name);
-    let keys = state.keyring().api_keys().values();
-    let keys = keys.filter(|key| {
-        is_operator_among(&key.by, &names) || key.subject.as_ref().unwrap_or(&key.id) == name
-    });
-    let tokens = state.meta().join_tokens.iter();
-    let tokens = tokens.filter(|(_, token)| is_operator_among(&token.by, &names));
-
+    let keys = state.keyring().api_keys();
+    let suspects = OperatorNames::find(state.keyring(), name);
+    let known = KnownMakers::find(caller, keys.values());
     let revoked = state.keyring().revoked_certificates().get(name);
-    api::RevokeCertificatesResponse {
+    let mut response = api::RevokeCertificatesResponse {
         revoked: revoked.map(revocation_to_api),
-        api_key_ids: keys.map(|key| key.id.clone()).collect(),
-        join_token_node_ids: tokens.map(|(node, _)| *node).collect(),
-        missing_nodes,
+        ..Default::default()
+    };
+
+    for key in keys.values() {
+        if suspects.includes(&key.by) || key.subject.as_ref().unwrap_or(&key.id) == name {
+            response.api_key_ids.push(key.id.clone());
+        } else if !known.includes(&key.by, key.at) {
+            response.untraced_api_key_ids.push(key.id.clone());
+        }
     }
+    for (node, token) in state.meta().join_tokens.iter() {
+        if suspects.includes(&token.by) {
+            response.join_token_node_ids.push(*node);
+        } else if !known.includes(&token.by, token.at) {
+            response.untraced_join_token_node_ids.push(*node);
+        }
+    }
+    for (person, account) in state.accounts() {
+        let Some(maker) = &account.linked_by else {
+            continue;
+        };
+        if suspects.includes(maker) {
+            response.account_names.push(person.clone());
+        } else if maker != caller {
+            // An account does not date its link, so no key can vouch for it.
+            response.untraced_account_names.push(person.clone());
+        }
+    }
+    response
 }
 
-/// Returns the names under which an operator can act: their own, and those of the keys they made.
-fn find_reachable_names<'a>(state: &'a State, name: &'a str) -> BTreeSet<&'a str> {
-    let mut names = BTreeSet::from([name]);
-    loop {
-        let count = names.len();
-        for key in state.keyring().api_keys().values() {
-            if key.role == AccessRole::Operator.as_str() && is_operator_among(&key.by, &names) {
-                names.insert(key.subject.as_ref().unwrap_or(&key.id).as_str());
+/// The makers that lead back to the caller.
+///
+/// The cluster has no list of certificates. Any other operator's name may be that of a deleted key.
+struct KnownMakers<'a> {
+    caller: &'a Actor,
+    /// The time of the oldest known operator's key, by the name under which it acts.
+    keys: BTreeMap<&'a str, UtcTime>,
+}
+
+impl<'a> KnownMakers<'a> {
+    fn find(caller: &'a Actor, keys: impl Iterator<Item = &'a ApiKey>) -> Self {
+        let operators = keys.filter(|key| key.role == AccessRole::Operator.as_str());
+        let mut operators: Vec<&ApiKey> = operators.collect();
+        operators.sort_by_key(|key| key.at);
+
+        let mut known = Self {
+            caller,
+            keys: BTreeMap::new(),
+        };
+        for key in operators {
+            if known.includes(&key.by, key.at) {
+                let name = key.subject.as_ref().unwrap_or(&key.id);
+                known.keys.entry(name.as_str()).or_insert(key.at);
             }
         }
-        if names.len() == count {
-            return names;
-        }
+        known
     }
-}
 
-fn is_operator_among(actor: &Actor, names: &BTreeSet<&str>) -> bool {
-    let name = actor.strip_kind(AccessRole::Operator.as_str());
-    name.is_some_and(|name| names.contains(name))
+    /// Returns true if the maker of something from the time `at` is known.
+    ///
+    /// A newer key does not count, because it only has the name of a deleted one.
+    fn includes(&self, maker: &Actor, at: UtcTime) -> bool {
+        let Some(name) = maker.strip_kind(AccessRole::Operator.as_str()) else {
+            return true;
+        };
+        maker == self.caller || self.keys.get(name).is_some_and(|since| *since < at)
+    }
 }
 
 fn revocation_to_api(revoked: &RevokedCertificates) -> api::RevokedCertificates {
@@ -155,7 +195,78 @@ fn revocation_to_api(revoked: &RevokedCertificates) -> api::RevokedCertificates 
 
 #[cfg(test)]
 mod tests {
+    use meridian_core::command::StampedCommand;
+    use meridian_core::model::account::{AccountChange, AccountRole};
+    use meridian_core::model::certificate::OPERATOR_LINK_ROLE;
+
     use super::*;
+
+    fn make_key(id: &str, role: &str) -> Command {
+        Command::PutApiKey(ApiKey {
+            id: id.to_owned(),
+            role: role.to_owned(),
+            subject: None,
+            queues: Vec::new(),
+            namespace: None,
+            secret: [7; 32],
+            until: UtcTime::EPOCH + Millis::DAY,
+            by: Actor::default(),
+            at: UtcTime::EPOCH,
+        })
+    }
+
+    fn make_link(name: &str) -> Command {
+        let change = AccountChange::CreateLink {
+            role: Some(AccountRole::Supervisor),
+            email: None,
+            by_operator: true,
+        };
+        let name = name.to_owned();
+        Command::ChangeAccount { name, change }
+    }
+
+    #[test]
+    fn a_revocation_ends_a_thiefs_links_and_lists_the_rest() {
+        let delete = |id: &str| Command::RemoveApiKey { id: id.to_owned() };
+        let revocation = Command::RevokeCertificates {
+            name: "eve".to_owned(),
+            before: UtcTime::EPOCH + Millis::HOUR,
+        };
+        let steps = [
+            ("ana", make_key("deploy", "operator")),
+            ("deploy", make_key("website", "auditor")),
+            ("ana", make_key("ana-link", OPERATOR_LINK_ROLE)),
+            ("ana", make_link("sara")),
+            ("eve", make_key("door", "operator")),
+            ("eve", make_key("eve-link", OPERATOR_LINK_ROLE)),
+            ("eve", make_link("mallory")),
+            ("door", make_link("max")),
+            ("eve", make_key("hop", "operator")),
+            ("hop", make_key("backup", "operator")),
+            ("hop", make_link("trudy")),
+            ("backup", make_key("spare", "auditor")),
+            ("eve", delete("hop")),
+            ("ana", make_key("hop", "operator")),
+            ("ana", revocation),
+        ];
+        let mut state = State::default();
+        for ((name, command), index) in steps.into_iter().zip(1_u32..) {
+            let at = UtcTime::from_millis(index.into());
+            let actor = Actor::new("operator", name);
+            let outcome = state.apply(&StampedCommand::new(index.into(), at, actor, command));
+            assert!(outcome.result.is_ok(), "step {index}");
+        }
+
+        let left = describe_revocation(&state, "eve", &Actor::new("operator", "ana"));
+        assert_eq!(left.api_key_ids, ["door"]);
+        assert_eq!(left.untraced_api_key_ids, ["backup", "spare"]);
+        assert_eq!(left.account_names, ["mallory", "max"]);
+        assert_eq!(left.untraced_account_names, ["trudy"]);
+        for (name, is_kept) in [("sara", true), ("mallory", false), ("max", false)] {
+            assert_eq!(state.accounts()[name].link.is_some(), is_kept, "{name}");
+        }
+        assert!(state.keyring().api_keys().contains_key("ana-link"));
+    }
 
     #[test]
     fn only_a_new_certificate_revokes_its_own_name() {

@@ -74,8 +74,40 @@ fn describe_revocation(name: &str, response: &api::RevokeCertificatesResponse) -
     for node in &response.join_token_node_ids {
         text += &format!("They made a join token for node {node}. It works until it expires.\n");
     }
-    text += "Look for sign-in links and other changes that they made: meridian audit list\n\
+    for person in &response.account_names {
+        text += &format!(
+            "They gave '{person}' a link, which no longer works. If they may have used it or set \
+             the address: meridian accounts delete {person}\n"
+        );
+    }
+
+    text += &describe_untraced(response);
+    text += "A thief can act under any name, so check every key: meridian keys list\n\
+             Look for other changes that they made: meridian audit list\n\
              If the CA's key was stolen too, as `meridian deploy` keeps it beside the certificate,\n\
              the thief can issue new certificates. See docs/operate/runbooks/stolen-laptop.md.\n";
     text
+}
+
+/// Lists the keys, join tokens and links that a thief may have made with a deleted key.
+fn describe_untraced(response: &api::RevokeCertificatesResponse) -> String {
+    let mut lines = String::new();
+    for key in &response.untraced_api_key_ids {
+        lines += &format!("  the key '{key}'\n");
+    }
+    for node in &response.untraced_join_token_node_ids {
+        lines += &format!("  the join token for node {node}\n");
+    }
+    for person in &response.untraced_account_names {
+        lines += &format!("  the link of '{person}'\n");
+    }
+
+    if lines.is_empty() {
+        return lines;
+    }
+    format!(
+        "These may come from a key that they have deleted, or from a colleague. They still work.\n\
+         End any that nobody knows with `meridian keys delete` or `meridian accounts delete`:\n\
+         {lines}"
+    )
 }

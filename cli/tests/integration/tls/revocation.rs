@@ -152,6 +152,7 @@ async fn slow_every_node_rejects_a_revoked_certificate_also_after_a_restart() {
     assert!(printed.contains("keys delete door"), "{printed}");
     assert!(printed.contains("keys delete window"), "{printed}");
     assert!(!printed.contains("keys delete website"), "{printed}");
+    assert!(printed.contains("the key 'website'"), "{printed}");
 
     // Open streams end. Open connections serve no call, not even one with a valid key.
     for (mut client, mut stream) in thieves {
@@ -200,7 +201,7 @@ async fn slow_every_node_rejects_a_revoked_certificate_also_after_a_restart() {
     let audit = expect_success(&run_as(&certs, "ana", &nodes[1], "audit list").await);
     let mut records = audit.lines().filter(|line| line.contains("operator:ben"));
     assert!(
-        records.any(|line| line.contains("the certificates issued before")),
+        records.any(|line| line.contains("revoked the certificates and sessions of 'ana'")),
         "{audit}"
     );
 }

@@ -4,7 +4,7 @@ use meridian_time::UtcTime;
 
 use crate::ids::Actor;
 use crate::model::access::Secret;
-use crate::model::certificate::RevokedCertificates;
+use crate::model::certificate::{OPERATOR_LINK_ROLE, OperatorNames, RevokedCertificates};
 use crate::state::{AgentState, EntityKey, State};
 
 impl State {
@@ -26,6 +26,22 @@ impl State {
             .push(EntityKey::RevokedCertificates(name.to_owned()));
 
         self.revoke_sessions(name, None);
+        self.end_links_from(name);
+    }
+
+    /// Ends the unused links that an operator made, also with their keys.
+    fn end_links_from(&mut self, name: &str) {
+        let makers = OperatorNames::find(&self.keyring, name);
+        let dirty = &mut self.work.dirty;
+        self.accounts.end_links_by(&makers, dirty);
+
+        self.keyring.api_keys.retain(|id, key| {
+            let is_ended = key.role == OPERATOR_LINK_ROLE && makers.includes(&key.by);
+            if is_ended {
+                dirty.push(EntityKey::ApiKey(id.clone()));
+            }
+            !is_ended
+        });
     }
 
     /// Sets the signing key. A replacement also ends the tokens from before a restore.

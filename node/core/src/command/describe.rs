@@ -83,8 +83,8 @@ pub(crate) fn describe_command(
             action
         }
         Command::RemoveApiKey { id } => format!("deleted API key '{id}'"),
-        Command::RevokeCertificates { name, before } => {
-            format!("revoked the sessions of '{name}', and the certificates issued before {before}")
+        Command::RevokeCertificates { name, .. } => {
+            format!("revoked the certificates and sessions of '{name}'")
         }
         Command::SignTokens { replace: true, .. } => "ended all tokens of visitors".to_owned(),
         Command::RevokeSessions {

@@ -59,6 +59,8 @@ pub struct Account {
     pub introduced_by: Option<Actor>,
     /// True if that supervisor entered the address, and no operator has confirmed it.
     pub is_email_unconfirmed: bool,
+    /// The operator who last gave the person a link, if that is known.
+    pub linked_by: Option<Actor>,
     /// Time of the last sign-in by link; `None` = never.
     pub signed_in_at: Option<UtcTime>,
 }

@@ -7,6 +7,7 @@ use meridian_time::Millis;
 
 use crate::ids::{Actor, AgentId};
 use crate::model::account::*;
+use crate::model::certificate::OperatorNames;
 use crate::model::conflict::Conflict;
 use crate::model::effect::{Answer, Reject};
 use crate::model::outbox::{Email, EmailKind};
@@ -57,8 +58,11 @@ impl State {
                 email,
                 by_operator,
             } => {
-                let account =
+                let mut account =
                     accounts.check_link_rights(name, *role, actor, *by_operator, &context)?;
+                if *by_operator {
+                    account.linked_by = Some(actor.clone());
+                }
                 let grant = LinkGrant {
                     role: *role,
                     email: email.as_deref(),
@@ -154,6 +158,16 @@ impl Accounts {
             account.sponsor = None;
         }
         self.put(name, account, dirty);
+    }
+
+    /// Ends the unused links of the accounts that one of `makers` last gave a link.
+    pub(crate) fn end_links_by(&mut self, makers: &OperatorNames, dirty: &mut Vec<EntityKey>) {
+        for (name, account) in &mut self.by_name {
+            let maker = account.linked_by.as_ref();
+            if maker.is_some_and(|maker| makers.includes(maker)) && account.link.take().is_some() {
+                dirty.push(EntityKey::Account(name.clone()));
+            }
+        }
     }
 
     /// Makes a supervisor the sponsor of a new agent, unless the id was in use.

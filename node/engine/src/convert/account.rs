@@ -21,7 +21,7 @@ convert_record! {
 
 convert_record! {
     Account as log::Account {
-        role, email, sponsor, link, signed_in_at, introduced_by, is_email_unconfirmed
+        role, email, sponsor, link, signed_in_at, introduced_by, is_email_unconfirmed, linked_by
     }
     write(account) {
         name: String::new(),

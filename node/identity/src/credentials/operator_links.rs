@@ -4,13 +4,12 @@
 //! allows no call. The desk deletes it, and seals a new key of an operator in the session.
 
 use meridian_core::model::access::ApiKey;
+pub use meridian_core::model::certificate::OPERATOR_LINK_ROLE;
 
 use super::tokens::API_KEY_PREFIX;
 
 /// Prefix of the token in an operator's link, which continues with `USER.SECRET`.
 pub const OPERATOR_LINK_PREFIX: &str = "moperator.";
-/// The role of a link's key.
-pub const OPERATOR_LINK_ROLE: &str = "operator-link";
 
 /// Returns the name of the key that is a user's link.
 pub fn name_link_key(user: &str) -> String {
