@@ -16,6 +16,7 @@ use meridian_core::model::conversation::{EntryList, Person};
 use meridian_core::model::retention::{BACKUP_DAYS, ERASED_CHATS_MAX, LOG_DAYS};
 use meridian_engine::context::NodeContext;
 use meridian_engine::convert::contact::contact_to_api;
+use meridian_engine::convert::email::ignored_email_to_api;
 use meridian_engine::convert::entry_view::entry_to_api;
 use meridian_engine::convert::quality::answer_to_api;
 use meridian_engine::convert::view;
@@ -108,10 +109,19 @@ impl PrivacyHandler {
         }
     }
 
-    /// Deletes the records of a person's emails that reached no chat.
+    /// Returns the records of the emails from an address that reached no chat.
+    fn export_ignored_emails(&self, email: &str) -> Vec<IgnoredEmail> {
+        let address = normalize_address(email);
+        let state = self.driver.state();
+        let records = state.ignored_emails().values();
+        let own = records.filter(|record| !address.is_empty() && record.from == address);
+        own.map(ignored_email_to_api).collect()
+    }
+
+    /// Deletes the records of a person's emails that reached no chat, and returns their number.
     ///
     /// The person is known by `email`, and by the addresses of their chats if that is empty.
-    async fn erase_ignored_emails(&self, email: &str, chats: &[ChatId]) -> Result<(), Status> {
+    async fn erase_ignored_emails(&self, email: &str, chats: &[ChatId]) -> Result<u32, Status> {
         let mut addresses = BTreeSet::from([normalize_address(email)]);
         if email.is_empty() {
             for id in chats {
@@ -128,8 +138,9 @@ impl PrivacyHandler {
         let commands = records
             .into_keys()
             .map(|id| Command::SetIgnoredEmail { id, email: None });
-        try_join_all(commands.map(|command| self.driver.write_as_node(command))).await?;
-        Ok(())
+        let erased =
+            try_join_all(commands.map(|command| self.driver.write_as_node(command))).await?;
+        Ok(u32::try_from(erased.len()).unwrap_or(u32::MAX))
     }
 
     async fn select_by_contact(&self, contact: &ContactId) -> Result<ChatSelection, Status> {
@@ -235,11 +246,12 @@ impl PrivacyHandler {
         Ok(())
     }
 
-    /// Sends the parts of `chats`, and then `shared`, until the client disconnects.
+    /// Sends the parts of `chats`, `shared` and `ignored_emails`, until the client disconnects.
     async fn send_chats(
         &self,
         chats: Vec<ChatId>,
         shared: SharedExport,
+        ignored_emails: Vec<IgnoredEmail>,
         send: &ExportSender,
     ) -> Result<(), Status> {
         let send_part = async |part| {
@@ -291,6 +303,13 @@ impl PrivacyHandler {
                 send_part(part).await?;
             }
         }
+        if !ignored_emails.is_empty() {
+            let part = ExportedChat {
+                ignored_emails,
+                ..Default::default()
+            };
+            send_part(part).await?;
+        }
         Ok(())
     }
 }
@@ -323,10 +342,17 @@ impl PrivacyService for PrivacyHandler {
             self.write_audited(&actor, &origin, Command::Record { what })
                 .await?;
         }
+        let ignored = self.export_ignored_emails(&request.email);
+        if !ignored.is_empty() {
+            let what = "exported a person's ignored email".to_owned();
+            self.write_audited(&actor, &origin, Command::Record { what })
+                .await?;
+        }
+
         let (send, receive) = mpsc::channel(1);
         let handler = self.clone();
         spawn_task(async move {
-            if let Err(error) = handler.send_chats(chats, shared, &send).await {
+            if let Err(error) = handler.send_chats(chats, shared, ignored, &send).await {
                 // The client may have disconnected.
                 let _ = send.send(Box::new(Err(error))).await;
             }
@@ -351,7 +377,7 @@ impl PrivacyService for PrivacyHandler {
             .await?;
         let chats: Vec<ChatId> = selection.keys().cloned().collect();
         // This comes first, because only the chats lead a retry to the addresses.
-        self.erase_ignored_emails(&request.email, &chats).await?;
+        let ignored_email_count = self.erase_ignored_emails(&request.email, &chats).await?;
         for some in chats.chunks(ERASED_CHATS_MAX) {
             let visitors: BTreeSet<_> =
                 some.iter().filter_map(|id| selection[id].clone()).collect();
@@ -375,6 +401,7 @@ impl PrivacyService for PrivacyHandler {
         Ok(Response::new(EraseVisitorResponse {
             chat_ids: chats.into_iter().map(String::from).collect(),
             redacted_chat_ids: redacted.into_iter().map(String::from).collect(),
+            ignored_email_count,
             nodes_clean_at: to_timestamp(nodes_clean_ms),
             // Until the nodes are clean, a backup of an earlier state can still copy the data.
             backups_clean_at: to_timestamp(nodes_clean_ms + Millis::from_days(BACKUP_DAYS)),

@@ -99,7 +99,8 @@ async fn export_visitor(context: &Context, selection: VisitorSelection) -> Resul
     let failed = |status| CliError::Server(Box::new(ServerError::new(&status, &answer.endpoint)));
     let mut chats: Vec<api::ExportedChat> = Vec::new();
     while let Some(part) = answer.value.message().await.map_err(failed)? {
-        match chats.last_mut().filter(|_| part.chat.is_none()) {
+        let is_continuation = part.chat.is_none() && part.ignored_emails.is_empty();
+        match chats.last_mut().filter(|_| is_continuation) {
             Some(chat) => {
                 chat.messages.extend(part.messages);
                 chat.notes.extend(part.notes);
@@ -186,6 +187,10 @@ fn format_erasure(erased: &api::EraseVisitorResponse) -> String {
         let chats = pluralize(erased.redacted_chat_ids.len(), "chat");
         parts.push(format!("their emails and address in {chats} of others"));
     }
+    if erased.ignored_email_count > 0 {
+        let lines = pluralize(erased.ignored_email_count as usize, "line");
+        parts.push(format!("{lines} of ignored email"));
+    }
 
     if parts.is_empty() {
         return "No chat was found: the visitor is unknown, or their chats are already erased."
@@ -218,5 +223,23 @@ pub(crate) async fn update_erased_list(
             ids.extend(recent.iter().cloned());
             return Ok(store.add_erased_chats(&ids).await?);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_erasure_without_chats_reports_its_ignored_email() {
+        let erased = api::EraseVisitorResponse {
+            ignored_email_count: 2,
+            ..Default::default()
+        };
+        let text = format_erasure(&erased);
+        assert!(
+            text.starts_with("Erased 2 lines of ignored email."),
+            "{text}"
+        );
     }
 }

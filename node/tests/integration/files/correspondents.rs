@@ -169,6 +169,15 @@ async fn a_removed_first_email_and_an_erased_visitor_leave_no_copy() {
         assert!(listed.to_string().contains(EVE), "{listed}");
     }
 
+    // Eve has no chat, only an ignored email.
+    assert!(f.export_person(EVE, "").await.contains(EVE));
+    assert_eq!(f.export_person(PIA, "").await, "");
+    let erased = f
+        .call("PrivacyService/EraseVisitor", json!({"email": EVE}))
+        .await;
+    assert_eq!(erased["ignoredEmailCount"], 1, "{erased}");
+    assert_eq!(f.export_person(EVE, "").await, "");
+
     let mut config = f.call("AdminService/GetConfiguration", json!({})).await;
     config["configuration"]["queues"][0]["autoAccept"] = json!(true);
     let request = json!({"requestId": unique_id(), "put": config["configuration"]});
