@@ -85,6 +85,8 @@ pub(super) fn install(
         reporting,
         secrets: context.secrets.clone(),
         has_oidc_sign_in: context.settings.has_oidc_sign_in(),
+        lacks_authserv_id: context.settings.email.email_reply_to.is_some()
+            && context.settings.email.email_authserv_id.is_none(),
         cached_configuration: Mutex::new(None),
         diagnostics_lock: Arc::default(),
         backups: BackupHandler::new(
@@ -106,6 +108,8 @@ pub struct AdminHandler {
     reporting: Arc<Reporting>,
     secrets: SecretStore,
     has_oidc_sign_in: bool,
+    /// True if the node receives email, and trusts no mail server to check senders.
+    lacks_authserv_id: bool,
     /// The most recently requested past configuration.
     cached_configuration: Mutex<Option<Arc<State>>>,
     /// Allows one diagnostics run at a time, because each copies the whole state.
@@ -770,6 +774,7 @@ impl AdminService for AdminHandler {
         let files = FileFacts::collect(&self.integrations).await;
         let mut deliveries =
             DeliveryFacts::collect(&self.driver, &self.integrations, &self.secrets).await;
+        deliveries.lacks_authserv_id = self.lacks_authserv_id;
         if self.has_oidc_sign_in {
             deliveries.check_client_secret(&self.secrets).await;
         }

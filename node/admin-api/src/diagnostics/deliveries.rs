@@ -37,6 +37,8 @@ pub struct DeliveryFacts {
     pub(crate) secret_problems: Vec<String>,
     /// The severity and the problem, if the OIDC client secret has no file.
     pub(crate) absent_client_secret: Option<(Severity, String)>,
+    /// True if the node receives email, and trusts no mail server to check senders.
+    pub(crate) lacks_authserv_id: bool,
     /// A keyed digest of each secret, by name.
     pub(crate) secret_digests: BTreeMap<String, String>,
 }
@@ -145,6 +147,11 @@ pub(super) fn check_deliveries(state: &State, facts: &NodeFacts, found: &mut Vec
         let fix = "save the OIDC client secret under exactly that name; only a public client \
                    signs people in without one";
         found.push(facts.build_finding(*severity, what, fix));
+    }
+    if facts.deliveries.lacks_authserv_id {
+        let what = "it receives email without --email-authserv-id, so no sender is proven";
+        let fix = "give every node your mail server's id; see docs/guides/email.md#check-senders";
+        found.push(facts.build_finding(Severity::Notice, what, fix));
     }
 
     let has_email = state

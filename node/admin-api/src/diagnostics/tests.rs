@@ -97,6 +97,15 @@ impl DiagnosticsFixture {
 }
 
 #[test]
+fn notes_that_no_mail_server_checks_senders() {
+    let mut world = DiagnosticsFixture::new();
+    world.facts.deliveries.lacks_authserv_id = true;
+
+    let about = format!("node {}", world.facts.node_id);
+    world.assert_one_finding(Severity::Notice, &about, "--email-authserv-id");
+}
+
+#[test]
 fn reports_voters_without_smtp_and_paused_deliveries() {
     let mut world = DiagnosticsFixture::new();
     let announce = |node| Command::SetEmailNode { node, sends: true };
