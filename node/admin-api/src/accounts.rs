@@ -8,7 +8,7 @@ use meridian_admission::request::{audit_actor, origin_of, principal_of, request_
 use meridian_core::command::Command;
 use meridian_core::ids::{Actor, OrEmpty, non_empty};
 use meridian_core::model::account::{self, AccountChange, AccountRole};
-use meridian_core::model::session::SessionRecord;
+use meridian_core::model::session::{SessionRecord, SignInMethod};
 use meridian_core::state::State;
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
@@ -166,6 +166,11 @@ fn session_to_api(name: &str, session: &SessionRecord, current: Option<&str>) ->
     }
 }
 
+/// Returns true if the node accepts such sessions. An identity provider excludes all other ways in.
+fn is_accepted(method: SignInMethod, has_provider: bool) -> bool {
+    matches!(method, SignInMethod::Provider | SignInMethod::Wallboard) == has_provider
+}
+
 /// Returns the name of a caller who is one person. A gateway has no sessions.
 fn find_own_name(principal: &Principal) -> Option<&str> {
     let Scope::One(name) = &principal.scope else {
@@ -274,10 +279,12 @@ impl AccountService for AccountHandler {
         let now = self.driver.now();
         let state = self.driver.state();
         let current = find_calling_session(&request, &state, now);
+        let has_provider = !self.access.allows_links();
         let mut sessions = Vec::new();
         for name in state.accounts().keys() {
             if *everybody || wanted == Some(name.as_str()) {
                 let records = state.list_sessions(name, now).into_iter().rev();
+                let records = records.filter(|record| is_accepted(record.method, has_provider));
                 let shown = records.map(|record| session_to_api(name, record, current.as_deref()));
                 sessions.extend(shown);
             }

@@ -216,6 +216,19 @@ async fn slow_with_a_provider_no_key_or_link_signs_a_person_in() {
         assert_eq!(caller["code"], "unauthenticated");
     }
 
+    // The list omits those sessions.
+    let request = ListSessionsRequest {
+        everybody: true,
+        ..Default::default()
+    };
+    let listed = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |way| {
+        let request = with_token(request.clone(), OPERATOR_KEY);
+        AccountServiceClient::new(way).list_sessions(request).await
+    })
+    .await;
+    let listed = listed.expect("a list").into_inner().sessions;
+    assert!(listed.is_empty(), "{listed:?}");
+
     // No link is used, mailed or made.
     for token in [open_link.as_str(), "moperator.ben.secret"] {
         assert!(
