@@ -42,6 +42,9 @@ pub fn format_entry(line: &api::TranscriptLine, clock: &DisplayClock, paint: Pai
             paint.warn(&format!("{author} (note): {}", format_content(entry)))
         }
         EntryKind::Message => format!("{}: {}", paint.bold(&author), format_content(entry)),
+        EntryKind::Removal if entry.author.is_none() => {
+            format!("{list}{} was removed", entry.removed_number)
+        }
         EntryKind::Removal => format!("{author} removed {list}{}", entry.removed_number),
         EntryKind::Translation => {
             let number = entry.translated_number;

@@ -3,7 +3,7 @@
 use super::entries::extend_checksum;
 use crate::ids::ChatId;
 use crate::model::conflict::Conflict;
-use crate::model::conversation::{ConversationEntry, EntryKind, EntryList, EntryRow, Person};
+use crate::model::conversation::{ConversationEntry, EntryKind, EntryList, EntryRow};
 use crate::model::effect::{Answer, Reject};
 use crate::model::redaction::Redaction;
 use crate::model::validate::check_range;
@@ -86,11 +86,13 @@ impl State {
     }
 
     /// Appends a removal entry for each removed message, so that open pages drop its text.
+    ///
+    /// The entry has no author, because nobody in the chat removed the message.
     fn announce_removals(&mut self, id: &ChatId, entries: &[ConversationEntry]) {
         for entry in entries.iter().filter(|entry| entry.is_removed()) {
             let removal = ConversationEntry {
                 removed_number: entry.number,
-                ..self.new_entry(EntryKind::Removal, Some(&Person::Visitor))
+                ..self.new_entry(EntryKind::Removal, None)
             };
             self.append_entry(id, EntryList::Public, removal);
         }

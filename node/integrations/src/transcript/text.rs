@@ -86,6 +86,7 @@ fn describe_entry(line: &MergedEntry, for_staff: bool) -> String {
     match (line.entry.kind, &line.entry.content) {
         (EntryKind::Message, Some(content)) => format!("{name}: {}", describe_content(content)),
         (EntryKind::Message, None) => format!("{name}: [removed]"),
+        (EntryKind::Removal, _) if author.is_none() => "A message was removed".to_owned(),
         (EntryKind::Removal, _) => format!("{name} removed a message"),
         (EntryKind::Translation, _) => "A message was translated".to_owned(),
         (EntryKind::Joined, _) => format!("{name} joined"),

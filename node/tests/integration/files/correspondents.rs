@@ -112,6 +112,13 @@ async fn slow_erasure_reaches_everybody_who_wrote_and_keeps_the_customer() {
     f.erase_correspondent(EVE, &chat, &["EveWord", "EveFile"])
         .await;
     assert!(f.list_store("chats").is_empty());
+    let export = f.export_person("", &chat).await;
+    let mut entries = export.split("ConversationEntry {");
+    let removal = entries.find(|entry| entry.contains("kind: Removal"));
+    assert!(
+        removal.expect("a removal").contains("author: None"),
+        "{export}"
+    );
     wait_until("the customer is found", async || {
         f.is_found("KimWord").await
     })
