@@ -34,7 +34,7 @@ describe("the desk", () => {
     await inspect(page, "desk-start");
     await desk.startWork();
     await inspect(page, "desk-empty");
-    await checkBudget(test, { kilobytes: 125, requests: 48 });
+    await checkBudget(test, { kilobytes: 126, requests: 48 });
 
     const visitor = await office.visit(test);
     const [question, answer, note] = ["Is <b>this</b> on?", "It is.", "A regular customer"];

@@ -18,7 +18,6 @@ import { currentDialog, openDialog, openForm, openPicker } from "./controls.js";
 import * as dialogs from "./dialogs.js";
 import * as later from "./later.js";
 import { listPageCommands, openPage } from "./pages.js";
-import { openSessions } from "./sessions.js";
 import { attempt, fileOptions, isSupervisor, me, setNoteMode, settings } from "./state.js";
 import { supervise } from "./supervision.js";
 import { joinParts, t } from "./text.js";
@@ -146,7 +145,10 @@ export const COMMANDS = {
   team: { label: t("team"), key: "T", run: () => openPage("") },
   myWork: { label: t("myWork"), key: "M", run: () => openPage("") },
   blocks: { label: t("blockedVisitors"), run: openBlocks },
-  sessions: { label: t("sessions"), run: () => openSessions() },
+  sessions: {
+    label: t("sessions"),
+    run: async () => (await import("./sessions.js")).openSessions(),
+  },
   help: { label: t("keysAndSettings"), key: "?", run: openHelp },
 };
 

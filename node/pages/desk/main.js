@@ -4,7 +4,7 @@ import { h, render } from "preact";
 import { useLayoutEffect } from "preact/hooks";
 import { ApiError, reloadPage, retry } from "../shared/api.js";
 import { tags } from "../shared/elements.js";
-import { reloadOnNewVersion, resumeSession } from "../shared/session.js";
+import { reloadOnNewVersion, reportActivity, resumeSession } from "../shared/session.js";
 import { formatDuration } from "../shared/words.js";
 import { ChatView } from "./chat-view.js";
 import { chats, getConversationId, selected, selectedId } from "./chats.js";
@@ -22,7 +22,6 @@ import {
   SwitchScreen,
   renderScreen,
 } from "./screens.js";
-import { watchActivity } from "./sessions.js";
 import { Sidebar } from "./sidebar.js";
 import { checkSignIn, isSupervisor, me, problem, refreshDesk, signedOut } from "./state.js";
 import { pollTeam } from "./supervision.js";
@@ -124,6 +123,35 @@ async function loadDesk() {
 
 function refresh() {
   if (isLoaded.value && !signedOut.value) refreshDesk().catch(checkSignIn);
+}
+
+/** Minimum time between two reports of activity. */
+const REPORT_MS = 5 * 60_000;
+/** A working agent counts as present for this long after their last input: one long shift. */
+const SHIFT_MS = 12 * 3_600_000;
+
+let inputAt = -Infinity;
+let reportedAt = -Infinity;
+
+function reportPresence() {
+  if (!me.value.role || signedOut.value || Math.abs(Date.now() - reportedAt) < REPORT_MS) return;
+  reportedAt = Date.now();
+  // The next report makes up for a lost one.
+  reportActivity().catch(() => {});
+}
+
+/** Reports while a person uses the desk. The polling of a forgotten tab must not count as use. */
+function watchActivity() {
+  const noteInput = () => {
+    inputAt = Date.now();
+    reportPresence();
+  };
+  for (const type of ["pointerdown", "keydown", "wheel", "click"]) {
+    addEventListener(type, noteInput, { capture: true, passive: true });
+  }
+  setInterval(() => {
+    if (phase.value === "working" && Date.now() - inputAt < SHIFT_MS) reportPresence();
+  }, 60_000);
 }
 
 render(h(Page, {}), document.body);

@@ -1,43 +1,12 @@
-// A person's sessions in browsers: shows and ends them, and keeps this one from going idle.
+// Shows a person's sessions in browsers, and ends them.
 import { call, reloadPage } from "../shared/api.js";
 import { tags } from "../shared/elements.js";
-import { reportActivity } from "../shared/session.js";
 import { parseTimestamp } from "../shared/time.js";
 import { openDialog, renderButton } from "./controls.js";
-import { announce, me, sendCommand, signedOut } from "./state.js";
+import { announce, sendCommand } from "./state.js";
 import { formatDate, joinParts, t, translateName } from "./text.js";
-import { phase } from "./work.js";
 
 const { bdi, div, p, strong } = tags;
-
-/** Minimum time between two reports of activity. */
-const REPORT_MS = 5 * 60_000;
-/** A working agent counts as present for this long after their last input: one long shift. */
-const SHIFT_MS = 12 * 3_600_000;
-
-let inputAt = -Infinity;
-let reportedAt = -Infinity;
-
-function reportPresence() {
-  if (!me.value.role || signedOut.value || Math.abs(Date.now() - reportedAt) < REPORT_MS) return;
-  reportedAt = Date.now();
-  // The next report makes up for a lost one.
-  reportActivity().catch(() => {});
-}
-
-/** Reports while a person uses the desk. The polling of a forgotten tab must not count as use. */
-export function watchActivity() {
-  const noteInput = () => {
-    inputAt = Date.now();
-    reportPresence();
-  };
-  for (const type of ["pointerdown", "keydown", "wheel", "click"]) {
-    addEventListener(type, noteInput, { capture: true, passive: true });
-  }
-  setInterval(() => {
-    if (phase.value === "working" && Date.now() - inputAt < SHIFT_MS) reportPresence();
-  }, 60_000);
-}
 
 /**
  * Shows a person's sessions.
