@@ -1,6 +1,5 @@
 //! Tests that a mail server gets no error that would make it bounce an email.
 
-use super::smtp::SmtpServer;
 use super::*;
 
 const KIM: &str = "kim@example.com";
@@ -28,11 +27,7 @@ impl FilesFixture {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_email_reaches_a_chat_or_the_ignored_list() {
     let dir = tempfile::tempdir().unwrap();
-    let mut smtp = SmtpServer::new(dir.path());
-    smtp.listen("starttls", "smtp").await;
-    let mut flags = smtp.node_flags("smtp");
-    flags.push("--email-reply-to=reply@example.com".into());
-    let f = FilesFixture::start(dir.path(), &flags, 1).await;
+    let (f, _smtp) = start_mailing(dir.path()).await;
 
     check_unread_emails(&f).await;
     check_flood(&f).await;

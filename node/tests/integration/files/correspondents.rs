@@ -3,7 +3,6 @@
 use meridian_proto::livechat::v1::ExportVisitorRequest;
 use meridian_proto::livechat::v1::privacy_service_client::PrivacyServiceClient;
 
-use super::smtp::SmtpServer;
 use super::*;
 use crate::archive::{call_node, find_word, jump_ahead};
 
@@ -92,11 +91,7 @@ impl FilesFixture {
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_erasure_reaches_everybody_who_wrote_and_keeps_the_customer() {
     let dir = tempfile::tempdir().unwrap();
-    let mut smtp = SmtpServer::new(dir.path());
-    smtp.listen("starttls", "smtp").await;
-    let mut flags = smtp.node_flags("smtp");
-    flags.push("--email-reply-to=reply@example.com".into());
-    let mut f = FilesFixture::start(dir.path(), &flags, 1).await;
+    let (mut f, mut smtp) = start_mailing(dir.path()).await;
 
     let chat = f.deliver_email(KIM, SUPPORT_ADDRESS, "\nKimQuestion").await;
     f.anna.accept_next().await;
@@ -152,11 +147,7 @@ async fn slow_erasure_reaches_everybody_who_wrote_and_keeps_the_customer() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_removed_first_email_and_an_erased_visitor_leave_no_copy() {
     let dir = tempfile::tempdir().unwrap();
-    let mut smtp = SmtpServer::new(dir.path());
-    smtp.listen("starttls", "smtp").await;
-    let mut flags = smtp.node_flags("smtp");
-    flags.push("--email-reply-to=reply@example.com".into());
-    let mut f = FilesFixture::start(dir.path(), &flags, 1).await;
+    let (mut f, _smtp) = start_mailing(dir.path()).await;
 
     // Erasure by visitor id and by chat id deletes only that person's ignored emails.
     let kims = f.start_chat("kim", KIM).await;

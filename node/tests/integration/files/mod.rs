@@ -67,6 +67,15 @@ fn assert_refused(response: CurlResponse, reason: &str) {
     assert_eq!(expect_json(response), expected);
 }
 
+/// Starts nodes that send and receive email.
+async fn start_mailing(dir: &Path) -> (FilesFixture, smtp::SmtpServer) {
+    let mut smtp = smtp::SmtpServer::new(dir);
+    smtp.listen("starttls", "smtp").await;
+    let mut flags = smtp.node_flags("smtp");
+    flags.push("--email-reply-to=reply@example.com".into());
+    (FilesFixture::start(dir, &flags, 1).await, smtp)
+}
+
 #[track_caller]
 fn expect_json(response: CurlResponse) -> Value {
     assert_eq!(response.status, 200, "{response:?}");

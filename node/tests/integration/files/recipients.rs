@@ -1,6 +1,5 @@
 //! Tests the bounds on the recipients of answers, and the failure of single recipients.
 
-use super::smtp::SmtpServer;
 use super::*;
 
 const KIM: &str = "kim@example.com";
@@ -54,14 +53,6 @@ impl FilesFixture {
         let request = json!({"chatId": chat, "staff": self.as_anna()});
         text_of(&self.call("FileService/GetTranscript", request).await["text"])
     }
-}
-
-async fn start_mailing(dir: &Path) -> (FilesFixture, SmtpServer) {
-    let mut smtp = SmtpServer::new(dir);
-    smtp.listen("starttls", "smtp").await;
-    let mut flags = smtp.node_flags("smtp");
-    flags.push("--email-reply-to=reply@example.com".into());
-    (FilesFixture::start(dir, &flags, 1).await, smtp)
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,6 +1,5 @@
 //! Tests new email to a support address, with a real SMTP server for the answer.
 
-use super::smtp::SmtpServer;
 use super::*;
 
 const KIM: &str = "kim@example.com";
@@ -50,11 +49,7 @@ impl FilesFixture {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_email_starts_one_unverified_chat_and_is_answered_in_its_thread() {
     let dir = tempfile::tempdir().unwrap();
-    let mut smtp = SmtpServer::new(dir.path());
-    smtp.listen("starttls", "smtp").await;
-    let mut flags = smtp.node_flags("smtp");
-    flags.push("--email-reply-to=reply@example.com".into());
-    let mut f = FilesFixture::start(dir.path(), &flags, 1).await;
+    let (mut f, mut smtp) = start_mailing(dir.path()).await;
     let website_chat = f.start_chat("v1", KIM).await;
 
     // Three nodes get the same email at once.
