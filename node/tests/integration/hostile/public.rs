@@ -19,7 +19,7 @@ use tonic::transport::Channel;
 use super::{connect_from, connect_h2, tcp_from};
 use crate::cluster::desktop::Desktop;
 use crate::cluster::world::{always_open, apply_config, support_agent};
-use crate::cluster::{Process, start_cluster_with_each, wait_until};
+use crate::cluster::{Process, start_cluster_with_each, wait_ready, wait_until};
 
 /// Indexes of the nodes that require authentication. The first node serves the test's operator.
 pub const PUBLIC_NODES: [usize; 2] = [1, 2];
@@ -57,6 +57,10 @@ impl PublicCluster {
         })
         .await;
         nodes.iter_mut().for_each(restart_with_defaults);
+        // A restarted node answers calls before it accepts streams.
+        for node in &nodes {
+            wait_ready(node).await;
+        }
 
         apply_config(&nodes[..1], build_configuration()).await;
         create_agent_key(&nodes[0]).await;
