@@ -54,6 +54,11 @@ async fn close_audited(
     actor: Actor,
     next: RulesId,
 ) -> Result<Vec<u64>, WriteError> {
+    // The record would fail too, but without the successor's name and the next steps.
+    if let Some(reason) = driver.superseded_reason() {
+        return Err(WriteError::ChangeRejected(reason));
+    }
+
     let gate = driver.group()?.gate();
     if gate.is_open_under(next) || gate.next == Some(next) {
         // A repeated request changes nothing.
