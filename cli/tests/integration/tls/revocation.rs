@@ -26,7 +26,12 @@ async fn run_as(certs: &Certs, stem: &str, node: &TlsTestNode, line: &str) -> Ou
     ]);
 
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    meridian(&arguments).await
+    // A node that has just started may not listen yet.
+    repeat_until(
+        async || meridian(&arguments).await,
+        |output| !err(output).contains("Connection refused"),
+    )
+    .await
 }
 
 #[track_caller]
