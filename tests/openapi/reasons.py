@@ -34,6 +34,7 @@ REASONS = {
     ],
     "external syntax": [
         r": filter: |\b(address|email|phone): is not valid",
+        r"name: (is not the name of a client|names a node, whose certificate)",
         r"is not (an IANA time zone|a known language|a language tag|a date|a local time)",
         r"is not (an address|an origin|a P-256 public key|an https: or data: URL|an HTTP URL)",
     ],
