@@ -16,6 +16,14 @@ fn project(path: &str) -> PathBuf {
 
 /// Returns a path in the tools directory that `make setup-slow` installs.
 pub fn tools(path: &str) -> PathBuf {
+    // A quick test would pass here, and fail on a machine that has only run `make test`.
+    let thread = std::thread::current();
+    let test = thread.name().unwrap_or_default();
+    assert!(
+        test.contains("slow_") || !test.contains("::"),
+        "{test} needs the tools of the slow tests: name it `slow_…`"
+    );
+
     let target = Path::new(env!("CARGO_BIN_EXE_meridian-node"))
         .ancestors()
         .nth(2);

@@ -88,7 +88,7 @@ impl CheckingCluster {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_unproven_email_is_marked_and_never_stands_beside_verified() {
+async fn slow_an_unproven_email_is_marked_and_never_stands_beside_verified() {
     let dir = tempfile::tempdir().unwrap();
     let mut cluster = CheckingCluster::start(dir.path()).await;
     let forged_below = format!("{FAIL}\n{PASS}");
