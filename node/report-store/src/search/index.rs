@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 use meridian_proto::livechat::v1::TextSource;
 use rusqlite::{OptionalExtension as _, Transaction, params};
 
-use super::numbers::DigitRun;
-use super::tokens::visit_tokens;
+use super::codes::push_code_tokens;
+use super::tokens::{spell_out, visit_tokens};
 use super::{ChatDocument, KEYS_PER_MS, Label};
 use crate::{Store, StoreError};
 
@@ -108,27 +108,26 @@ fn insert_chat(transaction: &Transaction, chat: &ChatDocument) -> rusqlite::Resu
     Ok(())
 }
 
-/// Returns the words of a source's texts, and then their long numbers.
+/// Returns the words of a source's texts, then their second spellings and their codes.
 fn join_tokens(chat: &ChatDocument, source: TextSource) -> String {
     let mut tokens = String::new();
-    let mut numbers = Vec::new();
+    let mut spellings = String::new();
+    let mut codes = String::new();
 
     for text in chat.texts.iter().filter(|text| text.source == source) {
-        if !tokens.is_empty() {
-            tokens.push_str(TEXT_SEPARATOR);
-        }
-
-        let mut run = DigitRun::default();
         visit_tokens(&text.text, |token, span| {
-            tokens.push_str(token);
-            tokens.push(' ');
-            if run.push_token(&text.text, token, span) {
-                numbers.push(run.format_token());
+            tokens.extend([token, " "]);
+            if let Some(spelled) = spell_out(&text.text[span]) {
+                spellings.extend([&spelled, " "]);
             }
         });
+        tokens.push_str(TEXT_SEPARATOR);
+        push_code_tokens(&mut codes, &text.text);
     }
-    tokens.push_str(&numbers.join(" "));
-    tokens
+
+    // A separator at the end would only take room.
+    let words = tokens.trim_end_matches(TEXT_SEPARATOR);
+    [words, &spellings, &codes].concat()
 }
 
 fn join_labels(chat: &ChatDocument) -> String {

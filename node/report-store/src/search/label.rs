@@ -2,7 +2,7 @@
 //!
 //! Each is a token in the full-text index, so that any mix of words and filters is one lookup.
 
-use std::fmt;
+use std::fmt::{self, Write as _};
 
 use meridian_proto::livechat::v1::{ChatHit, CloseReason, SearchChatsRequest};
 
@@ -11,6 +11,9 @@ use crate::StoreError;
 const RATING_MAX: u32 = 5;
 /// No id, address or tag is longer.
 const FILTER_BYTES_MAX: usize = 512;
+/// The lengths of the desk's lists `nicknameColours` and `nicknameThings`.
+const NICKNAME_COLOURS: u32 = 8;
+const NICKNAME_THINGS: u32 = 12;
 
 /// One property of a chat.
 #[derive(Clone, PartialEq, Eq)]
@@ -21,6 +24,8 @@ pub(super) enum Label {
     Contact(String),
     /// A tag, in lower case.
     Tag(String),
+    /// The chat's id in lower case, or the code of its visitor's nickname.
+    Name(String),
     Rating(u32),
     Reason(i32),
     Closed(bool),
@@ -33,7 +38,9 @@ impl Label {
             Self::Queue(chat.queue_id.clone()),
             Self::Reason(chat.close_reason),
             Self::Closed(chat.closed_at.is_some()),
+            Self::Name(chat.chat_id.to_lowercase()),
         ];
+        labels.extend(format_nickname(chat).map(Self::Name));
         labels.extend((chat.rating > 0).then_some(Self::Rating(chat.rating)));
         labels.extend(chat.agent_ids.iter().cloned().map(Self::Agent));
         labels.extend(chat.tags.iter().map(|tag| Self::Tag(tag.to_lowercase())));
@@ -62,6 +69,29 @@ impl Label {
         filters.extend(parse_ratings(request)?);
         Ok(filters)
     }
+}
+
+/// Returns the code of the nickname that the desk shows for an anonymous visitor.
+///
+/// Each language has its own words, so the code has their positions. The formula is that of
+/// `formatNickname` in the desk's `text.js`: FNV-1a of the id.
+fn format_nickname(chat: &ChatHit) -> Option<String> {
+    let details = chat.contact_details.iter();
+    let mut names = details.flat_map(|d| [&d.name, &d.email, &d.phone]);
+    if names.any(|name| !name.is_empty()) {
+        return None;
+    }
+
+    let id = Some(&chat.contact_id).filter(|id| !id.is_empty());
+    let units = id.unwrap_or(&chat.chat_id).chars();
+    let hash = units.fold(0x811c_9dc5_u32, |hash, character| {
+        let unit = character.encode_utf16(&mut [0; 2])[0];
+        (hash ^ u32::from(unit)).wrapping_mul(0x0100_0193)
+    });
+
+    let colour = (hash >> 24) % NICKNAME_COLOURS;
+    let thing = (hash >> 12) % NICKNAME_THINGS;
+    Some(format!("nickname{colour}x{thing}x{}", 10 + hash % 89))
 }
 
 fn parse_name(field: &'static str, name: String) -> Result<Option<String>, StoreError> {
@@ -103,7 +133,7 @@ fn parse_ratings(request: &SearchChatsRequest) -> Result<Option<Vec<Label>>, Sto
     Ok(Some(ratings.map(Label::Rating).collect()))
 }
 
-/// Writes the label as one token. No word starts with `§`.
+/// Writes the label as one token. No word starts with `§`. The letter `z` escapes other bytes.
 impl fmt::Display for Label {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (kind, name) = match self {
@@ -111,12 +141,16 @@ impl fmt::Display for Label {
             Self::Agent(name) => ('a', name),
             Self::Contact(name) => ('c', name),
             Self::Tag(name) => ('t', name),
+            Self::Name(name) => ('n', name),
             Self::Rating(rating) => return write!(f, "§r{rating}"),
             Self::Reason(reason) => return write!(f, "§e{reason}"),
             Self::Closed(is_closed) => return write!(f, "§s{}", u8::from(*is_closed)),
         };
 
         write!(f, "§{kind}")?;
-        name.bytes().try_for_each(|byte| write!(f, "{byte:02x}"))
+        name.bytes().try_for_each(|byte| match byte {
+            b'0'..=b'9' | b'a'..=b'y' => f.write_char(byte.into()),
+            _ => write!(f, "z{byte:02x}"),
+        })
     }
 }

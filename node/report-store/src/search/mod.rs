@@ -3,9 +3,9 @@
 //! The index holds tokens and no texts, so it only proposes candidates. The caller reads each from
 //! the history, which hides erased and expired chats. [`ChatSearch::match_chat`] then decides.
 
+mod codes;
 mod index;
 mod label;
-mod numbers;
 mod query;
 #[cfg(test)]
 mod tests;
@@ -20,7 +20,7 @@ use rusqlite::{Connection, params_from_iter};
 
 pub(crate) use self::index::delete_expired_chats;
 use self::label::Label;
-use self::query::WordQuery;
+use self::query::{WordQuery, cut_opening};
 pub use self::tokens::visit_tokens;
 use crate::{QueueScope, SqlFragment, Store, StoreError, report};
 
@@ -28,7 +28,7 @@ use crate::{QueueScope, SqlFragment, Store, StoreError, report};
 ///
 /// The `ascii` tokenizer only splits at the spaces between the finished tokens.
 pub(crate) const SCHEMA: &str = "
-    -- Tokens, version 2.
+    -- Tokens, version 3.
     CREATE TABLE indexed_chats (
         key INTEGER PRIMARY KEY,
         chat_id TEXT NOT NULL UNIQUE,
@@ -87,6 +87,8 @@ pub struct ChatSearch {
     /// True if the visitor's rating and comment are neither searched nor shown.
     pub hides_feedback: bool,
     words: WordQuery,
+    /// The whole query, which may be a chat's id or nickname instead of words.
+    name: Label,
     filters: Vec<Vec<Label>>,
     keys: Range<i64>,
     report: Option<api::ReportSelection>,
@@ -118,6 +120,7 @@ impl ChatSearch {
         Ok(Self {
             hides_feedback: false,
             words: WordQuery::parse(&request.query, source)?,
+            name: Label::Name(request.query.trim().to_lowercase()),
             filters: Label::parse_filters(request)?,
             keys: start..end,
             report: request.report.clone(),
@@ -145,7 +148,11 @@ impl ChatSearch {
             return None;
         }
 
-        let snippet = Some(self.words.find_snippet(&chat)?);
+        let snippet = Some(if labels.contains(&self.name) {
+            cut_opening(&chat)
+        } else {
+            self.words.find_snippet(&chat)?
+        });
         Some(api::ChatHit {
             snippet,
             ..chat.hit
@@ -154,7 +161,11 @@ impl ChatSearch {
 
     /// Returns the words and filters in FTS5's syntax; empty = none.
     fn format_expression(&self) -> String {
-        let mut terms: Vec<_> = self.words.format_terms().collect();
+        let mut terms = Vec::new();
+        let words = Vec::from_iter(self.words.format_terms()).join(" AND ");
+        if !words.is_empty() {
+            terms.push(format!("({words} OR \"{}\")", self.name));
+        }
         for any in &self.filters {
             let labels: Vec<_> = any.iter().map(|label| format!("\"{label}\"")).collect();
             terms.push(format!("({})", labels.join(" OR ")));

@@ -5,8 +5,8 @@ use std::ops::Range;
 
 use meridian_proto::livechat::v1::{Snippet, TextSource};
 
-use super::numbers::{NumberQuery, is_numeric};
-use super::tokens::visit_tokens;
+use super::codes::Code;
+use super::tokens::{may_be_spelled_out, spell_out, visit_tokens};
 use super::{ChatDocument, ChatText};
 use crate::StoreError;
 
@@ -14,6 +14,8 @@ const QUERY_BYTES_MAX: usize = 256;
 const PHRASES_MAX: usize = 16;
 /// A shorter word must match as a whole, because it begins too many others.
 const PREFIX_CHARS_MIN: usize = 3;
+/// A word of at most this length may belong to the number after it, as in `AB 7731`.
+const CODE_LETTERS_MAX: usize = 3;
 /// Characters of a snippet before its match.
 const CHARS_BEFORE: usize = 40;
 /// Characters of a snippet after its match.
@@ -25,20 +27,25 @@ pub(super) struct WordQuery {
     source: TextSource,
 }
 
-/// A word, a quoted phrase, or the groups of a number.
-struct Term {
-    /// The term matches if all of these occur. There is at least one.
-    phrases: Vec<Phrase>,
-    /// The term also matches if this occurs.
-    number: Option<NumberQuery>,
+/// A condition on the texts of a chat.
+enum Term {
+    Phrase(Phrase),
+    Code(Code),
+    /// All of these terms occur. There is at least one.
+    All(Vec<Term>),
+    /// One of these terms occurs. The first one that does gives the snippet.
+    Any(Vec<Term>),
 }
 
 /// Tokens that follow each other. A word such as `AB-1234` has several.
 struct Phrase {
-    tokens: Vec<String>,
+    words: Vec<Spellings>,
     /// True if the last token also matches the start of a longer one.
     is_prefix: bool,
 }
+
+/// A token, and its form with umlauts spelled out if it has any.
+struct Spellings(Vec<String>);
 
 impl WordQuery {
     pub(super) fn parse(query: &str, source: TextSource) -> Result<Self, StoreError> {
@@ -55,7 +62,7 @@ impl WordQuery {
         let mut terms = Vec::new();
         for pair in parts.chunks(2) {
             let words: Vec<_> = pair[0].split_whitespace().collect();
-            let groups = words.chunk_by(|word, next| is_numeric(word) && is_numeric(next));
+            let groups = words.chunk_by(|word, next| may_join(word, next));
             terms.extend(groups.filter_map(|words| Term::parse(words, false)));
             terms.extend(Term::parse(&pair[1..], true));
         }
@@ -64,7 +71,7 @@ impl WordQuery {
             let problem = "has no letter or digit; search for a word, or leave it empty";
             return Err(StoreError::invalid("query", problem));
         }
-        let count: usize = terms.iter().map(|term| term.phrases.len()).sum();
+        let count: usize = terms.iter().map(Term::count_phrases).sum();
         if count > PHRASES_MAX {
             let problem = format!("has {count} words; give at most {PHRASES_MAX}");
             return Err(StoreError::invalid("query", problem));
@@ -89,104 +96,166 @@ impl WordQuery {
 
     /// Returns the text around the first term, or `None` if the chat lacks any term.
     pub(super) fn find_snippet(&self, chat: &ChatDocument) -> Option<Snippet> {
-        let Some((first, others)) = self.terms.split_first() else {
-            let mut messages = chat.texts.iter();
-            let opening = messages.find(|text| text.source == TextSource::Messages);
-            return Some(opening.map_or_else(Snippet::default, |text| cut_snippet(text, 0..0)));
-        };
+        if self.terms.is_empty() {
+            return Some(cut_opening(chat));
+        }
 
         let is_searched =
             |text: &&ChatText| self.source == TextSource::Unspecified || self.source == text.source;
         let texts: Vec<_> = chat.texts.iter().filter(is_searched).collect();
 
         // One text that has all terms gives the best snippet.
-        texts.chunks(1).chain([&texts[..]]).find_map(|texts| {
-            for term in others {
-                term.find_in(texts)?;
-            }
-            first.find_in(texts)
-        })
+        let mut choices = texts.chunks(1).chain([&texts[..]]);
+        choices.find_map(|texts| find_all(&self.terms, texts))
     }
 }
 
-impl Term {
-    /// Returns `None` if the words have no letter or digit.
-    fn parse(words: &[&str], is_quoted: bool) -> Option<Self> {
-        let phrases = words
-            .iter()
-            .filter_map(|word| Phrase::parse(word, is_quoted));
-        let phrases: Vec<_> = phrases.collect();
-        let number = NumberQuery::parse(&words.concat());
+/// Returns true if two words of a query may be groups of one code.
+fn may_join(word: &str, next: &str) -> bool {
+    let is_part = word.contains(char::is_numeric) || word.chars().count() <= CODE_LETTERS_MAX;
+    is_part && (next.contains(char::is_numeric) || !next.contains(char::is_alphanumeric))
+}
 
-        (!phrases.is_empty()).then_some(Self { phrases, number })
+impl Term {
+    /// Parses words that match one by one, or together as a code. Returns `None` if they have no
+    /// letter or digit.
+    fn parse(words: &[&str], is_quoted: bool) -> Option<Self> {
+        let apart = match words {
+            [word] => Self::Phrase(Phrase::parse(word, is_quoted)?),
+            _ => {
+                let each = words.chunks(1).filter_map(|w| Self::parse(w, is_quoted));
+                Self::All(Some(Vec::from_iter(each)).filter(|all| !all.is_empty())?)
+            }
+        };
+
+        Some(match Code::parse(&words.join(" "), is_quoted) {
+            Some(code) => Self::Any(vec![Self::Code(code), apart]),
+            None => apart,
+        })
     }
 
-    /// Returns the term in FTS5's syntax, in which `AND` binds before `OR`.
-    fn format_expression(&self) -> String {
-        let phrases: Vec<_> = self.phrases.iter().map(Phrase::format_expression).collect();
-        let all = phrases.join(" AND ");
+    fn count_phrases(&self) -> usize {
+        match self {
+            Self::Phrase(_) => 1,
+            Self::Code(_) => 0,
+            Self::All(terms) | Self::Any(terms) => terms.iter().map(Self::count_phrases).sum(),
+        }
+    }
 
-        match &self.number {
-            Some(number) => format!("{all} OR \"{}\"", number.format_token()),
-            None => all,
+    /// Returns the term in FTS5's syntax.
+    fn format_expression(&self) -> String {
+        match self {
+            Self::Phrase(phrase) => phrase.format_expression(),
+            Self::Code(code) => code.format_expression(),
+            Self::All(terms) => join_expressions(terms.iter().map(Self::format_expression), "AND"),
+            Self::Any(terms) => join_expressions(terms.iter().map(Self::format_expression), "OR"),
         }
     }
 
     /// Returns the text around the term's first occurrence.
     fn find_in(&self, texts: &[&ChatText]) -> Option<Snippet> {
-        if let Some(number) = &self.number
-            && let Some(snippet) = find_in_texts(texts, |text| number.find_in(text))
-        {
-            return Some(snippet);
+        match self {
+            Self::Phrase(phrase) => find_in_texts(texts, |text| phrase.find_in(text)),
+            Self::Code(code) => find_in_texts(texts, |text| code.find_in(text)),
+            Self::All(terms) => find_all(terms, texts),
+            Self::Any(terms) => terms.iter().find_map(|term| term.find_in(texts)),
         }
-
-        for phrase in &self.phrases[1..] {
-            find_in_texts(texts, |text| phrase.find_in(text))?;
-        }
-        find_in_texts(texts, |text| self.phrases[0].find_in(text))
     }
 }
 
 impl Phrase {
     /// Returns `None` if `text` has no letter or digit.
     fn parse(text: &str, is_quoted: bool) -> Option<Self> {
-        let mut tokens = Vec::new();
-        visit_tokens(text, |token, _| tokens.push(token.to_owned()));
+        let mut words = Vec::new();
+        visit_tokens(text, |token, span| {
+            words.push(Spellings::new(token, &text[span]));
+        });
 
-        // Order 123 is not order 1234.
-        let last = tokens.last()?;
+        // A code has its own rule for its parts.
+        let last = &words.last()?.0[0];
         let is_prefix = !is_quoted
             && last.chars().count() >= PREFIX_CHARS_MIN
             && !last.ends_with(char::is_numeric);
-        Some(Self { tokens, is_prefix })
+        Some(Self { words, is_prefix })
     }
 
     /// Returns the phrase in FTS5's syntax. Tokens contain no quotes.
     fn format_expression(&self) -> String {
         let wildcard = if self.is_prefix { "*" } else { "" };
-        format!("\"{}\"{wildcard}", self.tokens.join(" "))
+        let tokens: Vec<_> = self
+            .words
+            .iter()
+            .flat_map(|word| &word.0)
+            .cloned()
+            .collect();
+        if !tokens.iter().any(|token| may_be_spelled_out(token)) {
+            return format!("\"{}\"{wildcard}", tokens.join(" "));
+        }
+
+        // The index holds a second spelling apart from its neighbours, so it checks no order.
+        let words = self.words.iter().enumerate().map(|(position, word)| {
+            let is_last = position + 1 == self.words.len();
+            let wildcard = if is_last { wildcard } else { "" };
+            let spellings = word.0.iter().map(|token| format!("\"{token}\"{wildcard}"));
+            join_expressions(spellings, "OR")
+        });
+        join_expressions(words, "AND")
     }
 
     /// Returns the bytes of the phrase's first occurrence.
     fn find_in(&self, text: &str) -> Option<Range<usize>> {
-        let (last, others) = self.tokens.split_last()?;
-        let mut earlier: VecDeque<(String, usize)> = VecDeque::new();
+        let (last, others) = self.words.split_last()?;
+        let mut earlier: VecDeque<(Spellings, usize)> = VecDeque::new();
         let mut found = None;
 
         visit_tokens(text, |token, span| {
-            let is_last = token == last || self.is_prefix && token.starts_with(last.as_str());
-            if found.is_none() && is_last && earlier.iter().map(|(token, _)| token).eq(others) {
+            let word = Spellings::new(token, &text[span.clone()]);
+            let mut pairs = others.iter().zip(&earlier);
+            if found.is_none()
+                && last.matches(&word, self.is_prefix)
+                && earlier.len() == others.len()
+                && pairs.all(|(typed, (written, _))| typed.matches(written, false))
+            {
                 let start = earlier.front().map_or(span.start, |(_, start)| *start);
                 found = Some(start..span.end);
             }
 
-            earlier.push_back((token.to_owned(), span.start));
+            earlier.push_back((word, span.start));
             if earlier.len() > others.len() {
                 earlier.pop_front();
             }
         });
         found
     }
+}
+
+impl Spellings {
+    /// `source` is the text that `token` came from.
+    fn new(token: &str, source: &str) -> Self {
+        let spellings = [Some(token.to_owned()), spell_out(source)];
+        Self(spellings.into_iter().flatten().collect())
+    }
+
+    fn matches(&self, written: &Self, is_prefix: bool) -> bool {
+        self.0.iter().any(|typed| {
+            let mut tokens = written.0.iter();
+            tokens.any(|token| token == typed || is_prefix && token.starts_with(typed.as_str()))
+        })
+    }
+}
+
+fn join_expressions(expressions: impl Iterator<Item = String>, operator: &str) -> String {
+    let joined = Vec::from_iter(expressions).join(&format!(" {operator} "));
+    format!("({joined})")
+}
+
+/// Returns the text around the first term, or `None` if the texts lack any term.
+fn find_all(terms: &[Term], texts: &[&ChatText]) -> Option<Snippet> {
+    let (first, others) = terms.split_first()?;
+    for term in others {
+        term.find_in(texts)?;
+    }
+    first.find_in(texts)
 }
 
 fn find_in_texts(
@@ -196,6 +265,13 @@ fn find_in_texts(
     texts
         .iter()
         .find_map(|text| Some(cut_snippet(text, find(&text.text)?)))
+}
+
+/// Returns the start of a chat's conversation.
+pub(super) fn cut_opening(chat: &ChatDocument) -> Snippet {
+    let mut messages = chat.texts.iter();
+    let opening = messages.find(|text| text.source == TextSource::Messages);
+    opening.map_or_else(Snippet::default, |text| cut_snippet(text, 0..0))
 }
 
 fn cut_snippet(text: &ChatText, span: Range<usize>) -> Snippet {

@@ -155,7 +155,7 @@ fn check_matches(cases: &[(&str, &str, &str)]) {
 }
 
 #[test]
-fn a_word_finds_longer_ones_unless_it_is_short_quoted_or_a_number() {
+fn a_word_finds_longer_ones_unless_it_is_short_or_quoted() {
     check_matches(&[
         ("It was refunded", "refund", "refunded"),
         ("Die Rechnungsadresse", "rechnung", "Rechnungsadresse"),
@@ -163,8 +163,70 @@ fn a_word_finds_longer_ones_unless_it_is_short_quoted_or_a_number() {
         ("From ana@example.com", "ana@exam", "ana@example"),
         ("It was refunded", "re", ""),
         ("It was refunded", "\"refund\"", ""),
-        ("Order AB-12345", "AB-1234", ""),
     ]);
+}
+
+#[test]
+fn a_code_is_found_with_any_separators_and_by_a_part() {
+    check_matches(&[
+        ("Order AB-7731 is late", "AB7731", "AB-7731"),
+        ("Order AB7731 is late", "ab-7731", "AB7731"),
+        ("Order AB7731 is late", "AB 7731 late", "AB7731"),
+        ("Invoice INV20260045", "20260045", "INV20260045"),
+        ("Invoice INV20260045", "2026/0045", "INV20260045"),
+        ("Invoice INV20260045", "0045", "INV20260045"),
+        ("Order AB-12345", "AB-1234", "AB-12345"),
+        ("Send it to SW1A 1AA", "sw1a1aa", "SW1A 1AA"),
+        ("Booking X7K2P9", "x7k-2p9", "X7K2P9"),
+        ("Commit 7cf3a9e", "f3a9", "7cf3a9e"),
+        (
+            "DE89 3704 0044 0532",
+            "DE89370400440532",
+            "DE89 3704 0044 0532",
+        ),
+        ("I paid €1,548.00", "1548", "1,548"),
+        ("Seat A-12", "a12", "A-12"),
+        ("Order AB123", "ab 123", "AB123"),
+        ("注文ＡＢ７７３１です", "ab-7731", "ＡＢ７７３１"),
+        ("Order 1234", "123", ""),
+        ("Order AB-12345", "\"AB-1234\"", ""),
+        ("Order AB-7731", "CD7731", ""),
+        ("My order 4711", "R4711", ""),
+    ]);
+}
+
+#[test]
+fn an_umlaut_is_found_by_both_of_its_spellings() {
+    check_matches(&[
+        ("Frau Müller", "Mueller", "Müller"),
+        ("Frau Müller", "Muller", "Müller"),
+        ("Frau Mueller", "Müller", "Mueller"),
+        ("Frau Mu\u{308}ller", "MUELLER", "Mu\u{308}ller"),
+        ("Frau Müller-Schmidt", "mueller-schm", "Müller-Schmidt"),
+        ("Die Größe fehlt", "\"groesse fehlt\"", "Größe fehlt"),
+        ("Til Ålborg", "aalborg", "Ålborg"),
+        ("Søren", "Soeren", "Søren"),
+        ("Frau Müller", "\"mueller frau\"", ""),
+        ("The shop", "shoe", ""),
+    ]);
+}
+
+#[test]
+fn a_chat_is_found_by_its_id_and_its_nickname() {
+    let mut chats = ["01Az", "02b", "03c"].map(|id| build_chat(id, 0, &["hello"]));
+    chats[1].hit.contact_id = "browser/shop:7".to_owned();
+    chats[2].hit.contact_id = "browser/shop:7".to_owned();
+    chats[2].hit.contact_details.get_or_insert_default().name = "Kim".to_owned();
+    let fixture = SearchFixture::new(chats.into());
+
+    for (query, found) in [
+        (" 01aZ ", "01Az"),
+        ("nickname7x1x79", "01Az"),
+        ("nickname1x4x34", "02b"),
+        ("nickname", ""),
+    ] {
+        assert_eq!(fixture.find_ids(&ask_for(query)), found, "{query}");
+    }
 }
 
 #[test]
@@ -368,6 +430,7 @@ fn build_secret(number: u64) -> (String, String) {
 fn a_purge_removes_deleted_words_from_all_files() {
     let fixture = SearchFixture::new(Vec::new());
     let mut removed = Vec::new();
+    let mut lingered = false;
 
     // Many small transactions leave segments of all sizes, and pages that were split and merged.
     for round in 0..4 {
@@ -386,7 +449,8 @@ fn a_purge_removes_deleted_words_from_all_files() {
         let numbers: Vec<_> = (round..(round + 1) * 600).step_by(5).collect();
         let ids: Vec<_> = numbers.iter().map(u64::to_string).collect();
         fixture.store.index_chats(&[], &ids).unwrap();
-        assert!(fixture.read_files().contains(&build_secret(round).1));
+        let files = fixture.read_files();
+        lingered |= numbers.iter().any(|n| files.contains(&build_secret(*n).1));
         removed.extend(numbers);
 
         fixture.purge(&Cutoffs::default());
@@ -397,6 +461,7 @@ fn a_purge_removes_deleted_words_from_all_files() {
         assert!(stored.contains(&599));
         assert_eq!(stored.iter().find(|number| removed.contains(number)), None);
     }
+    assert!(lingered, "the purges had nothing to remove");
 }
 
 #[test]

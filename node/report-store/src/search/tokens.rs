@@ -5,10 +5,19 @@
 
 use std::ops::Range;
 
+use unicode_normalization::UnicodeNormalization as _;
 use unicode_normalization::char::{decompose_compatible, is_combining_mark};
 
 /// The Arabic article, alone and after the particles that join it.
 const ARABIC_ARTICLES: [&str; 6] = ["وال", "بال", "كال", "فال", "ال", "لل"];
+/// The letters that German and the Nordic languages also write as two.
+const DIGRAPHS: [(char, &str); 5] = [
+    ('ä', "ae"),
+    ('ö', "oe"),
+    ('ü', "ue"),
+    ('å', "aa"),
+    ('ø', "oe"),
+];
 
 /// Passes each token to `visit`, with the bytes of `text` that it came from.
 pub fn visit_tokens(text: &str, visit: impl FnMut(&str, Range<usize>)) {
@@ -28,6 +37,37 @@ pub fn visit_tokens(text: &str, visit: impl FnMut(&str, Range<usize>)) {
         }
     }
     tokenizer.finish_token();
+}
+
+/// Returns the token of a word as people type it without its letters, such as `mueller` for
+/// `Müller`. Returns `None` if the word has no such letter.
+pub(super) fn spell_out(word: &str) -> Option<String> {
+    if word.is_ascii() {
+        return None;
+    }
+
+    let mut spelled = String::new();
+    let mut is_changed = false;
+    for letter in word.to_lowercase().nfc() {
+        let pair = DIGRAPHS.iter().find(|(single, _)| *single == letter);
+        is_changed |= pair.is_some();
+        match pair {
+            Some((_, digraph)) => spelled.push_str(digraph),
+            None => spelled.push(letter),
+        }
+    }
+    if !is_changed {
+        return None;
+    }
+
+    let mut folded = String::new();
+    visit_tokens(&spelled, |token, _| folded.push_str(token));
+    Some(folded)
+}
+
+/// Returns true if [`spell_out`] can give this token.
+pub(super) fn may_be_spelled_out(token: &str) -> bool {
+    DIGRAPHS.iter().any(|(_, digraph)| token.contains(digraph))
 }
 
 struct Tokenizer<F> {
