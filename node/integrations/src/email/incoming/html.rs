@@ -1,10 +1,11 @@
 //! Converts the HTML of an email to text.
 //!
-//! The converter of `mail-parser` loses what replies need: blocks, quotes and the targets of links.
+//! The converter of `mail-parser` loses what replies need: blocks, quotes, tables and links.
 
 use mail_parser::decoders::html::add_html_token;
 
 use super::TEXT_BYTES_MAX;
+use super::table::Table;
 
 const BLOCKS: [&str; 16] = [
     "div",
@@ -39,9 +40,13 @@ struct TextWriter {
     is_preformatted: bool,
     /// The target of the open link.
     link: Option<String>,
+    /// The innermost open table, unless it has proven to be a layout.
+    table: Option<Table>,
+    /// The length of `text` at that table's first row.
+    table_start: usize,
 }
 
-/// Returns the text of an HTML document. Quoted lines begin with `>`.
+/// Returns the text of an HTML document. Quoted lines begin with `>`, and rows of data with `|`.
 pub(super) fn convert_html(html: &str) -> String {
     let mut writer = TextWriter::default();
     let mut rest = html;
@@ -77,7 +82,9 @@ impl TextWriter {
             return;
         }
 
-        for c in decode_entities(html).chars() {
+        let text = decode_entities(html);
+        self.write_cell(&text);
+        for c in text.chars() {
             if self.is_preformatted && c == '\n' {
                 self.end_line();
             } else if self.is_preformatted || !c.is_whitespace() {
@@ -96,6 +103,7 @@ impl TextWriter {
         if BLOCKS.contains(&name.as_str()) && !self.line.is_empty() {
             self.end_line();
         }
+        self.track_table(&name, tag, opens);
 
         match name.as_str() {
             "br" => self.end_line(),
@@ -118,8 +126,49 @@ impl TextWriter {
             && !self.line.ends_with(link.trim_end_matches('/'))
             && !self.line.ends_with(&link)
         {
-            self.line.extend([" <", &link, ">"]);
+            let target = format!(" <{link}>");
+            self.write_cell(&target);
+            self.line += &target;
         }
+    }
+
+    /// Collects a table beside its plain text. Only its end shows if it holds data.
+    fn track_table(&mut self, name: &str, tag: &str, opens: bool) {
+        match (name, opens, &mut self.table) {
+            // This drops an outer table, which only arranges the page.
+            ("table", true, _) => self.table = (!tag.contains("presentation")).then(Table::default),
+            ("table", false, _) => self.end_table(),
+            ("tr", true, Some(table)) => {
+                if table.is_empty() {
+                    self.table_start = self.text.len();
+                }
+                table.begin_row();
+            }
+            ("td" | "th", true, Some(table)) => table.begin_cell(find_column_span(tag)),
+            _ if name == "br" || BLOCKS.contains(&name) => self.write_cell(" "),
+            _ => {}
+        }
+    }
+
+    fn write_cell(&mut self, text: &str) {
+        if let Some(table) = &mut self.table {
+            table.write(text);
+        }
+    }
+
+    /// Replaces the plain text of a table of data with its rows.
+    fn end_table(&mut self) {
+        let Some(lines) = self.table.take().and_then(Table::format_lines) else {
+            return;
+        };
+
+        self.text.truncate(self.table_start);
+        self.end_line();
+        for line in lines {
+            self.line = line;
+            self.end_line();
+        }
+        self.end_line();
     }
 
     fn end_line(&mut self) {
@@ -133,6 +182,14 @@ impl TextWriter {
         let marks = "> ".repeat(self.quote_depth.min(QUOTE_MARKS_MAX));
         self.text.extend([(marks + &line).trim_end(), "\n"]);
     }
+}
+
+fn find_column_span(tag: &str) -> usize {
+    let value = tag.split_once("colspan=").unwrap_or_default().1;
+    let mut numbers = value
+        .trim_start_matches(['"', '\''])
+        .split(|c: char| !c.is_ascii_digit());
+    numbers.next().and_then(|n| n.parse().ok()).unwrap_or(1)
 }
 
 fn find_link_target(tag: &str) -> Option<String> {

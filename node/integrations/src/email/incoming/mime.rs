@@ -9,8 +9,11 @@ use mail_parser::decoders::base64::base64_decode;
 use mail_parser::decoders::quoted_printable::quoted_printable_decode;
 use mail_parser::{ContentType, Message, MessageParser, MimeHeaders as _};
 
-use super::IncomingError;
 use super::charset::{decode_charset, recode_headers};
+use super::html::convert_html;
+use super::quotes::split_quote;
+use super::table::RULE;
+use super::{IncomingError, TEXT_BYTES_MAX};
 
 /// Maximum size of all headers of an email and its parts.
 const HEADER_BYTES_MAX: usize = 128 << 10;
@@ -159,13 +162,19 @@ impl MimeReader {
             return Err(IncomingError::TooComplex);
         }
 
+        let mut best_rank = None;
         for child in children {
             let child = self.read_part(child)?;
             let inner = self.read_content(child, depth + 1)?;
             content.files.extend(inner.files);
             if !is_alternative {
                 content.texts.extend(inner.texts);
-            } else if rank_texts(&inner.texts) > rank_texts(&content.texts) {
+                continue;
+            }
+
+            let rank = rank_texts(&inner.texts);
+            if rank > best_rank {
+                best_rank = rank;
                 content.texts = inner.texts;
             }
         }
@@ -173,9 +182,21 @@ impl MimeReader {
     }
 }
 
-/// Ranks the versions of one text: plain text is best, because its quotes are marked.
-fn rank_texts(texts: &[MimePart<'_>]) -> Option<bool> {
-    texts.first().map(|text| text.media_type().1 == "plain")
+/// Ranks the versions of one text. Plain text beats HTML, because its quotes are marked. It loses
+/// the cells of a table, though.
+fn rank_texts(texts: &[MimePart<'_>]) -> Option<(bool, bool)> {
+    let first = texts.first()?;
+    Some((has_own_table(first), first.media_type().1 == "plain"))
+}
+
+/// Returns true if a part is HTML with a table of data outside its quote.
+fn has_own_table(part: &MimePart<'_>) -> bool {
+    if part.media_type().1 != "html" || part.size() > TEXT_BYTES_MAX / 2 {
+        return false;
+    }
+
+    let (own, _) = split_quote(&convert_html(&part.decode_text()));
+    own.lines().any(|line| line.starts_with(RULE))
 }
 
 fn split_lines(raw: &[u8]) -> impl Iterator<Item = &[u8]> {

@@ -8,6 +8,7 @@ mod mime;
 mod quotes;
 mod reports;
 pub(crate) mod sender;
+mod table;
 #[cfg(test)]
 mod tests;
 
@@ -174,14 +175,14 @@ impl IncomingEmail {
     /// Removes the signature of a reply address that the email quotes. Its readers could otherwise
     /// write as the visitor.
     pub fn hide_signature(&mut self, signature: &str) {
-        for text in [&mut self.text, &mut self.quoted_text] {
+        for text in [&mut self.subject, &mut self.text, &mut self.quoted_text] {
             *text = text.replace(signature, "…");
         }
     }
 
     /// Removes the links that open a chat.
     pub fn hide_chat_links(&mut self) {
-        for text in [&mut self.text, &mut self.quoted_text] {
+        for text in [&mut self.subject, &mut self.text, &mut self.quoted_text] {
             *text = hide_links(text);
         }
     }
