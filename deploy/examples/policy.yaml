@@ -128,6 +128,7 @@ queues:
     preferred_team_timeout: 1m
     min_staff: 1
     retention_days: 365
+    reply_timeout: 2m
     idle_warning: 3m
     idle_timeout: 6m
     pending_timeout: 3d

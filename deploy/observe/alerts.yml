@@ -215,6 +215,17 @@ groups:
           summary: "A visitor has waited for {{ $value | humanizeDuration }} in queue {{ $labels.queue }}"
           runbook_url: docs/operate/runbooks/oldest-wait.md
 
+      - alert: MeridianCustomerForgotten
+        # By default, a silent owner's chat is offered to others after five minutes.
+        expr: >
+          max by (meridian_cluster, queue, kind) (meridian_queue_customer_wait_seconds) > 300
+          and max by (meridian_cluster, queue, kind) (meridian_queue_late_customers) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A customer has waited {{ $value | humanizeDuration }} for a reply in queue {{ $labels.queue }} ({{ $labels.kind }})"
+          runbook_url: docs/operate/runbooks/customer-forgotten.md
+
       - alert: MeridianServiceLevel
         expr: >
           max by (meridian_cluster, queue) (meridian_queue_service_level_ratio)

@@ -387,6 +387,35 @@ tests:
 
   - interval: 1m
     input_series:
+      # Nobody takes over from a silent owner.
+      - {series: 'meridian_queue_customer_wait_seconds{meridian_cluster="c", meridian_node="1", queue="sales", kind="live"}', values: '0+60x20'}
+      - {series: 'meridian_queue_customer_wait_seconds{meridian_cluster="c", meridian_node="2", queue="sales", kind="live"}', values: '0+60x20'}
+      - {series: 'meridian_queue_late_customers{meridian_cluster="c", meridian_node="1", queue="sales", kind="live"}', values: '0x2 1x17'}
+      # An email waits over the weekend, outside staffed hours.
+      - {series: 'meridian_queue_customer_wait_seconds{meridian_cluster="c", meridian_node="1", queue="sales", kind="backlog"}', values: '90000+60x20'}
+      - {series: 'meridian_queue_late_customers{meridian_cluster="c", meridian_node="1", queue="sales", kind="backlog"}', values: '0x20'}
+      # A colleague takes over after six minutes, and others wait briefly.
+      - {series: 'meridian_queue_customer_wait_seconds{meridian_cluster="c", meridian_node="1", queue="support", kind="live"}', values: '0+60x6 100x13'}
+      - {series: 'meridian_queue_late_customers{meridian_cluster="c", meridian_node="1", queue="support", kind="live"}', values: '1x20'}
+      # An email passes its target.
+      - {series: 'meridian_queue_customer_wait_seconds{meridian_cluster="c", meridian_node="1", queue="support", kind="backlog"}', values: '14040+60x20'}
+      - {series: 'meridian_queue_late_customers{meridian_cluster="c", meridian_node="1", queue="support", kind="backlog"}', values: '0x5 1x14'}
+    alert_rule_test:
+      - {alertname: MeridianCustomerForgotten, eval_time: 10m}
+      - alertname: MeridianCustomerForgotten
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: warning, meridian_cluster: c, queue: sales, kind: live}
+            exp_annotations:
+              summary: A customer has waited 12m 0s for a reply in queue sales (live)
+              runbook_url: docs/operate/runbooks/customer-forgotten.md
+          - exp_labels: {severity: warning, meridian_cluster: c, queue: support, kind: backlog}
+            exp_annotations:
+              summary: A customer has waited 4h 6m 0s for a reply in queue support (backlog)
+              runbook_url: docs/operate/runbooks/customer-forgotten.md
+
+  - interval: 1m
+    input_series:
       - {series: 'meridian_queue_service_level_ratio{meridian_cluster="c", meridian_node="1", queue="sales"}', values: '0.7x20'}
       - {series: 'meridian_queue_service_level_target_ratio{meridian_cluster="c", meridian_node="1", queue="sales"}', values: '0.8x20'}
       # This queue has no target.

@@ -43,6 +43,7 @@ REASONS = {
         r"ramp_up\[\d+\].capacity: |lies outside the shifts|no later than it begins",
         r"does not come after|ends before it begins|overlaps",
         r"the last step has none after it|is the region itself|forms a cycle",
+        r"served\[\d+\].queue: .* is not among the agent",
     ],
     "rate limit": [r"^resource_exhausted: "],
     "length in bytes": [],

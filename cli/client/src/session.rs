@@ -36,6 +36,7 @@ impl SessionClient {
                 agent_id,
                 resume_epoch: 0,
                 grace_period: to_nonzero_duration(u64::from(grace_ms)),
+                available: false,
             },
             request_prefix,
             requests: 0,

@@ -26,6 +26,8 @@ pub enum OutputMode {
     Name,
     /// Comma-separated values; only for reports
     Csv,
+    /// CSV that Excel opens readably, with names in place of ids; only for reports
+    Excel,
 }
 
 /// The encoding of results.
@@ -207,6 +209,8 @@ pub struct Output {
     pub wide: bool,
     /// True if a report is printed as CSV.
     pub csv: bool,
+    /// True if that CSV is for a spreadsheet, and not for a program.
+    pub excel: bool,
     /// True if stdout is a terminal.
     pub terminal: bool,
 }
@@ -217,14 +221,17 @@ impl Output {
         let terminal = std::io::stdout().is_terminal();
         Self {
             format: match mode {
-                OutputMode::Table | OutputMode::Wide | OutputMode::Name | OutputMode::Csv => {
-                    Format::Table
-                }
+                OutputMode::Table
+                | OutputMode::Wide
+                | OutputMode::Name
+                | OutputMode::Csv
+                | OutputMode::Excel => Format::Table,
                 OutputMode::Json => Format::Json,
                 OutputMode::Yaml => Format::Yaml,
             },
             wide: mode == OutputMode::Wide,
-            csv: mode == OutputMode::Csv,
+            csv: matches!(mode, OutputMode::Csv | OutputMode::Excel),
+            excel: mode == OutputMode::Excel,
             paint: Painter::new(color, terminal),
             paint_err: Painter::new(color, std::io::stderr().is_terminal()),
             quiet: quiet || mode == OutputMode::Name,

@@ -315,4 +315,28 @@ impl AccountService for AccountHandler {
         self.driver.write(id, actor, origin, command).await?;
         Ok(Response::new(EndSessionResponse {}))
     }
+
+    async fn set_display_name(
+        &self,
+        request: Request<SetDisplayNameRequest>,
+    ) -> Result<Response<SetDisplayNameResponse>, Status> {
+        let origin = origin_of(&request);
+        let principal = principal_of(&request);
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let actor = audit_actor(&principal, request.actor)?;
+        let is_own = find_own_name(&principal) == Some(request.name.as_str());
+        if !is_own && principal.role != AccessRole::Operator {
+            return Err(permission_denied(
+                "only an operator may set another person's name",
+            ));
+        }
+
+        let command = Command::ChangeAccount {
+            name: request.name,
+            change: AccountChange::SetDisplayName(request.display_name.trim().to_owned()),
+        };
+        self.driver.write(id, actor, origin, command).await?;
+        Ok(Response::new(SetDisplayNameResponse {}))
+    }
 }

@@ -4,12 +4,15 @@
 //! they are idle. The drain is replicated ([`meridian_core::model::nodes`]), so it outlives the
 //! operator's call and a restart. [`meridian_engine::leadership`] moves leadership away.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_engine::driver::Driver;
+use meridian_rpc::status::stream_ended;
 use meridian_time::UtcTime;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
+use tonic::Status;
 
 /// Streams end at random within a window, so that they do not all reconnect at once. The values are
 /// the divisor of the remaining time and the maximum window.
@@ -66,4 +69,16 @@ fn pick_deadlines(driver: &Driver, until: UtcTime) -> (Instant, Instant) {
     let (part, most) = SPREAD;
     let spread = (left / part).min(most);
     (now + spread.mul_f64(rand::random()), now + left)
+}
+
+/// Waits until a stream must move to another node, and returns its final status.
+pub(crate) async fn wait_redirect(driver: Arc<Driver>) -> Status {
+    let mut drain = DrainTimer::new(&driver);
+    let reason = tokio::select! {
+        biased;
+        () = driver.lifecycle().stopped() => "is stopping",
+        () = driver.lifecycle().wait_not_ready() => "is not ready",
+        () = drain.wait_due(&driver, false) => "is drained",
+    };
+    stream_ended(&format!("the node {reason}; watch on another node"))
 }

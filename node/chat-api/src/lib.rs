@@ -2,13 +2,19 @@
 #![recursion_limit = "256"]
 
 mod agent;
+mod chat_list;
 mod chat_stream;
 mod contacts;
 pub mod conversation;
+mod desk;
 mod drain;
+mod inbox;
 pub mod invitations;
 mod names;
+mod now;
+mod other_chats;
 mod pages;
+mod preview;
 mod source_limits;
 mod supervisor;
 mod thread;
@@ -23,6 +29,7 @@ use meridian_engine::context::NodeContext;
 use meridian_integrations::Integrations;
 use meridian_reports::Reporting;
 
+use self::chat_list::ChatRows;
 use self::invitations::Inviter;
 use self::visitor_presence::VisitorPresence;
 
@@ -34,11 +41,13 @@ pub fn install(
     registry: &mut Registry,
 ) -> Arc<Inviter> {
     let presence = Arc::<VisitorPresence>::default();
+    let rows = ChatRows::new(context.driver.clone());
     let inviter = invitations::install(context, reporting, registry);
 
     agent::install(context, registry);
     contacts::install(context, integrations, registry);
     conversation::install(context, integrations, presence.clone(), registry);
+    inbox::install(context, rows.clone(), registry);
     pages::install(context, registry);
     supervisor::install(context, registry);
     visitor::install(context, integrations, inviter.clone(), presence, registry);

@@ -1,6 +1,5 @@
 //! The page service: reads for the desk, the wallboard and the widget.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use meridian_admission::access::Principal;
@@ -8,37 +7,30 @@ use meridian_admission::access::chats::ChatCaller;
 use meridian_admission::access::widget::WidgetVisit;
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{principal_of, visitor_origin};
-use meridian_core::ids::{Actor, AgentId, ChatId, QueueId};
+use meridian_core::ids::{Actor, AgentId, ChatId};
+use meridian_core::model::Phase;
 use meridian_core::model::conversation::EntryList;
 use meridian_core::model::reason::{CandidateVerdict, DecisionReason};
-use meridian_core::model::{CloseTarget, Phase, Presence};
 use meridian_core::state::{Chat, State};
 use meridian_engine::context::NodeContext;
 use meridian_engine::convert::ConfigValue as _;
 use meridian_engine::convert::contact::contact_to_api;
-use meridian_engine::convert::outbox::answer_delivery_to_api;
 use meridian_engine::convert::view;
-use meridian_engine::convert::working_days::list_working_days;
 use meridian_engine::driver::Driver;
 use meridian_engine::images::format_image_url;
 use meridian_identity::credentials::AccessRole;
 use meridian_integrations::bots::answers::{ReplyAudience, ReplyContext, ReplyIndex};
 use meridian_proto::livechat::v1::page_service_server::{PageService, PageServiceServer};
 use meridian_proto::livechat::v1::*;
-use meridian_proto::time::{to_duration, to_timestamp};
+use meridian_proto::time::to_timestamp;
 use meridian_rpc::status::{conflict, not_found};
 use meridian_rpc::unboxing::UnboxingStream;
-use meridian_time::UtcTime;
 use tonic::{Request, Response, Status};
 
-use crate::names::list_display_names;
+use crate::desk::{may_use_reply, read_desk};
+use crate::other_chats::list_other_chats;
 use crate::thread::VisitorThread;
 use crate::wallboard::WallboardFeed;
-
-const COLLEAGUES_MAX: usize = 100;
-const PENDING_CHATS_MAX: usize = 200;
-const SKILLS_MAX: usize = 256;
-const EARLIER_CHATS_MAX: usize = 10;
 
 /// Serves `PageService`.
 pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
@@ -57,97 +49,6 @@ pub struct PageHandler {
     replies: ReplyIndex,
 }
 
-/// Returns the queues that an agent serves; none for an unknown id.
-fn list_served_queues<'a>(state: &'a State, agent_id: &str) -> BTreeSet<&'a QueueId> {
-    let agent = state.agents().get(&AgentId::from(agent_id));
-    let assignments = agent.into_iter().flat_map(|agent| &agent.config.queues);
-    assignments.map(|assignment| &assignment.queue).collect()
-}
-
-fn list_colleagues(state: &State, request: &GetDeskRequest, now: UtcTime) -> Vec<Colleague> {
-    let served = list_served_queues(state, &request.agent_id);
-    let search = request.search.to_lowercase();
-    let agents = state.agents().iter().filter(|(id, agent)| {
-        agent.presence != Presence::Offline
-            && id.as_str() != request.agent_id
-            && (id.as_str().contains(&search) || agent.config.name.to_lowercase().contains(&search))
-    });
-    let mut agents: Vec<_> = agents.collect();
-    agents.sort_by_cached_key(|(id, agent)| {
-        let occupancy = state.load(id) * 1_000 / agent.config.capacity_at(now).max(1);
-        let mut queues = agent.config.queues.iter();
-        (
-            !queues.any(|assignment| served.contains(&assignment.queue)),
-            agent.presence != Presence::Available || !state.takes_chats(agent),
-            occupancy,
-        )
-    });
-    let colleagues = agents
-        .into_iter()
-        .take(COLLEAGUES_MAX)
-        .map(|(id, agent)| Colleague {
-            agent_id: id.to_string(),
-            name: agent.config.name.clone(),
-            presence: agent.presence as i32,
-            load: state.load(id),
-            capacity: agent.config.capacity_at(now),
-            languages: agent
-                .config
-                .languages
-                .iter()
-                .map(|spoken| spoken.language.to_string())
-                .collect(),
-            bot: agent.config.bot,
-        });
-    colleagues.collect()
-}
-
-/// Returns true if a saved reply is for a queue that the caller serves or supervises.
-fn may_use_reply(
-    state: &State,
-    principal: &Principal,
-    agent_id: &str,
-    reply: &meridian_core::model::SavedReply,
-) -> bool {
-    let name = principal.audit_name(String::new());
-    let agent = state.agents().get(&AgentId::from(agent_id));
-    let served = agent.map_or(&[][..], |agent| &agent.config.queues);
-
-    reply.queues.is_empty()
-        || reply.queues.iter().any(|queue| {
-            served.iter().any(|own| own.queue == *queue)
-                || principal.supervises_queue(state, &name, queue.as_str())
-        })
-}
-
-fn list_saved_replies(state: &State, principal: &Principal, agent_id: &str) -> Vec<SavedReply> {
-    let replies = state.roster().saved_replies().values();
-    replies
-        .filter(|reply| may_use_reply(state, principal, agent_id, reply))
-        .map(summarize_reply)
-        .collect()
-}
-
-/// Leaves out phrasings and translations, because desks poll the list.
-///
-/// A reply that has them gets a title, which tells the desk to call `SuggestReplies`.
-fn summarize_reply(reply: &meridian_core::model::SavedReply) -> SavedReply {
-    let is_plain = reply.phrasings.is_empty() && reply.translations.is_empty();
-    let title = match reply.title.as_str() {
-        "" if !is_plain => reply.id.as_str(),
-        title => title,
-    };
-
-    SavedReply {
-        id: reply.id.clone(),
-        text: reply.text.clone(),
-        queues: reply.queues.iter().map(ToString::to_string).collect(),
-        title: title.to_owned(),
-        public: reply.public,
-        ..Default::default()
-    }
-}
-
 /// Describes a chat for replies that the caller sends. A supervisor may be an agent too.
 fn build_reply_context(
     state: &State,
@@ -160,26 +61,12 @@ fn build_reply_context(
         id => id.to_owned(),
     };
     let agent = state.agents().get(&AgentId::from(id.as_str()));
-    let name = agent.map_or("", |agent| agent.config.name.as_str());
+    let name = agent.map_or_else(
+        || state.supervisor_name(&id),
+        |agent| agent.config.name.as_str(),
+    );
 
     ReplyContext::new(state, chat, name).prefer_language(chat.language.served.as_ref())
-}
-
-/// Lists the pending and escalated chats that an agent owned last, the most urgent first.
-fn list_pending_chats(
-    state: &State,
-    principal: &Principal,
-    agent: &str,
-) -> Vec<meridian_proto::livechat::v1::Chat> {
-    let agent = AgentId::from(agent);
-    let mut chats: Vec<_> = state.parked_chats(&agent).collect();
-    chats.retain(|chat| principal.covers_queue(chat.queue.as_str()));
-    chats.sort_by_key(|chat| state.expected_return(chat));
-
-    let urgent = chats.into_iter().take(PENDING_CHATS_MAX);
-    urgent
-        .map(|chat| view::agent_chat_to_api(state, chat, &agent))
-        .collect()
 }
 
 /// Returns the recipient and the rules of the latest offer to `agent`; empty = to any agent.
@@ -233,23 +120,6 @@ fn find_common_language(state: &State, chat: &Chat, agent: &AgentId) -> Option<S
     })
 }
 
-fn earlier_chat_to_api(state: &State, chat: &Chat) -> EarlierChat {
-    let agent = chat.answered_by.clone().unwrap_or_default();
-    EarlierChat {
-        chat_id: chat.id.to_string(),
-        arrived_at: to_timestamp(chat.arrived),
-        queue_id: chat.queue.to_string(),
-        answered_by_name: state
-            .agents()
-            .get(&agent)
-            .map(|agent| agent.config.name.clone())
-            .unwrap_or_default(),
-        answered_by: agent.into(),
-        answer_delivery: answer_delivery_to_api(state, chat).into(),
-        topic: chat.topic.clone(),
-    }
-}
-
 impl PageService for PageHandler {
     async fn who_am_i(
         &self,
@@ -269,6 +139,7 @@ impl PageService for PageHandler {
         Ok(Response::new(WhoAmIResponse {
             role: principal.role.as_str().to_owned(),
             actor: Actor::new("supervisor", &name).into(),
+            display_name: state.supervisor_name(&name).to_owned(),
             name,
             agent_id,
             agent_name,
@@ -282,61 +153,8 @@ impl PageService for PageHandler {
         &self,
         request: Request<GetDeskRequest>,
     ) -> Result<Response<GetDeskResponse>, Status> {
-        let (principal, now_ms) = (principal_of(&request), self.driver.now());
-        let request = request.into_inner();
-        let state = self.driver.state();
-        let mut schedule = None;
-        if !request.agent_id.is_empty() {
-            principal.check_agent(&request.agent_id)?;
-            let agent = state
-                .agents()
-                .get(&AgentId::from(request.agent_id.as_str()));
-            let agent = agent.ok_or_else(|| not_found("agent_id", "agent", &request.agent_id))?;
-            // An agent without a schedule has no working days, even around an absence.
-            schedule = agent
-                .config
-                .schedule
-                .as_ref()
-                .and(state.agent_schedule(&agent.config));
-        }
-        let days = schedule
-            .map(|schedule| list_working_days(schedule, now_ms))
-            .unwrap_or_default();
-        let caller = principal.audit_name(String::new());
-        let served = list_served_queues(&state, &request.agent_id);
-        let queues = state.queues().iter().map(|(id, queue)| DeskQueue {
-            queue_id: id.to_string(),
-            supervised: principal.supervises_queue(&state, &caller, id.as_str()),
-            may_close: principal
-                .check_may_close(&state, &caller, &CloseTarget::Queue(id.clone()))
-                .is_ok(),
-            open: state.queue_open(queue),
-            waiting: state.queue_counts(id).waiting,
-            oldest_arrived_at: state.oldest_waiting(id).and_then(to_timestamp),
-            backlog: state.queue_counts(id).backlog,
-            oldest_backlog_at: state.oldest_in_backlog(id).and_then(to_timestamp),
-            served: served.contains(id),
-            decline_reasons: queue.decline_reasons.clone(),
-            offer_timeout: to_duration(queue.offer_timeout_ms),
-        });
-        Ok(Response::new(GetDeskResponse {
-            queues: queues.collect(),
-            colleagues: list_colleagues(&state, &request, now_ms),
-            region_ids: state.regions().keys().map(ToString::to_string).collect(),
-            names: Some(list_display_names(&state)),
-            shifts: days.shifts,
-            breaks: days.breaks,
-            has_lookups: !state.workspace().lookups.is_empty(),
-            saved_replies: list_saved_replies(&state, &principal, &request.agent_id),
-            tags: state.workspace().tags.clone(),
-            skills: state
-                .skills()
-                .take(SKILLS_MAX)
-                .map(ToString::to_string)
-                .collect(),
-            pending_chats: list_pending_chats(&state, &principal, &request.agent_id),
-            cluster_time: to_timestamp(now_ms),
-        }))
+        let desk = read_desk(&self.driver, &principal_of(&request), request.get_ref())?;
+        Ok(Response::new(desk))
     }
 
     async fn get_chat_context(
@@ -350,22 +168,13 @@ impl PageService for PageHandler {
         };
         let id = ChatId::from(request.chat_id);
         let caller = ChatCaller::identify(principal, Some(staff))?.allow_lookup();
-        let original = caller.authorize_original(&self.driver, id.clone()).await?;
-        let visitor_id = original.visitor.clone();
+        let original = caller.authorize_details(&self.driver, id.clone()).await?;
+        let earlier_chats = list_other_chats(&self.driver, &caller, &original).await?;
         let record = caller
             .find_readable_record(&self.driver, original.clone())
             .await?;
         let named = self.driver.state().chats().get(&id).cloned();
         let chat = named.unwrap_or(original);
-        let history = self.driver.history();
-        let earlier = match &visitor_id {
-            Some(contact) => {
-                history
-                    .read_visitor_chats(contact, EARLIER_CHATS_MAX)
-                    .await?
-            }
-            None => Vec::new(),
-        };
         let (offer, now_ms) = (explain_offer(&chat, &request.agent_id), self.driver.now());
         let state = self.driver.state();
         let agent = request.agent_id.into();
@@ -376,13 +185,7 @@ impl PageService for PageHandler {
                 .and_then(|(agent, _)| find_common_language(&state, &chat, agent)),
             rules: offer.map(|(_, rules)| rules).unwrap_or_default(),
             contact: Some(contact_to_api(&record)),
-            earlier_chats: earlier
-                .iter()
-                .filter(|earlier| {
-                    earlier.id != chat.id && caller.may_read(&state, earlier, EntryList::Public)
-                })
-                .map(|chat| earlier_chat_to_api(&state, chat))
-                .collect(),
+            earlier_chats,
             wrap_up_ends_at: match chat.phase {
                 Phase::WrapUp { until, .. } => to_timestamp(until),
                 _ => None,

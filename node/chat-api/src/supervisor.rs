@@ -64,11 +64,11 @@ pub struct SupervisorHandler {
 }
 
 /// An item of a watch stream: a whole object, or a tombstone.
-trait WatchUpdate: Clone + PartialEq + Send + Sync + 'static {
+pub(crate) trait WatchUpdate: Clone + PartialEq + Send + Sync + 'static {
     /// Returns the item that reports the removal of `id`.
     fn tombstone(id: &str) -> Self;
-    /// Sets the replica's log index. A new index alone does not count as a change.
-    fn set_log_index(&mut self, log_index: u64);
+    /// Sets the replica's log index, if the item has one. A new index alone is no change.
+    fn set_log_index(&mut self, _log_index: u64) {}
 }
 
 impl WatchUpdate for AgentState {
@@ -98,7 +98,10 @@ impl WatchUpdate for QueueState {
 }
 
 /// Returns the updates that bring a watcher from `sent` to `now`.
-fn watch_updates<T: WatchUpdate>(sent: &BTreeMap<String, T>, now: &BTreeMap<String, T>) -> Vec<T> {
+pub(crate) fn watch_updates<T: WatchUpdate>(
+    sent: &BTreeMap<String, T>,
+    now: &BTreeMap<String, T>,
+) -> Vec<T> {
     let changed = now.iter().filter(|(id, item)| sent.get(*id) != Some(item));
     let gone = sent.keys().filter(|id| !now.contains_key(*id));
     let gone = gone.map(|id| T::tombstone(id));
@@ -294,13 +297,13 @@ fn check_filter(
     Err(not_found(field, kind, id))
 }
 
-fn check_region_filter(state: &State, id: &str) -> Result<(), Status> {
+pub(crate) fn check_region_filter(state: &State, id: &str) -> Result<(), Status> {
     check_filter("region_id", "region", id, |id| {
         state.regions().contains_key(&id.into())
     })
 }
 
-fn check_queue_filter(state: &State, id: &str) -> Result<(), Status> {
+pub(crate) fn check_queue_filter(state: &State, id: &str) -> Result<(), Status> {
     check_filter("queue_id", "queue", id, |id| {
         state.queues().contains_key(&id.into())
     })
@@ -368,10 +371,7 @@ impl SupervisorService for SupervisorHandler {
         let (queues, next_page_token) =
             paginator.take_page(items.map(|(_, q)| q), |q| q.id.as_str());
         Ok(Response::new(ListQueuesResponse {
-            queues: queues
-                .into_iter()
-                .map(|q| view::queue_state_to_api(&state, q, now))
-                .collect(),
+            queues: view::queue_states_to_api(&state, queues, now),
             next_page_token,
             log_index: state.meta().index,
         }))
@@ -636,10 +636,10 @@ impl SupervisorService for SupervisorHandler {
         let driver = self.driver.clone();
         Ok(Response::new(self.stream_changes(move |state| {
             let queues = state.queues().values();
-            queues
-                .filter(|q| queue.is_empty() || q.id.as_str() == queue)
-                .map(|q| {
-                    let mut now = view::queue_state_to_api(state, q, driver.now());
+            let queues = queues.filter(|q| queue.is_empty() || q.id.as_str() == queue);
+            view::queue_states_to_api(state, queues, driver.now())
+                .into_iter()
+                .map(|mut now| {
                     now.log_index = 0;
                     (now.queue_id.clone(), now)
                 })

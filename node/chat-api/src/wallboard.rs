@@ -13,6 +13,7 @@ use meridian_core::model::{CloseTarget, Phase, Presence, Region};
 use meridian_core::state::{AgentState, Chat, State};
 use meridian_engine::convert::view;
 use meridian_engine::driver::Driver;
+use meridian_engine::waiting_customers::add_customers;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::{ToMillis as _, to_duration, to_nonzero_duration, to_timestamp};
 use meridian_rpc::status::stream_ended;
@@ -194,14 +195,36 @@ fn select_flows(answered: BTreeMap<(String, RegionId), u32>) -> Vec<WallboardFlo
 /// Returns each queue's figures and service level threshold.
 fn list_queues(state: &State, now: UtcTime) -> Vec<(QueueState, Millis)> {
     let queues = state.queues().values();
-    queues
-        .map(|queue| {
-            (
-                view::queue_state_to_api(state, queue, now),
-                queue.service_level_threshold_ms,
-            )
-        })
-        .collect()
+    let thresholds = queues.clone().map(|queue| queue.service_level_threshold_ms);
+    let states = view::queue_states_to_api(state, queues, now);
+    states.into_iter().zip(thresholds).collect()
+}
+
+/// The service level of several queues.
+pub(super) struct ServiceTotal {
+    /// The counts that the service level depends on.
+    pub(super) stats: MinuteStats,
+    /// The queues' targets, weighted by their chats; 0 = no target.
+    pub(super) target: u32,
+}
+
+pub(super) fn sum_service_levels<'a>(queues: impl Iterator<Item = &'a QueueState>) -> ServiceTotal {
+    let mut stats = MinuteStats::default();
+    let mut targets = 0_u64;
+    let mut weights = 0_u64;
+    for queue in queues {
+        stats.answered += queue.answered;
+        stats.in_target += queue.answered_in_target;
+        stats.missed += queue.judged - queue.answered;
+        if queue.service_level_target > 0 {
+            let weight = u64::from(queue.judged).max(1);
+            targets += u64::from(queue.service_level_target) * weight;
+            weights += weight;
+        }
+    }
+
+    let target = targets.checked_div(weights).unwrap_or(0) as u32;
+    ServiceTotal { stats, target }
 }
 
 /// Returns a board with the totals of all queues, and the worst queues.
@@ -210,22 +233,16 @@ fn summarize_queues(mut queues: Vec<(QueueState, Millis)>, now: UtcTime) -> Wall
         cluster_time: to_timestamp(now),
         ..Default::default()
     };
-    let (mut total, mut targets, mut weights) = (MinuteStats::default(), 0, 0);
     for (queue, _) in &queues {
+        let customers = queue.customers.unwrap_or_default();
+        add_customers(board.customers.get_or_insert_default(), &customers);
         board.waiting += queue.waiting;
         board.backlog += queue.backlog;
         board.pending += queue.pending;
-        total.answered += queue.answered;
-        total.in_target += queue.answered_in_target;
-        total.abandoned += queue.abandoned;
-        if queue.service_level_target > 0 {
-            let weight = u64::from(queue.answered + queue.abandoned).max(1);
-            targets += u64::from(queue.service_level_target) * weight;
-            weights += weight;
-        }
     }
-    board.service_level = total.service_level();
-    board.service_level_target = targets.checked_div(weights).unwrap_or(0) as u32;
+    let total = sum_service_levels(queues.iter().map(|(queue, _)| queue));
+    board.service_level = total.stats.service_level();
+    board.service_level_target = total.target;
     let arrivals = queues
         .iter()
         .map(|(queue, _)| (queue.oldest_arrived_at.to_millis(), &queue.queue_id));
@@ -233,19 +250,29 @@ fn summarize_queues(mut queues: Vec<(QueueState, Millis)>, now: UtcTime) -> Wall
         board.oldest_arrived_at = to_timestamp(arrival);
         board.oldest_queue_id = queue.clone();
     }
+    let waits = queues.iter().filter_map(|(queue, _)| {
+        let since = queue.customers?.oldest_live_at?;
+        Some((since.to_millis(), &queue.queue_id))
+    });
+    if let Some((_, queue)) = waits.min() {
+        board.longest_wait_queue_id = queue.clone();
+    }
     let backlogs = queues
         .iter()
         .filter_map(|(queue, _)| queue.oldest_backlog_at);
     board.oldest_backlog_at = backlogs.min_by_key(|since| since.to_millis());
     queues.sort_by_key(|(queue, target_ms)| {
-        let wait = queue
-            .oldest_arrived_at
-            .map(|arrived| now - UtcTime::from_millis(arrived.to_millis()));
+        let customers = queue.customers.unwrap_or_default();
+        let wait = customers
+            .oldest_live_at
+            .map(|since| now - UtcTime::from_millis(since.to_millis()));
         let percent_of_target = wait.map(|wait| wait * 100 / (*target_ms).max(Millis::ONE));
         let shortfall = queue
             .service_level_target
             .saturating_sub(queue.service_level.unwrap_or(100));
         Reverse((
+            customers.late_live > 0,
+            customers.late_backlog > 0,
             percent_of_target,
             shortfall,
             queue.backlog,
@@ -270,7 +297,9 @@ fn select_names(board: &Wallboard, state: &State) -> DisplayNames {
     names.teams.clear();
     names.queues.retain(|id, _| {
         let mut shown = board.queues.iter().flat_map(|queue| &queue.state);
-        *id == board.oldest_queue_id || shown.any(|queue| queue.queue_id == *id)
+        *id == board.oldest_queue_id
+            || *id == board.longest_wait_queue_id
+            || shown.any(|queue| queue.queue_id == *id)
     });
     names
 }
@@ -347,9 +376,16 @@ mod tests {
                 backlog: 2,
                 oldest_backlog_at: to_timestamp(100 - i),
                 oldest_arrived_at: to_timestamp(i * 1_000),
+                customers: Some(WaitingCustomers {
+                    total: 4,
+                    // A silent owner in queue 2 has the longest wait.
+                    oldest_live_at: to_timestamp(if i == 2 { 500 } else { i * 1_000 }),
+                    ..Default::default()
+                }),
                 answered: 3,
                 answered_in_target: 2,
                 abandoned: 1,
+                judged: 8,
                 service_level_target: if i == 1 { 0 } else { 80 },
                 closed_reason: "Ana is ill".into(),
                 ..Default::default()
@@ -366,9 +402,11 @@ mod tests {
                 board.service_level,
                 board.service_level_target
             ),
-            (12, Some(50), 80)
+            (12, Some(25), 80)
         );
         assert_eq!(board.oldest_queue_id, "1");
+        assert_eq!(board.longest_wait_queue_id, "2");
+        assert_eq!(board.customers.unwrap().total, 48);
         assert_eq!(board.backlog, 24);
         assert_eq!(board.oldest_backlog_at.to_millis(), 88);
         assert!(!format!("{board:?}").contains("Ana"));
@@ -378,7 +416,7 @@ mod tests {
             .map(|queue| queue.state.unwrap().queue_id);
         assert_eq!(
             Vec::from_iter(listed),
-            ["12", "1", "2", "3", "4", "5", "6", "7"]
+            ["12", "2", "1", "3", "4", "5", "6", "7"]
         );
     }
 

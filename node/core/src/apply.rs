@@ -87,6 +87,7 @@ impl State {
     /// timeouts therefore start now rather than in the past.
     pub fn apply(&mut self, stamped: &StampedCommand) -> Outcome {
         self.advance_to(stamped);
+        self.start_missing_clocks();
         self.fire_due_deadlines();
 
         // A retry has advanced the time too, so its outcome carries the deadlines' changes.
@@ -157,7 +158,11 @@ impl State {
                 node,
                 resume,
                 grace_ms,
-            } => self.open_session(agent, *node, resume.map(NonZeroU64::get), *grace_ms),
+                available,
+            } => {
+                let resume = resume.map(NonZeroU64::get);
+                self.open_session(agent, *node, resume, *grace_ms, *available)
+            }
             Command::LoseSession { agent, epoch } => self.lose_session(agent, *epoch),
             Command::CloseSession { agent, epoch } => self.close_session(agent, *epoch),
             Command::NodeLost { node } => self.node_lost(*node),
@@ -219,7 +224,15 @@ impl State {
                 chat,
                 snooze_until,
             } => self.set_pending(agent, *epoch, chat, *snooze_until),
-            Command::ResumeChat { agent, epoch, chat } => self.resume_pending(agent, *epoch, chat),
+            Command::TakeChat {
+                agent,
+                epoch,
+                chat,
+                resume_only,
+            } => self.take_chat(agent, *epoch, chat, *resume_only),
+            Command::PostponeHandover { agent, epoch, chat } => {
+                self.postpone_handover(agent, *epoch, chat)
+            }
             Command::SetTags {
                 agent,
                 epoch,
@@ -410,6 +423,9 @@ impl State {
                 Deadline::Visitor(visitor) => self.set_last_agent(visitor.clone(), None),
                 Deadline::Lease(chat) if overdue => self.restart_lease(chat),
                 Deadline::Lease(chat) => self.mark_absent(chat),
+                Deadline::Target(chat) => self.on_wait_late(chat),
+                Deadline::Customer(chat) if overdue => self.on_late_customer_deadline(chat),
+                Deadline::Customer(chat) => self.on_customer_deadline(chat),
                 Deadline::Idle(chat) if overdue => self.restart_idle_time(chat),
                 Deadline::Idle(chat) => self.on_idle_deadline(chat),
                 Deadline::Turn(chat) => self.expire_turn(chat, overdue),

@@ -103,8 +103,8 @@ pub const LEASE_DEFAULT_MS: Millis = Millis::from_secs(30);
 /// Time for which an agent keeps a chat after answering an absent visitor. A second message or a
 /// file can follow.
 pub const ABSENT_GRACE_MS: Millis = Millis::MINUTE;
-/// Time for an owner's first message to a present visitor. Then the chat is offered to others.
-pub const SILENCE_MS: Millis = Millis::from_mins(3);
+/// Time by which an owner may postpone the offer of their chat to others: enough for a refund.
+pub const POSTPONEMENT_MS: Millis = Millis::from_mins(10);
 /// Time for which a present visitor's reply waits for its last agent, if they are at work.
 pub const RETURN_HOLD_MS: Millis = Millis::MINUTE;
 /// Time for which an absent visitor's reply waits for its last agent: about one chat's length.

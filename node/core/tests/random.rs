@@ -26,7 +26,7 @@ region eu day neighbors=us
 workspace acme fallbacks=ca:es+en capacity_costs=chat:1,chat/sales:2,sms:1! break_after=2h min_break=5m
 queue b staff=1 offer=10s schedule=day max_wait=2m max_size=6 simultaneous_offers=2 steps=0s/working/eu/skip,20s/translated/fallback/lower3 strategy=weighted
 queue a offer=20s wrap=10s steps=0s/fluent/nearest0/rank1/skip,10s/nearest1/want:billing:2,30s/working/fallback aging=30s vip=3 sticky=5m preferred_agent_timeout=20s preferred_team_timeout=15s overflow=b@40s,b@0s/size3,b@5s/level50
-queue c auto pending_timeout=2h backlog_target=1m strategy=round_robin overflow=a@0s/nobody wrap=5s
+queue c auto reply_timeout=20s pending_timeout=2h backlog_target=1m strategy=round_robin overflow=a@0s/nobody wrap=5s
 agent a1 eu langs=en,es:working queues=a:2,c cap=2 schedule=day team=red
 agent a2 eu langs=pt-BR,es queues=a,b:1:2 cap=3 skills=billing:4 team=red interrupt_capacity=1
 agent a3 us langs=en:fluent queues=b,c cap=1 schedule=night share=300
@@ -161,6 +161,7 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
         }),
         8 => (0..40u64, 0..BOT_LINES.len()).prop_map(|(c, n)| ScriptStep::Line(format!("bot {c} {n}"))),
         1 => prop_oneof![Just("workspace acme bots=b2"), Just("workspace acme bots=b1,b2"), Just("restore b2"), Just("ready b1 1")].prop_map(|l| ScriptStep::Line(l.into())),
+        3 => (agent.clone(), 0..40u64).prop_map(|(a, c)| ScriptStep::Line(format!("free {a} {c}"))),
         3 => (0..40u64, 0..4u64).prop_map(|(c, n)| ScriptStep::Line(format!("parked {c} {n}"))),
         1 => (1..12u32, 0..7usize).prop_map(|(h, n)| {
             let what = ["emergency-close queue a", "emergency-close queue b", "emergency-close region eu", "reopen queue a", "reopen queue b", "reopen region eu", "emergency-close region us"][n];
@@ -194,13 +195,20 @@ fn request_id_arg(n: u32) -> String {
     }
 }
 
-/// Expands the `held`, `parked`, `bot`, `addresses` and `ready` shorthands into script lines.
+/// Expands the `held`, `free`, `parked`, `bot`, `addresses` and `ready` shorthands into lines.
 fn expand_line(state: &State, line: &str) -> Vec<String> {
     if let Some(rest) = line.strip_prefix("held ") {
         let (agent, n) = rest.split_once(' ').expect("two words");
         return next_agent_action(state, agent, n.parse().expect("number"))
             .into_iter()
             .collect();
+    }
+    if let Some(rest) = line.strip_prefix("free ") {
+        let (agent, n) = rest.split_once(' ').expect("two words");
+        let open = state.chats().values().filter(|chat| !chat.is_closed());
+        let free: Vec<_> = open.filter(|chat| chat.agent().is_none()).collect();
+        let chat = free.get(n.parse::<usize>().expect("number") % free.len().max(1));
+        return Vec::from_iter(chat.map(|chat| format!("take {agent} {}", chat.id)));
     }
     if let Some(rest) = line.strip_prefix("parked ") {
         let (chat, n) = rest.split_once(' ').expect("two words");
@@ -246,7 +254,8 @@ fn next_agent_action(state: &State, agent: &str, n: u64) -> Option<String> {
             chat.assignment.saturating_sub(1)
         ),
         (Phase::Offered { .. }, _) => format!("accept {agent} {id}"),
-        (_, 0 | 1) if n >= 16 => format!("pending {agent} {id}"),
+        (_, 0) if n >= 16 => format!("pending {agent} {id}"),
+        (_, 1) if n >= 16 => format!("postpone {agent} {id}"),
         (_, 2) if n >= 16 => format!("pending {agent} {id} until=9h"),
         _ if n >= 16 => format!("tags {agent} {id} refund"),
         (_, 0) if n >= 12 => format!("say visitor {id} hi"),
@@ -311,6 +320,8 @@ fn check_fencing(before: &State, line: &str, output: &[String]) -> Result<(), St
         "finish",
         "pending",
         "resume",
+        "take",
+        "postpone",
         "tags",
         "transfer",
         "ask",

@@ -64,16 +64,28 @@ pub fn action_to_command(
             epoch,
             chat: ChatId::from(a.chat_id),
         },
+        Action::PostponeHandover(a) => Command::PostponeHandover {
+            agent,
+            epoch,
+            chat: ChatId::from(a.chat_id),
+        },
         Action::SetPending(p) => Command::SetPending {
             agent,
             epoch,
             chat: ChatId::from(p.chat_id),
             snooze_until: read_timestamp("snooze_until", p.snooze_until)?,
         },
-        Action::ResumeChat(a) => Command::ResumeChat {
+        Action::ResumeChat(a) => Command::TakeChat {
             agent,
             epoch,
             chat: ChatId::from(a.chat_id),
+            resume_only: true,
+        },
+        Action::TakeChat(a) => Command::TakeChat {
+            agent,
+            epoch,
+            chat: ChatId::from(a.chat_id),
+            resume_only: false,
         },
         Action::SetTags(t) => Command::SetTags {
             agent,

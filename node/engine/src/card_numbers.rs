@@ -166,12 +166,13 @@ pub fn mask_command<S: Deref<Target = State>>(
         | Command::SetPresence { .. }
         | Command::AcceptOffer { .. }
         | Command::EndChat { .. }
+        | Command::PostponeHandover { .. }
         | Command::FinishWrapUp { .. }
         | Command::VisitorSeen { .. }
         | Command::VisitorGone { .. }
         | Command::RequestCallBack { .. }
         | Command::SetPending { .. }
-        | Command::ResumeChat { .. }
+        | Command::TakeChat { .. }
         | Command::Supervise { .. }
         | Command::RemoveMessage { .. }
         | Command::RedactChat(_)

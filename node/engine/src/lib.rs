@@ -31,5 +31,6 @@ pub mod subscriptions;
 #[cfg(any(test, feature = "test-util"))]
 pub mod test_util;
 pub mod typing;
+pub mod waiting_customers;
 
 pub use self::replica::{RULES, select_rules};

@@ -310,6 +310,7 @@ fn notify_command(subscriptions: &Subscriptions, command: &Command) {
         | Command::AcceptOffer { .. }
         | Command::DeclineOffer { .. }
         | Command::EndChat { .. }
+        | Command::PostponeHandover { .. }
         | Command::FinishWrapUp { .. }
         | Command::TransferChat { .. }
         | Command::RequestAssist { .. }
@@ -317,7 +318,7 @@ fn notify_command(subscriptions: &Subscriptions, command: &Command) {
         | Command::VisitorGone { .. }
         | Command::RequestCallBack { .. }
         | Command::SetPending { .. }
-        | Command::ResumeChat { .. }
+        | Command::TakeChat { .. }
         | Command::SetTags { .. }
         | Command::CloseChat { .. }
         | Command::Escalate { .. }

@@ -101,6 +101,8 @@ pub enum Mutant {
     OtherRulesApplied,
     /// An owner who never writes has no deadline.
     SilenceIgnored,
+    /// An owner who has written once has no deadline for later replies.
+    GreetingEndsGuard,
     /// A leader whose writes are stuck goes on sending heartbeats.
     StuckLeaderStays,
     /// A node stays ready although no write commits.
@@ -114,7 +116,7 @@ pub enum Mutant {
 }
 
 /// The mutants that the simulation catches. The search for leaks has three of its own.
-pub const ALL: [Mutant; 48] = [
+pub const ALL: [Mutant; 49] = [
     Mutant::AcceptsOldOffers,
     Mutant::AcceptsWithoutOffer,
     Mutant::SessionsUnfenced,
@@ -161,6 +163,7 @@ pub const ALL: [Mutant; 48] = [
     Mutant::FormerOwnerWrites,
     Mutant::OtherRulesApplied,
     Mutant::SilenceIgnored,
+    Mutant::GreetingEndsGuard,
     Mutant::StuckLeaderStays,
     Mutant::OutageIsGreen,
 ];

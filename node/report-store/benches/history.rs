@@ -17,7 +17,9 @@ use std::time::{Duration, Instant};
 
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::to_timestamp;
-use meridian_report_store::{ChatDocument, ChatSearch, ChatText, Cutoffs, QueueScope, Store};
+use meridian_report_store::{
+    ChatDocument, ChatSearch, ChatText, Cutoffs, QueueScope, Store, report,
+};
 
 use self::script::{EventScript, TestStore, build_request, parse_time};
 
@@ -63,7 +65,14 @@ impl WordSource {
 /// Spells each stem with four endings. Its shortest form begins the three others.
 fn spell_word(rank: u64) -> String {
     let ending = ["e", "es", "ed", "er"][rank as usize % 4];
-    format!("w{}{ending}", rank / 4)
+    let digits = (rank / 4).to_string().into_bytes();
+    let stem = digits.iter().map(|digit| char::from(digit - b'0' + b'f'));
+    format!("w{}{ending}", String::from_iter(stem))
+}
+
+/// Returns the digits of a chat's order number. Neighbouring chats have unrelated ones.
+fn spell_order(chat: u64) -> String {
+    format!("{:08}", chat * 48_271_013 % 100_000_000)
 }
 
 /// Adds one chat's events to the script, and returns the chat.
@@ -78,6 +87,10 @@ fn play_chat(script: &mut EventScript, words: &mut WordSource, n: u64, at: i64) 
         .close(api::SurveyKind::Csat)
         .rate(api::SurveyKind::Csat, 1 + n as u32 % 5);
 
+    let mut texts: Vec<_> = (1..=MESSAGES).map(|n| words.write_message(n)).collect();
+    texts[0].text += &format!(" AB-{}", spell_order(n));
+    texts[2].text += &format!(" +49 151 {} {}.{:02}", spell_order(n + 7), n % 300, n % 97);
+
     ChatDocument {
         hit: api::ChatHit {
             chat_id: id,
@@ -88,7 +101,7 @@ fn play_chat(script: &mut EventScript, words: &mut WordSource, n: u64, at: i64) 
             rating: 1 + n as u32 % 5,
             ..api::ChatHit::default()
         },
-        texts: (1..=MESSAGES).map(|n| words.write_message(n)).collect(),
+        texts,
     }
 }
 
@@ -241,6 +254,12 @@ fn time_purge(store: &Store) -> f64 {
     started.elapsed().as_secs_f64()
 }
 
+fn measure_size(dir: &Path) -> u64 {
+    let files = std::fs::read_dir(dir).expect("the store's directory");
+    let sizes = files.map(|file| file.and_then(|file| file.metadata()).expect("a file").len());
+    sizes.sum()
+}
+
 /// Reads a size of this process from Linux, in MiB.
 fn read_memory(name: &str) -> f64 {
     let status = std::fs::read_to_string("/proc/self/status").expect("Linux");
@@ -256,7 +275,8 @@ fn main() -> ExitCode {
 
     let dir = tempfile::TempDir::new().expect("a directory");
     let mut filled = TestStore::open("2027-01-01T00:00:00Z");
-    filled.store = prepare_store(&dir.path().join("store"), count);
+    let path = dir.path().join("store");
+    filled.store = prepare_store(&path, count);
     let store = &filled.store;
 
     let rare = time_searches(store, true, |n| spell_word(90_000 + n));
@@ -265,8 +285,10 @@ fn main() -> ExitCode {
         [4, 8, 90_000 + n].map(spell_word).join(" ")
     });
     let absent = time_searches(store, false, |_| ABSENT_PHRASE.to_owned());
+    let order = time_searches(store, true, |n| spell_order(n)[1..].to_owned());
     let report = time_report_page(&filled);
     println!("the daily purge took {:.1} s", time_purge(store));
+    println!("the store has {} MiB", measure_size(&path) >> 20);
     let memory = read_memory("VmHWM:") - memory_before;
 
     let mut outcome = ExitCode::SUCCESS;
@@ -276,6 +298,7 @@ fn main() -> ExitCode {
         ("common word, p95 in ms", common, 1_000.0),
         ("rare and common words, p95 in ms", mixed, 1_000.0),
         ("common phrase without a hit, p95 in ms", absent, 1_000.0),
+        ("part of an order number, p95 in ms", order, 100.0),
         ("a month on the Reports page, in ms", report, 1_000.0),
         ("peak memory growth, in MiB", memory, 256.0),
     ] {

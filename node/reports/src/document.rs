@@ -78,7 +78,7 @@ fn build_hit(chat: &Chat) -> ChatHit {
         contact_details: Some(ContactDetails {
             name: chat.details.name.clone(),
             email: chat.details.email.clone(),
-            email_verified: chat.details.email_verified,
+            email_verified: chat.details.email_verified && !chat.conversation.has_unproven_message,
             phone: chat.details.phone.clone(),
         }),
         language: chat
@@ -89,6 +89,8 @@ fn build_hit(chat: &Chat) -> ChatHit {
         rating: chat.rating.map_or(0, u32::from),
         comment: chat.comment.clone(),
         snippet: None,
+        has_unproven_message: chat.conversation.has_unproven_message,
+        channel: chat.channel.to_string(),
     }
 }
 

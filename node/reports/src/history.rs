@@ -78,28 +78,25 @@ impl Reporting {
             .await
             .map_err(|error| status_with_reason(StatusReason::Internal, error.to_string()))
     }
-}
 
-impl HistoryService for Reporting {
-    async fn search_chats(
+    /// Returns a page of hits as this replica has them. The caller must audit them.
+    async fn find_page(
         &self,
-        request: Request<SearchChatsRequest>,
-    ) -> Result<Response<SearchChatsResponse>, Status> {
-        let principal = principal_of(&request);
-        let request = request.into_inner();
+        principal: &Principal,
+        request: &SearchChatsRequest,
+    ) -> Result<SearchChatsResponse, Status> {
         let size = parse_page_size(request.page_size, PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX)? as usize;
         let before = parse_page_token(&request.page_token)?;
 
-        let is_own_list = is_own_list(&principal, &request);
         let view = match request.closed {
-            // Every idle desk lists its agent's chats.
-            _ if is_own_list => self.open_patient_view().await?,
-            Some(true) => self.open_view().await?,
-            _ => self.open_live_view().await?,
+            // Many desks list their agents' chats.
+            _ if is_own_list(principal, request) => self.open_patient_view().await?,
+            Some(true) => self.open_local_view().await,
+            _ => self.open_live_view().await,
         };
 
-        let scope = authorize_search(&principal, &self.driver.state(), &request)?;
-        let mut search = ChatSearch::parse(&request, scope, self.driver.now().as_millis())
+        let scope = authorize_search(principal, &self.driver.state(), request)?;
+        let mut search = ChatSearch::parse(request, scope, self.driver.now().as_millis())
             .map_err(store_status)?;
         search.hides_feedback = !may_see_feedback(principal.role);
         let mut hits = self
@@ -113,18 +110,63 @@ impl HistoryService for Reporting {
         }
         let chats: Vec<_> = hits.into_iter().map(|found| found.hit).collect();
 
-        if !is_own_list {
-            let shown: Vec<_> = chats.iter().map(|chat| chat.chat_id.as_str()).collect();
-            principal.audit_excerpts(&self.driver, &shown).await?;
-        }
-
-        Ok(Response::new(SearchChatsResponse {
+        Ok(SearchChatsResponse {
             agent_names: list_agent_names(&self.driver.state(), &chats),
             chats,
             next_page_token,
             store: Some(view.status),
-        }))
+        })
     }
+
+    /// Returns an audited page that has every acknowledged write, usually after one round trip.
+    ///
+    /// The search runs first, on a replica that may lag. The write of its audit record then brings
+    /// the replica up to date. The search runs again if any other command came before that record.
+    async fn find_audited_page(
+        &self,
+        principal: &Principal,
+        request: &SearchChatsRequest,
+    ) -> Result<SearchChatsResponse, Status> {
+        let searched_index = self.driver.state().meta().index;
+        let first = self.find_page(principal, request).await?;
+
+        let audited = list_chat_ids(&first);
+        let records = principal.audit_excerpts(&self.driver, &audited).await?;
+        if records == 0 {
+            self.driver.wait_linearizable().await?;
+        }
+        let current_index = self.driver.state().meta().index;
+        if current_index == searched_index + records {
+            return Ok(first);
+        }
+
+        let second = self.find_page(principal, request).await?;
+        let mut added = list_chat_ids(&second);
+        added.retain(|id| !audited.contains(id));
+        principal.audit_excerpts(&self.driver, &added).await?;
+        Ok(second)
+    }
+}
+
+impl HistoryService for Reporting {
+    async fn search_chats(
+        &self,
+        request: Request<SearchChatsRequest>,
+    ) -> Result<Response<SearchChatsResponse>, Status> {
+        let principal = principal_of(&request);
+        let request = request.into_inner();
+
+        let page = if is_own_list(&principal, &request) {
+            self.find_page(&principal, &request).await?
+        } else {
+            self.find_audited_page(&principal, &request).await?
+        };
+        Ok(Response::new(page))
+    }
+}
+
+fn list_chat_ids(page: &SearchChatsResponse) -> Vec<&str> {
+    page.chats.iter().map(|hit| hit.chat_id.as_str()).collect()
 }
 
 fn list_agent_names(state: &State, chats: &[ChatHit]) -> BTreeMap<String, String> {

@@ -163,21 +163,25 @@ impl Reporting {
     /// UNAVAILABLE if there is no leader.
     pub async fn open_view(&self) -> Result<StoreView<'_>, Status> {
         self.driver.wait_linearizable().await?;
+        Ok(self.open_local_view().await)
+    }
+
+    /// Waits briefly until the store has the events of this replica, which may lag.
+    async fn open_local_view(&self) -> StoreView<'_> {
         let last_event = self.driver.history().last_event();
 
         self.wake.notify_one();
-        Ok(self.wait_indexed(last_event, 0).await)
+        self.wait_indexed(last_event, 0).await
     }
 
-    /// Opens a view that also has the newest messages of open chats.
-    async fn open_live_view(&self) -> Result<StoreView<'_>, Status> {
-        self.driver.wait_linearizable().await?;
+    /// Opens a local view that also has the newest messages of open chats.
+    async fn open_live_view(&self) -> StoreView<'_> {
         let last_event = self.driver.history().last_event();
         let index = self.driver.state().meta().index;
 
         self.request_open_chats(index);
         self.wake.notify_one();
-        Ok(self.wait_indexed(last_event, index).await)
+        self.wait_indexed(last_event, index).await
     }
 
     /// Opens a view for a frequent read. It waits for the indexer's next pass instead of starting

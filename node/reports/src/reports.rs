@@ -2,9 +2,10 @@
 
 use meridian_admission::access::Principal;
 use meridian_admission::request::principal_of;
+use meridian_core::state::State;
 use meridian_proto::livechat::v1::report_service_server::ReportService;
 use meridian_proto::livechat::v1::*;
-use meridian_report_store::report::mark_expired_days;
+use meridian_report_store::report::{ExportNames, mark_expired_days};
 use meridian_report_store::{QueueScope, Store, StoreError};
 use meridian_rpc::status::{StatusReason, not_found, permission_denied, status_with_reason};
 use meridian_time::{Millis, UtcTime};
@@ -12,8 +13,22 @@ use tonic::{Request, Response, Status};
 
 use super::Reporting;
 
-/// A query of the store. Its last argument is the cluster's time.
-type ReportQuery<Q, R> = fn(&Store, &Q, &QueueScope, &StoreStatus, i64) -> Result<R, StoreError>;
+/// Returns the current names of everything that an export names by id.
+fn list_export_names(state: &State) -> ExportNames {
+    let queues = state.queues().values();
+    let regions = state.regions().values();
+    let teams = state.roster().teams().values();
+    let agents = state.agents().values().map(|agent| &agent.config);
+
+    ExportNames {
+        queues: queues.map(|q| (q.id.to_string(), q.name.clone())).collect(),
+        regions: regions
+            .map(|r| (r.id.to_string(), r.name.clone()))
+            .collect(),
+        teams: teams.map(|t| (t.id.to_string(), t.name.clone())).collect(),
+        agents: agents.map(|a| (a.id.to_string(), a.name.clone())).collect(),
+    }
+}
 
 impl Reporting {
     /// Rejects a foreign or misspelt queue, whose report would look like a quiet period.
@@ -73,11 +88,13 @@ impl Reporting {
             .await
     }
 
-    /// Runs a query over the caller's queues.
+    /// Runs a query over the caller's queues. The query's last argument is the cluster's time.
     pub async fn run_query<Q: Send + 'static, R: Send + 'static>(
         &self,
         request: Request<Q>,
-        query: ReportQuery<Q, R>,
+        query: impl Fn(&Store, &Q, &QueueScope, &StoreStatus, i64) -> Result<R, StoreError>
+        + Send
+        + 'static,
     ) -> Result<R, Status> {
         let principal = principal_of(&request);
         let request = request.into_inner();
@@ -127,7 +144,12 @@ impl ReportService for Reporting {
         self.check_filter(&principal_of(&request), request.get_ref().report.as_ref())
             .await?;
 
-        let page = self.run_query(request, Store::export_report).await?;
+        let names = list_export_names(&self.driver.state());
+        let page = self
+            .run_query(request, move |store, request, scope, status, now| {
+                store.export_report(request, &names, scope, status, now)
+            })
+            .await?;
         page.map(Response::new).ok_or_else(|| {
             let message = "this node is rebuilding its reports; wait, or use another node";
             status_with_reason(StatusReason::ReplicaLags, message)

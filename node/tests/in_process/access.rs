@@ -272,8 +272,9 @@ async fn each_method_allows_only_its_roles() {
             );
             for role in AccessRole::ALL {
                 let may = role == AccessRole::Operator || roles.contains(&role);
-                // An agent's search needs a personal key, because its audit record names them.
-                let is_personal = role == AccessRole::Agent && method.name() == "SearchChats";
+                // An agent's search and inbox need a personal key, which has their queues.
+                let is_personal = role == AccessRole::Agent
+                    && matches!(method.name(), "SearchChats" | "WatchInbox");
                 let key = if is_personal {
                     "of-anna"
                 } else {

@@ -212,6 +212,7 @@ async fn run_agent_session(
         agent_id: name.clone(),
         resume_epoch: *epoch,
         grace_period: to_nonzero_duration(3_000),
+        available: false,
     };
     let hello = message("hello", "", Action::Hello(hello));
     send.send(hello).await.ok()?;

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use meridian_local_cluster::free_ports;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::livechat::v1::event_service_client::EventServiceClient;
+use meridian_proto::livechat::v1::report_service_client::ReportServiceClient;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
@@ -140,6 +142,62 @@ fn field(status: &Status) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_stuck_line_turns_every_signal_red() {
+    let fixture = SingleNodeFixture::start().await;
+    fixture.initialize().await;
+    let mut config = minimal_config();
+    config.queues[0].service_level_threshold = to_duration(1);
+    let request = apply_request("a", config);
+    let mut admin = fixture.admin();
+    admin.apply_configuration(request).await.expect("applied");
+
+    let chat = StartChatRequest {
+        request_id: "c".into(),
+        visitor_id: "c".into(),
+        queue_id: "q".into(),
+        topic: "Hello".into(),
+        ..Default::default()
+    };
+    let mut visitor = VisitorServiceClient::new(fixture.channel.clone());
+    visitor.start_chat(chat).await.expect("a chat");
+
+    wait_until("the report counts a miss", async || {
+        let mut client = ReportServiceClient::new(fixture.channel.clone());
+        let report = client.get_report(GetReportRequest::default()).await;
+        let totals = report.ok().and_then(|report| report.into_inner().totals);
+        totals.is_some_and(|totals| totals.service_level == Some(0.0))
+    })
+    .await;
+    wait_until("the queue counts a miss", async || {
+        let mut client = fixture.supervisor();
+        let listed = client.list_queues(ListQueuesRequest::default()).await;
+        let queue = listed.expect("queues").into_inner().queues.remove(0);
+        queue.service_level == Some(0) && queue.customers.is_some_and(|c| c.late_live == 1)
+    })
+    .await;
+
+    let mut client = EventServiceClient::new(fixture.channel.clone());
+    let listed = client.list_events(ListEventsRequest::default()).await;
+    let events = listed.expect("events").into_inner().events;
+    let is_overdue = |e: &&Event| matches!(e.fact, Some(event::Fact::ReplyOverdue(_)));
+    assert_eq!(events.iter().filter(is_overdue).count(), 1, "{events:?}");
+
+    let page = fixture.http_get("/metrics").await;
+    let read_metric = |series: &str| -> f64 {
+        let line = page.lines().find(|line| line.starts_with(series));
+        let (_, value) = line.and_then(|line| line.rsplit_once(' ')).expect(series);
+        value.parse().expect("a number")
+    };
+    assert!(read_metric(r#"meridian_queue_customer_wait_seconds{kind="live""#) > 0.0);
+    let values = [
+        r#"meridian_queue_late_customers{kind="live""#,
+        r#"meridian_queue_late_customers{kind="backlog""#,
+        "meridian_queue_service_level_ratio{",
+    ];
+    assert_eq!(values.map(read_metric), [1.0, 0.0, 0.0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn exports_the_metrics_that_dashboards_use() {
     let fixture = SingleNodeFixture::start().await;
     let why = fixture.http_get("/readyz").await;
@@ -271,6 +329,7 @@ async fn reflection_lists_only_the_public_api() {
                 "livechat.v1.FileService",
                 "livechat.v1.HistoryService",
                 "livechat.v1.HookService",
+                "livechat.v1.InboxService",
                 "livechat.v1.InvitationService",
                 "livechat.v1.PageService",
                 "livechat.v1.PrivacyService",

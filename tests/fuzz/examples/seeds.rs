@@ -39,6 +39,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         node: 1,
         resume: None,
         grace_ms: Millis::from_secs(5),
+        available: false,
     });
     for queue in ["sales", "support"] {
         entries.push(Command::StartChat(NewChat {

@@ -294,6 +294,7 @@ impl ApplyFuzzer {
             node: 1,
             resume: None,
             grace_ms: Millis::from_secs(5),
+            available: false,
         };
         self.submit_command(source, "", open);
         let epoch = self.epoch(&agent.into());
@@ -362,6 +363,7 @@ impl ApplyFuzzer {
                 node: gen_node_id(source),
                 resume: NonZeroU64::new(if source.once_in(2) { epoch } else { 0 }),
                 grace_ms: source.choose(&TIMES).into(),
+                available: source.once_in(2),
             },
             18..24 => Command::SetPresence {
                 agent,
@@ -389,7 +391,8 @@ impl ApplyFuzzer {
                 reason: source.choose(&["", "busy", "lunch"]).to_owned(),
             },
             33..37 => Command::EndChat { agent, epoch, chat },
-            37..39 => Command::FinishWrapUp { agent, epoch, chat },
+            37 => Command::PostponeHandover { agent, epoch, chat },
+            38 => Command::FinishWrapUp { agent, epoch, chat },
             39..41 => Command::TransferChat {
                 agent,
                 epoch,
@@ -493,7 +496,12 @@ impl ApplyFuzzer {
                     chat,
                     snooze_until: source.once_in(2).then(|| self.gen_timestamp(source)),
                 },
-                3 => Command::ResumeChat { agent, epoch, chat },
+                3 => Command::TakeChat {
+                    agent,
+                    epoch,
+                    chat,
+                    resume_only: source.once_in(3),
+                },
                 4 => Command::SetTags {
                     agent,
                     epoch,

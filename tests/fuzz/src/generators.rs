@@ -428,6 +428,7 @@ pub fn gen_queue(source: &mut FuzzInput<'_>) -> Queue {
         auto_accept: source.once_in(4),
         idle_warning_ms: Millis::from(gen_number(source, &[0, 1_000])).nonzero(),
         idle_timeout_ms: Millis::from(gen_number(source, &[20_000, 0, 2_000])).nonzero(),
+        reply_timeout_ms: Millis::from(gen_number(source, &[180_000, 1_000])),
         pending_timeout_ms: Millis::from(gen_number(source, &[60_000, 1_000])),
         backlog_target_ms: Millis::from(gen_number(source, &[60_000, 1_000])),
         keep_card_numbers: false,

@@ -66,4 +66,11 @@ impl AccountService for MockServices {
     ) -> Result<Response<EndSessionResponse>, Status> {
         Ok(Response::new(EndSessionResponse {}))
     }
+
+    async fn set_display_name(
+        &self,
+        _: Request<SetDisplayNameRequest>,
+    ) -> Result<Response<SetDisplayNameResponse>, Status> {
+        Ok(Response::new(SetDisplayNameResponse {}))
+    }
 }

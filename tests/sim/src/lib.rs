@@ -10,6 +10,7 @@ pub mod builds;
 pub mod cluster;
 pub mod divergence;
 pub mod faults;
+pub mod forgotten;
 pub mod half_failure;
 pub mod mail;
 pub mod message_faults;

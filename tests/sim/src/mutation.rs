@@ -10,6 +10,7 @@ use meridian_mutants::{ALL, Mutant};
 use crate::availability::check_closed_barrier;
 use crate::batch::BatchConfig;
 use crate::divergence::{DivergenceLoad, check_divergence};
+use crate::forgotten::check_forgotten;
 use crate::half_failure::{FaultTarget, HalfFailure, LinkDirection, check_half_failure};
 use crate::runtime::run_deterministic;
 use crate::small_cluster::SmallCluster;
@@ -25,6 +26,7 @@ enum MutantScenario {
     StuckLeader,
     ClosedBarrier,
     Succession,
+    Forgotten,
 }
 
 /// Parses the name of a mutant.
@@ -104,19 +106,21 @@ impl MutantScenario {
             Mutant::StuckLeaderStays => Some(Self::StuckLeader),
             Mutant::OutageIsGreen => Some(Self::ClosedBarrier),
             Mutant::TwinKeepsServing => Some(Self::Succession),
+            Mutant::GreetingEndsGuard => Some(Self::Forgotten),
             _ => None,
         }
     }
 
     /// Runs the scenario in this process, with the mutant that was chosen last.
     fn run(self, seed: u64) -> anyhow::Result<()> {
-        run_deterministic(seed, move |dir| self.check(dir))
+        run_deterministic(seed, move |dir| self.check(dir, seed))
     }
 
-    async fn check(self, dir: PathBuf) -> anyhow::Result<()> {
+    async fn check(self, dir: PathBuf, seed: u64) -> anyhow::Result<()> {
         match self {
             Self::Divergence => check_divergence(dir, DivergenceLoad::Idle).await,
             Self::Succession => check_succession(dir).await,
+            Self::Forgotten => check_forgotten(dir, seed).await.map(drop),
             Self::StuckLeader => {
                 let cluster = SmallCluster::start(dir).await?;
                 let failure = HalfFailure::LargePacketsDropped(LinkDirection::Outbound);

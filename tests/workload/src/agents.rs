@@ -22,6 +22,8 @@ use crate::talk::WorkloadTalker;
 
 /// The agent who accepts some chats and then ignores them.
 const SILENT_AGENT: &str = "a1";
+/// The share of actions after which an agent tries to take a recent chat.
+const TAKING_SHARE: f64 = 0.1;
 
 /// One agent.
 struct WorkloadAgent {
@@ -258,6 +260,15 @@ impl WorkloadAgent {
                 return false;
             }
         }
+        // Somebody often holds the chat, so the action may fail.
+        if !actions.reliable
+            && self.random.random_bool(TAKING_SHARE)
+            && let Some(chat_id) = self.harness.random_recent_chat(&mut self.random)
+        {
+            let take = Action::TakeChat(TakeChat { chat_id });
+            actions.schedule_action(&mut self.random, 100, 2_000, take);
+        }
+
         let message = self.session.build_message(action);
         let started = self.begin_request(&message);
         actions

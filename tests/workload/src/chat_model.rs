@@ -21,7 +21,7 @@ pub enum ChatOp {
     Withdrawn,
     /// The cluster takes the chat from its owner: it is requeued or pending.
     Requeued,
-    /// The cluster assigns the chat without an offer.
+    /// The chat gets an owner without an offer: by a handover, or because an agent takes it.
     Assigned(String),
     /// The cluster ends it.
     Ended,

@@ -133,8 +133,13 @@ impl ConversationChecker {
             } else {
                 self.check_text(position, &entry.text)?;
             }
+            // A visitor sees a replaced owner as one who handed the chat over.
+            let kind = match entry.kind() {
+                EntryKind::Replaced => EntryKind::HandedOver,
+                kind => kind,
+            };
             let header = (
-                entry.kind(),
+                kind,
                 entry.created_at.to_millis(),
                 entry.author.clone().unwrap_or_default().name,
             );
@@ -195,7 +200,9 @@ fn check_authors_present(entries: &[ConversationEntry]) -> Result<()> {
         let author = entry.author.clone().unwrap_or_default();
         match entry.kind() {
             EntryKind::Joined => drop(present.insert(author.id)),
-            EntryKind::Left | EntryKind::HandedOver => drop(present.remove(&author.id)),
+            EntryKind::Left | EntryKind::HandedOver | EntryKind::Replaced => {
+                present.remove(&author.id);
+            }
             EntryKind::Pending if author.role() != AuthorRole::Supervisor => {
                 present.remove(&author.id);
             }

@@ -18,6 +18,7 @@ pub mod conversation_checker;
 pub mod damage;
 pub mod erasure;
 pub mod fixture;
+pub mod forgotten;
 pub mod harness;
 pub mod history_checker;
 pub mod linearizability;

@@ -55,7 +55,11 @@ pub async fn apply_configuration(
     calendar: &RunCalendar,
     handover: bool,
 ) -> anyhow::Result<()> {
-    let configuration = test_configuration(calendar, harness.agents, handover);
+    let mut configuration = test_configuration(calendar, harness.agents, handover);
+    // The workload's chats last seconds, and would never reach the guard's own times.
+    for queue in &mut configuration.queues {
+        queue.reply_timeout = meridian_proto::time::to_duration(9_000);
+    }
     put_objects(harness, name, configuration).await
 }
 

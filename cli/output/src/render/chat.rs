@@ -178,7 +178,9 @@ pub fn describe_for_agent(chat: &api::Chat) -> String {
     }
     text += match chat.owner_silence() {
         api::OwnerSilence::Unspecified => "",
-        api::OwnerSilence::Warned => "; write now, or it is offered to others",
+        api::OwnerSilence::Warned | api::OwnerSilence::Reported => {
+            "; write now, or it is offered to others"
+        }
         api::OwnerSilence::Overdue => "; it is offered to others, write to keep it",
     };
     text

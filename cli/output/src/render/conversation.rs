@@ -53,6 +53,7 @@ pub fn format_entry(line: &api::TranscriptLine, clock: &DisplayClock, paint: Pai
         EntryKind::Joined => format!("{author} joined"),
         EntryKind::Left => format!("{author} left"),
         EntryKind::HandedOver => format!("{author} handed the chat over"),
+        EntryKind::Replaced => format!("{author} did not reply in time, and was replaced"),
         EntryKind::ShiftEnded => format!("the shift of {author} ended; nobody can take over"),
         EntryKind::BotFailed => format!("{author} could not answer; a person will help"),
         EntryKind::IdleWarning => "the chat is pending soon unless the visitor writes".to_owned(),

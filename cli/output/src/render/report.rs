@@ -26,6 +26,8 @@ const WIDE_COLUMNS: &[FigureColumn] = &[
     ("chats", |m| m.chats.to_string()),
     ("waiting", |m| m.waiting.to_string()),
     ("first response", |m| format_mean(m.first_response)),
+    ("next response", |m| format_mean(m.next_response)),
+    ("left unanswered", |m| m.left_unanswered.to_string()),
     ("resolution time", |m| format_mean(m.resolution_time)),
     ("occupancy", |m| format_share(m.occupancy)),
     ("first contact", |m| {

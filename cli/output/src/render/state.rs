@@ -72,6 +72,18 @@ impl Tabular for api::AgentState {
     }
 }
 
+/// Returns a queue's waiting customers. A node of release 0.1 reports only those in line.
+pub fn read_customers(queue: &api::QueueState) -> api::WaitingCustomers {
+    queue.customers.unwrap_or(api::WaitingCustomers {
+        total: queue.waiting + queue.backlog,
+        in_line: queue.waiting,
+        backlog: queue.backlog,
+        oldest_live_at: queue.oldest_arrived_at,
+        oldest_backlog_at: queue.oldest_backlog_at,
+        ..Default::default()
+    })
+}
+
 impl Tabular for api::QueueState {
     const HEADER: &'static [&'static str] = &[
         "queue",
@@ -88,6 +100,8 @@ impl Tabular for api::QueueState {
     ];
     const WIDE_HEADER: &'static [&'static str] = &[
         "staffed",
+        "in line",
+        "silent owner",
         "oldest backlog",
         "pending",
         "escalated",
@@ -108,6 +122,11 @@ impl Tabular for api::QueueState {
     }
 
     fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
+        let customers = read_customers(self);
+        let waiting = match customers.late_live + customers.late_backlog {
+            0 => TableCell::from(customers.total),
+            late => TableCell(format!("{} ({late} late)", customers.total), Tone::Bad),
+        };
         let level = match self.service_level {
             Some(level) if level < self.service_level_target => {
                 TableCell(format!("{level}%"), Tone::Bad)
@@ -132,12 +151,12 @@ impl Tabular for api::QueueState {
         vec![
             TableCell::from(&self.queue_id),
             state,
-            TableCell::from(self.waiting),
+            waiting,
             TableCell::from(self.offered),
             TableCell::from(self.active),
             TableCell::from(self.deferred),
-            TableCell::from(self.backlog),
-            TableCell::from(clock.format_relative(self.oldest_arrived_at.to_millis())),
+            TableCell::from(customers.backlog),
+            TableCell::from(clock.format_relative(customers.oldest_live_at.to_millis())),
             level,
             TableCell::from(wait.as_deref().unwrap_or("-")),
             TableCell(self.agents_ready.to_string(), ready),
@@ -145,9 +164,12 @@ impl Tabular for api::QueueState {
     }
 
     fn wide_cells(&self, clock: &DisplayClock) -> Vec<TableCell> {
+        let customers = read_customers(self);
         vec![
             TableCell::from(self.agents_staffed),
-            TableCell::from(clock.format_relative(self.oldest_backlog_at.to_millis())),
+            TableCell::from(customers.in_line),
+            TableCell::from(customers.with_silent_owner),
+            TableCell::from(clock.format_relative(customers.oldest_backlog_at.to_millis())),
             TableCell::from(self.pending),
             TableCell::from(self.escalated),
             TableCell::from(self.received),
@@ -222,6 +244,24 @@ mod tests {
             serde_json::to_string(&agent).unwrap(),
             r#"{"agentId":"ana","name":"Ana","regionId":"eu","presence":"PRESENCE_AVAILABLE","onShift":true,"load":1,"capacity":3,"epoch":"4","nodeId":"2","shiftChangesAt":"1970-01-01T00:17:40Z","logIndex":"9"}"#
         );
+    }
+
+    #[test]
+    fn a_silent_owner_turns_a_queue_with_an_empty_line_red() {
+        let queue = api::QueueState {
+            customers: Some(api::WaitingCustomers {
+                total: 1,
+                with_silent_owner: 1,
+                late_live: 1,
+                oldest_live_at: to_timestamp(840_000),
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+
+        let row = queue.row(&clock());
+        assert_eq!((row[2].0.as_str(), row[2].1), ("1 (1 late)", Tone::Bad));
+        assert_eq!(row[7].0, "2m40s ago");
     }
 
     #[test]

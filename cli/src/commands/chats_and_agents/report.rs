@@ -15,7 +15,7 @@ use crate::render::{
 };
 
 const AFTER_HELP: &str = "\
--o json and -o csv have every figure. docs/guides/reports.md defines them.";
+-o json, -o csv and -o excel have every figure. docs/guides/reports.md defines them.";
 
 /// Arguments of `meridian report`.
 #[derive(Debug, Args)]
@@ -240,10 +240,16 @@ async fn print_export(
     report: api::GetReportRequest,
     format: api::ExportFormat,
 ) -> Result<(), CliError> {
+    let csv_style = if context.output.excel {
+        api::CsvStyle::Spreadsheet
+    } else {
+        api::CsvStyle::Unspecified
+    };
     let mut request = api::ExportReportRequest {
         report: Some(report),
         format: format.into(),
         page_token: String::new(),
+        csv_style: csv_style.into(),
     };
     loop {
         let call = context.call(request.clone(), ReportServiceClient::export_report);

@@ -17,6 +17,11 @@ pub enum AccountsCommand {
     /// The link works once, within a day. The person then stays signed in for 30 days, unless
     /// they are away for four. A new link replaces the previous one.
     Link(CreateLinkArgs),
+    /// Set the name that colleagues and visitors see for a supervisor
+    ///
+    /// It applies to sign-ins by link and by key. A supervisor who is also an agent goes by the
+    /// agent's name. An identity provider sets the name at each sign-in.
+    SetName(SetNameArgs),
     /// List the people who sign in by link
     List,
     /// End a person's link and the sessions from links, and forget their address
@@ -49,6 +54,17 @@ enum AccountRoleArg {
     Agent,
     /// Also manages agents and queues
     Supervisor,
+}
+
+/// Arguments of `meridian accounts set-name`.
+#[derive(Debug, Args)]
+pub struct SetNameArgs {
+    /// The name under which the supervisor signs in
+    name: String,
+    /// The name to show, such as "Maria Silva"; empty to remove it
+    display_name: String,
+    #[command(flatten)]
+    actor: ActorArgs,
 }
 
 /// Arguments of `meridian accounts delete`.
@@ -88,6 +104,7 @@ pub struct EndSessionArgs {
 pub async fn run(context: &Context, command: AccountsCommand) -> Result<(), CliError> {
     match command {
         AccountsCommand::Link(args) => create_link(context, args).await,
+        AccountsCommand::SetName(args) => set_display_name(context, args).await,
         AccountsCommand::List => list_accounts(context).await,
         AccountsCommand::Delete(args) => delete_account(context, args).await,
         AccountsCommand::Sessions(args) => list_sessions(context, args).await,
@@ -150,6 +167,22 @@ async fn list_accounts(context: &Context) -> Result<(), CliError> {
     let call = context.call(request, AccountServiceClient::list_accounts);
 
     context.output.print_list(&call.await?.accounts)
+}
+
+/// Sets a supervisor's display name.
+async fn set_display_name(context: &Context, args: SetNameArgs) -> Result<(), CliError> {
+    let request = api::SetDisplayNameRequest {
+        request_id: new_request_id(),
+        name: args.name.clone(),
+        display_name: args.display_name,
+        actor: args.actor.name,
+    };
+    let call = context.call(request, AccountServiceClient::set_display_name);
+    call.await?;
+
+    let note = format!("The display name of '{}' is set.", args.name);
+    context.output.print_note(&note);
+    Ok(())
 }
 
 /// Ends a person's link and sessions.

@@ -276,7 +276,7 @@ async fn start_node(
             let token = keys::ensure_key(&context, directory, &known, "operator", "").await?;
 
             if let Some(website) = example_website {
-                output.print_note("Generating an example week for History and Reports.");
+                output.print_note("Generating an example week for the inbox and the reports.");
                 team::apply_example_with_colleagues(&context, website).await?;
                 let finished = cluster.wait_finished(0, EXAMPLE_FLAG).await;
                 finished.map_err(node_failure)?;

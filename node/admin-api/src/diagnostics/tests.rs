@@ -325,6 +325,7 @@ fn reports_a_session_on_a_non_member() {
         node,
         resume: None,
         grace_ms: Millis::SECOND,
+        available: false,
     };
     world.apply(open(9));
     world.assert_one_finding(Severity::Notice, "agent anna", "not a member");

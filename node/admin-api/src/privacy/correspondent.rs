@@ -47,6 +47,9 @@ impl Correspondent<'_> {
         if envelope.from == self.address {
             shown.from_name.clone_from(&envelope.from_name);
         }
+        if self.is_author(entry) {
+            shown.subject.clone_from(&envelope.subject);
+        }
 
         let mut exported = MessageContent {
             envelope: Some(Box::new(shown)),

@@ -11,6 +11,7 @@ use sha2::{Digest as _, Sha256};
 const ID_BYTES: usize = 16;
 
 /// Appends a record, unless the actor repeats an action and `occasion` within some minutes.
+/// Returns true if it wrote one.
 ///
 /// The cache of requests finds the repetitions, so paging through a chat on any nodes is one read.
 pub(super) async fn record_action(
@@ -18,15 +19,15 @@ pub(super) async fn record_action(
     actor: Actor,
     action: String,
     occasion: &str,
-) -> Result<(), WriteError> {
+) -> Result<bool, WriteError> {
     let period = driver.now().period(REQUEST_KEPT_MS);
     let digest = Sha256::digest(format!("{period}\0{action}\0{occasion}"));
     let id = HEXLOWER.encode(&digest[..ID_BYTES]);
     if driver.state().requests().find(&actor, &id).is_some() {
-        return Ok(());
+        return Ok(false);
     }
 
     let command = Command::Record { what: action };
     let written = driver.write(id.into(), actor, WriteOrigin::default(), command);
-    written.await.map(drop)
+    written.await.map(|_| true)
 }

@@ -115,8 +115,9 @@ impl Principal {
     /// Returns the queues whose chats the principal may look up as `agent`.
     pub fn served_scope(&self, state: &State, agent: &AgentId) -> QueueScope {
         let all = state.queues().keys();
-        let served = all
-            .filter(|queue| self.covers_queue(queue.as_str()) && may_look_up(state, queue, agent));
+        let served = all.filter(|queue| {
+            self.covers_queue(queue.as_str()) && state.is_queue_member(agent, queue)
+        });
         QueueScope::Only(served.map(ToString::to_string).collect())
     }
 
@@ -128,14 +129,14 @@ impl Principal {
             .collect()
     }
 
-    /// Audits that the principal reads excerpts of chats.
+    /// Audits that the principal reads excerpts of chats. Returns the number of records written.
     ///
     /// # Errors
     /// A record cannot be written. The excerpts must then not be shown.
-    pub async fn audit_excerpts(&self, driver: &Driver, chats: &[&str]) -> Result<(), Status> {
+    pub async fn audit_excerpts(&self, driver: &Driver, chats: &[&str]) -> Result<u64, Status> {
         // An unauthenticated caller has no name for the audit record.
         if self.name.is_empty() {
-            return Ok(());
+            return Ok(0);
         }
 
         let mut actions: Vec<String> = Vec::new();
@@ -151,8 +152,8 @@ impl Principal {
         let records = actions
             .into_iter()
             .map(|action| record_action(driver, Actor::from(actor.as_str()), action, ""));
-        futures::future::try_join_all(records).await?;
-        Ok(())
+        let written = futures::future::try_join_all(records).await?;
+        Ok(written.into_iter().map(u64::from).sum())
     }
 }
 
@@ -206,7 +207,8 @@ impl ChatCaller {
         })
     }
 
-    /// Lets an agent read every chat of their queues, to show a found chat or to follow it up.
+    /// Lets an agent read every chat of their queues. A key for all agents gains nothing, because
+    /// the audit record must name a person.
     pub fn allow_lookup(mut self) -> Self {
         self.is_lookup = matches!(self.principal.scope, Scope::One(_));
         self
@@ -252,7 +254,7 @@ impl ChatCaller {
                 Person::Visitor => public,
                 Person::Agent(id) => state.agents().get(id).is_some_and(|agent| {
                     (public || !agent.config.bot) && concerns_agent(state, chat, id)
-                        || self.is_lookup && may_look_up(state, &chat.queue, id)
+                        || self.is_lookup && state.is_queue_member(id, &chat.queue)
                 }),
                 Person::Supervisor(_) => true,
             }
@@ -294,7 +296,7 @@ impl ChatCaller {
     }
 
     /// Returns true if the caller takes part in a chat, or did so.
-    fn takes_part(&self, state: &State, chat: &Chat) -> bool {
+    pub fn takes_part(&self, state: &State, chat: &Chat) -> bool {
         let principal = &self.principal;
         let person = &self.participant.person;
         let is_own_name =
@@ -331,13 +333,21 @@ impl ChatCaller {
         if self.participant.person == Person::Visitor && self.takes_part(&driver.state(), chat) {
             return Ok(());
         }
-        self.audit_action(driver, chat, action, occasion).await
+        self.audit_action(driver, &chat.id, action, occasion).await
+    }
+
+    /// Audits that the caller reads a chat in which they take no part.
+    ///
+    /// # Errors
+    /// The record cannot be written. The chat must then not be shown.
+    pub async fn audit_read(&self, driver: &Driver, chat: &ChatId) -> Result<(), Status> {
+        self.audit_action(driver, chat, "read", "").await
     }
 
     async fn audit_action(
         &self,
         driver: &Driver,
-        chat: &Chat,
+        chat: &ChatId,
         action: &str,
         occasion: &str,
     ) -> Result<(), Status> {
@@ -353,9 +363,10 @@ impl ChatCaller {
         };
         let name = self.principal.audit_name(given.to_owned());
         let actor = format!("{}:{name}", self.principal.role.as_str());
-        let action = format!("{action} chat '{}'", chat.id);
+        let action = format!("{action} chat '{chat}'");
         // Boxed to keep the future of a participant's read small.
-        Ok(Box::pin(record_action(driver, actor.into(), action, occasion)).await?)
+        Box::pin(record_action(driver, actor.into(), action, occasion)).await?;
+        Ok(())
     }
 
     /// Returns an open or closed chat if the caller may read one of its lists.
@@ -387,7 +398,7 @@ impl ChatCaller {
 
         let takes_part = self.takes_part(&driver.state(), &chat);
         if !takes_part {
-            self.audit_action(driver, &chat, "read", "").await?;
+            self.audit_read(driver, &chat.id).await?;
         }
         Ok(chat)
     }
@@ -403,6 +414,46 @@ impl ChatCaller {
         id: ChatId,
     ) -> Result<Arc<Chat>, Status> {
         driver.wait_linearizable().await?;
+        self.authorize_named_chat(driver, id).await
+    }
+
+    /// Returns a chat like [`Self::authorize_original`], for a caller who only shows its details.
+    ///
+    /// It does not ask the leader about a chat that this node streams to its holder.
+    ///
+    /// # Errors
+    /// PERMISSION_DENIED or NOT_FOUND.
+    pub async fn authorize_details(
+        &self,
+        driver: &Driver,
+        id: ChatId,
+    ) -> Result<Arc<Chat>, Status> {
+        if !self.holds_chat_here(driver, &id) {
+            driver.wait_linearizable().await?;
+        }
+        self.authorize_named_chat(driver, id).await
+    }
+
+    /// Returns true if the caller holds the chat or its offer, in a session on this node.
+    ///
+    /// Returns false on a node that knows that it lags: the chat may have another holder by now.
+    fn holds_chat_here(&self, driver: &Driver, id: &ChatId) -> bool {
+        let Person::Agent(agent) = &self.participant.person else {
+            return false;
+        };
+        if driver.lifecycle().stale_since().is_some() {
+            return false;
+        }
+
+        let node = driver.node_id();
+        let state = driver.state();
+        let chat = state.chats().get(id);
+        let session_node = state.agents().get(agent).and_then(|own| own.node);
+        session_node == Some(node) && chat.is_some_and(|chat| chat.holders().contains(agent))
+    }
+
+    /// Authorizes the read of a chat, or of an assist's original chat.
+    async fn authorize_named_chat(&self, driver: &Driver, id: ChatId) -> Result<Arc<Chat>, Status> {
         let named = driver.state().chats().get(&id).cloned();
         let assist = named.and_then(|chat| chat.assist.clone());
 
@@ -489,12 +540,6 @@ fn concerns_agent(state: &State, chat: &Chat, agent: &AgentId) -> bool {
 /// Returns true if a queue is not restricted, or if the agent serves it.
 fn is_open_to_agent(state: &State, id: &QueueId, agent: &AgentId) -> bool {
     !state.is_restricted(id) || serves_queue(state, id, agent)
-}
-
-/// Returns true if the agent is a person who serves the queue.
-fn may_look_up(state: &State, queue: &QueueId, agent: &AgentId) -> bool {
-    let is_person = state.agents().get(agent).is_some_and(|own| !own.config.bot);
-    is_person && serves_queue(state, queue, agent)
 }
 
 fn serves_queue(state: &State, queue: &QueueId, agent: &AgentId) -> bool {

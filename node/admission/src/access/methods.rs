@@ -85,6 +85,10 @@ const SERVICES: &[(&str, Methods)] = &[
     ("livechat.v1.EventService", &[("ListEvents", READERS)]),
     ("livechat.v1.HistoryService", &[("SearchChats", AGENTS)]),
     (
+        "livechat.v1.InboxService",
+        &[("WatchInbox", AGENTS), ("WatchNow", SUPERVISORS)],
+    ),
+    (
         "livechat.v1.ContactService",
         &[
             ("GetContact", AGENTS),
@@ -223,6 +227,7 @@ const SERVICES: &[(&str, Methods)] = &[
             ("DeleteAccount", OPERATORS_ONLY),
             ("ListSessions", DESK_USERS),
             ("EndSession", DESK_USERS),
+            ("SetDisplayName", SUPERVISORS),
         ],
     ),
     (

@@ -12,6 +12,7 @@ use std::time::Duration;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use meridian_admission::access::Principal;
+use meridian_admission::access::chats::foreign_chat;
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{origin_of, principal_of, request_key};
 use meridian_core::command::Command;
@@ -43,6 +44,7 @@ use tracing::{Instrument as _, Span};
 
 use self::sent_state::SentState;
 use crate::drain::DrainTimer;
+use crate::preview::{PreviewAuthors, read_preview};
 
 /// Default grace period of a session, in ms.
 const DEFAULT_GRACE_MS: Millis = Millis::from_secs(15);
@@ -90,7 +92,7 @@ impl AgentService for AgentHandler {
             return Err(invalid("action", "the first message must be hello"));
         };
 
-        self.start_session(&principal, origin, id, hello, messages.boxed())
+        self.start_session(principal, origin, id, hello, messages.boxed())
             .await
     }
 
@@ -103,7 +105,7 @@ impl AgentService for AgentHandler {
 
         let id = self.driver.new_id().into();
         let silent = stream::pending().boxed();
-        self.start_session(&principal, origin, id, request.into_inner(), silent)
+        self.start_session(principal, origin, id, request.into_inner(), silent)
             .await
     }
 
@@ -123,6 +125,7 @@ impl AgentService for AgentHandler {
             .ok_or_else(|| invalid("message", "is missing; give the action to perform"))?;
         let id = request_key(&message.request_id, &message)?;
         let command = action_to_command(agent.clone(), epoch, message.action)?;
+        check_key_covers(&self.driver, &principal, &command)?;
 
         let index =
             execute_action(&self.driver, &agent, epoch, id.clone(), origin, command).await?;
@@ -134,7 +137,7 @@ impl AgentHandler {
     /// Starts a session that reads `messages`, and returns its event stream.
     async fn start_session(
         &self,
-        principal: &Principal,
+        principal: Arc<Principal>,
         origin: WriteOrigin,
         id: RequestKey,
         hello: Hello,
@@ -156,6 +159,7 @@ impl AgentHandler {
         spawn_task(run_session(
             self.driver.clone(),
             PendingSession {
+                principal,
                 id,
                 hello,
                 grace_ms: grace_ms.unwrap_or(DEFAULT_GRACE_MS),
@@ -175,6 +179,7 @@ impl AgentHandler {
 
 /// The request and channels of a session that is not open yet.
 struct PendingSession {
+    principal: Arc<Principal>,
     id: RequestKey,
     hello: Hello,
     grace_ms: Millis,
@@ -189,6 +194,7 @@ async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
     let Hello {
         agent_id,
         resume_epoch,
+        available,
         ..
     } = opening.hello;
     let agent = AgentId::from(agent_id);
@@ -200,6 +206,7 @@ async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
         node: driver.node_id(),
         resume: NonZeroU64::new(resume_epoch),
         grace_ms: opening.grace_ms,
+        available,
     };
     let actor = Actor::new("agent", agent.as_str());
     let origin = opening.origin;
@@ -223,6 +230,7 @@ async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
 
     let session = StreamSession {
         driver,
+        principal: opening.principal,
         agent,
         epoch,
         source,
@@ -239,6 +247,7 @@ async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
 /// The server side of an agent's stream.
 struct StreamSession {
     driver: Arc<Driver>,
+    principal: Arc<Principal>,
     agent: AgentId,
     epoch: Epoch,
     source: Option<CallSource>,
@@ -391,7 +400,11 @@ impl StreamSession {
             }
         };
 
-        for event in events {
+        for mut event in events {
+            if let Event::Offer(offer) = &mut event {
+                offer.preview = read_offer_preview(&self.driver, offer).await;
+            }
+
             let span = self.offer_span(&event);
             if let Some(end) = self.send_event(event).instrument(span).await {
                 return Some(end);
@@ -457,6 +470,7 @@ impl StreamSession {
     ) -> Option<StreamSessionEnd> {
         let parsed = request_key(&message.request_id, &message).and_then(|id| {
             let command = action_to_command(self.agent.clone(), self.epoch, message.action)?;
+            check_key_covers(&self.driver, &self.principal, &command)?;
             Ok((id, command))
         });
 
@@ -473,6 +487,20 @@ impl StreamSession {
             }
         }
     }
+}
+
+/// Reads the visitor's newest message from this replica. An assist shows that of its original chat.
+async fn read_offer_preview(driver: &Driver, offer: &Offer) -> Option<MessagePreview> {
+    let offered = offer.chat.as_ref()?;
+    let id = match offered.assist_of.as_str() {
+        "" => ChatId::from(offered.chat_id.as_str()),
+        original => ChatId::from(original),
+    };
+    let chat = driver.state().chats().get(&id).cloned()?;
+
+    // An offer is of use without its preview.
+    let preview = read_preview(driver.history(), &chat, PreviewAuthors::Visitor).await;
+    preview.ok().flatten()
 }
 
 /// Writes a session's commands in order and sends each reply. Sends `None` after a sign-off.
@@ -508,6 +536,29 @@ async fn execute_commands(
             return;
         }
     }
+}
+
+/// Rejects the taking of a chat outside the queues of the caller's API key.
+fn check_key_covers(
+    driver: &Driver,
+    principal: &Principal,
+    command: &Command,
+) -> Result<(), Status> {
+    let Command::TakeChat {
+        chat,
+        resume_only: false,
+        ..
+    } = command
+    else {
+        return Ok(());
+    };
+
+    let state = driver.state();
+    let queue = state.chats().get(chat).map_or("", |c| c.queue.as_str());
+    principal
+        .covers_queue(queue)
+        .then_some(())
+        .ok_or_else(foreign_chat)
 }
 
 fn success_reply(request_id: String, log_index: u64) -> ActionReply {

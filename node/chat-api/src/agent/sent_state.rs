@@ -85,6 +85,8 @@ impl SentState {
                         chat: Some(view::agent_chat_to_api(state, chat, agent)),
                         assignment: chat.assignment,
                         expires_at: to_timestamp(until),
+                        // The session reads it later, without the state's lock.
+                        preview: None,
                     }));
                 }
             } else {
@@ -137,10 +139,13 @@ fn read_basis(state: &State) -> (u64, Millis) {
     (state.meta().version, state.meta().correction)
 }
 
-/// Returns true if a view is certainly current. Assists and deliveries change apart from the chat.
+/// Returns true if a view is certainly current.
+///
+/// Assists, deliveries and the names of supervisors change apart from the chat.
 fn is_current(sent: &Chat, state: &State, chat: &state::Chat) -> bool {
     sent.log_index == chat.index
         && sent.assists.is_empty()
+        && sent.supervisions.is_empty()
         && state.assists_of(&chat.id).next().is_none()
         && sent.answer_delivery() == answer_delivery_to_api(state, chat)
 }

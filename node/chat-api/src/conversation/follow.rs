@@ -14,13 +14,15 @@ use meridian_engine::convert::view;
 use meridian_engine::driver::Driver;
 use meridian_engine::history::HistoryReader;
 use meridian_proto::livechat::v1::{
-    Author, ChatPermissions, ConversationActivity, ConversationCursor, EntryBatch, VisitorChat,
+    self as api, Author, ChatPermissions, ConversationActivity, ConversationCursor, EntryBatch,
+    VisitorChat,
 };
 use meridian_rpc::status::not_found;
 use tokio::time::Instant;
 use tonic::Status;
 
 use super::list::{PAGE_SIZE, PAGE_SIZE_MAX, PageStart, read_page};
+use crate::chat_list::describe_steady_chat;
 use crate::chat_stream::choose_poll_interval;
 
 /// Time after which an idle chat gets an update. Clients expect one within 15 s.
@@ -43,6 +45,19 @@ struct ReaderView {
     closed: bool,
 }
 
+/// The result of reading a chat for one reader.
+struct ChatReading {
+    view: ReaderView,
+    /// The time at which the view may change without a signal.
+    expiry: Option<Instant>,
+    /// The log index of the chat's last change.
+    index: u64,
+    /// The chat for human staff; `None` for other readers, or if it has certainly not changed.
+    staff_chat: Option<Box<api::Chat>>,
+    /// True for an agent who holds the chat, assists in it or has answered it.
+    is_involved: bool,
+}
+
 /// The parts of one update.
 pub(super) struct ChatDelta {
     pub(super) messages: EntryBatch,
@@ -52,12 +67,19 @@ pub(super) struct ChatDelta {
     pub(super) permissions: Option<ChatPermissions>,
     /// The visitor's chat, if it changed.
     pub(super) chat: Option<VisitorChat>,
+    /// The staff's chat, if it changed or is closed.
+    pub(super) staff_chat: Option<Box<api::Chat>>,
 }
 
 /// Follows one chat for one reader.
 pub(super) struct ChatFollower {
     pub(super) id: ChatId,
     sent: ReaderView,
+    sent_staff_chat: Option<Box<api::Chat>>,
+    /// The log index of the chat at the last comparison.
+    compared_index: u64,
+    /// True if the audit log may lack this read, because the agent was involved in the chat.
+    is_unaudited: bool,
     heartbeat_at: Instant,
     /// The time by which the chat needs another comparison.
     pub(super) due: Instant,
@@ -71,6 +93,9 @@ impl ChatFollower {
         Self {
             id,
             sent: ReaderView::default(),
+            sent_staff_chat: None,
+            compared_index: 0,
+            is_unaudited: false,
             heartbeat_at: now,
             due: now,
             finished: false,
@@ -87,14 +112,25 @@ impl ChatFollower {
         caller: &ChatCaller,
         cursor: &mut ConversationCursor,
     ) -> Result<Option<ChatDelta>, Status> {
-        let (mut view, expiry) = self.load_view(driver, caller).await?;
+        let ChatReading {
+            mut view,
+            expiry,
+            index,
+            mut staff_chat,
+            is_involved,
+        } = self.read_chat(driver, caller).await?;
+        self.compared_index = index;
+        self.is_unaudited |= is_involved;
+        staff_chat.take_if(|chat| !view.closed && self.sent_staff_chat.as_ref() == Some(&*chat));
+
         let (newest_message, newest_note) = (view.newest_message, view.newest_note);
         let is_behind = |cursor: &ConversationCursor| {
             cursor.after_number < newest_message || Some(cursor.after_note_number) < newest_note
         };
 
         let now = Instant::now();
-        let is_current = view == self.sent && !is_behind(cursor) && now < self.heartbeat_at;
+        let is_unchanged = view == self.sent && staff_chat.is_none();
+        let is_current = is_unchanged && !is_behind(cursor) && now < self.heartbeat_at;
         if !is_current {
             let past_tick_ms = driver.wall_clock().as_millis().unsigned_abs() % HEARTBEAT_TICK_MS;
             let to_tick = Duration::from_millis(HEARTBEAT_TICK_MS - past_tick_ms);
@@ -103,6 +139,12 @@ impl ChatFollower {
         self.due = expiry.map_or(self.heartbeat_at, |at| at.min(self.heartbeat_at));
         if is_current {
             return Ok(None);
+        }
+
+        // An agent who declines an offer, or ends an assist, may go on reading as a colleague.
+        if self.is_unaudited && !is_involved && is_behind(cursor) {
+            caller.audit_read(driver, &self.id).await?;
+            self.is_unaudited = false;
         }
 
         let reader = &caller.participant.person;
@@ -139,7 +181,11 @@ impl ChatFollower {
             view.chat = None;
         }
 
+        if staff_chat.is_some() {
+            self.sent_staff_chat.clone_from(&staff_chat);
+        }
         let delta = ChatDelta {
+            staff_chat,
             messages,
             notes,
             activity: view.activity.clone(),
@@ -155,30 +201,26 @@ impl ChatFollower {
         Ok(Some(delta))
     }
 
-    async fn load_view(
-        &self,
-        driver: &Driver,
-        caller: &ChatCaller,
-    ) -> Result<(ReaderView, Option<Instant>), Status> {
+    async fn read_chat(&self, driver: &Driver, caller: &ChatCaller) -> Result<ChatReading, Status> {
         {
             let state = driver.state();
             if let Some(chat) = state.chats().get(&self.id) {
-                return Self::build_view(driver, caller, &state, chat);
+                return self.build_reading(driver, caller, &state, chat);
             }
         }
         // Boxed to keep every stream's future small.
         let closed = Box::pin(driver.history().find_chat(&self.id)).await?;
         let chat = closed.ok_or_else(|| not_found("chat_id", "chat", self.id.as_str()))?;
-        Self::build_view(driver, caller, &driver.state(), &chat)
+        self.build_reading(driver, caller, &driver.state(), &chat)
     }
 
-    /// Returns the reader's view, and the time at which it may change without a signal.
-    fn build_view(
+    fn build_reading(
+        &self,
         driver: &Driver,
         caller: &ChatCaller,
         state: &State,
         chat: &Chat,
-    ) -> Result<(ReaderView, Option<Instant>), Status> {
+    ) -> Result<ChatReading, Status> {
         let reads_notes = caller.may_read(state, chat, EntryList::Internal);
         if !reads_notes && !caller.may_read(state, chat, EntryList::Public) {
             return Err(foreign_chat());
@@ -221,7 +263,22 @@ impl ChatFollower {
             chat: shown,
             closed: chat.is_closed(),
         };
-        Ok((view, expiry))
+
+        // A signal may concern another chat of the stream, and the conversion is costly.
+        let may_differ = chat.index != self.compared_index
+            || view != self.sent
+            || view.closed
+            || Instant::now() >= self.heartbeat_at;
+        let staff_chat =
+            (reads_notes && may_differ).then(|| Box::new(describe_steady_chat(state, chat)));
+
+        Ok(ChatReading {
+            view,
+            expiry,
+            index: chat.index,
+            staff_chat,
+            is_involved: matches!(reader, Person::Agent(_)) && caller.takes_part(state, chat),
+        })
     }
 }
 
@@ -239,6 +296,8 @@ fn describe_permissions(state: &State, chat: &Chat, reader: &Person) -> ChatPerm
         set_tags: allowed.set_tags,
         block_visitor: allowed.block_visitor,
         resume_chat: allowed.resume_chat,
+        take_chat: allowed.take_chat,
+        postpone_handover: allowed.postpone_handover,
     }
 }
 

@@ -40,6 +40,7 @@ pub(super) async fn list_entries(
     request: ListEntriesRequest,
 ) -> Result<ListEntriesResponse, Status> {
     let size = parse_page_size(request.page_size, PAGE_SIZE, PAGE_SIZE_MAX)?;
+    let caller = caller.allow_lookup();
     let chat = caller
         .authorize_read(driver, &request.chat_id.into(), list)
         .await?;

@@ -127,6 +127,7 @@ impl ConversationService for ConversationHandler {
         let principal = principal_of(&request);
         let (headers, _, mut request) = request.into_parts();
         let caller = ChatCaller::identify(principal, Some(request.staff.unwrap_or_default()))?;
+        let caller = caller.allow_lookup();
         if let Some(id) = cursor::last_event_id(&headers) {
             cursor::apply_staff_id(id, &mut request.chats)?;
         }

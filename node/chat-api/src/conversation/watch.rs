@@ -18,7 +18,7 @@ use meridian_engine::subscriptions::ChangeSignal;
 use meridian_proto::livechat::v1::{
     ChatPermissions, ConversationCursor, ConversationUpdate, StaffUpdate,
 };
-use meridian_rpc::status::{invalid, stream_ended};
+use meridian_rpc::status::invalid;
 use tokio::time::{Instant, Sleep, sleep_until};
 use tonic::{Code, Status};
 
@@ -26,7 +26,7 @@ use super::ConversationHandler;
 use super::cursor::format_staff_id;
 use super::follow::{ChatDelta, ChatFollower};
 use super::list::catch_up;
-use crate::drain::DrainTimer;
+use crate::drain::wait_redirect;
 
 /// Maximum chats of one staff stream.
 const CHATS_MAX: usize = 100;
@@ -105,6 +105,7 @@ impl ConversationHandler {
                     update.activity = Some(delta.activity);
                     update.typing_notes = delta.typing_notes;
                     update.permissions = delta.permissions;
+                    update.chat = delta.staff_chat.map(|chat| *chat);
                 }
                 Err(status) if is_unreadable(&status) => {
                     update.permissions = Some(ChatPermissions::default());
@@ -239,18 +240,4 @@ impl ConversationWatch {
             follower.due = now;
         }
     }
-}
-
-/// Waits until a stream must move to another node, and returns its final status.
-async fn wait_redirect(driver: Arc<Driver>) -> Status {
-    let mut drain = DrainTimer::new(&driver);
-    let reason = tokio::select! {
-        biased;
-        () = driver.lifecycle().stopped() => "is stopping",
-        () = driver.lifecycle().wait_not_ready() => "is not ready",
-        () = drain.wait_due(&driver, false) => "is drained",
-    };
-    stream_ended(&format!(
-        "the node {reason}; watch the conversation on another node"
-    ))
 }

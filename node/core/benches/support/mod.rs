@@ -148,6 +148,7 @@ impl World {
             node: 1,
             resume: None,
             grace_ms: Millis::SECOND,
+            available: false,
         });
     }
 

@@ -124,6 +124,12 @@ impl State {
         if demands || hours {
             self.reschedule_deferred_chats();
         }
+        if changes
+            .iter()
+            .any(|c| matches!(c, ConfigChange::PutQueue(_)))
+        {
+            self.track_all_customers();
+        }
         for change in changes {
             if let ConfigChange::PutAgent(Agent { id, .. }) = change {
                 self.withdraw_excess_offers(id);

@@ -36,6 +36,7 @@ impl State {
             Deadline::Grace(agent) => self.postpone_grace(agent),
             Deadline::Lease(chat) => self.postpone_lease(chat),
             Deadline::Idle(chat) => self.postpone_idle_time(chat),
+            Deadline::Customer(chat) => self.postpone_silence(chat),
             Deadline::Offer(chat) | Deadline::WrapUp(chat) | Deadline::Pending(chat) => {
                 self.postpone_phase(chat)
             }
@@ -52,6 +53,7 @@ impl State {
             | Deadline::Reoffer(_)
             | Deadline::Language(_)
             | Deadline::MaxWait(_)
+            | Deadline::Target(_)
             | Deadline::Backlog(_) => None,
             // Nobody has to act before these.
             Deadline::Evict(_)
@@ -85,8 +87,15 @@ impl State {
         Some(due)
     }
 
-    /// Postpones the deadline of an idle visitor or a silent owner. Returns the new time, if there
-    /// is one.
+    /// Postpones the next stage of a silent owner. Returns the new time, if there is one.
+    fn postpone_silence(&mut self, id: &ChatId) -> Option<UtcTime> {
+        let due = self.restarted_deadline(self.silence_period(id)?)?;
+
+        self.delay_silence(id, due);
+        Some(due)
+    }
+
+    /// Postpones the deadline of an idle visitor. Returns the new time, if there is one.
     fn postpone_idle_time(&mut self, id: &ChatId) -> Option<UtcTime> {
         let due = self.restarted_deadline(self.idle_period(id)?)?;
 

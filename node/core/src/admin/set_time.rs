@@ -67,6 +67,9 @@ impl Chat {
         if let Some(link) = &mut self.conversation.channel {
             shift_time(&mut link.visitor_wrote_at, by);
         }
+        if let Some(clock) = &mut self.conversation.clock {
+            clock.move_times(by);
+        }
         let times = [&mut self.arrived, &mut self.waiting_since, &mut self.since];
         let optional_times = [
             &mut self.backlog_due,
@@ -78,6 +81,8 @@ impl Chat {
             &mut self.profile.nps_asked_at,
             &mut self.conversation.unanswered_since,
             &mut self.conversation.idle_due,
+            &mut self.conversation.quiet_due,
+            &mut self.conversation.quiet_since,
             &mut self.conversation.mailed.finished_at,
         ];
         let times = times

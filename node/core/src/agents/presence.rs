@@ -47,6 +47,7 @@ impl State {
         node: NodeId,
         resume: Option<Epoch>,
         grace_ms: Millis,
+        available: bool,
     ) -> Result<Answer, Reject> {
         let agent = self.agent(id)?;
         if agent.called {
@@ -100,6 +101,10 @@ impl State {
             a.missed = 0;
             a.overtime &= resumed;
         });
+        if available && resume.is_none() {
+            // This cannot fail: the session is live, and no rule forbids the presence.
+            self.set_presence(id, old + 1, Presence::Available, false)?;
+        }
         Ok(Answer::Session { epoch: old + 1 })
     }
 

@@ -40,7 +40,7 @@ impl AssistPurpose {
             Self::Consult => "for advice",
             Self::Join => "to join",
             Self::ShiftHandover => "to take over at the end of the shift",
-            Self::SilentOwner => "to take over because the owner has not written",
+            Self::SilentOwner => "to take over because the owner has not replied",
         }
     }
 
@@ -50,6 +50,13 @@ impl AssistPurpose {
             self,
             Self::Handover | Self::ShiftHandover | Self::SilentOwner
         )
+    }
+}
+
+impl Chat {
+    /// Returns true for an assist that seeks another owner for its parent chat.
+    pub(crate) fn is_handover(&self) -> bool {
+        matches!(self.assist, Some((_, purpose)) if purpose.takes_over())
     }
 }
 
@@ -223,6 +230,10 @@ impl State {
     pub(crate) fn take_over(&mut self, chat: &ChatId, assist: &ChatId, agent: &AgentId) {
         let before = self.chats[chat].holders().first().cloned();
         let note = self.chats[assist].note.clone();
+        let is_requested = !matches!(
+            self.chats[assist].assist,
+            Some((_, AssistPurpose::SilentOwner))
+        );
         self.remove_assist(assist);
         self.end_silence_handover(chat, "another agent took over");
         let from = before
@@ -233,6 +244,10 @@ impl State {
         self.emit_transfer(chat, None, Some(agent));
         self.edit_chat(chat, |c| {
             c.exclude_silent_owner();
+            // The conversation calls the owner replaced only if their silence caused the handover.
+            if is_requested {
+                c.conversation.silence = OwnerSilence::None;
+            }
             c.phase = Phase::Active {
                 agent: agent.clone(),
             };
@@ -267,9 +282,7 @@ impl State {
         if assistant.is_none() && purpose == AssistPurpose::ShiftHandover {
             self.on_shift_handover_failed(&chat);
         }
-        if self.chats[&chat].conversation.silence == OwnerSilence::Overdue {
-            self.restart_idle_time(&chat);
-        }
+        self.retry_silence_handover(&chat);
     }
 
     /// Ends all assists of a chat.

@@ -38,6 +38,12 @@ impl Chat {
         *self.details = details;
     }
 
+    /// Returns the chat's row in the index of addresses, if it has one.
+    fn address_row(&self) -> Option<(String, ChatId)> {
+        let is_listed = self.assist.is_none() && !self.details.email.is_empty();
+        is_listed.then(|| (self.details.email.to_lowercase(), self.id.clone()))
+    }
+
     /// Returns the chat's address, which may be empty, and all others that it has used.
     pub fn list_addresses(&self) -> impl Iterator<Item = &String> {
         std::iter::once(&self.details.email).chain(&self.conversation.other_addresses)
@@ -79,7 +85,17 @@ impl State {
             .filter_map(|(_, id)| self.chats.get(id))
     }
 
-    /// Lists a chat under its contact and its source, if it has them.
+    /// Returns the open and recently closed chats that have an email address, oldest first.
+    pub fn chats_of_address(&self, address: &str) -> impl Iterator<Item = &Arc<Chat>> {
+        let address = address.to_lowercase();
+        let first = (address.clone(), ChatId::default());
+
+        let rows = self.index.addresses.range(first..);
+        rows.take_while(move |(known, _)| *known == address)
+            .filter_map(|(_, id)| self.chats.get(id))
+    }
+
+    /// Lists a chat under its contact, its address and its source, if it has them.
     pub(crate) fn index_visitor(&mut self, id: &ChatId) {
         let Some(chat) = self.chats.get(id).filter(|chat| chat.assist.is_none()) else {
             return;
@@ -88,6 +104,7 @@ impl State {
         if let Some(visitor) = &chat.visitor {
             self.index.contacts.insert((visitor.clone(), id.clone()));
         }
+        self.index.addresses.extend(chat.address_row());
 
         if let Some(source) = chat.visit.source {
             if self.sole_source().is_some_and(|sole| sole != source) {
@@ -98,11 +115,14 @@ impl State {
         }
     }
 
-    /// Removes a chat from the lists of its contact and its source.
+    /// Removes a chat from the lists of its contact, its address and its source.
     pub(crate) fn unindex_visitor(&mut self, id: &ChatId) {
         if let Some(chat) = self.chats.get(id) {
             if let Some(visitor) = &chat.visitor {
                 self.index.contacts.remove(&(visitor.clone(), id.clone()));
+            }
+            if let Some(row) = chat.address_row() {
+                self.index.addresses.remove(&row);
             }
 
             if let Some(source) = chat.visit.source
@@ -120,7 +140,11 @@ impl State {
         }
 
         let old_address = self.chats[id].email_address().to_owned();
+        if let Some(row) = self.chats[id].address_row() {
+            self.index.addresses.remove(&row);
+        }
         self.edit_record(id, |chat| chat.replace_details(details));
+        self.index.addresses.extend(self.chats[id].address_row());
         self.redirect_email(id, &old_address);
     }
 

@@ -16,6 +16,7 @@ mod shift_end;
 mod source;
 mod stats;
 mod tags;
+pub(crate) mod taking;
 pub(crate) mod transfer;
 mod visitor_lease;
 

@@ -3,8 +3,8 @@
 //! | cause | result |
 //! |---|---|
 //! | the visitor writes, or the snooze ends | a new wait, for the last agent first |
-//! | the last agent resumes it | active again |
-//! | the timeout, with the staff's message last | closed as answered |
+//! | the last agent resumes it, or a colleague takes it | active again |
+//! | the timeout, with the staff's message last | closed as answered, with any quiet mark |
 //! | the timeout, with the visitor's message last | a new wait |
 
 use meridian_time::{Millis, UtcTime};
@@ -47,6 +47,8 @@ impl State {
             Some(due) => self.park_chat(id, &by, Phase::Pending { due, snoozed: true }, "snoozed"),
             None => self.await_visitor(id, &by, ""),
         }
+        self.clear_quiet_mark(id);
+        self.set_pending_may_go_quiet(id, false);
         Ok(self.chat_answer(id))
     }
 
@@ -102,56 +104,17 @@ impl State {
             self.edit_chat(id, |c| c.answered = Some(now));
         }
         self.await_visitor(id, by, "a supervisor answered");
+        self.set_pending_may_go_quiet(id, true);
     }
 
-    /// Gives a pending chat back to its last agent.
-    pub(crate) fn resume_pending(
-        &mut self,
-        agent: &AgentId,
-        epoch: Epoch,
-        id: &ChatId,
-    ) -> Result<Answer, Reject> {
-        self.check_session(agent, epoch)?;
-        let chat = self.chat(id)?;
-        if !chat.is_pending_with(agent) {
-            return Err(Reject::Conflict(Conflict::NotPending {
-                chat: id.clone(),
-                agent: agent.clone(),
-            }));
-        }
-        if chat.people_only && self.is_bot(agent) {
-            return Err(Reject::Conflict(Conflict::ResumeNeedsPerson {
-                chat: id.clone(),
-            }));
-        }
-        let now = self.meta.now;
-        let room = self.agents[agent]
-            .config
-            .load_limit_at(now, chat.interrupting);
-        if self.load(agent) + chat.weight > room {
-            return Err(Reject::Conflict(Conflict::NoFreeSlot {
-                agent: agent.clone(),
-                chat: id.clone(),
-            }));
-        }
-
-        let event = self.new_event(EventKind::Resumed, Some(agent), "by the agent");
-        self.edit_chat(id, |c| {
-            c.phase = Phase::Active {
-                agent: agent.clone(),
-            };
-            c.begin_wait(now);
-            c.handling_since = Some(now);
-            c.push_event(event);
-        });
-        self.reset_idle_time(Some(agent));
+    /// Restarts the timers of a pending or escalated chat that an agent has just taken.
+    pub(super) fn on_parked_chat_taken(&mut self, id: &ChatId, agent: &AgentId) {
         // The agent came back unasked, so the visitor expects no message.
         if !self.chats[id].conversation.has_open_question() {
-            self.break_silence(id, Some(&Person::Agent(agent.clone())));
+            self.break_silence(id, &Person::Agent(agent.clone()));
             self.restart_idle_time(id);
+            self.track_customer(id);
         }
-
-        Ok(self.chat_answer(id))
     }
 
     /// Handles a pending chat's timeout or the end of its snooze.
@@ -161,6 +124,8 @@ impl State {
             self.start_new_wait(id, EventKind::Returned, "the snooze ended");
         } else if chat.conversation.has_open_question() {
             self.start_new_wait(id, EventKind::Returned, "the visitor still has no answer");
+        } else if chat.quiet_since().is_some() {
+            self.end_conversation(id, None, "it went quiet, and nobody wrote again");
         } else {
             self.end_conversation(id, None, "the visitor did not reply");
         }

@@ -1,6 +1,6 @@
 //! Counts chats in the statistics, and rechecks the overflow rules that depend on them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_time::{Millis, UtcTime};
 
@@ -21,7 +21,9 @@ impl State {
 
     /// Returns a queue's recent statistics as of `now`, which may be later than the last command.
     pub fn recent_stats_at(&self, queue: &QueueId, now: UtcTime) -> MinuteStats {
-        self.statistics.window_total(queue, now.max(self.meta.now))
+        let mut stats = self.statistics.window_total(queue, now.max(self.meta.now));
+        stats.missed += self.index.late.get(queue).map_or(0, BTreeSet::len) as u32;
+        stats
     }
 
     /// Returns how long a chat of the queue takes on average. `None` if none ended in the

@@ -46,6 +46,11 @@ pub(crate) fn describe_command(
             mode: Some(how),
         } => format!("took part in chat '{chat}': {how:?}"),
         Command::MoveChat { chat, to, .. } => format!("moved chat '{chat}' to {to}"),
+        Command::TakeChat {
+            chat,
+            resume_only: false,
+            ..
+        } => format!("took chat '{chat}'"),
         Command::CloseChat { chat, .. } => format!("closed chat '{chat}'"),
         Command::ResolveEscalation {
             agent: None, chat, ..
@@ -134,6 +139,7 @@ pub(crate) fn describe_command(
         | Command::AcceptOffer { .. }
         | Command::DeclineOffer { .. }
         | Command::EndChat { .. }
+        | Command::PostponeHandover { .. }
         | Command::FinishWrapUp { .. }
         | Command::TransferChat { .. }
         | Command::RequestAssist { .. }
@@ -141,7 +147,9 @@ pub(crate) fn describe_command(
         | Command::VisitorGone { .. }
         | Command::RequestCallBack { .. }
         | Command::SetPending { .. }
-        | Command::ResumeChat { .. }
+        | Command::TakeChat {
+            resume_only: true, ..
+        }
         | Command::SetTags { .. }
         | Command::Escalate { .. }
         | Command::ResolveEscalation { agent: Some(_), .. }

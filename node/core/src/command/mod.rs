@@ -115,6 +115,8 @@ pub enum Command {
         resume: Option<NonZeroU64>,
         /// Time for which a lost session keeps its chats.
         grace_ms: Millis,
+        /// True if a fresh session takes chats at once, instead of beginning on a break.
+        available: bool,
     },
     /// The stream of a session broke; its grace begins.
     LoseSession {
@@ -253,13 +255,24 @@ pub enum Command {
         /// Time at which the chat returns to the line even without a reply.
         snooze_until: Option<UtcTime>,
     },
-    /// The last agent takes a pending chat back.
-    ResumeChat {
+    /// An agent takes a chat that nobody holds.
+    TakeChat {
         /// The agent.
         agent: AgentId,
         /// The session's epoch.
         epoch: Epoch,
-        /// The pending chat.
+        /// The chat.
+        chat: ChatId,
+        /// True if the chat must be pending, with this agent as its last owner.
+        resume_only: bool,
+    },
+    /// The owner postpones the chat's offer to others, once in each wait of its customer.
+    PostponeHandover {
+        /// The agent.
+        agent: AgentId,
+        /// The session's epoch.
+        epoch: Epoch,
+        /// The active chat.
         chat: ChatId,
     },
     /// The owner or the last agent replaces the chat's tags.
@@ -596,6 +609,7 @@ impl Command {
             | Self::AcceptOffer { .. }
             | Self::DeclineOffer { .. }
             | Self::EndChat { .. }
+            | Self::PostponeHandover { .. }
             | Self::FinishWrapUp { .. }
             | Self::TransferChat { .. }
             | Self::RequestAssist { .. }
@@ -603,7 +617,7 @@ impl Command {
             | Self::VisitorGone { .. }
             | Self::RequestCallBack { .. }
             | Self::SetPending { .. }
-            | Self::ResumeChat { .. }
+            | Self::TakeChat { .. }
             | Self::SetTags { .. }
             | Self::CloseChat { .. }
             | Self::Escalate { .. }

@@ -88,7 +88,8 @@ impl Command {
             Self::AcceptOffer { agent, chat, .. }
             | Self::EndChat { agent, chat, .. }
             | Self::SetPending { agent, chat, .. }
-            | Self::ResumeChat { agent, chat, .. }
+            | Self::TakeChat { agent, chat, .. }
+            | Self::PostponeHandover { agent, chat, .. }
             | Self::FinishWrapUp { agent, chat, .. } => {
                 id("agent_id", agent.as_str())?;
                 chat_id(chat)

@@ -111,6 +111,7 @@ impl State {
             transfers: tracking.transfers,
             absent_ms: tracking.absent_since.map(|at| self.elapsed_ms(at)),
             survey: chat.asked_survey(),
+            went_quiet: chat.quiet_since().is_some(),
         });
 
         self.emit(id, &chat.queue.clone(), fact);

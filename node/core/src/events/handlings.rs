@@ -16,11 +16,7 @@ impl State {
     pub(super) fn track_handling(&mut self, id: &ChatId, wait: Option<(u64, Millis)>) {
         let chat = &self.chats[id];
         // The agent who accepts a handover handles the parent chat instead.
-        if chat
-            .assist
-            .as_ref()
-            .is_some_and(|(_, purpose)| purpose.takes_over())
-        {
+        if chat.is_handover() {
             return;
         }
 
@@ -53,6 +49,7 @@ impl State {
             wait,
             wrap_up_since: None,
             times: ResponseTimes::default(),
+            next_responses_ms: Vec::new(),
         };
 
         let fact = Fact::HandlingStarted(handling.clone());
@@ -85,12 +82,17 @@ impl State {
             return;
         };
 
+        // A timer makes a chat pending only if the staff wrote last.
+        let is_chosen = matches!(result, HandlingResult::Completed | HandlingResult::Pending);
+        let chat = &self.chats[id];
+        let is_unanswered = chat.conversation.has_open_question() && chat.call_back.is_none();
         let end = HandlingEnd {
             result,
             duration_ms: self.elapsed_ms(handling.since),
             wrap_up_ms: handling
                 .wrap_up_since
                 .map_or(Millis::ZERO, |at| self.elapsed_ms(at)),
+            left_unanswered: is_chosen && is_unanswered && !handling.agent.bot,
         };
         if handling.agent.bot {
             let owned_ms = end.duration_ms.saturating_sub(end.wrap_up_ms);

@@ -15,6 +15,7 @@ use meridian_time::{Millis, UtcTime};
 use crate::ids::*;
 use crate::model::event::{Event, EventAgent, Fact};
 use crate::model::tracking::ChatTracking;
+use crate::state::index::{Deadline, move_deadline, remove_member};
 use crate::state::{Chat, EntityKey, State};
 
 impl State {
@@ -57,7 +58,7 @@ impl State {
         }
     }
 
-    /// Brings a chat's wait and handling in line with its phase.
+    /// Brings a chat's wait, handling and clock in line with its phase.
     pub(crate) fn track_chat(&mut self, id: &ChatId) {
         let Some(chat) = self.chats.get(id) else {
             return;
@@ -70,10 +71,11 @@ impl State {
 
         let ended_wait = self.track_wait(id);
         self.track_handling(id, ended_wait);
+        self.track_customer(id);
     }
 
-    /// Changes a chat's tracking. No index depends on it.
-    fn edit_tracking<T: Default>(
+    /// Changes a chat's tracking. Only the index rows of a late wait depend on it.
+    pub(crate) fn edit_tracking<T: Default>(
         &mut self,
         id: &ChatId,
         change: impl FnOnce(&mut ChatTracking) -> T,
@@ -82,8 +84,24 @@ impl State {
             return T::default();
         };
 
+        let index = &mut self.index;
+        let before = chat.tracking.late_at();
+        if let Some(queue) = chat.tracking.late_queue() {
+            remove_member(&mut index.late, queue, id);
+        }
+
+        let result = change(&mut chat.tracking);
+
+        let after = chat.tracking.late_at();
+        move_deadline(&mut index.deadlines, before, after, || {
+            Deadline::Target(id.clone())
+        });
+        if let Some(queue) = chat.tracking.late_queue() {
+            let late = index.late.entry(queue.clone()).or_default();
+            late.insert(id.clone());
+        }
         self.work.dirty.push(EntityKey::Chat(id.clone()));
-        change(&mut chat.tracking)
+        result
     }
 
     /// Returns the time since `start`.

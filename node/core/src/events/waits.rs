@@ -2,17 +2,21 @@
 //!
 //! A wait lasts while a visitor expects an agent: on a page until they leave it, and by email or
 //! messenger until the answer. A call-back has none.
+//!
+//! A wait beyond its target is a miss at once. The index counts it while it lasts, and the
+//! statistics from its end. It thus counts once, and never leaves the window while it lasts.
 
 use meridian_time::Millis;
 
 use crate::ids::*;
+use crate::matching::staffing::add_staffed_time;
 use crate::model::conversation::VisitorProof;
 use crate::model::event::{Fact, ServedLanguage, WaitCause, WaitEnd, WaitResult};
 use crate::model::language::UNDETERMINED;
 use crate::model::service_level::StatsEvent;
 use crate::model::tracking::OpenWait;
 use crate::model::*;
-use crate::state::{Chat, State};
+use crate::state::{Chat, EntityKey, State};
 
 impl State {
     /// Starts a wait of a chat that has entered a line, unless one is open.
@@ -40,12 +44,16 @@ impl State {
             target_ms: queue.map_or(Millis::ZERO, |queue| chat.wait_target_ms(queue)),
             closed_since: chat.is_queue_closed().then_some(self.meta.now),
             closed_ms: Millis::ZERO,
+            late_at: None,
+            is_late: false,
         };
         self.emit(id, &wait.queue, Fact::WaitStarted(wait.clone()));
         self.count_event(&wait.queue, StatsEvent::Received);
         self.edit_tracking(id, |tracking| tracking.wait = Some(Box::new(wait)));
 
-        if !is_waiting {
+        if is_waiting {
+            self.plan_late_time(id);
+        } else {
             self.end_wait(id, WaitResult::LeftMessage);
         }
     }
@@ -56,6 +64,7 @@ impl State {
         let wait = chat.tracking.wait.as_ref()?;
         let Some(result) = self.find_wait_result(chat, wait) else {
             self.track_closed_time(id);
+            self.plan_late_time(id);
             return None;
         };
 
@@ -103,6 +112,60 @@ impl State {
         });
     }
 
+    /// Sets the time at which a chat's open wait is beyond its target.
+    fn plan_late_time(&mut self, id: &ChatId) {
+        let chat = &self.chats[id];
+        let Some(wait) = chat.tracking.wait.as_ref().filter(|wait| !wait.is_late) else {
+            return;
+        };
+
+        let target_ms = wait.target_ms;
+        let last_in_time = match self.queues.get(&wait.queue) {
+            // Staffed hours are costly, so they are added only once.
+            Some(_) if chat.is_asynchronous() && wait.late_at.is_some() => return,
+            Some(queue) if chat.is_asynchronous() => {
+                Some(add_staffed_time(wait.since, target_ms, |window| {
+                    self.staffed_spans(queue, window)
+                }))
+            }
+            _ if wait.closed_since.is_some() => None,
+            _ => Some(wait.since + wait.closed_ms + target_ms),
+        };
+        self.edit_tracking(id, |tracking| {
+            if let Some(wait) = &mut tracking.wait {
+                wait.late_at = last_in_time.map(|at| at + Millis::ONE);
+            }
+        });
+    }
+
+    /// Counts a wait that has passed its target as a miss, which may open an overflow rule.
+    pub(crate) fn on_wait_late(&mut self, id: &ChatId) {
+        let queue = self.edit_tracking(id, |tracking| {
+            let wait = tracking.wait.as_mut()?;
+            wait.late_at = None;
+            wait.is_late = true;
+            Some(wait.queue.clone())
+        });
+
+        if let Some(queue) = queue {
+            self.work.dirty.push(EntityKey::Stats(queue.clone()));
+            self.recheck_overflow(&queue);
+        }
+    }
+
+    /// Turns an acceptance in time into a miss, because its owner's first reply is overdue.
+    pub(crate) fn revoke_answer_in_time(&mut self, id: &ChatId) {
+        let chat = &self.chats[id];
+        let clock = chat.conversation.clock.as_ref();
+        let Some(accepted) = clock.and_then(|clock| clock.in_time_at) else {
+            return;
+        };
+
+        let queue = chat.queue.clone();
+        self.edit_running_clock(id, |clock| clock.in_time_at = None);
+        self.count_event(&queue, StatsEvent::FirstReplyOverdue { accepted });
+    }
+
     /// Ends a chat's open wait. Returns its start number and its duration.
     fn end_wait(&mut self, id: &ChatId, result: WaitResult) -> Option<(u64, Millis)> {
         let wait = self.edit_tracking(id, |tracking| tracking.wait.take())?;
@@ -145,8 +208,7 @@ impl State {
                 start: wait.since,
                 end: self.meta.now,
             };
-            let staffed = self.staffed_spans(queue, window);
-            return staffed.iter().map(|s| s.end.abs_diff(s.start)).sum();
+            return self.measure_staffed_time(queue, window);
         }
 
         let closed_ms = wait.closed_ms
@@ -177,18 +239,25 @@ impl State {
         // Only a page shows the estimate given at arrival, and a deferral supersedes it.
         let is_estimated =
             wait.cause == WaitCause::Arrival && chat.deferrals == 0 && !chat.is_asynchronous();
+        let estimate_ms = chat.estimate_ms.filter(|_| is_estimated);
+        let in_target = end.within_target && !wait.is_late;
 
+        let now = self.meta.now;
         let event = match end.result {
-            WaitResult::Answered => StatsEvent::Answered {
-                waited: self.meta.now - wait.since,
-                in_target: end.within_target,
-                estimate_ms: chat.estimate_ms.filter(|_| is_estimated),
-            },
-            WaitResult::Abandoned => StatsEvent::Abandoned,
-            WaitResult::Bot => StatsEvent::TakenByBot { since: wait.since },
-            _ => return,
+            WaitResult::Answered => Some(StatsEvent::Answered {
+                waited: now - wait.since,
+                in_target,
+                estimate_ms,
+            }),
+            WaitResult::Abandoned => Some(StatsEvent::Abandoned),
+            _ if wait.is_late => Some(StatsEvent::Missed),
+            WaitResult::Bot => Some(StatsEvent::TakenByBot { since: wait.since }),
+            _ => None,
         };
-        self.count_event(&wait.queue, event);
+        if let Some(event) = event {
+            self.count_event(&wait.queue, event);
+        }
+        self.edit_running_clock(id, |clock| clock.in_time_at = in_target.then_some(now));
     }
 
     /// Returns true if the agent is a bot.
@@ -217,7 +286,7 @@ impl Chat {
     }
 
     /// Returns true if the chat is deferred until its queue opens.
-    fn is_queue_closed(&self) -> bool {
+    pub(crate) fn is_queue_closed(&self) -> bool {
         self.deferred() == Some(DeferralReason::Closed)
     }
 }

@@ -5,4 +5,5 @@ pub mod estimated_wait;
 mod events;
 pub mod next_step;
 mod reason;
+pub mod shortage;
 pub mod wait;

@@ -11,6 +11,7 @@ use super::bots::BotSnapshot;
 use super::fencing::SessionSnapshot;
 use super::offer_order::{self, WaitPosition};
 use super::{fencing, monotonic};
+use crate::chats::taking::is_taking;
 use crate::ids::{AgentId, ChatId, QueueId};
 use crate::limits::CLOSED_KEPT_MS;
 use crate::model::timeline::EventKind;
@@ -71,12 +72,12 @@ impl TransitionChecker {
     }
 
     /// Checks the transition to the next state against these invariants:
-    /// - 1: an agent gets a chat only through an offer.
+    /// - 1: an agent gets a chat only through an offer, or by taking one that nobody holds.
     /// - 3: the log index and time never decrease.
     /// - 4: arrival times do not change, nor does the start of a wait.
     /// - 5: offers end in time.
     /// - 6: epochs and assignment numbers never decrease.
-    /// - 8: chats are offered in serving order.
+    /// - 8: chats are offered in serving order. Only a person of its queue takes one out of turn.
     /// - 9: closed chats stay closed, and open chats are not lost.
     /// - 15: a chat never returns to bots, and a turn keeps its deadline.
     ///
@@ -189,7 +190,30 @@ impl TransitionChecker {
         Ok(())
     }
 
-    /// 1: a chat's owner previously held it, was offered it, assisted with it, or resumed it.
+    /// 1 and 8: a chat is taken only if nobody holds it, and only by a person of its queue.
+    ///
+    /// Returns true if its owner has just taken it.
+    fn check_taking(&self, state: &State, chat: &Chat, owner: &AgentId) -> Result<bool, String> {
+        let mut new_events = chat.events.iter().filter(|event| event.index > self.index);
+        let Some(position) = new_events.position(|event| is_taking(event, owner)) else {
+            return Ok(false);
+        };
+
+        let id = &chat.id;
+        let was_held = self.chats.get(id).is_some_and(|c| !c.holders.is_empty());
+        // A deadline may release the chat in the same command. It leaves an earlier event.
+        if was_held && position == 0 {
+            return Err(format!("1: agent '{owner}' took chat '{id}' from another"));
+        }
+        if !state.is_queue_member(owner, &chat.queue) {
+            return Err(format!(
+                "8: agent '{owner}' took chat '{id}', and is no person of its queue"
+            ));
+        }
+        Ok(true)
+    }
+
+    /// 1: a chat's owner previously held it, was offered it, assisted with it, or took it.
     ///
     /// Auto-accepting queues and called bots are exempt. So are offers made by deadlines that the
     /// accepting command fires; the tests' `check_command_fencing` checks their assignment number.
@@ -199,6 +223,10 @@ impl TransitionChecker {
                 continue;
             };
             let known = self.chats.get(id);
+            if self.check_taking(state, chat, agent)? {
+                continue;
+            }
+
             let newly_offered = known.is_some_and(|known| known.assignment < chat.assignment);
             let itself = known.map(|known| &known.holders);
             let helps = |known: &&ChatSnapshot| known.assist.as_ref() == Some(id);

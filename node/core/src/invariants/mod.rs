@@ -69,6 +69,6 @@ fn check_entities(state: &State, pairs_max: usize) -> Result<(usize, usize), Str
     let examined = matched::check_no_missed_match(state, pairs_max)?;
     order::check_serving_order(state)?;
     language::check_no_dead_end(state)?;
-    silence::check_silent_owners(state)?;
+    silence::check_customers(state)?;
     Ok(examined)
 }

@@ -1,22 +1,48 @@
-//! Invariant 26: no silent owner.
+//! Invariant 26: no customer is forgotten.
 
-use crate::state::State;
+use meridian_time::UtcTime;
+
 use crate::state::index::Deadline;
+use crate::state::{Chat, State};
 
-/// Checks that a visitor who waits for their owner's first message has a timer or a handover.
-pub(super) fn check_silent_owners(state: &State) -> Result<(), String> {
-    for chat in state.chats.values().filter(|chat| chat.awaits_owner()) {
-        let timer = chat
-            .conversation
-            .idle_due
-            .map(|due| (due, Deadline::Idle(chat.id.clone())));
-        let has_timer = timer.is_some_and(|timer| state.index.deadlines.contains(&timer));
-        if !has_timer && !state.is_replacing_owner(chat) {
-            return Err(format!(
-                "26: chat '{}' has a silent owner, and no timer or handover",
-                chat.id
-            ));
+/// Checks that every waiting customer has a clock, and that the clock has a next stage.
+pub(super) fn check_customers(state: &State) -> Result<(), String> {
+    // The next command starts the clocks of the chats that release 0.1 stored.
+    if !state.meta.has_clocks {
+        return Ok(());
+    }
+
+    for chat in state.chats.values() {
+        if let Some(problem) = find_problem(state, chat) {
+            return Err(format!("26: chat '{}' {problem}", chat.id));
         }
     }
     Ok(())
+}
+
+fn find_problem(state: &State, chat: &Chat) -> Option<&'static str> {
+    let Some(clock) = &chat.conversation.clock else {
+        return chat
+            .awaits_reply()
+            .then_some("has a waiting customer, and no clock");
+    };
+    if !chat.awaits_reply() {
+        return Some("has a clock, and no waiting customer");
+    }
+    if clock
+        .next_due()
+        .is_some_and(|at| has_timer(state, chat, at))
+    {
+        return None;
+    }
+
+    if chat.active_agent().is_none() {
+        return (!clock.was_overdue).then_some("has no owner, and is never reported as overdue");
+    }
+    (!state.is_replacing_owner(chat)).then_some("has a silent owner, and no timer or handover")
+}
+
+fn has_timer(state: &State, chat: &Chat, at: UtcTime) -> bool {
+    let timer = (at, Deadline::Customer(chat.id.clone()));
+    state.index.deadlines.contains(&timer)
 }

@@ -7,6 +7,7 @@ mod bots;
 #[path = "../../tests/support/command_checks.rs"]
 mod command_checks;
 mod silence;
+mod taking;
 
 use std::sync::Arc;
 
@@ -85,6 +86,7 @@ impl InvariantFixture {
             node: 1,
             resume: None,
             grace_ms: Millis::SECOND,
+            available: false,
         });
         world.apply(Command::SetPresence {
             agent: "anna".into(),

@@ -118,6 +118,8 @@ impl State {
         deadlines.extend(refused.map(|(_, until)| (*until, Deadline::Reoffer(id.clone()))));
         if chat.phase == Phase::Waiting {
             deadlines.push((self.wait_deadline(chat), Deadline::MaxWait(id.clone())));
+        }
+        if chat.phase == Phase::Waiting && !chat.is_handover() {
             let arrival = (chat.waiting_since, id.clone());
             self.index.arrivals_mut(chat).insert(arrival);
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use meridian_time::UtcTime;
+use meridian_time::{Millis, UtcTime};
 
 use crate::ids::*;
 use crate::limits::HEAVY_WAITS_MS;
@@ -69,6 +69,37 @@ impl State {
                 .filter(|agent| index.agent_group_of(agent) == Some(row.agent_group));
             index.agent_groups[row.agent_group].at_work > excluded_members.count()
         })
+    }
+
+    /// Returns the waiting time from which a chat in line has an agent at work who is not excluded.
+    ///
+    /// An excluded agent staffs a step, and so keeps it from being skipped. A step that is never
+    /// skipped keeps its time.
+    pub(crate) fn find_first_useful_step(&self, id: &ChatId) -> Millis {
+        let index = &self.index;
+        let Some((chat_group, _)) = index.chat_group_of(id) else {
+            return Millis::ZERO;
+        };
+
+        let excluded = self.chats[id].exclusions.iter().map(|(agent, _)| agent);
+        let excluded: BTreeSet<&AgentId> = excluded.filter(|a| index.at_work(a)).collect();
+        let rows = &index.chat_groups[chat_group];
+        let is_useful = |step: usize| {
+            let conditions = self.evaluate_conditions(rows, step);
+            let mut allowed = rows.fits[step]
+                .iter()
+                .filter(|row| conditions.allows(&row.entry));
+            allowed.any(|row| {
+                let members = excluded
+                    .iter()
+                    .filter(|agent| index.agent_group_of(agent) == Some(row.agent_group));
+                index.agent_groups[row.agent_group].at_work > members.count()
+            })
+        };
+
+        let mut steps = rows.steps.iter().enumerate();
+        let first = steps.find(|(n, step)| step.tiers.len() == 1 || is_useful(*n));
+        first.map_or(Millis::ZERO, |(_, step)| step.after)
     }
 
     /// Returns the load up to which the agents of a group may take a chat.

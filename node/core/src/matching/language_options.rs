@@ -224,6 +224,27 @@ impl State {
         speakers.is_some_and(|speakers| speakers.at_work)
     }
 
+    /// Returns the chat's first language, if agents at work lack only that to take the chat.
+    pub(crate) fn find_missing_language(&self, chat: &Chat) -> Option<LanguageOption> {
+        let first = chat.languages.first().map(|wanted| &wanted.language);
+        let language = chat.fixed_language().or(first)?;
+        let all = self.list_speakers(chat, &[]);
+        if language.as_str() == UNDETERMINED || !all.iter().any(|speakers| speakers.at_work) {
+            return None;
+        }
+
+        let speakers = self.find_speakers(&all, &[], language);
+        if speakers.is_some_and(|speakers| speakers.at_work) {
+            return None;
+        }
+
+        Some(LanguageOption {
+            language: language.clone(),
+            available_now: false,
+            available_at: speakers.and_then(|own| self.to_option(chat, own).available_at),
+        })
+    }
+
     /// Plans a chat's wait for a language. Returns `None` if no speaker is expected in time.
     pub(crate) fn plan_language_wait(
         &self,

@@ -29,6 +29,12 @@ impl State {
         merge_spans(spans)
     }
 
+    /// Returns the total length of the queue's [`Self::staffed_spans`] within `window`.
+    pub(crate) fn measure_staffed_time(&self, queue: &Queue, window: Span) -> Millis {
+        let staffed = self.staffed_spans(queue, window);
+        staffed.iter().map(|s| s.end.abs_diff(s.start)).sum()
+    }
+
     /// Returns true if `at` is within the queue's [`Self::staffed_spans`].
     pub(crate) fn is_staffed_at(&self, queue: &Queue, at: UtcTime) -> bool {
         let instant = Span {

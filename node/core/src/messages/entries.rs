@@ -18,9 +18,16 @@ impl State {
             Person::Agent(id) => self.agents.get(id),
             Person::Visitor | Person::Supervisor(_) => None,
         };
+        let name = match person {
+            Person::Supervisor(actor) => actor
+                .strip_kind("supervisor")
+                .map(|name| self.supervisor_name(name)),
+            Person::Visitor | Person::Agent(_) => agent.map(|a| a.config.name.as_str()),
+        };
+
         Author {
             person: person.clone(),
-            name: agent.map(|a| a.config.name.clone()).unwrap_or_default(),
+            name: name.unwrap_or_default().to_owned(),
             bot: agent.is_some_and(|a| a.config.bot),
         }
     }
@@ -85,6 +92,15 @@ impl State {
 
     /// Records that the chat's active agent changed from `before`.
     pub(crate) fn announce_agent_change(&mut self, id: &ChatId, before: Option<AgentId>) {
+        let chat = &self.chats[id];
+        let is_replaced =
+            chat.conversation.silence == OwnerSilence::Overdue && chat.active_agent().is_some();
+        let leaving = if is_replaced {
+            EntryKind::Replaced
+        } else {
+            EntryKind::HandedOver
+        };
+
         // The visitor owes no answer until the next agent has written.
         self.edit_conversation(id, |c| {
             c.idle_due = None;
@@ -100,10 +116,11 @@ impl State {
                 if self.is_bot(&agent) {
                     self.notify_channel(id, ChannelNotice::HandOver);
                 }
-                self.announce(id, EntryKind::HandedOver, Some(Person::Agent(agent)));
+                self.announce(id, leaving, Some(Person::Agent(agent)));
             }
         }
         if let Some(agent) = self.chats[id].active_agent().cloned() {
+            self.clear_quiet_mark(id);
             self.start_silence(id, &agent);
             self.announce(id, EntryKind::Joined, Some(Person::Agent(agent)));
         }
@@ -119,8 +136,10 @@ impl State {
             return T::default();
         };
         let before = chat.conversation.idle_due;
+        let customer_before = chat.conversation.customer_due();
         let result = change(&mut chat.conversation);
         let after = chat.conversation.idle_due;
+        let customer_after = chat.conversation.customer_due();
         chat.index = self.meta.index;
         if chat.awaits_translation() {
             self.index.untranslated.insert(id.clone());
@@ -129,6 +148,10 @@ impl State {
         }
         move_deadline(&mut self.index.deadlines, before, after, || {
             Deadline::Idle(id.clone())
+        });
+        let deadlines = &mut self.index.deadlines;
+        move_deadline(deadlines, customer_before, customer_after, || {
+            Deadline::Customer(id.clone())
         });
         self.work.dirty.push(EntityKey::Chat(id.clone()));
         result

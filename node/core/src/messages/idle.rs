@@ -4,16 +4,13 @@ use meridian_time::Millis;
 
 use crate::ids::*;
 use crate::limits::ABSENT_GRACE_MS;
-use crate::model::conversation::{EntryKind, OwnerSilence, Person};
+use crate::model::conversation::{EntryKind, Person};
 use crate::state::State;
 
 impl State {
-    /// Restarts the time to answer of a silent owner, or of a visitor who owes an agent an answer.
+    /// Restarts the time to answer of a visitor who owes an agent an answer.
     pub(crate) fn restart_idle_time(&mut self, id: &ChatId) {
         let chat = &self.chats[id];
-        if chat.conversation.silence != OwnerSilence::None {
-            return self.restart_silence_time(id);
-        }
         if chat.active_agent().is_none() || !chat.conversation.awaits_visitor {
             return self.set_idle_deadline(id, None, false);
         }
@@ -25,12 +22,8 @@ impl State {
         }
     }
 
-    /// Warns the visitor, or makes the chat pending. A silent owner has stages of their own.
+    /// Warns the visitor, or makes the chat pending.
     pub(crate) fn on_idle_deadline(&mut self, id: &ChatId) {
-        if self.chats[id].conversation.silence != OwnerSilence::None {
-            return self.on_silence_deadline(id);
-        }
-
         let (warning_ms, close_ms) = self.idle_limits(id);
         let chat = &self.chats[id];
         match chat.active_agent().filter(|_| close_ms.is_some()).cloned() {
@@ -51,10 +44,6 @@ impl State {
     /// Returns the length of the stage that ends at the chat's idle deadline, if it still applies.
     pub(crate) fn idle_period(&self, id: &ChatId) -> Option<Millis> {
         let chat = &self.chats[id];
-        if chat.conversation.silence != OwnerSilence::None {
-            return Some(self.silence_period(chat));
-        }
-
         let (warning_ms, close_ms) = self.idle_limits(id);
         if chat.conversation.idle_ends {
             return close_ms.map(|close| close.saturating_sub(warning_ms.unwrap_or_default()));

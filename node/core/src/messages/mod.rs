@@ -1,6 +1,7 @@
 //! Sends, removes and marks messages, in the order of the log.
 
 mod channels;
+mod clock;
 mod email;
 mod entries;
 mod follow_up;
@@ -8,6 +9,7 @@ mod idle;
 mod ignored;
 mod outbox;
 mod permission;
+mod quiet;
 mod recipients;
 mod redaction;
 mod silence;
@@ -99,7 +101,10 @@ impl State {
                 self.take_from_bot(id, "a supervisor answered");
                 self.on_supervisor_message(id, person);
             }
-            (Person::Agent(_), EntryList::Public) => self.complete_turn(id),
+            (Person::Agent(agent), EntryList::Public) => {
+                self.mark_read_by_reply(id, agent);
+                self.complete_turn(id);
+            }
             _ => self.update_history(id),
         }
         Ok(Answer::Sent(self.chats[id].conversation.receipt_for(batch)))
@@ -142,7 +147,7 @@ impl State {
         Ok(())
     }
 
-    /// Appends a message and returns its number. A public one updates response times and idle time.
+    /// Appends a message and returns its number. A public one updates response times and timers.
     fn append_message(&mut self, id: &ChatId, list: EntryList, entry: ConversationEntry) -> u32 {
         let author = entry.author.as_ref().map(|author| author.person.clone());
         let by_visitor = author == Some(Person::Visitor);
@@ -156,14 +161,11 @@ impl State {
             EntryList::Internal => {}
             EntryList::Public if by_visitor => {
                 self.edit_conversation(id, |c| c.count_visitor_message(now));
-                if self.chats[id].awaits_owner() && self.chats[id].conversation.idle_due.is_none() {
-                    self.restart_silence_time(id);
-                }
             }
             EntryList::Public => {
+                self.count_next_response(id);
                 let response = self.edit_conversation(id, |c| c.count_staff_message(now, arrived));
                 self.work.response = self.work.response.or(response);
-                self.break_silence(id, author.as_ref());
                 self.restart_idle_time(id);
                 self.mail_unread_answers(id);
                 self.send_to_channel(id, ChannelItem::Message(number));
@@ -172,7 +174,12 @@ impl State {
 
         if let Some(author) = author.filter(|_| list == EntryList::Public) {
             self.track_message(id, &author, times);
+            if !by_visitor {
+                self.break_silence(id, &author);
+            }
             self.emit_message(id, number, &author);
+            self.clear_quiet_mark(id);
+            self.track_customer(id);
         }
         number
     }
@@ -236,6 +243,16 @@ impl State {
                 c.topic.clear();
                 c.visit.email_subject.clear();
             });
+        }
+    }
+
+    /// Counts everything up to an owner's reply as read, so that a reply needs no read mark.
+    ///
+    /// A visitor's message implies no mark. It may cross an answer, which would then not be mailed.
+    fn mark_read_by_reply(&mut self, id: &ChatId, agent: &AgentId) {
+        // The next owner has not read what a bot has.
+        if self.chats[id].agent() == Some(agent) && !self.is_bot(agent) {
+            self.edit_conversation(id, |c| c.agent_read = c.public_count);
         }
     }
 
@@ -338,9 +355,7 @@ impl Conversation {
 
         self.last_visitor_number = self.public_count;
         self.awaits_visitor = false;
-        if self.silence == OwnerSilence::None {
-            self.idle_due = None;
-        }
+        self.idle_due = None;
     }
 
     fn count_staff_message(&mut self, now: UtcTime, arrived: UtcTime) -> Option<StaffResponse> {

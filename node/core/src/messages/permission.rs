@@ -7,6 +7,9 @@
 //! | pending, escalated | messages | the last agent: notes | messages, notes | notes |
 //! | other open phases | messages | | messages, notes | notes |
 //! | recently closed | | the last agent: notes | | |
+//!
+//! The people who serve an open chat's queue may add notes too, and so may supervisors. The
+//! proposer checks that a supervisor is one of that queue.
 #![deny(
     clippy::wildcard_enum_match_arm,
     clippy::match_wildcard_for_single_variants
@@ -14,7 +17,7 @@
 
 use meridian_mutants::{self as mutants, Mutant};
 
-use crate::ids::AgentId;
+use crate::ids::{AgentId, QueueId};
 use crate::limits::CLOSED_KEPT_MS;
 use crate::model::conversation::{ChatPermissions, EntryList, EntryRow, Participant, Person};
 use crate::model::effect::{MessageError, Reject};
@@ -73,6 +76,8 @@ impl State {
             set_tags: in_charge,
             block_visitor: in_charge || matches!(person, Person::Supervisor(_)),
             resume_chat: may_resume,
+            take_chat: matches!(person, Person::Agent(agent) if self.may_take_chat(chat, agent)),
+            postpone_handover: matches!(person, Person::Agent(agent) if chat.may_postpone(agent)),
         }
     }
 
@@ -92,6 +97,10 @@ impl State {
             EntryList::Internal => true,
             EntryList::Public => false,
         };
+        if is_note && !chat.is_closed() && self.is_colleague(chat, person) {
+            return Ok(());
+        }
+
         let problem = match self.find_role(chat, person)? {
             ChatRole::Visitor if is_note => "a visitor cannot write notes; send a message",
             ChatRole::Adviser if !is_note => "an adviser cannot write to the visitor; send a note",
@@ -105,6 +114,23 @@ impl State {
             }
         };
         Err(Denial::Role(problem))
+    }
+
+    /// Returns true if a person may add notes to a chat without taking part in it.
+    fn is_colleague(&self, chat: &Chat, person: &Person) -> bool {
+        match person {
+            Person::Visitor => false,
+            Person::Agent(agent) => self.is_queue_member(agent, &chat.queue),
+            Person::Supervisor(_) => true,
+        }
+    }
+
+    /// Returns true if the agent is a person, and serves the queue.
+    pub fn is_queue_member(&self, agent: &AgentId, queue: &QueueId) -> bool {
+        self.agents.get(agent).is_some_and(|own| {
+            let mut assignments = own.config.queues.iter();
+            !own.config.bot && assignments.any(|assignment| assignment.queue == *queue)
+        })
     }
 
     /// Turns a decision into a command's result, and checks an agent's session.
@@ -146,6 +172,8 @@ impl State {
     }
 
     /// Checks that a participant wrote a message or moderates the chat.
+    ///
+    /// A person who may add notes to an open chat may also remove their own.
     pub(super) fn check_may_remove(
         &self,
         chat: &Chat,
@@ -154,6 +182,10 @@ impl State {
     ) -> Result<(), Reject> {
         let author = row.entry.author.as_ref();
         let is_author = author.is_some_and(|author| author.person == by.person);
+        if is_author && row.list == EntryList::Internal && !chat.is_closed() {
+            return self.check_may_write(chat, by, row.list);
+        }
+
         let role = self.enforce_decision(chat, by, self.find_role(chat, &by.person))?;
         if role == ChatRole::Moderator || is_author {
             return Ok(());

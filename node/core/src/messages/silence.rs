@@ -1,6 +1,13 @@
-//! Warns an owner who has not written since taking a chat, and then offers the chat to others.
+//! The guard against a silent owner: it warns them, tells supervisors, and then offers the chat to
+//! others.
 //!
-//! The visitor owes no answer meanwhile, so this shares the deadline of an idle visitor.
+//! | stage | a live chat | any other, in staffed hours |
+//! |---|---|---|
+//! | warned | two thirds of `reply_timeout` | two thirds of `backlog_target` |
+//! | reported | `reply_timeout` | `backlog_target` |
+//! | on offer | five thirds of it; for a first reply, all of it | the owner's own `backlog_target` |
+//!
+//! The live times count from the start of the owner's part of the wait. No chat has shorter ones.
 
 use meridian_mutants::{self as mutants, Mutant};
 use meridian_time::{Millis, UtcTime};
@@ -9,42 +16,36 @@ use crate::chats::assist::AssistParams;
 use crate::chats::transfer::ResolvedTarget;
 use crate::command::TransferTo;
 use crate::ids::*;
-use crate::limits::{CHANNEL_DEFAULT, PATIENCE_MS, SILENCE_MS};
+use crate::limits::{PATIENCE_MS, POSTPONEMENT_MS};
 use crate::matching::staffing::add_staffed_time;
-use crate::model::AssistPurpose;
+use crate::model::conflict::Conflict;
 use crate::model::conversation::{OwnerSilence, Person};
+use crate::model::customer_wait::CustomerClock;
+use crate::model::effect::{Answer, Reject};
+use crate::model::{AssistPurpose, Queue};
 use crate::state::{Chat, State};
 
 impl State {
-    /// Starts the time for the first message of a person who has just become the active agent.
+    /// Records that a person who has just become the active agent owes a first message.
     pub(super) fn start_silence(&mut self, id: &ChatId, agent: &AgentId) {
         // A handling outlasts a wrap-up that the visitor interrupts.
-        let handling = self.chats[id].tracking.handling.as_ref();
-        let has_written =
-            handling.is_some_and(|h| h.agent.id == *agent && h.times.first_ms.is_some());
-
-        if !has_written && !self.is_bot(agent) {
+        if !self.chats[id].has_written(agent) && !self.is_bot(agent) {
             self.edit_conversation(id, |c| c.silence = OwnerSilence::Started);
-            self.restart_silence_time(id);
         }
     }
 
-    /// Withdraws the offer to others after a message of the staff. The owner's ends their silence,
-    /// and any other restarts it.
-    pub(crate) fn break_silence(&mut self, id: &ChatId, author: Option<&Person>) {
+    /// Ends the customer's wait after a reply of the staff, and withdraws the offer to others.
+    pub(crate) fn break_silence(&mut self, id: &ChatId, author: &Person) {
         let chat = &self.chats[id];
-        let Some(owner) = chat.active_agent().cloned() else {
-            return;
-        };
-        if chat.conversation.silence == OwnerSilence::None {
+        if chat.conversation.silence == OwnerSilence::None && chat.waits_since().is_none() {
             return;
         }
 
-        self.edit_conversation(id, |c| {
-            c.silence = OwnerSilence::Started;
-            if matches!(author, Some(Person::Agent(agent)) if *agent == owner) {
-                c.silence = OwnerSilence::None;
-                c.silent_owners.retain(|silent| *silent != owner);
+        self.edit_clock(id, |c| {
+            c.silence = OwnerSilence::None;
+            c.clock = None;
+            if let Person::Agent(agent) = author {
+                c.silent_owners.retain(|silent| silent != agent);
             }
         });
         self.end_silence_handover(id, "the visitor got a reply");
@@ -69,72 +70,118 @@ impl State {
             && (self.handover_pending(&chat.id) || self.find_silence_handover(&chat.id).is_some())
     }
 
-    /// Restarts the current stage of a silence. Its time runs only while the visitor waits.
-    pub(super) fn restart_silence_time(&mut self, id: &ChatId) {
-        let chat = &self.chats[id];
-        // Each message in a messenger changes its visitor's presence. That must postpone nothing.
-        if chat.is_remote()
-            && chat
-                .conversation
-                .idle_due
-                .is_some_and(|due| due > self.meta.now)
-        {
-            return;
+    /// Sets the times of a clock's stages, and returns the stage to start from. Stages whose time
+    /// has passed are due now.
+    pub(super) fn plan_stages(
+        &self,
+        chat: &Chat,
+        queue: &Queue,
+        clock: &mut CustomerClock,
+    ) -> OwnerSilence {
+        clock.warn_at = None;
+        clock.report_at = None;
+        clock.wait.offer_at = None;
+        if self.is_replacing_owner(chat) {
+            return OwnerSilence::Overdue;
         }
 
-        let is_running = chat.awaits_owner()
-            && !self.is_replacing_owner(chat)
-            && !mutants::is(Mutant::SilenceIgnored);
-        let due = is_running.then(|| self.silence_due(chat));
-        self.edit_conversation(id, |c| c.idle_due = due);
-    }
-
-    /// Returns the length of the current stage. The warning comes after two thirds of the time.
-    pub(super) fn silence_period(&self, chat: &Chat) -> Millis {
-        let thirds = match chat.conversation.silence {
-            OwnerSilence::Started => 2,
-            _ => 1,
-        };
-
-        let queue = self.queues.get(&chat.queue).filter(|_| !chat.is_live());
-        let target = queue.map_or(SILENCE_MS, |q| q.backlog_target_ms.max(SILENCE_MS));
-        target * thirds / 3
-    }
-
-    /// Returns the end of a stage that begins now. Only staffed time counts, unless the visitor
-    /// watches.
-    fn silence_due(&self, chat: &Chat) -> UtcTime {
         let now = self.meta.now;
-        let period = self.silence_period(chat);
-        let Some(queue) = self.queues.get(&chat.queue).filter(|_| !chat.is_live()) else {
-            return now + period;
+        clock.wait.warned_at = None;
+        let Some((owner, from)) = chat.active_agent().zip(clock.owned_from) else {
+            // An acceptance at the target itself is still in time.
+            let overdue_at = (clock.wait.late_at + Millis::ONE).max(now);
+            clock.report_at = (!clock.was_overdue).then_some(overdue_at);
+            return OwnerSilence::None;
         };
 
-        add_staffed_time(now, period, |window| self.staffed_spans(queue, window))
+        let has_written = chat.has_written(owner);
+        if mutants::is(Mutant::SilenceIgnored)
+            || has_written && mutants::is(Mutant::GreetingEndsGuard)
+        {
+            return OwnerSilence::Started;
+        }
+
+        let mut warn_at = from + queue.reply_timeout_ms * 2 / 3;
+        let mut report_at = from + queue.reply_timeout_ms;
+        let mut offer_at = report_at;
+        if has_written {
+            offer_at = from + queue.later_offer_ms();
+        }
+        if clock.wait.counts_staffed_hours {
+            let target_ms = clock.wait.target_ms;
+            let owned = clock
+                .wait
+                .started_at
+                .max(chat.handling_since.unwrap_or(now));
+            let end = add_staffed_time(owned, target_ms, |span| self.staffed_spans(queue, span));
+            warn_at = warn_at.max(self.add_counted_time(clock, queue, target_ms * 2 / 3));
+            report_at = report_at.max(clock.wait.late_at);
+            offer_at = offer_at.max(end).max(report_at);
+        }
+
+        clock.warn_at = Some(warn_at.max(now));
+        clock.report_at = Some(report_at.max(now));
+        clock.wait.offer_at = Some(offer_at.max(now)).max(clock.postponed_until);
+        OwnerSilence::Started
     }
 
-    /// Warns a silent owner, or offers their chat to others.
-    pub(super) fn on_silence_deadline(&mut self, id: &ChatId) {
-        let next = match self.chats[id].conversation.silence {
-            OwnerSilence::Started => OwnerSilence::Warned,
-            _ => OwnerSilence::Overdue,
+    /// Enters every stage of a chat's clock that is due, or marks the chat as quiet.
+    pub(crate) fn on_customer_deadline(&mut self, id: &ChatId) {
+        let now = self.meta.now;
+        let Some(clock) = self.chats[id].conversation.clock.clone() else {
+            return self.track_quiet(id);
         };
-        self.edit_chat(id, |c| c.conversation.silence = next);
 
-        if next == OwnerSilence::Overdue && !self.is_replacing_owner(&self.chats[id]) {
+        if clock.warn_at.is_some_and(|at| at <= now) {
+            self.warn_owner(id);
+        }
+        if clock.report_at.is_some_and(|at| at <= now) {
+            self.report_overdue_reply(id);
+        }
+        if clock.wait.offer_at.is_some_and(|at| at <= now) {
+            self.offer_to_others(id);
+        }
+    }
+
+    fn warn_owner(&mut self, id: &ChatId) {
+        let now = self.meta.now;
+
+        self.edit_clock(id, |c| c.silence = OwnerSilence::Warned);
+        self.edit_running_clock(id, |clock| {
+            clock.warn_at = None;
+            clock.wait.warned_at = Some(now);
+        });
+    }
+
+    fn report_overdue_reply(&mut self, id: &ChatId) {
+        self.edit_running_clock(id, |clock| clock.report_at = None);
+        self.emit_overdue(id);
+
+        if self.chats[id].active_agent().is_some() {
+            self.edit_clock(id, |c| c.silence = OwnerSilence::Reported);
+            self.revoke_answer_in_time(id);
+        }
+    }
+
+    fn offer_to_others(&mut self, id: &ChatId) {
+        self.edit_clock(id, |c| c.silence = OwnerSilence::Overdue);
+        self.edit_running_clock(id, |clock| clock.wait.offer_at = None);
+
+        if !self.is_replacing_owner(&self.chats[id]) {
             self.request_silence_handover(id);
         }
-        self.restart_silence_time(id);
     }
 
     /// Requests another owner. The chat was admitted, so a full or closed queue is no obstacle.
     fn request_silence_handover(&mut self, id: &ChatId) {
+        let now = self.meta.now;
         let chat = &self.chats[id];
         let Some(owner) = chat.active_agent().cloned() else {
             return;
         };
         // Like an overdue chat of the backlog, an email overtakes no visitor who waits already.
-        let overdue_since = (!chat.is_live()).then_some(self.meta.now);
+        let overdue_since = (!chat.is_live()).then_some(now);
+        let waited_ms = now.since(chat.waits_since().unwrap_or(now));
         let open = self.nearest_open_queue_id(&chat.queue);
         let place = open.or_else(|| Some(chat.queue.clone()));
 
@@ -147,21 +194,130 @@ impl State {
             note: "",
         };
         let assist = self.start_assist(&params, ResolvedTarget::Queue { place }, &owner);
-        self.edit_chat(&assist, |c| c.overdue_since = overdue_since);
+
+        // The relaxation steps count the time that the customer has waited already. The request
+        // keeps at least half of its patience.
+        let relaxed_ms = waited_ms.max(self.find_first_useful_step(&assist));
+        self.edit_chat(&assist, |c| {
+            c.overdue_since = overdue_since;
+            c.since = now - relaxed_ms.min(PATIENCE_MS.1 / 2);
+        });
+    }
+
+    /// Schedules another request if a silent owner's handover has ended without a new owner.
+    pub(crate) fn retry_silence_handover(&mut self, id: &ChatId) {
+        let chat = &self.chats[id];
+        if chat.conversation.silence != OwnerSilence::Overdue || self.is_replacing_owner(chat) {
+            return;
+        }
+
+        let queue = self.queues.get(&chat.queue);
+        let retry_at = queue.map(|queue| self.meta.now + queue.reply_timeout_ms / 3);
+        self.edit_clock(id, |c| match &mut c.clock {
+            Some(clock) => clock.wait.offer_at = retry_at,
+            None => c.silence = OwnerSilence::Started,
+        });
+    }
+
+    /// Postpones the offer of an owned chat to others, and withdraws one that is open.
+    pub(crate) fn postpone_handover(
+        &mut self,
+        agent: &AgentId,
+        epoch: Epoch,
+        id: &ChatId,
+    ) -> Result<Answer, Reject> {
+        self.check_active_owner(agent, epoch, id)?;
+        self.check_visitor_chat(id)?;
+        let Some(wait) = self.find_customer_wait(&self.chats[id]) else {
+            let chat = id.clone();
+            return Err(Reject::Conflict(Conflict::NoReplyOwed { chat }));
+        };
+        if wait.postponed {
+            let chat = id.clone();
+            return Err(Reject::Conflict(Conflict::PostponedAlready { chat }));
+        }
+
+        let now = self.meta.now;
+        let offer_at = wait.offer_at.unwrap_or(now) + POSTPONEMENT_MS;
+        // An offer that is hours away must not stay so once an absent visitor returns.
+        let earliest = if wait.counts_staffed_hours {
+            now + POSTPONEMENT_MS
+        } else {
+            offer_at
+        };
+        self.edit_running_clock(id, |clock| {
+            clock.wait.postponed = true;
+            clock.wait.offer_at = Some(offer_at);
+            clock.postponed_until = Some(earliest);
+        });
+
+        if self.chats[id].conversation.silence == OwnerSilence::Overdue {
+            self.edit_clock(id, |c| c.silence = OwnerSilence::Reported);
+            self.end_silence_handover(id, "the owner asked for more time");
+        }
+        Ok(self.chat_answer(id))
+    }
+
+    /// Returns the time that an owner gets for the current stage after an outage; `None` = no owner
+    /// owes a reply.
+    pub(crate) fn silence_period(&self, id: &ChatId) -> Option<Millis> {
+        let chat = &self.chats[id];
+        let thirds = match chat.conversation.silence {
+            OwnerSilence::None => return None,
+            OwnerSilence::Started | OwnerSilence::Reported => 2,
+            OwnerSilence::Warned | OwnerSilence::Overdue => 1,
+        };
+
+        let queue = chat.waits_since().and(self.queues.get(&chat.queue))?;
+        Some(queue.reply_timeout_ms * thirds / 3)
+    }
+
+    /// Moves a silent owner's next stage to `due`, and the later ones by as much.
+    pub(crate) fn delay_silence(&mut self, id: &ChatId, due: UtcTime) {
+        self.edit_running_clock(id, |clock| {
+            let by = due.since(clock.next_due().unwrap_or(due));
+            let times = [
+                &mut clock.owned_from,
+                &mut clock.warn_at,
+                &mut clock.report_at,
+                &mut clock.wait.offer_at,
+            ];
+            for at in times.into_iter().flatten() {
+                *at += by;
+            }
+        });
+    }
+
+    /// Handles a clock's deadline after a pause of the cluster, in which no owner could write.
+    pub(crate) fn on_late_customer_deadline(&mut self, id: &ChatId) {
+        match self.silence_period(id) {
+            Some(period) => self.delay_silence(id, self.meta.now + period),
+            None => self.on_customer_deadline(id),
+        }
+    }
+}
+
+impl Queue {
+    /// Returns the time after which an owner who has written before loses a live chat to others.
+    pub(super) fn later_offer_ms(&self) -> Millis {
+        self.reply_timeout_ms * 5 / 3
     }
 }
 
 impl Chat {
-    /// Returns true if the visitor waits for the owner's first message. A call-back needs none, nor
-    /// does a chat without a page and without messages: its conversation runs elsewhere.
-    pub(crate) fn awaits_owner(&self) -> bool {
-        let is_here = self.lease_ms.is_some() || self.conversation.last_visitor_number > 0;
-        self.conversation.silence != OwnerSilence::None
-            && self.call_back.is_none()
-            && (self.is_live() && is_here || self.conversation.has_open_question())
+    /// Returns true if the agent has written to the visitor since they took the chat.
+    fn has_written(&self, agent: &AgentId) -> bool {
+        let handling = self.tracking.handling.as_ref();
+        handling.is_some_and(|h| h.agent.id == *agent && h.times.first_ms.is_some())
     }
 
-    /// Keeps the chat from its owner in the future, if their time for a first message is up.
+    /// Returns true if the agent owns the chat, and may still postpone its offer to others.
+    pub(super) fn may_postpone(&self, agent: &AgentId) -> bool {
+        let clock = self.conversation.clock.as_ref();
+        self.active_agent() == Some(agent) && clock.is_some_and(|clock| !clock.wait.postponed)
+    }
+
+    /// Keeps the chat from its owner in the future, if their time for a reply is up.
     pub(crate) fn exclude_silent_owner(&mut self) {
         let is_overdue = self.conversation.silence == OwnerSilence::Overdue;
         let Some(owner) = self.active_agent().filter(|_| is_overdue).cloned() else {
@@ -173,16 +329,5 @@ impl Chat {
         if !self.conversation.silent_owners.contains(&owner) {
             self.conversation.silent_owners.push(owner);
         }
-    }
-
-    /// Returns true if the chat came by email, by messenger or by another channel without a page.
-    fn is_remote(&self) -> bool {
-        self.is_asynchronous()
-            || (self.channel.as_str() != CHANNEL_DEFAULT && self.lease_ms.is_none())
-    }
-
-    /// Returns true if the visitor watches the chat's page.
-    fn is_live(&self) -> bool {
-        self.visitor_present() && !self.is_remote()
     }
 }

@@ -6,7 +6,7 @@
 use meridian_time::{Millis, UtcTime};
 
 use crate::ids::{Actor, ChatId, OrEmpty};
-use crate::limits::{ACTOR_BYTES_MAX, ID_BYTES_MAX};
+use crate::limits::{ACTOR_BYTES_MAX, ID_BYTES_MAX, NAME_BYTES_MAX};
 use crate::model::contact::EMAIL_BYTES_MAX;
 use crate::model::session::{SessionRecord, SignInMethod};
 use crate::model::shift_time;
@@ -47,6 +47,8 @@ impl AccountRole {
 pub struct Account {
     /// The role of the sessions from links; `None` = the person gets no links.
     pub role: Option<AccountRole>,
+    /// The name that others see for a supervisor who is no agent; empty = none.
+    pub display_name: String,
     /// The address that gets the links, if any.
     pub email: Option<String>,
     /// Set from a supervisor's addition of the person until their first sign-in.
@@ -229,7 +231,9 @@ pub enum AccountChange {
     UseSession(String),
     /// Ends the session with this id.
     EndSession(String),
-    /// Ends the link and the sessions from links, and forgets the address.
+    /// Sets a supervisor's display name, or clears it.
+    SetDisplayName(String),
+    /// Ends the link and the sessions from links, and forgets the address and the display name.
     Delete,
 }
 
@@ -253,6 +257,7 @@ impl AccountChange {
             Self::UseSession(id) | Self::EndSession(id) => {
                 check_length("session_id", id, 1, ID_BYTES_MAX)
             }
+            Self::SetDisplayName(shown) => check_length("display_name", shown, 0, NAME_BYTES_MAX),
             Self::EmailLink | Self::Delete => check_id("name", name),
         }
     }
@@ -277,6 +282,7 @@ impl AccountChange {
             Self::Delete => format!("deleted the account of '{name}'"),
             Self::RecordSession(session) => session.describe(name),
             Self::EndSession(id) => format!("ended session {id} of '{name}'"),
+            Self::SetDisplayName(_) => format!("set the display name of '{name}'"),
             Self::EmailLink | Self::UseSession(_) => return None,
         })
     }

@@ -42,12 +42,20 @@ pub enum Conflict {
     TagsByOtherAgent { chat: ChatId, agent: AgentId },
     #[error("chat '{chat}' has an open turn; answer it first")]
     TurnOpen { chat: ChatId },
+    #[error("the customer of chat '{chat}' waits for no reply; there is nothing to postpone")]
+    NoReplyOwed { chat: ChatId },
+    #[error("the offer of chat '{chat}' was postponed before; write to the customer")]
+    PostponedAlready { chat: ChatId },
     #[error("chat '{chat}' is not pending with agent '{agent}'; look at the chat again")]
     NotPending { chat: ChatId, agent: AgentId },
     #[error("chat '{chat}' needs a person; leave it")]
     ResumeNeedsPerson { chat: ChatId },
     #[error("agent '{agent}' has no free slot for chat '{chat}'; finish another chat first")]
     NoFreeSlot { agent: AgentId, chat: ChatId },
+    #[error("agent '{agent}' does not serve the queue of chat '{chat}'; ask a supervisor")]
+    OutsideOwnQueues { agent: AgentId, chat: ChatId },
+    #[error("chat '{chat}' is on offer, has an owner or is closed; look at the chat again")]
+    NotFreeToTake { chat: ChatId },
     #[error("chat '{chat}' was not escalated by agent '{agent}'; ask a supervisor")]
     EscalatedByOtherAgent { chat: ChatId, agent: AgentId },
     #[error("chat '{chat}' is not escalated; look at the chat again")]

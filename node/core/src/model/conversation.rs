@@ -13,6 +13,7 @@ use crate::model::bot::Choice;
 use crate::model::channel::{ChannelLink, ChannelMarks};
 use crate::model::contact::ContactDetails;
 use crate::model::copies::CopyResults;
+use crate::model::customer_wait::CustomerClock;
 use crate::model::email::Envelope;
 use crate::model::outbox::MailedAnswers;
 use crate::model::translation::Translation;
@@ -102,6 +103,8 @@ pub enum EntryKind {
     Left = 4,
     /// The author no longer owns the chat.
     HandedOver = 5,
+    /// The author did not reply in time, and no longer owns the chat.
+    Replaced = 600,
     /// The author's shift ended, and no agent could take the chat over in its language.
     ShiftEnded = 90,
     /// The author, a bot, did not answer. The chat goes to people.
@@ -186,6 +189,10 @@ pub struct ChatPermissions {
     pub block_visitor: bool,
     /// Take the pending chat back.
     pub resume_chat: bool,
+    /// Take the chat, which nobody holds.
+    pub take_chat: bool,
+    /// Postpone the chat's offer to others.
+    pub postpone_handover: bool,
 }
 
 /// The content of a message: text, an attachment, or both.
@@ -322,16 +329,18 @@ pub struct ReadMark {
     pub number: u32,
 }
 
-/// The stage of an owner who has not written since taking the chat. The numbers are stored.
+/// The stage of an owner who owes the customer a reply. The numbers are stored.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, strum::FromRepr)]
 pub enum OwnerSilence {
-    /// No owner owes a first message.
+    /// No owner owes a reply.
     #[default]
     None = 0,
     /// The owner still has time.
     Started = 1,
     /// The owner is warned.
     Warned = 2,
+    /// The reply is overdue, and supervisors see the chat.
+    Reported = 4,
     /// The chat is offered to others.
     Overdue = 3,
 }
@@ -366,11 +375,17 @@ pub struct Conversation {
     pub has_unproven_message: bool,
     /// Time of the first message that the other side has not answered, if any.
     pub unanswered_since: Option<UtcTime>,
-    /// Time of the next idle warning or timeout, or of the next stage of `silence`, if any.
+    /// Time of the next idle warning or timeout, if any.
     pub idle_due: Option<UtcTime>,
     /// True if the chat becomes pending at `idle_due`, false if the visitor gets a warning first.
     pub idle_ends: bool,
-    /// The stage of an owner who has not written yet.
+    /// The customer's wait for a reply; `None` = they do not wait.
+    pub clock: Option<Box<CustomerClock>>,
+    /// Time at which the chat goes quiet unless somebody writes, if any.
+    pub quiet_due: Option<UtcTime>,
+    /// Time of the last message, if the chat went quiet.
+    pub quiet_since: Option<UtcTime>,
+    /// The stage of an owner who owes a reply.
     pub silence: OwnerSilence,
     /// The agents who lost the chat because they did not write.
     pub silent_owners: Vec<AgentId>,
@@ -455,6 +470,12 @@ impl Conversation {
             EntryList::Public => self.public_count,
             EntryList::Internal => self.internal_count,
         }
+    }
+
+    /// Returns the time of the clock's next stage, or the time at which the chat goes quiet.
+    pub fn customer_due(&self) -> Option<UtcTime> {
+        let clock = self.clock.as_ref();
+        clock.map_or(self.quiet_due, |clock| clock.next_due())
     }
 
     /// Returns true if the visitor wrote the last message.

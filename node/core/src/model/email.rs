@@ -36,6 +36,10 @@ pub struct Envelope {
     pub forwarded_from: String,
     /// The mail server's verdict on `from`.
     pub sender_check: SenderCheck,
+    /// The subject; empty for the staff's answer.
+    pub subject: String,
+    /// The support address that received it; empty = none.
+    pub to: String,
 }
 
 impl Envelope {
@@ -57,7 +61,9 @@ impl Envelope {
 
     pub(crate) fn validate(&self) -> CheckResult {
         check_count("copies", self.copies.len(), 0, RECIPIENTS_SHOWN_MAX)?;
-        let mut texts = self.addresses().chain([&self.from_name]);
+        let mut texts = self
+            .addresses()
+            .chain([&self.from_name, &self.subject, &self.to]);
         texts.try_for_each(|text| check_length("copies", text, 0, EMAIL_HEADER_BYTES_MAX))
     }
 }

@@ -62,6 +62,8 @@ pub enum Fact {
     MessageAdded(MessageAdded),
     /// A full queue rejected this many arrivals within one minute.
     ArrivalsRejected(u32),
+    /// A customer has waited too long for a reply. Each wait has at most one such fact.
+    ReplyOverdue(ReplyOverdue),
 }
 
 /// An agent, as configured at the time of a fact.
@@ -226,6 +228,26 @@ pub struct HandlingEnd {
     pub duration_ms: Millis,
     /// Time in the wrap-up that ended the handling.
     pub wrap_up_ms: Millis,
+    /// True if a person ended or snoozed the chat, or made it pending, with a message unanswered.
+    pub left_unanswered: bool,
+}
+
+/// An overdue reply: supervisors were told of a silent owner, or a chat without an owner passed its
+/// target.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReplyOverdue {
+    /// Start of the customer's wait.
+    pub waits_since: UtcTime,
+    /// The time that the customer should wait at most.
+    pub target_ms: Millis,
+    /// True if only staffed hours count against the target.
+    pub counts_staffed_hours: bool,
+    /// The owner; `None` = the chat has none.
+    pub agent: Option<EventAgent>,
+    /// The visitor's first language; `None` = unknown.
+    pub language: Option<Language>,
+    /// The visitor's region; `None` = unknown.
+    pub region: Option<RegionId>,
 }
 
 /// A transfer, move or handover.
@@ -272,6 +294,8 @@ pub struct ChatClosed {
     pub absent_ms: Option<Millis>,
     /// The survey that the visitor is asked.
     pub survey: Option<SurveyKind>,
+    /// True if the chat went quiet, and the staff neither wrote again nor ended it.
+    pub went_quiet: bool,
 }
 
 /// The part of an agent's state that changes without a change of the configuration.

@@ -42,6 +42,7 @@ pub const HOOK_EVENT_NAMES: &[&str] = &[
     "low_rating_resolved",
     "invitations_counted",
     "arrivals_rejected",
+    "reply_overdue",
     MESSAGE_ADDED,
     CHAT_ANSWERED,
     BAD_RATING,

@@ -13,6 +13,7 @@ pub mod conflict;
 pub mod contact;
 pub mod conversation;
 pub mod copies;
+pub mod customer_wait;
 pub mod effect;
 pub mod eligibility;
 pub mod email;

@@ -31,6 +31,9 @@ pub struct MinuteStats {
     pub in_target: u32,
     /// Waits whose visitor left.
     pub abandoned: u32,
+    /// Waits that passed their target, and are neither answered nor abandoned. A queue's recent
+    /// statistics include those that still last.
+    pub missed: u32,
     /// Total wait of answered chats.
     pub wait_ms: Millis,
     /// Handlings that ended.
@@ -52,6 +55,12 @@ pub(crate) enum StatsEvent {
         since: UtcTime,
     },
     Abandoned,
+    /// A wait beyond its target ended, and was neither answered nor abandoned.
+    Missed,
+    /// The first reply is overdue in a chat that was accepted in time.
+    FirstReplyOverdue {
+        accepted: UtcTime,
+    },
     /// A person's answer.
     Answered {
         waited: Millis,
@@ -89,6 +98,16 @@ impl Statistics {
                 received.record(event);
             }
             return;
+        }
+
+        // If the acceptance has left the window, the miss counts now instead.
+        if let StatsEvent::FirstReplyOverdue { accepted } = event {
+            let minute = accepted.period(Millis::MINUTE);
+            let then = stats.minutes.iter_mut().find(|m| m.minute == minute);
+            if let Some(then) = then.filter(|then| then.in_target > 0) {
+                then.in_target -= 1;
+                return;
+            }
         }
 
         let minute = now.period(Millis::MINUTE);
@@ -147,6 +166,7 @@ impl QueueStats {
             answered: sum.answered + m.answered,
             in_target: sum.in_target + m.in_target,
             abandoned: sum.abandoned + m.abandoned,
+            missed: sum.missed + m.missed,
             wait_ms: sum.wait_ms + m.wait_ms,
             handled: sum.handled + m.handled,
             handle_ms: sum.handle_ms + m.handle_ms,
@@ -162,13 +182,18 @@ impl QueueStats {
 }
 
 impl MinuteStats {
-    /// Returns the percentage of answered or abandoned chats that were answered within the target;
-    /// `None` if there are none.
+    /// Returns the number of waits that the service level judges. `in_target` of them were in time.
+    pub fn count_judged(&self) -> u32 {
+        self.answered + self.abandoned + self.missed
+    }
+
+    /// Returns the percentage of judged waits that were answered within the target; `None` if there
+    /// are none.
     ///
     /// Abandoned chats count as missed, which is the strictest common definition.
     pub fn service_level(&self) -> Option<u32> {
-        let offered = self.answered + self.abandoned;
-        (offered > 0).then(|| (u64::from(self.in_target) * 100 / u64::from(offered)) as u32)
+        let judged = self.count_judged();
+        (judged > 0).then(|| (u64::from(self.in_target) * 100 / u64::from(judged)) as u32)
     }
 
     fn record(&mut self, event: StatsEvent) {
@@ -176,6 +201,7 @@ impl MinuteStats {
             StatsEvent::Received => self.received += 1,
             StatsEvent::TakenByBot { .. } => self.received = self.received.saturating_sub(1),
             StatsEvent::Abandoned => self.abandoned += 1,
+            StatsEvent::Missed | StatsEvent::FirstReplyOverdue { .. } => self.missed += 1,
             StatsEvent::Answered {
                 waited,
                 in_target,

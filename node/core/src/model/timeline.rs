@@ -31,7 +31,7 @@ pub enum EventKind {
     Arrived = 1,
     /// Offered to an agent.
     Offered = 2,
-    /// The agent took it.
+    /// The agent accepted its offer, or took it without one.
     Accepted = 3,
     /// The agent declined it.
     Declined = 4,

@@ -53,6 +53,10 @@ pub struct OpenWait {
     pub closed_since: Option<UtcTime>,
     /// Total time of earlier deferrals for a closed queue.
     pub closed_ms: Millis,
+    /// Time at which the wait is beyond its target; `None` = it is, or its queue is closed.
+    pub late_at: Option<UtcTime>,
+    /// True if the wait is beyond its target.
+    pub is_late: bool,
 }
 
 /// One agent's part of a chat.
@@ -80,9 +84,23 @@ pub struct OpenHandling {
     pub wrap_up_since: Option<UtcTime>,
     /// The responses of both sides. The first one counts from the acceptance.
     pub times: ResponseTimes,
+    /// The customer's waits that replies ended, except for the chat's first reply. Only staffed
+    /// hours count for a chat that is not live.
+    pub next_responses_ms: Vec<Millis>,
 }
 
 impl ChatTracking {
+    /// Returns the time at which the open wait will be beyond its target, if that is known.
+    pub(crate) fn late_at(&self) -> Option<UtcTime> {
+        self.wait.as_ref()?.late_at
+    }
+
+    /// Returns the queue of the open wait, if that is beyond its target.
+    pub(crate) fn late_queue(&self) -> Option<&QueueId> {
+        let wait = self.wait.as_ref().filter(|wait| wait.is_late)?;
+        Some(&wait.queue)
+    }
+
     /// Shifts all times, so that a correction of the cluster's time changes no duration.
     pub(crate) fn move_times(&mut self, by: Millis) {
         let mut times = vec![&mut self.offered_at];
@@ -92,6 +110,7 @@ impl ChatTracking {
         if let Some(wait) = self.wait.as_deref_mut() {
             times.push(&mut wait.since);
             times.extend(&mut wait.closed_since);
+            times.extend(&mut wait.late_at);
         }
         if let Some(handling) = self.handling.as_deref_mut() {
             times.push(&mut handling.since);

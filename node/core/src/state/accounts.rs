@@ -38,6 +38,20 @@ struct LinkGrant<'a> {
 }
 
 impl State {
+    /// Returns the name that others see for the supervisor who signs in as `name`; empty = none.
+    ///
+    /// A person has one name. That of their agent comes first, because it may be an alias.
+    pub fn supervisor_name(&self, name: &str) -> &str {
+        let agent = self.agents.get(&AgentId::from(name));
+        let person = agent.filter(|agent| !agent.config.bot && !agent.config.name.is_empty());
+        if let Some(person) = person {
+            return &person.config.name;
+        }
+
+        let account = self.accounts.by_name.get(name);
+        account.map_or("", |account| account.display_name.as_str())
+    }
+
     pub(crate) fn change_account(
         &mut self,
         name: &str,
@@ -79,6 +93,10 @@ impl State {
             AccountChange::RecordSession(session) => return self.record_session(name, session),
             AccountChange::UseSession(id) => return self.use_session(name, id),
             AccountChange::EndSession(id) => return self.end_listed_session(name, id),
+            AccountChange::SetDisplayName(shown) => Account {
+                display_name: shown.clone(),
+                ..accounts.by_name.get(name).cloned().unwrap_or_default()
+            },
             AccountChange::Delete => {
                 let mut former = accounts.find_account(name)?;
                 former.end_link_sessions();

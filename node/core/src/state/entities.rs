@@ -56,6 +56,8 @@ pub struct Meta {
     pub example_until: Option<UtcTime>,
     /// The log index of the newest change of a contact that its chats in the state do not show.
     pub untracked_change: u64,
+    /// False until a command has started the clocks of the chats that release 0.1 stored.
+    pub has_clocks: bool,
     /// Nodes that are drained.
     pub drains: Drains,
     /// The origins at which browsers reach single nodes.

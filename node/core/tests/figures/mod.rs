@@ -1,5 +1,7 @@
 //! Checks the facts behind the figures of reports and of the wallboard.
 
+mod clock;
+
 use meridian_core::model::ChatOutcome;
 use meridian_core::model::event::{Fact, WaitEnd, WaitResult};
 use meridian_time::Millis;
@@ -192,4 +194,33 @@ fn a_full_queue_counts_its_rejections_once_a_minute() {
         })
         .collect();
     assert_eq!(counts, [(0, 50), (1, 1), (3, 3)]);
+}
+
+#[test]
+fn a_handling_reports_its_next_responses_and_an_unanswered_message() {
+    const ASK: &str = "say visitor c more; wait 40s";
+    let cases = [
+        ("end ana c".to_owned(), vec![], false),
+        (format!("{ASK}; end ana c"), vec![], true),
+        (format!("{ASK}; pending ana c"), vec![], true),
+        (format!("{ASK}; leave c"), vec![], false),
+        (
+            format!("{ASK}; {ASK}; say ana c yes; {ASK}; say ana c no; say ana c bye; end ana c"),
+            vec![millis("80s"), millis("40s")],
+            false,
+        ),
+    ];
+    for (script, responses, left_unanswered) in cases {
+        let greeted = format!("chat c q langs=en topic=help; {ANSWER}; wait 5s; say ana c hello");
+        let play = play(&format!("{greeted}; {script}"));
+
+        let mut events = play.unread_events.iter();
+        let ended = events.find_map(|event| match &event.fact {
+            Fact::HandlingEnded(handling, end) => Some((handling, end)),
+            _ => None,
+        });
+        let (handling, end) = ended.expect("a handling that ended");
+        assert_eq!(handling.next_responses_ms, responses, "{script}");
+        assert_eq!(end.left_unanswered, left_unanswered, "{script}");
+    }
 }

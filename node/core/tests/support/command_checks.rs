@@ -90,7 +90,9 @@ impl SeenEntries {
             (EntryKind::Joined, Some(person), _) if is_public => {
                 self.present.insert(person.clone());
             }
-            (EntryKind::Left | EntryKind::HandedOver, Some(person), _) if is_public => {
+            (EntryKind::Left | EntryKind::HandedOver | EntryKind::Replaced, Some(person), _)
+                if is_public =>
+            {
                 self.present.remove(person);
             }
             (EntryKind::Ended | EntryKind::Pending, ..) => {
@@ -167,8 +169,9 @@ fn session_of(command: &Command) -> Option<(&AgentId, Epoch)> {
         | Command::DeclineOffer { agent, epoch, .. }
         | Command::EndChat { agent, epoch, .. }
         | Command::SetPending { agent, epoch, .. }
-        | Command::ResumeChat { agent, epoch, .. }
+        | Command::TakeChat { agent, epoch, .. }
         | Command::SetTags { agent, epoch, .. }
+        | Command::PostponeHandover { agent, epoch, .. }
         | Command::FinishWrapUp { agent, epoch, .. }
         | Command::TransferChat { agent, epoch, .. }
         | Command::RequestAssist { agent, epoch, .. }

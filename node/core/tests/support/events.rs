@@ -125,6 +125,11 @@ pub(super) fn format_event(event: &Event) -> String {
             format!("{chat}: SurveyAnswered({})", format_answer(answer))
         }
         Fact::ChatReviewed(review) => format!("{chat}: ChatReviewed({})", format_review(review)),
+        Fact::ReplyOverdue(overdue) => format!(
+            "{chat} is overdue with {}, and waits since {}ms",
+            format_agent(overdue.agent.as_ref()),
+            overdue.waits_since
+        ),
         other => format!("{chat}: {other:?}"),
     };
 

@@ -211,6 +211,7 @@ impl Play {
                 node: args.number("node", 1),
                 resume: NonZeroU64::new(args.number("resume", 0)),
                 grace_ms: args.ms("grace", 15_000),
+                available: args.words.contains(&"available"),
             },
             "lose" => {
                 let (agent, epoch) = self.epoch(&args);
@@ -370,12 +371,13 @@ impl Play {
                 chat: args.word(1).into(),
                 at: args.named.get("at").map(|at| instant(at)),
             },
-            "pending" | "resume" | "tags" => self.parse_follow_up(&args),
+            "pending" | "resume" | "take" | "postpone" | "tags" => self.parse_follow_up(&args),
             "close-chat" => Command::CloseChat {
                 chat: args.word(1).into(),
                 reason: args.words[2..].join(" "),
             },
             "silence" => return self.format_silence(args.word(1)),
+            "customer" => return self.format_customer(args.word(1)),
             "figures" => return self.format_figures(args.word(1)),
             "escalate" => {
                 let (agent, epoch) = self.epoch(&args);
@@ -619,7 +621,7 @@ impl Play {
             .service_level()
             .map_or("none".into(), |l| format!("{l} %"));
         vec![format!(
-            "  {} received, {} answered ({} in time), {} abandoned, level {level}, waited {} ms, {} handled in {} ms{}",
+            "  {} received, {} answered ({} in time), {} abandoned, level {level}, waited {} ms, {} handled in {} ms{}{}",
             m.received,
             m.answered,
             m.in_target,
@@ -627,6 +629,10 @@ impl Play {
             m.wait_ms,
             m.handled,
             m.handle_ms,
+            match m.missed {
+                0 => String::new(),
+                n => format!(", {n} more beyond the target"),
+            },
             match m.estimated {
                 0 => String::new(),
                 n => format!(", {n} told a wait, {} ms off", m.error_ms),

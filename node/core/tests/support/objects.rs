@@ -312,6 +312,7 @@ pub fn parse_queue(args: &Args<'_>) -> Command {
         max_missed_offers: number("max_missed_offers", 3),
         idle_warning_ms: args.ms("idlewarn", 300_000).nonzero(),
         idle_timeout_ms: args.ms("idleclose", 600_000).nonzero(),
+        reply_timeout_ms: args.ms("reply_timeout", 180_000),
         pending_timeout_ms: args.ms("pending_timeout", 604_800_000),
         backlog_target_ms: args.ms("backlog_target", 14_400_000),
         keep_card_numbers: false,

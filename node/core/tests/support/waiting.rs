@@ -7,7 +7,8 @@ use super::objects::Args;
 use super::{Play, instant};
 
 impl Play {
-    /// Parses `pending AGENT CHAT [until=TIME]`, `resume AGENT CHAT` and `tags AGENT CHAT TAG…`.
+    /// Parses `pending AGENT CHAT [until=TIME]`, `resume|take|postpone AGENT CHAT` and
+    /// `tags AGENT CHAT TAG…`.
     pub(super) fn parse_follow_up(&self, args: &Args<'_>) -> Command {
         let (agent, epoch) = self.epoch(args);
         let chat = args.word(2).into();
@@ -18,7 +19,13 @@ impl Play {
                 chat,
                 snooze_until: args.named.get("until").map(|at| instant(at)),
             },
-            "resume" => Command::ResumeChat { agent, epoch, chat },
+            verb @ ("resume" | "take") => Command::TakeChat {
+                agent,
+                epoch,
+                chat,
+                resume_only: verb == "resume",
+            },
+            "postpone" => Command::PostponeHandover { agent, epoch, chat },
             _ => Command::SetTags {
                 agent,
                 epoch,
@@ -32,8 +39,12 @@ impl Play {
     pub(super) fn format_figures(&self, queue: &str) -> Vec<String> {
         let queue = queue.into();
         let counts = self.state.queue_counts(&queue);
+        let handovers = match counts.handovers {
+            0 => String::new(),
+            count => format!(", {count} seeking another owner"),
+        };
         vec![format!(
-            "  {} waiting since {:?}, {} in the backlog since {:?}, {} pending",
+            "  {} waiting since {:?}, {} in the backlog since {:?}, {} pending{handovers}",
             counts.waiting,
             self.state.oldest_waiting(&queue),
             counts.backlog,
@@ -47,10 +58,37 @@ impl Play {
         let chat = self.state.chats().get(&chat.into()).expect("a chat");
         let conversation = &chat.conversation;
         let silence = conversation.silence;
-        vec![match conversation.idle_due {
+        let due = conversation
+            .clock
+            .as_ref()
+            .and_then(|clock| clock.next_due());
+        vec![match due {
             None => format!("  {silence:?}, no deadline"),
             Some(due) => format!("  {silence:?}, next deadline at {due}ms"),
         }]
+    }
+
+    /// Formats the wait of a chat's customer, or the chat's quiet mark.
+    pub(super) fn format_customer(&self, chat: &str) -> Vec<String> {
+        let chat = self.state.chats().get(&chat.into()).expect("a chat");
+        let Some(wait) = self.state.find_customer_wait(chat) else {
+            return vec![match chat.quiet_since() {
+                None => "  no wait".to_owned(),
+                Some(since) => format!("  quiet since {since}ms"),
+            }];
+        };
+
+        let mut line = format!(
+            "  waits since {}ms, late at {}ms, {:?}",
+            wait.started_at, wait.late_at, chat.conversation.silence
+        );
+        if let Some(at) = wait.offer_at {
+            line += &format!(", offer at {at}ms");
+        }
+        if wait.counts_staffed_hours {
+            line += ", in staffed hours";
+        }
+        vec![line]
     }
 }
 

@@ -21,7 +21,8 @@ convert_record! {
 
 convert_record! {
     Account as log::Account {
-        role, email, sponsor, link, signed_in_at, introduced_by, is_email_unconfirmed, linked_by
+        role, email, sponsor, link, signed_in_at, introduced_by, is_email_unconfirmed, linked_by,
+        display_name
     }
     write(account) {
         name: String::new(),
@@ -80,6 +81,7 @@ pub(super) fn write_change(name: &str, change: &AccountChange) -> log::ChangeAcc
         AccountChange::RecordSession(session) => Change::RecordSession(session.to_stored()),
         AccountChange::UseSession(id) => Change::UseSession(id),
         AccountChange::EndSession(id) => Change::EndSession(id),
+        AccountChange::SetDisplayName(shown) => Change::SetDisplayName(shown),
         AccountChange::Delete => Change::Delete(Empty {}),
     };
 
@@ -112,6 +114,7 @@ pub(super) fn read_change(stored: log::ChangeAccount) -> CodecResult<Command> {
         }
         Change::UseSession(id) => AccountChange::UseSession(id),
         Change::EndSession(id) => AccountChange::EndSession(id),
+        Change::SetDisplayName(shown) => AccountChange::SetDisplayName(shown),
         Change::Delete(_) => AccountChange::Delete,
     };
 

@@ -252,6 +252,7 @@ convert_record! {
         answered,
         in_target,
         abandoned,
+        missed,
         wait_ms,
         handled,
         handle_ms,

@@ -231,6 +231,10 @@ fn write_command(command: &Command) -> Wire {
         }),
         Command::RecordChannelReceipt(receipt) => Wire::RecordChannelReceipt(receipt.to_stored()),
         Command::RecordFeedback(new) => Wire::RecordFeedback(quality::write_feedback(new)),
+        Command::TakeChat { agent, epoch, chat, resume_only } => {
+            let session = log::SessionRef { chat: chat.to_string(), ..of_agent(agent, epoch) };
+            if *resume_only { Wire::ResumeChat(session) } else { Wire::TakeChat(session) }
+        }
         Command::LoseSession { agent, epoch } => Wire::LoseSession(of_agent(agent, epoch)),
         Command::CloseSession { agent, epoch } => Wire::CloseSession(of_agent(agent, epoch)),
         Command::AcceptOffer {

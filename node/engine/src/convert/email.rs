@@ -17,6 +17,8 @@ pub(super) fn envelope_to_api(envelope: &Envelope) -> api::Envelope {
         copies: envelope.copies.clone(),
         forwarded_from: envelope.forwarded_from.clone(),
         sender_check: envelope.sender_check as i32,
+        subject: envelope.subject.clone(),
+        to_address: envelope.to.clone(),
     }
 }
 
@@ -29,6 +31,8 @@ pub(super) fn read_envelope(stored: api::Envelope) -> Result<Box<Envelope>, Code
         copies: stored.copies,
         forwarded_from: stored.forwarded_from,
         sender_check: sender_check.ok_or(CodecError::Missing("sender_check"))?,
+        subject: stored.subject,
+        to: stored.to_address,
     }))
 }
 

@@ -68,6 +68,7 @@ convert_record! {
         outage_ended_at,
         example_until,
         untracked_change,
+        has_clocks,
         index,
         request_next,
         epoch_floor,

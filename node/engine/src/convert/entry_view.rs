@@ -1,7 +1,9 @@
 //! Converts the entries of conversations to public API messages.
 
 use meridian_core::model::Agent;
-use meridian_core::model::conversation::{Attachment, Author, ConversationEntry, Person};
+use meridian_core::model::conversation::{
+    Attachment, Author, ConversationEntry, EntryKind, Person,
+};
 use meridian_core::state::State;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::to_timestamp;
@@ -25,10 +27,15 @@ pub fn entry_to_api(entry: ConversationEntry, reader: &Person) -> api::Conversat
     let content = entry.content.unwrap_or_default();
     let is_staff = reader.is_staff();
     let envelope = content.envelope.as_deref().filter(|_| is_staff);
+    // A visitor learns that the agent changed, and not why.
+    let kind = match entry.kind {
+        EntryKind::Replaced if !is_staff => EntryKind::HandedOver,
+        kind => kind,
+    };
     api::ConversationEntry {
         number: entry.number,
         created_at: to_timestamp(entry.at),
-        kind: entry.kind as i32,
+        kind: kind as i32,
         author: entry.author.map(|author| author_to_api(author, reader)),
         text: content.text,
         choices: super::bot::choices_to_api(content.choices),

@@ -91,6 +91,14 @@ fn fact_to_api(fact: &Fact) -> api::event::Fact {
         Fact::ArrivalsRejected(count) => {
             Out::ArrivalsRejected(api::ArrivalsRejected { count: *count })
         }
+        Fact::ReplyOverdue(overdue) => Out::ReplyOverdue(api::ReplyOverdue {
+            started_at: to_timestamp(overdue.waits_since),
+            target: to_duration(overdue.target_ms),
+            counts_staffed_hours: overdue.counts_staffed_hours,
+            agent: overdue.agent.as_ref().map(agent_to_api),
+            language: overdue.language.or_empty().into(),
+            region_id: overdue.region.or_empty().into(),
+        }),
         Fact::MessageAdded(message) => Out::MessageAdded(api::MessageAdded {
             message_number: message.number,
             from_visitor: message.from_visitor,
@@ -177,6 +185,7 @@ fn handling_to_api(handling: &OpenHandling) -> api::ChatHandling {
 
 fn ended_handling_to_api(handling: &OpenHandling, end: &HandlingEnd) -> api::ChatHandling {
     let times = &handling.times;
+    let next_responses = handling.next_responses_ms.iter().copied();
 
     api::ChatHandling {
         result: end.result as i32,
@@ -187,6 +196,8 @@ fn ended_handling_to_api(handling: &OpenHandling, end: &HandlingEnd) -> api::Cha
         agent_response_time: to_duration(times.staff_ms),
         visitor_responses: times.visitor_count,
         visitor_response_time: to_duration(times.visitor_ms),
+        next_responses: next_responses.filter_map(to_duration).collect(),
+        left_unanswered: end.left_unanswered,
         ..handling_to_api(handling)
     }
 }
@@ -215,6 +226,7 @@ fn close_to_api(close: &ChatClosed) -> api::ChatClosed {
         transfers: close.transfers,
         visitor_absent: close.absent_ms.and_then(to_duration),
         survey: close.survey.map_or(0, |kind| kind as i32),
+        went_quiet: close.went_quiet,
     }
 }
 

@@ -2,6 +2,7 @@
 
 use meridian_core::ids::non_empty;
 use meridian_core::model::conversation::ResponseTimes;
+use meridian_core::model::customer_wait::{CustomerClock, CustomerWait};
 use meridian_core::model::event::{AgentStatus, EventAgent};
 use meridian_core::model::tracking::{ChatTracking, OpenHandling, OpenWait};
 use meridian_proto::livechat::v1 as api;
@@ -37,6 +38,8 @@ convert_record! {
         target_ms,
         closed_since,
         closed_ms,
+        late_at,
+        is_late,
     }
 }
 
@@ -50,6 +53,7 @@ convert_record! {
         region,
         first_answer,
         wrap_up_since,
+        next_responses_ms,
     }
     write(handling) {
         agent: Some(agent_to_api(&handling.agent)),
@@ -72,6 +76,35 @@ convert_record! {
             visitor_ms: Millis::from_u64(stored.visitor_response_ms),
         },
     }
+}
+
+convert_record! {
+    CustomerWait as log::CustomerWait {
+        started_at,
+        target_ms,
+        counts_staffed_hours,
+        soon_at,
+        late_at,
+        warned_at,
+        offer_at,
+        postponed,
+    }
+}
+
+convert_record! {
+    CustomerClock as log::CustomerClock {
+        live_from,
+        owned_from,
+        paused_at,
+        warn_at,
+        report_at,
+        postponed_until,
+        was_overdue,
+        owner,
+        in_time_at,
+    }
+    write(clock) { wait: Some(clock.wait.to_stored()) }
+    read(stored) { wait: read_required(stored.wait, "CustomerClock.wait")? }
 }
 
 fn read_agent(agent: api::EventAgent) -> EventAgent {

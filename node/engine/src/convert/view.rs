@@ -7,6 +7,7 @@ use meridian_core::limits::TIME_MAX;
 use meridian_core::model::access::ApiKey;
 use meridian_core::model::audit::AuditEntry;
 use meridian_core::model::conversation::{OwnerSilence, ResponseTimes};
+use meridian_core::model::customer_wait::CustomerWait;
 use meridian_core::model::effect::UnmetPreference;
 use meridian_core::model::language::LanguageOption;
 use meridian_core::model::nodes::{JoinToken, NodeDrain};
@@ -22,6 +23,7 @@ use meridian_time::{Millis, UtcTime};
 use super::contact::{details_to_api, staff_details_to_api};
 use super::entry_view::format_picture_url;
 use super::working_days::find_shift_change;
+use crate::waiting_customers::count_by_queue;
 
 /// Converts a phase to the API enum.
 pub fn phase_to_api(phase: &Phase) -> api::ChatPhase {
@@ -111,7 +113,11 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         assist_of,
         purpose,
         assists: state.assists_of(&c.id).map(assist_to_api).collect(),
-        supervisions: c.supervisions.iter().map(supervision_to_api).collect(),
+        supervisions: c
+            .supervisions
+            .iter()
+            .map(|w| supervision_to_api(state, w))
+            .collect(),
         reconnect_timeout: to_nonzero_duration(c.lease_ms.unwrap_or_default()),
         reconnect_deadline: match c.page {
             PageState::Disconnected(until) if !c.is_closed() => to_timestamp(until),
@@ -126,6 +132,7 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         escalation_channel,
         escalation_reference,
         topic: c.topic.clone(),
+        subject: c.visit.email_subject.clone(),
         turn: c.bot.turn.map(super::bot::turn_to_api),
         note: c.note.clone(),
         time_zone: c.visit.time_zone.or_empty().into(),
@@ -134,6 +141,22 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         previous_chat_id: c.visit.previous_chat.or_empty().into(),
         response_times: response_times_to_api(&c.conversation.times),
         owner_silence: silence_to_api(c.conversation.silence).into(),
+        customer_wait: state.find_customer_wait(c).map(customer_wait_to_api),
+        quiet_since: to_timestamp(c.quiet_since()),
+    }
+}
+
+/// Converts a customer's wait.
+pub fn customer_wait_to_api(wait: CustomerWait) -> api::CustomerWait {
+    api::CustomerWait {
+        started_at: to_timestamp(wait.started_at),
+        target: to_duration(wait.target_ms),
+        counts_staffed_hours: wait.counts_staffed_hours,
+        soon_at: to_timestamp(wait.soon_at),
+        late_at: to_timestamp(wait.late_at),
+        warned_at: to_timestamp(wait.warned_at),
+        offer_at: to_timestamp(wait.offer_at),
+        postponed: wait.postponed,
     }
 }
 
@@ -141,6 +164,7 @@ fn silence_to_api(silence: OwnerSilence) -> api::OwnerSilence {
     match silence {
         OwnerSilence::None | OwnerSilence::Started => api::OwnerSilence::Unspecified,
         OwnerSilence::Warned => api::OwnerSilence::Warned,
+        OwnerSilence::Reported => api::OwnerSilence::Reported,
         OwnerSilence::Overdue => api::OwnerSilence::Overdue,
     }
 }
@@ -278,10 +302,12 @@ fn assist_to_api(assist: &Chat) -> api::Assist {
     }
 }
 
-fn supervision_to_api(w: &Supervision) -> api::Supervision {
+fn supervision_to_api(state: &State, w: &Supervision) -> api::Supervision {
+    let name = w.who.strip_kind("supervisor").unwrap_or_default();
     api::Supervision {
         actor: w.who.to_string(),
         mode: w.mode as i32,
+        display_name: state.supervisor_name(name).to_owned(),
     }
 }
 
@@ -360,8 +386,26 @@ pub fn agent_state_to_api(state: &State, a: &AgentState) -> api::AgentState {
     }
 }
 
-/// Returns a queue's state and statistics.
-pub fn queue_state_to_api(state: &State, q: &Queue, now: UtcTime) -> api::QueueState {
+/// Returns the state and statistics of some queues. Each call reads all chats once.
+pub fn queue_states_to_api<'a>(
+    state: &State,
+    queues: impl IntoIterator<Item = &'a Queue>,
+    now: UtcTime,
+) -> Vec<api::QueueState> {
+    let customers = count_by_queue(state, now);
+    let states = queues.into_iter().map(|queue| {
+        let waiting = customers.get(&queue.id).copied().unwrap_or_default();
+        queue_state_to_api(state, queue, waiting, now)
+    });
+    states.collect()
+}
+
+fn queue_state_to_api(
+    state: &State,
+    q: &Queue,
+    customers: api::WaitingCustomers,
+    now: UtcTime,
+) -> api::QueueState {
     let counts = state.queue_counts(&q.id);
     let open = state.queue_open(q);
     let schedule = q.schedule.as_ref().and_then(|s| state.schedules().get(s));
@@ -394,6 +438,8 @@ pub fn queue_state_to_api(state: &State, q: &Queue, now: UtcTime) -> api::QueueS
         answered: service.answered,
         answered_in_target: service.in_target,
         abandoned: service.abandoned,
+        judged: service.count_judged(),
+        handovers: counts.handovers,
         service_level: service.service_level(),
         service_level_target: q.service_level_target.map_or(0, u32::from),
         average_speed_of_answer: average_duration(service.wait_ms.to_u64(), service.answered),
@@ -402,6 +448,7 @@ pub fn queue_state_to_api(state: &State, q: &Queue, now: UtcTime) -> api::QueueS
         expected_wait: state.estimated_queue_wait(&q.id).map(wait_to_api),
         agents_staffed: state.agents_staffed(&q.id),
         escalated: counts.escalated,
+        customers: Some(customers),
         emergency_closed: emergency.is_some(),
         emergency_close_ends_at: emergency.and_then(|c| end_to_api(c.until)),
         closed_reason: emergency.map(|c| c.why.clone()).unwrap_or_default(),

@@ -50,13 +50,14 @@ impl Driver {
             | Command::AcceptOffer { .. }
             | Command::DeclineOffer { .. }
             | Command::EndChat { .. }
+            | Command::PostponeHandover { .. }
             | Command::FinishWrapUp { .. }
             | Command::TransferChat { .. }
             | Command::RequestAssist { .. }
             | Command::VisitorSeen { .. }
             | Command::VisitorGone { .. }
             | Command::SetPending { .. }
-            | Command::ResumeChat { .. }
+            | Command::TakeChat { .. }
             | Command::SetTags { .. }
             | Command::CloseChat { .. }
             | Command::Escalate { .. }

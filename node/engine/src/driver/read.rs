@@ -3,6 +3,7 @@
 use futures::future::BoxFuture;
 use meridian_mutants::{self as mutants, Mutant};
 use meridian_raft::NodeId;
+use meridian_telemetry::metrics;
 
 use super::Driver;
 use super::error::{AttemptError, WriteError, retryable};
@@ -21,6 +22,8 @@ impl Driver {
         if mutants::is(Mutant::ReadsStale) {
             return Ok(());
         }
+        metrics::observe_linearizable_read();
+
         let attempt = |leader| self.read_index(leader);
         let index = self
             .retry_unless_isolated(self.request_deadline(), attempt)

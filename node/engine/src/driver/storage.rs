@@ -190,6 +190,7 @@ impl Driver {
             | Command::AcceptOffer { .. }
             | Command::DeclineOffer { .. }
             | Command::EndChat { .. }
+            | Command::PostponeHandover { .. }
             | Command::FinishWrapUp { .. }
             | Command::TransferChat { .. }
             | Command::RequestAssist { .. }
@@ -197,7 +198,7 @@ impl Driver {
             | Command::VisitorGone { .. }
             | Command::RequestCallBack { .. }
             | Command::SetPending { .. }
-            | Command::ResumeChat { .. }
+            | Command::TakeChat { .. }
             | Command::SetTags { .. }
             | Command::CloseChat { .. }
             | Command::Escalate { .. }

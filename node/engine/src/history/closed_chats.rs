@@ -56,7 +56,26 @@ impl HistoryReader {
         visitor: &ContactId,
         max: usize,
     ) -> Result<Vec<Chat>, HistoryError> {
-        let owner = digest_visitor(visitor);
+        self.read_owned_chats(digest_visitor(visitor), max).await
+    }
+
+    /// Reads up to `max` closed chats that have or had an email address, newest first.
+    ///
+    /// # Errors
+    /// [`HistoryError`].
+    pub async fn read_address_chats(
+        &self,
+        address: &str,
+        max: usize,
+    ) -> Result<Vec<Chat>, HistoryError> {
+        self.read_owned_chats(digest_address(address), max).await
+    }
+
+    async fn read_owned_chats(
+        &self,
+        owner: Vec<u8>,
+        max: usize,
+    ) -> Result<Vec<Chat>, HistoryError> {
         self.wait_current().await?;
         if !self.may_list_owner(&owner)? {
             return Ok(Vec::new());

@@ -126,7 +126,7 @@ impl HookCaller {
 
         if let Some(origin) = &self.public_url {
             let chat: String = form_urlencoded::byte_serialize(event.chat_id.as_bytes()).collect();
-            data["deskUrl"] = json!(format!("{origin}/desk#/transcript?chat={chat}"));
+            data["deskUrl"] = json!(format!("{origin}/desk#/inbox?chat={chat}"));
         }
         if hook.include_contact {
             data["contact"] = describe_contact(&chat);
@@ -233,6 +233,14 @@ fn describe_event(event: &api::Event, data: &Value) -> String {
         Some(Fact::HandlingStarted(handling)) => {
             format!("{} took a chat", name_agent(&handling.agent))
         }
+        Some(Fact::ReplyOverdue(overdue)) => {
+            let waited_ms = event.occurred_at.to_millis() - overdue.started_at.to_millis();
+            let waited = format_wait(waited_ms / 1_000);
+            match &overdue.agent {
+                Some(owner) => format!("Reply of {} overdue after {waited}", owner.agent_id),
+                None => format!("Chat without an agent after {waited}"),
+            }
+        }
         Some(Fact::SurveyAnswered(answer)) => {
             let kind = answer
                 .kind()
@@ -277,6 +285,14 @@ fn describe_event(event: &api::Event, data: &Value) -> String {
         }
     }
     line
+}
+
+fn format_wait(seconds: i64) -> String {
+    match seconds {
+        ..120 => format!("{seconds} s"),
+        120..7_200 => format!("{} min", seconds / 60),
+        _ => format!("{} h", seconds / 3_600),
+    }
 }
 
 #[cfg(test)]
@@ -374,6 +390,37 @@ mod tests {
         assert_ne!(id, identify_event("other", &old));
         for event in [new, of_other_chat, of_other_type] {
             assert_ne!(id, identify_event("c", &event));
+        }
+    }
+
+    #[test]
+    fn slack_says_how_long_a_customer_has_waited_and_for_whom() {
+        use meridian_proto::time::to_timestamp;
+
+        let hook = Hook {
+            events: vec!["reply_overdue".to_owned()],
+            ..Hook::default()
+        };
+        let cases: [(Option<&str>, i64, &str); 3] = [
+            (Some("ana"), 180, "Reply of ana overdue after 3 min"),
+            (None, 46, "Chat without an agent after 46 s"),
+            (None, 14_400, "Chat without an agent after 4 h"),
+        ];
+
+        for (owner, seconds, expected) in cases {
+            let overdue = api::ReplyOverdue {
+                started_at: to_timestamp(1_000_i64),
+                agent: owner.map(|id| api::EventAgent {
+                    agent_id: id.to_owned(),
+                    ..api::EventAgent::default()
+                }),
+                ..api::ReplyOverdue::default()
+            };
+            let mut event = build_event("sales", Fact::ReplyOverdue(overdue));
+            event.occurred_at = to_timestamp(1_000 + seconds * 1_000);
+
+            assert!(is_subscribed(&hook, &event));
+            assert_eq!(describe_event(&event, &json!({})), expected);
         }
     }
 

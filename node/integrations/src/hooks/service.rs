@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 
-use meridian_admission::access::chats::authorize_staff_read;
+use meridian_admission::access::chats::ChatCaller;
 use meridian_admission::request::{audit_actor, origin_of, principal_of, request_key};
 use meridian_core::command::Command;
 use meridian_core::model;
@@ -155,7 +155,9 @@ impl HookService for HookCaller {
         let principal = principal_of(&request);
         let request = request.into_inner();
         let id = request.chat_id.into();
-        let (_, chat) = authorize_staff_read(&self.driver, principal, request.staff, id).await?;
+        let caller = ChatCaller::identify(principal, Some(request.staff.unwrap_or_default()))?;
+        let caller = caller.allow_lookup();
+        let chat = caller.authorize_details(&self.driver, id).await?;
 
         Ok(Response::new(LookUpCustomerResponse {
             records: self.read_records(&chat).await,

@@ -91,7 +91,10 @@ fn describe_entry(line: &MergedEntry, for_staff: bool) -> String {
         (EntryKind::Translation, _) => "A message was translated".to_owned(),
         (EntryKind::Joined, _) => format!("{name} joined"),
         (EntryKind::Left, _) => format!("{name} left"),
-        (EntryKind::HandedOver, _) => format!("{name} handed the chat over"),
+        (EntryKind::Replaced, _) if for_staff => {
+            format!("{name} did not reply in time, and was replaced")
+        }
+        (EntryKind::HandedOver | EntryKind::Replaced, _) => format!("{name} handed the chat over"),
         (EntryKind::ShiftEnded, _) => format!("The shift of {name} ended"),
         (EntryKind::BotFailed, _) => format!("{name} could not answer; a person will help"),
         (EntryKind::IdleWarning, _) => "The visitor was reminded to reply".to_owned(),

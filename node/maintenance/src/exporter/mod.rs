@@ -30,6 +30,7 @@ use prometheus::{Encoder as _, Registry, TextEncoder};
 use tonic::service::Routes;
 use tonic::transport::Channel;
 
+mod customers;
 mod raft;
 mod routing;
 mod system;
@@ -93,6 +94,7 @@ pub fn start_exporters(
         raft::register_metrics(&meter, driver);
         system::register_metrics(&meter, driver);
         routing::register_metrics(&meter, driver);
+        customers::register_metrics(&meter, driver);
         register_store_lag(&meter, driver, reporting);
         meridian_integrations::hooks::register_hook_gauges(&meter, driver);
         meridian_integrations::secrets::register_secret_gauge(&meter, context);

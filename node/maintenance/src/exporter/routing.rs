@@ -209,7 +209,8 @@ fn register_service_levels(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.queue.service_level",
                 "1",
-                "Of the chats answered or abandoned within the last half hour, the share answered in time.",
+                "Share of the last half hour's waits that were answered in time. A wait beyond its \
+                 target is already a miss.",
             ),
             |m| m.service_level().map(|percent| f64::from(percent) / 1e2),
         ),

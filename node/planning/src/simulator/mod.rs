@@ -295,6 +295,7 @@ impl Simulator<'_> {
                 node: self.node,
                 resume: None,
                 grace_ms: GRACE_MS,
+                available: false,
             });
         }
 

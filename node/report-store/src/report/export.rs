@@ -1,12 +1,13 @@
 //! Exports a report's figures or its chats as text.
 
 use meridian_proto::livechat::v1 as api;
-use meridian_proto::livechat::v1::{ExportFormat, WaitResult};
+use meridian_proto::livechat::v1::{CsvStyle, ExportFormat, WaitResult};
 use meridian_proto::time::ToMillis as _;
 use rusqlite::types::Value;
 use rusqlite::{Connection, Row, params_from_iter};
 use serde_json::Value as ExportCell;
 
+use super::csv::{CsvWriter, ExportNames};
 use super::figures::{format_key_part, parse_dimensions};
 use super::period::ReportPeriod;
 use super::scan::read_enum;
@@ -27,6 +28,7 @@ impl Store {
     pub fn export_report(
         &self,
         request: &api::ExportReportRequest,
+        names: &ExportNames,
         scope: &QueueScope,
         status: &api::StoreStatus,
         now: i64,
@@ -34,15 +36,19 @@ impl Store {
         let Ok(format) = ExportFormat::try_from(request.format) else {
             return Err(StoreError::invalid("format", "is not known"));
         };
+        let Ok(style) = CsvStyle::try_from(request.csv_style) else {
+            return Err(StoreError::invalid("csv_style", "is not known"));
+        };
         if !status.complete {
             return Ok(None);
         }
 
+        let csv = CsvWriter { style, names };
         let report = request.report.clone().unwrap_or_default();
         if matches!(format, ExportFormat::Unspecified | ExportFormat::FiguresCsv) {
             let figures = self.compute_report(&report, scope, status, now)?;
             return Ok(Some(api::ExportReportResponse {
-                text: write_figures(&figures, &parse_dimensions(&report.group_by)?),
+                text: write_figures(&figures, &parse_dimensions(&report.group_by)?, &csv),
                 next_page_token: String::new(),
             }));
         }
@@ -51,7 +57,7 @@ impl Store {
         let query = ChatExport {
             period: ReportPeriod::resolve(report.range.as_ref(), &filter, now)?,
             after: parse_page_token(&request.page_token)?,
-            as_csv: format == ExportFormat::ChatsCsv,
+            csv: (format == ExportFormat::ChatsCsv).then_some(csv),
             filter,
         };
         self.read(|connection| query.write_page(connection, scope).map(Some))
@@ -72,12 +78,13 @@ fn parse_page_token(token: &str) -> Result<Option<(i64, i64)>, StoreError> {
 }
 
 /// One page of chats. Their number equals the report's figure `chats`.
-struct ChatExport {
+struct ChatExport<'a> {
     period: ReportPeriod,
     filter: api::ReportFilter,
     /// The arrival time and event of the previous page's last chat.
     after: Option<(i64, i64)>,
-    as_csv: bool,
+    /// `None` = JSON lines.
+    csv: Option<CsvWriter<'a>>,
 }
 
 /// The exported columns that follow the id, the arrival time and the close reason.
@@ -140,7 +147,7 @@ fn list_chat_columns() -> Vec<(&'static str, String)> {
     ]
 }
 
-impl ChatExport {
+impl ChatExport<'_> {
     fn write_page(
         &self,
         connection: &Connection,
@@ -158,8 +165,10 @@ impl ChatExport {
         let names = [&["chat_id", "arrived_at", "close_reason"], &names[..]].concat();
 
         let mut page = api::ExportReportResponse::default();
-        if self.as_csv && self.after.is_none() {
-            page.text = names.join(",") + "\n";
+        if let Some(csv) = &self.csv
+            && self.after.is_none()
+        {
+            page.text = csv.write_header(&names);
         }
 
         let mut count = 0;
@@ -207,8 +216,8 @@ impl ChatExport {
     }
 
     fn write_line(&self, names: &[&str], cells: &[ExportCell]) -> String {
-        if self.as_csv {
-            return write_csv_line(cells);
+        if let Some(csv) = &self.csv {
+            return csv.write_line(names, cells);
         }
 
         let fields = names.iter().zip(cells);
@@ -224,7 +233,11 @@ fn shorten_enum_name(name: &str, prefix: &str) -> String {
 }
 
 /// Writes a line for each row and for the totals, each followed by the period before.
-fn write_figures(report: &api::GetReportResponse, group_by: &[api::ReportDimension]) -> String {
+fn write_figures(
+    report: &api::GetReportResponse,
+    group_by: &[api::ReportDimension],
+    csv: &CsvWriter,
+) -> String {
     let rows = report.rows.iter();
     let rows = rows.map(|row| (row.key.as_ref(), row.metrics, row.previous));
     let totals = (None, report.totals, report.previous_totals);
@@ -242,11 +255,12 @@ fn write_figures(report: &api::GetReportResponse, group_by: &[api::ReportDimensi
 
             let mut line = describe_line(period, range, key, group_by);
             append_metrics(&mut line, &metrics);
-            let (names, cells): (Vec<_>, Vec<_>) = line.into_iter().unzip();
+            let (names, cells): (Vec<String>, Vec<_>) = line.into_iter().unzip();
+            let names: Vec<_> = names.iter().map(String::as_str).collect();
             if text.is_empty() {
-                text = names.join(",") + "\n";
+                text = csv.write_header(&names);
             }
-            text += &write_csv_line(&cells);
+            text += &csv.write_line(&names, &cells);
         }
     }
     text
@@ -319,11 +333,7 @@ fn append_metrics(line: &mut ExportLine, m: &api::ReportMetrics) {
         ("bot_time", m.bot_time),
     ];
     for (name, summary) in durations {
-        let s = summary.unwrap_or_default();
-        for (part, duration) in [("mean", s.mean), ("median", s.median), ("p90", s.p90)] {
-            let seconds = duration.map(|duration| duration.to_millis() as f64 / 1e3);
-            line.push((format!("{name}_{part}_seconds"), seconds.into()));
-        }
+        append_duration(line, name, summary);
     }
 
     let surveys = [
@@ -358,38 +368,22 @@ fn append_metrics(line: &mut ExportLine, m: &api::ReportMetrics) {
             (format!("{name}_failed"), s.failed.into()),
         ]);
     }
+
+    // New columns go last, so that a script which counts columns keeps working.
+    line.push(("overdue".to_owned(), m.overdue.into()));
+    line.push(("left_unanswered".to_owned(), m.left_unanswered.into()));
+    line.push(("went_quiet".to_owned(), m.went_quiet.into()));
+    append_duration(line, "next_response", m.next_response);
+}
+
+fn append_duration(line: &mut ExportLine, name: &str, summary: Option<api::DurationSummary>) {
+    let s = summary.unwrap_or_default();
+    for (part, duration) in [("mean", s.mean), ("median", s.median), ("p90", s.p90)] {
+        let seconds = duration.map(|duration| duration.to_millis() as f64 / 1e3);
+        line.push((format!("{name}_{part}_seconds"), seconds.into()));
+    }
 }
 
 fn round_cell(number: Option<f64>) -> ExportCell {
     number.map(|number| (number * 100.0).round() / 100.0).into()
-}
-
-fn write_csv_line(cells: &[ExportCell]) -> String {
-    let cells = cells.iter().map(|cell| match cell {
-        ExportCell::Null => String::new(),
-        ExportCell::String(text) => escape_csv_text(text),
-        number => number.to_string(),
-    });
-    cells.collect::<Vec<_>>().join(",") + "\n"
-}
-
-/// Quotes a text where needed. An apostrophe keeps a spreadsheet from running it as a formula.
-fn escape_csv_text(text: &str) -> String {
-    const FORMULA_STARTS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
-
-    let mut escaped = String::new();
-    let mut starts_cell = true;
-    for c in text.chars().map(|c| if c.is_control() { ' ' } else { c }) {
-        if starts_cell && FORMULA_STARTS.contains(&c) {
-            escaped.push('\'');
-        }
-        // Spreadsheets in many countries split lines at semicolons, even within these quotes.
-        starts_cell = c == ';' || starts_cell && (c == '"' || c.is_whitespace());
-        escaped.push(c);
-    }
-
-    if escaped.contains([',', '"', ';']) {
-        return format!("\"{}\"", escaped.replace('"', "\"\""));
-    }
-    escaped
 }

@@ -5,6 +5,7 @@
 //! once per label whether it counts, and for which row.
 
 mod agent_time;
+mod csv;
 mod demand;
 mod export;
 mod figures;
@@ -19,6 +20,7 @@ mod tests;
 
 use rusqlite::Transaction;
 
+pub use self::csv::ExportNames;
 pub use self::figures::mark_expired_days;
 pub(crate) use self::record::record_events;
 pub(crate) use self::selection::select_chats;
@@ -63,6 +65,7 @@ pub(crate) const SCHEMA: &str = "
         reason INTEGER NOT NULL DEFAULT 0,
         transfers INTEGER NOT NULL DEFAULT 0,
         tags TEXT NOT NULL DEFAULT '',
+        went_quiet INTEGER NOT NULL DEFAULT 0,
         PRIMARY KEY (at, number)
     ) WITHOUT ROWID;
     CREATE INDEX arrivals_by_chat ON arrivals (chat);
@@ -76,6 +79,7 @@ pub(crate) const SCHEMA: &str = "
         duration INTEGER NOT NULL,
         open_duration INTEGER NOT NULL,
         own_language INTEGER, -- Null unless an agent answered a visitor with a known language.
+        late_at INTEGER, -- An open wait is overdue after this. Null if that is not known yet.
         chat TEXT NOT NULL,
         PRIMARY KEY (at, number)
     ) WITHOUT ROWID;
@@ -98,6 +102,8 @@ pub(crate) const SCHEMA: &str = "
         duration INTEGER NOT NULL,
         first_reply INTEGER,
         first_response INTEGER, -- The chat's, on the first handling in which a person wrote.
+        next_responses TEXT, -- A JSON array of durations.
+        left_unanswered INTEGER NOT NULL,
         assist INTEGER NOT NULL,
         chat TEXT NOT NULL,
         PRIMARY KEY (at, number)

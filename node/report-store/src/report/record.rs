@@ -10,6 +10,9 @@ use rusqlite::{OptionalExtension as _, Params, Transaction, params};
 use super::agent_time::{AgentStateChange, change_agent_state};
 use super::strip_subtags;
 
+/// The channel of a chat that began on a web page.
+const WEB_CHANNEL: &str = "chat";
+
 /// One transaction, with the memory that saves most of its look-ups.
 struct EventBatch<'a> {
     tx: &'a Transaction<'a>,
@@ -37,6 +40,9 @@ pub(crate) fn record_events(tx: &Transaction, events: &[api::Event]) -> rusqlite
                 batch.waits.insert(wait.start_number, (event, wait));
             }
             Some(Fact::WaitEnded(wait)) => record_wait(batch, event, wait)?,
+            Some(Fact::ReplyOverdue(overdue)) if overdue.agent.is_none() => {
+                record_overdue(batch, event)?;
+            }
             Some(Fact::OfferEnded(offer)) => record_offer(batch, event, offer)?,
             Some(Fact::HandlingStarted(handling)) => {
                 let agent = handling.agent.as_ref();
@@ -97,7 +103,19 @@ pub(super) fn intern_label(
     tx.prepare_cached(create)?.insert(values)
 }
 
-/// Returns the label of a fact about a chat. The channel is empty if the arrival has expired.
+/// Returns the channel of an event's chat. It is empty if the arrival has expired.
+fn find_channel(batch: &EventBatch, event: &api::Event) -> rusqlite::Result<String> {
+    if let Some(channel) = batch.channels.get(event.chat_id.as_str()) {
+        return Ok((*channel).to_owned());
+    }
+
+    let sql = "SELECT channel FROM arrivals JOIN labels ON labels.id = label WHERE chat = ?";
+    let mut statement = batch.tx.prepare_cached(sql)?;
+    let found = statement.query_row([&event.chat_id], |row| row.get::<_, String>(0));
+    Ok(found.optional()?.unwrap_or_default())
+}
+
+/// Returns the label of a fact about a chat.
 fn intern_chat_label(
     batch: &mut EventBatch,
     event: &api::Event,
@@ -105,14 +123,7 @@ fn intern_chat_label(
     region: &str,
     agent: Option<&api::EventAgent>,
 ) -> rusqlite::Result<i64> {
-    let channel = if let Some(channel) = batch.channels.get(event.chat_id.as_str()) {
-        (*channel).to_owned()
-    } else {
-        let sql = "SELECT channel FROM arrivals JOIN labels ON labels.id = label WHERE chat = ?";
-        let mut statement = batch.tx.prepare_cached(sql)?;
-        let found = statement.query_row([&event.chat_id], |row| row.get::<_, String>(0));
-        found.optional()?.unwrap_or_default()
-    };
+    let channel = find_channel(batch, event)?;
     if agent.is_some() {
         return intern_label(batch.tx, &event.queue_id, &channel, language, region, agent);
     }
@@ -208,14 +219,24 @@ fn record_wait(
     });
     let agent = agent.as_ref();
     let label = intern_chat_label(batch, event, &wait.language, &wait.region_id, agent)?;
+
+    // A customer who was overdue before causes no second `reply_overdue` in their next line. The
+    // store does not know staffed hours, so it times only the chats of the web pages.
+    let is_passed_on = matches!(
+        wait.cause(),
+        api::WaitCause::Transfer | api::WaitCause::Requeue
+    );
+    let is_timed = is_passed_on
+        && wait.result() == api::WaitResult::Unspecified
+        && find_channel(batch, event)? == WEB_CHANNEL;
     execute(
         batch.tx,
         "INSERT INTO waits
-        (at, number, label, result, in_target, duration, open_duration, own_language, chat)
-        VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)
+        (at, number, label, result, in_target, duration, open_duration, own_language, chat, late_at)
+        VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10)
         ON CONFLICT DO UPDATE
         SET label = ?3, result = ?4, in_target = ?5, duration = ?6, open_duration = ?7,
-            own_language = ?8",
+            own_language = ?8, late_at = ?10",
         params![
             at,
             number,
@@ -225,8 +246,24 @@ fn record_wait(
             to_column(wait.duration),
             to_column(wait.open_duration),
             wait.own_language,
-            event.chat_id
+            event.chat_id,
+            is_timed.then(|| at + to_column(wait.target))
         ],
+    )
+}
+
+/// Marks a chat's open wait as overdue, unless its time is known already.
+fn record_overdue(batch: &mut EventBatch, event: &api::Event) -> rusqlite::Result<()> {
+    let mut unwritten = batch.waits.values().copied();
+    let start = unwritten.find(|(start, _)| start.chat_id == event.chat_id);
+    if let Some((start, wait)) = start {
+        record_wait(batch, start, wait)?;
+    }
+
+    execute(
+        batch.tx,
+        "UPDATE waits SET late_at = coalesce(late_at, at) WHERE chat = ? AND result = 0",
+        [&event.chat_id],
     )
 }
 
@@ -264,11 +301,14 @@ fn record_handling(
 
     let label = intern_chat_label(batch, event, &handling.language, "", agent)?;
     let by_person = agent.is_some_and(|agent| !agent.bot);
+    let responses = handling.next_responses.iter();
+    let responses: Vec<_> = responses.map(|wait| to_column(Some(*wait))).collect();
     execute(
         batch.tx,
         "INSERT OR REPLACE INTO handlings
-        (at, number, label, result, duration, first_reply, assist, chat)
-        VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
+        (at, number, label, result, duration, first_reply, next_responses, left_unanswered, assist,
+            chat)
+        VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
         params![
             handling.started_at.to_millis(),
             handling.start_number.cast_signed(),
@@ -276,6 +316,8 @@ fn record_handling(
             handling.result,
             to_column(handling.duration),
             to_nullable_column(handling.first_reply).filter(|_| by_person),
+            (by_person && !responses.is_empty()).then(|| format!("{responses:?}")),
+            by_person && handling.left_unanswered,
             handling.assist,
             event.chat_id
         ],
@@ -295,7 +337,7 @@ fn record_close(
     execute(
         batch.tx,
         "UPDATE arrivals SET label = ?, resolution = ?, known = known OR ?, ended_at = at + ?,
-            survey = ?, reason = ?, transfers = ?, tags = ?
+            survey = ?, reason = ?, transfers = ?, tags = ?, went_quiet = ?
         WHERE (at, number) = (SELECT at, number FROM arrivals WHERE chat = ?)",
         params![
             label,
@@ -306,6 +348,7 @@ fn record_close(
             close.reason,
             close.transfers,
             close.tags.join(", "),
+            close.went_quiet,
             event.chat_id
         ],
     )?;

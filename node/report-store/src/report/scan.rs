@@ -17,7 +17,7 @@ pub(super) struct FactTable {
 
 pub(super) const WAITS: FactTable = FactTable {
     name: "waits",
-    columns: "result, in_target, duration, open_duration, own_language",
+    columns: "result, in_target, duration, open_duration, own_language, late_at",
     read: |row| {
         Ok(ReportFact::Wait {
             result: read_enum(row, 2)?,
@@ -25,15 +25,16 @@ pub(super) const WAITS: FactTable = FactTable {
             duration: row.get(4)?,
             open_duration: row.get(5)?,
             own_language: row.get(6)?,
+            late_at: row.get(7)?,
         })
     },
 };
 
 /// All tables with facts about chats.
-pub(super) const FACT_TABLES: [FactTable; 5] = [
+pub(super) const FACT_TABLES: [FactTable; 6] = [
     FactTable {
         name: "arrivals",
-        columns: "resolution, known, ended_at, repeated_at, survey, csat, nps, ces",
+        columns: "resolution, known, ended_at, repeated_at, survey, csat, nps, ces, went_quiet",
         read: |row| {
             Ok(ReportFact::Arrival(ArrivalFact {
                 resolution: row.get(2)?,
@@ -44,6 +45,7 @@ pub(super) const FACT_TABLES: [FactTable; 5] = [
                 csat: row.get(7)?,
                 nps: row.get(8)?,
                 ces: row.get(9)?,
+                went_quiet: row.get(10)?,
             }))
         },
     },
@@ -55,15 +57,21 @@ pub(super) const FACT_TABLES: [FactTable; 5] = [
     },
     FactTable {
         name: "handlings",
-        columns: "result, duration, first_reply, first_response",
+        columns: "result, duration, first_reply, first_response, left_unanswered",
         read: |row| {
             Ok(ReportFact::Handling {
                 result: read_enum(row, 2)?,
                 duration: row.get(3)?,
                 first_reply: row.get(4)?,
                 first_response: row.get(5)?,
+                left_unanswered: row.get(6)?,
             })
         },
+    },
+    FactTable {
+        name: "handlings CROSS JOIN json_each(next_responses) AS response",
+        columns: "response.value",
+        read: |row| Ok(ReportFact::NextResponse(row.get(2)?)),
     },
     FactTable {
         name: "review_scores",

@@ -64,7 +64,7 @@ pub(crate) fn select_chats(
     let spans = format!("{:?}", period.list_spans());
     let mut selects = Vec::new();
     let mut values = Vec::new();
-    for (table, condition) in locate_figure(figure) {
+    for (table, condition) in locate_figure(figure, now) {
         // CROSS JOIN fixes the order, so that SQLite reads only the period.
         selects.push(format!(
             "SELECT fact.chat FROM json_each(?) AS span
@@ -82,7 +82,7 @@ pub(crate) fn select_chats(
 }
 
 /// Returns the tables that hold a figure's facts, each with its condition.
-fn locate_figure(figure: ReportFigure) -> Vec<(&'static str, String)> {
+fn locate_figure(figure: ReportFigure, now: i64) -> Vec<(&'static str, String)> {
     use ReportFigure::*;
     let open = WaitResult::Unspecified as i32;
     let answered = WaitResult::Answered as i32;
@@ -95,13 +95,21 @@ fn locate_figure(figure: ReportFigure) -> Vec<(&'static str, String)> {
             let tables = ["arrivals", "waits", "offers", "handlings", "review_scores"];
             return tables.map(|table| (table, "TRUE".to_owned())).into();
         }
+        LeftUnanswered => {
+            let dismissed = format!("fact.result = {}", WaitResult::Dismissed as i32);
+            let handlings = ("handlings", "fact.left_unanswered".to_owned());
+            return vec![handlings, ("waits", dismissed)];
+        }
         Chats => ("arrivals", "TRUE".to_owned()),
         Received => ("waits", "TRUE".to_owned()),
         Answered => ("waits", format!("fact.result = {answered}")),
         AnsweredInTarget => ("waits", "fact.in_target".to_owned()),
         MissedTarget => (
             "waits",
-            format!("fact.result IN ({answered}, {abandoned}) AND NOT fact.in_target"),
+            format!(
+                "(fact.result IN ({answered}, {abandoned}) AND NOT fact.in_target
+                OR fact.late_at < {now})"
+            ),
         ),
         Abandoned => ("waits", format!("fact.result = {abandoned}")),
         FlowedOut => (
@@ -111,6 +119,8 @@ fn locate_figure(figure: ReportFigure) -> Vec<(&'static str, String)> {
         Waiting => ("waits", format!("fact.result = {open}")),
         OtherLanguage => ("waits", "NOT fact.own_language".to_owned()),
         Handled => ("handlings", "NOT labels.bot".to_owned()),
+        NextResponse => ("handlings", "fact.next_responses NOT NULL".to_owned()),
+        WentQuiet => ("arrivals", "fact.went_quiet".to_owned()),
         Resolved => ("arrivals", "fact.resolution IS NOT NULL".to_owned()),
         FirstContactResolved => ("arrivals", format!("{first_contact} AND NOT {repeated}")),
         Repeated => ("arrivals", format!("{first_contact} AND {repeated}")),

@@ -20,6 +20,7 @@ pub(super) enum ReportFact {
         duration: i64,
         open_duration: i64,
         own_language: Option<bool>,
+        late_at: Option<i64>,
     },
     Offer(OfferResult),
     Handling {
@@ -27,7 +28,10 @@ pub(super) enum ReportFact {
         duration: i64,
         first_reply: Option<i64>,
         first_response: Option<i64>,
+        left_unanswered: bool,
     },
+    /// A customer's wait for one of a person's later replies.
+    NextResponse(i64),
     Review {
         score: u32,
         failed: bool,
@@ -50,6 +54,7 @@ pub(super) struct ArrivalFact {
     pub csat: Option<u32>,
     pub nps: Option<u32>,
     pub ces: Option<u32>,
+    pub went_quiet: bool,
 }
 
 /// The facts of one row of a report, or of its totals.
@@ -61,6 +66,7 @@ pub(super) struct ReportTally {
     speed_of_answer_while_open: DurationSamples,
     first_response: DurationSamples,
     agent_first_response: DurationSamples,
+    next_response: DurationSamples,
     handle_time: DurationSamples,
     resolution_time: DurationSamples,
     bot_time: DurationSamples,
@@ -92,10 +98,15 @@ impl ReportTally {
                 duration,
                 open_duration,
                 own_language,
+                late_at,
             } => {
                 counts.received += 1;
+                counts.left_unanswered += u32::from(result == WaitResult::Dismissed);
                 match result {
-                    WaitResult::Unspecified => counts.waiting += 1,
+                    WaitResult::Unspecified => {
+                        counts.waiting += 1;
+                        counts.overdue += u32::from(late_at.is_some_and(|at| at < now));
+                    }
                     WaitResult::Abandoned => counts.abandoned += 1,
                     WaitResult::Answered => {
                         counts.answered += 1;
@@ -126,13 +137,16 @@ impl ReportTally {
                 duration,
                 first_reply,
                 first_response,
+                left_unanswered,
                 ..
             } => {
+                counts.left_unanswered += u32::from(left_unanswered);
                 counts.handled += 1;
                 self.handle_time.add(Some(duration));
                 self.agent_first_response.add(first_reply);
                 self.first_response.add(first_response);
             }
+            ReportFact::NextResponse(duration) => self.next_response.add(Some(duration)),
             ReportFact::Review {
                 score,
                 failed,
@@ -150,6 +164,7 @@ impl ReportTally {
     fn add_arrival(&mut self, chat: ArrivalFact, bot: bool, now: i64) {
         self.counts.chats += 1;
         self.counts.resolved += u32::from(chat.resolution.is_some());
+        self.counts.went_quiet += u32::from(chat.went_quiet);
         self.resolution_time.add(chat.resolution);
 
         if chat.known && chat.resolution.is_some() {
@@ -174,7 +189,7 @@ impl ReportTally {
     /// Computes the figures.
     pub fn into_metrics(self) -> api::ReportMetrics {
         let counts = self.counts;
-        let judged = counts.answered + counts.abandoned;
+        let judged = counts.answered + counts.abandoned + counts.overdue;
         let busy = self.busy_ms as f64;
 
         api::ReportMetrics {
@@ -185,6 +200,7 @@ impl ReportTally {
             speed_of_answer_while_open: self.speed_of_answer_while_open.summarize(),
             first_response: self.first_response.summarize(),
             agent_first_response: self.agent_first_response.summarize(),
+            next_response: self.next_response.summarize(),
             handle_time: self.handle_time.summarize(),
             resolution_time: self.resolution_time.summarize(),
             bot_time: self.bot_time.summarize(),
@@ -215,6 +231,7 @@ pub fn tally_waits<'a>(waits: impl IntoIterator<Item = &'a api::ChatWait>) -> ap
             duration: wait.duration.to_millis().cast_signed(),
             open_duration: wait.open_duration.to_millis().cast_signed(),
             own_language: wait.own_language,
+            late_at: None,
         };
         tally.add(fact, false, 0);
     }

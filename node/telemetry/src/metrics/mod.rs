@@ -43,6 +43,7 @@ struct Instruments {
     results: Vec<(Operation, Counter<u64>)>,
     calls: Histogram<f64>,
     writes: Histogram<f64>,
+    reads: Counter<u64>,
     applied: Histogram<f64>,
     syncs: Histogram<f64>,
     waits: Histogram<f64>,
@@ -76,6 +77,11 @@ pub fn install_instruments(meter: &Meter) {
              result.",
             &LATENCY_BUCKETS,
         ),
+        reads: meter
+            .u64_counter("meridian.linearizable_reads")
+            .with_unit("{read}")
+            .with_description("Reads on this node that waited for the leader and its majority.")
+            .build(),
         applied: seconds(
             "meridian.apply.duration",
             "Time to apply one committed command on this replica.",
@@ -117,6 +123,7 @@ pub fn install_instruments(meter: &Meter) {
             .build(),
     };
     // Start the series at zero, so that the first event shows as an increase.
+    instruments.reads.add(0, &[]);
     for (what, why) in REJECTIONS {
         instruments.rejected.add(0, &rejection_labels(what, why));
     }
@@ -163,6 +170,13 @@ pub fn observe_write(command: &'static str, result: &'static str, took: Duration
             KeyValue::new("result", result),
         ];
         m.writes.record(took.as_secs_f64(), &labels);
+    }
+}
+
+/// Counts a read that waits for the leader.
+pub fn observe_linearizable_read() {
+    if let Some(m) = &*INSTRUMENTS.read() {
+        m.reads.add(1, &[]);
     }
 }
 

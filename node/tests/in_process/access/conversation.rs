@@ -2,8 +2,11 @@
 
 mod actions;
 mod contacts;
+mod desk;
 mod events;
+mod inbox;
 mod invitations;
+mod now;
 mod oversight;
 mod permissions;
 mod quality;

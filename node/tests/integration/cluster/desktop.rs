@@ -53,6 +53,7 @@ impl Desktop {
             agent_id: agent.into(),
             resume_epoch: resume,
             grace_period: to_nonzero_duration(u64::from(grace_ms)),
+            available: false,
         };
         // Use a unique request id, so that this is not a retry of an earlier or fixture session.
         let number = HELLOS.fetch_add(1, Ordering::Relaxed);

@@ -288,4 +288,11 @@ async fn the_offer_of_a_new_email_has_its_subject_and_first_words() {
         let topic = text_of(&f.describe_chat(&chat).await["topic"]);
         assert!(topic.starts_with(start) && topic.len() <= 500, "{topic}");
     }
+
+    let rest = "Subject: Card 4111111111111111\n\nIs it blocked?";
+    let chat = f.store_email(KIM, "support+vip@example.com", rest).await;
+    let envelope = f.read_last_envelope(&chat).await;
+    assert_eq!(envelope["subject"], "Card ************1111");
+    assert_eq!(envelope["subject"], f.describe_chat(&chat).await["subject"]);
+    assert_eq!(envelope["toAddress"], "support@example.com");
 }

@@ -104,6 +104,7 @@ async fn sign_in_is_bound_to_one_browser_but_to_no_node() {
             "exp": get_current_timestamp() + 600,
             "nonce": query["nonce"],
             "email": "olga@example.com",
+            "name": "Olga Berg",
             "roles": "agent",
         });
         claims[claim] = value;
@@ -204,6 +205,24 @@ async fn sign_in_is_bound_to_one_browser_but_to_no_node() {
         records.iter().all(|record| audit.contains(record))
     })
     .await;
+
+    // The provider's name only fills a gap, so a supervisor keeps the alias that she chose.
+    let (mut lead, state, code) = authorize("desk", "roles", json!("supervisor")).await;
+    assert_eq!(finish(&mut lead, &state, &code).await, "/desk");
+    wait_until("the provider's name is stored", async || {
+        identify(&lead, "desk").await["displayName"] == "Olga Berg"
+    })
+    .await;
+    let alias = json!({"requestId": "alias", "name": "olga", "displayName": "Oli"});
+    let mut renamer = lead.clone();
+    let renamed = renamer.call("desk", "AccountService/SetDisplayName", alias);
+    assert_eq!(renamed.await, json!({}));
+    let (mut again, state, code) = authorize("desk", "roles", json!("supervisor")).await;
+    assert_eq!(finish(&mut again, &state, &code).await, "/desk");
+    // This read asks the leader, which gives the sign-in's writes time to commit.
+    let sessions = again.call("desk", "AccountService/ListSessions", json!({}));
+    sessions.await;
+    assert_eq!(identify(&again, "desk").await["displayName"], "Oli");
 
     let revoke = async |mut browser: Browser| {
         let request = json!({"requestId": "r"});

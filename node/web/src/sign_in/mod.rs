@@ -15,7 +15,9 @@ use axum::http::{HeaderMap, Uri, header};
 use axum::response::{AppendHeaders, IntoResponse as _, NoContent, Redirect, Response};
 use cookie::SameSite;
 use meridian_admission::access::oidc::OidcError;
-use meridian_admission::access::oidc::code_flow::{CodeFlow, SignInAttempt, SignInError};
+use meridian_admission::access::oidc::code_flow::{
+    CodeFlow, ProviderIdentity, SignInAttempt, SignInError,
+};
 use meridian_admission::access::{AccessControl, Principal, Scope, parse_bearer};
 use meridian_core::command::Command;
 use meridian_core::model::session::{SessionRecord, SignInMethod};
@@ -263,7 +265,10 @@ impl SignIn {
         query: &str,
         request: &HeaderMap,
     ) -> Result<SetCookie, SignInError> {
-        let principal = self
+        let ProviderIdentity {
+            principal,
+            display_name,
+        } = self
             .require_code_flow()?
             .redeem_code(attempt, query, self.driver.now())
             .await?;
@@ -284,6 +289,9 @@ impl SignIn {
         self.recorder
             .record_session(&session, record)
             .map_err(|status| SignInError::Unavailable(status.message().to_owned()))?;
+        if let Some(shown) = display_name.filter(|_| role == AccessRole::Supervisor) {
+            self.recorder.record_display_name(&session.name, shown);
+        }
         Ok(page.store_token(&token, SESSION_MS))
     }
 

@@ -109,6 +109,24 @@ impl SignInRecorder {
         Ok(())
     }
 
+    /// Stores the name that the identity provider gives a supervisor, unless they have one.
+    ///
+    /// Visitors see the name, so a sign-in must not replace an alias with the legal name.
+    pub(super) fn record_display_name(&self, name: &str, shown: String) {
+        let state = self.driver.state();
+        let account = state.accounts().get(name);
+        let has_name = account.is_some_and(|account| !account.display_name.is_empty());
+        drop(state);
+
+        if !has_name {
+            let command = Command::ChangeAccount {
+                name: name.to_owned(),
+                change: AccountChange::SetDisplayName(shown),
+            };
+            self.spawn_write(command, SESSION_MS);
+        }
+    }
+
     /// Records that a wallboard signed in with a key. The key itself is its cookie.
     pub(super) fn record_wallboard(&self, key: &str) {
         if self.wallboards.take_token(key.to_owned()).is_ok() {

@@ -32,6 +32,7 @@ impl Player {
             Action::ConfirmAddress => self.confirm_address(step, label).await,
             Action::FollowUp => self.follow_up(step, label).await,
             Action::Snooze => self.snooze(step, label).await,
+            Action::Take => self.take_chat(step, label).await,
             Action::Transfer => self.transfer(step, label).await,
             Action::End => self.end_chat(step, label).await,
             Action::Rate => self.rate_chat(step, label).await,
@@ -251,7 +252,10 @@ impl Player {
         label: ChatLabel,
         kind: SecretKind,
     ) -> ActionResult {
-        self.join_chat(step, label).await?;
+        // The staff may add a note without taking part.
+        if kind != SecretKind::Note {
+            self.join_chat(step, label).await?;
+        }
         let (id, text) = self.invent_in_chat(step, kind);
         let mut message = json!({"text": text});
 
@@ -382,6 +386,16 @@ impl Player {
         }
         let reply = self.act_as_agent(step, json!({"setPending": request}));
         Ok(reply.await?.map(|_| self.check_writer(step, label)))
+    }
+
+    async fn take_chat(&mut self, step: &Step, label: ChatLabel) -> ActionResult {
+        let request = self.build_request(step, false, json!({}));
+        let reply = self.act_as_agent(step, json!({"takeChat": request}));
+
+        Ok(reply.await?.map(|_| {
+            self.check_writer(step, label);
+            self.model.chat_mut(label).is_unanswered_follow_up = false;
+        }))
     }
 
     /// Sends a chat to the other queue, whose staff may then read all of it.

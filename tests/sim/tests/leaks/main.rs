@@ -99,6 +99,8 @@ fn list_expected() -> BTreeSet<String> {
         "ConversationService/WatchConversation",
         "ConversationService/WatchStaffConversations",
         "HistoryService/SearchChats",
+        "InboxService/WatchInbox",
+        "InboxService/WatchNow",
     ];
 
     let mut expected = BTreeSet::from(["idVerified", "emailVerified"].map(String::from));

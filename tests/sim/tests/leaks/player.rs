@@ -58,7 +58,7 @@ pub struct Player {
 }
 
 impl Player {
-    /// Makes both agents available.
+    /// Makes both agents available, and opens the lists of the staff outside the restricted queue.
     pub async fn start(node: LeakNode) -> anyhow::Result<Self> {
         let mut player = Self {
             node,
@@ -77,18 +77,15 @@ impl Player {
         for person in [Person::Bea, Person::Rita] {
             player.begin_shift(person).await?;
         }
+        for person in [Person::Bea, Person::Sue] {
+            let all = json!({"list": "INBOX_LIST_ALL"});
+            player.watch_lists(&build_first_step(person), all).await?;
+        }
         Ok(player)
     }
 
     async fn begin_shift(&mut self, person: Person) -> anyhow::Result<()> {
-        let step = Step {
-            number: 0,
-            person,
-            action: Action::Watch,
-            chat: None,
-            by_link: false,
-            seed: 0,
-        };
+        let step = build_first_step(person);
         let hello = json!({"agentId": person.id()});
         self.watch(&step, "AgentService/Subscribe", hello).await?;
         sleep(SETTLE_TIME).await;
@@ -315,6 +312,18 @@ impl Player {
             }
         });
         Ok(())
+    }
+}
+
+/// Returns the step under which a person opens streams before the sequence begins.
+fn build_first_step(person: Person) -> Step {
+    Step {
+        number: 0,
+        person,
+        action: Action::Watch,
+        chat: None,
+        by_link: false,
+        seed: 0,
     }
 }
 

@@ -1,7 +1,7 @@
 //! The actions that only read.
 
 use rand::RngExt as _;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::actions::ActionResult;
 use crate::model::{Person, SecretKind};
@@ -128,8 +128,30 @@ impl Player {
         Ok(Some(()))
     }
 
+    /// Opens the person's live lists of chats. They stay open while chats change their queues.
+    pub async fn watch_lists(&mut self, step: &Step, mut request: Value) -> anyhow::Result<()> {
+        if step.person.is_agent() {
+            request["agentId"] = step.person.id().into();
+        } else {
+            // The queues have short targets, so an unanswered chat appears here within seconds.
+            let filter = json!({"queueId": request["queueId"].as_str().unwrap_or_default()});
+            self.watch(step, "InboxService/WatchNow", filter).await?;
+        }
+        self.watch(step, "InboxService/WatchInbox", request).await
+    }
+
     /// Reads the lists, and searches for a word that the person has guessed.
     pub async fn search(&mut self, step: &Step) -> ActionResult {
+        // A filter must not widen a list.
+        let filters = [
+            json!({"list": "INBOX_LIST_ALL", "queueId": "bank"}),
+            json!({"list": "INBOX_LIST_ALL", "ownerId": "rita"}),
+            json!({"list": "INBOX_LIST_PENDING"}),
+            json!({"list": "INBOX_LIST_MINE"}),
+        ];
+        let filter = filters[self.random.random_range(0..filters.len())].clone();
+        self.watch_lists(step, filter).await?;
+
         if step.person.is_agent() {
             let request = json!({"agentId": step.person.id()});
             self.call(step, "PageService/GetDesk", request).await?;

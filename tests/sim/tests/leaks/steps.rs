@@ -30,6 +30,7 @@ pub enum Action {
     ConfirmAddress,
     FollowUp,
     Snooze,
+    Take,
     Transfer,
     End,
     Rate,
@@ -44,7 +45,7 @@ pub enum Action {
 }
 
 /// All actions, each with its usual weight.
-pub const ACTIONS: [(Action, u32); 26] = [
+pub const ACTIONS: [(Action, u32); 27] = [
     (Action::Start, 14),
     (Action::SignIn, 2),
     (Action::SignOut, 1),
@@ -60,6 +61,7 @@ pub const ACTIONS: [(Action, u32); 26] = [
     (Action::ConfirmAddress, 10),
     (Action::FollowUp, 9),
     (Action::Snooze, 1),
+    (Action::Take, 1),
     (Action::Transfer, 2),
     (Action::End, 10),
     (Action::Rate, 1),
@@ -168,7 +170,7 @@ pub fn is_possible(player: &Player, step: &Step) -> bool {
     match step.action {
         Start | SignIn | SignOut | EmailSupport | Wait => is_browser,
         Search | SendNote | SetAttribute | FollowUp | Transfer => is_staff,
-        Snooze => is_staff && step.person.is_agent(),
+        Snooze | Take => is_staff && step.person.is_agent(),
         ConfirmAddress | Rate => !is_staff,
         Forward => step.by_link && step.person != Person::Max,
         StartFromLink | Reply => step.by_link,
@@ -203,7 +205,10 @@ fn is_promising(player: &Player, step: &Step) -> bool {
                 .values()
                 .any(|other| other.is_open && other.customer == chat.customer),
             StartFromLink | Rate => !chat.is_open,
-            Send | SendNote | SendFile | Snooze | Transfer | End | Watch => chat.is_open,
+            // Agents accept at once, so mostly follow-ups lack an owner.
+            Take => chat.is_open && chat.is_unanswered_follow_up,
+            Send | SendNote | SendFile | Snooze | Transfer | End => chat.is_open,
+            Watch => chat.is_open || is_staff,
             SetPhone | SetAddress => !step.by_link && (chat.is_open || is_staff),
             ConfirmAddress => chat.is_open && player.owns_address(step.person, label),
             _ => true,

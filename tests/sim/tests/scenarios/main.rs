@@ -4,6 +4,7 @@
 
 mod conversation;
 mod divergence;
+mod forgotten;
 mod half_failures;
 mod leadership;
 mod seeds;

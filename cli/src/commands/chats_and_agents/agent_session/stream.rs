@@ -47,6 +47,7 @@ impl<'a> AgentSessionStream<'a> {
             agent_id: agent.to_owned(),
             resume_epoch: 0,
             grace_period: to_nonzero_duration(u64::from(grace_ms)),
+            available: false,
         };
         let streams = open_session(&context.cluster, &hello).await?;
         Ok(Self {

@@ -11,6 +11,7 @@ use super::model::{AgentActivity, DashboardModel};
 use super::tables::{DashboardRow, TableKind, longest_wait_ms};
 use super::ui_state::UiState;
 use crate::output::{DisplayClock, TableCell, Tone, pluralize, printable};
+use crate::render::read_customers;
 use crate::time::format_rough;
 
 /// Maximum width of the id column.
@@ -191,7 +192,7 @@ impl FrameRenderer<'_> {
         let queues = self.model.queues.values();
         let (waiting, active) = queues.fold((0_u64, 0_u64), |(waiting, active), queue| {
             (
-                waiting + u64::from(queue.waiting),
+                waiting + u64::from(read_customers(queue).total),
                 active + u64::from(queue.active),
             )
         });

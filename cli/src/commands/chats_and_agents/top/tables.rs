@@ -13,7 +13,7 @@ use super::model::{
 };
 use super::nodes::DashboardNode;
 use crate::output::{DisplayClock, TableCell, Tabular as _, Tone, encode_yaml, printable};
-use crate::render::{NodeStatus, role_cell};
+use crate::render::{NodeStatus, read_customers, role_cell};
 use crate::time::format_rough;
 
 /// One of the dashboard's tables.
@@ -166,18 +166,19 @@ fn queue_row<'a>(
     clock: &DisplayClock,
 ) -> DashboardRow<'a> {
     let target = u64::from(model.target_ms(&queue.queue_id)).max(1);
+    let customers = read_customers(queue);
     let low = queue
         .service_level
         .is_some_and(|level| level < queue.service_level_target);
     let urgency = match waited_ms(queue, clock) {
         // Rank by the elapsed fraction of the service level threshold.
         Some(waited) => 2 + waited.saturating_mul(1_000) / target,
-        None => u64::from(low),
+        None => u64::from(low || customers.late_backlog > 0),
     };
     DashboardRow {
         id: queue.queue_id.clone(),
         urgency,
-        magnitude: queue.waiting.into(),
+        magnitude: customers.total.into(),
         data: RowData::Queue(queue),
     }
 }
@@ -240,9 +241,9 @@ fn node_row(node: DashboardNode) -> DashboardRow<'static> {
     }
 }
 
-/// Returns the wait of the queue's oldest chat; `None` if no chat is waiting.
+/// Returns the longest wait in the queue's live chats; `None` if no customer waits.
 fn waited_ms(queue: &api::QueueState, clock: &DisplayClock) -> Option<u64> {
-    let at = queue.oldest_arrived_at.to_millis();
+    let at = read_customers(queue).oldest_live_at.to_millis();
     (at != 0).then(|| u64::try_from(clock.now_ms - at).unwrap_or(0))
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use meridian_core::limits::NAME_BYTES_MAX;
 use meridian_environment::secrets::{OIDC_CLIENT_SECRET, SecretStore};
 use meridian_environment::settings::web::WebSettings;
 use meridian_time::UtcTime;
@@ -63,6 +64,14 @@ impl SignInAttempt {
             verifier,
         }
     }
+}
+
+/// A person for whom the provider vouches.
+pub struct ProviderIdentity {
+    /// The person's name and role.
+    pub principal: Principal,
+    /// The token's `name` claim, if it is usable.
+    pub display_name: Option<String>,
 }
 
 type DiscoveryResult = Result<(Client, ProviderMetadata), String>;
@@ -148,7 +157,7 @@ impl CodeFlow {
         attempt: &SignInAttempt,
         query: &str,
         now: UtcTime,
-    ) -> Result<Principal, SignInError> {
+    ) -> Result<ProviderIdentity, SignInError> {
         let find_parameter = |wanted: &str| {
             let mut pairs = form_urlencoded::parse(query.as_bytes());
             pairs.find_map(|(name, value)| (name == wanted).then_some(value))
@@ -175,7 +184,17 @@ impl CodeFlow {
         {
             return Err(OidcError::MissingClaim("nonce".to_owned()).into());
         }
-        Ok(self.provider.authenticate(&token, now)?)
+        let principal = self.provider.authenticate(&token, now)?;
+
+        // Some providers put the address there, which visitors must not see.
+        let display_name = claims.get("name").and_then(|name| name.as_str());
+        let display_name = display_name
+            .map(str::trim)
+            .filter(|name| (1..=NAME_BYTES_MAX).contains(&name.len()) && !name.contains('@'));
+        Ok(ProviderIdentity {
+            principal,
+            display_name: display_name.map(str::to_owned),
+        })
     }
 
     async fn fetch_id_token(

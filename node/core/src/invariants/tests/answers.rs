@@ -17,7 +17,10 @@ fn with_unread_answer() -> InvariantFixture {
 
 /// Changes the address without a word to the outbox.
 fn overwrite_address(state: &mut State, address: &str) {
-    state.edit_chat(&"first".into(), |chat| chat.details.email = address.into());
+    let id = ChatId::from("first");
+    state.unindex_visitor(&id);
+    state.edit_chat(&id, |chat| chat.details.email = address.into());
+    state.index_visitor(&id);
 }
 
 #[test]

@@ -28,6 +28,7 @@ impl Index {
         differ("arrivals", same_maps(&self.arrivals, &other.arrivals))?;
         differ("the backlog", same_maps(&self.backlog, &other.backlog))?;
         differ("parked chats", same_maps(&self.parked, &other.parked))?;
+        differ("late waits", self.late == other.late)?;
         differ("turns", self.turns == other.turns)?;
         differ("order", order(self) == order(other))?;
         differ("sessions by node", self.nodes == other.nodes)?;
@@ -78,6 +79,7 @@ impl Index {
         differ("pages by node", self.pages == other.pages)?;
         differ("assists", self.assists == other.assists)?;
         differ("contacts", self.contacts == other.contacts)?;
+        differ("addresses", self.addresses == other.addresses)?;
         differ("sources", self.sources == other.sources)?;
         differ("transferred chats", self.transferred == other.transferred)?;
         differ("translations", self.untranslated == other.untranslated)?;

@@ -77,7 +77,12 @@ pub(crate) enum Deadline {
     Slide(QueueId),
     /// The visitor's page was away too long.
     Lease(ChatId),
-    /// The visitor has not answered for too long, or the owner has not written yet.
+    /// A wait in line passes its target, and so is a miss of the service level.
+    Target(ChatId),
+    /// A customer's wait reaches its next stage, or a chat goes quiet. This comes before `Idle`, so
+    /// that a chat has its mark when it becomes pending.
+    Customer(ChatId),
+    /// The visitor has not answered for too long.
     Idle(ChatId),
     /// A bot has not answered its turn.
     Turn(ChatId),
@@ -107,6 +112,8 @@ pub(crate) struct Index {
     pub arrivals: BTreeMap<QueueId, BTreeSet<(UtcTime, ChatId)>>,
     /// Waiting chats of absent visitors, by the start of their wait.
     pub backlog: BTreeMap<QueueId, BTreeSet<(UtcTime, ChatId)>>,
+    /// Chats whose open wait has passed its target, by the queue of that wait.
+    pub late: BTreeMap<QueueId, BTreeSet<ChatId>>,
     /// Pending and escalated chats by their last agent.
     pub parked: BTreeMap<AgentId, BTreeSet<ChatId>>,
     /// Open turns by bot, in the order of their deadlines.
@@ -140,6 +147,8 @@ pub(crate) struct Index {
     pub assists: BTreeMap<ChatId, BTreeSet<(u32, ChatId)>>,
     /// Chats by contact id. Changes only when a chat starts, is adopted or is evicted.
     pub contacts: BTreeSet<(ContactId, ChatId)>,
+    /// Chats by their email address, in lower case. No decision depends on it.
+    pub addresses: BTreeSet<(String, ChatId)>,
     /// Chats by the digest of their network address.
     pub sources: BTreeSet<(SourceDigest, ChatId)>,
     /// Number of chat groups held for each agent.
@@ -243,6 +252,8 @@ pub struct QueueCounts {
     pub pending: u32,
     /// Escalated to an external channel.
     pub escalated: u32,
+    /// Active chats for which another owner is sought. They do not count as waiting or offered.
+    pub handovers: u32,
 }
 
 impl Index {
@@ -351,6 +362,8 @@ impl Deadline {
             | Self::Backlog(c)
             | Self::Pending(c)
             | Self::Lease(c)
+            | Self::Target(c)
+            | Self::Customer(c)
             | Self::Idle(c)
             | Self::Turn(c)
             | Self::Escalated(c)

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use meridian_mutants::{self as mutants, Mutant};
-use meridian_time::Millis;
+use meridian_time::{Millis, UtcTime};
 
 use crate::ids::*;
 use crate::model::effect::Effect;
@@ -17,6 +17,7 @@ impl Index {
     fn update_counts(&mut self, chat: &Chat, up: bool) {
         let counts = self.counts.entry(chat.queue.clone()).or_default();
         let count = match &chat.phase {
+            Phase::Waiting | Phase::Offered { .. } if chat.is_handover() => &mut counts.handovers,
             Phase::Waiting if !chat.visitor_present() => &mut counts.backlog,
             Phase::Waiting => &mut counts.waiting,
             Phase::Offered { .. } => &mut counts.offered,
@@ -125,8 +126,11 @@ impl State {
         for deadline in &row.deadlines {
             index.deadlines.remove(deadline);
         }
-        if let Some(due) = chat.conversation.idle_due {
-            index.deadlines.remove(&(due, Deadline::Idle(id.clone())));
+        for deadline in list_moving_deadlines(chat) {
+            index.deadlines.remove(&deadline);
+        }
+        if let Some(queue) = chat.tracking.late_queue() {
+            remove_member(&mut index.late, queue, id);
         }
         if let Some(node) = page_node(chat) {
             remove_member(&mut index.pages, &node, id);
@@ -219,9 +223,10 @@ impl State {
         let chat_group = waits.then(|| self.join_chat_group(id, &mut deadlines));
         let index = &mut self.index;
         index.deadlines.extend(deadlines.iter().cloned());
-        // Messages move this deadline without reindexing, so it is not in the row.
-        if let Some(due) = chat.conversation.idle_due {
-            index.deadlines.insert((due, Deadline::Idle(id.clone())));
+        index.deadlines.extend(list_moving_deadlines(&chat));
+        if let Some(queue) = chat.tracking.late_queue() {
+            let late = index.late.entry(queue.clone()).or_default();
+            late.insert(id.clone());
         }
 
         index.update_counts(&chat, true);
@@ -262,6 +267,21 @@ impl State {
         }
         holders
     }
+}
+
+/// Returns the deadlines that move without reindexing, and so are not in a chat's row.
+fn list_moving_deadlines(chat: &Chat) -> impl Iterator<Item = (UtcTime, Deadline)> + use<> {
+    let id = &chat.id;
+    let idle = chat.conversation.idle_due;
+    let customer = chat.conversation.customer_due();
+    let target = chat.tracking.late_at();
+
+    let deadlines = [
+        idle.map(|at| (at, Deadline::Idle(id.clone()))),
+        customer.map(|at| (at, Deadline::Customer(id.clone()))),
+        target.map(|at| (at, Deadline::Target(id.clone()))),
+    ];
+    deadlines.into_iter().flatten()
 }
 
 /// Returns the node that the page of an open chat is connected to.

@@ -30,6 +30,8 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
         })),
         Wire::RecordChannelReceipt(receipt) => Command::RecordChannelReceipt(read_record(receipt)?),
         Wire::RecordFeedback(new) => quality::read_feedback(new)?,
+        Wire::ResumeChat(a) => Command::TakeChat { agent: agent(a.agent), epoch: a.epoch, chat: id(a.chat), resume_only: true },
+        Wire::TakeChat(a) => Command::TakeChat { agent: agent(a.agent), epoch: a.epoch, chat: id(a.chat), resume_only: false },
         Wire::LoseSession(a) => Command::LoseSession {
             agent: agent(a.agent),
             epoch: a.epoch,

@@ -9,13 +9,13 @@ macro_rules! match_command {
             $direction $value { $($arms)* }
             LeaveChat(ChatRef) { chat }
             ChooseLanguage(ChooseLanguage) { chat, language, resolved, inferred }
-            OpenSession(OpenSession) { agent, node, resume, grace_ms }
+            OpenSession(OpenSession) { agent, node, resume, grace_ms, available }
             NodeLost(NodeLost) { node }
             SetPresence(SetPresence) { agent, epoch, presence, overtime }
             DeclineOffer(AnswerOffer) { agent, epoch, chat, assignment, reason }
             EndChat(SessionRef) { agent, epoch, chat }
             FinishWrapUp(SessionRef) { agent, epoch, chat }
-            ResumeChat(SessionRef) { agent, epoch, chat }
+            PostponeHandover(SessionRef) { agent, epoch, chat }
             VisitorSeen(VisitorRef) { chat, node }
             VisitorGone(VisitorRef) { chat, node }
             RequestCallBack(RequestCallBack) { chat, at }

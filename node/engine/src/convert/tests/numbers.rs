@@ -67,6 +67,7 @@ fn stored_numbers_never_change() {
     pin_numbers! {
         EntryKind:
         Message = 1, Removal = 2, Translation = 210, Joined = 3, Left = 4, HandedOver = 5,
+        Replaced = 600,
         ShiftEnded = 90, BotFailed = 15, IdleWarning = 6, Pending = 50, Ended = 7, Closed = 8,
     }
     pin_numbers! {
@@ -89,7 +90,7 @@ fn stored_numbers_never_change() {
         Held = 1, Bot = 2, Queue = 3, Rank = 4, Region = 5, Language = 6, Skill = 7, Capacity = 8,
     }
     pin_numbers!(OfferResult: Accepted = 1, Declined = 2, Missed = 3, Withdrawn = 4);
-    pin_numbers!(OwnerSilence: None = 0, Started = 1, Warned = 2, Overdue = 3);
+    pin_numbers!(OwnerSilence: None = 0, Started = 1, Warned = 2, Overdue = 3, Reported = 4);
     pin_numbers!(Party: Visitor = 1, Staff = 2);
     pin_numbers! {
         Presence:

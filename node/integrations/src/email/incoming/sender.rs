@@ -292,6 +292,7 @@ impl IncomingEmail {
                     .filter(|first| !is_own(first))
                     .unwrap_or_default(),
                 sender_check: self.sender_check,
+                ..Envelope::default()
             },
         })
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use meridian_core::command::{Command, NewChat};
 use meridian_core::ids::{Actor, ChatId, ContactId, OrEmpty};
-use meridian_core::limits::BATCH_MESSAGES_MAX;
+use meridian_core::limits::{BATCH_MESSAGES_MAX, EMAIL_HEADER_BYTES_MAX};
 use meridian_core::model::conversation::*;
 use meridian_core::model::effect::{Answer, Reject};
 use meridian_core::state::{Chat, State};
@@ -132,6 +132,8 @@ impl EmailHandler {
                 .copies
                 .retain(|copy| !copy.contains(&claim.signature));
         }
+        author.envelope.subject = mask_excerpt(&email.subject, EMAIL_HEADER_BYTES_MAX);
+        author.envelope.to.clone_from(&entry_point.address);
 
         let Some(addressed) = entry_point.chat.clone() else {
             return self

@@ -10,7 +10,6 @@ use meridian_core::command::NewChat;
 use meridian_core::ids::{
     ChatId, ContactId, Language, OrEmpty, QueueId, REPLY_NAMESPACE, non_empty,
 };
-use meridian_core::limits::EMAIL_HEADER_BYTES_MAX;
 use meridian_core::model::contact::ContactDetails;
 use meridian_core::model::conversation::VisitContext;
 use meridian_core::state::{Chat, State};
@@ -37,6 +36,8 @@ pub(super) const EXCERPT_BYTES_MAX: usize = 500;
 pub(super) struct EntryPoint {
     pub(super) queue: QueueId,
     language: Option<Language>,
+    /// The support address; empty for a reply address, which is a secret.
+    pub(super) address: String,
     /// The chat of a valid reply address.
     pub(super) chat: Option<Arc<Chat>>,
 }
@@ -64,6 +65,7 @@ impl EmailHandler {
             return Ok(Some(EntryPoint {
                 queue: support.queue.clone(),
                 language: support.language.clone(),
+                address: support.address.clone(),
                 chat: None,
             }));
         }
@@ -80,6 +82,7 @@ impl EmailHandler {
         Ok(queue.map(|queue| EntryPoint {
             queue,
             language: None,
+            address: String::new(),
             chat,
         }))
     }
@@ -213,7 +216,7 @@ fn describe_chat(
         channel: Some(EMAIL_CHANNEL.into()),
         excerpt: mask_excerpt(&email.text, EXCERPT_BYTES_MAX),
         visit: Box::new(VisitContext {
-            email_subject: mask_excerpt(&email.subject, EMAIL_HEADER_BYTES_MAX),
+            email_subject: author.envelope.subject.clone(),
             email_message_id: non_empty(email.message_id.as_str()),
             email_from: non_empty(author.envelope.from.as_str()),
             ..VisitContext::default()

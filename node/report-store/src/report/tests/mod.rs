@@ -1,7 +1,9 @@
 //! Checks reports against figures that were computed by hand.
 
 mod call_records;
+mod replies;
 mod script;
+mod spreadsheets;
 
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::ReportDimension::{self, Agent, Day, Hour, Language, Queue};
@@ -600,7 +602,7 @@ fn incomplete_store_returns_no_figures() {
     assert_eq!(compute_demand(&test, ""), []);
     let request = api::ExportReportRequest::default();
     let store = &test.store;
-    let page = store.export_report(&request, &test.scope, &test.status, test.now);
+    let page = store.export_report(&request, &test.names, &test.scope, &test.status, test.now);
     assert_eq!(page.unwrap(), None);
 }
 

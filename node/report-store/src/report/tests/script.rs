@@ -6,6 +6,7 @@ use meridian_proto::livechat::v1::{HandlingResult, Presence, SurveyKind, WaitRes
 use meridian_proto::time::{Timestamp, to_duration, to_timestamp};
 use tempfile::TempDir;
 
+use crate::report::ExportNames;
 use crate::{QueueScope, Store};
 
 /// The service level threshold of all queues, in seconds.
@@ -65,7 +66,7 @@ impl EventScript {
         }
     }
 
-    fn to_time(&self, at: i64) -> Option<Timestamp> {
+    pub fn to_time(&self, at: i64) -> Option<Timestamp> {
         to_timestamp(self.start + at * 1_000)
     }
 
@@ -285,6 +286,8 @@ pub struct TestStore {
     pub scope: QueueScope,
     pub status: api::StoreStatus,
     pub now: i64,
+    pub csv_style: api::CsvStyle,
+    pub names: ExportNames,
     _dir: TempDir,
 }
 
@@ -301,6 +304,8 @@ impl TestStore {
                 ..api::StoreStatus::default()
             },
             now: parse_time(now),
+            csv_style: api::CsvStyle::Unspecified,
+            names: ExportNames::default(),
             _dir: dir,
         }
     }
@@ -317,11 +322,13 @@ impl TestStore {
             report: Some(report.clone()),
             format: format.into(),
             page_token: String::new(),
+            csv_style: self.csv_style.into(),
         };
         let mut pages = Vec::new();
         loop {
             let store = &self.store;
-            let page = store.export_report(&request, &self.scope, &self.status, self.now);
+            let page =
+                store.export_report(&request, &self.names, &self.scope, &self.status, self.now);
             let page = page.unwrap().unwrap();
             pages.push(page.text);
             if page.next_page_token.is_empty() {

@@ -10,11 +10,16 @@ const NONE: ChatPermissions = ChatPermissions {
     set_tags: false,
     block_visitor: false,
     resume_chat: false,
+    take_chat: false,
+    postpone_handover: false,
+};
+const COLLEAGUE: ChatPermissions = ChatPermissions {
+    add_notes: true,
+    ..NONE
 };
 const ADVISER: ChatPermissions = ChatPermissions {
-    add_notes: true,
     remove_own_messages: true,
-    ..NONE
+    ..COLLEAGUE
 };
 const LAST_OWNER: ChatPermissions = ChatPermissions {
     add_notes: true,
@@ -26,6 +31,7 @@ const OWNER: ChatPermissions = ChatPermissions {
     send_messages: true,
     remove_own_messages: true,
     remove_any_message: true,
+    postpone_handover: true,
     ..LAST_OWNER
 };
 
@@ -48,7 +54,7 @@ async fn an_agents_permissions_follow_the_chat() {
         opened.expect("a stream")
     };
     let mut owner = watch("anna").await;
-    wait_permissions(&mut owner, NONE).await;
+    wait_permissions(&mut owner, COLLEAGUE).await;
     anna.accept_offer(&fixture).await;
     wait_permissions(&mut owner, OWNER).await;
 
@@ -67,9 +73,15 @@ async fn an_agents_permissions_follow_the_chat() {
 
     let pending = ChatPermissions {
         resume_chat: true,
+        take_chat: true,
         ..LAST_OWNER
     };
+    let postponed = ChatPermissions {
+        postpone_handover: false,
+        ..OWNER
+    };
     for (action, expected) in [
+        ("postponeHandover", postponed),
         ("setPending", pending),
         ("resumeChat", OWNER),
         ("endChat", LAST_OWNER),

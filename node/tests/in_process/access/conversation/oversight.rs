@@ -12,7 +12,7 @@ async fn probe_as_agent(fixture: &AuthFixture, agent: &str, chat: &JsonCaller) -
 }
 
 /// Returns the audit records about a chat, as "actor action".
-async fn list_records(fixture: &AuthFixture, chat: &JsonCaller) -> Vec<String> {
+pub(super) async fn list_records(fixture: &AuthFixture, chat: &JsonCaller) -> Vec<String> {
     let auditor = fixture.json_caller("auditor", json!({}));
     let page = auditor
         .call_ok("AccessService/ListAuditRecords", json!({}))

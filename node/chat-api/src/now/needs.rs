@@ -1,0 +1,73 @@
+//! Decides whether a chat needs someone, and gives the reason.
+
+use meridian_core::explain::shortage::Shortage;
+use meridian_core::model::conversation::OwnerSilence;
+use meridian_core::model::{DeferralReason, Phase};
+use meridian_core::state::{Chat, State};
+use meridian_proto::livechat::v1::{ChatNeed, NeedReason};
+use meridian_proto::time::to_timestamp;
+use meridian_time::UtcTime;
+
+/// Returns true if a chat went quiet, has a silent owner, or nears its target without an owner.
+pub(super) fn needs_someone(state: &State, chat: &Chat, now: UtcTime) -> bool {
+    if matches!(chat.phase, Phase::WrapUp { .. } | Phase::Closed(_)) {
+        return false;
+    }
+
+    match state.find_customer_wait(chat) {
+        None => chat.quiet_since().is_some(),
+        Some(_) if chat.active_agent().is_some() => matches!(
+            chat.conversation.silence,
+            OwnerSilence::Reported | OwnerSilence::Overdue
+        ),
+        // The staffed hours of a closed queue do not pass, but its visitor is on the page.
+        Some(_) if chat.is_live() && chat.deferred() == Some(DeferralReason::Closed) => true,
+        Some(wait) => wait.soon_at <= now,
+    }
+}
+
+/// Returns the reason that a chat needs someone; `None` = it does not. It may scan agent groups.
+pub(super) fn explain_need(state: &State, chat: &Chat, now: UtcTime) -> Option<ChatNeed> {
+    if !needs_someone(state, chat, now) {
+        return None;
+    }
+
+    let need = match chat.phase {
+        _ if chat.waits_since().is_none() => describe_need(NeedReason::WentQuiet, None),
+        Phase::Active { .. } => describe_need(NeedReason::OwnerSilent, None),
+        Phase::Offered { .. } => describe_need(NeedReason::Offered, None),
+        // A customer waits in no other phases than those of the line.
+        _ => explain_line(state, chat),
+    };
+    Some(ChatNeed {
+        chat_id: chat.id.to_string(),
+        position: state.position(chat).unwrap_or(0),
+        ..need
+    })
+}
+
+fn explain_line(state: &State, chat: &Chat) -> ChatNeed {
+    let queue = state.queues().get(&chat.queue);
+    if let Some(closed) = queue.filter(|queue| !state.queue_open(queue)) {
+        return describe_need(NeedReason::QueueClosed, state.next_opening(closed));
+    }
+
+    match state.find_shortage(chat) {
+        Some(Shortage::Agents { next_shift }) => describe_need(NeedReason::NoAgent, next_shift),
+        Some(Shortage::Speakers(missing)) => ChatNeed {
+            language: missing.language.to_string(),
+            ..describe_need(NeedReason::NoSpeaker, missing.available_at)
+        },
+        Some(Shortage::Fit) => describe_need(NeedReason::NoFit, None),
+        None if chat.is_live() => describe_need(NeedReason::InLine, None),
+        None => describe_need(NeedReason::Backlog, None),
+    }
+}
+
+fn describe_need(reason: NeedReason, expected_at: Option<UtcTime>) -> ChatNeed {
+    ChatNeed {
+        reason: reason.into(),
+        expected_at: to_timestamp(expected_at),
+        ..Default::default()
+    }
+}
