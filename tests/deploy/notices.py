@@ -15,7 +15,8 @@ PHRASES = {
     "lz4": "Yann Collet",
     "jemalloc": "Jason Evans",
     "preact": "Jason Miller",
-    "@fontsource-variable/atkinson-hyperlegible-next": "SIL OPEN FONT LICENSE",
+    "@fontsource-variable/inter": "SIL OPEN FONT LICENSE",
+    "lucide-static": "Lucide Icons and Contributors",
     "language data of Unicode": "UNICODE LICENSE",
 }
 # A crate's licence file may only point to another file. Each real licence has one of these.

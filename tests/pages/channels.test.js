@@ -196,7 +196,7 @@ describe("messengers", () => {
     await deliver(whatsapp.buildStatuses(template, "read", "delivered", "sent"));
     const sticker = { ...whatsapp.addMedia("image/webp", "RIFF"), animated: false };
     await deliver(whatsapp.buildBatch([{ sender, type: "sticker", sticker }]));
-    await desk.waitForText("The visitor sent a sticker.", desk.page.getByRole("log"));
+    await desk.waitForText("The customer sent a sticker.", desk.page.getByRole("log"));
     await desk.waitForText("template · read", findMessage("We have news"));
     await desk.page.getByText("Send a template").waitFor({ state: "detached" });
 
@@ -229,8 +229,7 @@ describe("messengers", () => {
     await closeChat(chatId);
 
     const sam = await office.signIn(test, "sam", { role: "supervisor" });
-    await sam.waitForText("History");
-    await sam.page.goto(`${office.cluster.origin}/desk#/transcript?chat=${chatId}`);
+    await sam.openAddress(`transcript?chat=${chatId}`);
     await sam.click("Follow up");
     await sam.waitForText("Choose a template", sam.dialog);
     await inspect(sam.page, "desk-whatsapp-follow-up");

@@ -44,7 +44,7 @@ describe("email at the desk", () => {
     const desk = await openDesk(test, "mail");
     const first = { From: OLA, Cc: "pia@example.com", "Message-ID": "<1@example.com>" };
     await receive({ ...first, Subject: "Broken lamp" }, "It is in pieces.");
-    await desk.waitForText(/Broken lamp\s+It is in pieces/, desk.offer);
+    await desk.waitForText(/Broken lamp\s*It is in pieces/, desk.offer);
     await desk.waitForText("Language unknown", desk.offer);
     await desk.accept("Broken lamp");
     await receive({ From: OLA, References: "<1@example.com>" }, "Forgot: order 7731");
@@ -67,10 +67,84 @@ describe("email at the desk", () => {
 
     const forged = { ...withResult("fail"), From: OLA, Cc: "eve@evil.example" };
     await receive({ ...forged, To: headers["reply-to"] }, "Use my new account");
-    const unproven = desk.page.locator(".message", { hasText: "The sender is unproven" });
+    const unproven = desk.page.locator(".message", { hasText: "Somebody else may have" });
     await desk.waitForText("Use my new account", unproven);
     assert.equal(await unproven.count(), 1);
+    await desk.waitForText("A stranger may have written", desk.page.locator(".customer"));
+    assert.equal(await desk.page.locator(".customer .ink-label").count(), 1);
     assert.equal(await desk.page.getByRole("checkbox", { name: "eve@evil.example" }).count(), 0);
+
+    // A chosen copy still goes out after the email that named it is removed.
+    const copy = desk.page.getByRole("checkbox", { name: "uma@example.com" });
+    await receive({ From: OLA, To: headers["reply-to"], Cc: "uma@example.com" }, "Tell Uma too");
+    await copy.check();
+    await desk.click("Remove", desk.page.locator(".message", { hasText: "Tell Uma too" }));
+    await desk.submit();
+    await desk.waitForText("Message removed");
+    assert.ok(await copy.isChecked());
+  });
+
+  it("shows the subject and a table, and loads no remote picture", async (test) => {
+    const desk = await openDesk(test, "tables");
+    const requested = [];
+    desk.page.on("request", (request) => requested.push(request.url()));
+    await receive(
+      { From: OLA, Subject: "Invoice 2088", "Content-Type": "text/html" },
+      '<p>These lines are wrong.</p><img src="https://tracker.example/seen.png">',
+      "<table><tr><th>Item<th>Ordered<th>Billed<tr><td>Lamp<td>2<td>20",
+      `<tr><td>Bulb E27|E14<td><td>${"1".repeat(60)}</table><p>Thanks</p>`,
+    );
+    await desk.accept("Invoice 2088");
+    await desk.page.getByRole("heading", { name: "Invoice 2088" }).waitFor();
+
+    const card = desk.page.locator(".message.email");
+    await desk.waitForText(`To ${HELP}`, card);
+    assert.deepEqual(await card.locator(".text").allTextContents(), [
+      "These lines are wrong.",
+      "Thanks",
+    ]);
+    const rows = await card
+      .getByRole("row")
+      .evaluateAll((all) => all.map((row) => [...row.cells].map((cell) => cell.textContent)));
+    assert.deepEqual(rows, [
+      ["Item", "Ordered", "Billed"],
+      ["Lamp", "2", "20"],
+      ["Bulb E27|E14", "", "1".repeat(60)],
+    ]);
+    assert.ok(!requested.some((url) => url.includes("tracker.example")));
+
+    await desk.page.setViewportSize({ width: 390, height: 844 });
+    await desk.page.getByRole("button", { name: /^Chats/ }).waitFor();
+    const scrolls = (locator) => locator.evaluate((one) => one.scrollWidth > one.clientWidth);
+    assert.ok(await scrolls(card.getByRole("group", { name: "Table" })));
+    assert.ok(!(await scrolls(desk.page.locator("#thread"))));
+    await inspect(desk.page, "desk-email-table");
+  });
+
+  it("makes a new line of Enter, and folds the answered emails", async (test) => {
+    const desk = await openDesk(test, "letters");
+    const From = "Marta <marta@example.com>";
+    await receive(
+      { From, Subject: "Lamps", "Message-ID": "<2@example.com>" },
+      "Are they in stock?",
+    );
+    await desk.accept("Lamps");
+    await desk.page.keyboard.type("Dear Marta,\n\nThey are.");
+    await desk.press("Control+Enter");
+    const { text } = await mail.waitForEmail("marta@example.com", /They are/);
+    assert.match(text, /Dear Marta,\s+They are\./);
+
+    await desk.chooseMode("Note");
+    await desk.say("A trade customer");
+    await desk.waitForText("A trade customer", desk.page.getByRole("log"));
+    await receive({ From, References: "<2@example.com>" }, "I will take two");
+    await desk.waitForText("I will take two", desk.page.getByRole("log"));
+    assert.equal(await desk.page.locator(".message.email").count(), 3);
+
+    await desk.page.reload();
+    await desk.waitForThread(["A trade customer", "I will take two"]);
+    await desk.click(/^Earlier emails: 2/);
+    await desk.waitForText("Are they in stock?", desk.page.getByRole("log"));
   });
 
   it("offers the address in a forwarded email", async (test) => {
@@ -87,7 +161,7 @@ describe("email at the desk", () => {
       "",
       "My parcel is late again.",
     );
-    await desk.accept("Can you take this?");
+    await desk.accept("Late again");
     await desk.waitForText("My parcel is late again.", desk.page.getByRole("log"));
     await inspect(desk.page, "desk-email-forward");
 
@@ -125,7 +199,8 @@ describe("email at the desk", () => {
     await receive({ ...news, Subject: "Winter sale" }, "Buy");
 
     const desk = await office.signIn(test, "sam", { role: "supervisor" });
-    await desk.click("Ignored email");
+    await desk.click("More");
+    await desk.pick("Ignored email");
     await desk.waitForText("news@shop.example · Winter sale", desk.dialog);
     await desk.waitForText("Newsletter or mailing list", desk.dialog);
     await inspect(desk.page, "desk-email-ignored");

@@ -88,7 +88,7 @@ describe("the desk under faults", () => {
     await inspect(desk.page, "desk-reconnecting");
     await setComputerTime(desk.page, start + 45_000);
     await desk.waitForText("will soon go to colleagues");
-    await desk.waitForText("0:15 left");
+    await desk.waitForText("15s left");
     await inspect(desk.page, "desk-grace-ending");
     await setComputerTime(desk.page, start + 60_000);
     await desk.waitForText("have probably gone");
@@ -100,7 +100,7 @@ describe("the desk under faults", () => {
     await desk.waitForText("clock is off by");
     await desk.waitForPresence("AVAILABLE");
     await office.addChat("On time?");
-    await desk.page.getByRole("timer", { name: /^[1-5]:\d\d left/ }).waitFor();
+    await desk.page.getByRole("timer", { name: /^[1-5]m \d\ds left/ }).waitFor();
     await inspect(desk.page, "desk-slept");
   });
 

@@ -61,7 +61,7 @@ describe("conversations that go on for days", () => {
     assert.deepEqual((await first.read()).tags, ["spring sale"]);
 
     await desk.say("Use SPRING10");
-    await desk.click("End");
+    await desk.click("End chat");
     await desk.submit();
     await desk.waitForText("No chat is open");
     await office.addChat("That code does not work", { ...ana, previousChatId: first.chatId });
@@ -72,7 +72,7 @@ describe("conversations that go on for days", () => {
     await desk.waitForText("Gold", details);
     await desk.click("Add tag");
     await desk.pick("voucher");
-    await desk.waitForText("voucher", details.getByRole("list").first());
+    await desk.waitForText("voucher", details.locator(".tags"));
     await inspect(desk.page, "desk-customer");
   });
 
@@ -83,7 +83,7 @@ describe("conversations that go on for days", () => {
     await desk.accept("my order");
     await desk.say("What is its number?");
     await desk.click("Wait for customer");
-    await desk.waitForText("Chats: 0 of 5");
+    await desk.waitForText("0 of 5 slots");
 
     await desk.page.reload();
     await desk.click(/Where is my order\? Waiting for customer/);
@@ -91,7 +91,7 @@ describe("conversations that go on for days", () => {
     await desk.waitForThread(["Where is my order?", "What is its number?"]);
     await inspect(desk.page, "desk-pending");
     await desk.say("It starts with AC");
-    await desk.waitForText("Chats: 1 of 5");
+    await desk.waitForText("1 of 5 slots");
     await visitor.waitForThread(["Where is my order?", "What is its number?", "It starts with AC"]);
 
     await desk.press("Escape", "s");
@@ -109,7 +109,7 @@ describe("conversations that go on for days", () => {
     await desk.click("Resume");
     await desk.click("Wait for customer");
 
-    await desk.waitForText("Chats: 0 of 5");
+    await desk.waitForText("0 of 5 slots");
     await visitor.say("AC-4471");
     await desk.page.getByRole("article", { name: "Returning chat" }).waitFor();
     await desk.waitForText("AC-4471", desk.offer.locator(".topic"));
@@ -125,10 +125,10 @@ describe("conversations that go on for days", () => {
     await office.addBacklogChat("Do you ship to Peru?");
     const desk = await office.startWork(test, agent);
     await desk.page.getByRole("article", { name: "Backlog" }).first().waitFor();
-    await desk.waitForText(/waits \d:\d\d/, desk.offer);
+    await desk.waitForText(/waits \d+[sm]/, desk.offer);
 
     await desk.accept("an invoice");
-    await desk.waitForText("The visitor has left the page");
+    await desk.waitForText("The customer has left the page");
     await desk.say("Yes. What is the order number?");
     await desk.waitForText("It will be emailed");
     await inspect(desk.page, "desk-backlog");
@@ -218,13 +218,13 @@ describe("conversations that go on for days", () => {
 
     const [agent] = await planLunch("14:00", "15:00");
     const desk = await office.startWork(test, agent, { timezoneId });
-    const shift = desk.page.getByRole("group", { name: "Shift" });
-    assert.match(await shift.textContent(), /^Shift 08:00\s*18:00 · .* left · break at 14:00$/);
+    const shift = desk.page.getByRole("group", { name: "Shift 08:00 – 18:00" });
+    assert.match(await shift.textContent(), / leftbreak at 14:00$/);
 
     await planLunch("11:00", "14:00");
     await desk.page.reload();
     await desk.waitForText("Planned break until 14:00");
-    await desk.waitForText("18:00", shift);
+    await shift.waitFor();
     await inspect(desk.page, "desk-lunch");
   });
 });

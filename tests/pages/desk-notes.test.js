@@ -44,7 +44,7 @@ describe("notes at the desk", () => {
 
   it("keeps a note that starts with #", async (test) => {
     const { desk, visitor, type } = await startChat(test, "hash");
-    await desk.click("Note");
+    await desk.chooseMode("Note");
     await type("#4411 looks like fraud\n");
     await expectNotes(desk, visitor, ["#4411 looks like fraud"]);
 
@@ -56,7 +56,7 @@ describe("notes at the desk", () => {
 
   it("keeps a note that starts with # outside the field", async (test) => {
     const { desk, visitor, type } = await startChat(test, "outside");
-    await desk.click("Note");
+    await desk.chooseMode("Note");
     await desk.press("Escape");
     await type("#4411 was a chargeback\n");
     await expectNotes(desk, visitor, ["#4411 was a chargeback"]);
@@ -65,7 +65,7 @@ describe("notes at the desk", () => {
   it("holds back a reply that starts with #", async (test) => {
     const { desk, visitor, type } = await startChat(test, "habit");
     await type("#rude\n\n");
-    await desk.click("Send");
+    assert.ok(await desk.page.getByRole("button", { name: "Send", exact: true }).isDisabled());
     assert.equal(await desk.field.inputValue(), "#rude");
     await desk.waitForText("# does not make a note");
     await inspect(desk.page, "desk-hash-reply");
@@ -88,7 +88,7 @@ describe("notes at the desk", () => {
 
   it("keeps a note with a stray Tab", async (test) => {
     const { desk, visitor, type } = await startChat(test, "tab");
-    await desk.click("Note");
+    await desk.chooseMode("Note");
     await type("Looks like fraud");
     await desk.press("Tab", "Space");
     assert.equal(await desk.field.getAttribute("aria-label"), "Note");
@@ -122,11 +122,11 @@ describe("notes at the desk", () => {
 
   it("does not offer a way out of notes under the name Note", async (test) => {
     const { desk } = await startChat(test, "palette");
-    await desk.click("Note");
+    await desk.chooseMode("Note");
     await desk.press("Control+k");
     const options = await desk.dialog.getByRole("option").allTextContents();
     assert.ok(!options.some((text) => text.startsWith("Note")), options.join());
-    await desk.pick("Reply to the visitor");
+    await desk.pick("Reply to the customer");
     await desk.page.getByRole("textbox", { name: "Message" }).waitFor();
   });
 
@@ -138,7 +138,7 @@ describe("notes at the desk", () => {
     desk.page.on("request", (request) => {
       if (/SetTyping|SendMessages/.test(request.url())) lists.push(request.postDataJSON().internal);
     });
-    await desk.click("Note");
+    await desk.chooseMode("Note");
     await desk.page.keyboard.insertText("#1 is pasted");
     await desk.press("Enter");
     await type("/wait\n");
@@ -151,7 +151,7 @@ describe("notes at the desk", () => {
     await desk.page.route(/SendMessages/, refuse, { times: 1 });
     await desk.say("Refused at first");
     await desk.waitForText("Not sent");
-    await desk.click("Note");
+    await desk.chooseMode("Reply");
     await desk.click("Try again");
     await expectNotes(desk, visitor, ["#1 is pasted", "One moment, please.", "Refused at first"]);
     assert.deepEqual(new Set(lists), new Set([true]));
@@ -159,19 +159,19 @@ describe("notes at the desk", () => {
 
   it("stays in note mode if the visitor returns before the first key", async (test) => {
     const { desk, visitor } = await startChat(test, "return", { queue: { wrap_up: "10m" } });
-    await desk.click("End");
+    await desk.click("End chat");
     await desk.submit();
     await desk.page.getByRole("textbox", { name: "Note" }).waitFor();
     await visitor.say("Thanks");
     visitor.said.push("Thanks");
-    await desk.waitForText("Yours");
+    await desk.page.getByRole("heading", { name: "Live" }).waitFor();
     await desk.say("A difficult customer");
     await expectNotes(desk, visitor, ["A difficult customer"]);
   });
 
   it("stays in note mode through a reload", async (test) => {
     const { desk, visitor } = await startChat(test, "reload");
-    await desk.click("Note");
+    await desk.chooseMode("Note");
     await desk.page.reload();
     await desk.say("After the reload");
     await expectNotes(desk, visitor, ["After the reload"]);
@@ -182,8 +182,8 @@ describe("notes at the desk", () => {
     const open = () => desk.click(/Hello Waiting for customer/);
     await desk.click("Wait for customer");
     await open();
-    await desk.click("Note");
-    await desk.click("My work");
+    await desk.chooseMode("Note");
+    await desk.goTo("Inbox");
     await desk.field.waitFor({ state: "detached" });
     await open();
     await desk.say("Check the warehouse");
@@ -196,14 +196,13 @@ describe("notes at the desk", () => {
     const visitor = await addChat("Join me");
     await bruno.accept();
     const desk = await office.signIn(test, "sara", { role: "supervisor" });
-    await desk.click("Join me");
+    await desk.openChat("Join me");
     await desk.click("Join");
-    await desk.click("Note");
-    // The desk polls once it has handled the answer.
+    await desk.chooseMode("Note");
     const answered = desk.page.waitForResponse(/SuperviseChat/);
     await desk.click("Join");
-    await answered;
-    await desk.page.waitForResponse(/ExplainChat/);
+    await (await answered).finished();
+    await desk.page.evaluate(() => new Promise(requestAnimationFrame));
     await desk.say("Offer a refund");
     await expectNotes(desk, visitor, ["Offer a refund"]);
   });
@@ -218,14 +217,14 @@ describe("notes at the desk", () => {
     visitor.said.push("Hi");
 
     const supervisor = await office.signIn(test, "sam", { role: "supervisor", prepare });
-    await supervisor.click("An old node");
+    await supervisor.openAddress(`inbox?chat=${visitor.chatId}`);
     await supervisor.waitForThread(visitor.said);
     assert.equal(await supervisor.field.isEditable(), false);
     await supervisor.click("Whisper");
     await supervisor.say("Be brief");
     await desk.waitForText("Be brief");
 
-    await desk.click("End");
+    await desk.click("End chat");
     await desk.submit();
     await desk.waitForText("Note down the result");
     await desk.say("Solved");
@@ -239,21 +238,21 @@ describe("notes at the desk", () => {
     const visitor = await addChat("Your manager, please");
     await eventually(async () => assert.equal((await visitor.read()).agentId, agent));
     const desk = await office.signIn(test, lead, { role: "supervisor" });
-    await desk.click("Start work");
+    await desk.click("Start work", desk.page.locator(".now-page"));
     await desk.waitForPresence("AVAILABLE");
-    await desk.click("Your manager, please");
+    await desk.openChat("Your manager, please");
     await desk.click("Whisper");
     await desk.field.fill("Do not");
 
     const move = { requestId: randomUUID(), supervisorId: "sara", to: { agentId: lead } };
     await visitor.call("SupervisorService/MoveChat", move);
-    await desk.waitForText("Yours");
+    await desk.page.getByRole("heading", { name: "Live" }).waitFor();
     await desk.page.keyboard.type(" refund this\n");
     await desk.waitForText("refund this", desk.page.getByRole("log"));
     await expectNotes(desk, visitor, ["Do not refund this"]);
 
     // The whisperer's stream is still open, and must not take the owner's reply away.
-    await desk.click("Note");
+    await desk.chooseMode("Reply");
     await desk.say("Lea here");
     await visitor.waitForThread([...visitor.said, "Lea here"]);
   });

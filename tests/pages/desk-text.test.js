@@ -163,9 +163,9 @@ describe("text at the desk", () => {
       const { entries = [] } = await chat.call("ConversationService/ListNotes", { staff: {} });
       return entries.map(({ text }) => text);
     }
-    await desk.click("Note");
+    await desk.chooseMode("Note");
     await desk.field.fill("Promised a refund of");
-    await desk.click("End");
+    await desk.click("End chat");
     await desk.submit();
     await desk.waitForText("Your note was saved");
     await desk.say("40 euros");
@@ -177,7 +177,7 @@ describe("text at the desk", () => {
     const second = await office.addChat("Hello again");
     await desk.accept("Hello again");
     await desk.field.fill("Nothing to do");
-    await desk.click("End");
+    await desk.click("End chat");
     await desk.submit();
     await desk.click("Done");
     await eventually(async () => assert.deepEqual(await listNotes(second), ["Nothing to do"]));

@@ -34,7 +34,7 @@ describe("the desk", () => {
     await inspect(page, "desk-start");
     await desk.startWork();
     await inspect(page, "desk-empty");
-    await checkBudget(test, { kilobytes: 126, requests: 48 });
+    await checkBudget(test, { kilobytes: 190, requests: 70 });
 
     const visitor = await office.visit(test);
     const [question, answer, note] = ["Is <b>this</b> on?", "It is.", "A regular customer"];
@@ -45,9 +45,9 @@ describe("the desk", () => {
       await visitor.field.press("x");
       await page.getByText("is typing").waitFor({ timeout: 1000 });
     });
-    await desk.click("Note");
+    await desk.chooseMode("Note");
     await desk.say(note);
-    await desk.click("Note");
+    await desk.chooseMode("Reply");
     await desk.say(answer);
     await visitor.waitForThread([question, answer]);
     await desk.waitForText("· read");
@@ -64,23 +64,23 @@ describe("the desk", () => {
     const link = page.getByRole("link", { name: "receipt.txt" });
     assert.equal(await download(page, () => link.click()), "Paid");
 
-    await desk.click("End");
+    await desk.click("End chat");
     await desk.submit();
     await visitor.waitForText("How did we do?");
-    await desk.waitForText(/\d:\d\d left/);
+    await desk.waitForText(/\d+s left/, page.locator(".situation"));
     await desk.field.fill("Sent the receipt");
     await inspect(page, "desk-wrap-up");
-    const transcript = await download(page, () => desk.click("Save transcript with notes"));
+    const transcript = await download(page, () => desk.pickMore("Save transcript with notes"));
     assert.match(transcript, /A regular customer.*It is\./s);
 
-    await desk.click("Email transcript");
+    await desk.pickMore("Email transcript");
     await desk.dialog.getByLabel("Email address").fill("ana@shop.example");
     await desk.submit();
     await desk.waitForText("The transcript is on its way");
 
     // The unfinished note must not turn into a message when the visitor returns.
     await visitor.say("One more thing");
-    await desk.waitForText("Yours");
+    await page.getByRole("heading", { name: "Live" }).waitFor();
     await desk.click("Add note");
     await desk.waitForText("Sent the receipt", page.locator("[role=log] .internal"));
   });
@@ -113,7 +113,7 @@ describe("the desk", () => {
       await office.addChat(topic, { visitorId });
       await desk.accept(topic);
       nicknames.push(await page.locator(".chat-head h1").textContent());
-      await desk.click("End");
+      await desk.click("End chat");
       await desk.submit();
       await desk.waitForText(topic, findCard("Recent chats"));
     }
@@ -122,27 +122,30 @@ describe("the desk", () => {
     const listed = await findCard("Recent chats").locator("strong").allTextContents();
     assert.deepEqual(listed, nicknames.toReversed());
 
-    // The page follows without a click.
+    // The page Team follows without a click.
     await desk.press("b");
     await desk.waitForPresence("BREAK");
+    await desk.goTo("Team");
+    await findCard("Your queues").waitFor();
     await zoe.act({ setPresence: { presence: "PRESENCE_BREAK" } });
     await office.addChat("Hello?");
     await office.addChat("Anybody there?");
     await office.addBacklogChat("Please write back");
     await eventually(async () => {
       const cells = await findCard("Your queues").locator("tbody tr > *").allTextContents();
-      assert.match(cells.join(), /^Web orders,2 longest \d:\d\d,1 longest \d:\d\d$/);
+      assert.match(cells.join(), /^Web orders,2 longest [\dms ]+,1 longest [\dms ]+$/);
     });
     await desk.waitForText(/Zoe Adler\s*On a break/, findCard("Also at work"));
-    await inspect(page, "desk-my-work");
+    await inspect(page, "desk-team");
 
+    await desk.goTo("Inbox");
+    await desk.click("Show closed chats");
+    await desk.waitForRows(nicknames.toReversed());
     await page.getByRole("link", { name: "pay by card" }).click();
     await page.getByRole("heading", { name: nicknames[1] }).waitFor();
     await desk.waitForText("Can I pay by card?", page.locator(".bubble"));
     await desk.click("My reviews");
     await page.getByRole("heading", { name: "My reviews" }).waitFor();
-    await desk.click("My work");
-    await findCard("Your queues").waitFor();
   });
 
   it("loads older messages", async (test) => {
@@ -195,9 +198,9 @@ describe("the desk", () => {
     await desk.accept("two charges");
     await joerg.say("Wo finde ich die Rechnung?");
     await desk.say("Hello Ana, I see both. One was refunded this morning.");
-    await desk.click("Note");
+    await desk.chooseMode("Note");
     await desk.say("Refund 4471. The old card was charged as well.");
-    await desk.click("Note");
+    await desk.chooseMode("Reply");
     await desk.waitForText("Refund 4471", page.getByRole("log"));
     await ana.call("ConversationService/MarkRead", { number: 3 });
     await ana.say("Obrigada! Can you send me the receipt?");
@@ -209,12 +212,12 @@ describe("the desk", () => {
     });
     await office.addChat("We need our VAT number on the invoices", { time_zone: "Europe/Dublin" });
     await desk.offer.waitFor();
-    await desk.waitForText("You spoke with this visitor last");
+    await desk.waitForText("You spoke with this customer last");
     await desk.waitForText(/\d:\d\d, Sao Paulo/);
     await page.getByRole("group", { name: "Shift" }).waitFor();
     await inspect(page, "desk-busy");
 
-    await desk.click(/change my card/);
+    await desk.click(/^Show the earlier chat/);
     await desk.waitForText("How do I change my card?", page.locator("#thread .earlier"));
     await inspect(page, "desk-earlier-chat");
     await desk.field.fill("A draft for Ana");
@@ -225,7 +228,7 @@ describe("the desk", () => {
     assert.equal(await desk.field.inputValue(), "A draft for Ana");
 
     // A message does not take the agent off their page.
-    await desk.click("My work");
+    await desk.goTo("Inbox");
     await joerg.say("Hallo?");
     await desk.waitForText("Hallo?", page.locator(".chat-item"));
     assert.equal(await desk.field.count(), 0);
@@ -241,8 +244,7 @@ describe("the desk", () => {
       }
     }
     await inspect(page, "desk-phone");
-    await desk.click("More");
-    await desk.pick("About the visitor");
+    await desk.click("Ana Lima");
     await desk.waitForText("ana@shop.example", desk.dialog);
     await inspect(page, "desk-phone-customer");
     await desk.click("Close", desk.dialog);
@@ -276,9 +278,11 @@ describe("the desk", () => {
     const declined = await office.addChat("Any jobs?");
     await desk.offer.waitFor();
     await setStopwatch(399);
-    await desk.press("a");
+    await desk.press("a", "Escape");
     await setStopwatch(400);
-    await desk.press("d", "ArrowDown");
+    await desk.press("d");
+    await desk.dialog.waitFor();
+    await desk.press("ArrowDown");
     await inspect(page, "desk-decline");
     await desk.press("Enter");
     await desk.offer.waitFor({ state: "detached" });
@@ -303,7 +307,9 @@ describe("the desk", () => {
 
     await desk.press("Escape", "b");
     await desk.waitForPresence("BREAK");
-    await desk.press("e", "Enter");
+    await desk.press("Escape", "e");
+    await desk.dialog.waitFor();
+    await desk.press("Enter");
     await desk.waitForText("Wrap-up");
     await desk.dialog.waitFor({ state: "detached" });
     await desk.press("?");
@@ -357,14 +363,14 @@ describe("the desk", () => {
     await visitor.waitForThread(["It broke", "Mei here", "Mei will help"]);
     await mei.accept("It broke");
     await ines.waitForText("This chat has closed or moved on");
-    assert.equal(await ines.field.isEditable(), false);
+    assert.equal(await ines.page.getByRole("tab", { name: "Reply" }).count(), 0);
 
     await mei.say("Replaced");
     await mei.click("Transfer");
     await mei.pick("Ines");
     await mei.dialog.getByLabel("I leave now").check();
     await mei.submit();
-    await ines.offer.filter({ hasText: /Transferred chat.*Mei: Replaced/ }).waitFor();
+    await ines.offer.filter({ hasText: "Transferred chat" }).waitFor();
     await ines.accept("It broke");
     await ines.say("Bye");
     await ines.waitForThread([

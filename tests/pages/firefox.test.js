@@ -77,7 +77,7 @@ describe("Firefox", () => {
     const deskUrl = `${office.cluster.origin}/desk#key=${await office.createKey(agentId)}`;
     const desk = await openWindow(test, browser, deskUrl, { width: 1280, height: 720 });
     await desk.locator("body > main .primary").click();
-    await desk.waitForSelector("header .PRESENCE_AVAILABLE");
+    await desk.waitForSelector(".rail .PRESENCE_AVAILABLE");
 
     const address = office.website.publish({ origins: [office.cluster.origin] });
     const shop = await openWindow(test, browser, address, { width: 640, height: 680 });

@@ -1,9 +1,9 @@
-// Looks for overlapping and cut-off text on the main pages, with the example week as their data.
+// Looks for overlapping and cut-off text on the main pages and in dialogs, with the example week as their data.
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { join } from "node:path";
 import { describe, it } from "node:test";
-import { PICTURES, openPage } from "./harness/browser.js";
+import { PICTURES, listViolations, openPage } from "./harness/browser.js";
 import { findLayoutFaults } from "./harness/layout.js";
 import { Desk, LATE_CALLS } from "./harness/office.js";
 import { Visitor } from "./harness/shop.js";
@@ -31,7 +31,15 @@ const LANGUAGES = {
     topic: "أحتاج إلى فاتورة تتضمن رقم التسجيل الضريبي الخاص بشركتي.",
   },
 };
-const NAVIGATION = 'nav:not(main *) :is(button[aria-pressed], a[href^="#/"])';
+const NAVIGATION = ".rail > button";
+/** The keys that open a dialog in an owned chat. */
+const DIALOG_KEYS = {
+  palette: "Control+k",
+  help: "?",
+  transfer: "h",
+  escalate: "x",
+  customer: "i",
+};
 const STREAMS = /\/(Watch\w+|Subscribe)$/;
 
 function waitForPaint(frame) {
@@ -70,12 +78,24 @@ class LayoutTour {
     });
   }
 
+  /** Checks the dialog that is opening, also with axe, and closes it. */
+  async checkDialog(page, name) {
+    await page.locator("dialog:modal").waitFor();
+    // A dialog does not grow with a wide screen.
+    await this.check(page, `dialog-${name}`, undefined, SCREENS.slice(0, 2));
+    const violations = await listViolations(page, "dialog");
+    this.faults.push(...violations.map((fault) => `dialog-${name}-${this.locale}: ${fault}`));
+
+    await page.keyboard.press("Escape");
+    await page.locator("dialog").waitFor({ state: "detached" });
+  }
+
   /** Checks a page or a frame on each screen. A `field` must be in sight without scrolling. */
-  async check(target, name, field) {
+  async check(target, name, field, screens = SCREENS) {
     const page = target.page?.() ?? target;
     await this.settle(target);
 
-    for (const screen of SCREENS) {
+    for (const screen of screens) {
       await page.setViewportSize(screen);
       await waitForPaint(target);
       const faults = await target.evaluate(findLayoutFaults);
@@ -129,9 +149,23 @@ describe("the layout", () => {
     await desk.offer.filter({ hasText: topic }).waitFor();
     await tour.check(desk.page, "desk-chat", desk.field);
 
-    await desk.page.goto(`${trial.endpoint}/desk#/history`);
-    await desk.page.locator(".hits a").first().waitFor();
-    await tour.check(desk.page, "desk-history");
+    for (const [name, key] of Object.entries(DIALOG_KEYS)) {
+      await desk.page.locator(".rail .account").press(key);
+      await tour.checkDialog(desk.page, name);
+    }
+
+    await desk.page.goto(`${trial.endpoint}/desk#/inbox?list=all`);
+    await desk.rows.nth(1).waitFor();
+    await tour.check(desk.page, "desk-all");
+
+    await desk.openAddress("inbox?reason=CLOSED");
+    await desk.page.locator(".search-field .tool").click();
+    await desk.page.locator(".hits .chat-item").first().waitFor();
+    await tour.check(desk.page, "desk-search");
+
+    await desk.openAddress("team");
+    await desk.page.locator("main table").first().waitFor();
+    await tour.check(desk.page, "desk-team");
   }
 
   /** Checks each page of the supervisor's navigation with its tabs, and two that links lead to. */
@@ -142,7 +176,7 @@ describe("the layout", () => {
     for (const entry of await page.locator(NAVIGATION).all()) {
       await page.setViewportSize(SCREENS[1]);
       await entry.click();
-      const name = new URL(page.url()).hash.match(/\w+/)?.[0] ?? "overview";
+      const name = new URL(page.url()).hash.match(/\w+/)[0];
       names.push(name);
       await tour.check(page, name);
 
@@ -152,15 +186,22 @@ describe("the layout", () => {
         await tour.check(page, `${name}-tab-${index}`);
       }
     }
-    for (const name of ["overview", "history", "reports", "quality", "people"])
+    for (const name of ["now", "inbox", "reports", "quality", "people"])
       assert.ok(names.includes(name), `${name} is not among ${names}`);
+
+    for (const address of ["people", "people?tab=schedules", "answers"]) {
+      await page.goto(`${trial.endpoint}/desk#/${address}`);
+      await tour.settle(page);
+      await page.locator(".page-head .primary").click();
+      await tour.checkDialog(page, address.match(/\w+$/)[0]);
+    }
 
     await page.goto(`${trial.endpoint}/desk#/reports?period=yesterday&topic=quality`);
     await page.locator(".headlines .change").first().waitFor();
     await tour.check(page, "reports-compared");
 
-    await page.goto(`${trial.endpoint}/desk#/history?rating=1-2`);
-    await page.locator(".hits a").first().click();
+    await page.goto(`${trial.endpoint}/desk#/inbox?rating=1-2`);
+    await page.locator(".hits .chat-item").first().click();
     await page.locator(".message").first().waitFor();
     await tour.check(page, "transcript");
   }

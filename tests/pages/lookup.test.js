@@ -44,16 +44,15 @@ describe("customer lookups", () => {
     flags: () => [`--secrets=${secrets}`, "--allow-private-destinations=127.0.0.1"],
   });
 
-  it("shows a CRM's data as text and safe links, only to the chat's agent", async (test) => {
+  it("shows a CRM's data as text and safe links, only to the chat's readers", async (test) => {
     const asked = [];
     const origin = await startCrm(test, asked);
     const lookups = [
       { id: "crm", title: "Acme CRM", url: origin, signing_secrets: ["key"] },
       { id: "billing", title: "Billing", url: `${origin}/slow`, signing_secrets: ["key"] },
     ];
-    const [agent, colleague] = await office.hire("lookups", ["Bruno Costa", "Ida Berg"], {
-      workspace: { lookups },
-    });
+    const [outsider] = await office.hire("elsewhere", ["Ida Berg"]);
+    const [agent] = await office.hire("lookups", ["Bruno Costa"], { workspace: { lookups } });
     const desk = await office.startWork(test, agent, { expectedErrors: /status of 403/ });
     const details = desk.page.getByRole("complementary");
     const warning = details.getByText("This identity is not verified");
@@ -74,10 +73,10 @@ describe("customer lookups", () => {
       method: "POST",
       credentials: "omit",
       headers: {
-        authorization: `Bearer ${await office.createKey(colleague)}`,
+        authorization: `Bearer ${await office.createKey(outsider)}`,
         "content-type": "application/json",
       },
-      body: JSON.stringify({ chatId, staff: { agentId: colleague } }),
+      body: JSON.stringify({ chatId, staff: { agentId: outsider } }),
     };
     const denied = await desk.page.evaluate(async (request) => {
       return (await fetch("/livechat.v1.HookService/LookUpCustomer", request)).json();

@@ -210,7 +210,9 @@ describe("the example team", () => {
   it("shows names and lists, keeps what is a person's own, and places errors", async (test) => {
     const desk = await office.signIn(test, "sara", { role: "supervisor", expectedErrors });
     const { page, dialog } = desk;
-    await page.getByRole("row", { name: /^Aiko .* Asia-Pacific/ }).waitFor();
+    await desk.click("Filter by presence");
+    await desk.pick("Offline");
+    await desk.waitForText("Aiko", page.locator(".region", { hasText: "Asia-Pacific" }));
     await desk.click("People");
     await desk.click("Carla");
     await dialog.getByLabel("Chats at once").fill("0");

@@ -45,8 +45,8 @@ describe("surveys and reviews", () => {
 
     // The supervisor signs in afterwards.
     const sam = await office.signIn(test, "sam", { role: "supervisor" });
-    await sam.waitForText("Low ratings to follow up: 2");
-    await sam.click("Show");
+    await sam.page.getByRole("img", { name: "Low ratings to follow up: 2" }).waitFor();
+    await sam.goTo("Quality");
     await sam.click("Mark as resolved", sam.page.getByRole("row", { name: "CSAT · 2 of 5" }));
     await sam.page.getByRole("link", { name: "Jo" }).waitFor({ state: "detached" });
     await sam.click("Next week");
@@ -68,19 +68,20 @@ describe("surveys and reviews", () => {
     await sam.waitForText("61%");
     await sam.click("Mark as resolved");
     await sam.waitForText("Resolved by sam");
-    await sam.page.getByText("Low ratings to follow up").waitFor({ state: "detached" });
+    await sam.page.getByRole("img", { name: "Low ratings" }).waitFor({ state: "detached" });
 
     // The agent reads the review, with the comment at its message.
     const desk = await office.startWork(test, brunoId);
-    await desk.waitForText("One of your chats has a new review");
-    await desk.click("Show");
+    const news = desk.page.getByRole("img", { name: "One of your chats has a new review" });
+    await news.waitFor();
+    await desk.goTo("My reviews");
     await desk.waitForText("Stay friendly");
     assert.equal(await desk.page.getByText("Weekly sample").count(), 0);
     await inspect(desk.page, "quality-own");
     await desk.page.getByRole("link", { name: "Open chat" }).click();
     const message = desk.page.locator(".message", { hasText: "Not my problem" });
     await desk.waitForText("Offer to trace it", message);
-    assert.equal(await desk.page.getByText("has a new review").count(), 0);
+    assert.equal(await news.count(), 0);
     await inspect(desk.page, "quality-transcript");
   });
 
@@ -108,15 +109,13 @@ describe("surveys and reviews", () => {
     await desk.dialog.getByLabel("Message").fill("The lamp is back");
     await inspect(desk.page, "quality-follow-up");
     await desk.submit();
-    await desk.waitForText(
-      "The lamp is back",
-      desk.page.getByRole("navigation", { name: "Chats" }),
-    );
 
     await desk.click("Follow up");
     await desk.waitForText("This customer already has an open chat", desk.dialog);
     await desk.dialog.getByRole("link", { name: "All chats of this customer" }).click();
-    await desk.page.getByRole("link", { name: /Waiting for customer.*The lamp is back/ }).waitFor();
+    await desk.rows.filter({ hasText: /The lamp is back.*Waiting for customer/ }).waitFor();
+    await desk.showList("Mine");
+    await desk.waitForText("The lamp is back", desk.rows);
 
     // The widget looks for news when its tab comes to the front.
     await visitor.frame.evaluate(() => dispatchEvent(new Event("visibilitychange")));

@@ -1,4 +1,4 @@
-// History, Reports and the wallboard's totals, over one day with known chats.
+// The search, Reports and the wallboard's totals, over one day with known chats.
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
@@ -10,7 +10,7 @@ import { Office } from "./harness/office.js";
 import { eventually } from "./harness/wait.js";
 
 const timezoneId = findNoonZone();
-/** With the two answered chats, these fill more than one page of History. */
+/** With the two answered chats, these fill more than one page of a search. */
 const ABANDONED = 24;
 const COMPLAINT = "My <b>parcel</b> is late again";
 
@@ -50,14 +50,13 @@ describe("the manager's pages", () => {
 
   async function openAt(test, address, options) {
     const desk = await office.signIn(test, "sara", { role: "supervisor", timezoneId, ...options });
-    await desk.page.locator("main.team").waitFor();
-    await desk.page.goto(`${office.cluster.origin}/desk#/${address}`);
+    await desk.openAddress(address);
     return desk;
   }
 
   function waitForHits(page, texts) {
     return eventually(async () => {
-      assert.deepEqual(await page.locator(".hits .excerpt > bdi").allTextContents(), texts);
+      assert.deepEqual(await page.locator(".hits .preview-line > bdi").allTextContents(), texts);
     });
   }
 
@@ -71,30 +70,26 @@ describe("the manager's pages", () => {
     const desk = await openAt(test, "history", { expectedErrors: /status of 400.*SearchChats/ });
     const { page } = desk;
     await desk.waitForText("Chats: 25, and older ones");
-    await page.getByRole("link", { name: "Older chats" }).click();
-    await page.getByText("Chats: 1", { exact: true }).waitFor();
-    await page.locator("h1:focus", { hasText: /^History$/ }).waitFor();
+    await desk.click("Show more");
+    await page.getByText("Chats: 26", { exact: true }).waitFor();
 
-    await page.getByLabel("Agent").selectOption("Bruno Costa");
+    await desk.click("Filters");
+    await page.getByLabel("Agent", { exact: true }).selectOption("Bruno Costa");
     await waitForHits(page, [COMPLAINT, "Wo ist die Rechnung?"]);
     await inspect(page, "history");
     await page.getByLabel("Rating", { exact: true }).selectOption("4–5 ★");
     await waitForHits(page, ["Wo ist die Rechnung?"]);
-    await page.getByLabel("Tag").fill("late");
+    await page.getByLabel("Tag", { exact: true }).fill("late");
     await desk.press("Enter");
     await desk.waitForText("No chats found");
-    await page.getByRole("link", { name: "Clear filters" }).click();
-    await desk.waitForText("Chats: 25, and older ones");
+    await desk.click("Clear filters");
+    await desk.waitForText("There are no open chats");
 
-    const words = page.getByLabel("Words");
-    await words.fill("届き 17");
-    await desk.press("Enter");
+    await desk.search("届き 17");
     await waitForHits(page, ["荷物が届きません 17"]);
-    await words.fill('"unclosed');
-    await desk.press("Enter");
-    await expectFieldError(page, "Words", /close every quote/);
-    await words.fill("ab-1234");
-    await desk.press("Enter");
+    await desk.search('"unclosed');
+    await desk.waitForText(/close every quote/, page.getByRole("alert"));
+    await desk.search("ab-1234");
     await page.locator("mark", { hasText: "AB-1234" }).click();
 
     await desk.waitForText("Refund AB-1234", page.locator(".found.internal"));
@@ -102,9 +97,8 @@ describe("the manager's pages", () => {
     await page.reload();
     await desk.waitForText(COMPLAINT, page.locator(".message.visitor"));
     await inspect(page, "history-transcript");
-    await desk.click("Back");
     await waitForHits(page, ["Refund AB-1234"]);
-    assert.equal(await words.inputValue(), "ab-1234");
+    assert.equal(await desk.searchField.inputValue(), "ab-1234");
   });
 
   it("reports the day, opens the chats of each figure, and exports", async (test) => {
@@ -183,7 +177,7 @@ describe("the manager's pages", () => {
     await page.goto(`${office.cluster.origin}/wall#key=${key}`);
     await eventually(async () => {
       const totals = await page.locator(".today dd").allTextContents();
-      assert.match(totals.join(), /^26,2,24,8%,0:\d\d,50%$/);
+      assert.match(totals.join(), /^26,2,24,8%,\d+s,50%$/);
     });
   });
 });

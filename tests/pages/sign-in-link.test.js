@@ -44,7 +44,7 @@ describe("signing in by link", () => {
 
     await other.click("Start work");
     await other.page.getByRole("button", { name: "Ana" }).click();
-    await other.page.getByRole("option", { name: "Sessions" }).click();
+    await other.pick("Sessions");
     await other.waitForText("Link from an operator", other.dialog);
     await inspect(other.page, "desk-sessions");
     await desk.page.close();

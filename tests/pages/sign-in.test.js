@@ -3,13 +3,18 @@ import { after, before, describe, it } from "node:test";
 import { inspect } from "./harness/browser.js";
 import { IdentityProvider } from "./harness/identity-provider.js";
 import { Office } from "./harness/office.js";
+import { eventually } from "./harness/wait.js";
 
 describe("signing in at the desk through an identity provider", () => {
-  const provider = new IdentityProvider({
-    "company-0@acme.example": ["agent"],
-    "newcomer@acme.example": ["agent"],
-    "cook@acme.example": ["kitchen"],
-  });
+  const provider = new IdentityProvider(
+    {
+      "company-0@acme.example": ["agent"],
+      "newcomer@acme.example": ["agent"],
+      "cook@acme.example": ["kitchen"],
+      "s.berg@acme.example": ["supervisor"],
+    },
+    { "s.berg@acme.example": "Sara Berg" },
+  );
   before(() => provider.start());
   after(() => provider.stop());
   const office = new Office({
@@ -49,10 +54,34 @@ describe("signing in at the desk through an identity provider", () => {
     await visitor.waitForThread(["Hello", "Welcome"]);
     assert.equal(await page.evaluate(() => document.cookie), "");
   });
+
+  it("takes a supervisor's name from the provider", async (test) => {
+    const desk = await office.createDesk(test);
+    await desk.page.goto(`${office.cluster.origin}/desk`);
+    await desk.click("Use your company account");
+    await desk.page.getByRole("link", { name: "s.berg" }).click();
+    await desk.page.locator(".rail").waitFor();
+
+    // The sign-in does not wait for the write.
+    await eventually(async () => {
+      await desk.page.reload();
+      await desk.page.getByRole("button", { name: "Sara Berg" }).waitFor({ timeout: 5000 });
+    });
+  });
 });
 
 describe("signing in at the desk with a key", () => {
   const office = new Office();
+
+  it("shows the name that a supervisor has chosen, or an operator", async (test) => {
+    await office.cluster.run("accounts", "set-name", "s.berg", "S. Berg");
+    const desk = await office.signIn(test, "s.berg", { role: "supervisor" });
+    await desk.click("S. Berg");
+    await desk.pick("Your name");
+    await desk.dialog.getByRole("textbox").fill("Sara Berg");
+    await desk.submit();
+    await desk.page.getByRole("button", { name: "Sara Berg" }).waitFor();
+  });
 
   it("asks before a link replaces the session", async (test) => {
     const [own, other] = await office.hire("links", ["Lena", "Mallory"]);

@@ -33,6 +33,16 @@ test("vendored files equal their packages", () => {
   assert.deepEqual(readdirSync(new URL("vendor", PAGES)).sort(), [...new Set(copies)].sort());
 });
 
+test("every language has the nicknames that nodes index", async () => {
+  for (const file of readdirSync(new URL("words/desk", PAGES))) {
+    const words = (await importPageModule(`words/desk/${file}`)).default;
+    const sizes = [words.nicknameColours, words.nicknameThings].map(
+      (list) => list.split(",").length,
+    );
+    assert.deepEqual(sizes, [8, 12], file);
+  }
+});
+
 test("every language has every text, placeholder and plural form", async () => {
   globalThis.navigator ??= { languages: [] };
   globalThis.location = new URL("https://chat.test/desk");

@@ -21,20 +21,22 @@ describe("the supervisor's desk", () => {
     await bruno.accept(question);
     const mei = await ScriptedAgent.signOn(office.cluster, agents[1]);
     await office.addChat("Hvor er fakturaen min?", { languages: ["nb"] });
-    await desk.page.getByRole("row", { name: "Mei Tanaka Available 0 / 5" }).waitFor();
-    await desk.page.getByRole("row", { name: "billing Open 1" }).waitFor();
-    await inspect(desk.page, "supervisor-team");
-    await desk.page.getByLabel("Presence").selectOption("Offline");
-    await desk.page.getByRole("row", { name: "Mei Tanaka" }).waitFor({ state: "detached" });
+    const findAgent = (name) => desk.page.getByRole("link", { name });
+    await findAgent("Mei Tanaka Free 0 of 5").waitFor();
+    await desk.page.getByRole("row", { name: /^billing 1/ }).waitFor();
+    await desk.click("Filter by presence");
+    await desk.pick("Offline");
+    await findAgent("Ines Faria Offline").waitFor();
+    assert.equal(await findAgent("Mei Tanaka").count(), 0);
 
-    await desk.click("Hvor er fakturaen min?");
+    await desk.openChat("Hvor er fakturaen min?", "waiting");
     await desk.waitForText("without the language");
     await inspect(desk.page, "supervisor-waiting");
-    await desk.click("Leave");
 
-    await desk.click(question);
+    await desk.openChat(question);
     await desk.waitForThread([question]);
-    assert.equal(await desk.field.isEditable(), false);
+    await desk.click("Monitor");
+    assert.equal(await desk.page.getByRole("tab", { name: "Reply" }).count(), 0);
     await bruno.waitForText("sara");
     await desk.click("Whisper");
     await desk.say("Offer a refund");
@@ -47,8 +49,8 @@ describe("the supervisor's desk", () => {
     await desk.waitForThread([question, "Offer a refund", "We are sorry"]);
 
     await desk.page.reload();
-    await desk.click(/You: We are sorry/);
-    await desk.click("Move");
+    await desk.openChat("We are sorry", "mine");
+    await desk.click("Reassign");
     await desk.pick("Mei Tanaka");
     await desk.submit();
     assert.equal((await mei.accept()).chatId, visitor.chatId);
@@ -65,27 +67,27 @@ describe("the supervisor's desk", () => {
     ]);
     await office.addChat("Anybody here?");
     const desk = await office.signIn(test, "sam", { role });
-    const findList = (name) => desk.page.getByRole("region", { name });
-    await desk.waitForText("Anybody here?", findList("Chats"));
+    await desk.click("Actions for weekend");
+    await desk.pick("Waiting chats");
+    await desk.waitForText("Anybody here?", desk.rows);
 
-    await desk.click("Buy followers", findList("Backlog"));
+    await desk.openChat("Buy followers", "waiting");
     await desk.click("Close chat");
     await desk.dialog.getByLabel("Reason").fill("Spam");
     await desk.submit();
     assert.equal((await spam.read()).closeReason, "CLOSE_REASON_DISMISSED");
 
-    await desk.click("Can I get an invoice?", findList("Backlog"));
+    await desk.openChat("Can I get an invoice?", "waiting");
     await desk.click("Answer");
     await desk.say("Yes. For which order?");
     await invoice.waitForThread(["Can I get an invoice?", "Yes. For which order?"]);
     await desk.waitForText("Waiting for the customer");
     await inspect(desk.page, "supervisor-answer");
     await desk.click("Leave");
-    await desk.waitForText("Ana Lima", findList("Pending"));
+    await desk.openChat("Ana Lima", "pending");
     await inspect(desk.page, "supervisor-backlog");
 
     const noor = await ScriptedAgent.signOn(office.cluster, agent);
-    await desk.click("Can I get an invoice?", findList("Pending"));
     await desk.click("Assign");
     await desk.pick("Noor Haddad");
     await desk.submit();
@@ -96,16 +98,14 @@ describe("the supervisor's desk", () => {
     await office.hire("legal", ["Lars"], { queue: { name: "Legal", supervisors: ["judge"] } });
     await office.addChat("My contract");
     await office.hire("sales", ["Otto"], { queue: { name: "New customers" } });
-    const desk = await office.signIn(test, "sven", { role, expectedErrors: NETWORK_ERRORS });
+    const expectedErrors = [NETWORK_ERRORS, /status of 403.*\/WatchNow$/];
+    const desk = await office.signIn(test, "sven", { role, expectedErrors });
     const row = desk.page.getByRole("row", { name: /^New customers/ });
     const listCloses = () => office.cluster.call("AdminService/ListEmergencyCloses");
 
-    // Neither the queue of another supervisor nor its chat has a button.
-    const foreign = desk.page.getByRole("row", { name: /Legal/ });
-    await foreign.nth(1).waitFor();
-    assert.equal(await foreign.getByRole("button").count(), 0);
-
-    await desk.click("Close queue", row);
+    await desk.click("Actions for New customers");
+    await desk.pick("Close queue");
+    assert.equal(await desk.page.getByText("Legal").count(), 0, "it has another supervisor");
     await desk.dialog.getByLabel("Reason").fill("Fire drill");
     await inspect(desk.page, "supervisor-close-queue");
     await desk.submit();
@@ -115,9 +115,15 @@ describe("the supervisor's desk", () => {
       [queueId, Math.round((Date.parse(endsAt) - Date.now()) / 900_000)],
       ["sales", 1],
     );
-    await desk.click("Reopen", row);
-    await desk.waitForText(/^Open$/, row);
+    await desk.click("Actions for New customers");
+    await desk.pick("Reopen");
+    await row.getByText("Closed").waitFor({ state: "detached" });
     assert.equal((await listCloses()).emergencyCloses, undefined);
+
+    await desk.openAddress("now?queue=legal");
+    await desk.waitForText("is not available to you");
+    await desk.click("Remove the filters");
+    await row.waitFor();
 
     office.cluster.network.refuse();
     await desk.waitForText("may be out of date");

@@ -75,14 +75,14 @@ describe("machine translation", () => {
     await visitor.waitForText("en>es IS IT CARD");
     await desk.say("It is broken");
     await desk.waitForText("Not translated");
-    await desk.click("Note");
+    await desk.chooseMode("Note");
     await desk.say("A private remark");
     const card = "**** **** **** 1111";
     const reply = `Is it card ${card}? See https://shop.example/help`;
     const translated = `en>es IS IT CARD ${card}? SEE https://shop.example/help`;
     await desk.waitForThread([
       "es>en FALTA EL PEDIDO a-1042Machine translation. OriginalFalta el pedido a-1042",
-      `${reply}Translated for the visitor${translated}`,
+      `${reply}Translated for the customer${translated}`,
       "It is brokenNot translated",
       "A private remark",
     ]);

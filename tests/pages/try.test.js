@@ -40,6 +40,8 @@ describe("meridian try", () => {
     }
     const [desk, supervisor, wallboard, website] = tabs;
     await inspect(website, "example-website");
+    await supervisor.getByRole("button", { name: "Filter by presence" }).click();
+    await supervisor.getByRole("menuitemradio", { name: "Offline" }).click();
     await supervisor.getByText("Mei Tan").first().waitFor();
     await desk.getByRole("button", { name: "Start work" }).click();
 

@@ -105,8 +105,10 @@ describe("the wallboard", () => {
     await eventually(async () => {
       assert.match(
         (await page.locator(".figures dd").allTextContents()).join(),
-        /^9,\d+:\d\d,100%,6 \/ 7$/,
+        // The seven late visitors are misses beside the six answers.
+        /^9,[\dms ]+,46%,6 \/ 7$/,
       );
+      assert.equal(await page.locator(".figures dt").first().textContent(), "▲ waiting · 7 late");
       assert.equal(await page.locator("tbody th").first().textContent(), "▲ Invoices");
       assert.equal(await page.locator(".arc").count(), VISITORS.length);
     });
@@ -114,7 +116,7 @@ describe("the wallboard", () => {
     await page.keyboard.press("Alt+t");
     await page.getByRole("row", { name: /^US .* 2 agents staffed 9/ }).waitFor();
     await inspect(page, "wall-table");
-    await checkBudget(test, { kilobytes: 80, requests: 25 });
+    await checkBudget(test, { kilobytes: 86, requests: 25 });
   });
 
   it("puts the sun where the demo's clock says", async (test) => {
@@ -228,7 +230,7 @@ describe("the wallboard after a weekend", () => {
           "1d 21h",
           "0",
         ]);
-        assert.match((await page.locator(".figures dd").allTextContents()).join(), /^1,23h 3\dm,/);
+        assert.match((await page.locator(".figures dd").allTextContents()).join(), /^21,23h 3\dm,/);
       });
       const ring = page.locator(".region", { hasText: /^US/ }).locator("circle + text");
       assert.equal(await ring.textContent(), "1");

@@ -96,7 +96,7 @@ describe("the week", () => {
 
   /** Ends the open chat at a desk, and its wrap-up. */
   async function finishChat(desk, topic) {
-    await desk.click("End");
+    await desk.click("End chat");
     await desk.submit();
     await desk.click("Done");
     await waitForChat(topic, { phase: "CHAT_PHASE_CLOSED" });
@@ -122,14 +122,10 @@ describe("the week", () => {
   async function findPendingChat(test, owner) {
     const colleague = await startWork(test, "diogo", LISBON);
     for (const desk of [colleague, owner]) {
-      await desk.click("History");
-      await desk.page.getByLabel("Words").fill("order 77");
-      await desk.press("Enter");
+      await desk.search("order 77");
       await desk.waitForText("Chats: 1");
       await inspect(desk.page, "week-search");
-      await desk.page
-        .getByRole("link", { name: /pat@.*Waiting for customer.*Carla.*order 77/ })
-        .click();
+      await desk.click(/pat@.*order 77.*Carla.*Waiting for customer/);
       await desk.waitForText("It is order 77", desk.page.locator(".found"));
     }
 
@@ -138,11 +134,10 @@ describe("the week", () => {
     for (const fact of ["Waiting for customer", "Carla"])
       await colleague.waitForText(fact, summary);
     await inspect(colleague.page, "week-found-chat");
-    assert.equal(await colleague.page.getByRole("button", { name: "Open chat" }).count(), 0);
     assert.match(await office.cluster.run("audit", "list"), /agent:diogo +read excerpts/);
     await colleague.page.close();
 
-    await owner.click("Open chat");
+    await owner.showList("Mine");
     await owner.waitForText("Shall I resend order 77?", owner.page.getByRole("log"));
   }
 
@@ -506,9 +501,10 @@ describe("the week", () => {
       "Thursday: she finds Friday's complaint, reviews it, and exports the week",
       async () => {
         const { page } = maria;
-        await maria.click("History");
+        await maria.goTo("Inbox");
+        await maria.click("Filters");
         await page.getByLabel("Rating", { exact: true }).selectOption("1–2 ★");
-        await page.getByRole("link", { name: /Marta Silva.*I had to ask twice/ }).click();
+        await maria.click(/Marta Silva.*I had to ask twice/);
         await maria.waitForText("Sorry, it is SUN20");
         const questions = page.locator(".scorecard fieldset");
         await questions.first().waitFor();
@@ -518,7 +514,7 @@ describe("the week", () => {
 
         await maria.click("Reports");
         await page.getByRole("link", { name: "CSAT 0%" }).waitFor();
-        await maria.click("Satisfaction");
+        await page.getByRole("tab", { name: "Satisfaction" }).click();
         await maria.waitForText("Reviews: 1");
         await page.screenshot({ path: join(PICTURES, "week-report.png") });
         const download = page.waitForEvent("download");
@@ -531,7 +527,9 @@ describe("the week", () => {
           .map((line) => line.split(","));
         assert.equal(rows.length, 30);
         const row = rows.find(([chatId]) => chatId === complaint.chatId);
-        assert.equal(row[names.indexOf("agent")], "bruno");
+        assert.ok(csv.startsWith("\ufeff"), "Excel needs the mark to read UTF-8");
+        assert.match(row[names.indexOf("agent")], /^Bruno/);
+        assert.equal(row[names.indexOf("agent_id")], "bruno");
       },
     );
 
@@ -544,6 +542,7 @@ describe("the week", () => {
       await inspect(maria.page, "week-follow-up");
       await maria.submit();
       await maria.waitForText("No low rating is open.");
+      await maria.goTo("Inbox");
       const chats = maria.page.getByRole("navigation", { name: "Chats" });
       await maria.waitForText(apology, chats);
       await waitForChat(apology, { phase: "CHAT_PHASE_PENDING", previousChatId: complaint.chatId });

@@ -116,6 +116,12 @@ def list_parts(is_smallest):
             (*BROWSER, need_tools("apertium")),
         ),
         Part(
+            "inbox",
+            "the inbox opens in time among many chats; reports a node's CPU for idle desks",
+            PROGRAMS + "cd tests/pages && " + size("", "CHATS=100 DESKS=10 ") + "node run.js scale/inbox.js",
+            BROWSER,
+        ),
+        Part(
             "failover",
             "messages flow again in time after the loss of a region",
             "make test-failover " + size("ROUNDS=10 FAULTS=", "ROUNDS=1 FAULTS=killed"),

@@ -1,18 +1,66 @@
-// Sounds and system notifications.
+// Sounds and system notifications, and the reasons for which they cannot reach the agent.
 import { signal } from "@preact/signals";
 import { playChime } from "../shared/elements.js";
 import { settings } from "./state.js";
 
-export const isVisible = signal(!document.hidden);
-document.addEventListener("visibilitychange", () => (isVisible.value = !document.hidden));
+/** The time between two rings of an offer. */
+const RING_MS = 3000;
+/** The time between the two tones of a ring. */
+const TONE_MS = 180;
 
-export function requestNotifications() {
-  if (window.Notification?.permission === "default") Notification.requestPermission();
+export const isVisible = signal(!document.hidden);
+
+/** False until the first click or key. A browser plays no sound before that, also after a reload. */
+export const maySound = signal(navigator.userActivation.hasBeenActive);
+
+/** Android has the class, but shows notifications only from a service worker. */
+let canNotify = !/Android/.test(navigator.userAgent);
+
+export const notificationState = signal(readNotificationState());
+
+/** True while the desk keeps the screen on. */
+export const isAwake = signal(false);
+
+/** @returns {NotificationPermission | "unsupported"} */
+function readNotificationState() {
+  return (canNotify && window.Notification?.permission) || "unsupported";
+}
+
+function refreshStates() {
+  maySound.value = navigator.userActivation.hasBeenActive;
+  notificationState.value = readNotificationState();
+}
+
+export async function requestNotifications() {
+  if (readNotificationState() === "default") await Notification.requestPermission();
+  refreshStates();
+}
+
+/** Keeps the screen on, so that a desk without notifications can still ring. */
+export async function keepAwake() {
+  const lock = await navigator.wakeLock?.request("screen").catch(() => {});
+  isAwake.value = Boolean(lock);
 }
 
 /** @param {number} frequency */
 export function playSound(frequency) {
   if (settings.sounds.peek()) playChime(frequency);
+}
+
+/** Switches sounds on, and plays one as proof. */
+export function unmute() {
+  settings.sounds.value = true;
+  playSound(660);
+}
+
+/** Rings again and again while `isUnanswered` holds. Returns a function that stops it. */
+export function keepRinging(/** @type {() => boolean} */ isUnanswered) {
+  const timer = setInterval(() => {
+    if (!isUnanswered()) return;
+    playSound(660);
+    setTimeout(playSound, TONE_MS, 880);
+  }, RING_MS);
+  return () => clearInterval(timer);
 }
 
 /**
@@ -23,12 +71,25 @@ export function playSound(frequency) {
 export function notify(title, body, frequency = 880) {
   playSound(frequency);
   const isWatched = isVisible.peek() && document.hasFocus();
-  if (isWatched || window.Notification?.permission !== "granted") return;
+  if (isWatched || readNotificationState() !== "granted") return;
   try {
     const notification = new Notification(title, { body });
     notification.onclick = () => focus();
     return notification;
   } catch {
-    // Phones allow notifications only from a service worker.
+    canNotify = false;
+    refreshStates();
   }
 }
+
+document.addEventListener("visibilitychange", () => {
+  isVisible.value = !document.hidden;
+  // The browser releases the lock of a hidden page.
+  if (isVisible.value && isAwake.value) keepAwake();
+});
+// A notice that left on `pointerdown` would move the page under the click.
+for (const type of ["click", "keyup", "focus"]) addEventListener(type, refreshStates);
+navigator.permissions?.query({ name: "notifications" }).then(
+  (status) => status.addEventListener("change", refreshStates),
+  () => {},
+);

@@ -7,7 +7,6 @@ import { nameVisitor } from "./chats.js";
 import { now } from "./clock.js";
 import { openForm, openPicker, renderChoices, renderField } from "./controls.js";
 import { announce, isSupervisor, me, sendCommand } from "./state.js";
-import { pollTeam } from "./supervision.js";
 import { formatMoment, joinParts, t } from "./text.js";
 import { releaseChat } from "./work.js";
 
@@ -39,7 +38,6 @@ async function blockVisitor(chat, { days, reason, address }) {
   announce(t("blockDone"));
   if (!isSupervised) return;
   chat.remove();
-  pollTeam();
 }
 
 /** @param {DeskChat} chat */

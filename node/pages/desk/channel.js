@@ -81,7 +81,7 @@ export const explainRefusal = ({ reason }) =>
 
 /** @param {DeskChat} chat @param {string} text */
 async function sendTemplate(chat, text) {
-  if (chat.group === "pending") await resumeChat(chat);
+  if (chat.isOwnPause) await resumeChat(chat);
   chat.conversation.send({ text });
 }
 
@@ -101,7 +101,7 @@ export function ReplyWindow({ chat }) {
   const endMs = parseTimestamp(replyWindowEndsAt);
   if (!endMs || !chat.mayReply || endMs - now.value > WINDOW_WARNING_MS) return null;
 
-  const props = /** @type {const} */ ({ class: "situation soon row", role: "status" });
+  const props = /** @type {const} */ ({ class: "situation soon window", role: "status" });
   if (now.value < endMs)
     return div(props, t("windowEnds", { time: formatMoment(endMs, now.value) }));
   if (!templates) return div(props, t("windowClosed"), " ", t("noTemplates"));

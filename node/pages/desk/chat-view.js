@@ -1,128 +1,125 @@
-// The selected chat: its head, its situation, the thread and the field.
+// The selected chat: its header, its situation, the thread and the field, beside its customer.
+import { signal } from "@preact/signals";
 import { h } from "preact";
 import { acceptDrops } from "../shared/composer.js";
-import { icon, tags } from "../shared/elements.js";
-import { queueName } from "../shared/names.js";
-import { parseTimestamp } from "../shared/time.js";
-import { chats, messenger, nameChannel } from "./chats.js";
-import { now } from "./clock.js";
-import { listChatCommands, listMoreCommands } from "./commands.js";
+import { stripDirection } from "../shared/content.js";
+import { tags } from "../shared/elements.js";
+import { listChatCommands, listMoreCommands, listTranscriptCommands } from "./chat-commands.js";
+import { chats, isFromVisitor, messenger, selectedId } from "./chats.js";
 import { Composer } from "./composer.js";
-import { openDialog, openPicker, renderButton } from "./controls.js";
+import { openDialog, renderButton, renderMenuTool, renderTool } from "./controls.js";
 import { Details } from "./details.js";
-import { openPage } from "./pages.js";
-import { renderUnread } from "./sidebar.js";
-import { isNarrow } from "./state.js";
-import { describeTranslation, formatLanguage, formatMoment, joinParts, t } from "./text.js";
+import { Offers } from "./inbox/offers.js";
+import { Wait, renderBadge, renderCount, renderEmpty, renderIcon } from "./kit/kit.js";
+import { Situation } from "./situation.js";
+import { isNarrow, settings } from "./state.js";
+import { t } from "./text.js";
 import { Thread } from "./thread.js";
 
 /** @import { DeskChat } from "./chats.js" */
 
-const { bdi, button, div, h1, main, p, span, strong } = tags;
+const { bdi, button, div, h1, main, span } = tags;
 
-const CHEVRON = "M15 5l-7 7 7 7";
+const wideWindow = matchMedia("(width >= 70rem)");
+/** True if the customer's pane fits beside the chat. It opens as a sheet otherwise. */
+const isWide = signal(wideWindow.matches);
+wideWindow.addEventListener("change", ({ matches }) => (isWide.value = matches));
 
-/** Explains why a chat has no agent for now. @param {Api.Chat} chat */
-function describePause({ phase, dueAt, snoozed }) {
-  const time = formatMoment(parseTimestamp(dueAt), now.peek());
-  if (phase === "CHAT_PHASE_ESCALATED") return t("escalatedHint", { time });
-  return phase === "CHAT_PHASE_PENDING" && t(snoozed ? "snoozedHint" : "pendingHint", { time });
-}
+const showsCustomer = () => isWide.value && settings.customerPane.value;
 
 /** @param {DeskChat} chat */
-function describeSituation(chat) {
-  const state = chat.state.value;
-  if (chat.savedLastNote.value) return t("noteSaved");
-  if (chat.group === "gone") return t("chatGone");
-  if (chat.group === "wrapUp") return t("wrapUpHint");
-  if (state.purpose === "ASSIST_PURPOSE_CONSULT") return t("adviserHint");
-  if (chat.silenceWarning) return chat.silenceWarning;
-  if (chat.isStranded) return t("nobodyTakesOver");
-  return describePause(state) || (!chat.isVisitorPresent && !chat.isRemote && t("visitorAway"));
-}
-
-/** Names the served language if it is not the visitor's first. @param {Api.Chat} chat */
-function describeLanguage({ servedLanguage = "", translatedLanguage, languages = [] }) {
-  const isFirst = servedLanguage.split("-")[0] === languages[0]?.split("-")[0];
-  if (!servedLanguage || (languages[0] ?? "und") === "und" || isFirst) return;
-  const advice = t("writeIn", { language: formatLanguage(servedLanguage) });
-  return joinParts(advice, describeTranslation(translatedLanguage));
-}
-
-/** Lists the head's buttons. In a narrow window, "More" holds all but the last, and the details. */
-function listHeadCommands(/** @type {DeskChat} */ chat) {
-  const about = {
-    label: t("aboutVisitor"),
-    run: () => openDialog(chat.name, h(Details, { chat })),
-  };
-  const list = () => [
-    ...(isNarrow.value ? [about, ...listChatCommands(chat).slice(0, -1)] : []),
-    ...listMoreCommands(chat),
-  ];
-  const more = { label: t("more"), run: () => openPicker(chat.name, { list }) };
-  return [
-    ...listChatCommands(chat).slice(isNarrow.value ? -1 : 0),
-    ...(list().length ? [more] : []),
-  ];
+function showCustomer(chat) {
+  if (isWide.value) settings.customerPane.value = true;
+  else openDialog(t("customer"), h(Details, { chat, isSheet: true }));
 }
 
 /** Leads back to the list of chats, which a narrow window hides. @param {DeskChat} chat */
 function renderBackButton(chat) {
-  const others = chats.value.filter((other) => other !== chat);
+  const unread = chats.value.reduce((sum, other) => sum + (other === chat ? 0 : other.unread), 0);
   return button(
-    { class: "quiet back", onClick: () => openPage("") },
-    icon(CHEVRON),
+    { type: "button", class: "tool back", onClick: () => (selectedId.value = "") },
+    renderIcon("arrow-left"),
     span({ class: "visually-hidden" }, t("chats")),
-    renderUnread(others.reduce((sum, other) => sum + other.unread, 0)),
+    renderCount(unread),
+  );
+}
+
+/** @param {DeskChat} chat */
+function renderTitle(chat) {
+  const { subject, phase } = chat.original;
+  // A nickname would flash up before the name is known.
+  const title = phase ? stripDirection(subject) || chat.name : t("conversation");
+  const text = bdi({ class: "clipped" }, title);
+  if (!isNarrow.value) return h1({ title }, text);
+
+  const onClick = () => showCustomer(chat);
+  return h1({}, button({ type: "button", "aria-haspopup": "dialog", onClick }, text));
+}
+
+/** In a narrow window, the menu holds every action that the bar below does not. */
+function renderActions(/** @type {DeskChat} */ chat) {
+  const commands = listChatCommands(chat);
+  const about = { label: t("aboutVisitor"), run: () => showCustomer(chat) };
+  const folded = isNarrow.value ? [...commands.filter((one) => !one.isPrimary), about] : [];
+  const more = renderMenuTool(t("more"), () => [
+    ...folded.map((command) => ({ ...command, icon: undefined })),
+    ...listTranscriptCommands(chat),
+    ...listMoreCommands(chat),
+  ]);
+  if (isNarrow.value) return more;
+
+  const tools = commands.filter((command) => command.icon && command !== commands.at(-1));
+  const buttons = commands.filter((command) => !tools.includes(command));
+  return div(
+    { class: "actions" },
+    tools.map((command) => renderTool(command)),
+    more,
+    buttons.map((command) => renderButton(command, command.isPrimary ? "primary" : "")),
+    !showsCustomer() && renderTool({ ...about, icon: "panel-right-open" }),
   );
 }
 
 /** @param {DeskChat} chat */
 function renderHead(chat) {
-  const state = chat.state.value;
-  const since = t("since", { time: formatMoment(parseTimestamp(state.arrivedAt), now.peek()) });
-  const presence = chat.isVisitorPresent
-    ? span({ class: "presence PRESENCE_AVAILABLE" }, t("present"))
-    : span({ class: "presence" }, t("absent"));
-  const channel =
-    (chat.channel && messenger.value?.nameMessenger(chat.channel)) || nameChannel(state);
+  const { original, channel } = chat;
+  // Without a wait, the badge says "Answered". That is untrue while the visitor has the last word.
+  const isUnanswered = isFromVisitor(chat.messages.at(-1) ?? {});
+  const isOver = chat.isClosed || chat.group === "wrapUp";
+  const hasWait = !isOver && (original.customerWait || original.quietSince || !isUnanswered);
   return div(
-    { class: "chat-head row" },
+    { class: "chat-head" },
     isNarrow.value && renderBackButton(chat),
-    h1({ class: "clipped", title: chat.name }, bdi({}, chat.name)),
     div(
-      { class: "row facts" },
-      !chat.gone.value && !chat.isRemote && presence,
-      channel && strong({}, channel),
-      span(
-        { class: "soft" },
-        joinParts(state.vip && "VIP", queueName(state.queueId), since, describeLanguage(state)),
-      ),
+      { class: "title" },
+      renderTitle(chat),
+      hasWait && h(Wait, { chat: original, isLong: !isNarrow.value }),
+      chat.isClosed && renderBadge(t("closed")),
+      original.vip && renderBadge("VIP", "accent"),
+      channel && messenger.value && renderBadge(messenger.value.nameMessenger(channel)),
     ),
-    div(
-      { class: "row actions" },
-      listHeadCommands(chat).map((command) => renderButton(command)),
-    ),
+    !chat.isUnreadable.value && renderActions(chat),
   );
 }
 
 /** @param {{ chat: DeskChat }} props */
 export function ChatView({ chat }) {
+  if (chat.isUnreadable.value) {
+    const reason = renderEmpty("message-square-off", t("unreadable"), { isFailure: true });
+    return main({ class: "chat" }, renderHead(chat), reason);
+  }
+
+  const extra = isNarrow.value ? listChatCommands(chat).filter((one) => one.isPrimary) : [];
+  const isArchive = chat.group === "opened" && chat.isClosed && !chat.mayWriteNotes;
   return [
     main(
       { class: "chat", ...acceptDrops(chat.draft) },
       renderHead(chat),
-      p(
-        {
-          class: chat.isStranded || chat.silenceWarning ? "situation soon" : "situation",
-          role: "status",
-        },
-        describeSituation(chat),
-      ),
+      isNarrow.value && h(Offers, {}),
+      h(Situation, { chat, extra }),
       h(Thread, { chat }),
       messenger.value && h(messenger.value.ReplyWindow, { chat }),
-      h(Composer, { chat }),
+      !(isArchive && chat.draft.isEmpty) && h(Composer, { chat }),
     ),
-    !isNarrow.value && h(Details, { chat }),
+    showsCustomer() && h(Details, { chat }),
   ];
 }

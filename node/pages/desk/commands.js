@@ -4,8 +4,9 @@ import { reloadPage } from "../shared/api.js";
 import { isComposing } from "../shared/composer.js";
 import { tags } from "../shared/elements.js";
 import { signOut } from "../shared/session.js";
-import { openBlock, openBlocks } from "./block.js";
-import { hasAgent, nameVisitor, selected, selectedId, sortedChats } from "./chats.js";
+import { openBlocks } from "./block.js";
+import * as chatCommands from "./chat-commands.js";
+import { nameVisitor, selected, selectedId, sortedChats } from "./chats.js";
 import {
   MODE_KEY,
   beginWithHash,
@@ -13,25 +14,28 @@ import {
   focusComposer,
   listComposerCommands,
 } from "./composer.js";
-import { openContact } from "./contact.js";
 import { currentDialog, openDialog, openForm, openPicker } from "./controls.js";
 import * as dialogs from "./dialogs.js";
-import * as later from "./later.js";
-import { listPageCommands, openPage } from "./pages.js";
-import { attempt, fileOptions, isSupervisor, me, setNoteMode, settings } from "./state.js";
-import { supervise } from "./supervision.js";
+import { removeDrafts } from "./drafts.js";
+import { nameKeys } from "./kit/kit.js";
+import { runUnlessWord } from "./letters.js";
+import { listPageCommands, openPage, shownPage } from "./pages.js";
+import { attempt, isInField, isNarrow, me, settings } from "./state.js";
 import { joinParts, t } from "./text.js";
 import * as work from "./work.js";
 
-/** @import { DeskChat } from "./chats.js" */
 /** @import { Command } from "./controls.js" */
 
-const { dd, dl, dt, input, kbd, label } = tags;
+const { dd, dl, dt, input, label } = tags;
 
 /** A new offer ignores its keys for this long, because they were meant for something else. */
 const OFFER_GUARD_MS = 400;
 
-const BARGE = "SUPERVISION_MODE_BARGE";
+/** Accepts the first offer together with Ctrl, also in a field. */
+const ACCEPT_KEY = "O";
+
+/** These keys open a field or a list, in which further typing does no harm. They act at once. */
+const INSTANT_KEYS = "RFSHCL/#?";
 
 const firstOffer = computed(() => work.offers.value.at(0));
 let offerShownAt = 0;
@@ -40,120 +44,68 @@ firstOffer.subscribe(() => (offerShownAt = performance.now()));
 /** @param {work.DeskOffer | undefined} offer @returns {Command[]} */
 export function listOfferCommands(offer) {
   if (!offer) return [];
-  const [accept, decline] = offer === firstOffer.value ? "AD" : "";
+  const [key, controlKey, decline] = offer === firstOffer.value ? `A${ACCEPT_KEY}D` : "";
   return [
-    { label: t("accept"), key: accept, run: () => work.acceptOffer(offer) },
+    { label: t("accept"), key, controlKey, run: () => work.acceptOffer(offer) },
     { label: t("decline"), key: decline, run: () => dialogs.openDecline(offer) },
   ];
 }
 
-/** @param {DeskChat} chat @returns {Command[]} */
-export function listChatCommands(chat) {
-  const { chatId, phase } = chat.state.value;
-  if (chat.group === "supervised") return listSupervisorCommands(chat);
-  if (chat.group === "gone") return [{ label: t("close"), key: "E", run: () => chat.remove() }];
-  if (chat.group === "wrapUp") {
-    return [{ label: t("finishWrapUp"), key: "E", run: () => finishWrapUp(chat) }];
-  }
-  if (chat.group === "pending") {
-    return phase === "CHAT_PHASE_ESCALATED"
-      ? [{ label: t("resolve"), key: "E", run: () => later.openResolve(chat) }]
-      : [{ label: t("resume"), key: "W", run: () => work.resumeChat(chat) }];
-  }
-  if (!chat.isOwned) {
-    const run = () => work.leaveChat(chat, { endChat: { chatId } });
-    return [{ label: t("leave"), key: "E", run }];
-  }
-  return [
-    { label: t("waitForCustomer"), key: "W", run: () => later.setPending(chat) },
-    { label: t("snooze"), key: "S", run: () => later.openSnooze(chat) },
-    { label: t("transfer"), key: "H", run: () => dialogs.openTransfer(chat) },
-    { label: t("end"), key: "E", run: () => dialogs.openEnd(chat) },
-  ];
+/** Accepts an offer. An agent who is in mid-sentence stays there. @param {work.DeskOffer} offer */
+function acceptWhileTyping(offer) {
+  const chat = selected.value;
+  const isElsewhere = isInField() && document.activeElement?.id !== "composer";
+  const stays = Boolean(currentDialog.value) || isElsewhere || (chat && !chat.draft.isEmpty);
+  return work.acceptOffer(offer, { stays });
 }
 
-/** Lists the rarer actions, which share one button. @param {DeskChat} chat @returns {Command[]} */
-export function listMoreCommands(chat) {
-  const block = chat.permissions.blockVisitor
-    ? [{ label: t("endAndBlock"), run: () => openBlock(chat) }]
-    : [];
-  if (!chat.isOwned) return block;
-  return [
-    { label: t("askColleague"), key: "C", run: () => dialogs.openAskColleague(chat) },
-    { label: t("escalate"), key: "X", run: () => later.openEscalate(chat) },
-    ...block,
-  ];
+function focusSearch() {
+  const isHidden = shownPage.value !== "inbox" || (isNarrow.value && selected.value);
+  if (isHidden) openPage("inbox");
+  // The field appears with the next rendering, which comes before the next key.
+  queueMicrotask(() => document.getElementById("inbox-search")?.focus());
 }
 
-/** @param {DeskChat} chat @returns {Command[]} */
-export function listContactCommands(chat) {
-  const mayEdit = !chat.gone.value && !chat.state.value.assistOf;
-  return mayEdit ? [{ label: t("editContact"), key: "I", run: () => openContact(chat) }] : [];
-}
-
-/** @param {DeskChat} chat @returns {Command[]} */
-export function listTagCommands(chat) {
-  return chat.permissions.setTags
-    ? [{ label: t("addTag"), key: "L", run: () => later.openAddTag(chat) }]
-    : [];
-}
-
-/** Saves an unfinished note, and closes the chat. @param {DeskChat} chat */
-async function finishWrapUp(chat) {
-  // The permissions come on another stream than the phase, and may still allow a reply.
-  setNoteMode(chat.id, true);
-  await chat.sendDraft();
-  await work.leaveChat(chat, { finishWrapUp: { chatId: chat.state.value.chatId } });
-}
-
-/** @param {DeskChat} chat @returns {Command[]} */
-function listSupervisorCommands(chat) {
-  const modes = /** @type {const} */ (["MONITOR", "WHISPER", "BARGE"]).map((mode) => ({
-    label: t(`SUPERVISION_MODE_${mode}`),
-    pressed: chat.supervisionMode === `SUPERVISION_MODE_${mode}`,
-    run: () => supervise(chat.id, `SUPERVISION_MODE_${mode}`),
-  }));
-  const leave = { label: t("leave"), key: "E", run: () => supervise(chat.id) };
-  const move = { label: t("move"), key: "H", run: () => dialogs.openMove(chat, t("move")) };
-  if (hasAgent(chat.state.value)) return [...modes, move, leave];
-
-  const answer = { label: t("answer"), key: "W", run: () => supervise(chat.id, BARGE) };
-  return [
-    ...(chat.supervisionMode === BARGE ? [] : [answer]),
-    { label: t("assign"), key: "H", run: () => dialogs.openMove(chat, t("assign")) },
-    { label: t("closeChat"), key: "X", run: () => dialogs.openCloseChat(chat) },
-    leave,
-  ];
-}
-
-/** @param {DeskChat} chat @returns {Command[]} */
-export function listTranscriptCommands(chat) {
-  if (chat.gone.value) return [];
-  const save = { label: t("saveTranscript"), run: () => dialogs.saveTranscript(chat) };
-  const email = { label: t("emailTranscript"), run: () => dialogs.openEmailTranscript(chat) };
-  return fileOptions.value.email ? [save, email] : [save];
-}
-
+/** @satisfies {Record<string, Command>} */
 export const COMMANDS = {
-  startWork: { label: t("startWork"), run: work.startWork },
-  takeChats: { label: t("takeChats"), key: "B", run: () => work.setPresence("PRESENCE_AVAILABLE") },
-  takeBreak: { label: t("takeBreak"), key: "B", run: () => work.setPresence("PRESENCE_BREAK") },
-  drain: { label: t("drain"), run: () => work.setPresence("PRESENCE_FINISHING") },
+  startWork: { label: t("startWork"), icon: "play", run: work.startWork },
+  takeChats: {
+    label: t("takeChats"),
+    icon: "play",
+    key: "B",
+    run: () => work.setPresence("PRESENCE_AVAILABLE"),
+  },
+  takeBreak: {
+    label: t("takeBreak"),
+    icon: "coffee",
+    key: "B",
+    run: () => work.setPresence("PRESENCE_BREAK"),
+  },
+  drain: {
+    label: t("drain"),
+    icon: "circle-pause",
+    run: () => work.setPresence("PRESENCE_FINISHING"),
+  },
   overtime: { label: t("overtime"), run: () => work.setPresence("PRESENCE_AVAILABLE", true) },
-  stopWork: { label: t("stopWork"), run: () => confirmStop(t("stopWork"), work.stopWork) },
-  signOut: { label: t("signOut"), run: () => confirmStop(t("signOut"), stopAndSignOut) },
-  team: { label: t("team"), key: "T", run: () => openPage("") },
-  myWork: { label: t("myWork"), key: "M", run: () => openPage("") },
-  blocks: { label: t("blockedVisitors"), run: openBlocks },
+  stopWork: {
+    label: t("stopWork"),
+    icon: "power",
+    run: () => confirmStop(t("stopWork"), work.stopWork),
+  },
+  signOut: {
+    label: t("signOut"),
+    icon: "log-out",
+    run: () => confirmStop(t("signOut"), stopAndSignOut),
+  },
+  search: { label: t("searchChats"), icon: "search", key: "F", run: focusSearch },
+  blocks: { label: t("blockedVisitors"), icon: "ban", run: openBlocks },
   sessions: {
     label: t("sessions"),
+    icon: "monitor",
     run: async () => (await import("./sessions.js")).openSessions(),
   },
-  help: { label: t("keysAndSettings"), key: "?", run: openHelp },
+  help: { label: t("keysAndSettings"), icon: "settings", key: "?", run: openHelp },
 };
-
-/** Returns the command that opens this person's first page. */
-export const findHomeCommand = () => (isSupervisor.value ? COMMANDS.team : COMMANDS.myWork);
 
 /** @returns {Command[]} */
 export function listPresenceCommands() {
@@ -174,6 +126,7 @@ function confirmStop(action, /** @type {() => unknown} */ submit) {
 async function stopAndSignOut() {
   if (work.phase.value === "working") await work.stopWork();
   await signOut();
+  removeDrafts();
   reloadPage();
 }
 
@@ -181,26 +134,27 @@ async function stopAndSignOut() {
 function listCommands() {
   const chat = selected.value;
   const lists = [
-    listChatCommands,
-    listMoreCommands,
+    chatCommands.listChatCommands,
+    chatCommands.listPostponeCommands,
+    chatCommands.listModeCommands,
+    chatCommands.listMoreCommands,
     findModeCommand,
     listComposerCommands,
-    listContactCommands,
-    listTagCommands,
-    listTranscriptCommands,
+    chatCommands.listContactCommands,
+    chatCommands.listTagCommands,
+    chatCommands.listTranscriptCommands,
   ];
   return [
     ...(chat ? lists.flatMap((list) => list(chat) ?? []) : []),
     ...listPresenceCommands(),
-    findHomeCommand(),
+    COMMANDS.search,
     ...listPageCommands(),
-    ...sortedChats.value
-      .filter(({ group }) => group !== "pending")
-      .map(({ id, name, state }) => ({
-        label: name,
-        detail: state.value.topic,
-        run: () => (selectedId.value = id),
-      })),
+    ...sortedChats.value.map(({ id, name, state }) => ({
+      label: name,
+      person: name,
+      detail: state.value.topic,
+      run: () => (selectedId.value = id),
+    })),
     ...work.pendingChats.value.map((state) => ({
       label: nameVisitor(state),
       detail: joinParts(t("group_pending"), state.topic),
@@ -221,15 +175,18 @@ export function openPalette() {
 
 function openHelp() {
   const keys = {
-    "Ctrl K": t("commands"),
+    "Mod K": t("commands"),
     [`Ctrl ${MODE_KEY}`]: joinParts(t("note"), t("replyToVisitor")),
+    [`Ctrl ${ACCEPT_KEY}`]: t("acceptWhileTyping"),
     "Alt ↑ ↓": t("nextChat"),
     Esc: t("leaveField"),
     R: t("reply"),
+    F: t("searchChats"),
     A: t("accept"),
     D: t("decline"),
     "/": t("savedReplies"),
-    W: joinParts(t("waitForCustomer"), t("resume")),
+    W: joinParts(t("waitForCustomer"), t("resume"), t("takeChat")),
+    P: t("postpone"),
     S: t("snooze"),
     H: t("transfer"),
     C: t("askColleague"),
@@ -238,17 +195,25 @@ function openHelp() {
     L: t("addTag"),
     E: t("end"),
     B: t("takeBreak"),
-    [findHomeCommand().key]: findHomeCommand().label,
+    ...Object.fromEntries(
+      listPageCommands().flatMap(({ key, label }) => (key ? [[key, label]] : [])),
+    ),
     "?": t("keysAndSettings"),
   };
-  const rows = Object.entries(keys).map(([key, text]) => [dt({}, kbd({}, key)), dd({}, text)]);
+  const rows = Object.entries(keys).map(([key, text]) =>
+    tags.div({}, dt({}, text), dd({}, tags.kbd({}, nameKeys(key)))),
+  );
   const switches = /** @type {const} */ (["letterKeys", "sounds"]).map((name) => {
     const setting = settings[name];
     const onChange = () => (setting.value = !setting.value);
     const box = input({ type: "checkbox", checked: setting, onChange });
-    return label({ class: "choice" }, box, t(name));
+    return label({ class: name === "letterKeys" ? "choice needs-keys" : "choice" }, box, t(name));
   });
-  openDialog(t("keysAndSettings"), dl({}, rows), switches);
+  openDialog(
+    t("keysAndSettings"),
+    tags.fieldset({}, switches),
+    dl({ class: "key-list needs-keys" }, rows),
+  );
 }
 
 /** @param {number} step */
@@ -258,11 +223,26 @@ function selectNextChat(step) {
   selectedId.value = ids.at(index < 0 ? 0 : (index + step) % ids.length) ?? "";
 }
 
+/** Names a key. Keyboards for other scripts use the letter's position. @param {KeyboardEvent} event */
+function nameKey({ key = "", code = "" }) {
+  return /^[ -~]/.test(key) ? key.toUpperCase() : code.replace("Key", "");
+}
+
+function findAnswerableOffer() {
+  return performance.now() - offerShownAt < OFFER_GUARD_MS ? undefined : firstOffer.value;
+}
+
 /** @param {KeyboardEvent} event @returns {(() => unknown) | undefined} */
 function findKeyAction(event) {
-  // Keyboards for other scripts use the letter's position.
-  const key = /^[ -~]/.test(event.key) ? event.key.toUpperCase() : event.code.replace("Key", "");
+  const key = nameKey(event);
   const chat = selected.value;
+  if (event.ctrlKey && !event.altKey && key === ACCEPT_KEY) {
+    // Without an offer, the browser would ask for a file to open.
+    const offer = event.repeat ? undefined : findAnswerableOffer();
+    return () => offer && acceptWhileTyping(offer);
+  }
+  if (currentDialog.value) return;
+
   // Alt comes first, because Windows reports AltGr, which types, as Ctrl with Alt.
   if (event.altKey) {
     const step = { ARROWDOWN: 1, ARROWUP: -1 }[key];
@@ -271,19 +251,22 @@ function findKeyAction(event) {
   if (event.ctrlKey && key === MODE_KEY && !event.repeat) return chat && findModeCommand(chat)?.run;
   if (event.ctrlKey || event.metaKey) return key === "K" ? openPalette : undefined;
 
-  const isTyping = document.activeElement?.matches("input, textarea, select");
-  if (isTyping || event.repeat || !settings.letterKeys.value) return;
+  if (isInField() || event.repeat || !settings.letterKeys.value) return;
   // The agent may begin a greeting before the accepted chat has opened.
   if (work.offers.value.some(work.isAnswered)) return;
   if (key === "R") return focusComposer;
   if (key === "#" && chat?.mayReply) return () => beginWithHash(chat);
-  const offer = performance.now() - offerShownAt < OFFER_GUARD_MS ? undefined : firstOffer.value;
-  return [...listOfferCommands(offer), ...listCommands()].find((entry) => entry.key === key)?.run;
+
+  const commands = [...listOfferCommands(findAnswerableOffer()), ...listCommands()];
+  const run = commands.find((entry) => entry.key === key)?.run;
+  if (run && INSTANT_KEYS.includes(key)) return run;
+  // A letter without a command may begin a word too.
+  return /^\p{L}$/u.test(event.key) ? () => runUnlessWord(event.key, run) : undefined;
 }
 
 /** @param {KeyboardEvent} event */
 export function handleKey(event) {
-  if (currentDialog.value || event.defaultPrevented || isComposing(event)) return;
+  if (event.defaultPrevented || isComposing(event)) return;
   const action = findKeyAction(event);
   if (!action) return;
   event.preventDefault();

@@ -1,22 +1,30 @@
 // The field for messages and notes.
 //
 // The mode decides who reads the draft, so no text may switch it. Only a deliberate act leaves note
-// mode: the button, its shortcut, the palette, or accepting or joining the chat.
+// mode: its tab, its shortcut, the palette, or accepting or joining the chat.
 import { effect, signal } from "@preact/signals";
 import { h } from "preact";
-import { useLayoutEffect } from "preact/hooks";
-import { renderDraftStatus, renderMessageField } from "../shared/composer.js";
+import { useLayoutEffect, useRef } from "preact/hooks";
+import {
+  countExcess,
+  isComposing,
+  renderDraftStatus,
+  renderMessageField,
+} from "../shared/composer.js";
 import { tags } from "../shared/elements.js";
-import { openPicker, renderButton } from "./controls.js";
+import { hasAgent } from "./chats.js";
+import { openPicker, renderButton, renderTool } from "./controls.js";
 import { renderRecipients } from "./email.js";
-import { attempt, directory, fileOptions, setNoteMode, settings } from "./state.js";
-import { t } from "./text.js";
-import { resumeChat } from "./work.js";
+import { renderInkLabel, renderKeys, renderTabs } from "./kit/kit.js";
+import { pasteLinks } from "./paste.js";
+import { attempt, directory, fileOptions, me, setNoteMode, settings } from "./state.js";
+import { describeTranslation, formatLanguage, joinParts, t } from "./text.js";
+import { offers, resumeChat } from "./work.js";
 
 /** @import { DeskChat } from "./chats.js" */
 /** @import { Command } from "./controls.js" */
 
-const { div, span } = tags;
+const { button, div, span } = tags;
 
 /** Switches the mode together with Ctrl. Alt would not do: with a letter, it types on a Mac. */
 export const MODE_KEY = "M";
@@ -27,6 +35,11 @@ effect(() => {
   if (directory.value.savedReplies?.some(({ title }) => title))
     import("./replies.js").then((module) => (suggester.value = module));
 });
+
+const phoneScreen = matchMedia("(hover: none) and (pointer: coarse), (width < 30rem)");
+/** True if the keyboard is probably on the screen, where Enter must make a new line. */
+const isPhone = signal(phoneScreen.matches);
+phoneScreen.addEventListener("change", ({ matches }) => (isPhone.value = matches));
 
 export const focusComposer = () => document.getElementById("composer")?.focus();
 
@@ -60,18 +73,19 @@ function pickSavedReply(chat) {
   openPicker(t("savedReplies"), { list: () => replies });
 }
 
+/** @param {DeskChat} chat @param {boolean} toNote */
+function switchMode(chat, toNote) {
+  setNoteMode(chat.id, toNote);
+  focusComposer();
+}
+
 /** Returns the command that switches to the other mode, and is named after it. */
 export function findModeCommand(/** @type {DeskChat} */ chat) {
   if (!chat.mayReply) return;
 
   const toNote = !chat.writesNote;
-  function run() {
-    setNoteMode(chat.id, toNote);
-    focusComposer();
-  }
-  // After a stray Tab in the field, the next space or Enter would press the button.
   const label = t(toNote ? "note" : "replyToVisitor");
-  return { label, controlKey: MODE_KEY, skipsTab: true, run };
+  return { label, controlKey: MODE_KEY, run: () => switchMode(chat, toNote) };
 }
 
 /** @param {DeskChat} chat */
@@ -83,11 +97,18 @@ function chooseFiles(chat) {
 /** @param {DeskChat} chat @returns {Command[]} */
 export function listComposerCommands(chat) {
   if (!chat.mayWriteNotes) return [];
-  const replies = { label: t("savedReplies"), key: "/", run: () => pickSavedReply(chat) };
-  const file = { label: t("attach"), run: () => chooseFiles(chat) };
+  /** @type {Command} */
+  const replies = {
+    label: t("savedReplies"),
+    icon: "zap",
+    key: "/",
+    run: () => pickSavedReply(chat),
+  };
+  /** @type {Command} */
+  const file = { label: t("attach"), icon: "paperclip", run: () => chooseFiles(chat) };
   return [
-    ...(directory.value.savedReplies ? [replies] : []),
     ...(fileOptions.value.maxAttachmentBytes ? [file] : []),
+    ...(directory.value.savedReplies ? [replies] : []),
   ];
 }
 
@@ -96,28 +117,42 @@ async function send(chat) {
   focusComposer();
   if (chat.draft.isEmpty) return;
 
-  if (chat.group === "pending" && !chat.writesNote) await resumeChat(chat);
+  if (chat.isOwnPause && !chat.writesNote) await resumeChat(chat);
 
   chat.sendDraft();
 }
 
-/** Sends the draft, except a reply that may be meant as a note. @param {DeskChat} chat */
-function sendUnlessDoubtful(chat) {
-  return startsWithHash(chat) && !chat.writesNote ? focusComposer() : send(chat);
+/** False for a draft that is blank or too long, and for a reply that may be meant as a note. */
+function isSendable(/** @type {DeskChat} */ chat) {
+  const { draft } = chat;
+  const isDoubtful = startsWithHash(chat) && !chat.writesNote;
+  return (
+    chat.mayWriteNotes && !draft.isEmpty && !isDoubtful && !countExcess(draft.text.value.trim())
+  );
 }
 
 /** Says that "#" switches nothing. A reply that starts with it needs this button to go out. */
 function renderHashWarning(/** @type {DeskChat} */ chat) {
   const text = t(chat.writesNote ? "hashInNote" : "hashInReply", { keys: `Ctrl\u00a0${MODE_KEY}` });
   return div(
-    { class: "row" },
+    { class: "row warning" },
     span({ class: "caution", role: "alert" }, text),
     !chat.writesNote && renderButton({ label: t("sendAnyway"), run: () => send(chat) }),
   );
 }
 
+/** True if a plain Enter sends. An email has paragraphs, and a phone has no Shift Enter. */
+const sendsOnEnter = (/** @type {DeskChat} */ chat) => !chat.isEmail && !isPhone.value;
+
 /** @param {DeskChat} chat @param {KeyboardEvent} event */
 function handleFieldKey(chat, event) {
+  if (isComposing(event)) return;
+  if (event.key === "Enter") {
+    if (!event.ctrlKey && !event.metaKey && (event.shiftKey || !sendsOnEnter(chat))) return;
+    event.preventDefault();
+    return isSendable(chat) && attempt(() => send(chat));
+  }
+
   if (event.key === "Escape") return document.getElementById("thread")?.focus();
   if (chat.draft.text.value || !settings.letterKeys.value) return;
 
@@ -127,6 +162,81 @@ function handleFieldKey(chat, event) {
   attempt(command.run);
 }
 
+/** Names the served language if it is not the visitor's first. @param {Api.Chat} chat */
+function describeLanguage({ servedLanguage = "", translatedLanguage, languages = [] }) {
+  const isFirst = servedLanguage.split("-")[0] === languages[0]?.split("-")[0];
+  if (!servedLanguage || (languages[0] ?? "und") === "und" || isFirst) return;
+  const advice = t("writeIn", { language: formatLanguage(servedLanguage) });
+  return joinParts(advice, describeTranslation(translatedLanguage));
+}
+
+/** @param {DeskChat} chat */
+function renderModes(chat) {
+  const isNote = chat.writesNote;
+  const keys = chat.mayReply ? `Ctrl ${MODE_KEY}` : undefined;
+  /** @type {import("./kit/kit.js").Tab[]} */
+  const tabs = [
+    {
+      label: t("replyTab"),
+      icon: "reply",
+      keys,
+      pressed: !isNote,
+      run: () => switchMode(chat, false),
+    },
+    { label: t("note"), icon: "lock", keys, pressed: isNote, run: () => switchMode(chat, true) },
+  ];
+  const isSaved = chat.isEmail && chat.draft.isSaved.value;
+  const hint = joinParts(describeLanguage(chat.state.value), isSaved && t("draftSaved"));
+  return div(
+    { class: "modes" },
+    renderTabs(t("mode"), chat.mayReply ? tabs : tabs.slice(1)),
+    isNote ? renderInkLabel(t("privateNote")) : span({ class: "soft small" }, hint),
+  );
+}
+
+/** @param {DeskChat} chat */
+function renderToolbar(chat) {
+  const label = t(chat.writesNote ? "addNote" : chat.isEmail ? "sendEmail" : "send");
+  const keys = sendsOnEnter(chat) ? "Enter" : "Mod Enter";
+  // Accepting or taking a chat outranks sending.
+  const isPrimary = !offers.value.length && (chat.isHeld || chat.isOwnPause);
+  return div(
+    { class: "toolbar" },
+    listComposerCommands(chat).map((command) => renderTool(command)),
+    span({ class: "far" }),
+    !isPhone.value && span({ class: "soft small" }, renderKeys(keys), " ", t("keySends")),
+    button(
+      {
+        type: "button",
+        class: isPrimary ? "send primary" : "send",
+        disabled: !isSendable(chat),
+        onClick: () => attempt(() => send(chat)),
+      },
+      label,
+    ),
+  );
+}
+
+/**
+ * Keeps a field that has asked for a note in that mode. Otherwise a visitor who returns during the
+ * wrap-up would turn it into a reply, just as the agent starts to type.
+ * @param {DeskChat} chat
+ */
+function useLastingNoteMode(chat) {
+  const { text, files, isEmpty } = chat.draft;
+  const needsNote = chat.mayWriteNotes && !chat.mayReply;
+  const before = useRef({ text: text.value, files: files.value });
+  useLayoutEffect(() => {
+    const isEdited = before.current.text !== text.value || before.current.files !== files.value;
+    before.current = { text: text.value, files: files.value };
+
+    // A lost chat may return with the next session. A reply that is left untouched stays one.
+    const isMine = chat.state.value.agentId === me.value.agentId && hasAgent(chat.state.value);
+    const mayReturn = !chat.isHeld && !chat.isClosed && (chat.gone.value || isMine || !isEmpty);
+    if (needsNote && (isEdited || !mayReturn)) setNoteMode(chat.id, true);
+  }, [needsNote, text.value, files.value]);
+}
+
 /**
  * The field stays after the chat is gone. It keeps the draft, and further typing runs no commands.
  * @param {{ chat: DeskChat }} props
@@ -134,51 +244,41 @@ function handleFieldKey(chat, event) {
 export function Composer({ chat }) {
   const { draft, mayWriteNotes: mayWrite } = chat;
   const isNote = mayWrite && chat.writesNote;
-  const hint = isNote ? t("notesAreHidden") : t("writeTo", { name: chat.name });
-  const sendCommand = {
-    label: t(isNote ? "addNote" : "send"),
-    run: () => sendUnlessDoubtful(chat),
-  };
-  const modeCommand = findModeCommand(chat);
-  const needsNote = mayWrite && !chat.mayReply;
+  // A reader keeps the single keys, and a phone keeps its screen free of the keyboard.
+  const wantsFocus = mayWrite && (chat.isHeld || chat.isOwnPause);
   useLayoutEffect(() => {
-    if (mayWrite) focusComposer();
-  }, [mayWrite]);
-  // A field that has asked for a note keeps asking. Otherwise a visitor who returns during the
-  // wrap-up would turn it into a reply, just as the agent starts to type.
-  useLayoutEffect(() => {
-    if (needsNote) setNoteMode(chat.id, true);
-  }, [needsNote, draft.text.value, draft.files.value]);
+    if (wantsFocus && !isPhone.value) focusComposer();
+  }, [wantsFocus]);
+  useLastingNoteMode(chat);
 
+  const hasSlashKey =
+    settings.letterKeys.value && !isPhone.value && directory.value.savedReplies?.length;
+  const prompt = t(hasSlashKey ? "writeOrPick" : "writeTo", { name: chat.name });
+  const hint = isNote ? t("notesAreHidden") : prompt;
   const field = renderMessageField(
     draft,
-    {
-      onSend: () => attempt(sendCommand.run),
-      onKey: (event) => handleFieldKey(chat, event),
-      onType: () => chat.isHeld && chat.conversation.setTyping(isNote),
-    },
+    { onType: () => chat.isHeld && chat.conversation.setTyping(isNote) },
     {
       id: "composer",
       readOnly: !mayWrite,
+      enterkeyhint: sendsOnEnter(chat) ? "send" : "enter",
       "aria-label": t(isNote ? "note" : "message"),
       placeholder: mayWrite ? hint : t("readOnly"),
+      onKeyDown: (event) => handleFieldKey(chat, event),
+      onPasteCapture: pasteLinks,
     },
   );
+  const isLetter = mayWrite && !isNote && chat.isEmail;
   return div(
-    { class: isNote ? "composer internal" : "composer" },
+    { class: `composer ${isNote ? "internal" : ""} ${isLetter ? "letter" : ""}` },
+    mayWrite && renderModes(chat),
+    isLetter && renderRecipients(chat),
     suggester.value && h(suggester.value.Suggestions, { chat }),
-    mayWrite && !isNote && chat.state.value.channel === "email" && renderRecipients(chat),
     field,
     // A screen reader does not repeat the label of the field that has the focus.
     span({ class: "visually-hidden", "aria-live": "polite" }, t(isNote ? "note" : "message")),
-    modeCommand && startsWithHash(chat) && renderHashWarning(chat),
+    chat.mayReply && startsWithHash(chat) && renderHashWarning(chat),
     renderDraftStatus(draft),
-    mayWrite &&
-      div(
-        { class: "row" },
-        modeCommand && renderButton({ ...modeCommand, label: t("note"), pressed: isNote }, "quiet"),
-        listComposerCommands(chat).map((command) => renderButton(command, "quiet")),
-        renderButton(sendCommand, "primary far"),
-      ),
+    mayWrite && renderToolbar(chat),
   );
 }

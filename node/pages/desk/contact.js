@@ -4,7 +4,7 @@ import { h } from "preact";
 import { call } from "../shared/api.js";
 import { tags } from "../shared/elements.js";
 import { openForm, renderButton, renderField } from "./controls.js";
-import { directory, sendCommand } from "./state.js";
+import { readLiveDesk, sendCommand } from "./state.js";
 import { formatLanguage, t } from "./text.js";
 
 /** @import { DeskChat } from "./chats.js" */
@@ -50,9 +50,8 @@ function findChanges({ details, language, attributes = {} }, values) {
   };
 }
 
-/** Suggests the languages of the visitor and of the colleagues. @param {DeskChat} chat */
-function renderLanguageList(chat) {
-  const speakers = [chat.state.value, ...(directory.value.colleagues ?? [])];
+/** Suggests the languages of some people. @param {{ languages?: string[] }[]} speakers */
+function renderLanguageList(speakers) {
   const known = new Set(speakers.flatMap(({ languages = [] }) => languages));
   const options = [...known].map((value) => option({ value }, formatLanguage(value)));
   return datalist({ id: "languages" }, options);
@@ -61,7 +60,10 @@ function renderLanguageList(chat) {
 /** @param {DeskChat} chat @param {Api.ContactDetails} [proposed] Fills the form. */
 export async function openContact(chat, proposed) {
   const request = { chatId: chat.id, staff: chat.feed.getReader() };
-  const { contact = {} } = await call("ContactService/GetContact", request);
+  const [{ contact = {} }, { colleagues = [] }] = await Promise.all([
+    call("ContactService/GetContact", request),
+    readLiveDesk(),
+  ]);
   const { name, email, phone } = { ...contact.details, ...proposed };
 
   /** @param {Record<string, string>} values */
@@ -86,7 +88,7 @@ export async function openContact(chat, proposed) {
           list: "languages",
         }),
       ),
-      renderLanguageList(chat),
+      renderLanguageList([chat.state.value, ...colleagues]),
       h(AttributeFields, { attributes: contact.attributes ?? {} }),
     ],
     action: t("save"),

@@ -1,4 +1,4 @@
-// The right column: the customer first, then the chat and its routing.
+// The customer's pane: the customer first, then the chat and its routing.
 import { useSignal } from "@preact/signals";
 import { h } from "preact";
 import { useEffect } from "preact/hooks";
@@ -7,12 +7,17 @@ import { stripDirection } from "../shared/content.js";
 import { tags } from "../shared/elements.js";
 import { queueName } from "../shared/names.js";
 import { formatCity, parseTimestamp } from "../shared/time.js";
-import { formatTime } from "../shared/words.js";
+import { formatDuration, formatTime } from "../shared/words.js";
+import { listContactCommands, listTagCommands } from "./chat-commands.js";
+import { closedChats, hasAgent, nameChannel, namePhase, openChat } from "./chats.js";
 import { now } from "./clock.js";
-import { listContactCommands, listTagCommands, listTranscriptCommands } from "./commands.js";
-import { CROSS, renderButton, renderIconButton } from "./controls.js";
+import { closeDialog, renderButton, renderIconButton, renderTool } from "./controls.js";
+import * as kit from "./kit/kit.js";
 import { setTags } from "./later.js";
-import { attempt, directory, findAgentName } from "./state.js";
+import { nameActor } from "./message.js";
+import { locatePage } from "./pages.js";
+import { checkSignIn, directory, isSupervisor, me, settings } from "./state.js";
+import { explainChat } from "./supervision.js";
 import {
   formatDate,
   formatLanguage,
@@ -22,13 +27,16 @@ import {
   t,
   translateName,
 } from "./text.js";
-import { describeDelivery, nameActor, revealEarlierChat } from "./thread.js";
+import { describeDelivery } from "./thread.js";
 
 /** @import { ComponentChildren } from "preact" */
 /** @import { DeskChat } from "./chats.js" */
 /** @import { Command } from "./controls.js" */
 
-const { a, aside, bdi, button, dd, div, dl, dt, h2, li, ol, p, section, span, ul } = tags;
+const { a, aside, bdi, button, details, div, h2, li, p, section, span, strong, summary, ul } = tags;
+
+const DAYLIGHT_HOURS = { from: 7, to: 19 };
+const DAY_MS = 86_400_000;
 
 /** Shows the time in a zone, or only the zone if the browser does not know it. */
 export function LocalTime({ timeZone = "" }) {
@@ -36,6 +44,33 @@ export function LocalTime({ timeZone = "" }) {
     return `${formatTime(now.value, timeZone)}, ${formatCity(timeZone)}`;
   } catch {
     return timeZone;
+  }
+}
+
+/** Returns the time on a zone's clocks, as if it were in UTC. @param {number} ms @param {string} [timeZone] */
+const readClock = (ms, timeZone) =>
+  Date.parse(`${new Date(ms).toLocaleString("sv", { timeZone }).replace(" ", "T")}Z`);
+
+/** Draws a fact behind its icon. @param {kit.IconName} icon @param {ComponentChildren[]} lines */
+function renderTrait(icon, ...[text, detail]) {
+  return (
+    text &&
+    li({}, kit.renderIcon(icon), div({}, p({}, text), detail && p({ class: "soft small" }, detail)))
+  );
+}
+
+/** Shows the customer's time, and its distance from the reader's. @param {{ timeZone: string }} props */
+function CustomerClock({ timeZone }) {
+  try {
+    const thereMs = readClock(now.value, timeZone);
+    const aheadMs = thereMs - readClock(now.value);
+    const hour = (24 * (thereMs % DAY_MS)) / DAY_MS;
+    const isDay = hour >= DAYLIGHT_HOURS.from && hour < DAYLIGHT_HOURS.to;
+    const time = formatDuration(Math.abs(aheadMs));
+    const distance = aheadMs ? t(aheadMs > 0 ? "aheadOfYou" : "behindYou", { time }) : "";
+    return renderTrait(isDay ? "sun" : "moon", LocalTime({ timeZone }), distance);
+  } catch {
+    return renderTrait("clock", timeZone);
   }
 }
 
@@ -47,18 +82,20 @@ export function LocalTime({ timeZone = "" }) {
  */
 function renderSection(title, content, commands = []) {
   if (!content && !commands.length) return;
-  const buttons = commands.map((command) => renderButton(command, "quiet far"));
-  return section({}, div({ class: "row" }, h2({}, title), buttons), content);
+  const buttons = commands.map((one) => (one.icon ? renderTool(one) : renderButton(one, "link")));
+  const head = kit.renderSectionHead(title, { aside: buttons.length > 0 && buttons });
+  return section({}, head, content);
 }
 
 /** Renders the pairs that have a value. @param {ComponentChildren[][]} pairs */
-export function renderFacts(pairs) {
+function renderFacts(pairs) {
   /** @param {ComponentChildren} part */
   const isolate = (part) => bdi({}, typeof part === "string" ? stripDirection(part) : part);
-  const rows = pairs
-    .filter(([, value]) => value)
-    .map(([name, value]) => [dt({}, isolate(name)), dd({}, isolate(value))]);
-  return rows.length > 0 && dl({}, rows);
+  const facts = pairs.filter(([, value]) => value);
+  return (
+    facts.length > 0 &&
+    kit.renderFacts(facts.map(([name, value]) => [isolate(name), isolate(value)]))
+  );
 }
 
 /** Links only web addresses, and shows the real host, because the visitor chooses the text. */
@@ -69,31 +106,64 @@ function renderPage(/** @type {string} */ written) {
   return a({ href, dir: "ltr", target: "_blank", rel: "noreferrer" }, host + pathname);
 }
 
-/** @param {Api.ContactDetails} details @param {Api.Chat} chat */
-export function renderEmail({ email, emailVerified }, { hasUnprovenMessage }) {
-  const title = t(hasUnprovenMessage ? "unprovenHint" : "unverifiedHint");
-  const mark =
-    emailVerified && !hasUnprovenMessage
-      ? span({ class: "soft" }, t("verified"))
-      : span({ class: "soon", title }, t("unverified"));
-  return email && [bdi({ class: "address" }, stripDirection(email)), " ", mark];
+/** @param {DeskChat} chat */
+function renderEmail({ details: { email, emailVerified }, original }) {
+  if (!email) return;
+
+  // A doubtful message clears the flag of any address, and has its own warning.
+  const isUnverified = !emailVerified && !original.hasUnprovenMessage;
+  const label = kit.renderInkLabel(t("unproven"), "shield-alert");
+  const mark = isUnverified && span({ title: t("unverifiedHint") }, label);
+  return p({ class: "address" }, bdi({ class: "soft" }, stripDirection(email)), " ", mark);
+}
+
+/** Warns of a doubtful message, which a verified address must not vouch for. @param {DeskChat} chat */
+function renderTrust({ details, original }) {
+  if (!original.hasUnprovenMessage)
+    return renderTrait("shield-check", details.email && details.emailVerified && t("verified"));
+
+  const label = span({ class: "ink-label" }, t("unprovenMessage"));
+  return renderTrait("shield-alert", label, t("unprovenHint"));
 }
 
 /** @param {DeskChat} chat */
 function renderCustomer(chat) {
-  const { timeZone, languages = [] } = chat.state.value;
+  const { timeZone, languages = [], pageUrl, channel = "chat" } = chat.original;
   const { language, attributes = {} } = chat.context.value.contact ?? {};
   const known = [language ?? [], languages].flat().filter((tag) => tag !== "und");
   const spoken = new Set(known.map(formatLanguage));
-  return renderFacts([
-    [t("name"), chat.details.name ?? span({ class: "soft" }, t("noName"))],
-    [t("email"), renderEmail(chat.details, chat.state.value)],
-    [t("phone"), chat.details.phone],
-    [t("speaks"), [...spoken].join(", ")],
-    [t("localTime"), timeZone && h(LocalTime, { timeZone })],
-    ...Object.entries(attributes).sort(),
-    [t("customerId"), chat.customerId],
-  ]);
+  const hasPage = !chat.isClosed && !chat.isRemote;
+  const presence = hasPage && t(chat.isVisitorPresent ? "present" : "absent");
+  const { name, phone, email } = chat.details;
+  const customerId = stripDirection(chat.customerId);
+  return section(
+    { class: "customer" },
+    div(
+      { class: "person" },
+      h(kit.Avatar, { name: chat.name, size: 40, channel }),
+      div(
+        {},
+        (name || !email) && strong({}, bdi({}, chat.name)),
+        renderEmail(chat),
+        !name && !email && p({ class: "soft small" }, `${t("name")}: ${t("noName")}`),
+      ),
+    ),
+    ul(
+      { class: "traits" },
+      renderTrait(
+        "phone",
+        phone !== chat.name && phone && bdi({ dir: "ltr" }, stripDirection(phone)),
+      ),
+      timeZone && h(CustomerClock, { timeZone }),
+      renderTrait("languages", [...spoken].join(", ")),
+      renderTrust(chat),
+      renderTrait("user", customerId && bdi({}, customerId), t("customerId")),
+      pageUrl
+        ? renderTrait("app-window", renderPage(stripDirection(pageUrl)), presence)
+        : renderTrait("app-window", presence),
+    ),
+    renderFacts(Object.entries(attributes).sort()),
+  );
 }
 
 /** @param {Api.CustomerField} field */
@@ -125,18 +195,45 @@ function CustomerRecords({ chat }) {
     const facts = renderFacts(fields.map((field) => [field.label, renderLookupValue(field)]));
     const proof = isVerified
       ? p({ class: "soft" }, t("lookupVerified"))
-      : p({ class: "soon" }, t("lookupUnverified"));
+      : p({ class: "caution" }, t("lookupUnverified"));
     return renderSection(title, facts ? [proof, facts] : p({ class: "soft" }, t("lookupEmpty")));
   });
 }
 
-/** @param {Api.Chat} chat */
-function renderChatFacts({ servedLanguage, pageUrl, callBackAt, escalationChannel, ...rest }) {
+/** Names the chat's last agent, and those before. @param {DeskChat} chat */
+function nameOwners(chat) {
+  const { agentId, answeredBy } = chat.original;
+  const ownerId = hasAgent(chat.original) ? agentId : answeredBy;
+  if (!ownerId) return;
+
+  const name = ownerId === me.value.agentId ? t("you") : chat.nameAgent(ownerId);
+  const entries = chat.conversation.messages.entries.value;
+  const former = entries
+    .filter(({ kind }) => kind === "ENTRY_KIND_HANDED_OVER" || kind === "ENTRY_KIND_REPLACED")
+    .flatMap(({ author }) => (author?.id === ownerId ? [] : (author?.name ?? [])));
+  return former.length ? t("ownerAfter", { name, former: [...new Set(former)].join(", ") }) : name;
+}
+
+/** @param {DeskChat} chat */
+function renderChatFacts(chat) {
+  const state = chat.original;
+  const { servedLanguage, languages = [], customerWait, callBackAt } = state;
+  /** @param {Api.Timestamp | undefined} at */
+  const formatAt = (at) => at && formatMoment(parseTimestamp(at), now.peek());
+  const phase = chat.isClosed ? closedChats.value?.nameCloseReason(state) : namePhase(state);
+  const isOnlyLanguage = languages.length === 1 && servedLanguage === languages[0];
+  const isAgent = chat.isHeld && chat.feed.getReader().agentId;
   return renderFacts([
-    [t("servedIn"), servedLanguage && formatLanguage(servedLanguage)],
-    [t("onPage"), pageUrl && renderPage(pageUrl)],
+    [t("queue"), state.queueId && queueName(state.queueId)],
+    [t("channel"), !chat.isEmail && nameChannel(state)],
+    [t("state"), !chat.isOwned && phase],
+    [t(hasAgent(state) ? "owner" : "lastOwner"), nameOwners(chat)],
+    [t("started"), formatAt(state.arrivedAt)],
+    [t("answerBy"), customerWait?.countsStaffedHours && formatAt(customerWait.lateAt)],
+    [t("servedIn"), servedLanguage && !isOnlyLanguage && formatLanguage(servedLanguage)],
     [t("callBack"), callBackAt && formatDate(parseTimestamp(callBackAt))],
-    [t("CHAT_PHASE_ESCALATED"), joinParts(escalationChannel, rest.escalationReference)],
+    [t("CHAT_PHASE_ESCALATED"), joinParts(state.escalationChannel, state.escalationReference)],
+    [t("whyYou"), isAgent && renderReasons(chat.context.value)],
   ]);
 }
 
@@ -147,9 +244,9 @@ function renderTags(chat) {
     const others = all.filter((other) => other !== tag);
     const title = t("removeTag", { tag });
     return li(
-      { key: tag },
+      { key: tag, class: "chip" },
       bdi({}, tag),
-      chat.permissions.setTags && renderIconButton(CROSS, title, () => setTags(chat, others)),
+      chat.permissions.setTags && renderIconButton("x", title, () => setTags(chat, others)),
     );
   });
   return items.length > 0 && ul({ class: "tags row" }, items);
@@ -161,8 +258,10 @@ function renderReasons({ rules = [], language: spoken }) {
   const reasons = rules.map(
     (rule) => (rule === "language_rank" && language) || translateName(`chosen_${rule}`),
   );
-  const items = [...new Set([...reasons, language])].filter(Boolean).map((text) => li({}, text));
-  return items.length > 0 && ol({}, items);
+  const items = [...new Set([...reasons, language])]
+    .filter(Boolean)
+    .map((text) => span({ class: "reason" }, text));
+  return items.length > 0 && items;
 }
 
 /** @param {Api.WaitReasons} reasons */
@@ -179,64 +278,119 @@ function renderWaitReasons({ rules = [], nextStep, nextShiftAt, summary }) {
   ];
 }
 
-/** @param {Api.Chat} chat */
-function renderParticipants({ assists = [], supervisions = [] }) {
+/** @param {DeskChat} chat */
+function renderParticipants(chat) {
+  const { assists = [], supervisions = [] } = chat.original;
+  // The bar below the header tells of a silent owner.
+  const helpers = assists.filter(({ purpose }) => purpose !== "ASSIST_PURPOSE_SILENT_OWNER");
   return renderFacts([
-    ...assists.map(({ agentId, purpose = "" }) => [
+    ...helpers.map(({ agentId, purpose = "" }) => [
       translateName(purpose),
-      agentId ? findAgentName(agentId) : t("asked"),
+      agentId ? chat.nameAgent(agentId) : t("asked"),
     ]),
-    ...supervisions.map(({ actor, mode = "" }) => [translateName(mode), nameActor(actor)]),
+    ...supervisions.map(({ actor, displayName, mode = "" }) => [
+      translateName(mode),
+      displayName ?? nameActor(actor),
+    ]),
   ]);
 }
 
-/** Renders the events that concern routing. @param {Api.ChatEvent[]} events */
-function renderTimeline(events) {
-  return renderFacts(
-    events.map(({ occurredAt, kind = "", agentId }) => {
+/** Renders the events that concern routing. @param {DeskChat} chat */
+function renderTimeline(chat) {
+  const facts = renderFacts(
+    (chat.explanation.value.events ?? []).map(({ occurredAt, kind = "", agentId }) => {
       const text = translateName(kind);
       return [
         formatMoment(parseTimestamp(occurredAt), now.peek()),
-        text && joinParts(text, findAgentName(agentId)),
+        text && joinParts(text, chat.nameAgent(agentId)),
       ];
     }),
   );
+  return facts && section({}, details({}, summary({}, t("timeline")), facts));
 }
 
-/** @param {DeskChat} chat @param {Api.EarlierChat} earlier */
-function renderEarlierChat(chat, earlier) {
-  const { topic, queueId, arrivedAt, answeredByName, answerDelivery } = earlier;
-  const date = formatDate(parseTimestamp(arrivedAt));
+/** @param {Api.EarlierChat} other */
+function renderOtherChat(other) {
+  const { chatId = "", topic, queueId, arrivedAt, answeredByName, channel, unverified } = other;
+  const date = formatMoment(parseTimestamp(arrivedAt), now.peek());
+  const onClick = () => {
+    closeDialog();
+    openChat(chatId);
+  };
   return button(
-    { class: "item", onClick: () => attempt(() => revealEarlierChat(chat, earlier)) },
-    bdi({ class: "clipped" }, stripDirection(topic ?? queueName(queueId))),
-    span({ class: "soft" }, joinParts(date, answeredByName)),
-    describeDelivery(answerDelivery),
+    { type: "button", class: "other-chat", onClick },
+    kit.renderIcon(kit.findChannelIcon(channel)),
+    span(
+      {},
+      bdi({ class: "clipped" }, stripDirection(topic ?? queueName(queueId))),
+      span({ class: "soft small" }, joinParts(date, namePhase(other), answeredByName)),
+      other.answerDelivery !== "ANSWER_DELIVERY_READ" &&
+        span({ class: "small" }, describeDelivery(other.answerDelivery)),
+      unverified && kit.renderInkLabel(t("sameAddress"), "shield-alert"),
+    ),
   );
 }
 
-/** @param {{ chat: DeskChat }} props */
-export function Details({ chat }) {
+/** @param {DeskChat} chat */
+function renderOtherChats(chat) {
+  const { earlierChats = [] } = chat.context.value;
+  const { contactId } = chat.original;
+  if (!earlierChats.length) return;
+
+  const href = locatePage("inbox", { contact: contactId });
+  return section(
+    {},
+    kit.renderSectionHead(t("otherChats"), { count: earlierChats.length }),
+    earlierChats.map(renderOtherChat),
+    earlierChats.some(({ unverified }) => unverified) &&
+      p({ class: "soft small" }, t("sameAddressHint")),
+    contactId && a({ class: "link", href, onClick: closeDialog }, t("allChats")),
+  );
+}
+
+/** @param {{ chat: DeskChat, isSheet?: boolean }} props */
+export function Details({ chat, isSheet }) {
   const state = chat.state.value;
-  const context = chat.context.value;
-  const { waitReasons, events = [] } = chat.explanation.value;
-  const earlierChats = context.earlierChats?.map((earlier) => renderEarlierChat(chat, earlier));
-  const buttons = listTranscriptCommands(chat).map((command) => renderButton(command));
-  const isHeld = !chat.gone.value;
+  const mayExplain = isSupervisor.value && state.phase && !chat.feed.getReader().agentId;
+  useEffect(() => {
+    if (mayExplain) explainChat(chat).catch(checkSignIn);
+  }, [chat, mayExplain, state.phase, state.agentId, state.queueId]);
+
+  const { waitReasons } = chat.explanation.value;
+  const refresh = { label: t("refresh"), run: () => explainChat(chat) };
+  const edit = listContactCommands(chat).map((command) => renderTool(command));
+  const hide = () => (settings.customerPane.value = false);
+  const hasReviews = chat.isClosed && (chat.group === "opened" || isSupervisor.value);
   // A new key discards the data of another chat or identity, and asks again.
   const key = JSON.stringify([chat.id, state.contactId, state.contactDetails]);
+  const hasLookups = directory.value.hasLookups && (chat.group !== "opened" || !chat.isClosed);
   return aside(
     { class: "details", "aria-label": t("aboutVisitor"), tabIndex: 0 },
-    renderSection(t("customer"), renderCustomer(chat), listContactCommands(chat)),
-    directory.value.hasLookups && h(CustomerRecords, { key, chat }),
-    renderSection(t("colleaguesNote"), state.note && p({ class: "text" }, state.note)),
-    renderSection(t("whyWaiting"), waitReasons && renderWaitReasons(waitReasons)),
-    renderSection(t("thisChat"), renderChatFacts(state)),
-    renderSection(t("tags"), renderTags(chat), listTagCommands(chat)),
-    renderSection(t("earlierChats"), isHeld && earlierChats),
-    renderSection(t("alsoHere"), isHeld && renderParticipants(state)),
-    renderSection(t("whyYou"), chat.feed.getReader().agentId && renderReasons(context)),
-    renderSection(t("timeline"), renderTimeline(events)),
-    div({ class: "row" }, buttons),
+    div(
+      { class: "details-head" },
+      !isSheet && h2({}, t("customer")),
+      edit,
+      !isSheet && renderIconButton("panel-right-close", t("hideCustomer"), hide),
+    ),
+    state.phase && [
+      renderCustomer(chat),
+      hasLookups && h(CustomerRecords, { key, chat }),
+      renderSection(t("colleaguesNote"), state.note && p({ class: "text" }, state.note)),
+      renderSection(
+        t("whyWaiting"),
+        waitReasons && renderWaitReasons(waitReasons),
+        waitReasons && [refresh],
+      ),
+      section(
+        { "aria-label": t("thisChat") },
+        kit.renderSectionHead(t("thisChat")),
+        renderChatFacts(chat),
+      ),
+      hasReviews && closedChats.value && h(closedChats.value.ReviewPanel, { chatId: chat.id }),
+      renderSection(t("tags"), renderTags(chat), listTagCommands(chat)),
+      renderOtherChats(chat),
+      renderSection(t("alsoHere"), !chat.isClosed && renderParticipants(chat)),
+      renderTimeline(chat),
+    ],
   );
 }

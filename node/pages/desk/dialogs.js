@@ -4,10 +4,10 @@ import { call } from "../shared/api.js";
 import { tags } from "../shared/elements.js";
 import { queueName, regionName } from "../shared/names.js";
 import { openForm, openPicker, renderChoices, renderField } from "./controls.js";
-import { announce, checkSignIn, directory, findQueue, me, sendCommand } from "./state.js";
+import { readTranscript } from "./feed.js";
+import { announce, checkSignIn, directory, findQueue, readLiveDesk, sendCommand } from "./state.js";
 import { closeChat, moveChat } from "./supervision.js";
 import { formatLanguage, joinParts, t } from "./text.js";
-import { readTranscript } from "./thread.js";
 import { declineOffer, leaveChat, perform } from "./work.js";
 
 /** @import { DeskChat } from "./chats.js" */
@@ -15,47 +15,62 @@ import { declineOffer, leaveChat, perform } from "./work.js";
 
 const renderNoteField = () => renderField(t("noteForNext"), { name: "note" });
 
-/** Lists colleagues with room, skills, queues and regions. @param {Api.GetDeskResponse} desk */
-function listDestinations({ colleagues = [], skills = [], queues = [], regionIds = [] }) {
-  const free = colleagues.filter(
-    ({ presence, load = 0, capacity = 0 }) => presence === "PRESENCE_AVAILABLE" && load < capacity,
-  );
+/** @typedef {(colleague: Api.Colleague) => number} Ranking Lower comes first; Infinity = never. */
+
+/**
+ * Lists colleagues with room, skills, queues and regions.
+ * @param {Api.GetDeskResponse} desk
+ * @param {Ranking} rank
+ */
+function listDestinations({ colleagues = [], skills = [], queues = [], regionIds = [] }, rank) {
+  const free = colleagues
+    .filter(({ presence }) => presence === "PRESENCE_AVAILABLE")
+    .filter((one) => (one.load ?? 0) < (one.capacity ?? 0) && rank(one) < Infinity)
+    .sort((a, b) => rank(a) - rank(b));
   return [
     ...free.map(({ agentId, name = "", load = 0, capacity = 0, languages = [] }) => ({
       label: name,
       detail: joinParts(t("load", { load, capacity }), ...languages.map(formatLanguage)),
+      person: name,
       to: { agentId },
     })),
     ...skills.map((skill) => ({
       label: skill,
       detail: t("skill"),
+      icon: /** @type {const} */ ("graduation-cap"),
       to: { skills: { skills: [{ skill, level: 1 }] } },
     })),
     ...queues.map(({ queueId = "", open, waiting: count = 0 }) => ({
       label: queueName(queueId),
       detail: joinParts(t("queue"), open ? t("waitingCount", { count }) : t("closed")),
       to: { queueId },
+      icon: /** @type {const} */ ("layers"),
     })),
     ...regionIds.map((id) => ({
       label: regionName(id),
       detail: t("region"),
+      icon: /** @type {const} */ ("map-pin"),
       to: { region: { regionId: id } },
     })),
   ];
 }
 
-/** @param {string} title @param {(to: Api.Destination, title: string) => void} onPick */
-function pickDestination(title, onPick) {
+/**
+ * @param {string} title
+ * @param {(to: Api.Destination, title: string) => void} onPick
+ * @param {Ranking} [rank]
+ */
+function pickDestination(title, onPick, rank = () => 0) {
   const found = signal(directory.value);
   let newestSearch = "";
   function onSearch(search = "") {
     newestSearch = search;
-    call("PageService/GetDesk", { agentId: me.value.agentId, search }).then((desk) => {
+    readLiveDesk(search).then((desk) => {
       if (search === newestSearch) found.value = desk;
     }, checkSignIn);
   }
   const list = () =>
-    listDestinations(found.value).map((choice) => ({
+    listDestinations(found.value, rank).map((choice) => ({
       ...choice,
       run: () => onPick(choice.to, joinParts(title, choice.label)),
     }));
@@ -99,14 +114,21 @@ export function openAskColleague(chat) {
   );
 }
 
-/** @param {DeskChat} chat @param {string} action */
-export function openMove(chat, action) {
-  pickDestination(action, (to, title) =>
-    openForm(title, {
-      fields: renderNoteField(),
-      action,
-      submit: ({ note }) => moveChat({ chatId: chat.id, to, note }),
-    }),
+/**
+ * @param {{ id: string }} chat
+ * @param {string} action
+ * @param {{ title?: string, rank?: Ranking }} [options]
+ */
+export function openMove(chat, action, { title = action, rank } = {}) {
+  pickDestination(
+    title,
+    (to, formTitle) =>
+      openForm(formTitle, {
+        fields: renderNoteField(),
+        action,
+        submit: ({ note }) => moveChat({ chatId: chat.id, to, note }),
+      }),
+    rank,
   );
 }
 

@@ -9,64 +9,48 @@ import { formatMoment, joinParts, t, translateName } from "./text.js";
 
 /** @import { DeskChat } from "./chats.js" */
 
-const { bdi, div, input, label, p, span, strong } = tags;
+const { bdi, div, input, label, p, span } = tags;
 
 /** The limit of `OutgoingMessage.copies`. */
 const COPIES_MAX = 5;
 
 /** @param {string} [address] */
-const renderAddress = (address) => bdi({ dir: "ltr" }, stripDirection(address));
+export const renderAddress = (address) => bdi({ dir: "ltr" }, stripDirection(address));
 
 /**
  * Returns true for an email from another address than the customer's.
  * @param {Api.ConversationEntry} entry
  * @param {Api.ContactDetails} customer
  */
-export const isFromOther = ({ byEmail, envelope }, { email = "" }) =>
+const isFromOther = ({ byEmail, envelope }, { email = "" }) =>
   Boolean(byEmail && envelope) && envelope?.fromAddress !== email.toLowerCase();
-
-/** Names a sender by address, because anybody can take the customer's name. */
-export const nameSender = (/** @type {Api.ConversationEntry} */ { envelope }) =>
-  stripDirection(envelope?.fromAddress ?? "?");
 
 /** Returns true if the mail server could not prove the sender. @param {Api.Envelope} [envelope] */
 const hasFailed = (envelope) => envelope?.senderCheck === "SENDER_CHECK_FAILED";
 
-/** Says how the author of a message is known. @param {Api.ConversationEntry} entry */
+/** Says how the author of an undoubted message is known. @param {Api.ConversationEntry} entry */
 export function describeProof({ byEmail, envelope, proof = "VISITOR_PROOF_UNSPECIFIED" }) {
   if (!byEmail) return translateName(proof);
-  if (envelope?.senderCheck === "SENDER_CHECK_PASSED") return t("byProvenEmail");
-  return t(hasFailed(envelope) ? "byUnprovenEmail" : "byUncheckedEmail");
+  return t(envelope?.senderCheck === "SENDER_CHECK_PASSED" ? "byProvenEmail" : "byUncheckedEmail");
 }
 
 /**
- * Renders the addresses of an email above its first message.
+ * Says why an email may not be the customer's. Returns nothing for any other entry.
  * @param {Api.ConversationEntry} entry
  * @param {Api.ContactDetails} customer
  */
-export function renderEnvelope(entry, customer) {
-  const { envelope, byEmail, sequence } = entry;
-  if (!envelope || (byEmail && sequence !== 1)) return;
+export function describeDoubt(entry, customer) {
+  const { envelope } = entry;
+  if (!isFromOther(entry, customer)) {
+    return hasFailed(envelope) && { label: t("senderNotVerified"), text: t("senderUnproven") };
+  }
 
-  const { fromAddress, fromName, replyTo, copies = [], forwardedFrom } = envelope;
-  const isForm = replyTo === customer.email?.toLowerCase();
-  const warning = t(replyTo && isForm ? "replyToUnverified" : "otherSender");
-  return div(
-    { class: "envelope" },
-    byEmail &&
-      p(
-        {},
-        `${t("emailFrom")}: `,
-        fromName && [strong({}, bdi({}, stripDirection(fromName))), " "],
-        renderAddress(fromAddress),
-      ),
-    replyTo && p({}, `${t("emailReplyTo")}: `, renderAddress(replyTo)),
-    copies.length > 0 && p({}, `${t("emailCopies")}: `, renderAddress(copies.join(", "))),
-    forwardedFrom && p({}, `${t("emailForwarded")}: `, renderAddress(forwardedFrom)),
-    isFromOther(entry, customer)
-      ? p({ class: "soon" }, warning)
-      : hasFailed(envelope) && p({ class: "soon" }, t("senderUnproven")),
-  );
+  const isForm = envelope?.replyTo && envelope.replyTo === customer.email?.toLowerCase();
+  const isProven = envelope?.senderCheck === "SENDER_CHECK_PASSED";
+  return {
+    label: t(isProven ? "anotherSender" : "senderNotVerified"),
+    text: t(isForm ? "replyToUnverified" : "otherSender"),
+  };
 }
 
 /**
@@ -102,13 +86,13 @@ function renderForwardOffer(chat) {
 }
 
 /** @param {DeskChat} chat @param {string} address */
-function renderCopyChoice({ copies }, address) {
+function renderCopyChoice({ draft: { copies } }, address) {
   const checked = copies.value.includes(address);
   const others = copies.value.filter((other) => other !== address);
   const onChange = () => (copies.value = checked ? others : [...others, address]);
   const disabled = others.length >= COPIES_MAX;
   return label(
-    { class: "choice" },
+    { class: "chip copy" },
     input({ type: "checkbox", checked, disabled, onChange }),
     renderAddress(address),
   );
@@ -122,12 +106,18 @@ export function renderRecipients(chat) {
     replyTo ?? fromAddress ?? "",
     ...copies,
   ]);
-  const others = [...new Set(named)].filter((other) => other && other !== email.toLowerCase());
+  const offered = named.filter((other) => other && other !== email.toLowerCase());
+  // A chosen copy goes out even if its email was removed or is not loaded, so it must show.
+  const others = [...new Set([...offered, ...chat.draft.copies.value])];
   return div(
     { class: "row recipients" },
-    email && span({}, `${t("emailTo")}: `, renderAddress(email)),
-    others.length > 0 && span({}, `${t("emailCopies")}:`),
-    others.map((address) => renderCopyChoice(chat, address)),
+    email && [span({}, t("emailTo")), span({ class: "chip" }, renderAddress(email))],
+    others.length > 0 &&
+      span(
+        { class: "row" },
+        t("emailCopies"),
+        others.map((address) => renderCopyChoice(chat, address)),
+      ),
     renderForwardOffer(chat),
   );
 }

@@ -1,98 +1,43 @@
-// The top bar with presence and shift, and the notices below it.
+// The rail, and the notices above the sheet.
 import { h } from "preact";
-import { icon, tags } from "../shared/elements.js";
-import { parseTimestamp } from "../shared/time.js";
+import { tags } from "../shared/elements.js";
 import { formatWait } from "../shared/wait.js";
 import { formatDuration, formatTime } from "../shared/words.js";
+import { maySound, unmute } from "./alerts.js";
+import { chats } from "./chats.js";
 import { clockOffset, now } from "./clock.js";
 import { COMMANDS, listPresenceCommands, openPalette } from "./commands.js";
-import { openPicker, renderButton } from "./controls.js";
-import { currentPage, openPage } from "./pages.js";
-import { areRatingsDismissed, hasNewReview, lowRatings } from "./quality.js";
-import { directory, me, problem } from "./state.js";
-import { supervisorFeed, teamIsStale } from "./supervision.js";
-import { formatDate, formatNumber, joinParts, t, translateName } from "./text.js";
-import { GRACE_MS, agent, agentFeed, brokenAt, phase } from "./work.js";
+import { attachMenu, renderButton, renderTool } from "./controls.js";
+import { findBreakEnd } from "./inbox/status.js";
+import { isListStale } from "./inbox/stream.js";
+import { Avatar, renderCount, renderIcon, renderLogo, renderPresence } from "./kit/kit.js";
+import { listPageCommands, shownPage } from "./pages.js";
+import { hasNewReview, lowRatings } from "./quality.js";
+import { announcement, isNarrow, isSupervisor, me, problem, settings } from "./state.js";
+import { supervisorFeed, isNowStale } from "./supervision.js";
+import { formatNumber, joinParts, t } from "./text.js";
+import { GRACE_MS, agent, agentFeed, brokenAt, offers, phase } from "./work.js";
 
 /** @import { ComponentChildren } from "preact" */
+/** @import { Command } from "./controls.js" */
 
-const { bdi, button, div, header, kbd, p, span, strong } = tags;
+const { bdi, div, nav, p, span, strong } = tags;
 
 const WRONG_CLOCK_MS = 120_000;
 
-/** The sun on the horizon. */
-export const SUN = "M2 18h20M7 18a5 5 0 0 1 10 0M12 6v3M3.5 9.5l2 2M20.5 9.5l-2 2";
-
-/** @param {Api.Presence} presence */
-export function renderPresence(presence) {
-  return span({ class: `presence ${presence}` }, translateName(presence));
-}
-
-/** Finds the period that lasts now, or else the next. @param {Api.UtcSpan[]} [spans] */
-function findSpan(spans = []) {
-  return spans
-    .map(({ startsAt, endsAt }) => ({ from: parseTimestamp(startsAt), to: parseTimestamp(endsAt) }))
-    .find(({ to }) => now.value < to);
-}
-
-/** Returns the end of the planned break that lasts now, or 0. */
-function findBreakEnd() {
-  const pause = findSpan(directory.value.breaks);
-  return pause && pause.from <= now.value ? pause.to : 0;
-}
-
-/** Names the next planned or due break before the shift's end. @param {number} shiftEndMs */
-function describeNextBreak(shiftEndMs) {
-  const { breakDue, breakDueAt } = agent.value;
-  const starts = [findSpan(directory.value.breaks)?.from ?? 0, parseTimestamp(breakDueAt)];
-  const next = Math.min(...starts.filter((ms) => ms > now.value));
-  const isAhead = next < shiftEndMs && !breakDue && !findBreakEnd();
-  return isAhead && t("breakAt", { time: formatTime(next) });
-}
-
-/** Shows the working day as a line from its start to its end, with a mark at now. */
-function Shift() {
-  const { onShift, shiftChangesAt } = agent.value;
-  const day = findSpan(directory.value.shifts);
-  if (!day || now.value < day.from) {
-    const time = formatDate(parseTimestamp(shiftChangesAt));
-    const next = !onShift && shiftChangesAt && t("nextShift", { time });
-    return div({ class: "shift soft" }, joinParts(next, describeNextBreak(Infinity)));
-  }
-
-  const { from, to } = day;
-  const left = t("timeLeft", { time: formatDuration(to - now.value) });
-  return div(
-    { class: "shift row soft", role: "group", "aria-label": t("shift") },
-    span({}, `${t("shift")} ${formatTime(from)}`),
-    span({ class: "day", style: { "--done": (now.value - from) / (to - from) } }),
-    span({}, joinParts(formatTime(to), left, describeNextBreak(to))),
-  );
-}
-
-function renderWork() {
-  if (phase.value !== "working") return me.value.agentId && renderButton(COMMANDS.startWork);
-  const { presence, load = 0, capacity = 0 } = agent.value;
-  if (!presence) return span({ class: "soft" }, t("connecting"));
-  const onClick = () => openPicker(t("presence"), { list: listPresenceCommands });
-  return [
-    button(
-      { "aria-haspopup": "dialog", onClick },
-      renderPresence(brokenAt.value ? "PRESENCE_DISCONNECTED" : presence),
-    ),
-    span({ class: "soft" }, t("load", { load, capacity })),
-    h(Shift, {}),
-  ];
-}
+/** The bottom bar of a phone has room for this many pages. */
+const BAR_PAGES = 4;
 
 /** @param {"soon" | "now"} urgency @param {string} text @param {ComponentChildren} [extra] */
 function renderNotice(urgency, text, extra) {
-  return div({ class: `notice row ${urgency}` }, p({}, text), extra);
+  const icon = renderIcon(urgency === "now" ? "triangle-alert" : "info");
+  return div({ class: `notice ${urgency}` }, icon, p({}, text), extra);
 }
 
 function renderOutage() {
   if (!brokenAt.value) {
-    const isStale = teamIsStale.value || agentFeed.isBroken || supervisorFeed.isBroken;
+    const isStale =
+      isNowStale.value || isListStale.value || agentFeed.isBroken || supervisorFeed.isBroken;
     return isStale && renderNotice("soon", t("stale"));
   }
   const leftMs = brokenAt.value + clockOffset.value + GRACE_MS - now.value;
@@ -118,46 +63,133 @@ function renderPresenceNotice() {
   return breakDue && renderNotice("soon", t("breakDue"), renderButton(COMMANDS.takeBreak));
 }
 
-function renderQualityNotice() {
-  if (currentPage.value?.name === "quality") return;
-  const show = renderButton({ label: t("showQuality"), run: () => openPage("quality") });
-  const { ratings, hasMore } = lowRatings.value ?? {};
-  if (!ratings || areRatingsDismissed.value) {
-    return hasNewReview.value && renderNotice("soon", t("newReview"), show);
-  }
-
-  const count = formatNumber(ratings.length) + (hasMore ? "+" : "");
-  const dismiss = { label: t("close"), run: () => (areRatingsDismissed.value = true) };
-  return renderNotice("soon", t("lowRatings", { count }), [show, renderButton(dismiss)]);
+/** A browser mutes a reloaded page until its first click or key. */
+function renderMutedNotice() {
+  if (maySound.value || !settings.sounds.value || phase.value !== "working") return;
+  return renderNotice("soon", t("muted"), renderButton({ label: t("unmute"), run: unmute }));
 }
 
-function Notices() {
+/** Shows `announcement` on every page. */
+export function Toast() {
+  const text = announcement.value;
+  return div({ class: "toast", role: "status" }, text && p({ key: text }, text));
+}
+
+export function Notices() {
   const skewMs = Math.round(Math.abs(clockOffset.value) / 60_000) * 60_000;
   const dismiss = { label: t("close"), run: () => (problem.value = "") };
   return div(
-    { "aria-live": "polite" },
+    { class: "notices", "aria-live": "polite" },
     renderOutage() || renderPresenceNotice(),
-    renderQualityNotice(),
+    renderMutedNotice(),
     problem.value && renderNotice("now", problem.value, renderButton(dismiss)),
     skewMs >= WRONG_CLOCK_MS &&
       renderNotice("soon", t("wrongClock", { time: formatDuration(skewMs) })),
   );
 }
 
-export function Header() {
+/** Counts what awaits the person on a page, and says what that is. @param {string} name */
+function findNews(name) {
+  if (name === "inbox") {
+    const unread = chats.value.filter((chat) => chat.unread).length;
+    const text = joinParts(
+      offers.value.length && t("newChat"),
+      unread && t("unread", { count: unread }),
+    );
+    return { count: offers.value.length + unread, text };
+  }
+  if (name !== "quality") return { count: 0, text: "" };
+
+  const { ratings = [], hasMore } = lowRatings.value ?? {};
+  const low =
+    ratings.length &&
+    t("lowRatings", { count: formatNumber(ratings.length) + (hasMore ? "+" : "") });
+  const text = joinParts(low, hasNewReview.value && t("newReview"));
+  return { count: ratings.length + Number(hasNewReview.value), text };
+}
+
+/** @param {{ page: ReturnType<typeof listPageCommands>[number] }} props */
+function PageButton({ page }) {
+  const { count, text } = findNews(page.name);
+  const id = `${page.name}-news`;
+  return renderTool(
+    page,
+    {
+      "aria-current": shownPage.value === page.name ? "page" : undefined,
+      "aria-describedby": count ? id : undefined,
+      "data-tooltip": joinParts(page.label, text),
+    },
+    isNarrow.value && span({ class: "clipped" }, page.label),
+    span({ id, class: "rail-count" }, renderCount(count, text)),
+  );
+}
+
+/** Offers a name to a supervisor who has none as an agent. @returns {Command[]} */
+function listNameCommands() {
+  const run = async () => (await import("./own-name.js")).openOwnName();
+  return isSupervisor.value && !me.value.agentName
+    ? [{ label: t("yourName"), icon: "user", run }]
+    : [];
+}
+
+/** @param {ReturnType<typeof listPageCommands>[number]} page */
+const renderPageButton = (page) => h(PageButton, { key: page.name, page });
+
+/** Draws the person's face, which opens their menu. @param {Command[]} extras */
+function renderAccount(extras) {
   const { agentName, workspaceName = "Meridian" } = me.value;
-  const name = agentName ?? me.value.name ?? "";
-  const openAccount = () =>
-    openPicker(name, { list: () => [COMMANDS.help, COMMANDS.sessions, COMMANDS.signOut] });
-  return header(
-    {},
-    div(
-      { class: "bar row" },
-      strong({ class: "brand row" }, icon(SUN), bdi({}, workspaceName)),
-      renderWork(),
-      button({ class: "quiet far", onClick: openPalette }, t("commands"), kbd({}, "Ctrl K")),
-      button({ class: "account", "aria-haspopup": "dialog", onClick: openAccount }, bdi({}, name)),
+  const name = agentName ?? me.value.displayName ?? me.value.name ?? "";
+  const ownPresence = brokenAt.value ? "PRESENCE_DISCONNECTED" : agent.value.presence;
+  const presence = phase.value === "working" ? ownPresence : undefined;
+  const heading = [
+    strong({}, bdi({}, name)),
+    span(
+      { class: "soft small account-detail" },
+      presence && [renderPresence(presence), " · "],
+      bdi({}, workspaceName),
     ),
-    h(Notices, {}),
+  ];
+  const list = () => [
+    ...extras,
+    ...listPresenceCommands(),
+    ...listNameCommands(),
+    COMMANDS.sessions,
+    COMMANDS.signOut,
+  ];
+  const label = isNarrow.value ? joinParts(t("more"), name) : name;
+  return renderTool(
+    { label, run() {} },
+    { ...attachMenu(name, list, heading), class: "tool account" },
+    h(Avatar, { name, presence, size: isNarrow.value ? 24 : 32 }),
+    isNarrow.value && span({ class: "clipped" }, t("more")),
+  );
+}
+
+/** The navigation: a rail of icons, or a labelled bottom bar on a phone. */
+export function Rail() {
+  const pages = listPageCommands();
+  /** @type {Command[]} */
+  const tools = [
+    { label: t("commands"), icon: "command", keys: "Mod K", run: openPalette },
+    COMMANDS.help,
+  ];
+  if (isNarrow.value) {
+    const rest = [...pages.slice(BAR_PAGES), ...tools];
+    return nav(
+      { class: "rail bottom", "aria-label": t("pages") },
+      pages.slice(0, BAR_PAGES).map(renderPageButton),
+      renderAccount(rest),
+    );
+  }
+
+  return nav(
+    { class: "rail", "aria-label": t("pages") },
+    renderLogo(),
+    pages.map(renderPageButton),
+    div(
+      { class: "rail-foot" },
+      tools.map((command) => renderTool(command)),
+      renderAccount([]),
+    ),
   );
 }

@@ -11,9 +11,15 @@ import { chats, getConversationId, selected, selectedId } from "./chats.js";
 import { startClock } from "./clock.js";
 import { handleKey } from "./commands.js";
 import { closeDialog, currentDialog } from "./controls.js";
-import { Header } from "./header.js";
-import { MyWork } from "./my-work.js";
-import { LazyPage, currentPage } from "./pages.js";
+import { hasUnsavedDrafts } from "./drafts.js";
+import { Notices, Rail, Toast } from "./header.js";
+import { Home } from "./inbox/home.js";
+import { Offers } from "./inbox/offers.js";
+import { ListPane } from "./inbox/pane.js";
+import { followInbox } from "./inbox/stream.js";
+import { startTooltips } from "./kit/kit.js";
+import { guardWords } from "./letters.js";
+import { LazyPage, currentPage, followAddress, shownPage } from "./pages.js";
 import { pollQuality } from "./quality.js";
 import {
   SignInLinkScreen,
@@ -22,9 +28,7 @@ import {
   SwitchScreen,
   renderScreen,
 } from "./screens.js";
-import { Sidebar } from "./sidebar.js";
 import { checkSignIn, isSupervisor, me, problem, refreshDesk, signedOut } from "./state.js";
-import { pollTeam } from "./supervision.js";
 import { joinParts, t } from "./text.js";
 import { closeSession, findSession, offers, phase, reconnectAfterSleep } from "./work.js";
 
@@ -39,43 +43,40 @@ const pendingLink = signal(
 /** A one-time link that waits for the user's consent. */
 const signInLink = signal({ token: "", isSignedIn: false });
 
-/** The supervisor's overview. Agents do not load it. */
-const overview = signal(/** @type {typeof import("./team.js") | undefined} */ (undefined));
-
-function loadOverview() {
-  import("./team.js").then(
-    (module) => (overview.value = module),
-    () => (problem.value = t("unreachable")),
-  );
-}
-
-function renderMain() {
+function renderChat() {
   const chat = selected.value;
   if (chat) return h(ChatView, { key: chat.id, chat });
 
-  const page = currentPage.value;
-  if (page) return h(LazyPage, { key: page.name, ...page });
-  // The first page would flash up between two chats, and read its lists in vain.
+  // The empty pane would flash up between two chats.
   const isOpening = offers.value.some(({ chat }) => getConversationId(chat) === selectedId.value);
-  if (isOpening) return renderScreen(t("connecting"));
+  return isOpening ? renderScreen(t("connecting")) : h(Home, {});
+}
 
-  if (!isSupervisor.value) return h(MyWork, {});
-  return overview.value ? h(overview.value.Team, {}) : renderScreen(t("connecting"));
+/** Draws the sheet's content. The inbox has its panes side by side. */
+function renderPage() {
+  const name = shownPage.value;
+  if (name === "inbox") return tags.div({ class: "panes" }, h(ListPane, {}), renderChat());
+  return h(LazyPage, { key: name, ...currentPage.value });
 }
 
 function Desk() {
+  useLayoutEffect(followAddress, []);
+  useLayoutEffect(followInbox, []);
   useLayoutEffect(() => {
+    addEventListener("keydown", guardWords, true);
     addEventListener("keydown", handleKey);
     return () => {
+      removeEventListener("keydown", guardWords, true);
       removeEventListener("keydown", handleKey);
       closeDialog();
     };
   }, []);
   return tags.div(
-    { class: "desk" },
-    h(Header, {}),
-    h(Sidebar, {}),
-    renderMain(),
+    { class: selected.value ? "desk has-chat" : "desk" },
+    h(Rail, {}),
+    tags.div({ class: "sheet" }, h(Notices, {}), renderPage()),
+    shownPage.value !== "inbox" && tags.div({ class: "floating-offers" }, h(Offers, {})),
+    h(Toast, {}),
     currentDialog.value,
   );
 }
@@ -116,7 +117,6 @@ async function loadDesk() {
   problem.value = "";
   signedOut.value = undefined;
   if (me.value.agentId) await findSession();
-  if (isSupervisor.value) pollTeam();
   pollQuality();
   isLoaded.value = true;
 }
@@ -157,6 +157,7 @@ function watchActivity() {
 render(h(Page, {}), document.body);
 setInterval(refresh, REFRESH_MS);
 watchActivity();
+startTooltips();
 startClock((sleptMs) => {
   if (phase.value === "working") problem.value = t("slept", { time: formatDuration(sleptMs) });
   reconnectAfterSleep(sleptMs);
@@ -165,9 +166,9 @@ startClock((sleptMs) => {
 // A reload would mute the sounds until the next click, so a working agent keeps the old version.
 reloadOnNewVersion(() => phase.value !== "working" && !chats.value.length && !currentDialog.value);
 addEventListener("beforeunload", (event) => {
-  if (chats.value.some((chat) => chat.hasUnsentWords)) event.preventDefault();
+  if (hasUnsavedDrafts() || chats.value.some((chat) => chat.hasUnsentMessages))
+    event.preventDefault();
 });
-isSupervisor.subscribe((isNeeded) => isNeeded && loadOverview());
 signedOut.subscribe((cause) => cause && closeSession("idle"));
 effect(() => {
   const count = chats.value.reduce((sum, chat) => sum + chat.unread, 0);

@@ -1,11 +1,12 @@
-// The manager's pages. Each loads on demand from its folder in `manage/`.
-import { computed, signal, useSignal } from "@preact/signals";
+// The desk's pages and their addresses. The manager's pages load on demand from `manage/`.
+import { batch, computed, signal, untracked, useSignal } from "@preact/signals";
 import { h } from "preact";
 import { useEffect } from "preact/hooks";
 import { reloadPage } from "../shared/api.js";
 import { tags } from "../shared/elements.js";
-import { selected, selectedId } from "./chats.js";
+import { openChat, selectedId } from "./chats.js";
 import { renderButton } from "./controls.js";
+import { renderEmpty } from "./kit/kit.js";
 import { isSupervisor } from "./state.js";
 import { t } from "./text.js";
 
@@ -15,35 +16,43 @@ import { t } from "./text.js";
 /** @typedef {{ params: Params }} PageProps */
 
 /**
- * The pages, by folder. A page without a label has no entry in the navigation.
- * @type {Record<string, { label?: string, agentLabel?: string, forAgents?: boolean }>}
+ * @typedef {object} PageEntry
+ * @property {string} [label] A page without one has no entry in the rail.
+ * @property {string} [agentLabel] The label for agents, if it differs.
+ * @property {import("./kit/kit.js").IconName} [icon]
+ * @property {string} [key]
+ * @property {boolean} [forAgents]
  */
+
+/** The pages, by name. @type {Record<string, PageEntry>} */
 const PAGES = {
-  history: { label: t("page_history"), agentLabel: t("page_history"), forAgents: true },
-  reports: { label: t("page_reports") },
-  quality: { label: t("page_quality"), agentLabel: t("myReviews"), forAgents: true },
-  people: { label: t("page_people") },
-  answers: { label: t("page_answers") },
-  transcript: { forAgents: true },
+  inbox: { label: t("page_inbox"), icon: "inbox", key: "M", forAgents: true },
+  now: { label: t("page_now"), icon: "activity", key: "T" },
+  team: { agentLabel: t("page_team"), icon: "users", key: "T", forAgents: true },
+  reports: { label: t("page_reports"), icon: "chart-column" },
+  quality: { label: t("page_quality"), agentLabel: t("myReviews"), icon: "star", forAgents: true },
+  answers: { label: t("page_answers"), icon: "book-open" },
+  people: { label: t("page_people"), icon: "users" },
 };
 
 const address = signal(location.hash);
-addEventListener("hashchange", () => {
-  selectedId.value = "";
-  address.value = location.hash;
-});
 
 /** @param {string} name */
 function mayOpen(name) {
   return Object.hasOwn(PAGES, name) && (isSupervisor.value || PAGES[name].forAgents);
 }
 
-/** The page that the address names: `#/NAME?PARAMS`. A selected chat covers it. */
+/**
+ * The page that the address names, `#/NAME?PARAMS`, or else the person's first page.
+ * @type {import("@preact/signals").ReadonlySignal<{ name: string, params: Params }>}
+ */
 export const currentPage = computed(() => {
   const [, name = "", query] = address.value.match(/^#\/(\w+)\??(.*)/) ?? [];
-  if (!mayOpen(name)) return;
+  if (!mayOpen(name)) return { name: isSupervisor.value ? "now" : "inbox", params: {} };
   return { name, params: Object.fromEntries(new URLSearchParams(query)) };
 });
+
+export const shownPage = computed(() => currentPage.value.name);
 
 /** Returns a page's address, for a link. @param {string} name @param {Partial<Params>} [params] */
 export function locatePage(name, params = {}) {
@@ -51,22 +60,71 @@ export function locatePage(name, params = {}) {
   return `#/${name}${pairs.length ? "?" : ""}${new URLSearchParams(pairs)}`;
 }
 
-/** Shows a page, or none for "". @param {string} name @param {Partial<Params>} [params] */
-export function openPage(name, params) {
-  const hash = name && locatePage(name, params);
-  if (hash !== location.hash) {
-    history.pushState(null, "", location.pathname + location.search + hash);
-  }
-  selectedId.value = "";
-  address.value = hash;
+/** Returns the chat that the address names, or "". */
+function findNamedChat() {
+  const { name, params } = currentPage.value;
+  return (name === "inbox" && params.chat) || "";
 }
 
-/** @returns {Command[]} */
+/** Shows the page and the chat of an address. @param {string} hash */
+function showAddress(hash) {
+  batch(() => {
+    address.value = hash;
+    if (findNamedChat() !== selectedId.value) openChat(findNamedChat());
+  });
+}
+
+/**
+ * Shows a page, or the first for "".
+ * @param {string} name
+ * @param {Partial<Params>} [params]
+ * @param {{ replaces?: boolean }} [options] `replaces` adds no step for the Back button.
+ */
+export function openPage(name, params, { replaces = false } = {}) {
+  const hash = name && locatePage(name, params);
+  const url = location.pathname + location.search + hash;
+  if (hash !== location.hash) history[replaces ? "replaceState" : "pushState"](null, "", url);
+  showAddress(hash);
+}
+
+/** Follows the browser's address. Those of a search or a transcript of release 0.1 lead to the inbox. */
+function readAddress() {
+  const [, former, query] = location.hash.match(/^#\/(history|transcript)\b\??(.*)/) ?? [];
+  if (!former) return showAddress(location.hash);
+
+  const { words: q, after, ...filters } = Object.fromEntries(new URLSearchParams(query));
+  openPage(
+    "inbox",
+    { list: former === "history" ? "search" : "", q, ...filters },
+    { replaces: true },
+  );
+}
+
+/** Writes a newly selected chat into the address. @param {string} chat */
+function recordSelection(chat) {
+  if (chat === findNamedChat()) return;
+
+  const { name, params } = currentPage.value;
+  const kept = name === "inbox" ? params : {};
+  openPage("inbox", { ...kept, chat, message: "" }, { replaces: !chat });
+}
+
+/** Keeps the address and the selected chat in step. Returns a function that ends this. */
+export function followAddress() {
+  readAddress();
+  addEventListener("hashchange", readAddress);
+  const unsubscribe = selectedId.subscribe((chat) => untracked(() => recordSelection(chat)));
+  return () => {
+    removeEventListener("hashchange", readAddress);
+    unsubscribe();
+  };
+}
+
+/** @returns {(Command & { name: string })[]} */
 export function listPageCommands() {
-  return Object.entries(PAGES).flatMap(([name, page]) => {
-    const label = isSupervisor.value ? page.label : page.agentLabel;
-    const pressed = !selected.value && currentPage.value?.name === name;
-    return label && mayOpen(name) ? { label, pressed, run: () => openPage(name) } : [];
+  return Object.entries(PAGES).flatMap(([name, { icon, key, ...page }]) => {
+    const label = (!isSupervisor.value && page.agentLabel) || page.label;
+    return label && mayOpen(name) ? { name, label, icon, key, run: () => openPage(name) } : [];
   });
 }
 
@@ -116,8 +174,9 @@ export function LazyPage({ name, params }) {
   // The files are gone after an upgrade, or if the page's own node has failed.
   const reload = renderButton({ label: t("tryAgain"), run: reloadPage });
   return tags.main(
-    { class: "screen" },
+    { class: "blank" },
     tags.h1({ class: "visually-hidden" }, PAGES[name].label ?? t("conversation")),
-    tags.div({ class: "stack" }, hasFailed.value ? [t("unreachable"), reload] : t("connecting")),
+    hasFailed.value &&
+      renderEmpty("cloud-off", t("unreachable"), { action: reload, isFailure: true }),
   );
 }

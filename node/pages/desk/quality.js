@@ -3,15 +3,13 @@ import { signal } from "@preact/signals";
 import { call } from "../shared/api.js";
 import { parseTimestamp } from "../shared/time.js";
 import { notify } from "./alerts.js";
-import { checkSignIn, isSupervisor, me, signedOut } from "./state.js";
+import { announce, checkSignIn, isSupervisor, me, signedOut } from "./state.js";
 import { t } from "./text.js";
 
 const RATINGS_POLL_MS = 10_000;
 const REVIEWS_POLL_MS = 300_000;
 
 export const lowRatings = signal(/** @type {Api.ListLowRatingsResponse | undefined} */ (undefined));
-/** True if the notice was dismissed, and no low rating has come since. */
-export const areRatingsDismissed = signal(false);
 export const hasNewReview = signal(false);
 
 let newestPoll = 0;
@@ -23,17 +21,20 @@ export async function readLowRatings() {
   const found = await call("QualityService/ListLowRatings", { actor: me.value.name });
   if (poll !== newestPoll) return;
 
+  const isFirst = !lowRatings.value;
   lowRatings.value = found;
   const at = parseTimestamp(found.ratings?.[0]?.answer?.answeredAt);
   if (at <= newestRatingAt) return;
+  const text = t("lowRatings", { count: found.ratings?.length ?? 0 });
+  // The rail counts the ratings, so only one that arrives later interrupts.
+  if (!isFirst) announce(text);
   newestRatingAt = at;
-  areRatingsDismissed.value = false;
-  notify(t("lowRatings", { count: found.ratings?.length ?? 0 }));
+  notify(text);
 }
 
 const nameSeenKey = () => `desk.reviewSeen.${me.value.agentId}`;
 
-/** Ends the notice of the agent's newest review, in this browser. @param {Api.Review} newest */
+/** Clears the mark of the agent's newest review, in this browser. @param {Api.Review} newest */
 export function markReviewSeen(newest) {
   localStorage.setItem(nameSeenKey(), String(parseTimestamp(newest.reviewedAt)));
   hasNewReview.value = false;

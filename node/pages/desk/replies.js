@@ -55,7 +55,7 @@ export function Suggestions({ chat }) {
 
   if (!replies.value.length || chat.writesNote) return null;
   return div(
-    { class: "row", role: "group", "aria-label": t("suggestions") },
+    { class: "row suggestions", role: "group", "aria-label": t("suggestions") },
     span({ class: "soft", "aria-hidden": true }, t("suggestions")),
     replies.value.map(({ title, text = "" }) =>
       button({ dir: "auto", title: text, onClick: () => insertText(chat, text) }, title),

@@ -2,11 +2,11 @@
 import { signal } from "@preact/signals";
 import { h } from "preact";
 import { ApiError, locate } from "../shared/api.js";
-import { icon, tags } from "../shared/elements.js";
+import { tags } from "../shared/elements.js";
 import { redeemLink, requestLink, signIn } from "../shared/session.js";
 import { COMMANDS } from "./commands.js";
 import { renderButton, renderField } from "./controls.js";
-import { SUN } from "./header.js";
+import { renderLogo } from "./kit/kit.js";
 import { me, problem, signedOut } from "./state.js";
 import { t, translateName } from "./text.js";
 import { phase, startWork } from "./work.js";
@@ -19,7 +19,7 @@ const { button, div, form, h1, main, p } = tags;
 export function renderScreen(title, text, ...children) {
   return main(
     { class: "screen" },
-    div({ class: "stack" }, icon(SUN), h1({}, title), p({ class: "soft" }, text), children),
+    div({ class: "stack" }, renderLogo(), h1({}, title), p({ class: "soft" }, text), children),
   );
 }
 

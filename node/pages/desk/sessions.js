@@ -3,6 +3,8 @@ import { call, reloadPage } from "../shared/api.js";
 import { tags } from "../shared/elements.js";
 import { parseTimestamp } from "../shared/time.js";
 import { openDialog, renderButton } from "./controls.js";
+import { removeDrafts } from "./drafts.js";
+import { renderIcon } from "./kit/kit.js";
 import { announce, sendCommand } from "./state.js";
 import { formatDate, joinParts, t, translateName } from "./text.js";
 
@@ -21,7 +23,11 @@ export async function openSessions(name = "", title = t("sessions")) {
     await sendCommand((requestId) =>
       call("AccountService/EndSession", { requestId, name: owner, sessionId }),
     );
-    if (current) return reloadPage();
+    if (current) {
+      removeDrafts();
+      return reloadPage();
+    }
+
     announce(t("sessionEnded"));
     await openSessions(name, title);
   }
@@ -29,7 +35,7 @@ export async function openSessions(name = "", title = t("sessions")) {
   const rows = sessions.map((session) => renderSession(session, () => end(session)));
   openDialog(
     title,
-    rows.length ? div({ class: "details" }, rows) : p({ class: "soft" }, t("noSessions")),
+    rows.length ? div({ class: "dialog-rows" }, rows) : p({ class: "soft" }, t("noSessions")),
   );
 }
 
@@ -44,12 +50,13 @@ function renderSession({ browser, method, apiKeyId, signedInAt, usedAt, current 
   const lastUse = usedAt && t("lastUsed", { time: formatDate(parseTimestamp(usedAt)) });
   return div(
     {},
+    renderIcon("monitor"),
     div(
-      { class: "row" },
+      {},
       strong({}, bdi({}, browser || t("unknownBrowser"))),
-      renderButton({ label: t("endSession"), run: end }, "far"),
+      div({ class: "soft small" }, start),
+      lastUse && div({ class: "soft small" }, lastUse),
     ),
-    div({ class: "soft" }, start),
-    lastUse && div({ class: "soft" }, lastUse),
+    renderButton({ label: t("endSession"), run: end }),
   );
 }

@@ -19,9 +19,15 @@ const NOTE_MODES_MAX = 500;
 const FIELD_ALIASES = { address: "email", outcome: "reason", attributes: "set_attributes" };
 
 export const me = signal(/** @type {Api.WhoAmIResponse} */ ({}));
+/** The queues, names, shifts and saved replies. `readLiveDesk` has colleagues and waits. */
 export const directory = signal(/** @type {Api.GetDeskResponse} */ ({}));
 /** The page's stopwatch at the request that `directory` answers. */
-export let directoryAskedAt = 0;
+let directoryAskedAt = 0;
+/** The names of the colleagues that responses have listed, by id. */
+const colleagueNames = signal(/** @type {Map<string, string>} */ (new Map()));
+/** The ids that have caused a read of the colleagues. @type {Set<string>} */
+const askedAgentIds = new Set();
+let namesTimer = 0;
 export const fileOptions = signal(/** @type {Api.GetFileOptionsResponse} */ ({}));
 export const isSupervisor = computed(() => {
   const role = /** @type {Role | undefined} */ (me.value.role);
@@ -32,6 +38,9 @@ const narrowWindow = matchMedia("(width < 60rem)");
 /** True if the window has room for only one column, as on a phone. */
 export const isNarrow = signal(narrowWindow.matches);
 narrowWindow.addEventListener("change", ({ matches }) => (isNarrow.value = matches));
+
+/** Returns true if the keyboard's focus is in a field. */
+export const isInField = () => Boolean(document.activeElement?.matches("input, textarea, select"));
 
 /** Set while nobody is signed in. `error` is the cause, if there is one. */
 export const signedOut = signal(/** @type {{ error: string } | undefined} */ (undefined));
@@ -60,6 +69,7 @@ function createSetting(name) {
 export const settings = {
   letterKeys: createSetting("desk.letterKeys"),
   sounds: createSetting("desk.sounds"),
+  customerPane: createSetting("desk.customerPane"),
 };
 
 /** The chats whose field is in note mode. The mode outlasts a reload, and a chat's removal. */
@@ -94,10 +104,41 @@ export async function refreshDesk() {
   me.value = caller;
 }
 
+/**
+ * Returns the whole of the desk's data. The node sends only the parts that `directory` lacks.
+ * @param {Api.GetDeskRequest} request
+ * @returns {Promise<Api.GetDeskResponse>}
+ */
+async function readDesk({ live, ...request }) {
+  const base = directory.peek();
+  const known = base.digests;
+  const desk = await call("PageService/GetDesk", known ? { ...request, known, live } : request)
+    // A node of release 0.1 rejects the digests.
+    .catch((error) => {
+      if (!known || error.code !== "invalid_argument") throw error;
+      return call("PageService/GetDesk", request);
+    });
+
+  if (desk.colleagues) {
+    const names = new Map(colleagueNames.peek());
+    for (const { agentId = "", name = agentId } of desk.colleagues) names.set(agentId, name);
+    colleagueNames.value = names;
+  }
+
+  const parts = /** @type {(keyof Api.DeskDigests)[]} */ (Object.keys(known ?? {}));
+  const unchanged = parts.filter((part) => desk.digests?.[part] === known?.[part]);
+  return { ...Object.fromEntries(unchanged.map((part) => [part, base[part]])), ...desk };
+}
+
+/** Reads the desk's data with the colleagues at work and the queues' waits, which change often. */
+export function readLiveDesk(search = "") {
+  return readDesk({ agentId: me.peek().agentId, search, live: true });
+}
+
 /** @param {string | undefined} agentId */
 async function readDirectory(agentId) {
   const askedAt = performance.now();
-  const desk = await call("PageService/GetDesk", { agentId });
+  const desk = await readDesk({ agentId });
   if (askedAt < directoryAskedAt) return;
   directoryAskedAt = askedAt;
   displayNames.value = desk.names;
@@ -113,9 +154,18 @@ export function findQueue(queueId) {
   return directory.value.queues?.find((queue) => queue.queueId === queueId);
 }
 
+/** Names an agent. The first question about an unknown one reads the colleagues at work. */
 export function findAgentName(agentId = "") {
   if (agentId === me.value.agentId) return me.value.agentName ?? agentId;
-  return directory.value.colleagues?.find((other) => other.agentId === agentId)?.name ?? agentId;
+
+  const name = colleagueNames.value.get(agentId);
+  if (agentId && !name && !askedAgentIds.has(agentId)) {
+    askedAgentIds.add(agentId);
+    // One read serves all rows of a page.
+    clearTimeout(namesTimer);
+    namesTimer = setTimeout(() => readLiveDesk().catch(checkSignIn));
+  }
+  return name ?? agentId;
 }
 
 /**

@@ -1,31 +1,28 @@
 // The messages, notes and events of a chat in one order, below the customer's earlier chats.
+import { useSignal } from "@preact/signals";
 import { h } from "preact";
-import { useLayoutEffect } from "preact/hooks";
-import { call } from "../shared/api.js";
+import { useLayoutEffect, useMemo } from "preact/hooks";
 import { FilePreview } from "../shared/composer.js";
 import { renderContent, renderDate, stripDirection } from "../shared/content.js";
-import { Conversation } from "../shared/conversation.js";
 import { tags } from "../shared/elements.js";
 import { parseTimestamp } from "../shared/time.js";
-import { formatTime } from "../shared/words.js";
 import { isVisible } from "./alerts.js";
 import { isFromVisitor, isMe, messenger } from "./chats.js";
 import { now } from "./clock.js";
-import { CROSS, openForm, renderButton, renderIconButton } from "./controls.js";
-import {
-  describeProof,
-  isFromOther,
-  nameSender,
-  renderEnvelope,
-  renderFailedCopies,
-} from "./email.js";
-import { attempt, checkSignIn, describeError } from "./state.js";
+import { renderButton } from "./controls.js";
+import { findBody, isContinuation } from "./email-card.js";
+import { renderFailedCopies } from "./email.js";
+import { readTranscript } from "./feed.js";
+import { renderIcon } from "./kit/kit.js";
+import { formatEmailTime, isCard, nameAuthor, numberLine, renderLine } from "./message.js";
+import { currentPage } from "./pages.js";
+import { checkSignIn, describeError, isSupervisor } from "./state.js";
 import { formatDate, joinParts, t, translateName } from "./text.js";
 
-/** @import { Unsent } from "../shared/conversation.js" */
+/** @import { Conversation, Unsent } from "../shared/conversation.js" */
 /** @import { DeskChat } from "./chats.js" */
 
-const { bdi, div, p, span } = tags;
+const { bdi, button, div, p, span, strong } = tags;
 
 /** The deliveries that need the agent's attention. @type {Record<string, string>} */
 const DELIVERY_TONES = {
@@ -43,130 +40,105 @@ function mergeLists({ messages, notes }) {
   ].sort((first, second) => first.at - second.at);
 }
 
-/** Removes the role from an audit name. */
-export const nameActor = (actor = "") => actor.replace(/^\w+:/, "");
-
-/** @param {{ name: string }} visitor @param {Api.Author} [author] */
-export function nameAuthor(visitor, { role, name, id } = {}) {
-  if (role === "AUTHOR_ROLE_VISITOR") return visitor.name;
-
-  const shown = stripDirection(name ?? nameActor(id));
-  return role === "AUTHOR_ROLE_BOT" ? t("botName", { name: shown }) : shown;
-}
-
-/** Lists the buttons that a bot offered. @param {Api.ConversationEntry} entry */
-export function renderChoices({ choices }) {
-  const texts = choices?.map(({ text }) => text).join(" | ");
-  return texts && p({ class: "byline" }, t("botChoices", { choices: texts }));
-}
-
-/** Shows the reaction of a messenger's visitor below its message. @param {string} [emoji] */
-export function renderReaction(emoji) {
-  if (!emoji) return;
-  return p({ class: "byline" }, emoji === "deleted" ? t("deletedInApp") : t("reacted", { emoji }));
-}
-
 /** Says whether the last answer reached the visitor. @param {Api.AnswerDelivery} [delivery] */
 export function describeDelivery(delivery = "ANSWER_DELIVERY_UNSPECIFIED") {
   const text = translateName(delivery);
   return text && span({ class: DELIVERY_TONES[delivery] ?? "soft" }, text);
 }
 
-/** @param {DeskChat} chat @param {string} chatId @param {Api.TranscriptLine} line */
-function renderBubble(chat, chatId, { entry = {}, internal = false }) {
-  const reader = entry.attachment && new Conversation(chatId, () => {}, chat.feed.getReader);
-  const fileUrl = reader?.locateAttachment({ number: entry.number, internal });
-  const onError = (/** @type {unknown} */ error) => attempt(() => Promise.reject(error));
-  const sentLabel = isFromVisitor(entry) ? "" : t("visitorGot");
-  const shown = messenger.value?.splitPlaceholder(entry);
-  const content = renderContent(shown?.entry ?? entry, { t, fileUrl, onError, sentLabel });
-  return div({ class: "bubble" }, shown?.notice, content);
-}
-
-/** @param {DeskChat} chat @param {Api.TranscriptLine} line */
-function renderRemoveButton(chat, { entry = {}, internal }) {
-  const { removeAnyMessage, removeOwnMessages } = chat.permissions;
-  const mayRemove = removeAnyMessage || (removeOwnMessages && isMe(entry.author));
-  if (entry.removed || !mayRemove) return;
-
-  return renderIconButton(CROSS, t("remove"), () =>
-    openForm(t("removeQuestion"), {
-      fields: p(
-        { dir: "auto", class: "clipped" },
-        stripDirection(entry.text ?? entry.attachment?.name),
-      ),
-      action: t("remove"),
-      submit: () => chat.conversation.remove(entry.number ?? 0, internal),
-    }),
-  );
-}
-
-/** @param {DeskChat} chat @param {string} chatId @param {Api.TranscriptLine} line */
-function renderLine(chat, chatId, line) {
-  const { entry = {}, internal } = line;
-  const { kind, number = 0 } = entry;
-  const key = internal ? -number : number;
-  const isOther = isFromOther(entry, chat.details);
-  const name = isOther ? nameSender(entry) : nameAuthor(chat, entry.author);
-  const time = formatTime(parseTimestamp(entry.createdAt));
-  if (!kind || kind === "ENTRY_KIND_UNSPECIFIED" || kind === "ENTRY_KIND_REMOVAL") return;
-  if (kind === "ENTRY_KIND_TRANSLATION") return;
-  if (kind !== "ENTRY_KIND_MESSAGE") {
-    return p({ key, class: "event" }, joinParts(time, t(kind, { name })));
-  }
-
-  const isCurrent = chatId === chat.id;
-  const side = internal ? "internal" : isFromVisitor(entry) ? "visitor" : "staff";
-  const { visitorReadNumber = 0, channel, failedCopies } = chat.conversation.activity.value;
-  const live = isCurrent ? channel?.reactions?.find((to) => to.number === key) : undefined;
-  const isAnswer = isCurrent && side === "staff";
-  const isRead = isAnswer && !chat.channel && number <= visitorReadNumber;
-  const progress =
-    isAnswer &&
-    chat.channel &&
-    !entry.removed &&
-    messenger.value?.renderProgress(number, chat.conversation.activity.value);
-  // A removed email no longer names its sender, who may not have been the customer.
-  const isAnonymous = entry.removed && entry.byEmail;
-  const proof = isAnonymous ? "" : describeProof(entry);
-  const marks = [time, proof, internal && t("note"), isRead && t("read")];
-  return div(
-    { key, class: `message ${side} ${entry.removed ? "hollow" : ""} ${isOther ? "other" : ""}` },
-    renderEnvelope(entry, chat.details),
-    renderBubble(chat, chatId, line),
-    renderChoices(entry),
-    renderReaction(live?.text ?? line.reaction),
-    renderFailedCopies(line, isCurrent ? failedCopies : []),
-    div(
-      { class: "byline" },
-      span(
-        {},
-        !isAnonymous && [bdi({}, name), " · "],
-        joinParts(...marks, ...(messenger.value?.listMarks(entry) ?? [])),
-        progress && [" · ", progress],
-      ),
-      isCurrent && renderRemoveButton(chat, line),
-    ),
-  );
-}
-
 /** Shows the invitation that the visitor answered with their first message. @param {string} [text] */
-export function renderInvitation(text) {
+function renderInvitation(text) {
   if (!text) return;
   return div(
     { class: "message staff" },
-    div({ class: "bubble" }, renderContent({ text }, { t })),
+    div({ class: "speech" }, div({ class: "bubble" }, renderContent({ text }, { t }))),
     div({ class: "byline" }, t("invitation")),
   );
 }
 
-/** Renders lines, with a date above each day. @param {Api.TranscriptLine[]} lines */
-function renderLines(/** @type {DeskChat} */ chat, /** @type {string} */ chatId, lines) {
+/** Returns the number of the message that a search has found in a chat, as in `numberLine`. */
+function findWanted(/** @type {string} */ chatId) {
+  const { chat, message } = currentPage.value.params;
+  return (chat === chatId && Number(message)) || 0;
+}
+
+/** Renders lines, with a date above each day. An email has its own date. */
+function renderLines(
+  /** @type {DeskChat} */ chat,
+  /** @type {string} */ chatId,
+  /** @type {Api.TranscriptLine[]} */ lines,
+) {
   const times = lines.map(({ entry }) => parseTimestamp(entry?.createdAt));
+  const wanted = findWanted(chatId);
   return lines.flatMap((line, index) => [
-    renderDate(times[index], times[index - 1] ?? 0, now.peek()),
-    renderLine(chat, chatId, line),
+    !chat.isEmail && renderDate(times[index], times[index - 1] ?? 0, now.peek()),
+    renderLine({
+      chat,
+      chatId,
+      line,
+      previous: lines[index - 1],
+      next: lines[index + 1],
+      isFound: numberLine(line) === wanted,
+    }),
   ]);
+}
+
+/** Lists the first entry of each email. @param {DeskChat} chat @param {Api.TranscriptLine[]} lines */
+function listEmails(chat, lines) {
+  const entries = lines.filter((line) => isCard(chat, line)).map(({ entry = {} }) => entry);
+  return entries.filter((entry) => !isContinuation(entry));
+}
+
+/**
+ * Returns the number of the first email that stays open, or 0 to fold none. The unanswered emails
+ * stay, or else the last exchange.
+ * @param {Api.ConversationEntry[]} emails
+ */
+function findFold(emails) {
+  const answer = emails.findLastIndex((entry) => !isFromVisitor(entry));
+  const first = answer < emails.length - 1 ? answer + 1 : emails.findLastIndex(isFromVisitor);
+  return first > 1 ? (emails[first].number ?? 0) : 0;
+}
+
+/** @param {DeskChat} chat @param {Api.ConversationEntry[]} emails @param {() => void} onClick */
+function renderFold(chat, emails, onClick) {
+  const last = emails[emails.length - 1];
+  const name = isMe(last.author)
+    ? t("you")
+    : (last.envelope?.fromAddress ?? nameAuthor(chat, last.author));
+  const text = stripDirection(findBody(last).slice(0, 200));
+  return button(
+    { type: "button", class: "fold", "aria-expanded": false, onClick },
+    renderIcon("chevrons-up-down"),
+    strong({}, t("earlierEmails", { count: emails.length })),
+    bdi({ class: "soft clipped" }, t("colleagueWrote", { name, text })),
+    span({ class: "soft small" }, formatEmailTime(last)),
+  );
+}
+
+/** Shows the chat's own lines. Its earlier emails are folded, but no note or failure is. */
+function Log(/** @type {{ chat: DeskChat, lines: Api.TranscriptLine[] }} */ { chat, lines }) {
+  // A reviewer reads everything.
+  const isUnfolded = useSignal(chat.isClosed && isSupervisor.value);
+  const emails = chat.isEmail ? listEmails(chat, lines) : [];
+  // The fold stays where it was at first, so that no email closes under the reader's eyes.
+  const firstFold = useMemo(() => findFold(emails), [emails.length > 0]);
+  const fold = isUnfolded.value || findWanted(chat.id) ? 0 : firstFold;
+
+  const { failedCopies } = chat.conversation.activity.value;
+  const shown = lines.filter(
+    (line) => line.internal || numberLine(line) >= fold || renderFailedCopies(line, failedCopies),
+  );
+  const folded = emails.filter((email) => !shown.some(({ entry }) => entry === email));
+  function unfold() {
+    isUnfolded.value = true;
+    document.getElementById("thread")?.focus();
+  }
+
+  return [
+    folded.length > 0 ? renderFold(chat, folded, unfold) : renderOlderButton(chat),
+    div({ role: "log" }, renderLines(chat, chat.id, shown)),
+  ];
 }
 
 /** @param {DeskChat} chat @param {Unsent} unsent */
@@ -187,21 +159,12 @@ function renderUnsent({ conversation, draft, mayWriteNotes, state: info }, unsen
   const progress = t(state === "delayed" ? delay : "sending");
   return div(
     { class: `message hollow ${internal ? "internal" : "staff"}` },
-    div({ class: "bubble" }, file && h(FilePreview, { file }), renderContent(message, { t })),
+    div(
+      { class: "speech" },
+      div({ class: "bubble" }, file && h(FilePreview, { file }), renderContent(message, { t })),
+    ),
     div({ class: "byline", role: "status" }, state === "failed" ? failure : progress),
   );
-}
-
-/** @param {Api.StaffMember} staff @param {string} chatId */
-export async function readTranscript(staff, chatId) {
-  const request = { chatId, staff, pageToken: "" };
-  const pages = [];
-  do {
-    const page = await call("FileService/GetTranscript", request);
-    pages.push(page);
-    request.pageToken = page.nextPageToken ?? "";
-  } while (request.pageToken);
-  return pages;
 }
 
 /** Loads an earlier chat and those after it, so that the thread has no hole. */
@@ -209,7 +172,7 @@ async function loadEarlierChats(
   /** @type {DeskChat} */ chat,
   /** @type {Api.EarlierChat} */ oldest,
 ) {
-  for (const { chatId = "" } of chat.context.value.earlierChats ?? []) {
+  for (const { chatId = "" } of listEarlierChats(chat)) {
     if (!chat.earlierLines.value[chatId]) {
       const pages = await readTranscript(chat.feed.getReader(), chatId);
       const lines = pages.flatMap((page) => page.lines ?? []);
@@ -219,15 +182,18 @@ async function loadEarlierChats(
   }
 }
 
-/** Loads an earlier chat and scrolls to it. @param {DeskChat} chat @param {Api.EarlierChat} earlier */
-export async function revealEarlierChat(chat, earlier) {
-  await loadEarlierChats(chat, earlier);
-  requestAnimationFrame(() => document.getElementById(`chat-${earlier.chatId}`)?.scrollIntoView());
+/** Lists the closed chats before this one. One from an unverified address may be a stranger's. */
+function listEarlierChats(/** @type {DeskChat} */ chat) {
+  const startMs = parseTimestamp(chat.original.arrivedAt);
+  return (chat.context.value.earlierChats ?? []).filter(
+    ({ unverified, phase = "CHAT_PHASE_CLOSED", arrivedAt }) =>
+      !unverified && phase === "CHAT_PHASE_CLOSED" && parseTimestamp(arrivedAt) <= startMs,
+  );
 }
 
 /** Renders the earlier chats that are loaded, and a button for the next. @param {DeskChat} chat */
 function renderEarlierChats(chat) {
-  const all = chat.context.value.earlierChats ?? [];
+  const all = listEarlierChats(chat);
   const loaded = chat.earlierLines.value;
   const shown = all
     .toReversed()
@@ -249,8 +215,10 @@ function renderEarlierChats(chat) {
   return [more && !chat.gone.value && renderButton(more, "quiet older"), shown];
 }
 
-/** @param {Conversation} conversation */
-function renderOlderButton(conversation) {
+/** @param {DeskChat} chat */
+function renderOlderButton({ conversation, transcript }) {
+  if (transcript.value) return;
+
   const { messages, notes } = conversation;
   const partial = [messages, notes].filter((list) => list.first > 1);
   const run = () => Promise.all(partial.map((list) => conversation.loadOlder(list === notes)));
@@ -258,15 +226,16 @@ function renderOlderButton(conversation) {
 }
 
 /** Returns the earlier chat that this one continues. @param {DeskChat} chat */
-function findContinued({ context, state }) {
-  const newest = context.value.earlierChats?.[0];
-  return newest?.chatId === state.value.previousChatId ? newest : undefined;
+function findContinued(chat) {
+  const newest = listEarlierChats(chat).at(0);
+  return newest?.chatId === chat.state.value.previousChatId ? newest : undefined;
 }
 
 /** @param {{ chat: DeskChat }} props */
 export function Thread({ chat }) {
   const { conversation } = chat;
   const { messages, notes, unsent, activity } = conversation;
+  const lines = chat.transcript.value ?? mergeLists(conversation);
   const continued = findContinued(chat);
   const typing = [...(activity.value.typing ?? []), ...chat.typingNotes.value]
     .filter((author) => !isMe(author) && !chat.gone.value)
@@ -275,11 +244,20 @@ export function Thread({ chat }) {
   const { answerDelivery } = activity.value;
   const isPlain =
     answerDelivery === "ANSWER_DELIVERY_READ" || answerDelivery === "ANSWER_DELIVERY_UNREAD";
-  const delivery = !chat.channel && !isPlain && describeDelivery(answerDelivery);
+  // Below the visitor's own message, only a failure of the answer before it is still news.
+  const isOutdated =
+    isFromVisitor(chat.messages.at(-1) ?? {}) && !DELIVERY_TONES[answerDelivery ?? ""];
+  const delivery = !chat.channel && !isPlain && !isOutdated && describeDelivery(answerDelivery);
 
   useLayoutEffect(() => {
     if (isVisible.value) chat.markRead();
-  }, [messages.last, notes.last, isVisible.value]);
+  }, [messages.last, notes.last, isVisible.value, chat.isOwned]);
+  useLayoutEffect(() => {
+    // A long email shows from its start.
+    const emails = document.querySelectorAll("[role=log] .email:not(.continued)");
+    emails[emails.length - 1]?.scrollIntoView({ block: "start" });
+    document.querySelector(".found")?.scrollIntoView({ block: "center" });
+  }, [lines.length > 0, Boolean(chat.transcript.value), findWanted(chat.id)]);
   useLayoutEffect(() => {
     if (unsent.value.length) document.getElementById("thread")?.scrollTo({ top: 0 });
   }, [unsent.value.length]);
@@ -293,11 +271,10 @@ export function Thread({ chat }) {
       {},
       renderEarlierChats(chat),
       renderInvitation(chat.state.value.invitation),
-      renderOlderButton(conversation),
-      div({ role: "log" }, renderLines(chat, chat.id, mergeLists(conversation))),
+      h(Log, { chat, lines }),
       unsent.value.map((message) => renderUnsent(chat, message)),
       p({ class: "byline delivery", role: "status" }, delivery),
-      p({ class: "byline" }, joinParts(...typing)),
+      p({ class: "byline typing" }, joinParts(...typing)),
     ),
   );
 }

@@ -1,25 +1,24 @@
 // The agent's session: presence, offers, and the way back after a broken stream.
-import { batch, computed, effect, signal, untracked } from "@preact/signals";
+import { batch, computed, signal } from "@preact/signals";
 import { ApiError, call, nodes, watch } from "../shared/api.js";
-import { Conversation } from "../shared/conversation.js";
 import { queueName } from "../shared/names.js";
 import { parseTimestamp, toDuration } from "../shared/time.js";
 import { notify, requestNotifications } from "./alerts.js";
 import {
-  ChatFeed,
   findChat,
   getConversationId,
   hasAgent,
   isPaused,
+  openChat,
   prepareReply,
   selectedId,
 } from "./chats.js";
+import { agentFeed } from "./feed.js";
 import {
   announce,
   attempt,
-  checkSignIn,
   directory,
-  directoryAskedAt,
+  isInField,
   isSupervisor,
   me,
   problem,
@@ -29,10 +28,7 @@ import {
 import { t, translateName } from "./text.js";
 
 /** @import { DeskChat } from "./chats.js" */
-/**
- * @typedef {Api.Offer & { chat: Api.Chat, conversation: Conversation, notification?: Notification }}
- *   DeskOffer
- */
+/** @typedef {Api.Offer & { chat: Api.Chat, notification?: Notification }} DeskOffer */
 
 /** The time for which the cluster keeps the chats of a disconnected desk. */
 export const GRACE_MS = 60_000;
@@ -46,18 +42,16 @@ export const offers = signal(/** @type {DeskOffer[]} */ ([]));
 /** The computer's time at which the stream broke; 0 = connected. */
 export const brokenAt = signal(0);
 
-export const agentFeed = new ChatFeed(() => ({ agentId: me.value.agentId }), getSession);
+agentFeed.getWriter = getSession;
+agentFeed.hasSession = () => phase.value === "working";
+export { agentFeed };
 
 /** The agent's pending and escalated chats, the earliest deadline first. */
-export const pendingChats = computed(() => {
-  const open = agentFeed.chats.filter((chat) => chat.group === "pending");
-  const listed = directory.value.pendingChats?.filter(
-    ({ chatId }) => !agentFeed.chats.some(({ id }) => id === chatId),
-  );
-  return [...open.map((chat) => chat.state.value), ...(listed ?? [])].sort(
+export const pendingChats = computed(() =>
+  (directory.value.pendingChats ?? []).toSorted(
     (a, b) => parseTimestamp(a.dueAt) - parseTimestamp(b.dueAt),
-  );
-});
+  ),
+);
 
 /** @type {ReturnType<typeof watch> | undefined} */
 let stream;
@@ -65,6 +59,8 @@ let stream;
 let releaseTabLock;
 /** The presence to set if a session opens on a break. @type {Api.SetPresence | undefined} */
 let wantedPresence;
+/** True while a new session shall begin with presence AVAILABLE. */
+let opensAvailable = false;
 let epoch = "0";
 let recoveredAt = 0;
 /** Offers that the agent has answered. @type {WeakSet<DeskOffer>} */
@@ -98,11 +94,13 @@ export async function findSession() {
 export function startWork() {
   requestNotifications();
   wantedPresence = { presence: "PRESENCE_AVAILABLE" };
+  // A node of release 0.1 sends no digests, and needs a second write for the presence.
+  opensAvailable = Boolean(directory.value.digests);
   openSession("0");
 }
 
 export async function stopWork() {
-  const held = agentFeed.chats;
+  const held = agentFeed.heldChats;
   await perform({ signOff: {} });
   closeSession("idle");
   for (const chat of held) chat.remove();
@@ -134,9 +132,9 @@ function openSession(resumeEpoch) {
 /** @param {typeof phase.value} nextPhase */
 export function closeSession(nextPhase) {
   stream?.close();
-  agentFeed.close();
   sessionStorage.removeItem(`${STORED_EPOCH}.${me.value.agentId}`);
-  for (const chat of agentFeed.chats) chat.release();
+  for (const chat of agentFeed.heldChats) chat.release();
+  agentFeed.open();
   if (nextPhase === "idle") releaseTabLock?.();
   phase.value = nextPhase;
   agent.value = {};
@@ -144,11 +142,23 @@ export function closeSession(nextPhase) {
   offers.value.forEach(removeOffer);
 }
 
+const isAwayLong = () => brokenAt.value > 0 && Date.now() - brokenAt.value > GRACE_MS;
+
+/** @returns {Api.Hello} */
+function buildHello() {
+  return {
+    agentId: me.value.agentId,
+    resumeEpoch: epoch,
+    gracePeriod: toDuration(GRACE_MS),
+    available: (opensAvailable && !isAwayLong()) || undefined,
+  };
+}
+
 function subscribe() {
   stream?.close();
   stream = watch(
     "AgentService/Subscribe",
-    () => ({ agentId: me.value.agentId, resumeEpoch: epoch, gracePeriod: toDuration(GRACE_MS) }),
+    buildHello,
     (message) => batch(() => handleMessage(message)),
     { onEnd: handleEnd },
   );
@@ -162,6 +172,11 @@ function subscribe() {
 /** @param {ApiError} [error] */
 function handleEnd(error) {
   if (error?.reason === "SESSION_FENCED") return closeSession("fenced");
+  // The desk has moved to a node of release 0.1 meanwhile.
+  if (error?.code === "invalid_argument" && opensAvailable) {
+    opensAvailable = false;
+    return subscribe();
+  }
   closeSession("idle");
   if (error) attempt(() => Promise.reject(error));
 }
@@ -192,23 +207,22 @@ export function nameOffer({ purpose, answeredAt, arrivedAt, waitingSince, backlo
   return t(answeredAt ? "transferredChat" : "newChat");
 }
 
-/** Shows an offer at once, and reads its newest messages. @param {Api.Offer} offer */
+/** @param {Api.Offer} offer */
 function handleOffer(offer, /** @type {Api.Chat} */ chat) {
   if (directory.value.pendingChats?.some(({ chatId }) => chatId === chat.chatId)) {
     refreshDirectory();
   }
 
-  const conversation = new Conversation(getConversationId(chat), () => {}, agentFeed.getReader);
-  conversation.loadNewest().catch(checkSignIn);
   const notification = notify(nameOffer(chat), queueName(chat.queueId));
-  offers.value = [...offers.value, { ...offer, chat, conversation, notification }];
+  offers.value = [...offers.value, { ...offer, chat, notification }];
 }
 
 /** @param {Api.Welcome} welcome */
 function handleWelcome({ epoch: newEpoch = "0", state = {}, chats = [] }) {
   epoch = newEpoch;
   sessionStorage.setItem(`${STORED_EPOCH}.${me.value.agentId}`, epoch);
-  const wasAwayLong = brokenAt.value > 0 && Date.now() - brokenAt.value > GRACE_MS;
+  opensAvailable = false;
+  const wasAwayLong = isAwayLong();
   recoveredAt = brokenAt.value && Date.now();
   brokenAt.value = 0;
 
@@ -249,14 +263,16 @@ function handleChat(state) {
   const offer = offers.value.find(({ chat }) => getConversationId(chat) === id);
   removeOffer(offer);
   if (hasAgent(state) && state.agentId === me.value.agentId) {
-    const isNew = !known?.isHeld;
+    const isNew = known?.feed !== agentFeed || !known.isHeld;
     // The queue has accepted the chat for the agent.
     const isUnasked = isNew && !offer && selectedId.value !== id;
     if (isUnasked && agent.value.presence) notify(t("newChat"), queueName(state.queueId));
     agentFeed.put(state);
     const isEmpty = !findChat(selectedId.value) && !offers.value.some(isAnswered);
-    if (isNew && isEmpty && !isSupervisor.value) selectedId.value = id;
-  } else if (known && known.state.value.chatId === state.chatId) {
+    // The new field would take the focus, and with it the rest of a word.
+    const isBusy = isInField() || document.querySelector("dialog[open]");
+    if (isNew && isEmpty && !isBusy && !isSupervisor.value) selectedId.value = id;
+  } else if (known?.feed === agentFeed && known.state.value.chatId === state.chatId) {
     handleLoss(known, state);
   }
 }
@@ -267,46 +283,37 @@ function handleLoss(chat, /** @type {Api.Chat} */ state) {
   if (!isPaused(state) || state.answeredBy !== me.value.agentId) return chat.release();
 
   const isDone = chat.leaving && !chat.hasUnsentWords;
-  chat.update(state);
+  chat.letGo(state);
   if (isDone) chat.remove();
   refreshDirectory();
 }
 
 /** Shows a chat of the pending list. @param {Api.Chat} state */
 export function openPendingChat(state) {
-  agentFeed.put(state);
-  selectedId.value = getConversationId(state);
+  openChat(getConversationId(state), state);
+}
+
+/** True if the agent has the free slots that a chat needs. @param {DeskChat} chat */
+export function hasRoom(chat) {
+  const { load = 0, capacity = 0 } = agent.value;
+  const { weight = 1, interrupting } = chat.state.value;
+  // Only the node knows the slots for chats that may interrupt.
+  return Boolean(interrupting) || load + weight <= capacity;
 }
 
 /** Takes a pending chat back. @param {DeskChat} chat */
 export async function resumeChat(chat) {
-  const { load = 0, capacity = 0 } = agent.value;
-  if (load >= capacity) throw new ApiError({ code: "aborted", message: t("noRoom") });
+  if (!hasRoom(chat)) throw new ApiError({ code: "aborted", message: t("noRoom") });
 
   await perform({ resumeChat: { chatId: chat.id } });
   refreshDirectory();
 }
 
-/**
- * Keeps a pending chat on the desk only while it is open or has a draft. The list shows the others.
- * @param {Api.Chat[]} listed
- * @param {string} openId
- */
-function tidyPendingChats(listed, openId) {
-  for (const chat of agentFeed.chats) {
-    if (chat.group !== "pending" || chat.updatedAt > directoryAskedAt) continue;
-    const state = listed.find(({ chatId }) => chatId === chat.id);
-    if (chat.id !== openId && !chat.hasUnsentWords) chat.remove();
-    else if (state) chat.state.value = state;
-    else chat.release();
-  }
+/** Takes a chat that nobody holds. @param {DeskChat} chat */
+export async function takeChat(chat) {
+  await perform({ takeChat: { chatId: chat.id } });
+  prepareReply(chat.id);
 }
-
-effect(() => {
-  const listed = directory.value.pendingChats ?? [];
-  const openId = selectedId.value;
-  untracked(() => tidyPendingChats(listed, openId));
-});
 
 /** @param {string | undefined} chatId */
 const findOffer = (chatId) => offers.value.find(({ chat }) => chat.chatId === chatId);
@@ -336,14 +343,17 @@ export function leaveChat(chat, action) {
 /** Runs a call that takes a chat off the desk. @param {DeskChat} chat @param {() => unknown} run */
 export async function releaseChat(chat, run) {
   if (chat.leaving) return;
-  const wasPending = chat.group === "pending";
+  const wasPending = chat.isOwnPause;
   chat.leaving = true;
   try {
     // A goodbye must arrive before the chat ends.
     await chat.conversation.flush();
     await run();
+    if (!wasPending) return;
+
     // The session's stream reports only the chats that the agent holds.
-    if (wasPending) await refreshDirectory();
+    if (!chat.hasUnsentWords) chat.remove();
+    await refreshDirectory();
   } catch (error) {
     chat.leaving = false;
     throw error;
@@ -367,12 +377,12 @@ async function answerOffer(offer, /** @type {Api.AgentAction} */ answer) {
   }
 }
 
-/** @param {DeskOffer} offer */
-export async function acceptOffer(offer) {
+/** Accepts an offer, and opens its chat unless the agent `stays`. @param {DeskOffer} offer */
+export async function acceptOffer(offer, { stays = false } = {}) {
   const { chat, assignment } = offer;
   // Selects first, so that the next keystrokes cannot reach another visitor.
-  selectedId.value = getConversationId(chat);
-  prepareReply(selectedId.value);
+  if (!stays) selectedId.value = getConversationId(chat);
+  prepareReply(getConversationId(chat));
   await answerOffer(offer, { acceptOffer: { chatId: chat.chatId, assignment } });
 }
 

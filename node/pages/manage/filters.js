@@ -1,10 +1,10 @@
-// The filters of History and Reports. Their values are the parameters of the page's address.
+// The filters of the search and Reports. Their values are the parameters of the page's address.
 import { signal, useSignal } from "@preact/signals";
 import { useEffect, useLayoutEffect } from "preact/hooks";
 import { call } from "../shared/api.js";
 import { tags } from "../shared/elements.js";
 import { queueName } from "../shared/names.js";
-import { CROSS, renderIconButton } from "../desk/controls.js";
+import { renderIconButton } from "../desk/controls.js";
 import { openPage } from "../desk/pages.js";
 import { checkSignIn, directory, findAgentName, isSupervisor } from "../desk/state.js";
 import { t as deskText } from "../desk/text.js";
@@ -18,7 +18,7 @@ const { bdi, div, input, label, option, p, select, span } = tags;
 
 /** The parameter of each request field that a node can reject. */
 const PARAMS_BY_FIELD = /** @type {const} */ ({
-  query: "words",
+  query: "q",
   contact: "contact",
   tag: "tag",
   from_date: "from",
@@ -139,8 +139,8 @@ export function useFilters(page, values, merge, error) {
 /** Shows a filter that has no field. @param {string} text @param {() => void} remove */
 export function renderFilterChip(text, remove) {
   return span(
-    { class: "chip removable" },
+    { class: "chip" },
     bdi({}, text),
-    renderIconButton(CROSS, t("removeFilter", { name: text }), remove),
+    renderIconButton("x", t("removeFilter", { name: text }), remove),
   );
 }

@@ -2,8 +2,8 @@
 import { useSignal } from "@preact/signals";
 import { useEffect } from "preact/hooks";
 import { ApiError } from "../shared/api.js";
-import { tags } from "../shared/elements.js";
 import { renderButton } from "../desk/controls.js";
+import { renderEmpty } from "../desk/kit/kit.js";
 import { checkSignIn } from "../desk/state.js";
 import { t } from "../desk/text.js";
 
@@ -34,9 +34,8 @@ export function useLoad(read, key) {
 export function renderFailure({ error, reload }) {
   if (!error) return;
   const { code, message } = error;
-  return tags.div(
-    { class: "banner now row", role: "alert" },
-    tags.p({}, code === "unavailable" ? t("unreachable") : t("failed", { message })),
-    renderButton({ label: t("tryAgain"), run: reload }, "far"),
-  );
+  const action = renderButton({ label: t("tryAgain"), run: reload });
+  return code === "unavailable"
+    ? renderEmpty("cloud-off", t("unreachable"), { action, isFailure: true })
+    : renderEmpty("triangle-alert", t("failed", { message }), { action, isFailure: true });
 }

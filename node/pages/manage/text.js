@@ -1,4 +1,4 @@
-// The texts and notices that History and Reports share.
+// The texts and notices that the search and Reports share.
 import { useEffect } from "preact/hooks";
 import { tags } from "../shared/elements.js";
 import { parseTimestamp } from "../shared/time.js";

@@ -22,7 +22,7 @@ export const isComposing = (/** @type {KeyboardEvent} */ event) =>
   event.isComposing || event.keyCode === 229;
 
 /** Counts the characters at the end of a text that exceed the limit. @param {string} text */
-function countExcess(text) {
+export function countExcess(text) {
   const { read } = new TextEncoder().encodeInto(text, new Uint8Array(TEXT_BYTES_MAX));
   return [...text.slice(read)].length;
 }
@@ -145,10 +145,10 @@ export function acceptDrops(draft) {
 /**
  * Renders the field. Enter sends, and Shift+Enter breaks the line.
  * @param {Draft} draft
- * @param {{ onSend: () => void, onType?: () => void, onKey?: (event: KeyboardEvent) => void }} handlers
+ * @param {{ onSend?: () => void, onType?: () => void }} handlers
  * @param {JSX.IntrinsicElements["textarea"]} props
  */
-export function renderMessageField(draft, { onSend, onType, onKey }, props) {
+export function renderMessageField(draft, { onSend, onType }, props) {
   return textarea({
     dir: draft.text.value ? "auto" : undefined,
     value: draft.text.value,
@@ -160,10 +160,9 @@ export function renderMessageField(draft, { onSend, onType, onKey }, props) {
       if (currentTarget.value) onType?.();
     },
     onKeyDown(event) {
-      if (isComposing(event)) return;
-      if (event.key !== "Enter" || event.shiftKey) return onKey?.(event);
+      if (isComposing(event) || event.key !== "Enter" || event.shiftKey) return;
       event.preventDefault();
-      if (!props.readOnly) onSend();
+      if (!props.readOnly) onSend?.();
     },
     onPaste: (event) => props.readOnly || pasteFiles(draft, event),
     ...props,

@@ -69,7 +69,7 @@ function renderLink(/** @type {{ value: string, href: string }} */ { value, href
 }
 
 /** Turns the web addresses in a text into links. One that touches a cut stays text. */
-function renderLinks(/** @type {string} */ written, isCut = false) {
+export function renderLinks(/** @type {string} */ written, isCut = false) {
   const text = stripDirection(written);
   const linkable = isCut ? text.slice(0, Math.max(0, text.search(/\s\S*$/))) : text;
 
@@ -82,13 +82,13 @@ function renderLinks(/** @type {string} */ written, isCut = false) {
   return [...parts, text.slice(position)];
 }
 
-/** @param {{ text: string, t: Translate }} props */
-function Text({ text, t }) {
+/** @param {{ text: string, t: Translate, scale?: number }} props `scale` moves the fold. */
+export function Text({ text, t, scale = 1 }) {
   const isOpen = useSignal(false);
   const head = text
-    .slice(0, FOLD.characters)
+    .slice(0, FOLD.characters * scale)
     .replace(/[\ud800-\udbff]$/, "")
-    .split("\n", FOLD.lines)
+    .split("\n", FOLD.lines * scale)
     .join("\n");
   const isLong = head.length < text.length;
   const isCut = !isOpen.value && isLong;

@@ -58,6 +58,7 @@ export class Conversation {
   #typedAt = -Infinity;
   #readNumber = 0;
   #caller;
+  #isStaff;
   #onLag;
 
   /**
@@ -67,6 +68,7 @@ export class Conversation {
    */
   constructor(chatId, onLag, getStaff) {
     this.#caller = () => ({ chatId, staff: getStaff?.() });
+    this.#isStaff = !!getStaff;
     this.#onLag = onLag;
   }
 
@@ -171,8 +173,12 @@ export class Conversation {
     return `${API}/attachments?${new URLSearchParams(query)}`;
   }
 
+  /** Stores a read mark. For the staff, only a message of the visitor needs one. */
   markRead() {
-    const number = this.messages.last;
+    const { number = 0 } =
+      this.messages.entries.value.findLast(
+        ({ author }) => !this.#isStaff || author?.role === "AUTHOR_ROLE_VISITOR",
+      ) ?? {};
     if (number <= this.#readNumber) return;
     this.#readNumber = number;
     return retry(() => call("ConversationService/MarkRead", { ...this.#caller(), number })).then(

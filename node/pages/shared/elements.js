@@ -2,6 +2,7 @@
 import { h } from "preact";
 
 /** @import { ComponentChildren, JSX, VNode } from "preact" */
+/** @typedef {{ [name: `data-${string}`]: unknown }} DataProps */
 
 /** Translators of browsers wrap texts in this element. */
 const fonts = document.getElementsByTagName("font");
@@ -22,7 +23,7 @@ function createElement(tag, props, ...children) {
 export const tags =
   /**
    * @type {{ [Tag in keyof JSX.IntrinsicElements]:
-   *   (props?: JSX.IntrinsicElements[Tag], ...children: ComponentChildren[]) => VNode }}
+   *   (props?: JSX.IntrinsicElements[Tag] & DataProps, ...children: ComponentChildren[]) => VNode }}
    */ (new Proxy({}, { get: (_, tag) => createElement.bind(null, String(tag)) }));
 
 /** Draws a decorative icon from a path on a grid of 24. @param {string} d */

@@ -25,11 +25,26 @@ function measureWait({ clusterTime }, arrivedAt = clusterTime) {
   return Math.max(0, parseTimestamp(clusterTime) - parseTimestamp(arrivedAt));
 }
 
+/**
+ * A node of release 0.1 reports only the customers in line.
+ * @param {Api.Wallboard | Api.QueueState} figures
+ * @returns {Api.WaitingCustomers}
+ */
+function readCustomers({ customers, waiting = 0, backlog = 0, oldestArrivedAt, oldestBacklogAt }) {
+  const total = waiting + backlog;
+  return customers ?? { total, backlog, oldestLiveAt: oldestArrivedAt, oldestBacklogAt };
+}
+
+const countLate = (/** @type {Api.WaitingCustomers} */ { lateLive = 0, lateBacklog = 0 }) =>
+  lateLive + lateBacklog;
+
 /** @param {Api.Wallboard} board @param {Api.WallboardQueue} [queue] @returns {Urgency} */
-function rateWait(board, { state, serviceLevelThreshold } = {}) {
-  const share =
-    measureWait(board, state?.oldestArrivedAt) / (parseDuration(serviceLevelThreshold) || Infinity);
-  return share > 1 ? "now" : share > 0.75 ? "soon" : "";
+function rateWait(board, { state = {}, serviceLevelThreshold } = {}) {
+  const { lateLive, oldestLiveAt } = readCustomers(state);
+  const target = parseDuration(serviceLevelThreshold) || Infinity;
+  const share = measureWait(board, oldestLiveAt) / target;
+  if (state.customers ? lateLive : share > 1) return "now";
+  return share > 0.75 ? "soon" : "";
 }
 
 /** @param {Api.Wallboard | Api.QueueState} figures @returns {Urgency} */
@@ -55,28 +70,35 @@ export function drawWait(ms) {
   return parts.map((part, index) => (index % 2 ? part : part && small({ class: "unit" }, part)));
 }
 
-/** Shows the chats whose visitors are absent. @param {Api.Wallboard} board */
+/** Shows email, messengers and absent visitors. @param {Api.Wallboard} board */
 export function drawBacklog(board) {
-  const { backlog, oldestBacklogAt, pending } = board;
+  const { backlog, lateBacklog, oldestBacklogAt } = readCustomers(board);
   return dl(
     { class: "backlog" },
-    drawFigure(formatCount(backlog), t("backlog")),
-    backlog && drawFigure(drawWait(measureWait(board, oldestBacklogAt)), t("oldest")),
-    drawFigure(formatCount(pending), t("pending")),
+    drawFigure(formatCount(backlog), t("backlog"), lateBacklog ? "now" : ""),
+    !!backlog && drawFigure(drawWait(measureWait(board, oldestBacklogAt)), t("oldest")),
+    drawFigure(formatCount(board.pending), t("pending")),
   );
 }
 
 /** @param {Api.Wallboard} board */
 export function drawFigures(board) {
-  const { oldestQueueId, serviceLevelTarget } = board;
+  const { serviceLevelTarget } = board;
+  const customers = readCustomers(board);
+  const late = countLate(customers);
+  const oldestQueueId = board.longestWaitQueueId ?? board.oldestQueueId;
   const oldest = board.queues?.find(({ state }) => state?.queueId === oldestQueueId);
   const promise = serviceLevelTarget && t("target", { percent: formatPercent(serviceLevelTarget) });
   const join = (/** @type {unknown[]} */ ...parts) => parts.filter(Boolean).join(" · ");
   return dl(
     { class: "figures" },
-    drawFigure(formatCount(board.waiting), t("waiting")),
     drawFigure(
-      drawWait(measureWait(board, board.oldestArrivedAt)),
+      formatCount(customers.total),
+      join(t("waiting"), late && t("late", { number: formatCount(late) })),
+      late ? "now" : "",
+    ),
+    drawFigure(
+      drawWait(measureWait(board, customers.oldestLiveAt)),
       join(t("longest"), formatQueue(oldestQueueId)),
       rateWait(board, oldest),
     ),
@@ -104,29 +126,26 @@ function drawTable(name, columns, rows) {
 /** @param {Api.Wallboard} board */
 export function drawQueues(board) {
   const { queues = [] } = board;
-  const most = Math.max(10, ...queues.map(({ state }) => state?.waiting ?? 0));
+  const most = Math.max(10, ...queues.map(({ state = {} }) => readCustomers(state).total ?? 0));
   const rows = queues.map((queue) => {
     const { state = {} } = queue;
-    const urgency = rateWait(board, queue) || rateServiceLevel(state);
-    const bar = span({ class: "bar", style: { "--share": (state.waiting ?? 0) / most } });
+    const { total = 0, backlog, lateBacklog, oldestLiveAt, oldestBacklogAt } = readCustomers(state);
+    const urgency = lateBacklog ? "now" : rateWait(board, queue) || rateServiceLevel(state);
+    const bar = span({ class: "bar", style: { "--share": total / most } });
     const opening = state.opensAt ? formatOpening(board, state.opensAt) : t("closed");
-    const backlogAge = formatWait(measureWait(board, state.oldestBacklogAt));
+    const backlogAge = formatWait(measureWait(board, oldestBacklogAt));
     return tr(
       { class: urgency },
       th({ scope: "row" }, drawMark(urgency), bdi({}, formatQueue(state.queueId))),
-      state.open || state.waiting
+      state.open || oldestLiveAt
         ? [
-            td({}, bar, formatCount(state.waiting)),
-            td({}, formatWait(measureWait(board, state.oldestArrivedAt))),
+            td({}, bar, formatCount(total)),
+            td({}, formatWait(measureWait(board, oldestLiveAt))),
             td({}, formatPercent(state.serviceLevel)),
             td({}, formatCount(state.agentsReady)),
           ]
         : td({ colSpan: 4, class: "soft" }, opening),
-      td(
-        {},
-        state.backlog && small({ class: "soft" }, `${backlogAge} · `),
-        formatCount(state.backlog),
-      ),
+      td({}, !!backlog && small({ class: "soft" }, `${backlogAge} · `), formatCount(backlog)),
     );
   });
   return drawTable(

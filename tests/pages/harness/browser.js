@@ -14,6 +14,9 @@ export const PICTURES = process.env.PAGES_PICTURES ?? join(TARGET, "pictures");
 
 const AXE = readFileSync(new URL("../node_modules/axe-core/axe.min.js", import.meta.url), "utf8");
 
+const ALL_RULES = { rules: { "target-size": { enabled: true } } };
+const COLOUR_RULES = { runOnly: ["color-contrast", "link-in-text-block"] };
+
 /** Chromium logs every failed request. Tests that inject faults expect these lines. */
 export const NETWORK_ERRORS = /net::ERR_|status of 50[34]/;
 
@@ -112,30 +115,34 @@ export async function openPage(test, browser, { expectedErrors, ...options } = {
   return context.newPage();
 }
 
+/** Returns axe's findings in a page or a frame, or in its element that matches `selector`. */
+export async function listViolations(target, selector, rules = ALL_RULES) {
+  if (!(await target.evaluate(() => "axe" in window))) await target.evaluate(AXE);
+  return target.evaluate(
+    async ({ selector, rules }) => {
+      const options = { ...rules, preload: false, iframes: false, resultTypes: ["violations"] };
+      const { violations } = await axe.run(selector ?? document, options);
+      return violations.flatMap(({ id, nodes }) =>
+        nodes.map((node) => `${id}: ${node.html}: ${node.failureSummary}`),
+      );
+    },
+    { selector, rules },
+  );
+}
+
 /** Runs axe on a page or a frame and saves its picture, by day and by night. */
 export async function inspect(target, name) {
   const page = target.page?.() ?? target;
   const pictured = target === page ? page : await target.frameElement();
-  if (!(await target.evaluate(() => "axe" in window))) await target.evaluate(AXE);
   for (const [time, colorScheme] of Object.entries({ night: "dark", day: "light" })) {
     await page.emulateMedia({ colorScheme });
     await pictured.screenshot({ path: join(PICTURES, `${name}-${time}.png`), caret: "initial" });
     // Only the colours differ by night.
-    const rules =
-      time === "night"
-        ? { runOnly: ["color-contrast", "link-in-text-block"] }
-        : { rules: { "target-size": { enabled: true } } };
-    const findings = await target.evaluate(async (rules) => {
-      const { violations } = await axe.run({
-        ...rules,
-        preload: false,
-        iframes: false,
-        resultTypes: ["violations"],
-      });
-      return violations.flatMap(({ id, nodes }) =>
-        nodes.map((node) => `${id}: ${node.html}: ${node.failureSummary}`),
-      );
-    }, rules);
+    const findings = await listViolations(
+      target,
+      null,
+      time === "night" ? COLOUR_RULES : ALL_RULES,
+    );
     assert.deepEqual(findings, [], `${name} by ${time}:\n${findings.join("\n")}`);
   }
 }

@@ -6,6 +6,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 export class Forwarder {
   /** The delay in each direction. Set it before the first connection, or data may be reordered. */
   delayMs = 0;
+  /** The bytes that have passed, in both directions. */
+  bytes = 0;
   #sockets = new Set();
   #mode = "open";
   #server = createServer({ noDelay: true }, (client) => this.#forward(client));
@@ -57,6 +59,7 @@ export class Forwarder {
   #relay(from, to, opened) {
     this.#sockets.add(from);
     from.on("data", (data) => opened.then(() => this.#delay(() => to.write(data))));
+    from.on("data", (data) => (this.bytes += data.length));
     from.on("error", () => to.destroy());
     from.on("close", () => {
       this.#sockets.delete(from);

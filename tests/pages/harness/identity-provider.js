@@ -9,9 +9,10 @@ const LIFETIMES = { AccessToken: 600, Grant: 600, IdToken: 600, Interaction: 600
 export class IdentityProvider {
   #server = createServer();
 
-  /** `roles` has the roles of each account, by email address. */
-  constructor(roles) {
+  /** `roles` has the roles of each account, by email address. `names` has the names of some. */
+  constructor(roles, names = {}) {
     this.roles = roles;
+    this.names = names;
   }
 
   async start() {
@@ -38,10 +39,16 @@ export class IdentityProvider {
       cookies: { keys: [randomUUID()] },
       ttl: LIFETIMES,
       features: { devInteractions: { enabled: false } },
-      claims: { openid: ["sub", "email", "email_verified", "roles"] },
+      claims: { openid: ["sub", "email", "email_verified", "roles", "name"] },
       findAccount: (_, email) => ({
         accountId: email,
-        claims: () => ({ sub: email, email, email_verified: true, roles: this.roles[email] }),
+        claims: () => ({
+          sub: email,
+          email,
+          email_verified: true,
+          roles: this.roles[email],
+          name: this.names[email],
+        }),
       }),
     });
     const serveProtocol = provider.callback();

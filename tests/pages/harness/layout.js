@@ -1,6 +1,6 @@
 /**
  * Lists the texts that overlap or are cut off, and a page that scrolls sideways. It runs in the
- * browser, so it holds its own helpers.
+ * browser, so it holds its own helpers. An open dialog is checked in place of the page behind it.
  *
  * A text may be out of sight in three cases:
  * - The reader can scroll up or down to it.
@@ -13,6 +13,7 @@ export function findLayoutFaults() {
   const LEADING = 0.2;
   const NARROW_PX = 960;
   const root = document.documentElement;
+  const view = document.querySelector("dialog:modal") ?? document.body;
   const faults = new Set();
 
   function quote(text) {
@@ -45,7 +46,7 @@ export function findLayoutFaults() {
 
   /** Lists each visible line of each text. */
   function listLines() {
-    const walker = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
+    const walker = document.createTreeWalker(view, NodeFilter.SHOW_TEXT);
     const lines = [];
     while (walker.nextNode()) {
       const node = walker.currentNode;
@@ -95,7 +96,7 @@ export function findLayoutFaults() {
     const isByUser =
       element.closest("bdi, [dir=auto]") || getComputedStyle(element).unicodeBidi === "plaintext";
     const opener =
-      element.closest("a, button, [title]") ??
+      element.closest("a, button, [role=option], [title]") ??
       element.closest("article, li, tr")?.querySelector("a, button");
     return hasEllipsis && isByUser && opener;
   }
@@ -124,7 +125,8 @@ export function findLayoutFaults() {
   function findCutLabel(field) {
     const { fontWeight, fontSize, fontFamily, paddingLeft, paddingRight } = getComputedStyle(field);
     const text = field.selectedOptions?.[0]?.label ?? (field.value ? "" : field.placeholder);
-    const arrowPx = field.matches("select") ? 16 : 0;
+    const arrowPx =
+      field.matches("select") && getComputedStyle(field).appearance !== "none" ? 16 : 0;
     const room = field.clientWidth - parseFloat(paddingLeft) - parseFloat(paddingRight) - arrowPx;
 
     const canvas = new OffscreenCanvas(1, 1).getContext("2d");
@@ -139,9 +141,15 @@ export function findLayoutFaults() {
       faults.add(`${quote(line.text)} overlaps ${quote(other.text)}`);
   }
 
-  const fields = [...document.querySelectorAll("select, input[placeholder]")].filter(isShown);
+  const fields = [...view.querySelectorAll("select, input[placeholder]")].filter(isShown);
   for (const text of fields.map(findCutLabel).filter(Boolean))
     faults.add(`${quote(text)} is cut off`);
+
+  const filled = [...view.querySelectorAll("button.primary:enabled")].filter(isShown);
+  if (document.querySelector(".desk, .screen") && filled.length > 1)
+    faults.add(
+      `${filled.map((button) => quote(button.textContent)).join(" and ")} are both filled`,
+    );
 
   if (root.scrollWidth > root.clientWidth) faults.add("the page scrolls sideways");
   if (!lines.length) faults.add("the page has no text");

@@ -8,6 +8,9 @@ import { eventually } from "./wait.js";
 export const LATE_CALLS =
   /status of 40[0349].*\/(MarkRead|SetTyping|GetChatContext|SuggestReplies|ListMessages)$/;
 
+/** A node of release 0.1 has no live lists. The desk works without them. */
+const NO_LISTS = /status of 501.*\/Watch(Inbox|Now)$/;
+
 /** Returns the settings for one shift, given in hours from now. */
 export function planShift(id, ...hours) {
   const [from, to] = hours.map((hour) => new Date(Date.now() + hour * 3_600_000).toISOString());
@@ -24,6 +27,8 @@ export class Desk {
     this.field = page.locator("#composer");
     this.offer = page.getByRole("article");
     this.dialog = page.getByRole("dialog");
+    this.rows = page.locator(".chat-item");
+    this.searchField = page.locator("#inbox-search");
   }
 
   click(name, scope = this.page) {
@@ -34,8 +39,46 @@ export class Desk {
     for (const key of keys) await this.page.keyboard.press(key);
   }
 
+  /** Chooses from the open picker or menu. */
   pick(name) {
-    return this.dialog.getByRole("option", { name }).click();
+    const [option, item, choice] = ["option", "menuitem", "menuitemradio"].map((role) =>
+      this.dialog.getByRole(role, { name }),
+    );
+    return option.or(item).or(choice).click();
+  }
+
+  /** Opens a page by its button in the rail. */
+  goTo(name) {
+    return this.click(name, this.page.locator(".rail"));
+  }
+
+  /** Opens the part of an address after `#/`, once the desk has loaded. */
+  async openAddress(address) {
+    await this.page.locator(".rail").waitFor();
+    await this.page.evaluate((address) => (location.hash = `#/${address}`), address);
+  }
+
+  /** Chooses a tab of the inbox. */
+  showList(name) {
+    return this.page.locator(".inbox").getByRole("tab", { name }).click();
+  }
+
+  /** Opens a chat from one of the inbox's lists, by any text of its row. */
+  async openChat(text, list = "all") {
+    await this.openAddress(`inbox?list=${list}`);
+    await this.rows.filter({ hasText: text }).click();
+  }
+
+  async search(words) {
+    await this.searchField.fill(words);
+    await this.searchField.press("Enter");
+  }
+
+  /** Waits until the inbox lists exactly these customers. */
+  waitForRows(names) {
+    return eventually(async () => {
+      assert.deepEqual(await this.rows.locator("strong").allTextContents(), names);
+    });
   }
 
   /** Submits the open form and waits for its success. */
@@ -49,7 +92,7 @@ export class Desk {
   }
 
   waitForPresence(presence) {
-    return this.page.locator(`header .PRESENCE_${presence}`).waitFor();
+    return this.page.locator(`.rail .PRESENCE_${presence}`).waitFor({ state: "attached" });
   }
 
   /** Presses "Start work" or "Work here", in any language. */
@@ -65,7 +108,19 @@ export class Desk {
 
   async say(text) {
     await this.field.fill(text);
-    await this.field.press("Enter");
+    const isEmail = (await this.field.getAttribute("enterkeyhint")) === "enter";
+    await this.field.press(isEmail ? "Control+Enter" : "Enter");
+  }
+
+  /** Chooses the tab "Reply" or "Note" above the field. */
+  chooseMode(name) {
+    return this.page.locator(".composer").getByRole("tab", { name, exact: true }).click();
+  }
+
+  /** Chooses from the menu in the chat's header. */
+  async pickMore(name) {
+    await this.click("More", this.page.locator(".chat-head"));
+    await this.pick(name);
   }
 
   async attach(name, buffer = Buffer.from("Content")) {
@@ -149,7 +204,7 @@ export class Office extends Shop {
 
   /** Opens an empty page in a browser profile of its own. */
   async createDesk(test, { expectedErrors, ...options } = {}) {
-    const patterns = [LATE_CALLS, expectedErrors ?? []].flat(2);
+    const patterns = [LATE_CALLS, NO_LISTS, expectedErrors ?? []].flat(2);
     const page = await openPage(test, this.browser, {
       viewport: { width: 1280, height: 720 },
       expectedErrors: new RegExp(patterns.map(({ source }) => source).join("|")),

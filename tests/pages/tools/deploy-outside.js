@@ -101,12 +101,13 @@ const actions = {
     await late.getByText("This link is used or has expired").waitFor();
     await late.context().close();
 
-    const page = await desk.context().newPage();
-    await page.goto(new URL("/desk", desk.url()).href, { waitUntil: "domcontentloaded" });
-    await page.getByRole("button", { name: "People" }).click();
-    await page.getByRole("row", { name: /^Ana/ }).getByText("Sign-in link").click();
-    await page.getByRole("button", { name: "Create link" }).waitFor();
-    await page.close();
+    // A second tab would only offer to take over the work.
+    await desk.getByRole("button", { name: "People" }).click();
+    await desk.getByRole("row", { name: /^Ana/ }).getByText("Sign-in link").click();
+    await desk.getByRole("button", { name: "Create link" }).waitFor();
+    await desk.keyboard.press("Escape");
+    await desk.goBack();
+    await desk.getByRole("log").waitFor();
   },
 
   /** Starts a chat as a new visitor of the website, and answers it at the desk. */

@@ -1,6 +1,7 @@
 // The saved replies, which agents insert and the answer bot offers.
 import { call } from "../../shared/api.js";
 import { tags } from "../../shared/elements.js";
+import { renderBadge, renderPageHead } from "../../desk/kit/kit.js";
 import { t as desk } from "../../desk/text.js";
 import { renderFailure, useLoad } from "../load.js";
 import { REPLY_VARIABLES, confirmRemoval, openEditor } from "../people/editor.js";
@@ -18,7 +19,7 @@ import { t } from "../people/text.js";
 /** @import { Draft } from "../people/draft.js" */
 /** @import { RosterView } from "../people/editor.js" */
 
-const { bdi, div, h1, input, label, main, p, section } = tags;
+const { bdi, div, input, label, main, p } = tags;
 
 /** Renders a saved reply in one language. @param {Draft} version @param {Draft} reply */
 function renderVersion(version, reply) {
@@ -79,36 +80,33 @@ function editReply(view, reply) {
 
 /** @param {RosterView} view */
 function renderReplies(view) {
-  const { savedReplies = [], queueIds, supervisesAll } = view.roster;
+  const { savedReplies = [] } = view.roster;
   const rows = savedReplies.map((reply) => {
     const { id = "", title } = reply;
     return [
       [
         renderName(view, `saved_reply/${id}`, title ?? id, () => editReply(view, reply)),
-        title && div({ class: "soft" }, bdi({}, `/${id}`)),
+        title && div({ class: "soft small" }, bdi({}, `/${id}`)),
       ],
       bdi({}, reply.text),
       listQueues(reply) || t("allQueues"),
-      t(reply.public ? "bots" : "staff"),
+      reply.public ? renderBadge(t("bots"), "accent") : renderBadge(t("staff")),
     ];
   });
-  return [
-    div(
-      { class: "row" },
-      p({ class: "soft" }, t("answersHint")),
-      (queueIds || supervisesAll) && renderAdd(t("addReply"), () => editReply(view)),
-    ),
-    renderTable([t("replyTitle"), t("text"), t("queues"), t("shownBy")], rows),
-  ];
+  return renderTable([t("replyTitle"), t("text"), t("queues"), t("shownBy")], rows);
 }
 
 export function Page() {
   const load = useLoad(() => call("RosterService/GetRoster", {}));
   const view = load.value && { roster: load.value, reload: load.reload };
+  const mayAdd = view && (view.roster.queueIds || view.roster.supervisesAll);
   return main(
     { class: "page answers" },
-    h1({}, desk("page_answers")),
+    renderPageHead(desk("page_answers"), {
+      detail: t("answersHint"),
+      actions: mayAdd && renderAdd(t("addReply"), () => editReply(view)),
+    }),
     renderFailure(load),
-    view && section({ class: "card" }, renderReplies(view)),
+    view && renderReplies(view),
   );
 }

@@ -79,7 +79,7 @@ async function createLink(view, { id, name = "" }, { email = "", role = "" } = {
         onFocus: ({ currentTarget }) => currentTarget.select(),
       }),
       div(
-        { class: "row" },
+        { class: "row dialog-buttons" },
         renderButton({ label: t("copy"), run: () => copyText(address) }, "primary"),
       ),
     ],

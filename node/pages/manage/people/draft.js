@@ -135,10 +135,10 @@ function DraftForm({ renderFields, renderWarning, nameAction, submit, explain, r
     renderWarning?.(),
     renderError(),
     div(
-      { class: "row buttons" },
+      { class: "row dialog-buttons" },
       button({ class: "primary", "aria-busy": isBusy.value, onClick }, nameAction()),
-      renderButton({ label: desk("cancel"), run: closeDialog }),
-      removal && renderButton(removal, "far now"),
+      renderButton({ label: desk("cancel"), run: closeDialog }, "quiet"),
+      removal && renderButton(removal, "removal"),
     ),
   );
 }

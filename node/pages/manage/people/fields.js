@@ -2,7 +2,7 @@
 import { tags } from "../../shared/elements.js";
 import { queueName } from "../../shared/names.js";
 import { locale } from "../../shared/words.js";
-import { CROSS, renderButton, renderIconButton } from "../../desk/controls.js";
+import { renderButton, renderIconButton } from "../../desk/controls.js";
 import { directory } from "../../desk/state.js";
 import { clearError, linkError, renderError } from "./draft.js";
 import { DAYS, listLanguageTags, nameLanguage, nameZone, t } from "./text.js";
@@ -120,7 +120,7 @@ export function renderRows([title, add], list, blank, renderEntry) {
     div(
       { class: "entry" },
       div({ class: "pair" }, renderEntry(entry, index)),
-      renderIconButton(CROSS, t("remove"), () => list.splice(index, 1)),
+      renderIconButton("x", t("remove"), () => list.splice(index, 1)),
       renderError(entry),
     ),
   );

@@ -6,6 +6,7 @@ import { teamName } from "../../shared/names.js";
 import { parseTimestamp } from "../../shared/time.js";
 import { locale } from "../../shared/words.js";
 import { openPicker, renderButton } from "../../desk/controls.js";
+import { renderBadge, renderIcon, renderPageHead, renderPerson } from "../../desk/kit/kit.js";
 import { locatePage } from "../../desk/pages.js";
 import { formatNumber, joinParts, t as desk } from "../../desk/text.js";
 import { renderFailure, useLoad } from "../load.js";
@@ -41,12 +42,13 @@ import {
 /** @import { PeopleView } from "./access.js" */
 /** @import { RosterView } from "./editor.js" */
 
-const { a, bdi, div, h1, input, main, nav, p, section, span } = tags;
+const { a, bdi, div, input, main, nav, p, section } = tags;
 
 /** The most people in the table. The search finds the others. */
 const PEOPLE_SHOWN = 200;
 const HOLIDAYS_SHOWN = 3;
 
+/** Each tab returns its content, and the button that adds to it. */
 const TABS = {
   people: renderPeople,
   absences: renderAbsences,
@@ -76,12 +78,13 @@ export function Page({ params }) {
   );
 
   const view = load.value && { ...load.value, reload: load.reload };
+  const { add, content } = view ? TABS[current](view, search) : {};
   return main(
     { class: "page people" },
-    h1({}, desk("page_people")),
-    nav({ class: "row tabs", "aria-label": desk("page_people") }, links),
+    renderPageHead(desk("page_people"), { actions: add }),
+    nav({ class: "tabs", "aria-label": desk("page_people") }, links),
     renderFailure(load),
-    view && section({ class: "card" }, TABS[current](view, search)),
+    content,
   );
 }
 
@@ -111,19 +114,22 @@ function renderAccount(account) {
 }
 
 /** @param {PeopleView} view @param {Api.Agent} agent */
-function renderPerson(view, agent) {
+function listPersonCells(view, agent) {
   const { roster } = view;
   const account = findAccount(view, agent.id);
   const link = HAS_LINKS && findLinkCommand(view, agent);
-  /** @param {string} text */
-  const renderChip = (text, tone = "") => [" ", span({ class: `chip ${tone}` }, text)];
+  const marks = [
+    agent.bot && t("bot"),
+    account?.role === "supervisor" && t("supervisor"),
+    isAbsent(roster, agent.id) && t("absent"),
+  ];
+  const name = agent.name ?? "";
   return [
-    [
-      renderLink(agent.name ?? "", () => editPerson(view, agent)),
-      agent.bot && renderChip(t("bot")),
-      account?.role === "supervisor" && renderChip(t("supervisor")),
-      isAbsent(roster, agent.id) && renderChip(t("absent"), "soon"),
-    ],
+    renderPerson(
+      { name, picture: agent.picture },
+      renderLink(name, () => editPerson(view, agent)),
+      marks.map((mark) => mark && [" ", renderBadge(mark)]),
+    ),
     [
       div({}, teamName(agent.team)),
       div({ class: "soft" }, describeSchedule(roster, agent.schedule)),
@@ -169,18 +175,21 @@ function renderPeople(view, search) {
     ...(HAS_LINKS ? [t("access")] : []),
     t("actions"),
   ];
-  const rows = shown.map((agent) => renderPerson(view, agent));
-  return [
-    div(
-      { class: "row" },
-      searchField,
-      roster.queueIds && roster.regions && renderAdd(t("addPerson"), () => editPerson(view)),
+  const rows = shown.map((agent) => listPersonCells(view, agent));
+  const hints = [!roster.supervisesAll && t("scopeHint"), needsOperator && t("accessHint")];
+  return {
+    add: roster.queueIds && roster.regions && renderAdd(t("addPerson"), () => editPerson(view)),
+    content: section(
+      { class: "band" },
+      div(
+        { class: "row" },
+        div({ class: "search-field" }, renderIcon("search"), searchField),
+        hints.map((hint) => hint && p({ class: "soft small" }, hint)),
+      ),
+      renderTable(headings, rows, wanted ? desk("nothingFound") : undefined),
+      found.length > shown.length && p({ class: "soft" }, t("morePeople")),
     ),
-    !roster.supervisesAll && p({ class: "soft" }, t("scopeHint")),
-    needsOperator && p({ class: "soft" }, t("accessHint")),
-    renderTable(headings, rows, wanted ? desk("nothingFound") : undefined),
-    found.length > shown.length && p({ class: "soft" }, t("morePeople")),
-  ];
+  };
 }
 
 /** @param {PeopleView} view */
@@ -191,10 +200,14 @@ function renderSupervisors(view) {
     const name = view.roster.agents?.find((agent) => agent.id === id)?.name ?? id;
     const link = findLinkCommand(view, { id, name });
     const actions = [link && renderButton(link, "link"), renderSessionsLink({ id, name })];
-    return [bdi({}, name), renderAccount(account), div({ class: "row row-links" }, actions)];
+    return [
+      renderPerson({ name: name ?? "" }, bdi({}, name)),
+      renderAccount(account),
+      div({ class: "row row-links" }, actions),
+    ];
   });
   const add = renderAdd(t("addSupervisor"), () => addSupervisor(view));
-  return [div({ class: "row" }, add), renderTable([t("name"), t("access"), t("actions")], rows)];
+  return { add, content: renderTable([t("name"), t("access"), t("actions")], rows) };
 }
 
 /** @param {RosterView} view */
@@ -206,21 +219,27 @@ function renderAbsences(view) {
       const name = roster.agents?.find(({ id }) => id === absence.agent)?.name ?? "";
       const timeZone = findTimeZone(roster, absence.agent);
       const edit = renderLink(name, () => editAbsence(view, absence));
-      return [edit, formatSpan(absence, timeZone), nameZone(timeZone), absence.note];
+      return [
+        renderPerson({ name }, edit),
+        formatSpan(absence, timeZone),
+        nameZone(timeZone),
+        absence.note,
+      ];
     });
 
   const people = sortAgents(roster)
     .filter(({ bot }) => !bot)
     .map(({ id, name = "", team }) => ({
       label: name,
+      person: name,
       detail: teamName(team),
       run: () => editAbsence(view, { agent: id }),
     }));
   const pickPerson = () => openPicker(t("addAbsence"), { list: () => people });
-  return [
-    people.length > 0 && div({ class: "row" }, renderAdd(t("addAbsence"), pickPerson)),
-    renderTable([t("name"), t("period"), t("timeZone"), t("note")], rows),
-  ];
+  return {
+    add: people.length > 0 && renderAdd(t("addAbsence"), pickPerson),
+    content: renderTable([t("name"), t("period"), t("timeZone"), t("note")], rows),
+  };
 }
 
 /** @param {RosterView} view */
@@ -234,10 +253,13 @@ function renderTeams(view) {
     describeSchedule(roster, team.schedule),
   ]);
   const add = renderAdd(t("addTeam"), () => editTeam(view));
-  return [
-    roster.queueIds && div({ class: "row" }, add),
-    renderTable([t("team"), t("people"), t("queues"), t("languages"), t("schedule")], rows),
-  ];
+  return {
+    add: roster.queueIds && add,
+    content: renderTable(
+      [t("team"), t("people"), t("queues"), t("languages"), t("schedule")],
+      rows,
+    ),
+  };
 }
 
 /** @param {Api.GetRosterResponse} roster @param {Api.Schedule} schedule */
@@ -262,8 +284,8 @@ function renderSchedules(view) {
     ];
   });
   const add = renderAdd(t("addSchedule"), () => editSchedule(view));
-  return [
-    roster.queueIds && div({ class: "row" }, add),
-    renderTable([t("schedule"), t("shifts"), t("timeZone"), t("holidays")], rows),
-  ];
+  return {
+    add: roster.queueIds && add,
+    content: renderTable([t("schedule"), t("shifts"), t("timeZone"), t("holidays")], rows),
+  };
 }

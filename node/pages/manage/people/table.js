@@ -2,12 +2,13 @@
 import { tags } from "../../shared/elements.js";
 import { queueName } from "../../shared/names.js";
 import { renderButton } from "../../desk/controls.js";
+import { renderBadge, renderEmpty } from "../../desk/kit/kit.js";
 import { t } from "./text.js";
 
 /** @import { ComponentChildren } from "preact" */
 /** @import { RosterView } from "./editor.js" */
 
-const { bdi, div, p, span, table, tbody, td, th, thead, tr } = tags;
+const { bdi, div, span, table, tbody, td, th, thead, tr } = tags;
 
 /**
  * Renders a table whose rows start with their name.
@@ -15,7 +16,7 @@ const { bdi, div, p, span, table, tbody, td, th, thead, tr } = tags;
  * @param {ComponentChildren[][]} rows
  */
 export function renderTable(headings, rows, empty = t("empty")) {
-  if (!rows.length) return p({ class: "soft" }, empty);
+  if (!rows.length) return renderEmpty("list", empty);
 
   const head = headings.map((heading) => th({ scope: "col" }, heading));
   const body = rows.map(([name, ...cells]) =>
@@ -23,7 +24,7 @@ export function renderTable(headings, rows, empty = t("empty")) {
   );
   return div(
     { class: "scrolls", tabIndex: 0 },
-    table({}, thead({}, tr({}, head)), tbody({}, body)),
+    table({ class: "table stacks" }, thead({}, tr({}, head)), tbody({}, body)),
   );
 }
 
@@ -31,7 +32,7 @@ export function renderTable(headings, rows, empty = t("empty")) {
 export const renderLink = (label, run) => renderButton({ label, run }, "link");
 
 /** @param {string} label @param {() => unknown} run */
-export const renderAdd = (label, run) => renderButton({ label, run }, "primary far");
+export const renderAdd = (label, run) => renderButton({ label, run, icon: "plus" }, "primary far");
 
 /**
  * Renders an object's name as a button, or as text if the reader cannot change the object.
@@ -42,7 +43,7 @@ export const renderAdd = (label, run) => renderButton({ label, run }, "primary f
  */
 export function renderName({ roster }, object, name, edit) {
   if (!roster.readOnly?.includes(object)) return renderLink(name, edit);
-  return [bdi({}, name), " ", span({ class: "chip", title: t("readOnlyHint") }, t("readOnly"))];
+  return [bdi({}, name), " ", span({ title: t("readOnlyHint") }, renderBadge(t("readOnly")))];
 }
 
 /** @param {{ queues?: string[] }} owner */

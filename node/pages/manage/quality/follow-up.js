@@ -18,9 +18,8 @@ import {
   sendCommand,
 } from "../../desk/state.js";
 import { supervise } from "../../desk/supervision.js";
-import { formatLanguage, joinParts } from "../../desk/text.js";
+import { formatLanguage, joinParts, t as deskText } from "../../desk/text.js";
 import { getSession } from "../../desk/work.js";
-import { t as sharedText } from "../text.js";
 import { t } from "./parts.js";
 
 const { a, bdi, fieldset, label, legend, p, textarea } = tags;
@@ -76,9 +75,8 @@ function renderCustomer(chat) {
 
 /** @param {string} reason @param {Api.Chat} [chat] A chat whose customer has a better one. */
 function explainRefusal(reason, { contactId } = {}) {
-  const href = locatePage("history", { contact: contactId });
-  const link =
-    contactId && a({ class: "link", href, onClick: closeDialog }, sharedText("allChats"));
+  const href = locatePage("inbox", { contact: contactId });
+  const link = contactId && a({ class: "link", href, onClick: closeDialog }, deskText("allChats"));
   openDialog(t("followUp"), [p({ role: "alert" }, reason), link]);
 }
 

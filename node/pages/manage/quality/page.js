@@ -8,10 +8,16 @@ import { queueName } from "../../shared/names.js";
 import { parseTimestamp } from "../../shared/time.js";
 import { locale } from "../../shared/words.js";
 import { renderButton } from "../../desk/controls.js";
+import {
+  renderEmpty,
+  renderPageHead,
+  renderPerson,
+  renderSectionHead,
+} from "../../desk/kit/kit.js";
 import { locatePage, openPage } from "../../desk/pages.js";
 import { lowRatings, markReviewSeen, readLowRatings } from "../../desk/quality.js";
 import { isSupervisor, me } from "../../desk/state.js";
-import { t as deskText } from "../../desk/text.js";
+import { joinParts, t as deskText } from "../../desk/text.js";
 import { renderFailure, useLoad } from "../load.js";
 import { openFollowUp } from "./follow-up.js";
 import {
@@ -26,28 +32,33 @@ import {
 
 /** @import { ComponentChildren } from "preact" */
 
-const { a, article, bdi, div, h1, h2, main, p, section, small, table, tbody, td, th, thead } = tags;
-const { tr } = tags;
+const { a, article, bdi, div, main, p, section, small, table, tbody, td, th, thead } = tags;
+const { span, tr } = tags;
 
 const DAY_MS = 86_400_000;
 const days = new Intl.DateTimeFormat(locale, { dateStyle: "medium", timeZone: "UTC" });
 
 /** @param {string | undefined} chat @param {string} text */
 const renderChatLink = (chat, text) =>
-  a({ class: "link", href: locatePage("transcript", { chat }) }, text);
+  a({ class: "link", href: locatePage("inbox", { chat }) }, text);
+
+const renderAgent = (name = "") => name && renderPerson({ name, size: 24 }, bdi({}, name));
 
 /** @param {Parameters<typeof t>[0][]} headings @param {ComponentChildren[][]} rows */
 function renderTable(headings, rows) {
   const head = tr({}, ...headings.map((heading) => th({ scope: "col" }, t(heading))));
   const body = rows.map((cells) => tr({}, ...cells.map((cell) => td({}, cell))));
-  return div({ class: "scrolls" }, table({}, thead({}, head), tbody({}, body)));
+  return div(
+    { class: "scrolls" },
+    table({ class: "table stacks" }, thead({}, head), tbody({}, body)),
+  );
 }
 
 /** Explains an empty list. @param {{ status?: Api.StoreStatus } | undefined} list @param {string} text */
-function renderEmpty(list, text) {
+function explainEmpty(list, text) {
   if (!list) return;
   return list.status?.complete
-    ? p({ class: "soft" }, text)
+    ? renderEmpty("circle-check", text)
     : p({ class: "banner soon", role: "status" }, t("rebuilding"));
 }
 
@@ -71,7 +82,7 @@ function LowRatings() {
   const rows = list?.ratings?.map(({ chatId, queueId, agentName, visitorName, answer }) => [
     [renderAnswer(answer), renderText(answer?.comment)],
     renderChatLink(chatId, stripDirection(visitorName ?? t("openChat"))),
-    bdi({}, agentName),
+    renderAgent(agentName),
     bdi({}, queueName(queueId)),
     formatWhen(answer?.answeredAt),
     div(
@@ -81,12 +92,12 @@ function LowRatings() {
     ),
   ]);
   return section(
-    { class: "card low-ratings", "aria-labelledby": "low-ratings" },
-    h2({ id: "low-ratings" }, t("lowRatings")),
+    { class: "band low-ratings", "aria-labelledby": "low-ratings" },
+    renderSectionHead(t("lowRatings"), { id: "low-ratings", count: rows?.length }),
     renderFailure(load),
     rows
       ? renderTable(["rating", "chat", "agent", "queue", "time", "action"], rows)
-      : renderEmpty(list, t("noLowRatings")),
+      : explainEmpty(list, t("noLowRatings")),
     list?.hasMore && p({ class: "soft" }, t("olderRatings")),
   );
 }
@@ -98,19 +109,22 @@ function Sample({ weeksAgo }) {
   );
   const chats = pages.flatMap((page) => page.chats ?? []);
   const rows = chats.map(({ chatId, queueId, agentName, closedAt, review }) => [
-    bdi({}, agentName),
+    renderAgent(agentName),
     renderChatLink(chatId, formatWhen(closedAt)),
     bdi({}, queueName(queueId)),
-    review ? renderScore(review) : t("notReviewed"),
+    review ? renderScore(review) : span({ class: "soft" }, t("notReviewed")),
   ]);
   const start = parseTimestamp(load.value?.weekStartsAt);
   return [
-    start > 0 && p({}, days.formatRange(start, start + 6 * DAY_MS)),
-    weeksAgo === 0 && p({ class: "soft" }, t("runningWeek")),
+    start > 0 &&
+      p(
+        { class: "soft" },
+        joinParts(days.formatRange(start, start + 6 * DAY_MS), weeksAgo === 0 && t("runningWeek")),
+      ),
     renderFailure(load),
     rows.length
       ? renderTable(["agent", "chat", "queue", "review"], rows)
-      : renderEmpty(load.value, t("noSample")),
+      : explainEmpty(load.value, t("noSample")),
     more,
   ];
 }
@@ -119,14 +133,20 @@ function Sample({ weeksAgo }) {
 function renderSample(weeksAgo) {
   /** @param {number} week */
   const showWeek = (week) => () => openPage("quality", { week: String(week) });
-  return section(
-    { class: "card", "aria-labelledby": "sample" },
-    div(
-      { class: "row" },
-      h2({ id: "sample" }, t("sample")),
-      renderButton({ label: t("earlier"), run: showWeek(weeksAgo + 1) }, "far"),
-      weeksAgo > 0 && renderButton({ label: t("later"), run: showWeek(weeksAgo - 1) }),
+  const aside = [
+    renderButton(
+      { label: t("earlier"), icon: "chevron-left", run: showWeek(weeksAgo + 1) },
+      "quiet",
     ),
+    weeksAgo > 0 &&
+      renderButton(
+        { label: t("later"), icon: "chevron-right", run: showWeek(weeksAgo - 1) },
+        "quiet",
+      ),
+  ];
+  return section(
+    { class: "band", "aria-labelledby": "sample" },
+    renderSectionHead(t("sample"), { id: "sample", aside }),
     h(Sample, { key: weeksAgo, weeksAgo }),
   );
 }
@@ -137,10 +157,9 @@ function renderListedReview(review) {
     div({ class: "remark" }, small({}, t("onMessage", { number })), renderText(text)),
   );
   return article(
-    { class: "card" },
-    renderReview(review),
-    comments,
-    p({}, renderChatLink(review.chatId, t("openChat"))),
+    {},
+    div({ class: "stack" }, renderReview(review)),
+    div({ class: "stack" }, comments, p({}, renderChatLink(review.chatId, t("openChat")))),
   );
 }
 
@@ -155,12 +174,12 @@ function Reviews({ agentId }) {
   const reviews = pages.flatMap((page) => page.reviews ?? []);
   const id = agentId ? "own-reviews" : "reviews";
   return section(
-    { class: "stack", "aria-labelledby": id },
-    h2({ id }, t(agentId ? "ownReviews" : "reviews")),
+    { class: "band", "aria-labelledby": id },
+    renderSectionHead(t(agentId ? "ownReviews" : "reviews"), { id }),
     renderFailure(load),
     reviews.length
       ? div({ class: "reviews" }, reviews.map(renderListedReview))
-      : renderEmpty(load.value, t("noReviews")),
+      : explainEmpty(load.value, t("noReviews")),
     more,
   );
 }
@@ -171,7 +190,7 @@ export function Page({ params: { week = "1" } }) {
   const weeksAgo = /^\d{1,3}$/.test(week) ? Number(week) : 1;
   return main(
     { class: "page quality" },
-    h1({}, isSupervisor.value ? t("title") : deskText("myReviews")),
+    renderPageHead(isSupervisor.value ? t("title") : deskText("myReviews")),
     isSupervisor.value && [h(LowRatings, {}), renderSample(weeksAgo)],
     agentId && h(Reviews, { agentId }),
     isSupervisor.value && h(Reviews, { agentId: "" }),

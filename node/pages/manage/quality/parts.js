@@ -4,6 +4,7 @@ import { stripDirection } from "../../shared/content.js";
 import { tags } from "../../shared/elements.js";
 import { parseTimestamp } from "../../shared/time.js";
 import { loadWords, locale } from "../../shared/words.js";
+import { renderBadge, renderPerson } from "../../desk/kit/kit.js";
 import { loadStyle } from "../../desk/pages.js";
 import { readLowRatings } from "../../desk/quality.js";
 import { checkSignIn, me, sendCommand } from "../../desk/state.js";
@@ -40,7 +41,7 @@ export const renderText = (text) =>
 export function renderAnswer({ kind = "SURVEY_KIND_CSAT", score = 0, low } = {}) {
   const name = kind.replace("SURVEY_KIND_", "");
   const text = t("score", { score, best: BEST_SCORES[name] });
-  return span({ class: `chip ${low ? "now" : ""}` }, joinParts(name, text));
+  return renderBadge(joinParts(name, text), low ? "now" : "");
 }
 
 /** @param {Api.Review} review */
@@ -55,8 +56,8 @@ export function renderReview(review) {
   return [
     div(
       { class: "row" },
-      strong({}, bdi({}, agentName)),
-      span({ class: "chip" }, t(handPicked ? "handPicked" : "sampled")),
+      renderPerson({ name: agentName ?? "", size: 24 }, strong({}, bdi({}, agentName))),
+      renderBadge(t(handPicked ? "handPicked" : "sampled")),
       span({ class: "far" }, renderScore(review)),
     ),
     p({ class: "soft" }, bdi({}, reviewer), " · ", formatWhen(reviewedAt)),

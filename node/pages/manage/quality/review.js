@@ -73,7 +73,7 @@ function renderSurvey(chatId, { answer, resolvedBy }) {
   if (!answer) return;
   const run = async () => (shown.value = { chatId, quality: await resolveRating(chatId) });
   return section(
-    { class: "card" },
+    { class: "band" },
     div({ class: "row" }, h2({}, t("rating")), renderAnswer(answer)),
     renderText(answer.comment),
     resolvedBy
@@ -148,7 +148,7 @@ function ReviewForm({ chatId, quality, reload }) {
   }
 
   return form(
-    { class: "card scorecard", onSubmit },
+    { class: "band scorecard", onSubmit },
     h2({}, t("newReview")),
     label(
       { class: "field" },
@@ -188,7 +188,7 @@ export function ReviewPanel({ chatId }) {
   return [
     renderSurvey(chatId, quality),
     quality.reviews?.map((review) =>
-      section({ class: "card" }, h2({}, t("review")), renderReview(review)),
+      section({ class: "band" }, h2({}, t("review")), renderReview(review)),
     ),
     quality.candidates && h(ReviewForm, { key: "form", chatId, quality, reload: load.reload }),
   ];

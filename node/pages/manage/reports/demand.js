@@ -113,7 +113,7 @@ export function Demand({ demand: { range, languages = [] }, queueId }) {
     div(
       { class: "scrolls" },
       table(
-        { class: "demand", onKeyDown },
+        { class: "table demand", onKeyDown },
         thead({}, tr({}, th({ scope: "col" }, t("language")), heads)),
         tbody({}, rows.map(renderRow)),
       ),

@@ -74,7 +74,11 @@ export function renderInvitations(rules) {
   return [
     div(
       { class: "scrolls", tabIndex: 0 },
-      table({ class: "invitations" }, thead({}, tr({}, heads)), tbody({}, rules.map(renderRule))),
+      table(
+        { class: "table invitations" },
+        thead({}, tr({}, heads)),
+        tbody({}, rules.map(renderRule)),
+      ),
     ),
     p({ class: "soft" }, t("invitationsHint")),
   ];

@@ -3,8 +3,9 @@ import { useSignal } from "@preact/signals";
 import { h } from "preact";
 import { call } from "../../shared/api.js";
 import { tags } from "../../shared/elements.js";
-import { openPicker, renderButton } from "../../desk/controls.js";
+import { attachMenu } from "../../desk/controls.js";
 import { saveText } from "../../desk/dialogs.js";
+import { renderIcon, renderPageHead, renderSectionHead, renderTabs } from "../../desk/kit/kit.js";
 import { announce } from "../../desk/state.js";
 import { joinParts, t as deskText } from "../../desk/text.js";
 import { findInvalidParam, renderFilterChip, useDirectory, useFilters } from "../filters.js";
@@ -25,7 +26,7 @@ import { ReportTable } from "./table.js";
 /** @import { Dimension } from "./selection.js" */
 /** @typedef {ReturnType<typeof parseView>} View */
 
-const { a, b, div, form, h1, h2, li, main, p, section, small, span, ul } = tags;
+const { a, b, button, div, form, li, main, p, section, small, span, ul } = tags;
 
 /** @type {MetricName[]} */
 const HEADLINES = [
@@ -96,13 +97,16 @@ async function readReport(
   return { selection, by, timeline, groups, demand, invitations, status };
 }
 
+/** Excel reads a CSV file by the computer's region, whatever the desk's language is. */
+function chooseCsvStyle() {
+  const hasDecimalComma = (1.5).toLocaleString(navigator.language).includes(",");
+  return hasDecimalComma ? "CSV_STYLE_SPREADSHEET_DECIMAL_COMMA" : "CSV_STYLE_SPREADSHEET";
+}
+
 /** @param {Api.GetReportRequest} report @param {(typeof EXPORTS)[number]} kind */
 async function exportReport(report, [format, name, extension]) {
-  const request = {
-    report,
-    format: /** @type {const} */ (`EXPORT_FORMAT_${format}`),
-    pageToken: "",
-  };
+  /** @type {Api.ExportReportRequest} */
+  const request = { report, format: `EXPORT_FORMAT_${format}`, csvStyle: chooseCsvStyle() };
   const texts = [];
   do {
     const page = await call("ReportService/ExportReport", request);
@@ -125,8 +129,11 @@ function ExportButton({ request }) {
       return exportReport(request, kind).finally(() => (isBusy.value = false));
     },
   }));
-  const run = () => isBusy.value || openPicker(t("export"), { list: () => commands });
-  return renderButton({ label: t(isBusy.value ? "exporting" : "export"), run }, "far");
+  return button(
+    isBusy.value ? { "aria-disabled": true } : attachMenu(t("export"), () => commands),
+    renderIcon("download"),
+    t(isBusy.value ? "exporting" : "export"),
+  );
 }
 
 /** @param {Filters} filters @param {Params} params */
@@ -169,9 +176,9 @@ function renderHeadlines({ totals = {}, previousTotals }, selection, statistic) 
     const before = previousTotals && metric.read(previousTotals, statistic);
     const count = name === "csat" && totals.csat?.answers;
     const link = a(
-      { class: "card", href: locateChats(selection, metric.figure) },
+      { href: locateChats(selection, metric.figure) },
       span({ class: "soft" }, t(name)),
-      b({}, formatValue(metric, value)),
+      b({ class: "figure" }, formatValue(metric, value)),
       small(
         {},
         renderChange(metric, value, before),
@@ -186,10 +193,10 @@ function renderHeadlines({ totals = {}, previousTotals }, selection, statistic) 
 }
 
 /** @param {string} title @param {ComponentChildren} tools @param {ComponentChildren[]} content */
-function renderCard(title, tools, ...content) {
+function renderBand(title, tools, ...content) {
   return section(
-    { class: "card", "aria-label": title },
-    div({ class: "row head" }, h2({}, title), tools),
+    { class: "band", "aria-label": title },
+    renderSectionHead(title, { aside: tools }),
     content,
   );
 }
@@ -214,7 +221,7 @@ function renderReport(
   );
   const topics = TOPIC_NAMES.map((name) => {
     const run = () => apply({ topic: name });
-    return renderButton({ label: t(`topic_${name}`), pressed: name === topic, run }, "quiet");
+    return { label: t(`topic_${name}`), pressed: name === topic, run };
   });
   const table = { report: groups, selection, dimension: by, columns: TOPICS[topic], statistic };
   const { queueId, ...others } = selection.filter ?? {};
@@ -225,21 +232,21 @@ function renderReport(
     renderHeadlines(timeline, selection, statistic),
     div(
       { class: "charts" },
-      renderCard(t("outcomes"), undefined, drawOutcomes(series)),
-      renderCard(t("trend"), trends, drawTrend(series, trend, statistic)),
+      renderBand(t("outcomes"), undefined, drawOutcomes(series)),
+      renderBand(t("trend"), trends, drawTrend(series, trend, statistic)),
     ),
     // Demand has no filter but the queue.
     !Object.keys(others).length &&
-      renderCard(t("demand"), undefined, h(Demand, { demand, queueId })),
-    renderCard(
+      renderBand(t("demand"), undefined, h(Demand, { demand, queueId })),
+    renderBand(
       t("details"),
       grouping,
-      div({ class: "row" }, topics),
+      renderTabs(t("details"), topics),
       h(ReportTable, { ...table, narrow: apply }),
     ),
     !Object.keys(others).length &&
       invitations.rules &&
-      renderCard(t("invitations"), undefined, renderInvitations(invitations.rules)),
+      renderBand(t("invitations"), undefined, renderInvitations(invitations.rules)),
   ];
 }
 
@@ -273,19 +280,14 @@ export function Page({ params }) {
   const periods = data && describePeriods(data.timeline);
   return main(
     { class: "page reports" },
-    div(
-      { class: "row title" },
-      h1({}, deskText("page_reports")),
-      p({ class: "soft", role: "status" }, load.isLoading ? sharedText("loading") : periods),
-      data && h(ExportButton, { request: buildRequest(selection, view.by) }),
-    ),
-    renderFilters(filters, params),
+    renderPageHead(deskText("page_reports"), {
+      detail: p({ role: "status" }, load.isLoading ? sharedText("loading") : periods),
+      actions: data && h(ExportButton, { request: buildRequest(selection, view.by) }),
+    }),
+    div({ class: "band choices" }, renderFilters(filters, params)),
     h(StoreNotices, { status: load.value?.status, reload: load.reload, hint: t("rebuildHint") }),
     !findInvalidParam(load.error) && renderFailure(load),
     data &&
-      div(
-        { class: "stack results", "aria-busy": load.isLoading },
-        renderReport(data, view, filters),
-      ),
+      div({ class: "results", "aria-busy": load.isLoading }, renderReport(data, view, filters)),
   );
 }

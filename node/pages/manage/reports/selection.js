@@ -62,5 +62,5 @@ export function nameGroup(dimension, value) {
 export function locateChats({ range = {}, filter }, figure, key) {
   const { date, ...others } = { ...filter, ...key };
   const days = { from: date ?? range.fromDate, to: date ?? range.toDate, zone: range.timeZone };
-  return locatePage("history", { figure, ...days, ...formatKey(others) });
+  return locatePage("inbox", { figure, ...days, ...formatKey(others) });
 }

@@ -82,7 +82,7 @@ export function ReportTable(props) {
   return div(
     { class: "scrolls" },
     table(
-      { class: "groups" },
+      { class: "table groups" },
       thead({}, tr({}, th({ scope: "col" }, t(dimension)), columns.map(renderHead))),
       tbody(
         {},

@@ -6,8 +6,6 @@ export default {
   rating: "Bewertung",
   outcome: "Ergebnis",
   tag: "Tag",
-  words: "Wörter",
-  wordsHint: 'Bestellnummer, Telefon oder "ein Satz"',
   contactHint: "E-Mail oder ID",
   source: "Suchen in",
   everywhere: "Überall",
@@ -28,10 +26,9 @@ export default {
   invalid_to:
     "Der letzte Tag darf nicht vor dem ersten liegen. Ein Bericht hat höchstens 400 Tage.",
   invalid_zone: "Der Server kennt diese Zeitzone nicht. Bitte eine andere wählen.",
-  invalid_words:
+  invalid_q:
     "Bis zu 16 Wörter aus Buchstaben oder Ziffern eingeben und jedes Anführungszeichen schließen.",
-  invalid_contact:
-    "E-Mail-Adresse oder Kunden-ID eingeben. Namen lassen sich unter „Wörter“ suchen.",
+  invalid_contact: "Geben Sie eine E-Mail-Adresse oder Kunden-ID ein. Namen findet das Suchfeld.",
   invalid_tag: "Einen kurzen Tag eingeben.",
 
   // Notices
@@ -47,16 +44,7 @@ export default {
   onlyOnce: "Jeder Chat erscheint einmal.",
   noHits: "Keine Chats gefunden",
   noHitsHint: "Weniger Wörter oder Filter versuchen. Die Suche findet Wortanfänge.",
-  noChatsHint: "Ein Chat erscheint hier, sobald er beginnt.",
-  newest: "Neueste Chats",
-  older: "Ältere Chats",
   ratingOf: "Bewertung {rating} von 5",
 
   // The transcript
-  back: "Zurück",
-  started: "Beginn",
-  allChats: "Alle Chats dieses Kunden",
-  openChat: "Chat öffnen",
-  unreadable:
-    "Dieser Chat ist abgelaufen, wurde gelöscht oder gehört zu einer fremden Warteschlange.",
 };

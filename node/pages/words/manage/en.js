@@ -6,8 +6,6 @@ export default {
   rating: "Rating",
   outcome: "Outcome",
   tag: "Tag",
-  words: "Words",
-  wordsHint: 'Order number, phone or "a whole phrase"',
   contactHint: "Email or id",
   source: "Search in",
   everywhere: "Everything",
@@ -26,8 +24,8 @@ export default {
   invalid_from: "Choose a first day up to the last day. A report has at most 400 days.",
   invalid_to: "Choose a last day from the first day on. A report has at most 400 days.",
   invalid_zone: "The server does not know this time zone. Choose another.",
-  invalid_words: "Enter up to 16 words with letters or digits, and close every quote.",
-  invalid_contact: "Enter an email address or a customer id. Search for a name under Words.",
+  invalid_q: "Enter up to 16 words with letters or digits, and close every quote.",
+  invalid_contact: "Enter an email address or a customer id. Use the search field for a name.",
   invalid_tag: "Enter one short tag.",
 
   // Notices
@@ -43,15 +41,7 @@ export default {
   onlyOnce: "Each chat appears once.",
   noHits: "No chats found",
   noHitsHint: "Try fewer words or filters. The search matches the beginnings of words.",
-  noChatsHint: "A chat appears here as soon as it starts.",
-  newest: "Newest chats",
-  older: "Older chats",
   ratingOf: "Rated {rating} of 5",
 
   // The transcript
-  back: "Back",
-  started: "Started",
-  allChats: "All chats of this customer",
-  openChat: "Open chat",
-  unreadable: "This chat has expired, was erased, or is outside your queues.",
 };

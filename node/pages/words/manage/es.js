@@ -6,8 +6,6 @@ export default {
   rating: "Valoración",
   outcome: "Resultado",
   tag: "Etiqueta",
-  words: "Palabras",
-  wordsHint: 'Pedido, teléfono o "una frase entera"',
   contactHint: "Correo o id",
   source: "Buscar en",
   everywhere: "Todo",
@@ -28,8 +26,9 @@ export default {
   invalid_to:
     "El último día no puede ser anterior al primero. Un informe abarca 400 días como máximo.",
   invalid_zone: "El servidor no conoce esta zona horaria. Elige otra.",
-  invalid_words: "Escribe hasta 16 palabras con letras o cifras y cierra todas las comillas.",
-  invalid_contact: "Escribe un correo o un id de cliente. Busca los nombres en «Palabras».",
+  invalid_q: "Escribe hasta 16 palabras con letras o cifras y cierra todas las comillas.",
+  invalid_contact:
+    "Escribe un correo o un id de cliente. Para un nombre, usa el campo de búsqueda.",
   invalid_tag: "Escribe una etiqueta corta.",
 
   // Notices
@@ -45,15 +44,7 @@ export default {
   onlyOnce: "Cada chat aparece una vez.",
   noHits: "No se encontraron chats",
   noHitsHint: "Prueba con menos palabras o filtros. Se busca el comienzo de las palabras.",
-  noChatsHint: "Los chats aparecen aquí en cuanto empiezan.",
-  newest: "Chats más recientes",
-  older: "Chats anteriores",
   ratingOf: "Valoración: {rating} de 5",
 
   // The transcript
-  back: "Atrás",
-  started: "Inicio",
-  allChats: "Todos los chats de este cliente",
-  openChat: "Abrir chat",
-  unreadable: "Este chat caducó, se borró o no pertenece a tus colas.",
 };

@@ -6,8 +6,6 @@ export default {
   rating: "評価",
   outcome: "結果",
   tag: "タグ",
-  words: "キーワード",
-  wordsHint: '注文番号、電話番号、"フレーズ全体"',
   contactHint: "メールまたはID",
   source: "検索対象",
   everywhere: "すべて",
@@ -26,8 +24,8 @@ export default {
   invalid_from: "終了日以前の日を選んでください。レポートは最長400日です。",
   invalid_to: "開始日以降の日を選んでください。レポートは最長400日です。",
   invalid_zone: "このタイムゾーンは使えません。別のものを選んでください。",
-  invalid_words: "文字または数字を含む16語以内で入力し、引用符は閉じてください。",
-  invalid_contact: "メールアドレスか顧客IDを入力してください。名前はキーワードで検索できます。",
+  invalid_q: "文字または数字を含む16語以内で入力し、引用符は閉じてください。",
+  invalid_contact: "メールアドレスか顧客 ID を入力してください。名前は検索欄で探せます。",
   invalid_tag: "短いタグを1つ入力してください。",
 
   // Notices
@@ -43,15 +41,7 @@ export default {
   onlyOnce: "各チャットは1回だけ表示されます。",
   noHits: "チャットが見つかりません",
   noHitsHint: "キーワードや条件を減らしてください。",
-  noChatsHint: "開始されたチャットがここに表示されます。",
-  newest: "最新のチャット",
-  older: "以前のチャット",
   ratingOf: "評価：5段階中{rating}",
 
   // The transcript
-  back: "戻る",
-  started: "開始",
-  allChats: "この顧客のすべてのチャット",
-  openChat: "チャットを開く",
-  unreadable: "このチャットは期限切れ、消去済み、または担当外のキューのものです。",
 };

@@ -6,8 +6,6 @@ export default {
   rating: "Vurdering",
   outcome: "Utfall",
   tag: "Etikett",
-  words: "Ord",
-  wordsHint: 'Ordrenummer, telefon eller "en hel frase"',
   contactHint: "E-post eller ID",
   source: "Søk i",
   everywhere: "Alt",
@@ -26,8 +24,8 @@ export default {
   invalid_from: "Første dag kan ikke være etter siste. En rapport har høyst 400 dager.",
   invalid_to: "Siste dag kan ikke være før første. En rapport har høyst 400 dager.",
   invalid_zone: "Serveren kjenner ikke denne tidssonen. Velg en annen.",
-  invalid_words: "Skriv opptil 16 ord med bokstaver eller sifre, og lukk alle anførselstegn.",
-  invalid_contact: "Skriv en e-postadresse eller kunde-ID. Søk etter navn under «Ord».",
+  invalid_q: "Skriv opptil 16 ord med bokstaver eller sifre, og lukk alle anførselstegn.",
+  invalid_contact: "Skriv en e-postadresse eller kunde-ID. Bruk søkefeltet for navn.",
   invalid_tag: "Skriv én kort etikett.",
 
   // Notices
@@ -43,15 +41,7 @@ export default {
   onlyOnce: "Hver chat vises én gang.",
   noHits: "Fant ingen chatter",
   noHitsHint: "Prøv færre ord eller filtre. Søket finner begynnelsen av ord.",
-  noChatsHint: "En chat vises her så snart den starter.",
-  newest: "Nyeste chatter",
-  older: "Eldre chatter",
   ratingOf: "Vurdert til {rating} av 5",
 
   // The transcript
-  back: "Tilbake",
-  started: "Startet",
-  allChats: "Alle chatter med denne kunden",
-  openChat: "Åpne chatten",
-  unreadable: "Denne chatten er utløpt, slettet eller utenfor køene dine.",
 };

@@ -6,8 +6,6 @@ export default {
   rating: "Ocena",
   outcome: "Wynik",
   tag: "Tag",
-  words: "Słowa",
-  wordsHint: 'Numer zamówienia, telefon lub "cała fraza"',
   contactHint: "E-mail lub ID",
   source: "Szukaj w",
   everywhere: "Wszędzie",
@@ -26,8 +24,9 @@ export default {
   invalid_from: "Pierwszy dzień nie może być po ostatnim. Raport obejmuje najwyżej 400 dni.",
   invalid_to: "Ostatni dzień nie może być przed pierwszym. Raport obejmuje najwyżej 400 dni.",
   invalid_zone: "Serwer nie zna tej strefy czasowej. Wybierz inną.",
-  invalid_words: "Wpisz do 16 słów z liter lub cyfr i zamknij każdy cudzysłów.",
-  invalid_contact: "Wpisz adres e-mail lub ID klienta. Nazwiska szukaj w polu „Słowa”.",
+  invalid_q: "Wpisz do 16 słów z liter lub cyfr i zamknij każdy cudzysłów.",
+  invalid_contact:
+    "Wpisz adres e-mail lub identyfikator klienta. Nazwiska szukaj w polu wyszukiwania.",
   invalid_tag: "Wpisz jeden krótki tag.",
 
   // Notices
@@ -43,15 +42,7 @@ export default {
   onlyOnce: "Każdy czat pojawia się raz.",
   noHits: "Nie znaleziono czatów",
   noHitsHint: "Spróbuj użyć mniej słów lub filtrów. Wyszukiwane są początki słów.",
-  noChatsHint: "Czat pojawi się tu zaraz po rozpoczęciu.",
-  newest: "Najnowsze czaty",
-  older: "Starsze czaty",
   ratingOf: "Ocena {rating} z 5",
 
   // The transcript
-  back: "Wstecz",
-  started: "Początek",
-  allChats: "Wszystkie czaty tego klienta",
-  openChat: "Otwórz czat",
-  unreadable: "Ten czat wygasł, został usunięty lub jest poza Twoimi kolejkami.",
 };

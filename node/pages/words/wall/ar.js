@@ -13,6 +13,7 @@ export default {
   table: "جدول",
   map: "خريطة النهار والمناطق",
   waiting: "في الانتظار",
+  late: "المتأخرة: {number}",
   longest: "أطول انتظار",
   backlog: "المتأخرات",
   oldest: "الأقدم",

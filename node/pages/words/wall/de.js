@@ -13,6 +13,7 @@ export default {
   table: "Tabelle",
   map: "Karte mit Tageslicht und Regionen",
   waiting: "wartend",
+  late: "{number} überfällig",
   longest: "längste Wartezeit",
   backlog: "Rückstand",
   oldest: "ältester",

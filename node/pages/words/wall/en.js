@@ -13,6 +13,7 @@ export default {
   table: "Table",
   map: "Map of daylight and regions",
   waiting: "waiting",
+  late: "{number} late",
   longest: "longest wait",
   backlog: "backlog",
   oldest: "oldest",

@@ -13,6 +13,7 @@ export default {
   table: "Tabla",
   map: "Mapa de luz diurna y regiones",
   waiting: "en espera",
+  late: "{number} con retraso",
   longest: "espera máxima",
   backlog: "atrasados",
   oldest: "el más antiguo",

@@ -13,6 +13,7 @@ export default {
   table: "表",
   map: "昼夜と地域の地図",
   waiting: "待機中",
+  late: "遅延 {number}件",
   longest: "最長待ち時間",
   backlog: "未対応",
   oldest: "最長",

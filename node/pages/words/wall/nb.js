@@ -13,6 +13,7 @@ export default {
   table: "Tabell",
   map: "Kart over dagslys og regioner",
   waiting: "venter",
+  late: "{number} over tiden",
   longest: "lengste ventetid",
   backlog: "etterslep",
   oldest: "eldste",

@@ -13,6 +13,7 @@ export default {
   table: "Tabela",
   map: "Mapa światła dziennego i regionów",
   waiting: "oczekujące",
+  late: "{number} po terminie",
   longest: "najdłużej",
   backlog: "zaległe",
   oldest: "najstarszy",

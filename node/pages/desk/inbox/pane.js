@@ -1,0 +1,272 @@
+// The inbox's list pane: the search, the tabs, the offers, one list, and the agent's status.
+import { signal, useSignal } from "@preact/signals";
+import { h } from "preact";
+import { useEffect, useLayoutEffect, useRef } from "preact/hooks";
+import { isComposing } from "../../shared/composer.js";
+import { tags } from "../../shared/elements.js";
+import { queueName } from "../../shared/names.js";
+import { findChat, selected, sortedChats } from "../chats.js";
+import { attachMenu, renderButton, renderIconButton, renderTool } from "../controls.js";
+import { renderEmpty, renderIcon, renderTabs } from "../kit/kit.js";
+import { directory, findAgentName, isNarrow, isSupervisor, me, problem } from "../state.js";
+import { t } from "../text.js";
+import { pendingChats } from "../work.js";
+import {
+  FILTERS,
+  LISTS,
+  changeInbox,
+  currentList,
+  isSearching,
+  params,
+  showList,
+} from "./address.js";
+import { Offers } from "./offers.js";
+import { DeskRow, ListedRow, Rows, listRows, renderByPace, renderSection } from "./rows.js";
+import { AlertHints, Status } from "./status.js";
+import { counts, identifyList, liveList, retryStream, streamError, useList } from "./stream.js";
+
+/** @import { DeskChat } from "../chats.js" */
+
+const { bdi, button, div, form, h1, input, p, span } = tags;
+
+const PAGE_SIZE = 50;
+/** A node lists no more chats. */
+const PAGE_SIZE_MAX = 1000;
+/** The audit log records each search, so typing starts one only after a pause. */
+const TYPING_PAUSE_MS = 600;
+
+const LIST_NAMES = /** @type {const} */ ({
+  // The desk has its own chats, so it asks only for the counts.
+  mine: undefined,
+  waiting: "INBOX_LIST_WAITING",
+  pending: "INBOX_LIST_PENDING",
+  all: "INBOX_LIST_ALL",
+});
+
+const showsFilters = signal(false);
+
+/** The module for searches, once one has begun. */
+const search = signal(/** @type {typeof import("./search.js") | undefined} */ (undefined));
+
+function loadSearch() {
+  import("./search.js").then(
+    (module) => (search.value = module),
+    () => (problem.value = t("unreachable")),
+  );
+}
+
+function renderQueueMenu() {
+  const { queue = "" } = params.value;
+  const own = directory.value.queues?.filter((q) => (isSupervisor.value ? q.supervised : q.served));
+  const ids = ["", ...(own ?? []).map(({ queueId = "" }) => queueId)];
+  const name = (/** @type {string} */ id) => (id ? queueName(id) : t("allQueues"));
+  const list = () =>
+    ids.map((id) => ({
+      label: name(id),
+      pressed: id === queue,
+      run: () => changeInbox({ queue: id }),
+    }));
+  return button(
+    { class: queue ? "queue-menu" : "queue-menu quiet", ...attachMenu(t("queue"), list) },
+    bdi({ class: "clipped" }, name(queue)),
+    renderIcon("chevron-down"),
+  );
+}
+
+function SearchField() {
+  const { q = "" } = params.value;
+  const text = useSignal(q);
+  const timer = useRef(0);
+  useLayoutEffect(() => {
+    if (text.value.trim() !== q) text.value = q;
+    return () => clearTimeout(timer.current);
+  }, [q, currentList.value]);
+
+  function submit() {
+    clearTimeout(timer.current);
+    // Back leaves the search, however many words it had.
+    changeInbox({ q: text.value.trim() }, { replaces: Boolean(params.value.q && text.value) });
+  }
+
+  /** @param {{ currentTarget: HTMLInputElement }} event */
+  function onInput({ currentTarget: { value } }) {
+    text.value = value;
+    clearTimeout(timer.current);
+    const hasOpenQuote = value.split('"').length % 2 === 0;
+    if (!value) submit();
+    else if (value.trim().length > 2 && !hasOpenQuote)
+      timer.current = setTimeout(submit, TYPING_PAUSE_MS);
+  }
+
+  /** @param {KeyboardEvent} event */
+  function onKeyDown(event) {
+    const isLeaving = event.key === "ArrowDown" || (event.key === "Escape" && !text.value);
+    if (!isLeaving || event.altKey || isComposing(event)) return;
+    event.preventDefault();
+    listRows()[0]?.focus();
+  }
+
+  /** @param {Event} event */
+  function onSubmit(event) {
+    event.preventDefault();
+    if (text.value.trim() === q) search.value?.repeatSearch();
+    submit();
+  }
+
+  const count = FILTERS.filter((name) => params.value[name]).length;
+  const toggle = () => (showsFilters.value = !showsFilters.value);
+  return form(
+    { class: "search-field", role: "search", onSubmit },
+    renderIcon("search"),
+    input({
+      id: "inbox-search",
+      type: "search",
+      autocomplete: "off",
+      placeholder: t("searchHint"),
+      "aria-label": t("searchChats"),
+      value: text.value,
+      onFocus: loadSearch,
+      onInput,
+      onKeyDown,
+    }),
+    renderTool(
+      { label: t("filters"), icon: "list-filter", run: toggle },
+      { "aria-expanded": showsFilters.value, class: count ? "tool in-use" : "tool" },
+    ),
+  );
+}
+
+/** @param {Api.Chat} chat */
+const isInQueue = ({ queueId }) => !params.value.queue || queueId === params.value.queue;
+
+function Tabs() {
+  const own = sortedChats.value.filter((chat) => chat.isHeld && isInQueue(chat.original));
+  const { owner } = params.value;
+  const tabs = LISTS.map((list) => ({
+    label: t(`list_${list}`),
+    count: list === "mine" ? own.length : counts.value && (counts.value[list] ?? 0),
+    pressed: !isSearching.value && list === currentList.value,
+    run() {
+      showsFilters.value = false;
+      showList({ list, owner: list === "pending" || list === "all" ? owner : "" });
+    },
+  }));
+  return renderTabs(t("chats"), tabs);
+}
+
+/** Leads to the closed chats: an agent's own, or all. */
+function renderClosedLink() {
+  const agent = (currentList.value === "mine" ? me.value.agentId : params.value.owner) ?? "";
+  const run = () => showList({ list: currentList.value, reason: "CLOSED", agent });
+  return renderButton({ label: t("closedChats"), run }, "quiet more");
+}
+
+function MyChats() {
+  const own = sortedChats.value.filter((chat) => isInQueue(chat.original));
+  const renderOwn = (/** @type {DeskChat} */ chat) => h(DeskRow, { key: chat.id, chat });
+  const listGroup = (/** @type {string} */ group) => own.filter((chat) => chat.group === group);
+  const pending = pendingChats.value
+    .filter((chat) => isInQueue(chat) && !own.some(({ id }) => id === chat.chatId))
+    .map((chat) => h(ListedRow, { key: chat.chatId, listed: { chat } }));
+  const hidden = sortedChats.value.length - own.length;
+  const showAll = {
+    label: t("inOtherQueues", { count: hidden }),
+    run: () => changeInbox({ queue: "" }),
+  };
+  return h(
+    Rows,
+    {},
+    renderByPace(listGroup("yours"), (chat) => chat.original, renderOwn),
+    /** @type {const} */ (["wrapUp", "supervised", "gone"]).map((group) =>
+      renderSection(t(`group_${group}`), listGroup(group).map(renderOwn)),
+    ),
+    renderSection(t("group_pending"), pending),
+    !own.length && !pending.length && p({ class: "soft nothing" }, t("empty_mine")),
+    hidden > 0 && renderButton(showAll, "more"),
+    renderClosedLink(),
+  );
+}
+
+function renderOwnerChip() {
+  const { owner } = params.value;
+  if (!owner) return;
+
+  const name = liveList.value.chats[0]?.agentName ?? findAgentName(owner);
+  const remove = () => changeInbox({ owner: "", list: currentList.value });
+  return span(
+    { class: "chip" },
+    bdi({}, name),
+    renderIconButton("x", t("everybodysChats"), remove),
+  );
+}
+
+/** @param {{ request: Api.WatchInboxRequest, showMore?: () => void }} props */
+function LiveChats({ request, showMore }) {
+  if (streamError.value) {
+    const action = renderButton({ label: t("tryAgain"), run: retryStream });
+    return renderEmpty("cloud-off", t("listFailed"), { action, isFailure: true });
+  }
+  const { key, chats, hasMore } = liveList.value;
+  if (key !== identifyList(request)) return div({ class: "rows", "aria-busy": true });
+
+  const list = currentList.value;
+  /** @param {Api.ListedChat} listed */
+  function renderListed(listed) {
+    const key = listed.chat?.chatId;
+    const chat = findChat(key);
+    return chat?.isOwned ? h(DeskRow, { key, chat }) : h(ListedRow, { key, listed });
+  }
+
+  return h(
+    Rows,
+    {},
+    renderOwnerChip(),
+    renderByPace(chats, ({ chat = {} }) => chat, renderListed),
+    !chats.length && p({ class: "soft nothing" }, t(`empty_${list}`)),
+    hasMore && showMore && renderButton({ label: t("showMoreChats"), run: showMore }, "more"),
+    hasMore && !showMore && p({ class: "soft nothing" }, t("moreRows")),
+    list === "all" && renderClosedLink(),
+  );
+}
+
+export function ListPane() {
+  // An open chat fills a narrow window.
+  const isCovered = isNarrow.value && Boolean(selected.value);
+  const list = isSearching.value || isCovered ? undefined : LIST_NAMES[currentList.value];
+  const { queue: queueId, owner } = params.value;
+  const wanted = { list, queueId, ownerId: list && owner };
+  const size = useSignal({ key: "", pageSize: PAGE_SIZE });
+  const key = identifyList(wanted);
+  const pageSize = size.value.key === key ? size.value.pageSize : PAGE_SIZE;
+  const request = { ...wanted, pageSize };
+  const grow = () => (size.value = { key, pageSize: Math.min(2 * pageSize, PAGE_SIZE_MAX) });
+  const needsWaits = isSearching.value && search.value?.hasOpenHits.value;
+  useList(needsWaits ? { list: LIST_NAMES.all, queueId, pageSize: PAGE_SIZE_MAX } : request);
+
+  const needsSearch = isSearching.value || showsFilters.value;
+  useEffect(() => void (needsSearch && loadSearch()), [needsSearch]);
+  if (isCovered) return div({ hidden: true });
+
+  function renderList() {
+    if (isSearching.value) return search.value && h(search.value.Results, {});
+    if (!list) return h(MyChats, {});
+    return h(LiveChats, { request, showMore: pageSize < PAGE_SIZE_MAX ? grow : undefined });
+  }
+
+  // In a narrow window, the list is the whole page.
+  return div(
+    { class: "inbox", role: isNarrow.value ? "main" : "navigation", "aria-label": t("chats") },
+    div({ class: "inbox-head" }, h1({}, t("page_inbox")), renderQueueMenu()),
+    isNarrow.value && [h(Status, {}), h(Offers, {})],
+    h(SearchField, {}),
+    h(Tabs, {}),
+    !isNarrow.value && h(Offers, {}),
+    div(
+      { class: "inbox-list" },
+      showsFilters.value && search.value && h(search.value.Filters, {}),
+      renderList(),
+    ),
+    h(AlertHints, {}),
+    !isNarrow.value && h(Status, {}),
+  );
+}

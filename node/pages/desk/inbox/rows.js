@@ -1,0 +1,232 @@
+// The rows of the inbox's lists, and their keys.
+import { h } from "preact";
+import { useLayoutEffect, useRef } from "preact/hooks";
+import { stripDirection } from "../../shared/content.js";
+import { tags } from "../../shared/elements.js";
+import { queueName } from "../../shared/names.js";
+import { parseTimestamp } from "../../shared/time.js";
+import { formatWait } from "../../shared/wait.js";
+import * as desk from "../chats.js";
+import { now } from "../clock.js";
+import { focusComposer } from "../composer.js";
+import { Avatar, Wait, renderCount, renderInkLabel, renderSectionHead } from "../kit/kit.js";
+import { directory, findAgentName, isNarrow, me } from "../state.js";
+import { formatLanguage, formatMoment, joinParts, t } from "../text.js";
+import { describeDelivery } from "../thread.js";
+
+/** @import { ComponentChildren } from "preact" */
+/** @import { DeskChat } from "../chats.js" */
+
+const { bdi, button, div, section, span, strong } = tags;
+
+/** Words a chat's newest message. A reply names its writer. @param {Api.MessagePreview} preview */
+export function describePreview({ text: raw, agentId }, name = "") {
+  const text = stripDirection(raw);
+  if (!agentId) return text;
+  if (agentId === me.value.agentId) return t("youWrote", { text });
+  return t("colleagueWrote", { name: name || findAgentName(agentId), text });
+}
+
+/** Marks a text that a stranger may have written. @param {Api.Chat} chat @param {Api.MessagePreview} [preview] */
+export function renderDoubt(chat, preview) {
+  return (
+    (chat.hasUnprovenMessage || preview?.unproven) && renderInkLabel(t("unproven"), "shield-alert")
+  );
+}
+
+/** Names a chat's language and queue. @param {Api.Chat} chat */
+export function describeChat({ vip, languages = [], servedLanguage, queueId }) {
+  const language = languages[0] === "und" ? "und" : (servedLanguage ?? languages[0]);
+  return joinParts(vip && "VIP", language && formatLanguage(language), queueName(queueId));
+}
+
+/** Names a messenger. The face's badge is enough for the website and email. @param {Api.Chat} chat */
+const nameOtherChannel = (chat) => chat.channel !== "email" && desk.nameChannel(chat);
+
+/** Moves the focus into the open chat. A reader keeps the single keys, and a phone its screen. */
+function focusChat() {
+  const chat = desk.selected.value;
+  if (!isNarrow.value && (chat?.isHeld || chat?.isOwnPause)) focusComposer();
+  if (document.activeElement?.id !== "composer") document.getElementById("thread")?.focus();
+}
+
+/**
+ * @typedef {object} RowParts
+ * @property {string} chatId
+ * @property {string} name
+ * @property {string} [channel]
+ * @property {ComponentChildren} time
+ * @property {ComponentChildren} text
+ * @property {string} facts
+ * @property {() => void} open
+ * @property {ComponentChildren} [label] Stands before the text.
+ * @property {ComponentChildren} [doubt] Stands before the facts, where it hides no subject.
+ * @property {ComponentChildren} [extra] Further lines.
+ * @property {number} [unread]
+ */
+
+/** @param {RowParts} parts */
+export function renderRow({ chatId, name, channel, time, text, facts, open, ...more }) {
+  const { label, doubt, extra, unread = 0 } = more;
+  function onClick() {
+    open();
+    setTimeout(focusChat);
+  }
+
+  return button(
+    {
+      key: chatId,
+      type: "button",
+      class: unread ? "chat-item unread" : "chat-item",
+      "data-chat": chatId,
+      "aria-current": desk.selectedId.value === chatId,
+      onClick,
+    },
+    h(Avatar, { name, channel }),
+    span({ class: "line" }, strong({ class: "clipped" }, bdi({}, name)), time),
+    span({ class: "line preview-line" }, label, bdi({ class: "clipped" }, text)),
+    span(
+      { class: "line small facts-line" },
+      doubt,
+      bdi({ class: "clipped", dir: document.dir === "rtl" ? "rtl" : "ltr" }, facts),
+      renderCount(unread),
+    ),
+    extra,
+  );
+}
+
+/** @param {{ endsAt: Api.Timestamp }} props */
+function TimeLeft({ endsAt }) {
+  const time = formatWait(parseTimestamp(endsAt) - now.value);
+  return span({ class: "wait" }, t("timeLeft", { time }));
+}
+
+/** @param {Api.Chat} chat @param {Api.MessagePreview} [preview] @param {string} [author] */
+function describeNews({ subject, topic }, preview, author) {
+  if (subject) return stripDirection(subject);
+  return preview ? describePreview(preview, author) : stripDirection(topic);
+}
+
+/** Returns the newest message, in the agent's language. @param {DeskChat} chat */
+function findPreview(chat) {
+  const last = chat.messages.at(-1);
+  if (!last) return;
+
+  const translated = desk.isFromVisitor(last) && last.translation?.text;
+  const text = (translated || last.text || last.attachment?.name)?.slice(0, 200);
+  return { text, agentId: desk.isMe(last.author) ? me.value.agentId : undefined };
+}
+
+/** Stands in for the wait on a node of release 0.1, which sends no digests. @param {DeskChat} chat */
+function guessWait(chat) {
+  const last = chat.messages.at(-1);
+  const isUnanswered = !directory.value.digests && last && desk.isFromVisitor(last);
+  return isUnanswered ? { startedAt: last.createdAt } : undefined;
+}
+
+/** A chat that this person holds, or has just lost. @param {{ chat: DeskChat }} props */
+export function DeskRow({ chat }) {
+  const state = chat.original;
+  const wait = state.customerWait ?? guessWait(chat);
+  const endsAt = chat.group === "wrapUp" && chat.context.value.wrapUpEndsAt;
+  const messenger = chat.channel && desk.messenger.value?.nameMessenger(chat.channel);
+  return renderRow({
+    chatId: chat.id,
+    name: chat.name,
+    channel: state.channel ?? "chat",
+    time: endsAt ? h(TimeLeft, { endsAt }) : !chat.gone.value && h(Wait, { chat: state, wait }),
+    doubt: renderDoubt(state),
+    text: describeNews(state, findPreview(chat)),
+    facts: joinParts(describeChat(state), messenger || nameOtherChannel(state)),
+    unread: chat.unread,
+    open: () => desk.openChat(chat.id),
+  });
+}
+
+/** Says who has a chat, or why nobody does. @param {Api.ListedChat} listed */
+function describeHolder({ chat = {}, agentName }) {
+  if (desk.hasAgent(chat)) return agentName;
+  if (!desk.isPaused(chat)) return desk.namePhase(chat);
+
+  const time = chat.dueAt && formatMoment(parseTimestamp(chat.dueAt), now.peek());
+  return [desk.namePhase(chat), time && t("until", { time })].filter(Boolean).join(" ");
+}
+
+/** A chat of a live list. @param {{ listed: Api.ListedChat }} props */
+export function ListedRow({ listed }) {
+  const { chat = {}, preview, agentName } = listed;
+  const { chatId = "" } = chat;
+  const isPaused = desk.isPaused(chat);
+  const isOwners = preview?.agentId === (chat.agentId ?? chat.answeredBy);
+  const holder = describeHolder(listed);
+  return renderRow({
+    chatId,
+    name: desk.nameVisitor(chat),
+    channel: chat.channel ?? "chat",
+    time: h(Wait, { chat }),
+    doubt: renderDoubt(chat, preview),
+    text: describeNews(chat, preview, isOwners ? agentName : ""),
+    facts: isPaused
+      ? joinParts(holder)
+      : joinParts(holder, describeChat(chat), nameOtherChannel(chat)),
+    extra: isPaused && [
+      agentName && span({ class: "small" }, joinParts(agentName, describeChat(chat))),
+      span({ class: "small" }, describeDelivery(chat.answerDelivery)),
+      Boolean(chat.failedCopyCount) && span({ class: "small now" }, t("copyFailed")),
+    ],
+    open: () => desk.openChat(chatId, chat),
+  });
+}
+
+/** Draws a titled part of a list, unless it is empty. @param {string} title @param {ComponentChildren[]} rows */
+export function renderSection(title, rows, aside = "") {
+  return rows.length > 0 && section({ key: title }, renderSectionHead(title, { aside }), rows);
+}
+
+/**
+ * Draws the live chats above all others.
+ * @template T
+ * @param {T[]} items
+ * @param {(item: T) => Api.Chat} getChat
+ * @param {(item: T) => ComponentChildren} render
+ */
+export function renderByPace(items, getChat, render) {
+  const live = items.filter((item) => desk.isLive(getChat(item)));
+  const others = items.filter((item) => !desk.isLive(getChat(item)));
+  const isMail = others.every((item) => getChat(item).channel === "email");
+  const order = t("longestFirst");
+  return [
+    renderSection(t("live"), live.map(render), order),
+    renderSection(t(isMail ? "email" : "notLive"), others.map(render), live.length ? "" : order),
+  ];
+}
+
+export const listRows = () =>
+  /** @type {HTMLElement[]} */ ([...document.querySelectorAll(".inbox .chat-item")]);
+
+/** Arrows move between the rows, and Tab leaves them all. @param {KeyboardEvent} event */
+function moveFocus(event) {
+  const rows = listRows();
+  const index = rows.findIndex((row) => row === event.target);
+  if (index < 0 || event.altKey) return;
+  if (event.key === "Tab") return rows.at(event.shiftKey ? 0 : -1)?.focus({ preventScroll: true });
+
+  const last = rows.length - 1;
+  const next = { ArrowDown: index + 1, ArrowUp: index - 1, Home: 0, End: last }[event.key];
+  if (next === undefined) return;
+  event.preventDefault();
+  (next < 0 ? document.getElementById("inbox-search") : rows[next])?.focus();
+}
+
+/** Holds rows. A row keeps the focus when it moves. @param {{ children?: ComponentChildren }} props */
+export function Rows({ children }) {
+  const box = useRef(/** @type {HTMLDivElement | null} */ (null));
+  const focused = document.activeElement;
+  const chatId = box.current?.contains(focused) && focused?.getAttribute("data-chat");
+  useLayoutEffect(() => {
+    if (!chatId || document.activeElement !== document.body) return;
+    const rows = listRows();
+    (rows.find((row) => row.dataset.chat === chatId) ?? rows[0])?.focus({ preventScroll: true });
+  });
+  return div({ ref: box, class: "rows", onKeyDown: moveFocus }, children);
+}

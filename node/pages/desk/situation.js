@@ -1,0 +1,132 @@
+// The bar below a chat's header. It says what the chat needs now, and offers the way on.
+import { h } from "preact";
+import { tags } from "../shared/elements.js";
+import { parseTimestamp } from "../shared/time.js";
+import { formatWait } from "../shared/wait.js";
+import {
+  findEndCommand,
+  findPendingCommand,
+  isFree,
+  listModeCommands,
+  listPostponeCommands,
+  mayTake,
+} from "./chat-commands.js";
+import { hasAgent, hasSilentOwner } from "./chats.js";
+import { now } from "./clock.js";
+import { focusComposer } from "./composer.js";
+import { renderButton } from "./controls.js";
+import { rateWait, renderIcon } from "./kit/kit.js";
+import { findQueue, isSupervisor, me, setNoteMode } from "./state.js";
+import { formatMoment, t } from "./text.js";
+import { hasRoom, phase as workPhase } from "./work.js";
+
+/** @import { DeskChat } from "./chats.js" */
+/** @import { ChatCommand } from "./chat-commands.js" */
+/**
+ * @typedef {object} Situation
+ * @property {string} text
+ * @property {import("./kit/kit.js").IconName} [icon]
+ * @property {import("./kit/kit.js").Urgency} [tone]
+ * @property {ChatCommand[]} [commands]
+ * @property {Api.Timestamp} [endsAt] The end of a countdown.
+ */
+
+const { div, p, span } = tags;
+
+/** @param {Api.Timestamp | undefined} at */
+const formatAt = (at) => formatMoment(parseTimestamp(at), now.peek());
+
+/** Explains why a chat has no agent for now. @param {Api.Chat} chat */
+function describePause({ phase, dueAt, snoozed, quietSince }) {
+  const time = formatAt(dueAt);
+  if (phase === "CHAT_PHASE_ESCALATED") return t("escalatedHint", { time });
+  if (phase !== "CHAT_PHASE_PENDING") return "";
+  return t(snoozed ? "snoozedHint" : quietSince ? "quietPendingHint" : "pendingHint", { time });
+}
+
+/** Says why this agent cannot take a chat that nobody holds, or else returns "". */
+function explainNoTake(/** @type {DeskChat} */ chat) {
+  if (!me.value.agentId || isSupervisor.value || !isFree(chat.state.value)) return "";
+  if (workPhase.value !== "working") return t("startToTake");
+  if (mayTake(chat) || chat.isOwnPause) return hasRoom(chat) ? "" : t("noRoom");
+  return findQueue(chat.state.value.queueId)?.served ? "" : t("notYourQueue");
+}
+
+/** @param {DeskChat} chat @returns {Situation | undefined} */
+function describeOwned(chat) {
+  const { ownerSilence, customerWait, quietSince } = chat.state.value;
+  if (chat.silenceWarning) {
+    const isOverdue = ownerSilence === "OWNER_SILENCE_OVERDUE";
+    // The bar has the colour of the wait above it, unless the owner has asked for more time.
+    const isLate = isOverdue || (!customerWait?.postponed && rateWait(customerWait) === "now");
+    return {
+      text: chat.silenceWarning,
+      icon: isLate ? "triangle-alert" : "hourglass",
+      tone: isLate ? "now" : "soon",
+      endsAt: isOverdue ? undefined : customerWait?.offerAt,
+      commands: listPostponeCommands(chat),
+    };
+  }
+  if (chat.isStranded) return { text: t("nobodyTakesOver"), icon: "sunset", tone: "soon" };
+
+  if (quietSince) {
+    const run = () => {
+      if (chat.draft.isEmpty) setNoteMode(chat.id, false);
+      focusComposer();
+    };
+    const others = [findPendingCommand(chat), findEndCommand(chat)];
+    return {
+      text: t("quietHint", { time: formatAt(quietSince) }),
+      icon: "moon",
+      commands: [{ label: t("write"), run }, ...others.map(({ icon, ...command }) => command)],
+    };
+  }
+  return chat.isVisitorPresent || chat.isRemote ? undefined : { text: t("visitorAway") };
+}
+
+/** Says who holds a chat that this person does not work on as an agent. @param {DeskChat} chat */
+function describeHolder(chat) {
+  const state = chat.state.value;
+  const name = chat.nameAgent(state.agentId);
+  if (hasAgent(state)) return t(hasSilentOwner(state) ? "heldBySilent" : "heldBy", { name });
+  if (state.phase === "CHAT_PHASE_OFFERED") return t("offeredTo", { name });
+  return describePause(state) || (isFree(state) ? t("heldByNobody") : "");
+}
+
+/** @param {DeskChat} chat @returns {Situation | undefined} */
+function describeSituation(chat) {
+  if (chat.savedLastNote.value) return { text: t("noteSaved"), icon: "check" };
+  if (chat.group === "gone") return { text: `${t("chatGone")} ${explainNoTake(chat)}` };
+  if (chat.group === "wrapUp") {
+    return { text: t("wrapUpHint"), endsAt: chat.context.value.wrapUpEndsAt };
+  }
+  if (chat.state.value.purpose === "ASSIST_PURPOSE_CONSULT") {
+    return { text: t("adviserHint"), icon: "eye" };
+  }
+  if (chat.group === "yours") return describeOwned(chat);
+
+  const text = `${describeHolder(chat)} ${explainNoTake(chat)}`.trim();
+  return text ? { text, commands: listModeCommands(chat) } : undefined;
+}
+
+/** @param {{ endsAt: Api.Timestamp }} props */
+function Countdown({ endsAt }) {
+  const time = formatWait(Math.max(0, parseTimestamp(endsAt) - now.value));
+  return span({ class: "countdown" }, t("timeLeft", { time }));
+}
+
+/** @param {{ chat: DeskChat, extra: ChatCommand[] }} props `extra` did not fit the header. */
+export function Situation({ chat, extra }) {
+  const { text, icon = "info", tone = "", commands = [], endsAt } = describeSituation(chat) ?? {};
+  const buttons = [...commands, ...extra].map((command) =>
+    renderButton(command, command.isPrimary ? "primary" : ""),
+  );
+  // The status stays in the page while it is empty, so that screen readers announce its text.
+  return div(
+    { class: text || buttons.length ? `situation ${tone}` : "visually-hidden" },
+    text && renderIcon(icon),
+    p({ role: "status" }, text),
+    endsAt && h(Countdown, { endsAt }),
+    buttons.length > 0 && div({ class: "row" }, buttons),
+  );
+}

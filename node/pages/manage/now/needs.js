@@ -1,0 +1,222 @@
+// The chats that need someone, each with its reason and one action.
+import { useSignal } from "@preact/signals";
+import { h } from "preact";
+import { useLayoutEffect, useRef } from "preact/hooks";
+import { stripDirection } from "../../shared/content.js";
+import { tags } from "../../shared/elements.js";
+import { queueName } from "../../shared/names.js";
+import { parseTimestamp } from "../../shared/time.js";
+import { formatWait } from "../../shared/wait.js";
+import { findLanguage } from "../../shared/words.js";
+import { nameVisitor } from "../../desk/chats.js";
+import { now } from "../../desk/clock.js";
+import { renderButton } from "../../desk/controls.js";
+import { openMove } from "../../desk/dialogs.js";
+import {
+  Avatar,
+  Wait,
+  rateWait,
+  renderEmpty,
+  renderIcon,
+  renderSectionHead,
+} from "../../desk/kit/kit.js";
+import { focusTitle, locatePage } from "../../desk/pages.js";
+import { t as desk, formatLanguage, formatMoment, joinParts } from "../../desk/text.js";
+import { formatSince, formatTarget } from "./figures.js";
+import { t } from "./text.js";
+
+/** @import { IconName } from "../../desk/kit/kit.js" */
+/** @import { NowView } from "./stream.js" */
+/** @typedef {{ row: Api.ListedChat, need: Api.ChatNeed, view: NowView }} NeedProps */
+
+const { a, bdi, div, li, p, section, span, ul } = tags;
+
+/** The number of rows that leave room for the queues on a laptop's screen. */
+const FIRST_ROWS = 8;
+/** The rows that each kind of chat gets among them, if it has so many. */
+const KEPT_ROWS = { live: 5, backlog: 2, quiet: 1 };
+
+/** @param {Api.ListedChat} row @returns {keyof typeof KEPT_ROWS} */
+function findKind({ chat }) {
+  if (!chat?.customerWait) return "quiet";
+  return chat.customerWait.countsStaffedHours ? "backlog" : "live";
+}
+
+/** Picks the worst of each kind, so that old email hides no live visitor. @param {Api.ListedChat[]} rows */
+function pickFirstRows(rows) {
+  const kept = Object.entries(KEPT_ROWS).flatMap(([kind, count]) =>
+    rows.filter((row) => findKind(row) === kind).slice(0, count),
+  );
+  const live = rows.filter((row) => findKind(row) === "live");
+  const picked = [...new Set([...kept, ...live, ...rows])].slice(0, FIRST_ROWS);
+  return rows.filter((row) => picked.includes(row));
+}
+
+/** @param {Api.Timestamp} at */
+const formatUntil = (at) => formatWait(parseTimestamp(at) - now.value, { isRough: true });
+
+/** @param {Api.Chat} chat @param {string} name The owner's. */
+function describeSilence({ customerWait: wait = {}, ownerSilence }, name) {
+  if (ownerSilence === "OWNER_SILENCE_OVERDUE") return t("offeredToOthers", { name });
+  if (wait.postponed && wait.offerAt)
+    return t("postponed", { name, time: formatUntil(wait.offerAt) });
+  return wait.warnedAt ? t("reminded", { name, time: formatSince(wait.warnedAt) }) : name;
+}
+
+/** @param {NeedProps} props @returns {[icon: IconName, title: string, detail: string]} */
+function explainNeed({ row: { chat = {}, agentName: name = "" }, need, view }) {
+  const { position, expectedAt } = need;
+  const queue = queueName(chat.queueId);
+  const nextShift = expectedAt && t("nextShift", { time: formatUntil(expectedAt) });
+  const moment = expectedAt && formatMoment(parseTimestamp(expectedAt), now.peek());
+
+  switch (need.reason) {
+    case "NEED_REASON_BACKLOG": {
+      const wait = chat.customerWait ?? {};
+      const isEmail = chat.channel === "email";
+      const late = t(isEmail ? "emailOverdue" : "messageOverdue");
+      const title = rateWait(wait) === "now" ? late : t("dueSoon");
+      const detail = t("noOwner", { time: formatTarget(wait) });
+      return [isEmail ? "mail-warning" : "hourglass", title, detail];
+    }
+    case "NEED_REASON_OFFERED": {
+      const agents = view.agents.filter(({ agentId = "" }) => chat.offeredTo?.includes(agentId));
+      return ["user", t("onOffer"), joinParts(...agents.map((agent) => agent.name))];
+    }
+    case "NEED_REASON_NO_AGENT":
+      return ["moon", t("noAgent", { queue }), nextShift ?? t("nobodyAvailable")];
+    case "NEED_REASON_NO_SPEAKER": {
+      const language = formatLanguage(need.language);
+      return ["languages", t("noSpeaker", { language }), nextShift ?? t("noShiftAhead")];
+    }
+    case "NEED_REASON_NO_FIT":
+      return ["ban", t("noFit"), t("noFitHint")];
+    case "NEED_REASON_QUEUE_CLOSED":
+      return ["lock", t("queueClosed"), moment ? t("opens", { time: moment }) : t("untilReopened")];
+    case "NEED_REASON_OWNER_SILENT":
+      return ["message-square-off", t("ownerSilent"), describeSilence(chat, name)];
+    case "NEED_REASON_WENT_QUIET": {
+      const quiet = t("quietFor", { time: formatSince(chat.quietSince) });
+      const title = t(chat.phase === "CHAT_PHASE_PENDING" ? "quietPending" : "quietOwned");
+      return ["circle-pause", title, joinParts(name, quiet)];
+    }
+    default: {
+      const place = position ? t("place", { number: position, queue }) : t("pastMaxWait");
+      return ["users", t("inLine"), place];
+    }
+  }
+}
+
+/** @param {NeedProps} props */
+function Reason(props) {
+  const [icon, title, detail] = explainNeed(props);
+  return div(
+    { class: "need-reason" },
+    renderIcon(icon),
+    div({}, p({}, title), p({ class: "soft small" }, detail)),
+  );
+}
+
+/** Opens the destinations. Agents of the chat's queue and language come first. @param {NeedProps} props */
+function openAssign({ row: { chat = {} }, view }, /** @type {string} */ action) {
+  const wanted = findLanguage(chat.servedLanguage ?? chat.languages?.[0]);
+  /** @param {Api.Colleague} colleague */
+  function rank({ agentId, languages = [] }) {
+    const agent = view.agents.find((other) => other.agentId === agentId);
+    const isOwner = chat.phase === "CHAT_PHASE_ACTIVE" && agentId === chat.agentId;
+    if (isOwner) return Infinity;
+
+    const serves = agent?.queueIds?.includes(chat.queueId ?? "");
+    const speaks = languages.some((tag) => findLanguage(tag) === wanted);
+    return (speaks ? 0 : 2) + (serves ? 0 : 1);
+  }
+  openMove({ id: chat.chatId ?? "" }, action, {
+    title: joinParts(action, nameVisitor(chat)),
+    rank,
+  });
+}
+
+/** @param {NeedProps} props @param {boolean} isFirst */
+function renderRow(props, isFirst) {
+  const { chat = {}, preview } = props.row;
+  const name = nameVisitor(chat);
+  const isOwned = chat.phase === "CHAT_PHASE_ACTIVE";
+  const list = isOwned ? "all" : chat.customerWait ? "waiting" : "pending";
+  const label = desk(isOwned ? "reassign" : "assign");
+  const facts = joinParts(formatLanguage(chat.languages?.[0]), queueName(chat.queueId));
+  const text = stripDirection(chat.subject ?? preview?.text ?? chat.topic);
+
+  return li(
+    { key: chat.chatId, class: "need" },
+    div({ class: "need-wait" }, h(Wait, { chat })),
+    a(
+      { class: "need-chat", href: locatePage("inbox", { list, chat: chat.chatId }) },
+      h(Avatar, { name, channel: chat.channel ?? "chat" }),
+      span(
+        { class: "need-name" },
+        bdi({ class: "clipped" }, name),
+        " ",
+        bdi({ class: "soft small clipped" }, facts),
+      ),
+      span({ class: "soft clipped", dir: "auto" }, text),
+    ),
+    h(Reason, props),
+    renderButton({ label, run: () => openAssign(props, label) }, isFirst ? "primary" : ""),
+  );
+}
+
+/** Moves the focus to the same control in the next or the previous row. @param {KeyboardEvent} event */
+function moveFocus(event) {
+  const control = /** @type {HTMLElement} */ (event.target);
+  const row = control.closest("li");
+  const rows = { ArrowDown: row?.nextElementSibling, ArrowUp: row?.previousElementSibling };
+  const next = rows[/** @type {keyof typeof rows} */ (event.key)]?.querySelector(control.localName);
+  if (!(next instanceof HTMLElement)) return;
+
+  event.preventDefault();
+  next.focus();
+}
+
+/** @param {{ view: NowView, queueId?: string }} props */
+export function Needs({ view, queueId }) {
+  const { needing = 0, inTime } = view.figures;
+  const isExpanded = useSignal(false);
+  const rows = isExpanded.value ? view.chats : pickFirstRows(view.chats);
+  const waitingList = locatePage("inbox", { list: "waiting", queue: queueId });
+
+  // A row leaves once it is dealt with, and takes the focus along.
+  const list = useRef(/** @type {HTMLUListElement | null} */ (null));
+  const hadFocus = list.current?.contains(document.activeElement);
+  useLayoutEffect(() => {
+    if (!hadFocus || document.activeElement !== document.body) return;
+    if (list.current) list.current.querySelector("a")?.focus({ preventScroll: true });
+    else focusTitle();
+  });
+
+  const items = rows.map((row, index) => {
+    const need = view.needs.find(({ chatId }) => chatId === row.chat?.chatId) ?? {};
+    return renderRow({ row, need, view }, !index);
+  });
+  const toggle = {
+    label: isExpanded.value ? t("showFewer") : t("showMore"),
+    run: () => (isExpanded.value = !isExpanded.value),
+  };
+  const hasMore = view.chats.length > FIRST_ROWS;
+  const aside = [
+    rows.length > 1 && span({ class: "need-order" }, t("longestFirst")),
+    hasMore && renderButton(toggle, "link"),
+    hasMore && inTime && span({ "aria-hidden": true }, "·"),
+    inTime && a({ class: "link", href: waitingList }, t("inTime", { number: inTime })),
+  ];
+  const allChats = locatePage("inbox", { list: "all", queue: queueId });
+  return section(
+    { "aria-labelledby": "now-needs" },
+    renderSectionHead(t("needsSomeone"), { id: "now-needs", count: needing, aside }),
+    items.length
+      ? ul({ class: "needs", ref: list, onKeyDown: moveFocus }, items)
+      : renderEmpty("check", t("allInTime"), { text: t("allInTimeHint") }),
+    isExpanded.value &&
+      needing > rows.length &&
+      p({ class: "now-more" }, a({ class: "link", href: allChats }, t("restInInbox"))),
+  );
+}

@@ -1,0 +1,113 @@
+// Now, the supervisor's first page: four figures, the chats that need someone, queues and agents.
+import { h } from "preact";
+import { tags } from "../../shared/elements.js";
+import { queueName, regionName } from "../../shared/names.js";
+import { formatCity } from "../../shared/time.js";
+import { formatTime, locale } from "../../shared/words.js";
+import { openBlocks } from "../../desk/block.js";
+import { now } from "../../desk/clock.js";
+import { COMMANDS } from "../../desk/commands.js";
+import { renderButton, renderMenuTool } from "../../desk/controls.js";
+import { openIgnoredEmails } from "../../desk/email.js";
+import { renderEmpty, renderIcon, renderPageHead } from "../../desk/kit/kit.js";
+import { openPage } from "../../desk/pages.js";
+import { describeError, directory, me } from "../../desk/state.js";
+import { t as desk } from "../../desk/text.js";
+import { phase } from "../../desk/work.js";
+import { renderAgents } from "./agents.js";
+import { renderFigures } from "./figures.js";
+import { Needs } from "./needs.js";
+import { renderQueues } from "./queues.js";
+import { useNow } from "./stream.js";
+import { Ticking, t } from "./text.js";
+
+/** @import { ApiError } from "../../shared/api.js" */
+/** @import { PageProps, Params } from "../../desk/pages.js" */
+/** @import { NowView } from "./stream.js" */
+
+const { a, div, main, option, p, select } = tags;
+
+const { timeZone } = Intl.DateTimeFormat().resolvedOptions();
+
+function describeToday() {
+  const day = new Date(now.value).toLocaleDateString(locale, { weekday: "long" });
+  return t("today", { day, time: formatTime(now.value), city: formatCity(timeZone) });
+}
+
+/** @param {Params} params @param {"queue" | "region"} key @param {string[]} ids */
+function renderFilter(params, key, ids) {
+  const value = params[key] ?? "";
+  if (ids.length < 2 && !value) return;
+
+  const name = key === "queue" ? queueName : regionName;
+  const options = [...new Set([...ids, value])]
+    .filter(Boolean)
+    .sort((a, b) => name(a).localeCompare(name(b)))
+    .map((id) => option({ value: id }, name(id)));
+  return select(
+    {
+      value,
+      "aria-label": t(key),
+      onChange: ({ currentTarget }) => openPage("now", { ...params, [key]: currentTarget.value }),
+    },
+    option({ value: "" }, t(`all_${key}`)),
+    options,
+  );
+}
+
+/** @param {Params} params */
+function renderHead(params) {
+  const { queues = [], regionIds = [] } = directory.value;
+  const queueIds = queues.flatMap(({ queueId = "", supervised }) => (supervised ? queueId : []));
+  const listCommands = () => [
+    { label: desk("blockedVisitors"), run: openBlocks },
+    { label: desk("ignoredEmails"), run: openIgnoredEmails },
+  ];
+  const wallboard = { class: "button quiet", href: "/wall", target: "_blank" };
+  return renderPageHead(desk("page_now"), {
+    detail: h(Ticking, { read: describeToday }),
+    actions: [
+      // This is also the first page of a supervisor who answers chats.
+      me.value.agentId && phase.value !== "working" && renderButton(COMMANDS.startWork),
+      renderFilter(params, "queue", queueIds),
+      renderFilter(params, "region", regionIds),
+      a(wallboard, renderIcon("monitor"), t("wallboard")),
+      renderMenuTool(t("more"), listCommands),
+    ],
+  });
+}
+
+/** @param {ApiError} error @param {Params} params @param {() => void} retry */
+function renderFailure(error, params, retry) {
+  const isFiltered = params.queue || params.region;
+  if (isFiltered && (error.code === "permission_denied" || error.code === "not_found")) {
+    const action = renderButton({ label: t("removeFilters"), run: () => openPage("now") });
+    return renderEmpty("lock", t("badFilter"), { action, isFailure: true });
+  }
+
+  const text = error.code === "unimplemented" ? t("oldNode") : describeError(error);
+  const action = renderButton({ label: desk("tryAgain"), run: retry });
+  return renderEmpty("cloud-off", t("failed"), { text, action, isFailure: true });
+}
+
+/** @param {NowView} view @param {Params} params */
+function renderView(view, params) {
+  if (!view.queues.length && !params.region) {
+    return renderEmpty("inbox", t("noQueues"), { text: t("noQueuesHint") });
+  }
+
+  const work = div({}, h(Needs, { view, queueId: params.queue }), renderQueues(view.queues));
+  return [renderFigures(view), div({ class: "now-columns" }, work, renderAgents(view, params))];
+}
+
+/** @param {PageProps} props */
+export function Page({ params }) {
+  const { view, error, retry } = useNow({ queueId: params.queue, regionId: params.region });
+  return main(
+    { class: "now-page", "aria-busy": !view && !error },
+    renderHead(params),
+    view && renderView(view, params),
+    error && renderFailure(error, params, retry),
+    !view && !error && p({ class: "empty soft" }, desk("connecting")),
+  );
+}

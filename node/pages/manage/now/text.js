@@ -1,0 +1,10 @@
+// The texts of the page Now.
+import { loadWords } from "../../shared/words.js";
+
+/** @typedef {typeof import("../../words/now/en.js").default} Words */
+
+/** @type {import("../../shared/words.js").Translate<Words>} */
+export const t = await loadWords("now");
+
+/** Draws a text that depends on the clock, so that its parent need not. @param {{ read: () => string }} props */
+export const Ticking = ({ read }) => read();

@@ -1,0 +1,203 @@
+// Counts the waits for the leader that each action costs, and the bytes of an idle desk.
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { get } from "node:https";
+import { text as readText } from "node:stream/consumers";
+import { describe, it } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { ScriptedAgent } from "./harness/agent.js";
+import { Forwarder } from "./harness/forwarder.js";
+import { Office } from "./harness/office.js";
+import { eventually } from "./harness/wait.js";
+
+/** The bytes that an idle page may cause in ten seconds, with all headers and encryption. */
+const IDLE_BYTES_MAX = 5000;
+/** The time for which an idle page's streams are measured. */
+const IDLE_MS = 3000;
+/** Timers and sign-ins cause these writes, and no action waits for them. */
+const BACKGROUND_WRITES = ["tick", "change_account", "visitor_seen"];
+
+const spare = await Forwarder.start(() => {});
+const metricsPort = spare.port;
+spare.stop();
+
+/** Reads the node's counts of linearizable reads, as `read`, and of writes by command. */
+async function readCounts({ cluster }) {
+  const [ca, cert, key] = ["ca.pem", "admin.pem", "admin.key"].map((name) =>
+    cluster.readCertificateFile(name),
+  );
+  const scrape = get(`https://127.0.0.1:${metricsPort}/metrics`, { ca, cert, key });
+  const text = await readText((await once(scrape, "response"))[0]);
+
+  const counts = { read: Number(text.match(/^meridian_linearizable_reads_total.* (\d+)$/m)[1]) };
+  const writes = /^meridian_write_duration_seconds_count.*command="(\w+)".* (\d+)$/gm;
+  for (const [, command, count] of text.matchAll(writes)) {
+    counts[command] = (counts[command] ?? 0) + Number(count);
+  }
+  return counts;
+}
+
+/** Returns a function that waits until the node has counted exactly these further waits. */
+async function startCounting(office, ignored = []) {
+  const before = await readCounts(office);
+  return (expected) =>
+    eventually(async () => {
+      const added = Object.entries(await readCounts(office))
+        .map(([name, count]) => [name, count - (before[name] ?? 0)])
+        .filter(([name, count]) => count && ![...BACKGROUND_WRITES, ...ignored].includes(name));
+      assert.deepEqual(Object.fromEntries(added), expected);
+    });
+}
+
+/** Answers the reads that fill side panels. They run beside an action, which does not wait. */
+async function stubSideReads(page) {
+  await page.route(/ListReviews$/, (route) => route.fulfill({ json: {} }));
+  await page.route(/SearchChats$/, (route) =>
+    route.request().postDataJSON().query ? route.continue() : route.fulfill({ json: {} }),
+  );
+}
+
+/** Calls a method with a desk's cookie, and returns the HTTP status. */
+function callAsDesk({ page }, method, request) {
+  const options = {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify(request),
+  };
+  return page.evaluate(
+    async ([url, options]) => (await fetch(url, options)).status,
+    [`/desk/api/livechat.v1.${method}`, options],
+  );
+}
+
+/** Runs the refresh that a desk repeats twice a minute. Returns the data that the desk then has. */
+function refreshDesk({ page }) {
+  return page.evaluate(async () => {
+    const main = document.querySelector("script[src$='/desk/main.js']").src;
+    const state = await import(new URL("state.js", main));
+    await state.refreshDesk();
+    return state.directory.value;
+  });
+}
+
+describe("the cost of the desk", () => {
+  const office = new Office({ flags: () => [`--metrics-listen=127.0.0.1:${metricsPort}`] });
+
+  it("waits once to start work, accept and search, and never for a preview", async (test) => {
+    const [bruno] = await office.hire("waits", ["Bruno"]);
+    const expectedErrors = /status of 401/;
+    const desk = await office.signIn(test, bruno, { prepare: stubSideReads, expectedErrors });
+    const chat = await office.addChat("My lamp", { contactDetails: { phone: "+493023125123" } });
+    await chat.say("It is the XL model");
+    await desk.waitForText("Hello, Bruno");
+
+    let expectWaits = await startCounting(office);
+    await desk.startWork();
+    await desk.waitForText("It is the XL model", desk.offer);
+    await expectWaits({ open_session: 1 });
+
+    expectWaits = await startCounting(office, ["mark_read"]);
+    const context = desk.page.waitForResponse(/GetChatContext$/);
+    await desk.accept("My lamp");
+    assert.equal((await (await context).json()).contact.details.phone, "+493023125123");
+    await expectWaits({ accept_offer: 1 });
+
+    // A repeated search needs no second audit record.
+    for (const expected of [{ record_audit: 1 }, { read: 1 }]) {
+      expectWaits = await startCounting(office, ["mark_read"]);
+      const found = desk.page.waitForResponse(
+        (response) =>
+          response.url().endsWith("SearchChats") && response.request().postDataJSON().query,
+      );
+      // A longer text would start a search of its own after a pause.
+      await desk.page.getByRole("searchbox").fill("XL");
+      await desk.page.getByRole("searchbox").press("Enter");
+      assert.equal((await (await found).json()).chats[0].chatId, chat.chatId);
+      await expectWaits(expected);
+    }
+
+    const request = { chatId: chat.chatId, agentId: bruno };
+    assert.equal(await callAsDesk(desk, "PageService/GetChatContext", request), 200);
+    await office.cluster.apply({ queues: [{ id: "legal", supervisors: ["judge"] }] });
+    await chat.call("SupervisorService/MoveChat", { requestId: "move", to: { queueId: "legal" } });
+    assert.equal(await callAsDesk(desk, "PageService/GetChatContext", request), 403);
+    await office.cluster.run("keys", "revoke-sessions", bruno);
+    assert.equal(await callAsDesk(desk, "PageService/GetChatContext", request), 401);
+  });
+
+  it("writes one read mark for each message, and none for one's own", async (test) => {
+    const [bruno] = await office.hire("marks", ["Bruno"]);
+    const desk = await office.startWork(test, bruno);
+    const visitor = await office.visit(test);
+    const marks = [];
+    for (const [name, page] of Object.entries({ agent: desk.page, visitor: visitor.page })) {
+      page.on("request", (request) => request.url().endsWith("MarkRead") && marks.push(name));
+    }
+    const before = (await readCounts(office)).mark_read ?? 0;
+    const expectMarks = (expected) =>
+      eventually(async () => {
+        assert.deepEqual(marks, expected);
+        assert.equal((await readCounts(office)).mark_read - before, expected.length);
+      });
+
+    await visitor.say("Hello");
+    await desk.accept("Hello");
+    await expectMarks(["agent"]);
+    await desk.say("Welcome");
+    await desk.waitForThread(["Hello", "Welcome"]);
+    await expectMarks(["agent", "visitor"]);
+    await visitor.say("Thanks");
+    await expectMarks(["agent", "visitor", "agent"]);
+  });
+
+  it("keeps an idle desk and Now quiet, with 200 saved replies and 100 agents", async (test) => {
+    const { cluster } = office;
+    const names = Array.from({ length: 101 }, (_, index) => `Colleague ${index}`);
+    const [bruno, ...colleagues] = await office.hire("idle", names);
+    const text = "Thank you for your patience. ".repeat(12);
+    const replies = Array.from({ length: 200 }, (_, index) => ({ id: `reply-${index}`, text }));
+    await cluster.apply({ saved_replies: replies });
+    await Promise.all(colleagues.map((id) => ScriptedAgent.signOn(cluster, id)));
+
+    /** Signs a person in behind a forwarder that counts only their bytes. */
+    async function signIn(name, role) {
+      const network = await Forwarder.start(() => cluster.nodes[0].port);
+      const desk = await office.createDesk(test);
+      test.after(() => network.stop());
+      const key = await office.createKey(name, role);
+      await desk.page.goto(`https://chat.test:${network.port}/desk#key=${key}`);
+      return Object.assign(desk, { network, name });
+    }
+    const agent = await signIn(bruno);
+    await agent.startWork();
+    const supervisor = await signIn("sara", "supervisor");
+    await supervisor.waitForText(/Colleague \d/);
+
+    // A measurement that meets the page's first loads, or a new connection, is repeated.
+    const measure = (desk) =>
+      eventually(async () => {
+        const { network, name } = desk;
+        network.bytes = 0;
+        await refreshDesk(desk);
+        const refreshBytes = network.bytes;
+
+        const began = performance.now();
+        await sleep(IDLE_MS);
+        const streamRate = (network.bytes - refreshBytes) / (performance.now() - began);
+        const bytes = Math.round(refreshBytes / 3 + streamRate * 10_000);
+        test.diagnostic(`${name}: ${bytes} bytes in ten seconds`);
+        assert.ok(bytes < IDLE_BYTES_MAX, `${name}: ${bytes} bytes`);
+      });
+    await Promise.all([agent, supervisor].map(measure));
+
+    // A change arrives, and the parts that are left out stay.
+    await cluster.apply({ queues: [{ id: "idle", name: "Lamps" }] });
+    const refreshed = agent.page.waitForResponse(
+      async (response) => response.url().endsWith("GetDesk") && (await response.json()).names,
+    );
+    const kept = await refreshDesk(agent);
+    const { names: changed, savedReplies, colleagues: listed } = await (await refreshed).json();
+    assert.deepEqual([changed.queues.idle, savedReplies, listed], ["Lamps", undefined, undefined]);
+    assert.ok(kept.savedReplies.length >= replies.length);
+  });
+});

@@ -1,0 +1,118 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+import { ScriptedAgent } from "./harness/agent.js";
+import { inspect } from "./harness/browser.js";
+import { findLayoutFaults } from "./harness/layout.js";
+import { Office } from "./harness/office.js";
+import { eventually } from "./harness/wait.js";
+
+const AGENTS = 60;
+const RUSH = 40;
+const EMAILS = 10;
+const THRESHOLD_MS = 2000;
+const FIRST_SCREEN_MS = 2000;
+const viewport = { width: 1366, height: 768 };
+
+const count = (length) => Array.from({ length }, (_, index) => index);
+
+describe("the page Now", () => {
+  const office = new Office();
+
+  it(`leads with the worst case in a rush on ${AGENTS} agents`, async (test) => {
+    const { cluster } = office;
+    // Overdue email has waited longer than any visitor, and would fill the first screen.
+    await office.hire("mail", [], { queue: { backlog_target: "1s" } });
+    await Promise.all(
+      count(EMAILS).map((n) => office.addChat(`Invoice ${n}`, { channel: "email" })),
+    );
+
+    const queue = {
+      auto_accept: true,
+      service_level_threshold: `${THRESHOLD_MS / 1000}s`,
+      service_level_target: 80,
+      steps: [{ language_level: "fluent" }],
+    };
+    const names = count(AGENTS).map((n) => `Agent ${n}`);
+    const ids = await office.hire("rush", names, { queue, agent: { capacity: 1 } });
+    const agents = await Promise.all(ids.map((id) => ScriptedAgent.signOn(cluster, id)));
+    // These chats have no message, so their owners owe no reply on a slow machine either.
+    const served = await Promise.all(ids.map(() => office.addChat("")));
+    const first = await office.addChat("ランプが点灯しません", { languages: ["ja"] });
+    const others = await Promise.all(count(RUSH - 1).map((n) => office.addChat(`Order ${n}`)));
+
+    const desk = await office.signIn(test, "sara", { role: "supervisor", viewport });
+    const { page } = desk;
+    const rows = page.getByRole("region", { name: "Needs someone" }).getByRole("listitem");
+    const worst = rows.filter({ hasText: "ランプが点灯しません" });
+    const findFigure = (name) => page.locator(".now-figures > div").filter({ hasText: name });
+    await desk.waitForText(`${RUSH + EMAILS} late`, findFigure("Waiting"));
+
+    await test.test("shows the longest-waiting visitor on the first screen", async (test) => {
+      // A busy machine gets twice the time that it takes to start the desk, and more attempts.
+      await eventually(async () => {
+        const began = performance.now();
+        await page.reload();
+        await page.locator(".rail").waitFor();
+        const deskMs = Math.round(performance.now() - began);
+        await worst.waitFor();
+        const ms = Math.round(performance.now() - began);
+        test.diagnostic(`the visitor shows ${ms} ms after a reload, and the rail after ${deskMs}`);
+        assert.ok(ms < Math.max(FIRST_SCREEN_MS, 2 * deskMs));
+      });
+
+      const { y, height } = await worst.getByRole("button", { name: "Assign" }).boundingBox();
+      assert.ok(y > 0 && y + height <= viewport.height);
+      await desk.waitForText("No Japanese speaker at work", worst);
+      const texts = await rows.allTextContents();
+      assert.deepEqual(
+        texts.map((text) => text.match(/Invoice|ランプ|Order/)[0]),
+        ["Invoice", "Invoice", "ランプ", ...Array(5).fill("Order")],
+      );
+      await desk.waitForText(`${AGENTS} full`, findFigure("Free agents"));
+      await inspect(page, "now-rush");
+    });
+
+    await test.test("fits a phone", async () => {
+      await page.setViewportSize({ width: 390, height: 844 });
+      await eventually(async () => assert.deepEqual(await page.evaluate(findLayoutFaults), []));
+      await page.setViewportSize(viewport);
+    });
+
+    await test.test("counts each late wait once in the service level", async () => {
+      await page.getByRole("combobox", { name: "Queue" }).selectOption("rush");
+      // Five late visitors get an agent now. They stay misses, and must not count again.
+      for (const chat of served.slice(0, 5)) {
+        const { chatId, agentId } = await chat.read();
+        await agents[ids.indexOf(agentId)].act({ endChat: { chatId } });
+      }
+      await desk.waitForText(`${RUSH - 5} in line`, findFigure("Waiting"));
+
+      const chats = await office.listChats();
+      assert.equal(chats.length, served.length + 1 + others.length);
+      const inTime = chats.filter(
+        ({ arrivedAt, answeredAt }) =>
+          Date.parse(answeredAt) - Date.parse(arrivedAt) <= THRESHOLD_MS,
+      ).length;
+      const figure = findFigure("Service level now");
+      await desk.waitForText(`${inTime} of ${chats.length} `, figure);
+      const level = `${Math.floor((100 * inTime) / chats.length)}%`;
+      assert.equal(await figure.locator(".figure").textContent(), level);
+      await desk.waitForText("Below the 80% goal", figure);
+    });
+
+    await test.test("assigns by keyboard, with a speaker of the language first", async () => {
+      const each = ["fr", "ja"].map((language) => ({ languages: [{ language, level: "native" }] }));
+      const helpers = await office.hire("sales", ["Amélie", "Yui"], { each });
+      await Promise.all(helpers.map((id) => ScriptedAgent.signOn(cluster, id)));
+
+      await rows.nth(1).getByRole("button").focus();
+      await desk.press("ArrowUp", "Enter");
+      await desk.waitForText("Yui", desk.dialog.getByRole("option").first());
+      await desk.press("Enter");
+      await desk.dialog.getByRole("textbox").press("Enter");
+      // The chat's queue accepts for its agents.
+      await eventually(async () => assert.equal((await first.read()).agentId, helpers[1]));
+      await worst.waitFor({ state: "detached" });
+    });
+  });
+});
