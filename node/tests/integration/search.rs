@@ -239,6 +239,6 @@ async fn slow_a_store_catches_up_after_a_snapshot_a_full_disk_and_a_restore() {
         .into_iter()
         .map(|hit| hit.chat_id);
     assert_eq!(Vec::from_iter(ids), [&*late, &*missed, &*before]);
-    assert_eq!(find_ids(&restored, "filler7").await.len(), 1);
+    assert_eq!(find_ids(&restored, "\"filler7\"").await.len(), 1);
     assert_eq!(find_ids(&restored, KEPT).await, [&*missed]);
 }
