@@ -72,7 +72,10 @@ export function openChat(chatId, listed) {
   });
 }
 
-/** Leaves note mode for a person who accepts or joins a chat, unless they have begun a note. */
+/**
+ * Leaves note mode for a person who accepts, takes or joins a chat, unless they have begun a note.
+ * Call it before the request. After the response, it could undo a choice of note mode.
+ */
 export function prepareReply(/** @type {string} */ chatId) {
   if (findDraft(chatId).isEmpty) setNoteMode(chatId, false);
 }

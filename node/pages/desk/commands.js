@@ -125,8 +125,8 @@ function confirmStop(action, /** @type {() => unknown} */ submit) {
 
 async function stopAndSignOut() {
   if (work.phase.value === "working") await work.stopWork();
-  await signOut();
   removeDrafts();
+  await signOut();
   reloadPage();
 }
 

@@ -20,13 +20,12 @@ export async function openSessions(name = "", title = t("sessions")) {
 
   /** @param {Api.BrowserSession} session */
   async function end({ name: owner, sessionId, current }) {
+    // The session's streams can end before the response arrives.
+    if (current) removeDrafts();
     await sendCommand((requestId) =>
       call("AccountService/EndSession", { requestId, name: owner, sessionId }),
     );
-    if (current) {
-      removeDrafts();
-      return reloadPage();
-    }
+    if (current) return reloadPage();
 
     announce(t("sessionEnded"));
     await openSessions(name, title);

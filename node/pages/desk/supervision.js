@@ -25,19 +25,24 @@ export function restoreSupervised(chats) {
   }
 }
 
+/** The chats with a Join in flight. A second click must not undo a choice of note mode. */
+const joiningIds = new Set();
+
 /** Sets the mode, or stops supervising. @param {string} chatId @param {Api.SupervisionMode} [mode] */
 export async function supervise(chatId, mode) {
   const known = findChat(chatId);
   const isJoining = mode === "SUPERVISION_MODE_BARGE" && known?.supervisionMode !== mode;
+  if (isJoining && !joiningIds.has(chatId)) prepareReply(chatId);
+  if (isJoining) joiningIds.add(chatId);
+
   await known?.conversation.flush();
   const request = { supervisorId: me.value.name, chatId, mode };
   const { chat = {} } = await sendCommand((requestId) =>
     call("SupervisorService/SuperviseChat", { requestId, ...request }),
-  );
+  ).finally(() => joiningIds.delete(chatId));
   // A team lead may have become the chat's agent meanwhile.
   if (agentFeed.heldChats.some(({ id }) => id === chatId)) return;
 
-  if (isJoining) prepareReply(chatId);
   if (mode) supervisorFeed.put(chat);
   else known?.letGo(chat);
 }

@@ -311,8 +311,8 @@ export async function resumeChat(chat) {
 
 /** Takes a chat that nobody holds. @param {DeskChat} chat */
 export async function takeChat(chat) {
-  await perform({ takeChat: { chatId: chat.id } });
   prepareReply(chat.id);
+  await perform({ takeChat: { chatId: chat.id } });
 }
 
 /** @param {string | undefined} chatId */
