@@ -197,8 +197,17 @@ describe("notes at the desk", () => {
     await bruno.accept();
     const desk = await office.signIn(test, "sara", { role: "supervisor" });
     await desk.openChat("Join me");
+
+    // The supervisor aims at "Note" while the join is in flight, and clicks after it.
+    const note = desk.page.getByRole("tab", { name: "Note", exact: true });
+    const before = await note.boundingBox();
+    const joined = desk.page.waitForResponse(/SuperviseChat/);
     await desk.click("Join");
-    await desk.chooseMode("Note");
+    await (await joined).finished();
+    await desk.page.getByRole("tab", { name: "Reply", selected: true }).waitFor();
+    assert.equal((await note.boundingBox()).x, before.x);
+    await note.click();
+
     const answered = desk.page.waitForResponse(/SuperviseChat/);
     await desk.click("Join");
     await (await answered).finished();

@@ -363,7 +363,7 @@ describe("the desk", () => {
     await visitor.waitForThread(["It broke", "Mei here", "Mei will help"]);
     await mei.accept("It broke");
     await ines.waitForText("This chat has closed or moved on");
-    assert.equal(await ines.page.getByRole("tab", { name: "Reply" }).count(), 0);
+    assert.ok(await ines.page.getByRole("tab", { name: "Reply" }).isDisabled());
 
     await mei.say("Replaced");
     await mei.click("Transfer");

@@ -36,7 +36,7 @@ describe("the supervisor's desk", () => {
     await desk.openChat(question);
     await desk.waitForThread([question]);
     await desk.click("Monitor");
-    assert.equal(await desk.page.getByRole("tab", { name: "Reply" }).count(), 0);
+    assert.ok(await desk.page.getByRole("tab", { name: "Reply" }).isDisabled());
     await bruno.waitForText("sara");
     await desk.click("Whisper");
     await desk.say("Offer a refund");

@@ -181,6 +181,8 @@ function renderModes(chat) {
       icon: "reply",
       keys,
       pressed: !isNote,
+      // It keeps its place. Otherwise it would appear under a pointer that aims at "Note".
+      disabled: !chat.mayReply,
       run: () => switchMode(chat, false),
     },
     { label: t("note"), icon: "lock", keys, pressed: isNote, run: () => switchMode(chat, true) },
@@ -189,7 +191,7 @@ function renderModes(chat) {
   const hint = joinParts(describeLanguage(chat.state.value), isSaved && t("draftSaved"));
   return div(
     { class: "modes" },
-    renderTabs(t("mode"), chat.mayReply ? tabs : tabs.slice(1)),
+    renderTabs(t("mode"), tabs),
     isNote ? renderInkLabel(t("privateNote")) : span({ class: "soft small" }, hint),
   );
 }

@@ -25,21 +25,25 @@ export function restoreSupervised(chats) {
   }
 }
 
-/** The chats with a Join in flight. A second click must not undo a choice of note mode. */
-const joiningIds = new Set();
+/**
+ * The chats in which this page last asked to join. A chat's state may lag behind the request, and a
+ * second click must not undo a choice of note mode.
+ */
+const joinedIds = new Set();
 
 /** Sets the mode, or stops supervising. @param {string} chatId @param {Api.SupervisionMode} [mode] */
 export async function supervise(chatId, mode) {
   const known = findChat(chatId);
-  const isJoining = mode === "SUPERVISION_MODE_BARGE" && known?.supervisionMode !== mode;
-  if (isJoining && !joiningIds.has(chatId)) prepareReply(chatId);
-  if (isJoining) joiningIds.add(chatId);
+  const isJoin = mode === "SUPERVISION_MODE_BARGE";
+  if (isJoin && known?.supervisionMode !== mode && !joinedIds.has(chatId)) prepareReply(chatId);
+  if (isJoin) joinedIds.add(chatId);
+  else joinedIds.delete(chatId);
 
   await known?.conversation.flush();
   const request = { supervisorId: me.value.name, chatId, mode };
   const { chat = {} } = await sendCommand((requestId) =>
     call("SupervisorService/SuperviseChat", { requestId, ...request }),
-  ).finally(() => joiningIds.delete(chatId));
+  );
   // A team lead may have become the chat's agent meanwhile.
   if (agentFeed.heldChats.some(({ id }) => id === chatId)) return;
 

@@ -171,7 +171,7 @@ export function renderPresence(presence) {
   return span({ class: `presence ${presence}` }, translateName(presence));
 }
 
-/** @typedef {{ label: string, run: () => unknown, pressed?: boolean, count?: number, icon?: IconName, keys?: string }} Tab */
+/** @typedef {{ label: string, run: () => unknown, pressed?: boolean, disabled?: boolean, count?: number, icon?: IconName, keys?: string }} Tab */
 
 /** Draws underlined tabs. Arrow keys move between them. @param {string} label @param {Tab[]} tabs */
 export function renderTabs(label, tabs) {
@@ -183,15 +183,18 @@ export function renderTabs(label, tabs) {
     if (!step || event.altKey) return;
 
     const next = (current + (document.dir === "rtl" ? -step : step) + tabs.length) % tabs.length;
+    if (tabs[next].disabled) return;
+
     event.currentTarget.querySelectorAll("button")[next].focus();
     tabs[next].run();
   }
 
-  const buttons = tabs.map(({ label, run, pressed = false, count, icon, keys }, index) =>
+  const buttons = tabs.map(({ label, run, pressed = false, disabled, count, icon, keys }, index) =>
     button(
       {
         type: "button",
         role: "tab",
+        disabled,
         "aria-selected": pressed,
         tabIndex: index === Math.max(0, current) ? 0 : -1,
         onClick: () => run(),
