@@ -10,6 +10,7 @@ Record the traffic and check it:
 
     rm -f /tmp/telegram.jsonl
     TELEGRAM_RECORD=/tmp/telegram.jsonl CHANNEL_SENDERS=50 make test-pages PAGES=channels.test.js
+    TELEGRAM_RECORD=/tmp/telegram.jsonl PAGES_WHOLE_CORPUS=1 make test-pages PAGES=channel-content.test.js
     python3 tests/telegram_schema.py SCHEMA /tmp/telegram.jsonl
 """
 

@@ -10,6 +10,7 @@ Record the traffic and check it:
 
     rm -f /tmp/whatsapp.jsonl
     WHATSAPP_RECORD=/tmp/whatsapp.jsonl CHANNEL_SENDERS=50 make test-pages PAGES=channels.test.js
+    WHATSAPP_RECORD=/tmp/whatsapp.jsonl PAGES_WHOLE_CORPUS=1 make test-pages PAGES=channel-content.test.js
     target/tools/clients/python/bin/python tests/whatsapp_schema.py SCHEMA /tmp/whatsapp.jsonl
 """
 

@@ -12,6 +12,7 @@ workspace:
     - {channel: chat, kind: sales, weight: 2}
     - {channel: sms, weight: 1, interrupting: true}
   email_unread_after: 5m
+  email_signature: "Kind regards,\n{{agent_name}} · {{workspace_name}}"
   support_addresses: [{address: help@shop.example, queue: support, language: en}]
   review_sample_size: 5
   scorecard:
@@ -46,6 +47,7 @@ workspace:
       call_back: true
       color: "#7a1f5c"
       logo: https://shop.example/logo.svg
+      show_team: true
       greetings: [{text: Welcome to Acme!}, {language: de, text: Willkommen bei Acme!}]
       texts: [{language: en, key: chat, text: Ask us}]
       invitations:

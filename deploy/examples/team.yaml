@@ -3,7 +3,7 @@
 workspace:
   name: Acme
   widgets:
-    - {id: shop, origins: ["https://*.shop.example"], queues: [support]}
+    - {id: shop, origins: ["https://*.shop.example"], queues: [support], show_team: true}
 
 regions:
   - {id: eu, name: Europe, time_zone: Europe/Lisbon, schedule: eu-day, neighbors: [us, ap]}

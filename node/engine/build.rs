@@ -9,8 +9,9 @@ use std::process::Command;
 use sha2::{Digest as _, Sha256};
 
 /// The sources that decide the result of a command: the core, its conversions and its formats.
-const RULES_SOURCES: [&str; 15] = [
+const RULES_SOURCES: [&str; 16] = [
     "../core/src",
+    "../markup/src/span.rs",
     "../time/src",
     "../identity/src/address.rs",
     "src/convert",

@@ -25,7 +25,6 @@ EXAMPLES = ROOT / "deploy/examples"
 GUIDE = (ROOT / "docs/guides/mailbox.md").read_text()
 TEAM = """
   name: Acme
-  email_unread_after: 1s
 regions: [{id: eu, time_zone: UTC, schedule: always}]
 schedules:
   - {id: always, time_zone: UTC, week: [{days: [mon, tue, wed, thu, fri, sat, sun], from: "00:00", to: "24:00"}]}
@@ -199,8 +198,14 @@ class Installation:
         offer = next(event["offer"] for event in events if "offer" in event)
         chat = offer["chat"]["chatId"]
         self.act(staff, acceptOffer={"chatId": chat, "assignment": offer["assignment"]})
-        batch = {"senderId": uuid.uuid4().hex, "firstSequence": 1, "messages": [{"text": text}]}
-        self.call("ConversationService/SendMessages", chatId=chat, staff=staff, **batch)
+        self.held = {"chatId": chat, "staff": staff}
+        self.send_answer(text)
+
+    def send_answer(self, text):
+        """Writes in the chat that the agent has accepted."""
+        message = {"text": text, "format": "TEXT_FORMAT_MARKDOWN"}
+        batch = {"senderId": uuid.uuid4().hex, "firstSequence": 1, "messages": [message]}
+        self.call("ConversationService/SendMessages", **self.held, **batch)
 
     def act(self, staff, **action):
         message = {"requestId": uuid.uuid4().hex, **action}

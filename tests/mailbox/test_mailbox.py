@@ -28,16 +28,21 @@ class MailboxTest(unittest.TestCase):
                 print((self.site.home / "log").read_text(errors="replace"))
                 raise
 
-    def write_email(self, text, to=MAILBOX, attachment=None):
+    def write_email(self, text, to=MAILBOX, attachment=None, parent=None):
         message = email.message.EmailMessage()
         message["From"] = CUSTOMER
         message["To"] = to
         message["Subject"] = "Order 7731"
         message["Message-ID"] = email.utils.make_msgid(domain="customer.example")
+        if parent:
+            message.replace_header("Subject", parent["Subject"])
+            message["In-Reply-To"] = parent["Message-ID"]
+            message["References"] = f"{parent['References']} {parent['Message-ID']}"
         message.set_content(text)
         if attachment:
             message.add_attachment(attachment, "application", "pdf", filename="scan.pdf")
         self.provider.deliver(message, to)
+        return message
 
     def assert_folders(self, inbox=0, done=0, rejected=0):
         counts = map(self.provider.count_emails, ["INBOX", "Meridian-Done", "Meridian-Rejected"])
@@ -49,25 +54,40 @@ class MailboxTest(unittest.TestCase):
         for text in texts:
             self.assertTrue(any(text in chat for chat in chats), (text, chats))
 
+    def assert_letter(self, letter, text, earlier):
+        ids = [message["Message-ID"].strip() for message in earlier]
+        self.assertEqual(letter["References"].split(), ids)
+        self.assertEqual(letter["In-Reply-To"].strip(), ids[-1])
+        self.assertEqual(letter["Subject"], "Re: Order 7731")
+        self.assertRegex(letter["From"].addresses[0].display_name, r"^Ana \(")
+        self.assertIsNone(letter["Auto-Submitted"])
+        lines = letter.get_body(["plain"]).get_content().strip().splitlines()
+        self.assertEqual(lines, [text, "", "Ana", "Acme"])
+
     def hold_conversation(self):
         self.assertIn("accepted the email", self.site.operate("email", "test", "you@example.com"))
         self.provider.sent.get(timeout=TIMEOUT_S)
 
-        self.write_email("Where is my parcel? Grüße")
+        question = self.write_email("Where is my parcel? Grüße")
         self.assertTrue(self.site.fetch())
         self.site.answer_chat("It arrives on Monday.")
 
         recipients, answer = self.provider.sent.get(timeout=TIMEOUT_S)
         self.assertEqual(recipients, [CUSTOMER])
-        self.assertIn("It arrives on Monday.", answer.get_body(["plain"]).get_content())
+        self.assert_letter(answer, "It arrives on Monday.", [question])
         reply_to = answer["Reply-To"].addresses[0].addr_spec
         self.assertRegex(reply_to, r"^help\+\w+@example\.com$")
 
-        self.write_email("Monday suits me.", to=reply_to)
+        reply = self.write_email("Monday suits me.", to=reply_to, parent=answer)
         self.assertTrue(self.site.fetch())
         [chat] = self.site.read_chats()
         self.assertRegex(chat, "(?s)my parcel. Grüße.*arrives on Monday.*Monday suits me")
         self.assert_folders(done=2)
+
+        self.site.send_answer("Then it is **settled**.")
+        _, last = self.provider.sent.get(timeout=TIMEOUT_S)
+        self.assert_letter(last, "Then it is settled.", [question, answer, reply])
+        self.assertIn("<strong>settled</strong>", last.get_body(["html"]).get_content())
 
     def test_microsoft_365(self):
         with self.install("Microsoft 365"):

@@ -116,9 +116,27 @@ def list_parts(is_smallest):
             (*BROWSER, need_tools("apertium")),
         ),
         Part(
+            "frameworks",
+            "the widget works with real Turbo, React Router and Bootstrap",
+            PROGRAMS + "cd tests/pages && node run.js frameworks/websites.js",
+            (*BROWSER, need_tools("frameworks")),
+        ),
+        Part(
+            "webkit",
+            "the main path works in Safari's engine, in a trial and with the node on another domain",
+            PROGRAMS + "bash tests/pages/webkit/run.sh",
+            (*BROWSER, *NAMESPACES, need_tools("webkit")),
+        ),
+        Part(
             "inbox",
             "the inbox opens in time among many chats; reports a node's CPU for idle desks",
             PROGRAMS + "cd tests/pages && " + size("", "CHATS=100 DESKS=10 ") + "node run.js scale/inbox.js",
+            BROWSER,
+        ),
+        Part(
+            "formatting",
+            "the CommonMark examples and hostile strings arrive whole, and run nothing",
+            PROGRAMS + "cd tests/pages && " + size("PAGES_WHOLE_CORPUS=1 ", "") + "node run.js formatting.test.js channel-content.test.js",
             BROWSER,
         ),
         Part(

@@ -115,6 +115,18 @@ install_pages() {
   ln -sfn "$tools/node_modules" "$pages/node_modules"
 }
 
+# Installs the pinned libraries of the websites in tests/pages/frameworks.
+install_frameworks() {
+  local wanted="$ROOT/tests/pages/frameworks/package.json" tools="$TOOLS/frameworks"
+  has_command npm || install_packages npm
+  cmp -s "$wanted" "$tools/installed" && return
+
+  echo "setup: installing the packages of tests/pages/frameworks into $tools"
+  mkdir -p "$tools" && cp "$wanted" "$tools"
+  install_npm_packages "$tools"
+  cp "$wanted" "$tools/installed"
+}
+
 # Installs Chromium, unless it or Chrome is there.
 install_browser() {
   has_browser && return
@@ -150,6 +162,18 @@ install_firefox() {
   has_command firefox-esr || has_command firefox && return
 
   if is_ubuntu; then install_packages firefox; else install_packages firefox-esr; fi
+}
+
+# Installs Safari's engine with its driver, a display for it, and a tool that pictures the display.
+install_webkit() {
+  local packages=()
+  has_command WebKitWebDriver || packages+=(webkit2gtk-driver)
+  has_command xvfb-run || packages+=(xvfb)
+  has_command xauth || packages+=(xauth)
+  has_command xwd || packages+=(x11-apps)
+  has_command xwdtopnm || packages+=(netpbm)
+
+  install_packages "${packages[@]}"
 }
 
 # Installs the reverse proxies of deploy/examples.

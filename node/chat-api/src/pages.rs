@@ -20,6 +20,7 @@ use meridian_engine::driver::Driver;
 use meridian_engine::images::format_image_url;
 use meridian_identity::credentials::AccessRole;
 use meridian_integrations::bots::answers::{ReplyAudience, ReplyContext, ReplyIndex};
+use meridian_integrations::email::format_signature;
 use meridian_proto::livechat::v1::page_service_server::{PageService, PageServiceServer};
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::to_timestamp;
@@ -34,10 +35,14 @@ use crate::wallboard::WallboardFeed;
 
 /// Serves `PageService`.
 pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
+    let email_from = context.settings.email.email_from.as_ref();
     let handler = PageHandler {
         driver: context.driver.clone(),
         board: WallboardFeed::new(context.driver.clone()),
         replies: ReplyIndex::default(),
+        email_from: email_from
+            .map(|from| from.email.to_string())
+            .unwrap_or_default(),
     };
     registry.add_service(PageServiceServer::new(handler));
 }
@@ -47,6 +52,8 @@ pub struct PageHandler {
     driver: Arc<Driver>,
     board: Arc<WallboardFeed>,
     replies: ReplyIndex,
+    /// The address from which this node sends email; empty = none.
+    email_from: String,
 }
 
 /// Describes a chat for replies that the caller sends. A supervisor may be an agent too.
@@ -136,7 +143,12 @@ impl PageService for PageHandler {
         let (agent_id, agent_name) = agent
             .map(|agent| (name.clone(), agent.config.name.clone()))
             .unwrap_or_default();
+        let workspace = state.workspace();
+        let author = agent.map_or_else(|| state.supervisor_name(&name), |a| a.config.name.as_str());
+        let email_signature = format_signature(&workspace.email_signature, author, &workspace.name);
         Ok(Response::new(WhoAmIResponse {
+            email_from: self.email_from.clone(),
+            email_signature,
             role: principal.role.as_str().to_owned(),
             actor: Actor::new("supervisor", &name).into(),
             display_name: state.supervisor_name(&name).to_owned(),

@@ -286,8 +286,9 @@ impl VisitorHandler {
             self.source_limits
                 .check_proxy_share(source, &self.driver.state())?;
         }
-        if starter.has_new_address(&new) && !self.email.is_retry(&starter.actor, &id).await? {
-            self.email.admit_address(caller, new.visitor.or_empty())?;
+        if starter.has_new_address(&new) {
+            let admit = || self.email.admit_address(caller, new.visitor.or_empty());
+            self.email.admit_once(&starter.actor, &id, admit).await?;
         }
 
         let new_id = new.chat.clone();
@@ -438,11 +439,16 @@ impl VisitorService for VisitorHandler {
             .source_limits
             .identify_source(&request, &self.driver.state())?;
         let blocked = self.is_blocked(visit.as_deref(), source).await?;
+        let shows_team = !blocked && visit.as_ref().is_some_and(|visit| visit.widget.show_team);
         let request = request.into_inner();
         // Browsers send Etc/Unknown, or zones newer than this node's data.
         let zone = calendar::zone(&request.time_zone).unwrap_or(jiff::tz::TimeZone::UTC);
-        let start = request.chat.unwrap_or_default();
+        let mut start = request.chat.unwrap_or_default();
         if let Some(visit) = visit {
+            // The widget asks before it knows its queues.
+            if start.queue_id.is_empty() {
+                start.queue_id = visit.choose_queue("").to_string();
+            }
             visit.check_queue(&start.queue_id)?;
         }
         if principal.scope == Scope::Anonymous {
@@ -467,6 +473,12 @@ impl VisitorService for VisitorHandler {
             .estimate_languages(&new)
             .map_err(|r| reject_status(&r))?;
 
+        let team = if shows_team {
+            state.list_team(&new)
+        } else {
+            Vec::new()
+        };
+
         let local = estimate.opens.and_then(|at| format_local_time(at, zone));
         Ok(Response::new(EstimateWaitResponse {
             availability: availability_to_api(estimate.availability).into(),
@@ -480,6 +492,7 @@ impl VisitorService for VisitorHandler {
             language_options: view::language_options_to_api(languages.options),
             ignored: unreadable.into_iter().map(view::ignored_to_api).collect(),
             blocked,
+            team: team.into_iter().map(view::team_member_to_api).collect(),
         }))
     }
 
@@ -685,10 +698,9 @@ impl VisitorService for VisitorHandler {
         }
 
         let actor = Actor::new("chat", chat.as_str());
-        if let Some(address) = &change.email
-            && !self.email.is_retry(&actor, &id).await?
-        {
-            self.email.admit_change(&caller, &chat, address)?;
+        if let Some(address) = &change.email {
+            let admit = || self.email.admit_change(&caller, &chat, address);
+            self.email.admit_once(&actor, &id, admit).await?;
         }
 
         // A token for one chat must not redirect the mail of other chats.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use data_encoding::HEXLOWER;
+use meridian_markup::{Formatted, FormattedText};
 pub use reqwest::header::HeaderMap;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
@@ -13,7 +14,11 @@ use crate::http::HttpError;
 pub const PERSON_BUTTON: &str = "person";
 /// The text of an [`InboundContent::Reaction`] that reports a deleted message.
 pub const DELETED_REACTION: &str = "deleted";
+/// The [`MessageOrigin::kind`] of a message that passes on another's words.
+pub const FORWARDED_ORIGIN: &str = "forwarded";
 
+/// A part of this length fits every provider, whatever its formatting.
+const PART_UNITS_MIN: usize = 8;
 /// The fields in which providers put text that people wrote.
 const TEXT_FIELDS: &str = "body caption description emoji question response_json text title";
 /// The fields of a message whose text is not the sender's.
@@ -161,6 +166,17 @@ pub struct InboundMessage {
     pub text: String,
     /// The kind of content.
     pub content: InboundContent,
+    /// The origin, unless the visitor has simply written the message.
+    pub origin: Option<MessageOrigin>,
+}
+
+/// The origin of an [`InboundMessage`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MessageOrigin {
+    /// [`FORWARDED_ORIGIN`], `product` or `ad`.
+    pub kind: &'static str,
+    /// The first author, the product's id, or the advertisement's words; may be empty.
+    pub details: String,
 }
 
 /// The kind of an [`InboundMessage`].
@@ -182,7 +198,7 @@ pub enum InboundContent {
     Reaction,
     /// The visitor has opened the conversation, and written nothing yet.
     Start,
-    /// Content that is not stored, such as `sticker`, `location`, `contact` or `unsupported`.
+    /// Content that is not stored, such as `sticker`, `location`, `order` or `unsupported`.
     Placeholder(&'static str),
 }
 
@@ -193,8 +209,8 @@ pub struct OutboundMessage {
     pub recipient: String,
     /// An opaque text that the provider's statuses should repeat; empty = none are needed.
     pub reference: String,
-    /// Plain text; empty only with a file.
-    pub text: String,
+    /// The text; empty only with a file.
+    pub text: FormattedText,
     /// The attached file.
     pub file: Option<OutboundFile>,
     /// Up to ten buttons below the text.
@@ -266,26 +282,55 @@ pub(crate) fn collect_texts(value: &Value) -> String {
     texts.join("\n")
 }
 
-/// Divides a text into parts of at most `units_max` UTF-16 code units. A part ends with a line or
-/// a word if one is near. Parts of only white space are left out.
-pub fn split_text(mut text: &str, units_max: usize) -> Vec<&str> {
-    let mut parts = Vec::new();
-    while !text.is_empty() {
-        let mut units = 0;
-        let overflow = text.char_indices().find(|(_, c)| {
-            units += c.len_utf16();
-            units > units_max
-        });
+/// Returns a text's length in UTF-16 code units, in which providers state their limits.
+pub(crate) fn count_units(text: &str) -> usize {
+    text.encode_utf16().count()
+}
 
-        let end = overflow.map_or(text.len(), |(limit, _)| {
-            let mut breaks = ['\n', ' ']
-                .into_iter()
-                .filter_map(|c| text[..limit].rfind(c));
-            breaks.find(|at| *at > limit / 2).map_or(limit, |at| at + 1)
-        });
-        let (part, rest) = text.split_at(end);
-        parts.extend(Some(part).filter(|part| !part.trim().is_empty()));
-        text = rest;
+/// Returns the longest start of a text that has at most `units_max` UTF-16 code units. It ends
+/// with a line or a word if one is near.
+pub(crate) fn find_first_part(text: &str, units_max: usize) -> &str {
+    let mut units = 0;
+    let overflow = text.char_indices().find(|(_, c)| {
+        units += c.len_utf16();
+        units > units_max
+    });
+    let Some((limit, _)) = overflow else {
+        return text;
+    };
+
+    let mut breaks = ['\n', ' ']
+        .into_iter()
+        .filter_map(|c| text[..limit].rfind(c));
+    &text[..breaks.find(|at| *at > limit / 2).map_or(limit, |at| at + 1)]
+}
+
+/// Divides a text into parts of at most `units_max` UTF-16 code units, and shortens each part
+/// until `fits` accepts it. Parts of only white space are left out.
+///
+/// The division precedes the provider's formatting, so it never separates a pair of signs.
+pub(crate) fn split_text(
+    source: Formatted<'_>,
+    units_max: usize,
+    fits: impl Fn(Formatted<'_>) -> bool,
+) -> Vec<FormattedText> {
+    let text = source.text();
+    let mut parts = Vec::new();
+    let mut start = 0;
+    let mut limit = units_max;
+
+    while start < text.len() {
+        let words = find_first_part(&text[start..], limit);
+        let part = source.slice(start..start + words.len());
+        let units = count_units(words);
+        if units > PART_UNITS_MIN && !fits(part.view()) {
+            limit = units * 7 / 8;
+            continue;
+        }
+
+        start += words.len();
+        limit = units_max;
+        parts.extend(Some(part).filter(|_| !words.trim().is_empty()));
     }
     parts
 }
@@ -326,8 +371,13 @@ mod tests {
 
     #[test]
     fn splits_at_words_and_counts_utf16() {
-        assert_eq!(split_text("one two three", 9), ["one two ", "three"]);
-        assert_eq!(split_text("😀😀😀", 4), ["😀😀", "😀"]);
-        assert_eq!(split_text("abcd    ", 4), ["abcd"]);
+        let split = |text: &str, units_max| -> Vec<String> {
+            let parts = split_text(Formatted::plain(text), units_max, |_| true);
+            parts.into_iter().map(|part| part.text).collect()
+        };
+
+        assert_eq!(split("one two three", 9), ["one two ", "three"]);
+        assert_eq!(split("😀😀😀", 4), ["😀😀", "😀"]);
+        assert_eq!(split("abcd    ", 4), ["abcd"]);
     }
 }

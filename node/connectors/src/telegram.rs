@@ -3,6 +3,7 @@
 //! The bot token is part of every URL. The webhook's secret derives from it, so an operator keeps
 //! only one secret.
 
+mod entities;
 mod updates;
 
 use std::sync::Arc;
@@ -10,9 +11,11 @@ use std::time::Duration;
 
 use data_encoding::HEXLOWER;
 use hmac::{Hmac, KeyInit as _, Mac as _};
+use meridian_markup::Formatted;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
+use self::entities::{EntityText, fits_entities};
 use crate::channel::*;
 use crate::http::{HttpClient, HttpRequest, HttpResponse};
 
@@ -25,6 +28,15 @@ const TEXT_UNITS_MAX: usize = 4_096;
 const CAPTION_UNITS_MAX: usize = 1_024;
 /// Maximum size of a response. It repeats the sent message, with escapes and entities.
 const RESPONSE_BYTES_MAX: usize = 256 << 10;
+
+/// One Telegram message of an [`OutboundMessage`].
+#[derive(Clone, Copy, Default)]
+struct TelegramPart<'a> {
+    recipient: &'a str,
+    text: Formatted<'a>,
+    file: Option<&'a OutboundFile>,
+    buttons: &'a [ChannelButton],
+}
 
 /// One Telegram bot.
 pub struct TelegramAdapter {
@@ -103,14 +115,51 @@ impl TelegramAdapter {
         text.replace(secret, "…")
     }
 
+    /// Sends a text, or a file with its caption. Repeats a rejected formatted text as plain text,
+    /// because Telegram does not document all of its limits on links.
+    async fn send_part(&self, part: TelegramPart<'_>) -> Result<Value, ChannelError> {
+        let rendered = EntityText::render(part.text);
+        match self.send_rendered(part, &rendered).await {
+            Err(ChannelError::Rejected(_)) if !part.text.spans().is_empty() => {
+                let plain = EntityText::render(Formatted::plain(part.text.text()));
+                self.send_rendered(part, &plain).await
+            }
+            result => result,
+        }
+    }
+
+    async fn send_rendered(
+        &self,
+        part: TelegramPart<'_>,
+        rendered: &EntityText,
+    ) -> Result<Value, ChannelError> {
+        if let Some(file) = part.file {
+            return self.send_file(part.recipient, rendered, file).await;
+        }
+
+        let mut body = json!({"chat_id": part.recipient, "text": rendered.text});
+        if !rendered.entities.is_empty() {
+            body["entities"] = json!(rendered.entities);
+        }
+        if !part.buttons.is_empty() {
+            body["reply_markup"] = build_keyboard(part.buttons);
+        }
+        self.call_method("sendMessage", &body).await
+    }
+
     /// Sends a picture as a photo if Telegram takes it as one, and any other file as a document.
     async fn send_file(
         &self,
         recipient: &str,
-        caption: &str,
+        caption: &EntityText,
         file: &OutboundFile,
     ) -> Result<Value, ChannelError> {
-        let fields = [("chat_id", recipient), ("caption", caption)];
+        let entities = json!(caption.entities).to_string();
+        let mut fields = vec![("chat_id", recipient), ("caption", caption.text.as_str())];
+        if !caption.entities.is_empty() {
+            fields.push(("caption_entities", entities.as_str()));
+        }
+
         if matches!(file.media_type.as_str(), "image/jpeg" | "image/png") {
             match self.upload_file("sendPhoto", &fields, "photo", file).await {
                 Err(ChannelError::Rejected(_)) => {}
@@ -193,26 +242,29 @@ impl ChannelAdapter for TelegramAdapter {
 
     async fn send_message(&self, message: &OutboundMessage) -> Result<Vec<String>, ChannelError> {
         let mut sent = Vec::new();
-        let mut text = message.text.as_str();
+        let mut text = message.text.view();
+        let blank = TelegramPart {
+            recipient: &message.recipient,
+            ..TelegramPart::default()
+        };
         if let Some(file) = &message.file {
-            let fits = text.encode_utf16().count() <= CAPTION_UNITS_MAX;
-            let is_caption = fits && message.buttons.is_empty();
-            let caption = if is_caption {
-                std::mem::take(&mut text)
-            } else {
-                ""
-            };
-            sent.push(self.send_file(&message.recipient, caption, file).await?);
+            let mut part = blank;
+            part.file = Some(file);
+            let fits = count_units(text.text()) <= CAPTION_UNITS_MAX && fits_entities(text);
+            if fits && message.buttons.is_empty() {
+                part.text = std::mem::take(&mut text);
+            }
+            sent.push(self.send_part(part).await?);
         }
 
-        // No `parse_mode`: formatting would reject text that is not escaped.
-        let parts = split_text(text, TEXT_UNITS_MAX);
-        for (i, part) in parts.iter().enumerate() {
-            let mut body = json!({"chat_id": message.recipient, "text": part});
-            if i + 1 == parts.len() && !message.buttons.is_empty() {
-                body["reply_markup"] = build_keyboard(&message.buttons);
+        let texts = split_text(text, TEXT_UNITS_MAX, fits_entities);
+        for (i, text) in texts.iter().enumerate() {
+            let mut part = blank;
+            part.text = text.view();
+            if i + 1 == texts.len() {
+                part.buttons = &message.buttons;
             }
-            sent.push(self.call_method("sendMessage", &body).await?);
+            sent.push(self.send_part(part).await?);
         }
         Ok(sent.iter().map(updates::read_message_id).collect())
     }
@@ -287,6 +339,17 @@ mod tests {
             assert!(!check(forged), "{forged}");
         }
         assert!(adapter.check_headers(&HeaderMap::new()).is_err());
+    }
+
+    #[test]
+    fn a_text_with_many_styles_is_split_to_keep_them_all() {
+        let source = meridian_markup::parse_markdown(&"**a** b ".repeat(250), 16_384);
+        let parts = split_text(source.view(), TEXT_UNITS_MAX, fits_entities);
+
+        let rendered = parts.iter().map(|part| EntityText::render(part.view()));
+        let counts: Vec<_> = rendered.map(|part| part.entities.len()).collect();
+        assert!(counts.iter().all(|count| *count <= 100), "{counts:?}");
+        assert_eq!(counts.iter().sum::<usize>(), 250);
     }
 
     #[test]

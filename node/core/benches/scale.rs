@@ -1,9 +1,11 @@
-//! Measures the median decision time at two sizes, a factor of 100 apart, and prints the ratio.
-//! With the same groups, O(log n) gives a ratio near 1.
+//! Measures the median decision time at two sizes, and prints the ratio. With the same groups,
+//! O(log n) gives a ratio near 1. Fails if an estimate's cost grows with a team of specialists.
 //!
 //! Run `cargo bench -p meridian-core --bench scale`. Arguments after `--` filter the benchmarks.
 
 mod support;
+
+use std::hint::black_box;
 
 use meridian_core::command::*;
 use meridian_time::UtcTime;
@@ -11,6 +13,10 @@ use support::{CAPACITY, World, agent_id, chat_id, each};
 
 const SAMPLE: usize = 500;
 const LATER: i64 = 40_000_000;
+/// The number of waiting visitors whose estimates are measured.
+const WAITING: usize = 4_000;
+/// The most that an estimate's cost may grow for four times the agents.
+const ESTIMATE_RATIO_MAX: f64 = 1.5;
 
 fn chat_finds_agent(size: usize) -> f64 {
     let mut world = World::new(size, 0);
@@ -97,7 +103,7 @@ fn place_in_line(size: usize) -> f64 {
     }
     let last = &world.state.chats()[&chat_id(size - 1)];
     let place = each(SAMPLE, |_| {
-        std::hint::black_box(world.state.position(std::hint::black_box(last)));
+        black_box(world.state.position(black_box(last)));
     });
     assert_eq!(world.state.position(last), Some(size as u32));
     place
@@ -118,9 +124,64 @@ fn one_agent_is_configured(size: usize) -> f64 {
     })
 }
 
+/// Measures a waiting visitor's estimate and language options. A command precedes each visitor.
+fn waiting_visitor_asks(size: usize) -> f64 {
+    let mut world = World::with_busy_specialists(size, WAITING);
+    let last = size * CAPACITY as usize + WAITING;
+    each(SAMPLE, |n| {
+        world.apply(Command::Tick);
+        let chat = &world.state.chats()[&chat_id(last - n)];
+        assert!(world.state.estimated_wait(chat).is_some());
+        black_box(world.state.language_choice(chat));
+    })
+}
+
+/// Measures all that a widget asks before a chat. A command precedes each visitor.
+fn new_visitor_asks(size: usize) -> f64 {
+    let mut world = World::with_busy_specialists(size, WAITING);
+    each(SAMPLE, |n| {
+        world.apply(Command::Tick);
+        let new = World::new_chat(n, 1);
+        let state = &world.state;
+        black_box(state.estimate_new_chat(&new).expect("an estimate"));
+        black_box(state.estimate_languages(&new).expect("the languages"));
+        black_box(state.has_bot_for(&new));
+        black_box(state.has_free_speaker(&new));
+        black_box(state.list_team(&new));
+    })
+}
+
+/// Measures the longest hold of the state: the first estimate after the team has changed.
+fn first_visitor_asks(size: usize) -> f64 {
+    let world = World::with_busy_specialists(size, WAITING);
+    let last = chat_id(size * CAPACITY as usize + WAITING);
+    // A clone has no stored scans.
+    let states = vec![world.state; 10];
+    each(states.len(), |n| {
+        black_box(states[n].estimated_wait(&states[n].chats()[&last]));
+    })
+}
+
+type Measure = fn(usize) -> f64;
+
+/// Prints a measure at two sizes, and returns their ratio. Returns `None` if it is filtered out.
+fn compare_sizes(what: &str, measure: Measure, few: usize, many: usize) -> Option<f64> {
+    let filters: Vec<String> = std::env::args()
+        .skip(1)
+        .filter(|a| !a.starts_with('-'))
+        .collect();
+    if !filters.is_empty() && !filters.iter().any(|a| what.contains(a.as_str())) {
+        return None;
+    }
+
+    let small = measure(few);
+    let large = measure(many);
+    let ratio = large / small;
+    println!("{what:<30} {small:>8.1} us at {few}, {large:>8.1} us at {many}, ratio {ratio:.2}");
+    Some(ratio)
+}
+
 fn main() {
-    let (few, many) = (1_000, 100_000);
-    type Measure = fn(usize) -> f64;
     let measures: [(&str, Measure); 8] = [
         ("a chat finds an agent", chat_finds_agent),
         ("a chat joins the line", chat_joins_line),
@@ -131,18 +192,18 @@ fn main() {
         ("the last one's place in line", place_in_line),
         ("one agent is configured", one_agent_is_configured),
     ];
-    let filters: Vec<String> = std::env::args()
-        .skip(1)
-        .filter(|a| !a.starts_with('-'))
-        .collect();
     for (what, measure) in measures {
-        if !filters.is_empty() && !filters.iter().any(|a| what.contains(a.as_str())) {
-            continue;
-        }
-        let (a, b) = (measure(few), measure(many));
-        println!(
-            "{what:<30} {a:>8.1} us at {few}, {b:>8.1} us at {many}, ratio {:.2}",
-            b / a
-        );
+        compare_sizes(what, measure, 1_000, 100_000);
+    }
+
+    compare_sizes("an estimate after a change", first_visitor_asks, 250, 1_000);
+    let estimates: [(&str, Measure); 2] = [
+        ("a waiting visitor's estimate", waiting_visitor_asks),
+        ("a new visitor's estimate", new_visitor_asks),
+    ];
+    for (what, measure) in estimates {
+        let ratio = compare_sizes(what, measure, 250, 1_000);
+        let is_flat = ratio.is_none_or(|ratio| ratio <= ESTIMATE_RATIO_MAX);
+        assert!(is_flat, "{what} grows with the team");
     }
 }

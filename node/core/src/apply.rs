@@ -111,6 +111,8 @@ impl State {
         // A flood thus causes one event per queue and minute, with a time in that minute.
         if at.period(Millis::MINUTE) > self.meta.now.period(Millis::MINUTE) {
             self.emit_rejected_arrivals();
+            // Language options look a fixed time ahead, so time alone changes them.
+            self.index.estimates.clear();
         }
 
         self.meta.now = self.meta.now.max(at.min(TIME_MAX));
@@ -544,6 +546,7 @@ impl State {
         self.work.touched.dedup();
         self.shrink_excess();
         self.emit_changed_agents();
+        self.clear_outdated_estimates();
 
         let mut work = std::mem::take(&mut self.work);
         work.dirty.sort_unstable();

@@ -203,6 +203,12 @@ pub const EVENTS_MAX: usize = 64;
 pub const CANDIDATES_MAX: usize = 16;
 /// Maximum other chat groups that an estimated wait considers. With more, there is no estimate.
 pub const ESTIMATE_GROUPS_MAX: usize = 64;
+/// Maximum stored results of each scan for estimates.
+pub const ESTIMATE_RESULTS_MAX: usize = 1_024;
+/// Maximum chat groups whose rows are stored only for estimates. Rows grow with the team.
+pub const ESTIMATE_ROWS_MAX: usize = 128;
+/// Maximum people whom a visitor sees before a chat has an agent.
+pub const SHOWN_TEAM_MAX: usize = 3;
 /// Number of chat groups up to which empty ones stay cached. Recreating one scans the agent groups.
 pub const CHAT_GROUPS_MAX: usize = 1_000;
 /// Maximum queues that an API key is restricted to.

@@ -353,6 +353,29 @@ fn dump_entities(state: &State) -> String {
         .collect()
 }
 
+/// Formats what visitors are told about their waits. Readers share the scans behind it.
+fn dump_estimates(state: &State) -> Vec<String> {
+    let mut lines = Vec::new();
+    for chat in state.chats().values().filter(|chat| !chat.is_closed()) {
+        let new = NewChat {
+            queue: chat.queue.clone(),
+            languages: chat.languages.clone(),
+            ..NewChat::default()
+        };
+        let told = (
+            state.estimated_wait(chat),
+            state.language_choice(chat),
+            state.expected_return(chat),
+            state.estimate_new_chat(&new),
+            state.estimate_languages(&new),
+            state.has_bot_for(&new),
+            state.list_team(&new).len(),
+        );
+        lines.push(format!("{}: {told:?}", chat.id));
+    }
+    lines
+}
+
 fn assert_invariant(check: Result<(), String>, after: &str) {
     if let Err(broken) = check {
         panic!("after '{after}': invariant {broken}");
@@ -443,6 +466,24 @@ proptest! {
             // Periodically restart the second replica from its entities.
             if n % 16 == 15 {
                 two.state = State::restore(two.state.keys().iter().filter_map(|k| two.state.entity(k)));
+            }
+        }
+    }
+
+    /// Every change removes the stored scans that depend on it.
+    #[test]
+    fn slow_shared_estimates_equal_new_ones(steps in prop::collection::vec(arbitrary_step(), 1..100)) {
+        let mut play = configured_runner();
+        for step in &steps {
+            let todo = match step {
+                ScriptStep::Wait(ms) => vec![format!("wait {ms}ms")],
+                ScriptStep::Line(line) => expand_line(&play.state, line),
+            };
+            for line in todo {
+                play.line(&line);
+                // A clone has no stored scans.
+                let fresh = play.state.clone();
+                prop_assert_eq!(dump_estimates(&play.state), dump_estimates(&fresh), "after {}", line);
             }
         }
     }

@@ -74,7 +74,8 @@ pub fn mask_command<S: Deref<Target = State>>(
             let follow_up = &mut **follow_up;
             // The page of the earlier chat may have been stored unmasked.
             page_url = Some(&mut follow_up.new.visit.page_url);
-            let texts = vec![&mut follow_up.text];
+            let mut texts = vec![&mut follow_up.text];
+            texts.extend(follow_up.files.iter_mut().map(|file| &mut file.name));
             (TextOwner::Queue(&follow_up.new.queue), texts)
         }
         Command::ReceiveMessage(received) => {
@@ -96,6 +97,7 @@ pub fn mask_command<S: Deref<Target = State>>(
             (TextOwner::Chat(&adoption.chat), texts)
         }
         Command::SendMessages(batch) => {
+            page_url = Some(&mut batch.page_url);
             let texts = batch.messages.iter_mut().flat_map(list_message_texts);
             (TextOwner::Chat(&batch.chat), texts.collect())
         }
@@ -252,7 +254,7 @@ fn list_message_texts(message: &mut MessageContent) -> impl Iterator<Item = &mut
 }
 
 /// Replaces all but the last four digits of each card number by `*`. Returns `None` if there is
-/// none.
+/// none. Each character keeps its position, so the spans of a message stay right.
 pub fn mask_text(text: &str) -> Option<String> {
     text.chars().filter_map(digit_value).nth(DIGITS_MIN - 1)?;
     let original: Vec<char> = text.chars().collect();

@@ -19,6 +19,7 @@ pub mod email;
 pub mod entity;
 pub mod entry_view;
 pub mod event;
+pub mod formatting;
 pub mod history;
 mod hooks;
 mod invitation;

@@ -1,4 +1,4 @@
-//! Signed upload receipts and transcript links. Every node can verify them, and none stores them.
+//! Signed upload receipts and links. Every node can verify them, and none stores them.
 //!
 //! The signing functions return `None` until the cluster has its secret.
 
@@ -9,10 +9,12 @@ use meridian_core::model::conversation::{Attachment, EntryList, Person};
 use meridian_core::model::outbox::DeliveryId;
 use meridian_core::state::{Chat, State};
 use meridian_identity::credentials::tokens::{sign_value, verify_value};
-use meridian_identity::credentials::visitor_tokens::{sign_visitor_value, verify_visitor_value};
+use meridian_identity::credentials::visitor_tokens::{
+    VISITOR_TOKEN_MS_MAX, sign_visitor_value, verify_visitor_value,
+};
 use meridian_identity::credentials::widget_tokens::LinkToken;
 use meridian_proto::log::v1 as log;
-use meridian_rpc::protocol::TRANSCRIPT_PATH;
+use meridian_rpc::protocol::{DOWNLOAD_PATH, TRANSCRIPT_PATH};
 use meridian_time::{Millis, UtcTime};
 use prost::Message as _;
 
@@ -23,6 +25,7 @@ use crate::convert::stored::Stored as _;
 pub const LINK_LIFETIME_MS: Millis = Millis::from_days(7);
 const RECEIPT_PREFIX: &str = "mfile.";
 const LINK_PREFIX: &str = "mlink.";
+const FILE_LINK_PREFIX: &str = "mdown.";
 
 /// The only place where an upload may be sent, and its only sender.
 #[derive(Clone, Copy, Debug)]
@@ -96,10 +99,7 @@ impl TranscriptLink {
 
     /// Verifies the query of a link. Returns `None` if it is forged, revoked or expired.
     pub fn from_query(state: &State, query: &str, now: UtcTime) -> Option<Self> {
-        // Mail programs may append parameters of their own.
-        let token = query
-            .split('&')
-            .find_map(|pair| pair.strip_prefix("token="))?;
+        let token = find_token(query)?;
         let (chat, last_number): (String, u32) =
             verify_visitor_value(LINK_PREFIX, token, state, now, LINK_LIFETIME_MS)?;
         Some(Self {
@@ -107,6 +107,44 @@ impl TranscriptLink {
             last_number,
         })
     }
+}
+
+/// The permission to download the file of one public message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FileLink {
+    /// The chat.
+    pub chat: ChatId,
+    /// The number of the message.
+    pub number: u32,
+}
+
+impl FileLink {
+    /// Returns the signed link below `public_url`. It lasts as long as an email's other links.
+    pub fn sign_url(&self, state: &State, public_url: &str, now: UtcTime) -> Option<String> {
+        let claim = (self.chat.as_str(), self.number);
+        let until = now + VISITOR_TOKEN_MS_MAX;
+        let token = sign_visitor_value(FILE_LINK_PREFIX, &claim, state, until)?;
+        Some(format!("{public_url}{DOWNLOAD_PATH}?token={token}"))
+    }
+
+    /// Verifies the query of a link. Returns `None` if it is forged, revoked or expired.
+    pub fn from_query(state: &State, query: &str, now: UtcTime) -> Option<Self> {
+        // A node whose clock is behind must accept a new link.
+        let lifetime_max = VISITOR_TOKEN_MS_MAX.saturating_add(Millis::HOUR);
+        let token = find_token(query)?;
+        let (chat, number): (String, u32) =
+            verify_visitor_value(FILE_LINK_PREFIX, token, state, now, lifetime_max)?;
+        Some(Self {
+            chat: chat.into(),
+            number,
+        })
+    }
+}
+
+/// Returns the token of a link's query. Mail programs may append parameters of their own.
+fn find_token(query: &str) -> Option<&str> {
+    let mut pairs = query.split('&');
+    pairs.find_map(|pair| pair.strip_prefix("token="))
 }
 
 /// Returns a digest of a secret that only nodes of this cluster can compute.

@@ -2,14 +2,15 @@
 //!
 //! The visitor's own choice wins, then the contact's language, then the language of the text.
 
+use meridian_connectors::channel::FORWARDED_ORIGIN;
 use meridian_core::command::{Command, NewChat};
 use meridian_core::ids::{Actor, ChatId, Language, QueueId};
 use meridian_core::model::conversation::{EntryList, MessageContent};
+use meridian_core::model::email::EMAIL_CHANNEL;
 use meridian_core::state::{Chat, State};
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_language::detect_language;
-use meridian_rpc::protocol::EMAIL_CHANNEL;
 use tonic::Status;
 
 /// Number of a chat's first entries whose text can change its language.
@@ -54,8 +55,8 @@ async fn write_revision(
         let history = driver.history();
         let entries = history.read_entries(id, EntryList::Public, 1..=ENTRIES_MAX);
         let own = entries.await?.into_iter().filter(|e| e.is_by_visitor());
-        let typed = own.filter_map(|entry| entry.content.filter(is_typed));
-        texts.extend(typed.map(|content| content.text).chain([text.to_owned()]));
+        let typed = own.filter_map(|entry| entry.content.and_then(take_typed_text));
+        texts.extend(typed.chain([text.to_owned()]));
     }
 
     let texts: Vec<_> = texts.iter().map(String::as_str).collect();
@@ -108,10 +109,19 @@ fn find_better(
     (found != *current).then_some(found)
 }
 
-/// Returns false for the label of a button, and for a placeholder such as that of a sticker.
-fn is_typed(content: &MessageContent) -> bool {
-    let marks = content.channel_marks.as_ref();
-    content.choice_id.is_none() && marks.is_none_or(|marks| marks.placeholder.is_none())
+/// Returns the visitor's own words. A button's label, a placeholder and a forward have none.
+fn take_typed_text(content: MessageContent) -> Option<String> {
+    let marks = content.channel_marks.unwrap_or_default();
+    if content.choice_id.is_some() || marks.placeholder.is_some() {
+        return None;
+    }
+
+    match marks.origin.as_deref() {
+        None => Some(content.text),
+        Some(FORWARDED_ORIGIN) => None,
+        // The first line describes the origin.
+        Some(_) => Some(content.text.split_once('\n')?.1.to_owned()),
+    }
 }
 
 /// Drops a leading subject that the visitor only repeats.

@@ -22,12 +22,12 @@ pub const ATTACHMENT_BYTES_MAX: u32 = 20_000_000;
 pub const ATTACHMENTS_PATH: &str = "/attachments";
 /// Path of signed transcript links.
 pub const TRANSCRIPT_PATH: &str = "/transcript";
+/// Path of signed links to the files that do not fit a letter.
+pub const DOWNLOAD_PATH: &str = "/download";
 /// Path of signed survey links.
 pub const SURVEY_PATH: &str = "/survey";
 /// Path at which a mail server posts email.
 pub const EMAIL_PATH: &str = "/email";
-/// The channel of the chats that an email starts.
-pub const EMAIL_CHANNEL: &str = "email";
 /// Maximum size of a received email. It fits the largest attachment in base64.
 pub const EMAIL_BYTES_MAX: usize = 30_000_000;
 
@@ -50,7 +50,7 @@ pub fn request_bytes_max(service: &str) -> usize {
 pub fn is_file_path(path: &str) -> bool {
     matches!(
         path,
-        ATTACHMENTS_PATH | TRANSCRIPT_PATH | SURVEY_PATH | EMAIL_PATH
+        ATTACHMENTS_PATH | TRANSCRIPT_PATH | DOWNLOAD_PATH | SURVEY_PATH | EMAIL_PATH
     ) || path.starts_with(CHANNELS_PATH)
 }
 

@@ -80,6 +80,7 @@ async fn send_text(
             };
             count
         ],
+        page_url: String::new(),
         internal: staff.is_some(),
         staff,
     };
@@ -109,6 +110,7 @@ pub(crate) async fn serve_chat(node: &Process, anna: &mut Desktop, visitor: &str
         }],
         internal: false,
         staff: Some(staff.clone()),
+        page_url: String::new(),
     };
     call_node(node, answer, async |c, r| {
         ConversationServiceClient::new(c).send_messages(r).await

@@ -132,7 +132,7 @@ async fn generate_traffic(nodes: Vec<Channel>, mut anna: Desktop) {
                 text: "Hello".into(),
                 ..Default::default()
             }],
-            internal: false,
+            ..Default::default()
         };
         let mut client = ConversationServiceClient::new(nodes[0].clone());
         client.send_messages(greeting).await.expect("a receipt");

@@ -234,6 +234,7 @@ async fn slow_lagging_node_shows_a_signed_out_browser_nothing() {
     closed.call(SHOP, "VisitorService/LeaveChat", leave).await;
     start_in_widget(&mut running, json!({"name": "Alice"})).await;
     let mut reader = running.clone();
+    let mut guesser = closed.clone();
 
     let delay = Duration::from_millis(400);
     cluster.wan.set_delay(&link_to(follower), delay).unwrap();
@@ -245,12 +246,13 @@ async fn slow_lagging_node_shows_a_signed_out_browser_nothing() {
     tokio::join!(sign_out(closed.clone()), sign_out(running.clone()));
 
     // The copied cookies arrive before the sign-outs do.
-    let (restarted, resumed, thread) = tokio::join!(
+    let (restarted, with_address, resumed, thread) = tokio::join!(
         start_in_widget(&mut closed, json!({})),
+        start_in_widget(&mut guesser, json!({"email": "eve@example.com"})),
         start_in_widget(&mut running, json!({})),
         reader.call(SHOP, "PageService/GetWidget", json!({})),
     );
-    for response in [restarted, resumed, thread] {
+    for response in [restarted, with_address, resumed, thread] {
         assert!(response["code"].is_null(), "{response}");
         assert!(!response.to_string().contains("Alice"), "{response}");
     }

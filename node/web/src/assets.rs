@@ -20,7 +20,7 @@ use sha2::{Digest as _, Sha256};
 use crate::failover::NodeOrigins;
 
 /// Content types by extension. HTML is absent, because it must never be served without its policy.
-const CONTENT_TYPES: [(&str, &str); 8] = [
+const CONTENT_TYPES: [(&str, &str); 9] = [
     (".js", "text/javascript; charset=utf-8"),
     (".mjs", "text/javascript; charset=utf-8"),
     (".css", "text/css; charset=utf-8"),
@@ -29,6 +29,7 @@ const CONTENT_TYPES: [(&str, &str); 8] = [
     (".png", "image/png"),
     (".woff2", "font/woff2"),
     (".txt", "text/plain; charset=utf-8"),
+    (".d.ts", "text/plain; charset=utf-8"),
 ];
 
 /// The part of the content security policy that all pages share.
@@ -43,6 +44,8 @@ pub(super) struct DocumentOptions {
     pub(super) origins: Vec<String>,
     /// The other nodes that the page may use.
     pub(super) failover: NodeOrigins,
+    /// True if the page may frame the other nodes.
+    pub(super) frames_nodes: bool,
     pub(super) has_oidc: bool,
     /// True if a person can ask for a sign-in link by email.
     pub(super) emails_links: bool,
@@ -157,6 +160,11 @@ impl Assets {
         Some((headers, response).into_response())
     }
 
+    /// Serves the type definitions of the calls that a website can make.
+    pub(super) fn serve_types(&self, request: &HeaderMap) -> Option<Response> {
+        self.serve_file("meridian-chat.d.ts", request, "no-cache")
+    }
+
     fn serve_file(&self, name: &str, request: &HeaderMap, caching: &str) -> Option<Response> {
         let (_, content_type) = CONTENT_TYPES.iter().find(|(end, _)| name.ends_with(end))?;
         Some(
@@ -193,10 +201,15 @@ impl Assets {
         } else {
             ("", "require-corp")
         };
+        let frames = if options.frames_nodes && !sources.is_empty() {
+            format!("frame-src{sources}; ")
+        } else {
+            String::new()
+        };
         let policy = format!(
             "{POLICY}; connect-src 'self'{sources}; img-src 'self' blob: data:{images}{sources}; \
              script-src 'self'{sources}{scripts}; style-src 'self'{styles}; \
-             frame-ancestors {ancestors}"
+             {frames}frame-ancestors {ancestors}"
         );
         let headers = [
             ("content-security-policy", policy.as_str()),

@@ -4,7 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use meridian_proto::json::JsonMessage;
 use meridian_rpc::protocol::{
-    ATTACHMENTS_PATH, CHANNELS_PATH, EMAIL_PATH, SURVEY_PATH, TRANSCRIPT_PATH,
+    ATTACHMENTS_PATH, CHANNELS_PATH, DOWNLOAD_PATH, EMAIL_PATH, SURVEY_PATH, TRANSCRIPT_PATH,
 };
 use prost::Message as _;
 use prost_reflect::DynamicMessage;
@@ -61,7 +61,7 @@ pub(super) fn error_response(status: &Status) -> Response<Body> {
 /// Returns a 405 response if the path exists but does not take the request's HTTP method.
 pub(super) fn reject_http_method(request: &Request<Body>) -> Option<Response<Body>> {
     let path = request.uri().path();
-    let allow = if path == crate::OPENAPI || path == TRANSCRIPT_PATH {
+    let allow = if path == crate::OPENAPI || matches!(path, TRANSCRIPT_PATH | DOWNLOAD_PATH) {
         "GET"
     } else if path == EMAIL_PATH {
         "POST"

@@ -32,7 +32,7 @@ use crate::tickets::{Ticket, UsedTickets};
 const TICKET_HEADER: HeaderName = HeaderName::from_static("meridian-ticket");
 /// Response headers that the pages read.
 const EXPOSED_HEADERS: &str =
-    "meridian-cluster-uuid, meridian-pages, meridian-poll, meridian-ticket";
+    "meridian-browser, meridian-cluster-uuid, meridian-pages, meridian-poll, meridian-ticket";
 /// A cookie holds 4 KiB, and Base64 adds a third.
 const TICKET_BYTES_MAX: usize = 6 << 10;
 /// Time allowed to receive a ticket.

@@ -14,6 +14,7 @@ mod hsts;
 mod invitations;
 mod json_request;
 mod json_response;
+mod local_cookies;
 mod openapi;
 mod origins;
 mod pages;
@@ -30,7 +31,9 @@ use std::sync::Arc;
 use futures::future::Either;
 use meridian_environment::env::Network;
 use meridian_environment::settings::web::WebSettings;
-use meridian_rpc::protocol::{CHANNELS_PATH, SURVEY_PATH, TRANSCRIPT_PATH, is_file_path, is_json};
+use meridian_rpc::protocol::{
+    CHANNELS_PATH, DOWNLOAD_PATH, SURVEY_PATH, TRANSCRIPT_PATH, is_file_path, is_json,
+};
 use tokio::time::timeout;
 use tonic::Status;
 use tonic::body::Body;
@@ -118,8 +121,10 @@ where
 {
     // Signed links are opened from other sites, such as webmail. They use no browser credential.
     // Neither do webhooks, which may come through a tunnel with a public name.
-    if !matches!(request.uri().path(), TRANSCRIPT_PATH | SURVEY_PATH)
-        && !request.uri().path().starts_with(CHANNELS_PATH)
+    if !matches!(
+        request.uri().path(),
+        TRANSCRIPT_PATH | DOWNLOAD_PATH | SURVEY_PATH
+    ) && !request.uri().path().starts_with(CHANNELS_PATH)
         && let Err(status) = web.origins.check_origin(&request)
     {
         return Ok(errors::error_response(&status));

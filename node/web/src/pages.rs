@@ -3,6 +3,7 @@
 //! Pages are served before the origin check, because any website may link to one. A page's cookie
 //! becomes a bearer token or a visit here, so later checks never read cookies.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -40,6 +41,7 @@ use crate::cookies::{WebPage, is_same_origin};
 use crate::errors::error_response;
 use crate::failover::{Failover, answer_preflight};
 use crate::invitations::serve_invitation;
+use crate::local_cookies::{copy_cookies, is_local_page, restore_cookies};
 use crate::readiness::answer_readiness;
 use crate::sign_in::links::LinkRequestLimit;
 use crate::sign_in::operator_links::read_operator_link;
@@ -48,6 +50,10 @@ use crate::sign_in::{SIGN_OUT_TIMEOUT, SignIn};
 
 /// Request header with the website's signed token for a known visitor.
 const VISITOR_HEADER: &str = "meridian-visitor";
+/// Response header with the token that the widget's frame must store, or with [`NO_TOKEN`].
+const BROWSER_HEADER: &str = "meridian-browser";
+/// Tells the frame to delete its token. A proxy may drop a header without a value.
+const NO_TOKEN: &str = "none";
 /// Response header with the version of this node's pages.
 const VERSION_HEADER: &str = "meridian-pages";
 /// Response header with the cluster's UUID. A page loads its conversations anew if that changes.
@@ -136,12 +142,20 @@ impl PageServer {
         ) {
             request.extensions_mut().insert(DeskRequest);
         }
+        let is_local = is_local_page(&request, self.failover.public_url.as_deref());
+        if is_local {
+            restore_cookies(request.headers_mut());
+        }
+
         let caller = self.failover.admit_page(&mut request);
         let routed = self.route_request(request).await;
         let mut response = routed.unwrap_or_else(|status| error_response(&status).into_response());
 
         if let Some(caller) = caller {
             self.failover.finish_response(caller, &mut response);
+        }
+        if is_local {
+            copy_cookies(response.headers_mut());
         }
         // A shared cache does not know that a cookie makes a response private.
         let caching = response.headers_mut().entry(header::CACHE_CONTROL);
@@ -174,6 +188,10 @@ impl PageServer {
                     .reload_assets()?
                     .serve_loader(headers)
                     .ok_or_else(missing),
+                ("/meridian-chat.d.ts", _) => self
+                    .reload_assets()?
+                    .serve_types(headers)
+                    .ok_or_else(missing),
                 (CALLBACK_PATH, _) => {
                     let source = find_client_address(&request);
                     Ok(self.sign_in.finish_oidc(&uri, headers, source).await)
@@ -203,6 +221,9 @@ impl PageServer {
         }
         match (page, rest, reads) {
             (_, "", true) => self.serve_page(page, headers)?.ok_or_else(missing),
+            (WebPage::Embed(widget), "/store", true) => {
+                self.serve_token_store(widget, headers)?.ok_or_else(missing)
+            }
             (_, "/", true) => Ok(Redirect::to(path.trim_end_matches('/')).into_response()),
             (WebPage::Embed(widget), "/sign-out", false) => {
                 Ok(self.sign_out_visitor(widget, headers).await)
@@ -218,6 +239,9 @@ impl PageServer {
                     &assets.version,
                     headers,
                 ))
+            }
+            (WebPage::Embed(widget), "/form", true) => {
+                self.serve_form(widget, headers)?.ok_or_else(missing)
             }
             (WebPage::Embed(widget), "/invitation", true) => Ok(serve_invitation(
                 &self.driver,
@@ -275,6 +299,7 @@ impl PageServer {
         let sends_email = self.driver.state().sends_email();
         let mut options = DocumentOptions {
             origins: Vec::new(),
+            frames_nodes: matches!(page, WebPage::Embed(_)),
             failover: self.failover.list_origins(),
             // The desk has no other way in, even if the provider's set-up is incomplete.
             has_oidc: self.sign_in.code_flow.is_some()
@@ -292,6 +317,36 @@ impl PageServer {
         Ok(assets.serve_document(page.folder(), &options, request))
     }
 
+    /// Serves the form that replaces the widget in older browsers. No website may frame it.
+    fn serve_form(&self, widget: &str, request: &HeaderMap) -> Result<Option<Response>, Status> {
+        find_widget(&self.driver, widget)?;
+
+        let assets = self.reload_assets()?;
+        Ok(assets.serve_document("form", &DocumentOptions::default(), request))
+    }
+
+    /// Serves the hidden page through which another node's widget stores its token at this host.
+    fn serve_token_store(
+        &self,
+        widget: &str,
+        request: &HeaderMap,
+    ) -> Result<Option<Response>, Status> {
+        let failover = self.failover.list_origins();
+        let mut origins = find_widget(&self.driver, widget)?.origins;
+        origins.extend(failover.nodes.iter().cloned());
+        if !failover.public.is_empty() {
+            origins.push(failover.public.clone());
+        }
+
+        let options = DocumentOptions {
+            origins,
+            failover,
+            ..DocumentOptions::default()
+        };
+        let assets = self.assets.read().clone();
+        Ok(assets.serve_document("embed/store", &options, request))
+    }
+
     /// Passes a call to the API, with the page's credential.
     async fn forward_call(
         &self,
@@ -301,6 +356,7 @@ impl PageServer {
     ) -> Result<Response, Status> {
         let uri = shorten_path(request.uri(), path);
         *request.uri_mut() = uri.ok_or_else(|| invalid("path", "is malformed"))?;
+        let has_bearer = request.headers().contains_key(header::AUTHORIZATION);
         let visit = match page {
             WebPage::Embed(widget) => Some(self.attach_visit(widget, &mut request)?),
             _ => {
@@ -315,11 +371,13 @@ impl PageServer {
             Some(token) => page.store_token(token, THREAD_KEPT_MS),
             None => page.store_token("", Millis::ZERO),
         });
+        let stored = visit.and_then(|visit| choose_frame_token(&visit, has_bearer));
+        let stored = stored.map(|token| [(BROWSER_HEADER, token)]);
         let version = [(VERSION_HEADER, self.assets.read().version.clone())];
         // A page that probes a superseded node must not take it for the current cluster.
         let is_current = !self.driver.lifecycle().is_superseded();
         let cluster = is_current.then(|| [(CLUSTER_HEADER, self.driver.cluster_uuid())]);
-        Ok((cookie, version, cluster, response).into_response())
+        Ok((cookie, stored, version, cluster, response).into_response())
     }
 
     /// Verifies the credentials of a widget's call, and replaces them by its visit.
@@ -347,15 +405,16 @@ impl PageServer {
             .as_deref()
             .into_iter()
             .chain(credentials.bearer);
-        let browsers: Vec<_> = tokens
+        let browsers: BTreeSet<_> = tokens
             .filter_map(|token| BrowserToken::verify(token, widget, &self.driver.state(), now))
+            .map(|token| token.contact())
             .collect();
 
         let driver = self.driver.clone();
         // A task goes on after the page has closed.
         let revocation = tokio::spawn(async move {
-            for token in browsers {
-                revoke_browser(&driver, &WriteOrigin::default(), &token.contact()).await?;
+            for browser in browsers {
+                revoke_browser(&driver, &WriteOrigin::default(), &browser).await?;
             }
             Ok::<_, Status>(())
         });
@@ -368,6 +427,19 @@ impl PageServer {
         };
         (cookie, error_response(&status)).into_response()
     }
+}
+
+/// Returns the value of [`BROWSER_HEADER`], or `None` if the frame's token stays as it is.
+///
+/// Only a call without the cookie gets a token. The first call with both shows that the browser
+/// keeps cookies, and the frame then deletes its copy.
+fn choose_frame_token(visit: &WidgetVisit, has_bearer: bool) -> Option<String> {
+    if visit.has_cookie {
+        return has_bearer.then(|| NO_TOKEN.to_owned());
+    }
+
+    let token = visit.new_cookie.get()?;
+    Some(token.as_deref().unwrap_or(NO_TOKEN).to_owned())
 }
 
 fn read_credentials<'a>(widget: &str, request: &'a HeaderMap) -> WidgetCredentials<'a> {
@@ -393,8 +465,10 @@ fn shorten_path(uri: &Uri, end: &str) -> Option<Uri> {
 
 fn is_page_request(request: &Request<Body>) -> bool {
     let path = request.uri().path();
-    let is_shared = matches!(path, "/" | "/favicon.ico" | "/widget.js" | CALLBACK_PATH)
-        || path.starts_with("/assets/")
+    let is_shared = matches!(
+        path,
+        "/" | "/favicon.ico" | "/widget.js" | "/meridian-chat.d.ts" | CALLBACK_PATH
+    ) || path.starts_with("/assets/")
         || path.starts_with(IMAGES_PATH);
     is_shared && request.method().is_safe() || WebPage::split_path(path).is_some()
 }

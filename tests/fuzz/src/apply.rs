@@ -343,6 +343,7 @@ impl ApplyFuzzer {
         let assignment = known.map_or(0, |c| c.assignment);
         match kind {
             8 => Command::FollowUpChat(Box::new(FollowUp {
+                files: Vec::new(),
                 new: gen_new_chat(source),
                 by: Participant {
                     person: if source.once_in(2) {
@@ -353,6 +354,7 @@ impl ApplyFuzzer {
                     epoch,
                 },
                 text: gen_text(source),
+                spans: Vec::new(),
                 recipient: None,
                 visitor_wrote_at: UtcTime::EPOCH,
             })),

@@ -1,10 +1,23 @@
-//! Fuzzes the masking of card numbers and the event ids of streams.
+//! Fuzzes the masking of card numbers, Markdown and the event ids of streams.
 
 use meridian_chat_api::conversation::cursor::{apply_staff_id, format_staff_id, parse_visitor_id};
+use meridian_core::limits::MESSAGE_BYTES_MAX;
 use meridian_engine::card_numbers::mask_text;
+use meridian_engine::convert::formatting::spans_to_api;
+use meridian_markup::parse_markdown;
 use meridian_proto::livechat::v1::ConversationCursor;
 
 use crate::source::FuzzInput;
+
+/// Checks that any text gives a message with valid spans, and HTML without a script.
+pub fn markdown(data: &[u8]) {
+    let typed = String::from_utf8_lossy(data);
+    let parsed = parse_markdown(&typed, MESSAGE_BYTES_MAX);
+
+    assert_eq!(parsed.text.is_empty(), typed.is_empty());
+    assert_eq!(spans_to_api(parsed.view()).len(), parsed.spans.len());
+    assert!(!parsed.view().to_html().contains("<script"));
+}
 
 /// Checks that masking replaces only digits, and that no surrounding text hides a card number.
 pub fn cards(data: &[u8]) {

@@ -1,5 +1,6 @@
 //! Fuzzes the inputs of attachments, transcripts and email.
 
+use meridian_core::limits::FILE_NAME_BYTES_MAX;
 use meridian_core::model::access::Secret;
 use meridian_core::model::conversation::{Attachment, EntryList, Person};
 use meridian_core::state::{Entity, State};
@@ -36,9 +37,15 @@ fn check_name(name: &str, content: &[u8]) {
     let header = format_disposition(name);
     assert!(header.bytes().all(|b| b == b' ' || b.is_ascii_graphic()));
     assert_eq!(header.matches(['"', ';', '\\']).count(), 4, "{header}");
-    if check_file_name(name, &[".txt".to_owned()]).is_ok() {
-        assert!(!name.contains(['/', '\n', '\0']));
-        assert_eq!(detect_media_type(name, content), "application/octet-stream");
+
+    let name = clean_file_name(name);
+    assert!((1..=FILE_NAME_BYTES_MAX).contains(&name.len()));
+    assert!(!name.contains(['/', '\n', '\0']));
+    if name.ends_with(".txt") {
+        assert_eq!(
+            detect_media_type(&name, content),
+            "application/octet-stream"
+        );
     }
 }
 

@@ -13,6 +13,7 @@ use meridian_core::model::event::SurveyKind;
 use meridian_core::model::language::ResolvedLanguage;
 use meridian_core::model::quality::{ChatFeedback, Feedback, Grade, Review};
 use meridian_core::model::*;
+use meridian_markup::{Style, TextSpan};
 use meridian_time::{Millis, UtcTime};
 
 use crate::source::FuzzInput;
@@ -148,6 +149,7 @@ pub fn gen_conversation_command(
             sender: source.choose(&["a", "b"]).to_owned(),
             first_sequence: number,
             by_email: source.once_in(8),
+            page_url: String::new(),
             messages: source.vec_of(3, |source| gen_text(source).as_str().into()),
         }),
         4 => {
@@ -190,6 +192,11 @@ fn gen_bot_command(
             epoch,
             turn,
             say: gen_text(source),
+            spans: source.vec_of(1, |source| TextSpan {
+                start: 0,
+                end: gen_number(source, &[1, 1, 1, 0, u32::MAX]),
+                style: Style::Bold,
+            }),
             choices: source.vec_of(3, |source| Choice {
                 id: source.choose(&["", "person", "solved"]).to_owned(),
                 text: gen_text(source),
@@ -321,6 +328,7 @@ pub fn gen_workspace(source: &mut FuzzInput<'_>) -> Workspace {
             interrupting: s.once_in(2),
         }),
         support_addresses: Vec::new(),
+        email_signature: String::new(),
         email_unread_after_ms: Millis::SECOND,
         scorecard: Vec::new(),
         review_sample_size: 3,

@@ -36,7 +36,7 @@ pub use archive::archive;
 pub use calendar::{ical, plan};
 pub use clients::{address, frames, json, tokens, trace};
 pub use configuration::{api, config};
-pub use conversation::{cards, cursor};
+pub use conversation::{cards, cursor, markdown};
 pub use disk::{directory, log, snapshot};
 pub use durable::{command, state};
 pub use email::email;
@@ -49,7 +49,7 @@ pub use words::words;
 pub type FuzzTarget = (&'static str, fn(&[u8]));
 
 /// Every target, by name.
-pub const TARGETS: [FuzzTarget; 28] = [
+pub const TARGETS: [FuzzTarget; 29] = [
     ("address", address),
     ("api", api),
     ("apply", apply),
@@ -67,6 +67,7 @@ pub const TARGETS: [FuzzTarget; 28] = [
     ("ical", ical),
     ("json", json),
     ("log", log),
+    ("markdown", markdown),
     ("pages", pages),
     ("plan", plan),
     ("raft", raft),

@@ -267,6 +267,7 @@ fn build_message(size: WriteSize) -> Command {
         first_sequence: 1,
         messages: vec!["x".repeat(bytes).as_str().into()],
         by_email: false,
+        page_url: String::new(),
     })
 }
 

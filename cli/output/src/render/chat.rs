@@ -138,6 +138,7 @@ fn list_optional_fields(chat: &api::Chat, clock: &DisplayClock) -> Vec<(&'static
         ("note", non_empty(&chat.note)),
         ("time zone", non_empty(&chat.time_zone)),
         ("page", non_empty(&chat.page_url)),
+        ("latest page", non_empty(&chat.latest_page_url)),
         ("invitation", non_empty(&chat.invitation)),
         ("continues", non_empty(&chat.previous_chat_id)),
         (

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use meridian_identity::credentials::AccessRole;
 use meridian_identity::credentials::AccessRole::*;
 use meridian_rpc::protocol::{
-    ATTACHMENTS_PATH, CHANNELS_PATH, EMAIL_PATH, SURVEY_PATH, TRANSCRIPT_PATH,
+    ATTACHMENTS_PATH, CHANNELS_PATH, DOWNLOAD_PATH, EMAIL_PATH, SURVEY_PATH, TRANSCRIPT_PATH,
 };
 
 /// The methods of a service, each with its allowed roles. Operators may call every method.
@@ -308,8 +308,8 @@ impl AccessRules {
         if path == EMAIL_PATH {
             return Some(AccessRule::Roles(VISITORS));
         }
-        // Transcript and survey links carry their own signature.
-        if service == HEALTH || matches!(path, TRANSCRIPT_PATH | SURVEY_PATH) {
+        // Links to transcripts, files and surveys carry their own signature.
+        if service == HEALTH || matches!(path, TRANSCRIPT_PATH | DOWNLOAD_PATH | SURVEY_PATH) {
             return Some(AccessRule::Open);
         }
         // A messenger's webhook carries its provider's secret or signature.

@@ -156,6 +156,8 @@ pub struct WidgetVisit {
     pub claims: Option<VisitorClaims>,
     /// The browser's identity. It may belong to the previous user of the computer.
     pub browser: Option<BrowserToken>,
+    /// True if the cookie, and not a bearer token, has proved the browser's identity.
+    pub has_cookie: bool,
     /// The cookie's new token; `None` deletes the cookie.
     pub new_cookie: OnceLock<Option<String>>,
 }
@@ -172,6 +174,7 @@ impl WidgetVisit {
             access: None,
             claims: None,
             browser: None,
+            has_cookie: false,
             new_cookie: OnceLock::new(),
         };
 
@@ -218,14 +221,16 @@ impl WidgetVisit {
             None => None,
         };
 
-        let mut tokens = credentials
-            .cookie
-            .as_deref()
-            .into_iter()
-            .chain(credentials.bearer);
-        self.browser = tokens.find_map(|token| {
-            BrowserToken::verify(token, self.widget.id.as_str(), &driver.state(), now)
-        });
+        let widget = self.widget.id.as_str();
+        let cookie = credentials.cookie.as_deref();
+        self.browser =
+            cookie.and_then(|token| BrowserToken::verify(token, widget, &driver.state(), now));
+        self.has_cookie = self.browser.is_some();
+        if !self.has_cookie
+            && let Some(token) = credentials.bearer
+        {
+            self.browser = BrowserToken::verify(token, widget, &driver.state(), now);
+        }
 
         self.access = match &self.claims {
             Some(claims) => {

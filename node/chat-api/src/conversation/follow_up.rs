@@ -6,8 +6,10 @@ use std::sync::Arc;
 use meridian_admission::access::chats::ChatCaller;
 use meridian_admission::request::{audit_actor, origin_of, principal_of, request_key};
 use meridian_core::command::{Command, FollowUp, NewChat};
-use meridian_core::ids::Actor;
-use meridian_core::model::conversation::{Person, VisitorProof};
+use meridian_core::ids::{Actor, ChatId};
+use meridian_core::model::conversation::{
+    Attachment, EntryList, Person, ScanVerdict, VisitorProof,
+};
 use meridian_core::model::effect::{Answer, Reject};
 use meridian_core::model::quality::{ChatFeedback, Feedback};
 use meridian_core::state::{Chat, State};
@@ -16,21 +18,24 @@ use meridian_engine::contacts::{continue_chat, list_record_chats};
 use meridian_engine::convert::channel::channel_activity_to_api;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::Driver;
+use meridian_engine::grants::UploadScope;
 use meridian_engine::rewrite::record_feedback;
-use meridian_integrations::email::EMAIL_CHANNEL;
-use meridian_integrations::email::service::EmailHandler;
+use meridian_integrations::attachment_store::list_sent_ids;
 use meridian_mutants::{self as mutants, Mutant};
 use meridian_proto::livechat::v1::{FollowUpChatRequest, FollowUpChatResponse};
 use meridian_rpc::status::{conflict, invalid, reject_status};
 use meridian_time::UtcTime;
 use tonic::{Request, Status};
 
+use super::ConversationHandler;
+use super::formatting::read_text;
+
 /// Starts a linked chat with the caller's message. A dry run only checks that it could.
 pub(super) async fn follow_up_chat(
-    driver: &Driver,
-    email: &EmailHandler,
+    handler: &ConversationHandler,
     request: Request<FollowUpChatRequest>,
 ) -> Result<FollowUpChatResponse, Status> {
+    let driver: &Driver = &handler.driver;
     let origin = origin_of(&request);
     let principal = principal_of(&request);
     let request = request.into_inner();
@@ -57,7 +62,11 @@ pub(super) async fn follow_up_chat(
     let newest = chats.first().unwrap_or(&closed);
     let mut follow_up = build_follow_up(driver, &caller, &closed, newest);
     follow_up.new.visit.view_index = NonZeroU64::new(view_index);
-    follow_up.text = request.text.trim().to_owned();
+    let typed = request.text.trim().to_owned();
+    let formatted = read_text(driver, &follow_up.by.person, typed, request.format)?;
+    follow_up.text = formatted.text;
+    follow_up.spans = formatted.spans;
+
     let mut response = describe_delivery(&driver.state(), &follow_up, newest);
     if request.dry_run {
         let admitted = driver.state().admit_follow_up(&follow_up);
@@ -65,7 +74,18 @@ pub(super) async fn follow_up_chat(
     }
 
     if !response.email.is_empty() {
-        email.admit_follow_up(&caller)?;
+        handler.email.admit_follow_up(&caller)?;
+    }
+
+    let files = verify_receipts(
+        &driver.state(),
+        &caller,
+        &closed,
+        &request.attachment_receipts,
+    )?;
+    follow_up.files.clone_from(&files);
+    if !files.is_empty() && !driver.is_retry(&key, &actor) {
+        copy_files(handler, &closed.id, &follow_up.new.chat, &files).await?;
     }
 
     let command = Command::FollowUpChat(Box::new(follow_up));
@@ -74,6 +94,10 @@ pub(super) async fn follow_up_chat(
         return Err(Status::internal("a chat was started without an id"));
     };
     response.chat_id = chat.to_string();
+
+    // A sweep may have deleted the copies while their chat did not exist yet.
+    copy_files(handler, &closed.id, &chat, &files).await?;
+    delete_uploads(handler, &closed, &files).await;
 
     // An agent must not take their own low rating off the supervisors' list.
     let is_supervisor = matches!(caller.participant.person, Person::Supervisor(_));
@@ -86,6 +110,69 @@ pub(super) async fn follow_up_chat(
         record_feedback(driver, RequestKey::default(), actor, origin, resolution).await?;
     }
     Ok(response)
+}
+
+/// Returns the files that the caller has uploaded to the closed chat.
+fn verify_receipts(
+    state: &State,
+    caller: &ChatCaller,
+    closed: &Chat,
+    receipts: &[String],
+) -> Result<Vec<Attachment>, Status> {
+    let scope = UploadScope {
+        chat: &closed.id,
+        person: &caller.participant.person,
+        list: EntryList::Public,
+    };
+
+    let mut files = Vec::new();
+    for receipt in receipts {
+        let file = scope.verify_receipt(state, receipt);
+        let file = file.ok_or_else(report_lost_upload)?;
+        if file.verdict == ScanVerdict::Blocked {
+            let problem = format!("the scanner blocked '{}'; leave it out", file.name);
+            return Err(invalid("attachment_receipts", &problem));
+        }
+        files.push(file);
+    }
+    Ok(files)
+}
+
+/// Gives a follow-up its own copies of files, because its chat outlasts the closed one.
+async fn copy_files(
+    handler: &ConversationHandler,
+    from: &ChatId,
+    to: &ChatId,
+    files: &[Attachment],
+) -> Result<(), Status> {
+    for file in files {
+        let store = handler.attachments.as_ref();
+        let store = store.ok_or_else(report_lost_upload)?;
+        if !store.copy_file(from, to, file).await? {
+            return Err(report_lost_upload());
+        }
+    }
+    Ok(())
+}
+
+/// Deletes the closed chat's copies of files, except those that its own messages have.
+async fn delete_uploads(handler: &ConversationHandler, closed: &Arc<Chat>, files: &[Attachment]) {
+    let Some(store) = handler.attachments.as_ref().filter(|_| !files.is_empty()) else {
+        return;
+    };
+    // A receipt never expires, so it may be that of a file which was sent before the close.
+    let Ok(sent) = list_sent_ids(handler.driver.history(), closed.clone()).await else {
+        return;
+    };
+
+    for file in files.iter().filter(|file| !sent.contains(&file.id)) {
+        store.delete_file(&closed.id, &file.id).await;
+    }
+}
+
+fn report_lost_upload() -> Status {
+    let problem = "has a file that is not your recent upload to this chat; upload it again";
+    invalid("attachment_receipts", problem)
 }
 
 /// Rejects an open or blocked chat. The core sees neither if the chat has no contact.
@@ -127,7 +214,7 @@ fn build_follow_up(driver: &Driver, caller: &ChatCaller, closed: &Chat, newest: 
     new.visit.signed_out |= newest.visit.signed_out;
     new.visit.source = None;
     new.visit.invitation = None;
-    if closed.channel.as_str() != EMAIL_CHANNEL {
+    if !closed.is_by_email() {
         new.visit.proof = VisitorProof::Other;
     }
 
@@ -138,6 +225,8 @@ fn build_follow_up(driver: &Driver, caller: &ChatCaller, closed: &Chat, newest: 
         new,
         by: caller.participant.clone(),
         text: String::new(),
+        spans: Vec::new(),
+        files: Vec::new(),
         recipient: link.map(|link| link.recipient.clone()),
         visitor_wrote_at: link.map_or(UtcTime::EPOCH, |link| link.visitor_wrote_at),
     }

@@ -12,6 +12,7 @@ use meridian_engine::history::HistoryReader;
 use meridian_engine::pagination::parse_page_size;
 use meridian_proto::livechat::v1::{ConversationEntry, ListEntriesRequest, ListEntriesResponse};
 use meridian_rpc::status::not_found;
+use prost::Message;
 use tonic::Status;
 
 use super::translate::fill_translations;
@@ -130,6 +131,7 @@ pub(super) async fn read_page(
         page.extend(entries.into_iter().take_while(|entry| {
             let fits = bytes < PAGE_BYTES_MAX;
             bytes += entry.text.len() + entry.quoted_text.len();
+            bytes += entry.spans.iter().map(Message::encoded_len).sum::<usize>();
             bytes += entry.translation.as_ref().map_or(0, |t| t.text.len());
             fits
         }));

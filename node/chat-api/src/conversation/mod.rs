@@ -4,6 +4,7 @@ mod activity;
 pub mod cursor;
 mod follow;
 mod follow_up;
+mod formatting;
 mod list;
 mod send;
 #[cfg(test)]
@@ -100,7 +101,7 @@ impl ConversationService for ConversationHandler {
         &self,
         request: Request<FollowUpChatRequest>,
     ) -> Result<Response<FollowUpChatResponse>, Status> {
-        let response = follow_up::follow_up_chat(&self.driver, &self.email, request);
+        let response = follow_up::follow_up_chat(self, request);
         response.await.map(Response::new)
     }
 

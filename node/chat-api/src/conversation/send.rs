@@ -21,6 +21,7 @@ use meridian_telemetry::metrics;
 use tonic::Status;
 
 use super::ConversationHandler;
+use super::formatting::read_text;
 use super::list::{catch_up, read_newest_number};
 
 /// Number of a chat's newest entries whose addresses may get a copy.
@@ -52,6 +53,7 @@ impl ConversationHandler {
             sender: request.sender_id,
             first_sequence: request.first_sequence,
             by_email: false,
+            page_url: request.page_url,
             messages: request
                 .messages
                 .into_iter()
@@ -227,8 +229,10 @@ fn build_content(
         copies: message.copies,
         ..Envelope::default()
     });
+    let formatted = read_text(driver, scope.person, message.text, message.format)?;
     Ok(MessageContent {
-        text: message.text,
+        text: formatted.text,
+        spans: formatted.spans,
         translation: None,
         choices: Vec::new(),
         choice_id: non_empty(message.choice_id),

@@ -48,9 +48,10 @@ impl VisitorThread<'_> {
         };
 
         // A lagging replica would miss a new chat, or resume one that has ended.
-        self.driver.wait_linearizable().await?;
         if let VisitorAccess::Signed(contact) = access {
             self.sign_in(origin, contact, open_chat).await?;
+        } else {
+            self.driver.wait_linearizable().await?;
         }
         let mut chats = self.list_owned_chats().await?;
         if let VisitorAccess::Browser(token) = access {

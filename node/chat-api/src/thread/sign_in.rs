@@ -1,5 +1,7 @@
 //! Handles a website's token: adopts the tab's chat, or revokes the previous user's browser.
 
+use std::num::NonZeroU64;
+
 use meridian_admission::access::widget::VisitorAccess;
 use meridian_core::command::Command;
 use meridian_core::ids::{ContactId, OrEmpty};
@@ -16,33 +18,65 @@ use super::VisitorThread;
 
 impl VisitorThread<'_> {
     /// Brings the browser and the open chats in line with the website's token for `contact`.
+    ///
+    /// This replica is up to date afterwards.
     pub(super) async fn sign_in(
         self,
         origin: &WriteOrigin,
         contact: &ContactId,
         open_chat: &str,
     ) -> Result<(), Status> {
-        let Some(claims) = self.visit.claims.as_ref().map(read_claims) else {
-            return Ok(());
-        };
+        let claims = self.visit.claims.as_ref().map(read_claims);
+        let claims = claims.unwrap_or_default();
 
-        if let Some(token) = &self.visit.browser {
-            let signed_in = Some(token.digest_contact(contact));
-            if token.signed_in.is_some() && token.signed_in != signed_in {
+        match &self.visit.browser {
+            Some(token) if has_other_user(token, contact) => {
                 revoke_browser(self.driver, origin, &token.contact()).await?;
                 self.store_cookie(None)?;
-            } else {
+            }
+            Some(token) => {
+                let view_index = NonZeroU64::new(self.driver.state().meta().index);
+                let first = match self.plan_adoption(token, contact, open_chat).await? {
+                    Some(adoption) => Some(build_adoption(adoption, &claims, view_index)),
+                    None => self.plan_new_claims(contact, &claims),
+                };
+                self.catch_up(origin, first).await?;
+
                 if let Some(adoption) = self.plan_adoption(token, contact, open_chat).await? {
-                    self.adopt_chat(origin, adoption, &claims).await?;
+                    let command = build_adoption(adoption, &claims, None);
+                    ignore_rejection(write_idempotent(self.driver, origin, command).await)?;
                 }
                 self.store_cookie(Some(&BrowserToken {
-                    signed_in,
+                    signed_in: Some(token.digest_contact(contact)),
                     ..token.clone()
                 }))?;
             }
+            None => {
+                let first = self.plan_new_claims(contact, &claims);
+                self.catch_up(origin, first).await?;
+            }
         }
 
-        Ok(self.apply_new_claims(origin, contact, claims).await?)
+        if let Some(command) = self.plan_new_claims(contact, &claims) {
+            ignore_rejection(write_idempotent(self.driver, origin, command).await)?;
+        }
+        Ok(())
+    }
+
+    /// Brings this replica up to date. A write that its own view calls for replaces the read.
+    async fn catch_up(
+        self,
+        origin: &WriteOrigin,
+        command: Option<Command>,
+    ) -> Result<(), WriteError> {
+        if let Some(command) = command {
+            match write_idempotent(self.driver, origin, command).await {
+                // A command can be rejected before it reaches the log.
+                Err(WriteError::Rejected(_)) => {}
+                other => return other,
+            }
+        }
+        self.driver.wait_linearizable().await
     }
 
     /// Returns the adoption of the tab's chat, if that is open and the browser began it.
@@ -78,45 +112,40 @@ impl VisitorThread<'_> {
             details: record.details,
             profile: record.profile,
             previous_chat: chats.first().map(|chat| chat.id.clone()),
+            view_index: None,
         }))
     }
 
-    async fn adopt_chat(
-        self,
-        origin: &WriteOrigin,
-        mut adoption: Adoption,
-        claims: &ContactChange,
-    ) -> Result<(), WriteError> {
-        merge_change(claims, &mut adoption.details, &mut adoption.profile);
-
-        let command = Command::AdoptChat(Box::new(adoption));
-        ignore_rejection(write_idempotent(self.driver, origin, command).await)
-    }
-
-    /// Updates the contact's open chats if the website's claims have changed since their start.
-    async fn apply_new_claims(
-        self,
-        origin: &WriteOrigin,
-        contact: &ContactId,
-        claims: ContactChange,
-    ) -> Result<(), WriteError> {
-        let outdated = self
-            .driver
-            .state()
+    /// Returns the update of the contact's open chats, if the website's claims have changed.
+    fn plan_new_claims(self, contact: &ContactId, claims: &ContactChange) -> Option<Command> {
+        let state = self.driver.state();
+        let outdated = state
             .chats_of_contact(Some(contact))
-            .find(|c| !c.is_closed() && Some(c.profile.claims_digest) != claims.claims_digest)
-            .map(|chat| chat.id.clone());
-        let Some(chat) = outdated else {
-            return Ok(());
-        };
+            .find(|c| !c.is_closed() && Some(c.profile.claims_digest) != claims.claims_digest)?;
 
-        let command = Command::UpdateContact {
-            chat,
-            change: Box::new(claims),
+        Some(Command::UpdateContact {
+            chat: outdated.id.clone(),
+            change: Box::new(claims.clone()),
             all_chats: true,
-        };
-        ignore_rejection(write_idempotent(self.driver, origin, command).await)
+        })
     }
+}
+
+/// Returns true if another contact has signed in with the browser.
+fn has_other_user(token: &BrowserToken, contact: &ContactId) -> bool {
+    let user = token.signed_in.as_ref();
+    user.is_some_and(|user| *user != token.digest_contact(contact))
+}
+
+/// Completes an adoption. With `view_index`, the core rejects it if it rests on a stale view.
+fn build_adoption(
+    mut adoption: Adoption,
+    claims: &ContactChange,
+    view_index: Option<NonZeroU64>,
+) -> Command {
+    merge_change(claims, &mut adoption.details, &mut adoption.profile);
+    adoption.view_index = view_index;
+    Command::AdoptChat(Box::new(adoption))
 }
 
 /// Returns the fields that were given in `chat` itself. The others came from the browser's previous

@@ -92,7 +92,8 @@ impl ChatStarter {
     ///
     /// A running chat is resumed, and the limit on new addresses would confirm a guessed one.
     pub(crate) fn reveals_view(&self) -> bool {
-        self.running.is_some() || self.typed.email.is_some()
+        let may_guess = self.typed.email.is_some() && !self.inherited.details.email.is_empty();
+        self.running.is_some() || may_guess
     }
 
     /// Returns the visitor's running chat, unless the request is the retry of a start.
@@ -151,6 +152,21 @@ impl VisitorThread<'_> {
         request: &StartChatRequest,
     ) -> Result<ChatStarter, Status> {
         self.visit.check_queue(&request.queue_id)?;
+        let local = self.read_starter(request).await;
+        // A stale view may reject a valid link. The core checks only the view of a contact.
+        let has_contact = matches!(&local, Ok(starter) if starter.contact.is_some());
+        if has_contact || !self.is_link() {
+            return local;
+        }
+
+        self.driver.wait_linearizable().await?;
+        let mut starter = self.read_starter(request).await?;
+        starter.view_index = 0;
+        Ok(starter)
+    }
+
+    /// Identifies the visitor from this replica's view, which may be stale.
+    async fn read_starter(self, request: &StartChatRequest) -> Result<ChatStarter, Status> {
         let namespace = browser_namespace(self.visit.widget.id.as_str());
         // A retry may come with or without the new cookie, so all browsers share an actor.
         let mut starter = ChatStarter {
@@ -167,13 +183,7 @@ impl VisitorThread<'_> {
             return Ok(starter);
         };
 
-        // A stale view would reject a valid link, so no write would come to check it.
-        if access.is_link() {
-            self.driver.wait_linearizable().await?;
-        } else {
-            starter.view_index = self.driver.state().meta().index;
-        }
-
+        starter.view_index = self.driver.state().meta().index;
         let mut chats = self.list_owned_chats().await?;
         let is_browser = matches!(access, VisitorAccess::Browser(_));
         if is_browser && chats.iter().any(|chat| chat.visit.signed_out) {

@@ -1,5 +1,6 @@
 //! Parses and checks a bot's answer.
 
+use meridian_proto::livechat::v1::TextFormat;
 use serde_json::Value;
 
 const SAY_BYTES_MAX: usize = 16 << 10;
@@ -14,6 +15,8 @@ const SKILL_LEVEL_MAX: u32 = 10;
 pub struct BotAnswer {
     /// The message to the visitor; only a hand-over may omit it.
     pub say: String,
+    /// The syntax of the message.
+    pub format: TextFormat,
     /// The buttons under the message.
     pub choices: Vec<BotChoice>,
     /// The next step.
@@ -68,7 +71,7 @@ pub enum AnswerError {
     #[error("it is not a JSON object")]
     NotAnObject,
     /// A field is not part of the protocol.
-    #[error("it has a field other than say, choices, then, note, skills and queueId")]
+    #[error("it has a field other than say, format, choices, then, note, skills and queueId")]
     UnknownField,
     /// A field has a wrong value.
     #[error("`{field}` must be {expected}")]
@@ -98,6 +101,7 @@ impl BotAnswer {
         for (name, value) in fields.iter().filter(|(_, value)| !value.is_null()) {
             match name.as_str() {
                 "say" => answer.say = parse_text("say", value)?,
+                "format" => answer.format = parse_format(value)?,
                 "choices" => answer.choices = parse_choices(value)?,
                 "then" => answer.then = parse_next_step(value)?,
                 "note" => answer.note = parse_text("note", value)?,
@@ -143,6 +147,14 @@ impl BotAnswer {
 fn parse_text(field: &'static str, value: &Value) -> Result<String, AnswerError> {
     let text = value.as_str().ok_or(reject_field(field, "a string"))?;
     Ok(text.trim().to_owned())
+}
+
+fn parse_format(value: &Value) -> Result<TextFormat, AnswerError> {
+    match value.as_str() {
+        Some("plain") => Ok(TextFormat::Unspecified),
+        Some("markdown") => Ok(TextFormat::Markdown),
+        _ => Err(reject_field("format", "plain or markdown")),
+    }
 }
 
 fn parse_next_step(value: &Value) -> Result<NextStep, AnswerError> {
@@ -208,6 +220,7 @@ mod tests {
             (r#"{"4711": "Hi"}"#, "a field other than"),
             (r#"{"say": " "}"#, "`say`"),
             (r#"{"say": 4711}"#, "`say`"),
+            (r#"{"say": "Hi", "format": "4711"}"#, "`format`"),
             (r#"{"say": "Hi", "then": "4711"}"#, "`then`"),
             (r#"{"say": "Hi", "choices": [{"id": "4711"}]}"#, "`choices`"),
             (r#"{"say": "Hi", "skills": {"4711": -1}}"#, "`skills`"),

@@ -1,5 +1,6 @@
 //! Lets a language model answer a turn. It can only write, ask whether that helped, or hand over.
 
+use meridian_proto::livechat::v1::TextFormat;
 use serde_json::{Value, json};
 
 use super::answer::reject_field;
@@ -14,7 +15,8 @@ const TOKENS_MAX: u32 = 2_048;
 /// Maximum size of the saved answers in a prompt.
 const SAVED_ANSWERS_BYTES_MAX: usize = 8 << 10;
 
-const RULES: &str = "You are a bot in a company's support chat. Be brief, and use plain text. \
+const RULES: &str = "You are a bot in a company's support chat. Be brief. \
+    You may use Markdown for bold, lists, code and links, but no tables, images or HTML. \
     Take facts only from this message, and promise nothing. Reply with a JSON object. \
     \"say\" is your message to the visitor. \"then\" is one of:\n\
     - \"wait\" if you greet the visitor or ask something\n\
@@ -121,6 +123,7 @@ fn parse_output(text: &str) -> Result<BotAnswer, AnswerError> {
 
     let mut answer = BotAnswer {
         say: output["say"].as_str().unwrap_or_default().trim().to_owned(),
+        format: TextFormat::Markdown,
         ..BotAnswer::default()
     };
     match output["then"].as_str() {
@@ -199,6 +202,7 @@ mod tests {
         let answer = parse_output(fenced).unwrap();
         assert_eq!(answer.choices, ["solved", "person"].map(build_choice));
         assert_eq!(answer.queue_id, "");
+        assert_eq!(answer.format, TextFormat::Markdown);
 
         assert!(parse_output(r#"{"say": "Bye", "then": "close"}"#).is_err());
         assert!(parse_output(r#"{"say": "", "then": "answered"}"#).is_err());

@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use crate::channel::{InboundContent, InboundMessage, PERSON_BUTTON, collect_texts};
+use crate::channel::*;
 
 /// Precedes the id of a callback query in [`InboundMessage::id`].
 pub(super) const CLICK_PREFIX: &str = "click:";
@@ -59,8 +59,23 @@ pub(super) fn parse_update(id: i64, update: &Value) -> Option<InboundMessage> {
         quote: quote.unwrap_or_default().to_owned(),
         text,
         content,
+        origin: message.get("forward_origin").map(describe_forward),
         ..parse_sender(&message["chat"], &message["from"])?
     })
+}
+
+/// Names the first author of a forwarded message: a user, a hidden user, a group or a channel.
+fn describe_forward(origin: &Value) -> MessageOrigin {
+    let names = [
+        join_texts(&origin["sender_user"], &["first_name", "last_name"]),
+        join_texts(origin, &["sender_user_name"]),
+        join_texts(&origin["sender_chat"], &["title"]),
+        join_texts(&origin["chat"], &["title"]),
+    ];
+    MessageOrigin {
+        kind: FORWARDED_ORIGIN,
+        details: names.concat(),
+    }
 }
 
 /// Returns the id of a message within its chat; empty = there is no message.
@@ -132,7 +147,9 @@ fn parse_content(message: &Value) -> Option<(InboundContent, String)> {
         return Some((InboundContent::Placeholder(kind), details));
     }
 
-    Some(match text.split(' ').next() {
+    // A forwarded command is not the visitor's.
+    let is_own = message.get("forward_origin").is_none();
+    Some(match text.split(' ').next().filter(|_| is_own) {
         // A link's parameter is one word. More words are a question.
         Some("/start") if text.split(' ').count() <= 2 => (InboundContent::Start, String::new()),
         Some("/person") => (
@@ -271,6 +288,23 @@ mod tests {
         message["quote"] = json!({"text": "blue"});
         let part = parse_update(2, &json!({"edited_message": message})).unwrap();
         assert_eq!([part.id, part.target, part.quote], ["edit:2", "8", "blue"]);
+    }
+
+    #[test]
+    fn a_forward_names_its_author_and_is_no_command() {
+        for origin in [
+            json!({"sender_user": {"first_name": "Ana", "last_name": "Lima"}}),
+            json!({"sender_user_name": "Ana Lima"}),
+            json!({"sender_chat": {"title": "Ana Lima"}}),
+            json!({"chat": {"title": "Ana Lima"}}),
+        ] {
+            let chat = json!({"id": 5, "type": "private"});
+            let message = json!({"chat": chat, "text": "/start", "forward_origin": origin});
+            let parsed = parse_update(1, &json!({"message": message})).unwrap();
+
+            assert_eq!(parsed.content, InboundContent::Text);
+            assert_eq!(parsed.origin.unwrap().details, "Ana Lima");
+        }
     }
 
     #[test]

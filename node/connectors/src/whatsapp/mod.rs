@@ -1,6 +1,7 @@
 //! The WhatsApp Cloud API.
 
 mod outgoing;
+mod signs;
 #[cfg(test)]
 mod tests;
 mod webhook;

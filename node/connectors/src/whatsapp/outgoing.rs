@@ -2,10 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use meridian_markup::{Formatted, FormattedText};
 use serde_json::{Value, json};
 
+use super::signs::render_signs;
 use super::webhook::is_phone_number;
-use crate::channel::{ChannelButton, OutboundFile, OutboundMessage, split_text};
+use crate::channel::*;
 
 /// Longest text message, in UTF-16 code units like all lengths here.
 const TEXT_MAX: usize = 4096;
@@ -72,12 +74,13 @@ fn list_parts(message: &OutboundMessage, media_id: &str) -> Vec<MessagePart> {
     }
 
     let mut parts = Vec::new();
-    let mut text = message.text.trim();
+    let trimmed = trim_text(message.text.view());
+    let mut text = trimmed.view();
     if let Some(file) = &message.file {
         let (kind, mut media) = describe_file(file, media_id);
         let has_caption = kind != "audio" && message.buttons.is_empty();
-        if has_caption && (1..=BODY_MAX).contains(&count_units(text)) {
-            media["caption"] = std::mem::take(&mut text).into();
+        if has_caption && (1..=BODY_MAX).contains(&count_units(&render_signs(text))) {
+            media["caption"] = render_signs(std::mem::take(&mut text)).into();
         }
         parts.push((kind, media));
     }
@@ -103,25 +106,42 @@ fn describe_file(file: &OutboundFile, id: &str) -> MessagePart {
     (kind, json!({"id": id}))
 }
 
-fn list_text_parts(text: &str) -> Vec<MessagePart> {
-    let parts = split_text(text, TEXT_MAX).into_iter();
-    parts.map(|part| ("text", json!({"body": part}))).collect()
+fn trim_text(source: Formatted<'_>) -> FormattedText {
+    let text = source.text();
+    let start = text.len() - text.trim_start().len();
+    source.slice(start..start + text.trim().len())
+}
+
+/// Divides a text so that each part respects a limit, with its signs.
+fn split_bodies(text: Formatted<'_>, units_max: usize) -> Vec<FormattedText> {
+    split_text(text, units_max, |part| {
+        count_units(&render_signs(part)) <= units_max
+    })
+}
+
+fn list_text_parts(text: Formatted<'_>) -> Vec<MessagePart> {
+    let parts = split_bodies(text, TEXT_MAX).into_iter();
+    let parts = parts.map(|part| ("text", json!({"body": render_signs(part.view())})));
+    parts.collect()
 }
 
 /// Puts buttons or a list below the end of a text. Labels that no row can show join the text.
-fn list_choice_parts(text: &str, buttons: &[ChannelButton]) -> Vec<MessagePart> {
-    let mut text = text.to_owned();
+fn list_choice_parts(text: Formatted<'_>, buttons: &[ChannelButton]) -> Vec<MessagePart> {
+    let mut text = FormattedText::from(text);
     let has_long_label = buttons
         .iter()
         .any(|b| count_units(&b.label) > ROW_DESCRIPTION_MAX);
-    if has_long_label || text.is_empty() {
+    if has_long_label || text.text.is_empty() {
         let lines: Vec<_> = buttons.iter().zip(1..).map(number_label).collect();
-        text = format!("{text}\n\n{}", lines.join("\n"));
+        text.push(Formatted::plain(&format!("\n\n{}", lines.join("\n"))));
     }
 
-    let text = text.trim();
-    let body = split_text(text, BODY_MAX).pop().unwrap_or_default();
-    let mut parts = list_text_parts(&text[..text.len() - body.len()]);
+    let trimmed = trim_text(text.view());
+    let text = trimmed.view();
+    let last = split_bodies(text, BODY_MAX).pop().unwrap_or_default();
+    let earlier = text.slice(0..text.text().len() - last.text.len());
+    let mut parts = list_text_parts(earlier.view());
+    let body = render_signs(last.view());
 
     let (kind, action) = if fits_buttons(buttons) {
         ("button", build_buttons(buttons))
@@ -173,10 +193,5 @@ fn abbreviate_label(text: &str, units_max: usize) -> String {
         return text.to_owned();
     }
 
-    let start = split_text(text, units_max - 1).into_iter().next();
-    format!("{}…", start.unwrap_or_default().trim_end())
-}
-
-fn count_units(text: &str) -> usize {
-    text.encode_utf16().count()
+    format!("{}…", find_first_part(text, units_max - 1).trim_end())
 }

@@ -51,7 +51,7 @@ fn build_message(text: &str, labels: &[&str]) -> OutboundMessage {
     });
     OutboundMessage {
         recipient: "49151".into(),
-        text: text.to_owned(),
+        text: text.into(),
         buttons: buttons.collect(),
         ..OutboundMessage::default()
     }
@@ -178,6 +178,69 @@ fn an_unknown_kind_keeps_its_text() {
 }
 
 #[test]
+fn orders_forms_and_contacts_keep_their_content() {
+    let items = json!([
+        {"product_retailer_id": "mug", "quantity": 3, "item_price": 0.1, "currency": "EUR"},
+        {"product_retailer_id": "tea", "quantity": "2", "item_price": "12", "currency": "EUR"},
+    ]);
+    let answers = json!({"flow_token": "secret", "sizes": ["S", 38], "to": {"city": "Oslo"}});
+    let address = json!({"street": "Oak Street 1", "city": "Oslo"});
+
+    for (kind, body, placeholder, text) in [
+        (
+            "order",
+            json!({"product_items": items, "text": "By Friday"}),
+            "order",
+            "3 × mug (0.10 EUR)\n2 × tea (12 EUR)\n= 24.30 EUR\nBy Friday",
+        ),
+        (
+            "interactive",
+            json!({"type": "nfm_reply", "nfm_reply": {"response_json": answers.to_string()}}),
+            "form",
+            "sizes: S, 38\nto: city: Oslo",
+        ),
+        (
+            "contacts",
+            json!([{"org": {"company": "Acme"}, "addresses": [address]}]),
+            "contact",
+            "Acme\nOak Street 1\nOslo",
+        ),
+    ] {
+        let mut message = json!({"from": "1", "type": kind});
+        message[kind] = body;
+        let parsed = parse_message(message, &Value::Null);
+
+        assert_eq!(parsed.content, InboundContent::Placeholder(placeholder));
+        assert_eq!(parsed.text, text);
+    }
+}
+
+#[test]
+fn forwards_products_and_advertisements_are_origins() {
+    let product = json!({"id": "other", "referred_product": {"product_retailer_id": "mug"}});
+    let ad = json!({"headline": "Sale", "source_url": "https://fb.me/1"});
+
+    for (field, value, expected) in [
+        ("context", json!({"forwarded": true}), ["forwarded", ""]),
+        (
+            "context",
+            json!({"frequently_forwarded": true}),
+            ["forwarded", ""],
+        ),
+        ("context", product, ["product", "mug"]),
+        ("referral", ad, ["ad", "Sale https://fb.me/1"]),
+    ] {
+        let mut message = json!({"from": "1", "type": "text", "text": {"body": "Hi"}});
+        message[field] = value;
+        let parsed = parse_message(message, &Value::Null);
+
+        let origin = parsed.origin.unwrap();
+        assert_eq!([origin.kind, origin.details.as_str()], expected);
+        assert_eq!(parsed.target, "");
+    }
+}
+
+#[test]
 fn the_user_id_identifies_a_sender_with_or_without_a_number() {
     let both = json!({"wa_id": "49151", "user_id": "DE.1"});
     for (mut message, contact, phone) in [
@@ -216,6 +279,22 @@ fn choices_become_a_list_unless_they_fit_buttons() {
         let requests = build_requests(&build_message("Pick", labels), "");
         assert_eq!(requests[0]["interactive"]["type"], kind, "{labels:?}");
     }
+}
+
+#[test]
+fn signs_count_towards_the_limits_and_stay_in_pairs() {
+    let mut message = build_message("", &["Yes"]);
+    let markdown = format!("**{}end**", "word\n".repeat(1000));
+    message.text = meridian_markup::parse_markdown(&markdown, 16_384);
+
+    let mut words = 0;
+    for request in build_requests(&message, "") {
+        let below = request["interactive"]["body"]["text"].as_str();
+        let body = below.or(request["text"]["body"].as_str()).unwrap();
+        assert!(body.len() <= below.map_or(4096, |_| 1024));
+        words += body.lines().filter(|line| *line == "*word*").count();
+    }
+    assert_eq!(words, 1000);
 }
 
 #[test]

@@ -3,6 +3,8 @@
 //! One unexpected message must not fail its batch, which the provider would repeat for a week.
 //! Each field is therefore read by itself.
 
+use std::collections::BTreeMap;
+
 use serde_json::Value;
 
 use super::{describe_error, read_number};
@@ -82,9 +84,11 @@ fn read_message(message: &Value, contacts: &Value) -> Option<InboundMessage> {
     }
 
     let body = &message[message["type"].as_str().unwrap_or_default()];
+    let origin = read_origin(message);
+    // The context of a question about a product names no message of the chat.
     let target = read_text(&body["original_message_id"])
         .or(read_text(&body["message_id"]))
-        .or(read_text(&message["context"]["id"]));
+        .or(read_text(&message["context"]["id"]).filter(|_| origin.is_none()));
     let seconds = read_number(&message["timestamp"]).and_then(|s| u32::try_from(s).ok());
     Some(InboundMessage {
         id: read_text(&message["id"])?.to_owned(),
@@ -96,7 +100,33 @@ fn read_message(message: &Value, contacts: &Value) -> Option<InboundMessage> {
         target: target.unwrap_or_default().to_owned(),
         text,
         content,
+        origin,
         ..InboundMessage::default()
+    })
+}
+
+fn read_origin(message: &Value) -> Option<MessageOrigin> {
+    let context = &message["context"];
+    if context["forwarded"] == true || context["frequently_forwarded"] == true {
+        // WhatsApp never names the first author.
+        return Some(MessageOrigin {
+            kind: FORWARDED_ORIGIN,
+            details: String::new(),
+        });
+    }
+    if let Some(product) = read_text(&context["referred_product"]["product_retailer_id"]) {
+        return Some(MessageOrigin {
+            kind: "product",
+            details: product.to_owned(),
+        });
+    }
+
+    let referral = message.get("referral").filter(|value| value.is_object())?;
+    let title = read_text(&referral["headline"]).or(read_text(&referral["body"]));
+    let parts = [title, read_text(&referral["source_url"])];
+    Some(MessageOrigin {
+        kind: "ad",
+        details: parts.into_iter().flatten().collect::<Vec<_>>().join(" "),
     })
 }
 
@@ -114,7 +144,8 @@ fn read_content(message: &Value) -> Option<(InboundContent, String)> {
         "system" | "request_welcome" => return None,
         "text" => read_text(&body["body"]).map(|text| (InboundContent::Text, text.to_owned())),
         "button" => read_text(&body["text"]).map(|text| (InboundContent::Text, text.to_owned())),
-        "interactive" => read_click(body),
+        "interactive" => read_click(body).or_else(|| read_form(body)),
+        "order" => read_order(body),
         "image" | "audio" | "video" | "document" => read_file(kind, body),
         "reaction" => Some((InboundContent::Reaction, collect_texts(body))),
         "revoke" => Some((InboundContent::Reaction, DELETED_REACTION.to_owned())),
@@ -137,6 +168,67 @@ fn read_click(interactive: &Value) -> Option<(InboundContent, String)> {
     Some((InboundContent::Button(id), label.to_owned()))
 }
 
+/// Lists the answers of a flow or of an address form, one field in each line.
+fn read_form(interactive: &Value) -> Option<(InboundContent, String)> {
+    let response = interactive["nfm_reply"]["response_json"].as_str()?;
+    let response: Value = serde_json::from_str(response).ok()?;
+
+    let fields = response.as_object()?.iter();
+    let fields = fields.filter(|(name, _)| name.as_str() != "flow_token");
+    let lines = fields.map(|(name, value)| format!("{name}: {}", format_answer(value)));
+    Some(describe("form", lines.collect::<Vec<_>>().join("\n")))
+}
+
+fn format_answer(value: &Value) -> String {
+    let parts: Vec<String> = match value {
+        Value::String(text) => return text.clone(),
+        Value::Array(items) => items.iter().map(format_answer).collect(),
+        Value::Object(fields) => fields
+            .iter()
+            .map(|(name, value)| format!("{name}: {}", format_answer(value)))
+            .collect(),
+        other => return other.to_string(),
+    };
+    parts.join(", ")
+}
+
+/// Lists the items of an order with their prices, then the total and the visitor's remark.
+fn read_order(order: &Value) -> Option<(InboundContent, String)> {
+    let mut lines = Vec::new();
+    let mut totals = BTreeMap::<&str, f64>::new();
+    for item in order["product_items"].as_array()? {
+        let product = read_text(&item["product_retailer_id"]).unwrap_or("?");
+        let quantity = read_decimal(&item["quantity"]).unwrap_or(1.0);
+        let currency = read_text(&item["currency"]).unwrap_or_default();
+        let Some(price) = read_decimal(&item["item_price"]) else {
+            lines.push(format!("{quantity} × {product}"));
+            continue;
+        };
+
+        *totals.entry(currency).or_default() += quantity * price;
+        let price = format_price(price, currency);
+        lines.push(format!("{quantity} × {product} ({price})"));
+    }
+
+    for (currency, total) in totals {
+        lines.push(format!("= {}", format_price(total, currency)));
+    }
+    lines.extend(read_text(&order["text"]).map(str::to_owned));
+    Some(describe("order", lines.join("\n")))
+}
+
+/// Reads a decimal number, which the provider writes with or without quotes.
+fn read_decimal(value: &Value) -> Option<f64> {
+    value.as_f64().or_else(|| value.as_str()?.parse().ok())
+}
+
+/// Writes no decimals, two or three, as currencies have them.
+fn format_price(amount: f64, currency: &str) -> String {
+    let amount = format!("{amount:.3}");
+    let short = amount.strip_suffix(".000").or(amount.strip_suffix('0'));
+    format!("{} {currency}", short.unwrap_or(&amount))
+}
+
 fn read_file(kind: &str, media: &Value) -> Option<(InboundContent, String)> {
     let media_type = media["mime_type"].as_str().unwrap_or_default();
     let known = EXTENSIONS.iter().find(|(t, _)| media_type.starts_with(t));
@@ -157,7 +249,7 @@ fn read_file(kind: &str, media: &Value) -> Option<(InboundContent, String)> {
 
 fn format_location(location: &Value) -> String {
     let position = format!("{}, {}", location["latitude"], location["longitude"]);
-    let names = [&location["name"], &location["address"]];
+    let names = [&location["name"], &location["address"], &location["url"]];
 
     let mut lines: Vec<_> = names.into_iter().filter_map(read_text).collect();
     lines.push(&position);
@@ -168,8 +260,14 @@ fn format_contacts(contacts: &Value) -> String {
     let mut lines = Vec::new();
     for contact in list_items(contacts) {
         lines.extend(read_text(&contact["name"]["formatted_name"]));
+        lines.extend(read_text(&contact["org"]["company"]));
         lines.extend(list_items(&contact["phones"]).filter_map(|p| read_text(&p["phone"])));
         lines.extend(list_items(&contact["emails"]).filter_map(|e| read_text(&e["email"])));
+        lines.extend(list_items(&contact["urls"]).filter_map(|u| read_text(&u["url"])));
+        for address in list_items(&contact["addresses"]) {
+            let fields = ["street", "zip", "city", "state", "country"];
+            lines.extend(fields.iter().filter_map(|field| read_text(&address[field])));
+        }
     }
     lines.join("\n")
 }

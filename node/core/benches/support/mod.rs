@@ -104,6 +104,41 @@ impl World {
         world
     }
 
+    /// Creates `agents` people at work who all differ in skills. Chats fill their slots, and
+    /// `waiting` more are in line. One chat has ended, so waits can be estimated.
+    pub fn with_busy_specialists(agents: usize, waiting: usize) -> Self {
+        let mut world = Self::new(agents, 0);
+        let changes = (0..agents).map(|n| {
+            let mut agent = world.state.agents()[&agent_id(n)].config.clone();
+            agent.skills = vec![SkillLevel {
+                skill: format!("s{n}").as_str().into(),
+                level: 1,
+            }];
+            ConfigChange::PutAgent(agent)
+        });
+        let configure = Command::Configure(changes.collect());
+        world.apply(configure).expect("the skills are accepted");
+
+        world.come(0);
+        world.chat(0, 1);
+        world.apply(world.acceptance(0));
+        world.pass_time(Millis::from_mins(2));
+        world.apply(world.end(0));
+
+        for n in 1..agents {
+            world.come(n);
+        }
+        for n in 1..=agents * CAPACITY as usize + waiting {
+            world.chat(n, 1);
+        }
+        world
+    }
+
+    /// Lets time pass before the next command.
+    pub fn pass_time(&mut self, time: Millis) {
+        self.index += time.to_u64();
+    }
+
     /// Stamps a command as the next log entry, one millisecond after the previous one.
     pub fn stamped(&mut self, command: Command) -> StampedCommand {
         self.index += 1;

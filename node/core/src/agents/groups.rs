@@ -18,6 +18,7 @@ impl State {
     /// Moves an agent to the group for their current configuration. Unindexes an agent who was
     /// removed.
     pub(crate) fn assign_group(&mut self, id: &AgentId) {
+        self.index.estimates.clear();
         self.set_at_work(id, false);
         let old = self.index.agents.remove(id);
         if let Some(row) = &old {
@@ -172,6 +173,7 @@ impl State {
         let after = self.find_schedule(id).and_then(|s| s.next_change(now));
         let due = &mut self.index.deadlines;
         move_deadline(due, before, after, || Deadline::Shift(id.clone()));
+        self.index.estimates.clear();
         self.recheck_kept_slots(id);
         for agent in self.index.by_schedule.get(id).cloned().unwrap_or_default() {
             self.refresh_agent(&agent);

@@ -174,6 +174,7 @@ impl State {
 
         if !answer.say.is_empty() {
             let content = MessageContent {
+                spans: answer.spans.clone(),
                 choices: self.list_choices(answer),
                 ..answer.say.as_str().into()
             };

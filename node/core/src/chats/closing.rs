@@ -123,6 +123,7 @@ impl State {
 
         self.announce(id, EntryKind::Closed, None);
         self.emit_close(id, outcome, ended);
+        self.mail_survey(id);
         self.work.history.insert(id.clone(), self.chats[id].clone());
     }
 

@@ -1,5 +1,6 @@
 //! Changes the contact records that chats carry, and the contact that owns a chat.
 
+use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use crate::ids::{ChatId, ContactId, QueueId};
@@ -206,6 +207,22 @@ impl State {
         Ok(Answer::Done)
     }
 
+    /// Rejects a command if its contact may have changed since the node read it at `view_index`.
+    pub(crate) fn check_contact_view(
+        &self,
+        contact: Option<&ContactId>,
+        view_index: Option<NonZeroU64>,
+    ) -> Result<(), Reject> {
+        let is_stale = view_index.is_some_and(|view| {
+            let mut chats = self.chats_of_contact(contact);
+            self.meta.untracked_change > view.get() || chats.any(|c| c.index > view.get())
+        });
+        if is_stale {
+            return Err(Reject::Conflict(Conflict::ContactChanged));
+        }
+        Ok(())
+    }
+
     /// Gives a browser's open chat to the contact who signed in.
     pub(crate) fn adopt_chat(&mut self, adoption: &Adoption) -> Result<Answer, Reject> {
         let id = &adoption.chat;
@@ -219,6 +236,8 @@ impl State {
                 chat: id.clone(),
             }));
         }
+        self.check_contact_view(Some(&adoption.browser), adoption.view_index)?;
+        self.check_contact_view(Some(&adoption.visitor), adoption.view_index)?;
         self.check_not_blocked(Some(&adoption.visitor), None)?;
 
         self.meta.untracked_change = self.meta.index;

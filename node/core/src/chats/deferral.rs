@@ -308,10 +308,16 @@ impl State {
             DeferralReason::Closed => self.next_opening(self.queues.get(&chat.queue)?),
             DeferralReason::MaxWait => {
                 let (chat_group, _) = self.index.chat_group_of(&chat.id)?;
-                self.next_shift(&self.index.chat_groups[chat_group])
-                    .known_time()
+                self.estimate_next_shift(&self.index.chat_groups[chat_group])
             }
         }
+    }
+
+    /// Returns the time of [`Self::next_shift`] to a reader, if it is known.
+    pub(crate) fn estimate_next_shift(&self, rows: &ChatGroupRows) -> Option<UtcTime> {
+        let next_shifts = &self.index.estimates.next_shifts;
+        let next = next_shifts.get_or_scan(rows.key.clone(), || self.next_shift(rows));
+        next.known_time()
     }
 
     /// Returns the next shift start of an agent who is eligible for a chat group at its last step.

@@ -2,7 +2,6 @@
 
 use super::Admission;
 use crate::command::NewChat;
-use crate::matching::MatchResult;
 use crate::model::eligibility::RELATED;
 use crate::model::event::Fact;
 use crate::model::invitation::{InvitationCohort, InvitationCounts};
@@ -32,9 +31,8 @@ impl State {
         };
         let rows = self.find_rows_for(&chat, new);
 
-        let context = self.build_match_context(&chat, &rows, 0);
-        let found = self.find_best_agent(&context, &self.sun_order(), &[]);
-        matches!(found, MatchResult::Best(best) if best.fit.language < RELATED)
+        let fit = self.find_free_fit(&chat, &rows);
+        fit.is_some_and(|fit| fit.language < RELATED)
     }
 
     /// Emits one event for each cohort.

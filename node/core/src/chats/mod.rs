@@ -174,13 +174,7 @@ impl State {
     /// Rejects a new chat if its id is taken or its visitor is blocked. Also rejects it if its node
     /// may have missed a change of the contact, such as a sign-out.
     pub(crate) fn check_may_start(&self, new: &NewChat) -> Result<(), Reject> {
-        let is_stale = new.visit.view_index.is_some_and(|view| {
-            let mut chats = self.chats_of_contact(new.visitor.as_ref());
-            self.meta.untracked_change > view.get() || chats.any(|c| c.index > view.get())
-        });
-        if is_stale {
-            return Err(Reject::Conflict(Conflict::ContactChanged));
-        }
+        self.check_contact_view(new.visitor.as_ref(), new.visit.view_index)?;
         if self.chats.contains_key(&new.chat) {
             return Err(Reject::Conflict(Conflict::ChatExists {
                 chat: new.chat.clone(),
@@ -233,7 +227,7 @@ impl State {
         self.match_waiting_chats();
         let chat = &self.chats[&new.chat];
         if chat.phase == Phase::Waiting {
-            let wait = self.estimated_wait(chat);
+            let wait = self.estimate_wait_uncached(chat);
             self.edit_unindexed(&new.chat, |c| c.estimate_ms = wait.map(|w| w.mean));
         }
 

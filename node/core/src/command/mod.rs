@@ -10,6 +10,7 @@ pub mod version;
 
 use std::num::{NonZeroU32, NonZeroU64};
 
+use meridian_markup::TextSpan;
 use meridian_time::{Millis, UtcTime};
 
 pub use self::received::ReceivedMessage;
@@ -20,7 +21,9 @@ use crate::model::block::NewBlock;
 use crate::model::bot::TurnAnswer;
 use crate::model::channel::ChannelReceipt;
 use crate::model::contact::{Adoption, ContactChange, ContactDetails, ContactProfile};
-use crate::model::conversation::{EntryRow, MessageBatch, Participant, ReadMark, VisitContext};
+use crate::model::conversation::{
+    Attachment, EntryRow, MessageBatch, Participant, ReadMark, VisitContext,
+};
 use crate::model::copies::CopyId;
 use crate::model::email::IgnoredEmail;
 use crate::model::hooks::HookRound;
@@ -784,6 +787,10 @@ pub struct FollowUp {
     pub by: Participant,
     /// The message.
     pub text: String,
+    /// The formatting of the message; empty = none.
+    pub spans: Vec<TextSpan>,
+    /// The files. Each is a further message.
+    pub files: Vec<Attachment>,
     /// The visitor's address at a messenger, if any.
     pub recipient: Option<String>,
     /// The time of the visitor's last message by that messenger.

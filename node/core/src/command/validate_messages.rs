@@ -11,7 +11,9 @@ use crate::model::bot::check_choices;
 use crate::model::conversation::*;
 use crate::model::effect::Reject;
 use crate::model::invitation::INVITATION_BYTES_MAX;
-use crate::model::validate::{check_count, check_length, check_range, invalid, prefix_field};
+use crate::model::validate::{
+    check_count, check_length, check_range, check_spans, invalid, prefix_field,
+};
 
 impl MessageBatch {
     pub(crate) fn validate(&self) -> Result<(), Reject> {
@@ -23,6 +25,7 @@ impl MessageBatch {
             1,
             u32::MAX.into(),
         )?;
+        check_length("page_url", &self.page_url, 0, PAGE_URL_BYTES_MAX)?;
         check_count("messages", self.messages.len(), 1, BATCH_MESSAGES_MAX)?;
         for (i, message) in self.messages.iter().enumerate() {
             message
@@ -37,13 +40,21 @@ impl FollowUp {
     pub(crate) fn validate(&self) -> Result<(), Reject> {
         self.new.validate()?;
         self.by.validate()?;
+        check_count(
+            "attachment_receipts",
+            self.files.len(),
+            0,
+            BATCH_MESSAGES_MAX,
+        )?;
+        self.files.iter().try_for_each(Attachment::validate)?;
         check_length(
             "recipient",
             self.recipient.or_empty(),
             0,
             2 * NAME_BYTES_MAX,
         )?;
-        check_length("text", &self.text, 1, MESSAGE_BYTES_MAX)
+        check_length("text", &self.text, 1, MESSAGE_BYTES_MAX)?;
+        check_spans("text", &self.text, &self.spans)
     }
 }
 
@@ -53,18 +64,21 @@ impl MessageContent {
         self.envelope.iter().try_for_each(|e| e.validate())?;
         let needs_text = self.attachment.is_none() && self.quoted_text.is_empty();
         check_length("text", &self.text, needs_text.into(), MESSAGE_BYTES_MAX)?;
+        check_spans("text", &self.text, &self.spans)?;
         let room = MESSAGE_BYTES_MAX - self.text.len();
         check_length("quoted_text", &self.quoted_text, 0, room)?;
         self.validate_translation()?;
         check_length("choice_id", self.choice_id.or_empty(), 0, ID_BYTES_MAX)?;
         check_choices(&self.choices)?;
+        self.attachment.iter().try_for_each(Attachment::validate)
+    }
+}
 
-        let Some(file) = &self.attachment else {
-            return Ok(());
-        };
-        check_length("attachment.id", &file.id, 0, NAME_BYTES_MAX)?;
-        check_length("attachment.name", &file.name, 1, FILE_NAME_BYTES_MAX)?;
-        check_length("attachment.media_type", &file.media_type, 0, NAME_BYTES_MAX)
+impl Attachment {
+    fn validate(&self) -> Result<(), Reject> {
+        check_length("attachment.id", &self.id, 0, NAME_BYTES_MAX)?;
+        check_length("attachment.name", &self.name, 1, FILE_NAME_BYTES_MAX)?;
+        check_length("attachment.media_type", &self.media_type, 0, NAME_BYTES_MAX)
     }
 }
 

@@ -12,22 +12,25 @@
 //! A chat ahead counts in proportion to the agents it shares with this chat. The estimate is the
 //! minimum over all remaining steps, including the time until each applies.
 //!
+//! Visitors with the same kind of chat share the scans of agents, in the index's `estimates`.
+//!
 //! The range is one standard deviation of the Erlang distribution.
 //! [`crate::model::service_level::MinuteStats::error_ms`] tracks the error of estimates given at
 //! arrival.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use meridian_time::{Millis, UtcTime};
 
 use crate::chats::Admission;
 use crate::command::NewChat;
 use crate::ids::*;
-use crate::limits::ESTIMATE_GROUPS_MAX;
 use crate::matching::MatchResult;
 use crate::model::effect::Reject;
-use crate::model::eligibility::TRANSLATED;
-use crate::state::index::{AgentGroupId, ChatGroupRows};
+use crate::model::eligibility::{Fit, TRANSLATED};
+use crate::state::index::ChatGroupRows;
+use crate::state::index::estimates::{EstimateCache, Rival};
 use crate::state::{Chat, State};
 
 /// The longest estimate. A chat stores its estimate in 32 bits.
@@ -88,12 +91,21 @@ impl State {
     /// Estimates the remaining wait of a chat. Returns `None` without an eligible agent at work or
     /// a recently handled chat in the queue, and for a chat that yields to present visitors.
     pub fn estimated_wait(&self, chat: &Chat) -> Option<WaitRange> {
+        self.estimate_wait_with(chat, &self.index.estimates)
+    }
+
+    /// Returns [`Self::estimated_wait`] to a command, which must not depend on readers' scans.
+    pub(crate) fn estimate_wait_uncached(&self, chat: &Chat) -> Option<WaitRange> {
+        self.estimate_wait_with(chat, &EstimateCache::default())
+    }
+
+    fn estimate_wait_with(&self, chat: &Chat, cache: &EstimateCache) -> Option<WaitRange> {
         if chat.yields_to_live() {
             return None;
         }
 
         let (chat_group, step) = self.index.chat_group_of(&chat.id)?;
-        self.estimated_wait_at(chat, &self.index.chat_groups[chat_group], step)
+        self.estimated_wait_at(chat, &self.index.chat_groups[chat_group], step, cache)
     }
 
     /// Estimates the wait of a real or hypothetical chat in the given group and step.
@@ -102,6 +114,7 @@ impl State {
         chat: &Chat,
         rows: &ChatGroupRows,
         step: usize,
+        cache: &EstimateCache,
     ) -> Option<WaitRange> {
         let waited = self.meta.now - chat.since;
         let mut best: Option<WaitRange> = None;
@@ -111,7 +124,7 @@ impl State {
                 break;
             }
             let later = at > step;
-            if let Some(wait) = self.estimate_for_step(chat, rows, at, later) {
+            if let Some(wait) = self.estimate_for_step(chat, rows, at, later, cache) {
                 let wait = wait.delayed_by(until);
                 best = best.filter(|best| best.mean <= wait.mean).or(Some(wait));
             }
@@ -147,49 +160,36 @@ impl State {
         rows: &ChatGroupRows,
         step: usize,
         later: bool,
+        cache: &EstimateCache,
     ) -> Option<WaitRange> {
-        let index = &self.index;
-        let conditions = self.evaluate_conditions(rows, step);
-        let mut slots: BTreeMap<AgentGroupId, u64> = BTreeMap::new();
-        let mut free = 0;
-        for row in rows.fits[step]
-            .iter()
-            .filter(|r| conditions.allows(&r.entry))
-        {
-            let agent_group = &index.agent_groups[row.agent_group];
-            let at_work = match rows.held_for(step, row) {
-                Some(agent) => usize::from(index.at_work(agent)),
-                None => agent_group.at_work,
-            };
-            let room = u64::from(agent_group.key.load_limit(chat.interrupting) / chat.weight);
-            if at_work > 0 && room > 0 && !slots.contains_key(&row.agent_group) {
-                slots.insert(row.agent_group, at_work as u64 * room);
-                free += agent_group.ready.len() as u64;
-            }
-        }
-        let all: u64 = slots.values().sum();
-        if all == 0 {
+        let key = self.build_step_key(rows, step);
+        let supply = cache
+            .supplies
+            .get_or_scan(key.clone(), || Arc::new(self.scan_supply(rows, step)));
+        if supply.slots == 0 {
             return None;
         }
-        let place = 1_000 + self.chats_ahead(chat, rows, &slots)?;
+
+        let place = 1_000 + self.chats_ahead(chat, rows, supply.rivals.as_ref()?);
         // Free agents count only at later steps. If one could take the chat now, it would not be
         // waiting.
-        match place.saturating_sub(if later { free * 1_000 } else { 0 }) {
+        let free = if later {
+            cache
+                .free_counts
+                .get_or_scan(key, || self.count_free_agents(&supply))
+        } else {
+            0
+        };
+        match place.saturating_sub(free * 1_000) {
             0 => Some(WaitRange::default()),
-            place => self.estimate_for_position(&chat.queue, place, all),
+            place => self.estimate_for_position(&chat.queue, place, supply.slots),
         }
     }
 
-    /// Estimates the number of chats that get one of `slots` first, in thousandths.
+    /// Estimates the number of chats that get a slot before a chat, in thousandths.
     ///
     /// Each chat group contributes by its length, since the groups of a queue are served evenly.
-    /// Returns `None` if there are too many groups.
-    fn chats_ahead(
-        &self,
-        chat: &Chat,
-        rows: &ChatGroupRows,
-        slots: &BTreeMap<AgentGroupId, u64>,
-    ) -> Option<u64> {
+    fn chats_ahead(&self, chat: &Chat, rows: &ChatGroupRows, rivals: &[Rival]) -> u64 {
         let index = &self.index;
         let key = (self.sort_key(chat), chat.id.clone());
         // Chats of one group that are ahead, in thousandths.
@@ -206,34 +206,46 @@ impl State {
                 .map(BTreeSet::len)
                 .sum()
         });
+
         let mut sum = ahead(&rows.key.queue, alike);
-        let chat_groups = slots
-            .keys()
-            .flat_map(|agent_group| &index.agent_groups[*agent_group].chat_groups);
-        let chat_groups: BTreeSet<_> = chat_groups
-            .filter(|(chat_group, _)| Some(chat_group) != own)
-            .filter(|(chat_group, _)| !index.chat_groups[*chat_group].key.backlog)
-            .collect();
-        if chat_groups.len() > ESTIMATE_GROUPS_MAX {
-            return None;
+        for rival in rivals {
+            let other = &index.chat_groups[rival.chat_group];
+            let waiting = other.waiting[rival.step].len();
+            sum += ahead(&other.key.queue, waiting) * rival.shared_capacity / rival.capacity.max(1);
         }
-        for (chat_group, step) in chat_groups {
-            let other = &index.chat_groups[*chat_group];
-            let (mut ours, mut all) = (0, 0);
-            for row in &other.fits[*step] {
-                let agent_group = &index.agent_groups[row.agent_group];
-                let theirs = agent_group.at_work as u64 * u64::from(agent_group.key.capacity);
-                all += theirs;
-                ours += if slots.contains_key(&row.agent_group) {
-                    theirs
-                } else {
-                    0
-                };
-            }
-            let waiting = other.waiting[*step].len();
-            sum += ahead(&other.key.queue, waiting) * ours / all.max(1);
+        sum
+    }
+
+    /// Returns the fit of the agent who would get a new chat at once, if there is one.
+    pub(crate) fn find_free_fit(&self, chat: &Chat, rows: &ChatGroupRows) -> Option<Fit> {
+        // These rules depend on the single chat, so its group cannot share the result.
+        let is_special = chat.first_choice_agent().is_some()
+            || chat.visit.crowded
+            || !self.index.heavy.is_empty();
+        if is_special {
+            return self.scan_free_fit(chat, rows);
         }
-        Some(sum)
+
+        let key = self.build_step_key(rows, 0);
+        let free_fits = &self.index.estimates.free_fits;
+        free_fits.get_or_scan(key, || self.scan_free_fit(chat, rows))
+    }
+
+    fn scan_free_fit(&self, chat: &Chat, rows: &ChatGroupRows) -> Option<Fit> {
+        let context = self.build_match_context(chat, rows, 0);
+        match self.find_best_agent(&context, &self.sun_order(), &[]) {
+            MatchResult::Best(best) => Some(best.fit),
+            MatchResult::AllExcluded | MatchResult::NoCapacity => None,
+        }
+    }
+
+    /// Returns true if an agent who is eligible at any step is at work.
+    fn is_staffed(&self, rows: &ChatGroupRows) -> bool {
+        let index = &self.index;
+        index.estimates.staffed.get_or_scan(rows.key.clone(), || {
+            let mut eligible = rows.fits.iter().flatten();
+            eligible.any(|row| index.agent_groups[row.agent_group].at_work > 0)
+        })
     }
 
     /// Returns true if any agent, at work or not, is eligible for the chat at the first step. The
@@ -265,13 +277,21 @@ impl State {
             return false;
         }
 
+        if chat.people_only || self.queue_emergency_close(&chat.queue).is_some() {
+            return false;
+        }
+
         let rows = self.find_rows_for(&chat, new);
-        self.is_bot_next(&self.build_match_context(&chat, &rows, 0))
+        let fit = self.find_free_fit(&chat, &rows);
+        fit.is_some_and(|fit| fit.person == 0)
     }
 
-    fn has_bots(&self) -> bool {
-        let mut groups = self.index.agent_groups.iter();
-        groups.any(|group| group.key.bot && !group.members.is_empty())
+    /// Returns true if any agent is a bot.
+    pub(super) fn has_bots(&self) -> bool {
+        self.index.estimates.has_bots.get_or_scan((), || {
+            let mut groups = self.index.agent_groups.iter();
+            groups.any(|group| group.key.bot && !group.members.is_empty())
+        })
     }
 
     /// Estimates the availability of people, and the wait, for a chat that would start now. Does
@@ -303,23 +323,21 @@ impl State {
             return Ok(none(Availability::Full));
         }
         let rows = self.find_rows_for(&chat, new);
-        let context = self.build_match_context(&chat, &rows, 0);
-        if let MatchResult::Best(_) = self.find_best_agent(&context, &self.sun_order(), &[]) {
+        if self.find_free_fit(&chat, &rows).is_some() {
             return Ok(none(Availability::Open));
         }
         let order = self.index.order.get(&chat.queue);
         let place = order.map_or(0, |o| o.rank(&(self.sort_key(&chat), chat.id.clone())));
         let place = place as u32 + 1;
-        let mut staffed = rows.fits.iter().flatten();
-        if staffed.any(|r| self.index.agent_groups[r.agent_group].at_work > 0) {
+        if self.is_staffed(&rows) {
             return Ok(NewChatEstimate {
                 availability: Availability::Busy,
                 place,
-                wait: self.estimated_wait_at(&chat, &rows, 0),
+                wait: self.estimated_wait_at(&chat, &rows, 0, &self.index.estimates),
                 opens: None,
             });
         }
-        let opens = self.next_shift(&rows).known_time();
+        let opens = self.estimate_next_shift(&rows);
         Ok(NewChatEstimate {
             availability: Availability::Unstaffed,
             place,

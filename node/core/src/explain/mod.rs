@@ -6,4 +6,8 @@ mod events;
 pub mod next_step;
 mod reason;
 pub mod shortage;
+mod supply;
+mod team;
+#[cfg(test)]
+mod tests;
 pub mod wait;

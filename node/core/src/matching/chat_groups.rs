@@ -1,7 +1,7 @@
 //! Indexes waiting chats by chat group and step, with the agent groups eligible for each.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Deref;
 use std::sync::Arc;
 
 use meridian_time::UtcTime;
@@ -23,6 +23,25 @@ pub struct LanguageDemand {
     pub waiting: u32,
     /// Waiting chats with no eligible agent at work, now or at a later step.
     pub uncovered: u32,
+}
+
+/// The rows of the group that a new chat would join.
+pub(crate) enum NewChatRows<'a> {
+    /// The group is in the index.
+    Indexed(&'a ChatGroupRows),
+    /// The group exists only for estimates.
+    Cached(Arc<ChatGroupRows>),
+}
+
+impl Deref for NewChatRows<'_> {
+    type Target = ChatGroupRows;
+
+    fn deref(&self) -> &ChatGroupRows {
+        match self {
+            Self::Indexed(rows) => rows,
+            Self::Cached(rows) => rows,
+        }
+    }
 }
 
 impl State {
@@ -67,6 +86,7 @@ impl State {
         index.chat_groups.clear();
         index.free_chat_group_ids.clear();
         self.work.due.clear();
+        index.estimates.clear();
         index.heavy.clear();
         index.held.clear();
         index.held_group_counts.clear();
@@ -135,6 +155,7 @@ impl State {
 
         // Agents link only to steps that have chats, so a free agent never visits an empty one.
         if rows.waiting[step].is_empty() {
+            self.work.toggle_step(at, step);
             for row in &rows.fits[step] {
                 match rows.held_for(step, row) {
                     Some(agent) => {
@@ -216,6 +237,7 @@ impl State {
             }
         }
         index.heavy.remove(&(chat_group, step));
+        self.work.toggle_step(chat_group, step);
 
         if index.chat_group_ids.len() > CHAT_GROUPS_MAX
             && rows.waiting.iter().all(BTreeSet::is_empty)
@@ -242,6 +264,7 @@ impl State {
         }
         (rows.steps, rows.fits, rows.waiting) = Default::default();
         index.free_chat_group_ids.push(chat_group);
+        index.estimates.clear();
         self.work.due.remove(&chat_group);
     }
 
@@ -290,16 +313,19 @@ impl State {
     }
 
     /// Returns the rows of a chat that is not admitted. Builds them only for a new kind of chat.
-    pub(crate) fn find_rows_for(&self, chat: &Chat, new: &NewChat) -> Cow<'_, ChatGroupRows> {
+    pub(crate) fn find_rows_for(&self, chat: &Chat, new: &NewChat) -> NewChatRows<'_> {
         let key = ChatGroup {
             extra_languages: new.resolved.clone(),
             ..self.chat_group_key(chat)
         };
 
-        match self.index.chat_group_ids.get(&key) {
-            Some(id) => Cow::Borrowed(&self.index.chat_groups[*id]),
-            None => Cow::Owned(self.build_chat_group_rows(key)),
+        if let Some(id) = self.index.chat_group_ids.get(&key) {
+            return NewChatRows::Indexed(&self.index.chat_groups[*id]);
         }
+
+        let cached = &self.index.estimates.rows;
+        let rows = cached.get_or_scan(key.clone(), || Arc::new(self.build_chat_group_rows(key)));
+        NewChatRows::Cached(rows)
     }
 
     /// Builds the index rows of an empty chat group.

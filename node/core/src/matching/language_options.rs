@@ -13,29 +13,13 @@ use crate::ids::*;
 use crate::limits::{LANGUAGE_HORIZON_MS, LANGUAGE_OVERDUE_MS, LANGUAGE_WAIT_MS};
 use crate::model::effect::Reject;
 use crate::model::eligibility::{ChatGroup, POSITION_WEIGHT, RELATED, TRANSLATED};
-use crate::model::language::{AwaitedLanguage, LanguageOption, ResolvedLanguage, UNDETERMINED};
+use crate::model::language::{
+    AwaitedLanguage, LanguageChoice, LanguageEstimate, LanguageOption, ResolvedLanguage,
+    UNDETERMINED,
+};
 use crate::model::*;
+use crate::state::index::estimates::LanguageKey;
 use crate::state::{Chat, State};
-
-/// The languages of a chat that would start now.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LanguageEstimate {
-    /// The language that it would be served in; `None` if no suitable agent is at work.
-    pub served: Option<Language>,
-    /// The visitor's language, if a translator would connect it to `served`.
-    pub translated: Option<Language>,
-    /// All languages of the queue's agents, the visitor's own first.
-    pub options: Vec<LanguageOption>,
-}
-
-/// The languages that a chat's visitor may choose from.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LanguageChoice {
-    /// The visitor's language that is only available later, then the best one available now.
-    pub options: Vec<LanguageOption>,
-    /// True if the agent's shift has ended and no agent at work speaks the chat's language.
-    pub is_needed: bool,
-}
 
 /// The agents who could take a chat in one language.
 struct Speakers<'a> {
@@ -107,10 +91,16 @@ impl State {
             chat.queue = queue;
         }
 
-        let all = self.list_speakers(&chat, &new.resolved);
+        let key = self.build_language_key(&chat, &new.resolved);
+        let estimates = &self.index.estimates.language_estimates;
+        Ok(estimates.get_or_scan(key, || self.scan_languages(&chat, &new.resolved)))
+    }
+
+    fn scan_languages(&self, chat: &Chat, extra: &[ResolvedLanguage]) -> LanguageEstimate {
+        let all = self.list_speakers(chat, extra);
         let key = ChatGroup {
-            extra_languages: new.resolved.clone(),
-            ..self.chat_group_key(&chat)
+            extra_languages: extra.to_vec(),
+            ..self.chat_group_key(chat)
         };
         let step = self.queues[&chat.queue].last_step();
         let default = self.default_language_in_use(&key);
@@ -128,11 +118,11 @@ impl State {
         }
         let (translated, target) = translation.unzip();
 
-        Ok(LanguageEstimate {
+        LanguageEstimate {
             served: target.or(served.map(|(_, language)| language)),
             translated,
-            options: all.iter().map(|s| self.to_option(&chat, s)).collect(),
-        })
+            options: all.iter().map(|s| self.to_option(chat, s)).collect(),
+        }
     }
 
     /// Returns the languages worth offering to a chat's visitor.
@@ -141,9 +131,25 @@ impl State {
             return LanguageChoice::default();
         }
 
+        let key = self.build_language_key(chat, &[]);
+        let choices = &self.index.estimates.language_choices;
+        choices.get_or_scan(key, || self.scan_language_choice(chat))
+    }
+
+    fn build_language_key(&self, chat: &Chat, extra: &[ResolvedLanguage]) -> LanguageKey {
+        let queue = self.queues.get(&chat.queue);
+        let routes = queue.map(|queue| self.reachable_queues(queue));
+        LanguageKey {
+            visitor: self.visitor_key(chat, extra),
+            kept: find_kept_language(chat).cloned(),
+            shift_ended: chat.language.shift_ended,
+            blocked: self.find_blocked_routes(&routes.unwrap_or_default()),
+        }
+    }
+
+    fn scan_language_choice(&self, chat: &Chat) -> LanguageChoice {
         let shift_ended = chat.language.shift_ended;
-        let served = chat.language.served.as_ref().filter(|_| shift_ended);
-        let kept = served.or(chat.fixed_language());
+        let kept = find_kept_language(chat);
         if kept.is_none() && !self.has_absent_speakers(chat) {
             return LanguageChoice::default();
         }
@@ -177,9 +183,12 @@ impl State {
             return true;
         }
         if let Some((group, step)) = self.index.chat_group_of(&chat.id) {
-            return !self.index.chat_groups[group].fits[step].iter().any(|row| {
-                row.entry.fit.language < POSITION_WEIGHT
-                    && self.index.agent_groups[row.agent_group].at_work > 0
+            let first_speakers = &self.index.estimates.first_speakers;
+            return !first_speakers.get_or_scan((group, step), || {
+                self.index.chat_groups[group].fits[step].iter().any(|row| {
+                    row.entry.fit.language < POSITION_WEIGHT
+                        && self.index.agent_groups[row.agent_group].at_work > 0
+                })
             });
         }
 
@@ -398,4 +407,12 @@ impl State {
             available_at: start.filter(|start| *start > self.meta.now),
         }
     }
+}
+
+/// Returns the language that a chat keeps after its agent's shift, or else the one it waits for.
+fn find_kept_language(chat: &Chat) -> Option<&Language> {
+    let served = chat.language.served.as_ref();
+    served
+        .filter(|_| chat.language.shift_ended)
+        .or(chat.fixed_language())
 }

@@ -38,6 +38,7 @@ use crate::model::eligibility::{
 use crate::model::*;
 use crate::state::State;
 use crate::state::index::ChatGroupRows;
+use crate::state::index::estimates::StepKey;
 
 /// The steps of a queue that has none: the visitor's first language, their other languages, related
 /// languages, then the default language. [`Queue::step_start`] scales their times.
@@ -230,11 +231,7 @@ impl State {
     /// Evaluates the dynamic conditions of a step.
     pub(crate) fn evaluate_conditions(&self, rows: &ChatGroupRows, step: usize) -> Conditions {
         let at = &rows.steps[step];
-        let mut blocked = 0;
-        for (n, reach) in at.reach.iter().enumerate() {
-            let open = reach.conditions.iter().all(|g| self.condition_holds(g));
-            blocked |= u64::from(!open) << n;
-        }
+        let blocked = self.find_blocked_routes(&at.reach);
 
         // The first tier with an agent at work disables all later tiers.
         let last = at.tiers.len() as u16 - 1;
@@ -242,6 +239,25 @@ impl State {
         Conditions {
             blocked,
             tier: tier.unwrap_or(last),
+        }
+    }
+
+    /// Returns the bit set of the reachable queues whose conditions fail.
+    pub(crate) fn find_blocked_routes(&self, routes: &[ReachableQueue]) -> u64 {
+        let mut blocked = 0;
+        for (n, reach) in routes.iter().enumerate() {
+            let open = reach.conditions.iter().all(|g| self.condition_holds(g));
+            blocked |= u64::from(!open) << n;
+        }
+        blocked
+    }
+
+    /// Returns the key of the stored scans for a step.
+    pub(crate) fn build_step_key(&self, rows: &ChatGroupRows, step: usize) -> StepKey {
+        StepKey {
+            chat_group: rows.key.clone(),
+            step,
+            blocked: self.find_blocked_routes(&rows.steps[step].reach),
         }
     }
 

@@ -91,6 +91,7 @@ impl State {
             first_sequence: 1,
             messages: vec![content.clone()],
             by_email: false,
+            page_url: String::new(),
         };
         batch.first_sequence += self.chats[id]
             .conversation

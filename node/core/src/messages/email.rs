@@ -8,10 +8,16 @@ use crate::limits::CLOSED_KEPT_MS;
 use crate::model::conflict::Conflict;
 use crate::model::copies::{CopyId, CopyResults};
 use crate::model::effect::{Answer, Reject};
+use crate::model::email::EMAIL_CHANNEL;
 use crate::model::outbox::*;
 use crate::state::{Chat, State};
 
 impl Chat {
+    /// Returns true if an email began the chat or its thread. Its answers are letters.
+    pub fn is_by_email(&self) -> bool {
+        self.channel.as_str() == EMAIL_CHANNEL
+    }
+
     /// Returns the address for unread answers; empty = none. A messenger needs no email.
     pub(crate) fn email_address(&self) -> &str {
         match self.conversation.channel {
@@ -141,7 +147,12 @@ impl State {
         }
 
         let now = self.meta.now;
-        let delay = self.workspace.email_unread_after_ms;
+        // The delay lets a visitor read the answer in the chat. A letter has no other way.
+        let delay = if chat.is_by_email() {
+            Millis::ZERO
+        } else {
+            self.workspace.email_unread_after_ms
+        };
         let dirty = &mut self.work.dirty;
         if self.outbox.extend_email(id, last, now, delay, dirty) {
             return;
@@ -162,6 +173,31 @@ impl State {
             Ok(()) => self.edit_mailed_answers(id, |_| {}),
             Err(_) => self.record_mailed_answers(id, last, AttemptResult::Failed),
         }
+    }
+
+    /// Queues the survey of a closed chat by email. Its letters left before it had one.
+    pub(crate) fn mail_survey(&mut self, id: &ChatId) {
+        let chat = &self.chats[id];
+        if !chat.is_by_email() || chat.asked_survey().is_none() || self.blocks().contains_key(id) {
+            return;
+        }
+        let is_queued = self.outbox.last_queued_answer(id) > 0;
+        if !is_queued && chat.conversation.mailed.sent != Some(true) {
+            return;
+        }
+
+        let email = Email {
+            kind: EmailKind::Survey,
+            address: chat.email_address().to_owned(),
+        };
+        // The last letter should arrive first.
+        let delay = self.workspace.email_unread_after_ms;
+        let numbers = 1..=chat.conversation.public_count;
+        let delivery = Delivery::new(Destination::Email(email), numbers, self.meta.now, delay);
+        // A full outbox needs its room for answers.
+        let _ = self
+            .outbox
+            .queue(id, delivery, &self.meta, &mut self.work.dirty);
     }
 
     /// Deletes the emails whose answers the visitor has read.

@@ -171,7 +171,11 @@ pub(super) fn extend_checksum(checksum: u32, entry: &ConversationEntry) -> u32 {
             ]
         })
         .flat_map(str::bytes);
-    text.chain([entry.kind as u8]).fold(checksum, |sum, byte| {
+    let spans = entry.content.iter().flat_map(|c| &c.spans);
+    let spans = spans.flat_map(|span| [span.start, span.end, span.style as u32]);
+
+    let bytes = text.chain(spans.flat_map(u32::to_le_bytes));
+    bytes.chain([entry.kind as u8]).fold(checksum, |sum, byte| {
         (sum ^ u32::from(byte)).wrapping_mul(0x0100_0193)
     })
 }

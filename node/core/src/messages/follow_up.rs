@@ -53,19 +53,31 @@ impl State {
     pub(crate) fn follow_up_chat(&mut self, follow_up: &FollowUp) -> Result<Answer, Reject> {
         let FollowUp { new, by, text, .. } = follow_up;
         let mut chat = self.admit_follow_up(follow_up)?;
-        let mut content = MessageContent::from(text.as_str());
+        let content = MessageContent {
+            spans: follow_up.spans.clone(),
+            ..text.as_str().into()
+        };
+        let mut contents = vec![content];
+        contents.extend(follow_up.files.iter().map(|file| MessageContent {
+            attachment: Some(file.clone()),
+            ..MessageContent::default()
+        }));
         if let Some(channel) = self.find_template_channel(&chat) {
-            channel.mark_template(&mut content)?;
+            for content in &mut contents {
+                channel.mark_template(content)?;
+            }
         }
 
         text[..text.floor_char_boundary(TEXT_BYTES_MAX)].clone_into(&mut chat.topic);
         self.insert_chat(new, chat, "a follow-up");
 
-        let entry = ConversationEntry {
-            content: Some(content),
-            ..self.new_entry(EntryKind::Message, Some(&by.person))
-        };
-        self.append_message(&new.chat, EntryList::Public, entry);
+        for content in contents {
+            let entry = ConversationEntry {
+                content: Some(content),
+                ..self.new_entry(EntryKind::Message, Some(&by.person))
+            };
+            self.append_message(&new.chat, EntryList::Public, entry);
+        }
         // The message answers no question, so the metrics get no response time.
         self.work.response = None;
 

@@ -92,6 +92,7 @@ impl State {
 
         match (person, batch.list) {
             (Person::Visitor, _) => {
+                self.update_latest_page(id, &batch.page_url);
                 self.update_presence(id, batch.by_email);
                 let repeated = (next - batch.first_sequence) as usize;
                 let new = batch.messages.get(repeated..).unwrap_or_default();
@@ -108,6 +109,15 @@ impl State {
             _ => self.update_history(id),
         }
         Ok(Answer::Sent(self.chats[id].conversation.receipt_for(batch)))
+    }
+
+    /// Records the page on which the visitor wrote. Ignores an empty address.
+    fn update_latest_page(&mut self, id: &ChatId, url: &str) {
+        let visit = &self.chats[id].visit;
+        let latest = if url == visit.page_url { "" } else { url };
+        if !url.is_empty() && latest != visit.latest_page_url {
+            self.edit_chat(id, |c| c.visit.latest_page_url = latest.to_owned());
+        }
     }
 
     /// Appends the text with which the visitor began a chat. Ignores empty text.

@@ -1,12 +1,13 @@
 //! The data types of bots: turns, answers and choices.
 
+use meridian_markup::TextSpan;
 use meridian_time::UtcTime;
 
 use crate::ids::*;
 use crate::limits::*;
 use crate::model::SkillLevel;
 use crate::model::effect::Reject;
-use crate::model::validate::{check_count, check_length, check_range, check_skills};
+use crate::model::validate::{check_count, check_length, check_range, check_skills, check_spans};
 
 /// The id of the choice that hands the chat over to people.
 pub const CHOICE_PERSON: &str = "person";
@@ -134,6 +135,8 @@ pub struct TurnAnswer {
     pub turn: u32,
     /// The message to the visitor. Only a hand-over may omit it.
     pub say: String,
+    /// The formatting of the message; empty = none.
+    pub spans: Vec<TextSpan>,
     /// Buttons under the message; ignored unless the bot waits.
     pub choices: Vec<Choice>,
     /// The next step.
@@ -158,6 +161,7 @@ impl TurnAnswer {
 
         let needs_text = self.then != AfterTurn::HandOver;
         check_length("say", &self.say, needs_text.into(), MESSAGE_BYTES_MAX)?;
+        check_spans("say", &self.say, &self.spans)?;
         check_choices(&self.choices)?;
 
         check_length("note", &self.note, 0, TEXT_BYTES_MAX)?;

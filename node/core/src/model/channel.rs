@@ -57,11 +57,14 @@ pub struct ChannelMarks {
     pub edited: bool,
     /// The name of the template that carries a staff message, if any.
     pub template: Option<String>,
+    /// The origin of a visitor's message, such as `forwarded`. The text's first line describes it.
+    pub origin: Option<String>,
 }
 
 impl ChannelMarks {
     pub(crate) fn validate(&self) -> CheckResult {
         check_length("placeholder", self.placeholder.or_empty(), 0, ID_BYTES_MAX)?;
+        check_length("origin", self.origin.or_empty(), 0, ID_BYTES_MAX)?;
         check_length("template", self.template.or_empty(), 0, ID_BYTES_MAX)
     }
 }

@@ -4,6 +4,7 @@
 //! newest own chat counts. Contacts thus leave memory, expire and are erased with their chats.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 
 use meridian_mutants::{self as mutants, Mutant};
 use meridian_time::UtcTime;
@@ -92,6 +93,8 @@ pub struct Adoption {
     pub profile: ContactProfile,
     /// The signed contact's previous chat, if any.
     pub previous_chat: Option<ChatId>,
+    /// The log index at which the node read the chat and the contact; `None` = unchecked.
+    pub view_index: Option<NonZeroU64>,
 }
 
 impl ContactDetails {

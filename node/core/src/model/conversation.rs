@@ -5,6 +5,7 @@
 
 use std::num::NonZeroU64;
 
+use meridian_markup::{Formatted, FormattedText, TextSpan};
 use meridian_time::{Millis, UtcTime};
 
 use crate::ids::*;
@@ -17,6 +18,9 @@ use crate::model::customer_wait::CustomerClock;
 use crate::model::email::Envelope;
 use crate::model::outbox::MailedAnswers;
 use crate::model::translation::Translation;
+
+/// The size that a span counts as. A stored span is about as large.
+const SPAN_BYTES: usize = 12;
 
 /// One of the two lists of a chat. Each is numbered from 1 without gaps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -200,6 +204,8 @@ pub struct ChatPermissions {
 pub struct MessageContent {
     /// Plain text, at most [`crate::limits::MESSAGE_BYTES_MAX`].
     pub text: String,
+    /// The formatting of the text; empty = none.
+    pub spans: Vec<TextSpan>,
     /// The machine translation of the text, if one was attempted.
     pub translation: Option<Box<Translation>>,
     /// The attached file.
@@ -219,9 +225,14 @@ pub struct MessageContent {
 }
 
 impl MessageContent {
-    /// Returns the size of the text and its quote.
+    /// Returns the text with its formatting.
+    pub fn formatted_text(&self) -> Formatted<'_> {
+        Formatted::new(&self.text, &self.spans)
+    }
+
+    /// Returns the size of the text, its formatting and its quote.
     pub fn text_bytes(&self) -> usize {
-        self.text.len() + self.quoted_text.len()
+        self.text.len() + self.spans.len() * SPAN_BYTES + self.quoted_text.len()
     }
 }
 
@@ -229,6 +240,16 @@ impl From<&str> for MessageContent {
     fn from(text: &str) -> Self {
         Self {
             text: text.to_owned(),
+            ..Self::default()
+        }
+    }
+}
+
+impl From<FormattedText> for MessageContent {
+    fn from(formatted: FormattedText) -> Self {
+        Self {
+            text: formatted.text,
+            spans: formatted.spans,
             ..Self::default()
         }
     }
@@ -305,6 +326,8 @@ pub struct MessageBatch {
     pub messages: Vec<MessageContent>,
     /// True if the visitor wrote by email, which does not make them present.
     pub by_email: bool,
+    /// The page on which the visitor wrote; empty = unchanged. Ignored for the staff.
+    pub page_url: String,
 }
 
 /// The answer to a [`MessageBatch`].
@@ -516,6 +539,8 @@ pub struct VisitContext {
     pub zone_distances: Vec<(RegionId, u32)>,
     /// The page on which the chat started; may be empty.
     pub page_url: String,
+    /// The page of the visitor's newest message; empty = `page_url`. The core sets it.
+    pub latest_page_url: String,
     /// The text of the invitation that the visitor accepted, if any.
     pub invitation: Option<String>,
     /// The closed chat that this one continues. It is unverified and grants no access.

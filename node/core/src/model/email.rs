@@ -6,8 +6,12 @@ use crate::ids::QueueId;
 use crate::limits::{EMAIL_HEADER_BYTES_MAX, ID_BYTES_MAX};
 use crate::model::validate::{CheckResult, check_count, check_length};
 
+/// The channel of the chats that an email starts.
+pub const EMAIL_CHANNEL: &str = "email";
 /// Maximum other recipients that a received email lists.
 pub const RECIPIENTS_SHOWN_MAX: usize = 20;
+/// Maximum ids of earlier emails that a received email keeps.
+pub const REFERENCES_MAX: usize = 10;
 
 /// The mail server's verdict on an email's author. The numbers are those of the public API.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, strum::FromRepr)]
@@ -40,6 +44,10 @@ pub struct Envelope {
     pub subject: String,
     /// The support address that received it; empty = none.
     pub to: String,
+    /// The `Message-ID` without brackets; empty = none.
+    pub message_id: String,
+    /// The ids of earlier emails of its thread, oldest first.
+    pub references: Vec<String>,
 }
 
 impl Envelope {
@@ -61,9 +69,13 @@ impl Envelope {
 
     pub(crate) fn validate(&self) -> CheckResult {
         check_count("copies", self.copies.len(), 0, RECIPIENTS_SHOWN_MAX)?;
-        let mut texts = self
-            .addresses()
-            .chain([&self.from_name, &self.subject, &self.to]);
+        check_count("references", self.references.len(), 0, REFERENCES_MAX)?;
+        let mut texts = self.addresses().chain(&self.references).chain([
+            &self.from_name,
+            &self.subject,
+            &self.to,
+            &self.message_id,
+        ]);
         texts.try_for_each(|text| check_length("copies", text, 0, EMAIL_HEADER_BYTES_MAX))
     }
 }

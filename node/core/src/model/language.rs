@@ -81,5 +81,25 @@ pub struct LanguageOption {
     pub available_at: Option<UtcTime>,
 }
 
+/// The languages of a chat that would start now.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LanguageEstimate {
+    /// The language that it would be served in; `None` if no suitable agent is at work.
+    pub served: Option<Language>,
+    /// The visitor's language, if a translator would connect it to `served`.
+    pub translated: Option<Language>,
+    /// All languages of the queue's agents, the visitor's own first.
+    pub options: Vec<LanguageOption>,
+}
+
+/// The languages that a chat's visitor may choose from.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LanguageChoice {
+    /// The visitor's language that is only available later, then the best one available now.
+    pub options: Vec<LanguageOption>,
+    /// True if the agent's shift has ended and no agent at work speaks the chat's language.
+    pub is_needed: bool,
+}
+
 /// The tag of a visitor who names no language. Its distance to every language is 0.
 pub const UNDETERMINED: &str = "und";

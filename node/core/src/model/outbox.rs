@@ -144,6 +144,8 @@ pub enum EmailKind {
     Verification = 2,
     /// A staff member's sign-in link. The delivery's id names their account, not a chat.
     SignIn = 3,
+    /// The survey of a closed chat by email.
+    Survey = 4,
 }
 
 /// A delivery in the outbox. Its range does not change after the first claim.

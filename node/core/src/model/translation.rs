@@ -2,6 +2,8 @@
 //!
 //! A translation is part of its message's content, so whatever deletes one text deletes both.
 
+use meridian_markup::Formatted;
+
 use crate::ids::{ChatId, Language};
 use crate::limits::{BATCH_MESSAGES_MAX, MESSAGE_BYTES_MAX};
 use crate::model::conversation::{ConversationEntry, MessageContent, Person};
@@ -62,6 +64,12 @@ impl MessageContent {
     /// Returns the text for the other side: the translation, or else the original.
     pub fn delivered_text(&self) -> &str {
         self.translated_text().unwrap_or(&self.text)
+    }
+
+    /// Returns [`Self::delivered_text`] with its formatting. A translation has none.
+    pub fn delivered_formatted(&self) -> Formatted<'_> {
+        self.translated_text()
+            .map_or_else(|| self.formatted_text(), Formatted::plain)
     }
 
     /// Returns true if the translator failed, so that the other side gets the original.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use meridian_markup::{TextSpan, are_valid};
 use meridian_time::{Millis, UtcTime};
 
 use crate::ids::*;
@@ -38,6 +39,14 @@ pub(crate) fn prefix_field(path: &str, mut reject: Reject) -> Reject {
         field.insert_str(0, path);
     }
     reject
+}
+
+/// Checks that the spans of a text are ordered, nested and within it.
+pub(crate) fn check_spans(field: &str, text: &str, spans: &[TextSpan]) -> CheckResult {
+    if are_valid(text, spans) {
+        return Ok(());
+    }
+    Err(invalid(field, "has invalid formatting", "send plain text"))
 }
 
 /// Rejects a string whose length in bytes is out of range.

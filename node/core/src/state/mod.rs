@@ -92,6 +92,8 @@ pub(crate) struct PendingWork {
     pub(crate) touched: Vec<AgentId>,
     /// Chat groups and steps that need matching.
     pub(crate) chat_groups: BTreeSet<(ChatGroupId, usize)>,
+    /// Chat groups and steps that had no waiting chat and have one now, or the reverse.
+    pub(crate) toggled_steps: BTreeSet<(ChatGroupId, usize)>,
     /// Agent groups in which an agent became available or gained capacity.
     pub(crate) agent_groups: BTreeSet<AgentGroupId>,
     /// Return times of deferred chats by chat group, cached for one command.
@@ -101,6 +103,13 @@ pub(crate) struct PendingWork {
 }
 
 impl PendingWork {
+    /// Notes that a step got its first waiting chat, or lost its last. Two such changes cancel out.
+    pub(crate) fn toggle_step(&mut self, chat_group: ChatGroupId, step: usize) {
+        if !self.toggled_steps.remove(&(chat_group, step)) {
+            self.toggled_steps.insert((chat_group, step));
+        }
+    }
+
     /// Marks cached requests that were added or removed.
     pub(crate) fn mark_requests_dirty(&mut self, numbers: impl IntoIterator<Item = u64>) {
         self.dirty

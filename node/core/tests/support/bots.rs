@@ -65,6 +65,7 @@ impl Play {
             epoch,
             turn: self.parse_turn(args),
             say: args.words[3..].join(" "),
+            spans: Vec::new(),
             choices: args.list("choices").into_iter().map(parse_choice).collect(),
             then: match named("then") {
                 Some("hand_over") => AfterTurn::HandOver,

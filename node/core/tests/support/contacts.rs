@@ -1,5 +1,7 @@
 //! Script commands for contacts.
 
+use std::num::NonZeroU64;
+
 use meridian_core::command::Command;
 use meridian_core::ids::{ContactId, OrEmpty};
 use meridian_core::model::block::{BlockTarget, NewBlock};
@@ -36,12 +38,13 @@ pub fn parse_update(args: &Args<'_>) -> Command {
     }
 }
 
-/// Parses `adopt CHAT BROWSER CONTACT`.
+/// Parses `adopt CHAT BROWSER CONTACT [view=]`.
 pub fn parse_adoption(args: &Args<'_>) -> Command {
     Command::AdoptChat(Box::new(Adoption {
         chat: args.word(1).into(),
         browser: args.word(2).into(),
         visitor: args.word(3).into(),
+        view_index: NonZeroU64::new(args.number("view", 0)),
         ..Adoption::default()
     }))
 }

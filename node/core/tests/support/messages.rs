@@ -51,6 +51,7 @@ impl Play {
             list: EntryList::from_internal(args.word(0) == "note"),
             sender: sender.into(),
             by_email: args.named.get("via") == Some(&"email"),
+            page_url: String::new(),
             first_sequence: args.number("seq", next.into()) as u32,
             messages: messages.collect(),
         })
@@ -77,9 +78,11 @@ impl Play {
         };
         let wrote_at = args.named.get("wrote").map(|at| instant(at));
         Command::FollowUpChat(Box::new(FollowUp {
+            files: Vec::new(),
             recipient: wrote_at.and(new.visitor.clone()).map(String::from),
             visitor_wrote_at: wrote_at.unwrap_or(UtcTime::EPOCH),
             text: args.word(3).into(),
+            spans: Vec::new(),
             new,
             by,
         }))

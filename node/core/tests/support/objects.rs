@@ -232,6 +232,7 @@ pub fn parse_workspace(args: &Args<'_>) -> Command {
             .map(parse_capacity_cost)
             .collect(),
         support_addresses: Vec::new(),
+        email_signature: String::new(),
         email_unread_after_ms: args.ms(
             "email_unread",
             Workspace::default().email_unread_after_ms.to_u32(),

@@ -418,6 +418,7 @@ fn masks_every_text_of_a_visitor() {
         first_sequence: 1,
         messages: vec![message],
         by_email: false,
+        page_url: String::new(),
     }));
     assert_masked(Command::RecordFeedback(Box::new(
         ChatFeedback::from_rating("c1".into(), 1, CARD.into()),

@@ -8,6 +8,7 @@ pub mod input;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures::future::try_join_all;
 use meridian_core::command::{Command, NewChat};
 use meridian_core::ids::{Actor, ChatId, ContactId, QueueId, REPLY_NAMESPACE};
 use meridian_core::model::conversation::VisitContext;
@@ -122,6 +123,7 @@ pub fn continue_chat(id: ChatId, previous: &Chat, queue: QueueId) -> NewChat {
         visit: Box::new(VisitContext {
             previous_chat: Some(previous.id.clone()),
             restricted_queue: None,
+            latest_page_url: String::new(),
             ..VisitContext::clone(&previous.visit)
         }),
         ..NewChat::default()
@@ -144,26 +146,46 @@ pub async fn write_idempotent(
 }
 
 /// Ends a browser's access to all its chats. The chats record this, so no list grows.
+///
+/// This replica is up to date afterwards.
 pub async fn revoke_browser(
     driver: &Driver,
     origin: &WriteOrigin,
     browser: &ContactId,
 ) -> Result<(), Status> {
-    driver.wait_linearizable().await?;
-    let is_valid = |chat: &Arc<Chat>| !chat.visit.signed_out;
-    let has_recent = driver.state().chats_of_contact(Some(browser)).any(is_valid);
-    if has_recent {
+    // The write catches up too, so only a browser without a known chat needs the read.
+    let is_known = has_valid_chat(driver, browser);
+    if !is_known {
+        driver.wait_linearizable().await?;
+    }
+    if is_known || has_valid_chat(driver, browser) {
         let browser = browser.clone();
         write_idempotent(driver, origin, Command::RevokeBrowser { browser }).await?;
     }
 
     let chats = list_chats(driver, Some(browser), usize::MAX).await?;
     let now = driver.now();
+    let mut rewrites = Vec::new();
     for (position, chat) in chats.iter().enumerate() {
         // The newest chat would pass its details on, however old it is.
-        if is_valid(chat) && (position == 0 || is_in_thread(chat, now)) {
-            rewrite_closed_chat(driver, &chat.id, |c| c.visit.signed_out = true).await?;
+        if !chat.visit.signed_out && (position == 0 || is_in_thread(chat, now)) {
+            rewrites.push(rewrite_closed_chat(driver, &chat.id, mark_signed_out));
+        }
+        if rewrites.len() == THREAD_CHATS_MAX {
+            try_join_all(std::mem::take(&mut rewrites)).await?;
         }
     }
+    try_join_all(rewrites).await?;
     Ok(())
+}
+
+/// Returns true if the state has a chat that the browser may still open.
+fn has_valid_chat(driver: &Driver, browser: &ContactId) -> bool {
+    let state = driver.state();
+    let mut chats = state.chats_of_contact(Some(browser));
+    chats.any(|chat| !chat.visit.signed_out)
+}
+
+fn mark_signed_out(chat: &mut Chat) {
+    chat.visit.signed_out = true;
 }

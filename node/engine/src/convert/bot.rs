@@ -20,6 +20,7 @@ convert_record! {
         epoch,
         turn,
         say,
+        spans,
         choices,
         then,
         note,

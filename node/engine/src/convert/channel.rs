@@ -71,10 +71,13 @@ pub(super) fn marks_to_api(marks: ChannelMarks) -> api::ChannelMarks {
         placeholder: marks.placeholder.unwrap_or_default(),
         edited: marks.edited,
         template: marks.template.unwrap_or_default(),
+        origin: marks.origin.unwrap_or_default(),
     }
 }
 
-convert_record! { ChannelMarks as log::ChannelMarks { sent_at, placeholder, edited, template } }
+convert_record! {
+    ChannelMarks as log::ChannelMarks { sent_at, placeholder, edited, template, origin }
+}
 
 impl Stored<log::ChannelItem> for ChannelItem {
     fn to_stored(&self) -> log::ChannelItem {

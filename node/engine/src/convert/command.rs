@@ -220,6 +220,8 @@ fn write_command(command: &Command) -> Wire {
             new: Some(follow_up.new.to_stored()),
             by: Some(conversation::write_participant(&follow_up.by)),
             text: follow_up.text.clone(),
+            spans: follow_up.spans.to_stored(),
+            files: follow_up.files.to_stored(),
             recipient: follow_up.recipient.to_stored(),
             visitor_wrote_at: follow_up.visitor_wrote_at.as_millis(),
         }),

@@ -81,7 +81,7 @@ convert_record! {
 }
 
 convert_record! {
-    Adoption as log::AdoptChat { chat, browser, visitor, previous_chat }
+    Adoption as log::AdoptChat { chat, browser, visitor, previous_chat, view_index }
     write(adoption) {
         details: write_unless_default(&adoption.details),
         profile: write_unless_default(&adoption.profile),

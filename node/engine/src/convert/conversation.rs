@@ -76,6 +76,7 @@ convert_record! {
 convert_record! {
     MessageContent as log::MessageContent {
         text,
+        spans,
         translation,
         choices,
         choice_id,
@@ -123,7 +124,7 @@ pub(super) fn read_participant(by: Option<log::Participant>) -> CodecResult<Part
 }
 
 convert_record! {
-    MessageBatch as log::SendMessages { chat, sender, first_sequence, by_email, messages }
+    MessageBatch as log::SendMessages { chat, sender, first_sequence, by_email, messages, page_url }
     write(batch) {
         by: Some(write_participant(&batch.by)),
         internal: batch.list == EntryList::Internal,
@@ -256,6 +257,7 @@ convert_record! {
     VisitContext as log::VisitContext {
         time_zone,
         page_url,
+        latest_page_url,
         invitation,
         previous_chat,
         follow_up,

@@ -19,6 +19,8 @@ pub(super) fn envelope_to_api(envelope: &Envelope) -> api::Envelope {
         sender_check: envelope.sender_check as i32,
         subject: envelope.subject.clone(),
         to_address: envelope.to.clone(),
+        message_id: envelope.message_id.clone(),
+        references: envelope.references.clone(),
     }
 }
 
@@ -33,6 +35,8 @@ pub(super) fn read_envelope(stored: api::Envelope) -> Result<Box<Envelope>, Code
         sender_check: sender_check.ok_or(CodecError::Missing("sender_check"))?,
         subject: stored.subject,
         to: stored.to_address,
+        message_id: stored.message_id,
+        references: stored.references,
     }))
 }
 

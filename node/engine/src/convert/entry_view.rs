@@ -10,6 +10,7 @@ use meridian_proto::time::to_timestamp;
 
 use super::channel::marks_to_api;
 use super::email::envelope_to_api;
+use super::formatting::spans_to_api;
 use super::translation::translation_to_api;
 use crate::images::format_image_url;
 
@@ -37,6 +38,7 @@ pub fn entry_to_api(entry: ConversationEntry, reader: &Person) -> api::Conversat
         created_at: to_timestamp(entry.at),
         kind: kind as i32,
         author: entry.author.map(|author| author_to_api(author, reader)),
+        spans: spans_to_api(content.formatted_text()),
         text: content.text,
         choices: super::bot::choices_to_api(content.choices),
         choice_id: content.choice_id.unwrap_or_default(),

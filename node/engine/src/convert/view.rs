@@ -137,6 +137,7 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         note: c.note.clone(),
         time_zone: c.visit.time_zone.or_empty().into(),
         page_url: c.visit.page_url.clone(),
+        latest_page_url: c.visit.latest_page_url.clone(),
         invitation: c.visit.invitation.or_empty().into(),
         previous_chat_id: c.visit.previous_chat.or_empty().into(),
         response_times: response_times_to_api(&c.conversation.times),
@@ -259,6 +260,14 @@ pub fn language_options_to_api(options: Vec<LanguageOption>) -> Vec<api::Languag
         available_at: option.available_at.and_then(to_timestamp),
     });
     options.collect()
+}
+
+/// Converts an agent, including only what visitors see of them in a chat.
+pub fn team_member_to_api(agent: &Agent) -> api::TeamMember {
+    api::TeamMember {
+        name: agent.name.clone(),
+        picture_url: format_picture_url(agent),
+    }
 }
 
 /// Returns a queue with its staffed hours of the next 7 days.
@@ -624,6 +633,7 @@ mod tests {
         "EstimateWaitResponse.opens_at",
         "EstimateWaitResponse.opens_local",
         "EstimateWaitResponse.position",
+        "EstimateWaitResponse.team",
         "EstimateWaitResponse.translated_language",
         "ExpectedWait.high",
         "ExpectedWait.low",
@@ -643,6 +653,8 @@ mod tests {
         "StartChatResponse.ignored",
         "StartChatResponse.resumed",
         "StartChatResponse.token",
+        "TeamMember.name",
+        "TeamMember.picture_url",
         "Timestamp.nanos",
         "Timestamp.seconds",
         "VerifyEmailResponse.chat",

@@ -268,7 +268,7 @@ impl Driver {
     }
 
     /// Returns true if this replica has applied the same request.
-    pub(super) fn is_retry(&self, request: &RequestKey, actor: &Actor) -> bool {
+    pub fn is_retry(&self, request: &RequestKey, actor: &Actor) -> bool {
         let state = self.state();
         let earlier = state.requests().find(actor, &request.id);
         earlier.is_some_and(|earlier| earlier.digest == request.digest)

@@ -28,7 +28,7 @@ const DIGEST_BYTES: usize = 12;
 pub struct BrowserToken {
     /// The browser's contact id.
     pub browser: String,
-    /// The only chat that the token opens. Set unless it stays in a cookie, hidden from scripts.
+    /// The only chat that the token opens; `None` = all chats of the browser.
     pub chat: Option<String>,
     /// A digest of the contact who has signed in with this browser.
     pub signed_in: Option<String>,

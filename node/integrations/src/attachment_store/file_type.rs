@@ -1,9 +1,11 @@
-//! Checks file names, detects media types, and formats the download header.
+//! Cleans file names, detects media types, and formats the download header.
 
 use meridian_core::limits::FILE_NAME_BYTES_MAX;
 use meridian_rpc::media_types::has_signature;
-use meridian_rpc::status::{file_type_not_allowed, invalid};
+use meridian_rpc::status::file_type_not_allowed;
 use tonic::Status;
+
+use crate::transcript::direction::remove_direction_controls;
 
 /// The extensions that get a media type. Pages preview files by it, so SVG and HTML have none.
 const MEDIA_TYPES: [(&str, &str); 18] = [
@@ -29,30 +31,36 @@ const MEDIA_TYPES: [(&str, &str); 18] = [
 
 const OPAQUE_TYPE: &str = "application/octet-stream";
 
-/// Checks that a file name is harmless and ends with one of the lower-case `extensions`.
-///
-/// # Errors
-/// INVALID_FIELD or FILE_TYPE_NOT_ALLOWED.
-pub fn check_file_name(name: &str, extensions: &[String]) -> Result<(), Status> {
+/// A shortened name keeps this much of its end, with the extension and a page or copy number.
+const NAME_END_BYTES: usize = 32;
+
+/// Returns a harmless form of a file name that respects the limit. The sender of a file seldom
+/// chose its name, so no name is a reason to reject it.
+pub fn clean_file_name(name: &str) -> String {
     // Bidirectional overrides can disguise the extension.
-    let is_unsafe = |c: char| {
-        c.is_control()
-            || matches!(c, '/' | '\\' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-    };
-    let lower = name.to_ascii_lowercase();
-    let problem = if !(1..=FILE_NAME_BYTES_MAX).contains(&name.len()) {
-        format!("has {} bytes; give 1 to {FILE_NAME_BYTES_MAX}", name.len())
-    } else if name.contains(is_unsafe) {
-        "contains a slash or a control character; rename the file".to_owned()
-    } else if !extensions
-        .iter()
-        .any(|extension| lower.ends_with(extension))
-    {
-        return Err(file_type_not_allowed(extensions));
-    } else {
+    let name = remove_direction_controls(name)
+        .replace(['/', '\\'], "_")
+        .replace(char::is_control, " ");
+    let mut name = name.trim().to_owned();
+    if name.rfind('.').unwrap_or(name.len()) == 0 {
+        name.insert_str(0, "file");
+    }
+
+    if name.len() > FILE_NAME_BYTES_MAX {
+        let start = name.floor_char_boundary(FILE_NAME_BYTES_MAX - NAME_END_BYTES - "…".len());
+        let end = name.ceil_char_boundary(name.len() - NAME_END_BYTES);
+        name.replace_range(start..end, "…");
+    }
+    name
+}
+
+/// Checks that a file name ends with one of the lower-case `extensions`.
+pub(super) fn check_extension(name: &str, extensions: &[String]) -> Result<(), Status> {
+    let name = name.to_ascii_lowercase();
+    if extensions.iter().any(|extension| name.ends_with(extension)) {
         return Ok(());
-    };
-    Err(invalid("name", &problem))
+    }
+    Err(file_type_not_allowed(extensions))
 }
 
 /// Returns the media type on which name and content agree. Other files are opaque to browsers.
@@ -95,21 +103,38 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rejects_paths_disguises_and_other_types() {
-        let check = |name: &str| check_file_name(name, &[".png".to_owned()]).is_ok();
-        assert!(check("Skjermbilde 写真.PNG"));
-        let long = format!("{}.png", "a".repeat(252));
-        for name in [
-            "",
-            "png",
-            "a.png.exe",
-            "../a.png",
-            "a\r\n.png",
-            "a\u{202e}.png",
-            &long,
+    fn a_name_loses_paths_controls_and_disguises() {
+        for (name, expected) in [
+            ("Skjermbilde 写真.PNG", "Skjermbilde 写真.PNG"),
+            ("../a\\b.png", ".._a_b.png"),
+            ("a\r\nb.png\0", "a  b.png"),
+            ("a\u{202e}gnp.exe", "agnp.exe"),
+            (" .png", "file.png"),
+            ("", "file"),
         ] {
-            assert!(!check(name), "{name:?}");
+            assert_eq!(clean_file_name(name), expected);
         }
+    }
+
+    #[test]
+    fn a_long_name_keeps_its_start_and_its_extension() {
+        for letter in ["a", "ü", "写", "😀"] {
+            let name = clean_file_name(&format!("Bill {} (2).tar.gz", letter.repeat(300)));
+            assert!(name.starts_with("Bill ") && name.ends_with(" (2).tar.gz"));
+            assert!(name.len() <= FILE_NAME_BYTES_MAX, "{name}");
+        }
+
+        let longest = format!("{}.png", "a".repeat(251));
+        assert_eq!(clean_file_name(&longest), longest);
+    }
+
+    #[test]
+    fn only_the_last_extension_counts() {
+        let check = |name: &str| check_extension(name, &[".png".to_owned()]).is_ok();
+        assert_eq!(
+            ["a.PNG", "png", "a.png.exe"].map(check),
+            [true, false, false]
+        );
     }
 
     #[test]

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::{Body, BodyDataStream};
-use futures::StreamExt as _;
+use futures::{StreamExt as _, TryStreamExt as _};
 use meridian_admission::registry::Registry;
 use meridian_blob_store::{BackupPart, BackupStoreError, BlobStore, BlobStream};
 use meridian_core::ids::ChatId;
@@ -40,7 +40,7 @@ use tokio::time::{Instant, timeout_at};
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
-use self::file_type::{check_file_name, complete_photo_name, detect_media_type};
+use self::file_type::{check_extension, clean_file_name, complete_photo_name, detect_media_type};
 
 pub use self::sweep::SharingProblem;
 pub use self::sweep::list_sent_ids;
@@ -164,7 +164,8 @@ impl AttachmentStore {
             .await
             .map_err(store_failure)?;
         complete_photo_name(&mut name, &content);
-        check_file_name(&name, &self.settings.attachment_types)?;
+        let name = clean_file_name(&name);
+        check_extension(&name, &self.settings.attachment_types)?;
 
         let attachment = Attachment {
             id: self.allocate_id(scope).await?,
@@ -284,6 +285,27 @@ impl AttachmentStore {
             .open_blob(&file_key(chat, &file.id))
             .await
             .map_err(store_failure)
+    }
+
+    /// Copies a file to another chat, unless that has it. Returns false if neither chat has it.
+    pub async fn copy_file(
+        &self,
+        from: &ChatId,
+        to: &ChatId,
+        file: &Attachment,
+    ) -> Result<bool, Status> {
+        if self.open_file(to, file).await?.is_some() {
+            return Ok(true);
+        }
+
+        let _permit = self.storing.acquire().await;
+        let Some(stream) = self.open_file(from, file).await? else {
+            return Ok(false);
+        };
+        let content = stream.try_concat().await.map_err(store_failure)?;
+        let key = file_key(to, &file.id);
+        let stored = self.blobs.put_blob(&key, content).await;
+        stored.map(|()| true).map_err(store_failure)
     }
 
     /// Lists all files for a backup. May block.

@@ -23,6 +23,7 @@ use meridian_core::model::bot::{AfterTurn, BotTurn, Choice, TurnAnswer};
 use meridian_core::model::{Agent, BotKind, BotResponder, SkillLevel};
 use meridian_core::state::{Chat, State};
 use meridian_engine::context::NodeContext;
+use meridian_engine::convert::formatting::parse_text;
 use meridian_engine::driver::Driver;
 use meridian_engine::history::HistoryError;
 use meridian_environment::secrets::SecretError;
@@ -313,9 +314,11 @@ fn convert_answer(answer: BotAnswer) -> TurnAnswer {
         skill: skill.into(),
         level,
     });
+    let formatted = parse_text(answer.say, answer.format);
 
     TurnAnswer {
-        say: answer.say,
+        say: formatted.text,
+        spans: formatted.spans,
         choices: choices.collect(),
         then: match answer.then {
             NextStep::Wait => AfterTurn::Wait,
@@ -334,6 +337,16 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_webhooks_answer_is_plain_unless_it_asks() {
+        let rows = [(None, "**Hi**", 0), (Some("markdown"), "Hi", 1)];
+        for (format, say, spans) in rows {
+            let body = json!({"say": "**Hi**", "format": format}).to_string();
+            let answer = convert_answer(BotAnswer::parse(body.as_bytes()).unwrap());
+            assert_eq!((answer.say.as_str(), answer.spans.len()), (say, spans));
+        }
+    }
 
     /// `meridian bots test` judges without the core, so both must draw the same lines.
     #[test]

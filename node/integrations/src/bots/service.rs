@@ -8,6 +8,7 @@ use meridian_core::model::bot::{AfterTurn, Choice, TurnAnswer};
 use meridian_core::model::conversation::EntryList;
 use meridian_engine::actions::execute_action;
 use meridian_engine::convert::api::skills_from_api;
+use meridian_engine::convert::formatting::parse_text;
 use meridian_identity::credentials::AccessRole;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::bot_service_server::BotService;
@@ -69,6 +70,9 @@ fn answer_from_api(request: api::AnswerTurnRequest) -> Result<TurnAnswer, Status
         Ok(api::AfterTurn::Close) => AfterTurn::Close,
         Err(_) => return Err(invalid("then", "is unknown; give WAIT, HAND_OVER or CLOSE")),
     };
+    let format = api::TextFormat::try_from(request.format)
+        .map_err(|_| invalid("format", "is unknown; give MARKDOWN, or leave it out"))?;
+    let formatted = parse_text(request.say, format);
     let choices = request.choices.into_iter();
     let choices = choices.map(|api::Choice { id, text }| Choice { id, text });
 
@@ -77,7 +81,8 @@ fn answer_from_api(request: api::AnswerTurnRequest) -> Result<TurnAnswer, Status
         agent: request.agent_id.into(),
         epoch: request.epoch,
         turn: request.turn,
-        say: request.say,
+        say: formatted.text,
+        spans: formatted.spans,
         choices: choices.collect(),
         then,
         note: request.note,

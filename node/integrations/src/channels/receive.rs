@@ -33,10 +33,13 @@ use super::send::parse_button_id;
 use super::words::{ChannelWords, choose_channel_words};
 use super::{CALL_TIMEOUT, ChannelGateway, limit_time};
 use crate::attachment_store::FileRefusal;
+use crate::attachment_store::file_type::clean_file_name;
 use crate::language::{infer_language, revise_language};
 
 /// Maximum duration of a download.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(30);
+/// Maximum size of the details of a message's origin.
+const ORIGIN_BYTES_MAX: usize = 512;
 
 /// A verified webhook.
 #[derive(Clone, Copy)]
@@ -82,6 +85,17 @@ impl From<WriteError> for ReceiveError {
             other => Self::Transient(other.into()),
         }
     }
+}
+
+/// Puts a line about a message's origin before its text. Transcripts, bots, hooks and older clients
+/// then all see it.
+fn prefix_origin(origin: &MessageOrigin, text: &str) -> String {
+    let words: Vec<_> = origin.details.split_whitespace().collect();
+    let details = truncate_text(&words.join(" "), ORIGIN_BYTES_MAX);
+    let colon = if details.is_empty() { "" } else { ": " };
+
+    let text = format!("[{}{colon}{details}]\n{text}", origin.kind);
+    text.trim_end().to_owned()
 }
 
 impl ChannelGateway {
@@ -172,7 +186,7 @@ impl ChannelGateway {
         let words = choose_channel_words([message.language.as_str(), fallback]);
         let reply = OutboundMessage {
             recipient: message.sender.clone(),
-            text: choose_text(words).clone(),
+            text: choose_text(words).clone().into(),
             ..OutboundMessage::default()
         };
         let sent = limit_time(CALL_TIMEOUT, webhook.adapter.send_message(&reply));
@@ -202,9 +216,11 @@ impl ChannelGateway {
             .check_not_blocked(received.new.visitor.as_ref(), None);
         allowed.map_err(WriteError::Rejected)?;
 
+        let origin = message.origin.as_ref().map(|origin| origin.kind);
         let text = match message.content {
-            // Neither is in the visitor's words.
+            // These are not the visitor's words.
             InboundContent::Button(_) | InboundContent::Placeholder(_) => "",
+            _ if origin == Some(FORWARDED_ORIGIN) => "",
             _ => message.text.as_str(),
         };
         let contact = received.new.visitor.as_ref();
@@ -308,6 +324,7 @@ impl ChannelGateway {
                     Ok(file) => content.attachment = Some(file),
                     Err(reason) => {
                         placeholder = "file";
+                        let name = clean_file_name(name);
                         content.text = format!("{name} ({reason}) {}", content.text);
                     }
                 }
@@ -316,6 +333,9 @@ impl ChannelGateway {
 
         if placeholder.is_empty() && content.text.is_empty() && content.attachment.is_none() {
             placeholder = "unsupported";
+        }
+        if let Some(origin) = &message.origin {
+            content.text = prefix_origin(origin, &content.text);
         }
         if !placeholder.is_empty() {
             content.text = format!("[{placeholder}] {}", content.text)
@@ -332,6 +352,7 @@ impl ChannelGateway {
             placeholder: non_empty(placeholder),
             edited: message.edited,
             template: None,
+            origin: message.origin.as_ref().map(|origin| origin.kind.to_owned()),
         }));
         Ok(content)
     }

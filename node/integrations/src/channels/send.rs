@@ -144,7 +144,7 @@ impl ChannelGateway {
 
         let mut message = OutboundMessage {
             reference: format!("{}:{number}", chat.id),
-            text: content.delivered_text().to_owned(),
+            text: content.delivered_formatted().into(),
             buttons: list_buttons(&chat.id, number, &content.choices),
             template: find_template(channel, content)?,
             ..OutboundMessage::default()
@@ -152,7 +152,8 @@ impl ChannelGateway {
 
         if let Some(bot) = entry.author.as_ref().filter(|author| author.bot) {
             let words = choose_chat_words(chat);
-            message.text = format!("🤖 {} ({})\n{}", bot.name, words.bot, message.text);
+            message.text = format!("🤖 {} ({})\n", bot.name, words.bot).into();
+            message.text.push(content.delivered_formatted());
 
             // A messenger has no standing button, so each message carries one.
             let agent = chat.active_agent();
@@ -208,7 +209,7 @@ fn compose_notice(chat: &Chat, notice: ChannelNotice) -> OutboundMessage {
     };
 
     OutboundMessage {
-        text: text.clone(),
+        text: text.clone().into(),
         ..OutboundMessage::default()
     }
 }

@@ -26,7 +26,8 @@ pub(super) fn find_brand(state: &State, chat: &Chat) -> Brand {
     let widget = find_widget(state, chat);
     let title = widget
         .map(|widget| &widget.title)
-        .filter(|title| !title.is_empty());
+        // A title such as "Chat with us" means nothing to a customer who wrote an email.
+        .filter(|title| !title.is_empty() && !chat.is_by_email());
     let color = widget
         .map(|widget| widget.color.as_str())
         .filter(|color| !color.is_empty());

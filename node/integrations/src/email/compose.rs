@@ -10,13 +10,14 @@ use lettre::message::header::{HeaderName, HeaderValue};
 use lettre::message::{Mailbox, MessageBuilder, MultiPart, SinglePart};
 use lettre::{Address, Message};
 use meridian_core::ids::OrEmpty;
+use meridian_core::model::conversation::ScanVerdict;
 use meridian_core::model::copies::CopyId;
 use meridian_core::model::outbox::{Delivery, DeliveryId, Email, EmailKind};
 use meridian_core::state::{Chat, State};
 use meridian_engine::contacts::THREAD_KEPT_MS;
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::{Driver, WriteError};
-use meridian_engine::grants::{disguise_email_id, issue_chat_link};
+use meridian_engine::grants::{FileLink, disguise_email_id, issue_chat_link};
 use meridian_environment::delivery::DeliveryError;
 use meridian_identity::address::{normalize_address, parse_recipient};
 use meridian_time::UtcTime;
@@ -25,20 +26,20 @@ use super::brand::{choose_words, find_brand};
 use super::code::derive_code;
 use super::draft::EmailDraft;
 use super::enclosures::read_enclosures;
-use super::letter::{Brand, Letter};
+use super::letter::{Brand, Letter, clean_line};
+use super::personal::{PersonalLetter, format_signature};
 use super::reply_address::sign_reply_address;
 use super::sign_in::write_sign_in_letter;
 use super::smtp::to_ascii_domain;
 use super::survey::sign_survey_link;
 use super::words::Words;
 use crate::attachment_store::AttachmentStore;
-use crate::transcript::direction::{remove_direction_controls, replace_controls};
+use crate::transcript::direction::replace_controls;
 
-/// Ask for no out-of-office reply: RFC 3834, and Exchange's own header.
-const AUTOMATIC_HEADERS: [(&str, &str); 2] = [
-    ("Auto-Submitted", "auto-generated"),
-    ("X-Auto-Response-Suppress", "OOF, AutoReply"),
-];
+/// Marks a program's email, by RFC 3834. A person's letter lacks it, or help desks would drop it.
+const AUTOMATIC_HEADER: (&str, &str) = ("Auto-Submitted", "auto-generated");
+/// Asks Exchange for no out-of-office reply.
+const NO_RESPONSE_HEADER: (&str, &str) = ("X-Auto-Response-Suppress", "OOF, AutoReply");
 
 /// Composes email.
 pub(crate) struct Mailer {
@@ -99,35 +100,37 @@ impl Mailer {
 
         let now = driver.now();
         let draft = self.prepare_draft(&driver.state(), chat, id, email, now);
-        let draft = draft.ok_or(WriteError::Starting)?;
+        let mut draft = draft.ok_or(WriteError::Starting)?;
+        draft.read_thread(driver.history(), delivery).await?;
         let letter = match email.kind {
             EmailKind::Verification => draft.write_code(),
+            EmailKind::Survey => draft.write_survey(),
             _ => draft.write_messages(driver.history(), delivery).await?,
         };
         let letters = match letter {
-            Some(letter) if email.kind == EmailKind::Unread => letter.split_by_copies(),
+            Some(letter) if email.kind == EmailKind::Unread => {
+                letter.split_answers(draft.is_letter())
+            }
             letter => letter.into_iter().collect(),
         };
 
         let mut emails = Vec::new();
-        for letter in letters {
-            let files = match &self.attachments {
-                Some(store) if draft.answers_email() => {
-                    read_enclosures(store, &id.chat, &letter).await?
-                }
-                _ => Vec::new(),
-            };
-            let start = self.start_message(
-                &letter,
-                &draft.words,
-                &draft.brand,
-                to.clone(),
-                delivery.due,
-            );
-            let start = start.message_id(Some(draft.number_message_id(emails.len())));
-            let message = self.build_message(start, &draft, &letter, files);
+        for mut letter in letters {
+            let mut files = Vec::new();
+            if let Some(store) = self.attachments.as_ref().filter(|_| draft.is_letter()) {
+                files = read_enclosures(store, &id.chat, &mut letter).await?;
+                self.link_files(&driver.state(), &draft.chat, &mut letter, now);
+            }
 
+            let sender = self.name_sender(&draft, &letter);
+            let start = start_message(sender, &letter, &draft.words, to.clone(), delivery.due);
+            let mut start = start.message_id(Some(draft.number_message_id(emails.len())));
             let has_person = letter.messages.iter().any(|message| message.by_person);
+            if !(has_person && draft.is_letter()) {
+                start = add_header(start, AUTOMATIC_HEADER);
+            }
+
+            let message = self.build_message(start, &draft, &letter, files);
             emails.push(ComposedEmail {
                 message: message.map_err(report_malformed)?,
                 is_personal: has_person && email.kind == EmailKind::Unread,
@@ -152,7 +155,9 @@ impl Mailer {
         let message_id = self.format_message_id(&state, id)?;
         drop(state);
 
-        let message = self.start_message(&draft.letter, &draft.words, &draft.brand, to, due);
+        let sender = self.name_team(&draft.brand);
+        let message = start_message(sender, &draft.letter, &draft.words, to, due);
+        let message = add_header(message, AUTOMATIC_HEADER);
         let body = MultiPart::alternative_plain_html(
             draft.letter.render_text(&draft.words),
             draft.letter.render_html(&draft.words, &draft.brand),
@@ -174,9 +179,12 @@ impl Mailer {
         // The link shows the first email. A colleague or a form's user may have written that.
         let first_author = chat.visit.email_from.as_deref();
         let may_read = first_author.is_none_or(|first| first == normalize_address(&email.address));
-        let link =
-            issue_chat_link(&chat, state, now + THREAD_KEPT_MS).filter(|_| continues && may_read);
-        let survey_link = sign_survey_link(state, &chat, now).filter(|_| continues);
+        // A customer who only wrote emails has no chat to continue, and replies instead.
+        let needs_link = !chat.is_by_email() || self.reply_to.is_none();
+        let link = issue_chat_link(&chat, state, now + THREAD_KEPT_MS)
+            .filter(|_| continues && may_read && needs_link);
+        let asks_later = chat.is_by_email() && email.kind == EmailKind::Unread;
+        let survey_link = sign_survey_link(state, &chat, now).filter(|_| continues && !asks_later);
         let mailbox = self.reply_to.as_ref().filter(|_| continues);
         let verification = chat.conversation.verification.as_deref();
         let verification = verification.filter(|open| open.is_open(&email.address, now));
@@ -202,6 +210,9 @@ impl Mailer {
             reply_to: mailbox.and_then(|mailbox| sign_reply_address(mailbox, &chat, state)),
             message_id: self.format_message_id(state, id)?,
             thread_id,
+            organisation: state.workspace().name.clone(),
+            signature: state.workspace().email_signature.clone(),
+            thread: None,
             chat,
         })
     }
@@ -214,33 +225,36 @@ impl Mailer {
         ))
     }
 
-    fn format_sender_name(&self, brand: &Brand) -> String {
-        let team = remove_direction_controls(&replace_controls(&brand.team));
-        self.from.name.clone().unwrap_or(team)
+    /// Gives each file that a letter does not carry a link, which every recipient can open.
+    fn link_files(&self, state: &State, chat: &Chat, letter: &mut Letter, now: UtcTime) {
+        for message in &mut letter.messages {
+            let file = message.attachment.as_ref();
+            if message.is_enclosed || file.is_none_or(|file| file.verdict == ScanVerdict::Blocked) {
+                continue;
+            }
+
+            let link = FileLink {
+                chat: chat.id.clone(),
+                number: message.number,
+            };
+            message.download = link.sign_url(state, &self.public_url, now);
+        }
     }
 
-    /// Sets the headers that all emails have.
-    fn start_message(
-        &self,
-        letter: &Letter,
-        words: &Words,
-        brand: &Brand,
-        to: Address,
-        due: UtcTime,
-    ) -> MessageBuilder {
-        let name = Some(self.format_sender_name(brand));
-        let mut message = Message::builder()
-            .from(Mailbox::new(name, self.from.email.clone()))
-            .to(to_ascii_domain(to).into())
-            .subject(replace_controls(&letter.subject))
-            .date(UNIX_EPOCH + (due - UtcTime::EPOCH).to_std());
+    fn name_team(&self, brand: &Brand) -> Mailbox {
+        let name = self.from.name.as_ref().unwrap_or(&brand.team);
+        Mailbox::new(Some(clean_line(name)), self.from.email.clone())
+    }
 
-        let language = ("Content-Language", words.language());
-        for (name, value) in AUTOMATIC_HEADERS.into_iter().chain([language]) {
-            let name = HeaderName::new_from_ascii_str(name);
-            message = message.raw_header(HeaderValue::new(name, value.to_owned()));
+    /// Returns the `From` of an email. A letter has its author's name before the team's.
+    fn name_sender(&self, draft: &EmailDraft, letter: &Letter) -> Mailbox {
+        let mut sender = self.name_team(&draft.brand);
+        let first = letter.messages.first().filter(|_| draft.is_letter());
+        if let Some(message) = first.filter(|message| !message.author.is_empty()) {
+            let author = clean_line(&message.author);
+            sender.name = sender.name.map(|team| format!("{author} ({team})"));
         }
-        message
+        sender
     }
 
     fn build_message(
@@ -250,7 +264,7 @@ impl Mailer {
         letter: &Letter,
         files: Vec<SinglePart>,
     ) -> Result<Message, lettre::error::Error> {
-        let name = Some(self.format_sender_name(&draft.brand));
+        let name = self.name_team(&draft.brand).name;
         for copy in letter
             .copies
             .iter()
@@ -262,22 +276,66 @@ impl Mailer {
             message = message.reply_to(Mailbox::new(name, to_ascii_domain(address)));
         }
         if draft.kind != EmailKind::Verification {
-            let thread = &draft.thread_id;
-            message = message
-                .in_reply_to(thread.clone())
-                .references(thread.clone());
+            let references = list_references(draft, letter);
+            let parent = references.last().cloned().unwrap_or_default();
+            message = message.in_reply_to(parent).references(references.join(" "));
         }
 
-        let body = MultiPart::alternative_plain_html(
-            letter.render_text(&draft.words),
-            letter.render_html(&draft.words, &draft.brand),
-        );
+        let body = render_body(draft, letter);
         if files.is_empty() {
             return message.multipart(body);
         }
         let mixed = MultiPart::mixed().multipart(body);
         message.multipart(files.into_iter().fold(mixed, MultiPart::singlepart))
     }
+}
+
+/// Sets the headers that all emails have.
+fn start_message(
+    sender: Mailbox,
+    letter: &Letter,
+    words: &Words,
+    to: Address,
+    due: UtcTime,
+) -> MessageBuilder {
+    let message = Message::builder()
+        .from(sender)
+        .to(to_ascii_domain(to).into())
+        .subject(replace_controls(&letter.subject))
+        .date(UNIX_EPOCH + (due - UtcTime::EPOCH).to_std());
+
+    let message = add_header(message, NO_RESPONSE_HEADER);
+    add_header(message, ("Content-Language", words.language()))
+}
+
+fn add_header(message: MessageBuilder, (name, value): (&'static str, &str)) -> MessageBuilder {
+    let name = HeaderName::new_from_ascii_str(name);
+    message.raw_header(HeaderValue::new(name, value.to_owned()))
+}
+
+/// Returns the ids of the earlier emails of an email's thread, oldest first.
+fn list_references(draft: &EmailDraft, letter: &Letter) -> Vec<String> {
+    match (&draft.thread, letter.messages.last()) {
+        (Some(thread), Some(last)) => thread.list_references(&draft.thread_id, last.number),
+        _ => vec![draft.thread_id.clone()],
+    }
+}
+
+fn render_body(draft: &EmailDraft, letter: &Letter) -> MultiPart {
+    let (Some(thread), Some(last)) = (&draft.thread, letter.messages.last()) else {
+        return MultiPart::alternative_plain_html(
+            letter.render_text(&draft.words),
+            letter.render_html(&draft.words, &draft.brand),
+        );
+    };
+
+    let personal = PersonalLetter {
+        letter,
+        words: &draft.words,
+        signature: format_signature(&draft.signature, &last.author, &draft.organisation),
+        quote: thread.find_quote(last.number, &letter.copies),
+    };
+    MultiPart::alternative_plain_html(personal.render_text(), personal.render_html())
 }
 
 /// Lists a copy for each answer and each further recipient of a letter.

@@ -3,6 +3,7 @@
 //! Anybody can type a stranger's address. A visitor's own words, and their name, therefore go only
 //! to the chat's verified address. So do a bot's messages, which can repeat both.
 //! An answer to an email repeats its subject, because mail programs need that for a thread.
+//! A letter quotes an email only to its proven sender; see [`EmailThread::find_quote`].
 
 use std::sync::Arc;
 
@@ -14,14 +15,15 @@ use meridian_core::model::outbox::{Delivery, EmailKind};
 use meridian_core::state::Chat;
 use meridian_engine::history::{HistoryError, HistoryReader};
 use meridian_identity::address::normalize_address;
+use meridian_markup::FormattedText;
 
-use super::EMAIL_CHANNEL;
 use super::letter::{Brand, Letter, LetterMessage};
 use super::survey::format_question;
+use super::thread::EmailThread;
 use super::words::Words;
 use crate::transcript::TranscriptReader;
 
-/// An email ends with the page that reaches this much text.
+/// A transcript or a notification ends with the page that reaches this much text.
 const BODY_BYTES: usize = 64 << 10;
 
 /// An email in preparation, with everything that it takes from the state.
@@ -41,6 +43,12 @@ pub(super) struct EmailDraft {
     pub(super) message_id: String,
     /// The id that all emails of the chat refer to, so that they form one thread.
     pub(super) thread_id: String,
+    /// The workspace's name.
+    pub(super) organisation: String,
+    /// The template of the team's signature; may be empty.
+    pub(super) signature: String,
+    /// The emails that a letter answers; `None` if this is no letter.
+    pub(super) thread: Option<EmailThread>,
 }
 
 impl EmailDraft {
@@ -52,15 +60,31 @@ impl EmailDraft {
         }
     }
 
-    /// Returns true if it carries answers in a chat that an email started.
-    pub(super) fn answers_email(&self) -> bool {
-        self.kind == EmailKind::Unread && self.chat.channel.as_str() == EMAIL_CHANNEL
+    /// Makes answers a letter, unless the visitor waits for them in a chat.
+    pub(super) async fn read_thread(
+        &mut self,
+        history: &HistoryReader,
+        delivery: &Delivery,
+    ) -> Result<(), HistoryError> {
+        let is_by_email = self.chat.is_by_email();
+        if self.kind != EmailKind::Unread || !(is_by_email || self.chat.visit.follow_up) {
+            return Ok(());
+        }
+
+        let thread = EmailThread::read(history, &self.chat, delivery.last_number).await?;
+        self.thread = (is_by_email || !thread.is_in_chat()).then_some(thread);
+        Ok(())
+    }
+
+    pub(super) fn is_letter(&self) -> bool {
+        self.thread.is_some()
     }
 
     /// Returns the subject of the visitor's email as that of a reply, or else the text `key`.
     fn format_subject(&self, key: &str) -> String {
         let subject = &self.chat.visit.email_subject;
-        if !self.answers_email() || subject.is_empty() {
+        let is_reply = self.is_letter() || self.kind == EmailKind::Survey;
+        if !is_reply || subject.is_empty() {
             return self.format_text(key);
         }
 
@@ -98,6 +122,20 @@ impl EmailDraft {
         })
     }
 
+    /// Returns `None` if the survey takes no answer from the recipient.
+    pub(super) fn write_survey(&self) -> Option<Letter> {
+        let question = format_question(&self.words, self.chat.asked_survey()?);
+
+        Some(Letter {
+            subject: self.format_subject("letter_subject"),
+            greeting: self.format_greeting(),
+            intro: self.format_text("survey_intro"),
+            survey: Some((question, self.survey_link.clone()?)),
+            footer: vec![self.brand.team.clone()],
+            ..Letter::default()
+        })
+    }
+
     /// Writes the unread answers or a transcript. Returns `None` if no answer is unread.
     pub(super) async fn write_messages(
         &self,
@@ -105,14 +143,17 @@ impl EmailDraft {
         delivery: &Delivery,
     ) -> Result<Option<Letter>, HistoryError> {
         let is_transcript = self.kind == EmailKind::Transcript;
-        let (subject, intro, read) = if is_transcript {
-            ("transcript_subject", "transcript_intro", 0)
+        let is_by_email = self.chat.is_by_email();
+        let (subject, intro) = match (is_transcript, is_by_email) {
+            (true, true) => ("correspondence_subject", "correspondence_intro"),
+            (true, false) => ("transcript_subject", "transcript_intro"),
+            (false, _) if self.is_letter() => ("letter_subject", "unread_intro"),
+            (false, _) => ("unread_subject", "unread_intro"),
+        };
+        let read = if is_transcript {
+            0
         } else {
-            (
-                "unread_subject",
-                "unread_intro",
-                self.chat.conversation.visitor_read,
-            )
+            self.chat.conversation.visitor_read
         };
 
         let numbers = delivery.first_number.max(read + 1)..=delivery.last_number;
@@ -133,6 +174,11 @@ impl EmailDraft {
         let question = self.chat.asked_survey();
         let question = question.map(|kind| format_question(&self.words, kind));
         let zone = [("zone", self.zone.iana_name().unwrap_or("UTC"))];
+        let mut footer = vec![self.words.format("time_zone", &zone)];
+        if !is_by_email {
+            footer.insert(0, self.format_text("footer"));
+        }
+
         Ok(Some(Letter {
             subject: self.format_subject(subject),
             greeting: self.format_greeting(),
@@ -144,10 +190,7 @@ impl EmailDraft {
             link: self.link.clone(),
             accepts_reply: self.reply_to.is_some(),
             survey: question.zip(self.survey_link.clone()),
-            footer: vec![
-                self.format_text("footer"),
-                self.words.format("time_zone", &zone),
-            ],
+            footer,
         }))
     }
 
@@ -159,11 +202,12 @@ impl EmailDraft {
         let mut messages = Vec::new();
         let mut bytes = 0;
 
-        while !reader.is_finished() && bytes < BODY_BYTES {
+        while !reader.is_finished() && (self.is_letter() || bytes < BODY_BYTES) {
             let page = reader.read_page(history).await?.into_iter();
             let shown = page.filter(|line| self.may_carry(&line.entry));
             for message in shown.filter_map(|line| self.present_entry(line.entry)) {
-                bytes += message.text.len() + message.date.len();
+                let text_bytes: usize = message.parts.iter().map(|part| part.text.len()).sum();
+                bytes += text_bytes + message.date.len();
                 messages.push(message);
             }
         }
@@ -179,17 +223,21 @@ impl EmailDraft {
         self.is_verified || entry.author.as_ref().is_some_and(|author| !author.bot)
     }
 
-    /// Returns an answer's translation above its original, or says that it has none.
-    fn format_answer(&self, content: &MessageContent) -> String {
-        let original = &content.text;
+    /// Returns a message's text. An answer has its translation above it, or says that it has none.
+    fn list_parts(&self, content: &MessageContent, by_visitor: bool) -> Vec<FormattedText> {
+        let original = FormattedText::from(content.formatted_text());
         match content.translated_text() {
-            Some(text) if text != original => {
-                format!("{text}\n\n{}\n{original}", self.format_text("translated"))
+            _ if original.text.is_empty() => Vec::new(),
+            _ if by_visitor => vec![original],
+            Some(text) if text != original.text => {
+                let mut noted = FormattedText::from(self.format_text("translated") + "\n");
+                noted.push(original.view());
+                vec![content.delivered_formatted().into(), noted]
             }
             _ if content.is_untranslated() => {
-                format!("{original}\n\n{}", self.format_text("untranslated"))
+                vec![original, self.format_text("untranslated").into()]
             }
-            _ => original.clone(),
+            _ => vec![original],
         }
     }
 
@@ -220,7 +268,8 @@ impl EmailDraft {
             }
             _ if by_visitor => self.format_text("you"),
             name if author.bot => self.words.format("bot_name", &[("name", &name)]),
-            name if name.is_empty() => self.brand.team.clone(),
+            // A letter's signature names the team anyway.
+            name if name.is_empty() && !self.is_letter() => self.brand.team.clone(),
             name => name,
         };
         // The customer may get an answer again, after a failure or at a new address.
@@ -230,13 +279,11 @@ impl EmailDraft {
             author,
             by_visitor,
             date: self.words.format_date(entry.at, &self.zone),
-            text: if by_visitor {
-                content.text
-            } else {
-                self.format_answer(&content)
-            },
+            parts: self.list_parts(&content, by_visitor),
             file,
             attachment: content.attachment,
+            is_enclosed: false,
+            download: None,
             copies: if is_copied {
                 Vec::new()
             } else {

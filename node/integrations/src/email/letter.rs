@@ -2,8 +2,9 @@
 //!
 //! The HTML has inline styles and a table, because many mail programs ignore anything else.
 
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Markup, PreEscaped, html};
 use meridian_core::model::conversation::Attachment;
+use meridian_markup::FormattedText;
 
 use super::words::Words;
 use crate::transcript::direction::{isolate_line, remove_direction_controls, replace_controls};
@@ -23,17 +24,22 @@ pub(super) struct Brand {
 }
 
 /// A message of the chat in an email.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct LetterMessage {
     /// The public number of its entry.
     pub(super) number: u32,
     pub(super) author: String,
     pub(super) by_visitor: bool,
     pub(super) date: String,
-    pub(super) text: String,
+    /// The text, with any translation and its note. Each part has its own direction.
+    pub(super) parts: Vec<FormattedText>,
     /// The line that names the attached file.
     pub(super) file: Option<String>,
     pub(super) attachment: Option<Attachment>,
+    /// True if the email carries the file.
+    pub(super) is_enclosed: bool,
+    /// The link to a file that the email does not carry.
+    pub(super) download: Option<String>,
     /// The addresses that get a copy.
     pub(super) copies: Vec<String>,
     /// True if a member of the staff wrote it, and not a bot.
@@ -60,8 +66,12 @@ pub(super) struct Letter {
 
 impl Letter {
     /// Divides unread answers among emails, so that a copy has only the answers meant for it.
-    pub(super) fn split_by_copies(self) -> Vec<Self> {
-        let groups = self.messages.chunk_by(|a, b| a.copies == b.copies);
+    ///
+    /// `is_signed` also gives each author an email of their own.
+    pub(super) fn split_answers(self, is_signed: bool) -> Vec<Self> {
+        let groups = self
+            .messages
+            .chunk_by(|a, b| a.copies == b.copies && (!is_signed || a.author == b.author));
         let letters = groups.map(|messages| {
             let is_private = messages[0].copies.is_empty();
             Self {
@@ -163,7 +173,9 @@ impl Letter {
 impl LetterMessage {
     fn render_text(&self) -> String {
         let author = isolate_line(&replace_controls(&self.author));
-        let lines = self.text.lines().map(replace_controls);
+        let parts: Vec<_> = self.parts.iter().map(|part| part.text.as_str()).collect();
+        let text = parts.join("\n\n");
+        let lines = text.lines().map(replace_controls);
         let lines = lines.map(|line| isolate_line(&line));
         let lines: Vec<_> = lines.chain(self.file.clone()).collect();
 
@@ -185,10 +197,9 @@ impl LetterMessage {
                 span dir="auto" { (self.date) }
             }
             div style={ "margin:0 0 16px;padding:12px 16px;border-radius:8px;" (bubble) } {
-                @for line in self.text.lines() {
-                    div dir="auto" style="white-space:pre-wrap" {
-                        @if line.is_empty() { br; } @else { (clean_line(line)) }
-                    }
+                @for (position, part) in self.parts.iter().enumerate() {
+                    @if position > 0 { br; }
+                    (render_part(part))
                 }
                 @if let Some(file) = &self.file { div style="font-weight:600" { (file) } }
             }
@@ -196,7 +207,15 @@ impl LetterMessage {
     }
 }
 
-fn clean_line(line: &str) -> String {
+/// Renders a text with its formatting. Each of its lines has its own direction.
+pub(super) fn render_part(part: &FormattedText) -> Markup {
+    let content = clean_line(&part.view().to_html().replace('\r', ""));
+    html! {
+        div dir="auto" style="white-space:pre-wrap;unicode-bidi:plaintext" { (PreEscaped(content)) }
+    }
+}
+
+pub(super) fn clean_line(line: &str) -> String {
     remove_direction_controls(&replace_controls(line))
 }
 
@@ -233,15 +252,10 @@ mod tests {
     fn names_and_messages_cannot_leave_their_place() {
         let letter = Letter {
             messages: vec![LetterMessage {
-                number: 1,
                 author: "\u{202e}<i>Anna".into(),
-                by_visitor: false,
                 date: "today".into(),
-                text: "<script>\u{202e}x\nBruno: שלום".into(),
-                file: None,
-                attachment: None,
-                copies: Vec::new(),
-                by_person: true,
+                parts: vec!["<script>\u{202e}x\nBruno: שלום".into()],
+                ..LetterMessage::default()
             }],
             ..Letter::default()
         };

@@ -9,23 +9,26 @@ mod enclosures;
 mod excerpt;
 pub mod incoming;
 mod letter;
+mod personal;
 pub(crate) mod reply_address;
 mod sender;
 pub mod service;
 mod sign_in;
 pub mod smtp;
 pub(crate) mod survey;
+mod thread;
 pub(crate) mod words;
 
 use std::sync::Arc;
 
 use meridian_admission::registry::Registry;
+pub use meridian_core::model::email::EMAIL_CHANNEL;
 use meridian_engine::context::NodeContext;
 use meridian_environment::env::MailServer;
-pub use meridian_rpc::protocol::EMAIL_CHANNEL;
 
 pub(crate) use self::brand::choose_words;
 pub(crate) use self::compose::Mailer;
+pub use self::personal::format_signature;
 use self::sender::{EmailSender, announce_email_node};
 use self::service::EmailHandler;
 use self::smtp::SmtpRelay;

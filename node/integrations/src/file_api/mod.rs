@@ -24,7 +24,7 @@ use meridian_identity::address::parse_recipient;
 use meridian_proto::livechat::v1::file_service_server::{FileService, FileServiceServer};
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::{to_duration, to_timestamp};
-use meridian_rpc::protocol::{ATTACHMENTS_PATH, TRANSCRIPT_PATH};
+use meridian_rpc::protocol::{ATTACHMENTS_PATH, DOWNLOAD_PATH, TRANSCRIPT_PATH};
 use meridian_rpc::status::{conflict, invalid};
 use meridian_time::Millis;
 use tonic::{Request, Response, Status};
@@ -60,6 +60,7 @@ pub(crate) fn install(
 
     let transfer = any(routes::transfer_file).with_state(handler);
     registry.add_route(ATTACHMENTS_PATH, transfer.clone());
+    registry.add_route(DOWNLOAD_PATH, transfer.clone());
     registry.add_route(TRANSCRIPT_PATH, transfer);
 }
 
@@ -230,12 +231,12 @@ impl FileService for FileHandler {
             ..origin
         };
         let actor = Actor::new("chat", chat.as_str());
-        if origin.visitor && !self.email.is_retry(&actor, &key).await? {
-            self.email.admit_email(&source, &found, &address)?;
-        }
-        let is_typed = !origin.visitor && !address.eq_ignore_ascii_case(&found.details.email);
-        if is_typed && !self.email.is_retry(&actor, &key).await? {
-            self.email.admit_staff_address(&caller)?;
+        if origin.visitor {
+            let admit = || self.email.admit_email(&source, &found, &address);
+            self.email.admit_once(&actor, &key, admit).await?;
+        } else if !address.eq_ignore_ascii_case(&found.details.email) {
+            let admit = || self.email.admit_staff_address(&caller);
+            self.email.admit_once(&actor, &key, admit).await?;
         }
 
         // Erasure cannot reach the audit log, so the record omits the address.

@@ -15,6 +15,8 @@ pub struct AttachmentQuery {
     pub staff: Option<StaffMember>,
     /// True for the file of a note.
     pub internal: bool,
+    /// True for an upload to a closed chat, for its follow-up.
+    pub follow_up: bool,
     /// The file name of an upload.
     pub name: String,
     /// The entry number of a download.
@@ -34,12 +36,13 @@ impl FromStr for AttachmentQuery {
                 "name" => query.name = value.into(),
                 "number" => query.number = value.parse().map_err(|_| invalid(&name, NUMBER))?,
                 "internal" => query.internal = value.parse().map_err(|_| invalid(&name, FLAG))?,
+                "follow_up" => query.follow_up = value.parse().map_err(|_| invalid(&name, FLAG))?,
                 "staff" => is_staff = value.parse().map_err(|_| invalid(&name, FLAG))?,
                 "agent_id" => staff.agent_id = value.into(),
                 "epoch" => staff.epoch = value.parse().map_err(|_| invalid(&name, NUMBER))?,
                 "actor" => staff.actor = value.into(),
                 _ => {
-                    let known = "chat_id, name, number, internal, staff, agent_id, epoch or actor";
+                    let known = "chat_id, name, number, internal, follow_up, staff, agent_id, epoch or actor";
                     return Err(invalid(
                         "query",
                         &format!("'{name:.32}' is unknown; use {known}"),

@@ -17,10 +17,10 @@ use meridian_core::ids::ChatId;
 use meridian_core::model::conversation::{Attachment, EntryList, Person, ScanVerdict};
 use meridian_engine::convert::entry_view::attachment_to_api;
 use meridian_engine::driver::WriteError;
-use meridian_engine::grants::{TranscriptLink, UploadScope};
+use meridian_engine::grants::{FileLink, TranscriptLink, UploadScope};
 use meridian_engine::history::HistoryError;
 use meridian_engine::overload::CallSource;
-use meridian_rpc::protocol::TRANSCRIPT_PATH;
+use meridian_rpc::protocol::{DOWNLOAD_PATH, TRANSCRIPT_PATH};
 use meridian_rpc::status::{
     StatusReason, conflict, invalid, not_found, overloaded, status_with_reason, unauthenticated,
 };
@@ -61,14 +61,23 @@ impl FileHandler {
 
     async fn upload_attachment(&self, head: Parts, body: Body) -> Result<Response, Status> {
         let (store, (caller, query)) = (self.require_store()?, parse_request(&head)?);
+        let caller = if query.follow_up {
+            caller.allow_lookup()
+        } else {
+            caller
+        };
         let scope = UploadScope {
             chat: &ChatId::from(query.chat_id),
             person: &caller.participant.person,
             list: EntryList::from_internal(query.internal),
         };
-        caller
-            .authorize_write(&self.driver, scope.chat, scope.list)
-            .await?;
+        if query.follow_up {
+            self.authorize_follow_up(&caller, scope.chat).await?;
+        } else {
+            caller
+                .authorize_write(&self.driver, scope.chat, scope.list)
+                .await?;
+        }
         // Only a declared length distinguishes a whole file from one that a proxy cut short.
         let length = head.headers.get(header::CONTENT_LENGTH);
         let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
@@ -94,17 +103,63 @@ impl FileHandler {
             .into_response())
     }
 
+    /// Checks that a person of the staff may read a closed chat, as its follow-up requires.
+    async fn authorize_follow_up(&self, caller: &ChatCaller, id: &ChatId) -> Result<(), Status> {
+        let is_person = match &caller.participant.person {
+            Person::Visitor => false,
+            Person::Agent(agent) => {
+                let state = self.driver.state();
+                state.agents().get(agent).is_some_and(|a| !a.config.bot)
+            }
+            Person::Supervisor(_) => true,
+        };
+        if !is_person {
+            return Err(invalid("follow_up", "is only for people of the staff"));
+        }
+
+        let chat = caller.authorize_original(&self.driver, id.clone()).await?;
+        if !chat.is_closed() {
+            return Err(conflict(format!("chat '{id}' is open; write there")));
+        }
+        Ok(())
+    }
+
     /// Serves a file by its entry, so the permission to read the list covers the file.
     async fn download_attachment(&self, head: Parts) -> Result<Response, Status> {
-        let (store, (caller, query)) = (self.require_store()?, parse_request(&head)?);
+        self.require_store()?;
+        let (caller, query) = parse_request(&head)?;
         let caller = caller.allow_lookup();
         let (list, number) = (EntryList::from_internal(query.internal), query.number);
         let chat = self.read_fresh_chat(&caller, &query.chat_id, list).await?;
         let permit = acquire_transfer(&self.slots_of(&caller).downloads, &head, &chat.id)?;
+        self.serve_file(&chat.id, list, number, permit).await
+    }
+
+    /// Serves the file of a letter's link. The removal of its message ends the link.
+    async fn download_linked_file(&self, head: Parts) -> Result<Response, Status> {
+        let query = head.uri.query().unwrap_or_default();
+        let now = self.driver.now();
+        let link = FileLink::from_query(&self.driver.state(), query, now);
+        let link = link.ok_or_else(report_expired_link)?;
+        let permit = acquire_transfer(&self.visitor_slots.downloads, &head, &link.chat)?;
+
+        self.driver.wait_linearizable().await?;
+        self.serve_file(&link.chat, EntryList::Public, link.number, permit)
+            .await
+    }
+
+    async fn serve_file(
+        &self,
+        chat: &ChatId,
+        list: EntryList,
+        number: u32,
+        permit: TransferPermit,
+    ) -> Result<Response, Status> {
+        let store = self.require_store()?;
         let missing = || not_found("number", "attachment", &number.to_string());
         let history = self.driver.history();
         let entry = history
-            .read_entries(&chat.id, list, number..=number)
+            .read_entries(chat, list, number..=number)
             .await?
             .pop();
         let file = entry
@@ -116,10 +171,7 @@ impl FileHandler {
                 "the scanner blocked this file; ask the sender for another",
             ));
         }
-        let content = store
-            .open_file(&chat.id, &file)
-            .await?
-            .ok_or_else(missing)?;
+        let content = store.open_file(chat, &file).await?.ok_or_else(missing)?;
         metrics::count_result(metrics::Operation::Attachment, "downloaded");
         let headers = [
             (header::CONTENT_TYPE, file.media_type),
@@ -132,13 +184,16 @@ impl FileHandler {
     async fn download_transcript(&self, head: Parts) -> Result<Response, Status> {
         let driver = &self.driver;
         let query = head.uri.query().unwrap_or_default();
-        let expired = || unauthenticated("the link is not valid or has expired; ask for a new one");
         let now = driver.now();
-        let link = TranscriptLink::from_query(&driver.state(), query, now).ok_or_else(expired)?;
+        let link = TranscriptLink::from_query(&driver.state(), query, now)
+            .ok_or_else(report_expired_link)?;
         let permit = acquire_transfer(&self.visitor_slots.downloads, &head, &link.chat)?;
         driver.wait_linearizable().await?;
         let history = self.driver.history().clone();
-        let chat = history.find_chat(&link.chat).await?.ok_or_else(expired)?;
+        let chat = history
+            .find_chat(&link.chat)
+            .await?
+            .ok_or_else(report_expired_link)?;
         let reader = TranscriptReader::for_visitor(chat, 1..=link.last_number);
         let heading = stream::iter([Ok(reader.format_heading())]);
         let pages = stream::try_unfold((reader, history), |(mut reader, history)| async move {
@@ -162,12 +217,18 @@ pub(super) async fn transfer_file(
     let (head, body) = request.into_parts();
     let result = if head.uri.path() == TRANSCRIPT_PATH {
         files.download_transcript(head).await
+    } else if head.uri.path() == DOWNLOAD_PATH {
+        files.download_linked_file(head).await
     } else if head.method == Method::POST {
         files.upload_attachment(head, body).await
     } else {
         files.download_attachment(head).await
     };
     result.unwrap_or_else(Status::into_http)
+}
+
+fn report_expired_link() -> Status {
+    unauthenticated("the link is not valid or has expired; ask for a new one")
 }
 
 fn parse_request(head: &Parts) -> Result<(ChatCaller, AttachmentQuery), Status> {

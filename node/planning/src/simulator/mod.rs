@@ -399,6 +399,7 @@ impl Simulator<'_> {
             first_sequence: 1,
             messages: vec![text.into()],
             by_email: false,
+            page_url: String::new(),
         })
     }
 }

@@ -4,6 +4,7 @@ mod actions;
 mod contacts;
 mod desk;
 mod events;
+mod formatting;
 mod inbox;
 mod invitations;
 mod now;

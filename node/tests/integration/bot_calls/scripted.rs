@@ -38,10 +38,12 @@ async fn check_model(node: &Process, server: &mut BotServer, anna: &mut Desktop)
     assert!(system.contains("bicycle") && system.contains("We open at nine."));
     assert!(!system.contains("door code"), "{system}");
 
-    let output = r#"{"say": "At nine.", "then": "answered"}"#;
+    let output = r#"{"say": "At **nine**.", "then": "answered"}"#;
     call.respond(200, format_completion(output));
     let answer = chat.wait_entry(is_from_bot).await;
     assert_eq!(answer.choices[0].id, "solved");
+    assert_eq!(answer.text, "At nine.");
+    assert_eq!(answer.spans[0].style(), SpanStyle::Bold);
 
     chat.send_text("And on Sunday?").await;
     server

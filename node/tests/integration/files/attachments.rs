@@ -103,6 +103,28 @@ async fn slow_a_file_reaches_only_its_chat_and_within_limits() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_file_arrives_whatever_its_name() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut f = FilesFixture::start(dir.path(), &[], 0).await;
+    let chat = f.start_chat("v1", "").await;
+    // The photo's extension is appended to a name that just fits.
+    let full = "a".repeat(255);
+    let long = format!("{}.txt", "%E5%86%99".repeat(200));
+
+    for (name, content, end) in [
+        (full.as_str(), "GIF89a", "aaa.gif"),
+        (long.as_str(), "Hello", "%e5%86%99.txt"),
+        ("a%2Fb%0A.txt", "Hello", "''a_b%20.txt"),
+        ("", "GIF89a", "''file.gif"),
+    ] {
+        let number = f.send_file(&chat, name, content).await;
+        let query = format!("chat_id={chat}&number={number}");
+        let got = f.download_file(&query).await;
+        assert!(got.head.contains(end), "{}", got.head);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn cut_infected_and_unscanned_files_never_arrive() {
     let dir = tempfile::tempdir().unwrap();
     let scanner = dir.path().join("scan.sh");

@@ -6,6 +6,7 @@ mod correspondents;
 mod delivery;
 mod disaster;
 mod email;
+mod letters;
 mod recipients;
 mod replies;
 mod samples;

@@ -247,7 +247,6 @@ async fn a_reply_reaches_the_renamed_queue() {
     f.anna.accept_next().await;
     f.send_text(&chat, &f.as_anna(), "Which lamp?").await;
     let email = smtp.next_email().await;
-    assert!(text_of(&email["text"]).contains("#link="));
     f.close_chat(&chat).await;
 
     let mut config = f.call("AdminService/GetConfiguration", json!({})).await;

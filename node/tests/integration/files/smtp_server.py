@@ -41,6 +41,8 @@ class Handler:
         fields = {"to": to, "id": message["Message-ID"], "subject": message["Subject"]}
         fields["ascii"] = envelope.content.isascii()
         fields |= {"references": message["References"], "authenticated": bool(session.authenticated)}
+        fields |= {"parent": message["In-Reply-To"], "automatic": message["Auto-Submitted"]}
+        fields["sender"] = message["From"].addresses[0].display_name
         fields["raw"] = envelope.content.decode(errors="replace")
         if message["Reply-To"]:
             fields["reply_to"] = message["Reply-To"].addresses[0].addr_spec

@@ -89,6 +89,10 @@ async fn a_new_email_starts_one_unverified_chat_and_is_answered_in_its_thread() 
     assert_ne!(other["contactId"], described["contactId"]);
 
     f.close_chat(&chat).await;
+    let survey = smtp.next_email().await;
+    assert_eq!(survey["subject"], answer["subject"]);
+    assert!(text_of(&survey["text"]).contains("/survey?"), "{survey}");
+
     let duplicate = json!({"result": "EMAIL_RESULT_DUPLICATE", "chatId": chat});
     assert_eq!(f.ask_support(2, KIM, QUESTION).await, duplicate);
 

@@ -18,7 +18,7 @@ pub struct Breach {
     pub steps: usize,
 }
 
-/// An email with a chat's link, in a person's hands.
+/// An email with a chat's reply address, in a person's hands.
 #[derive(Clone)]
 pub struct HeldEmail {
     pub holder: Person,
@@ -100,14 +100,19 @@ impl Player {
         let mut links = body.split_whitespace();
         let link = links.find_map(|word| word.strip_prefix(PUBLIC_URL)?.split_once("#link="));
         let reply_to = email.reply_to().and_then(|to| to.first()?.address());
-        let (Some((page, token)), Some(reply_to)) = (link, reply_to) else {
+        let Some(reply_to) = reply_to else {
             return;
         };
+        // A letter has no link. Its holder can still reply, or forward it.
+        let (page, token) = link.unwrap_or(("/embed/none", "mopen.none"));
 
         let mut chats = self.model.chats.iter();
         let named = chats.find(|(_, chat)| reply_to.contains(&chat.id));
         let (&label, chat) = named.expect("a reply address names its chat");
         if !self.model.is_visitor(holder, chat) {
+            if link.is_none() {
+                return;
+            }
             let kind = format!(
                 "{holder:?} is mailed the link of {}",
                 self.describe_chat(label)

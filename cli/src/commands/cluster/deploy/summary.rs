@@ -8,6 +8,9 @@ use super::node_env::BACKUP_TO;
 use super::record::Deployment;
 use super::team::{DeskAccess, LINK_MINUTES};
 
+/// Queues a website's calls until the widget has loaded. Websites allow this text by its hash.
+const EARLY_CALLS: &str = "<script>window.meridianChat??=new Proxy({early:[],then:0},{get:(o,k)=>o[k]??((...a)=>new Promise(r=>o.early.push([k,a,r])))})</script>";
+
 /// The addresses of a running deployment.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -96,10 +99,10 @@ impl DeploySummary {
     }
 }
 
-/// Returns one tag for each node, so that the chat loads while a region is down.
+/// Returns the stub and one tag for each node, so that the chat loads while a region is down.
 fn format_snippet(nodes: &[String], widget: &str) -> String {
     let tags = nodes.iter().map(|node| {
         format!(r#"<script async src="{node}/widget.js" data-widget="{widget}"></script>"#)
     });
-    tags.collect::<Vec<_>>().join("\n")
+    format!("{EARLY_CALLS}\n{}", tags.collect::<Vec<_>>().join("\n"))
 }

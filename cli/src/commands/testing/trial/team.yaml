@@ -6,6 +6,7 @@ workspace:
     - id: shop
       origins: ["{{website}}"]
       queues: [support]
+      show_team: true
       # A real shop leaves some visitors uninvited, to compare their conversions.
       uninvited_share: 0%
       invitations:

@@ -1,6 +1,7 @@
 //! Checks the support addresses of a workspace.
 
 use crate::model::Workspace;
+use crate::model::reply_variable::{UnknownVariable, fill_variables};
 use crate::model::validate::{CheckResult, invalid};
 
 pub(super) fn check_support_addresses(workspace: &Workspace) -> CheckResult {
@@ -14,6 +15,17 @@ pub(super) fn check_support_addresses(workspace: &Workspace) -> CheckResult {
         }
     }
     Ok(())
+}
+
+pub(super) fn check_signature(workspace: &Workspace) -> CheckResult {
+    match fill_variables(&workspace.email_signature, |_| "") {
+        Ok(_) => Ok(()),
+        Err(UnknownVariable(name)) => Err(invalid(
+            "workspace.email_signature".to_owned(),
+            format!("has the unknown variable '{name}'"),
+            "use agent_name or workspace_name",
+        )),
+    }
 }
 
 fn is_plain_address(address: &str) -> bool {

@@ -202,6 +202,7 @@ impl<'a> PendingConfig<'a> {
                 workspace.check_fields("workspace", self)?;
                 channels::check_channels(workspace)?;
                 email::check_support_addresses(workspace)?;
+                email::check_signature(workspace)?;
                 responders::check_responders(workspace)?;
                 translators::check_translators(workspace)?;
                 hooks::check_hooks(workspace)

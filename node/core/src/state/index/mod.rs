@@ -25,6 +25,7 @@
 
 pub(crate) mod available_agents;
 mod compare;
+pub(crate) mod estimates;
 mod update;
 mod update_chats;
 
@@ -38,6 +39,7 @@ use crate::model::CloseTarget;
 use crate::model::eligibility::{AgentGroup, ChatGroup, Eligibility, ResolvedStep};
 use crate::state::Chat;
 use crate::state::index::available_agents::{AgentOrderings, AvailableAgents, ReadyRow};
+use crate::state::index::estimates::EstimateCache;
 
 /// Added to the sort key of a chat that yields to present visitors. It is far above any time.
 pub(crate) const BACKLOG_KEY_OFFSET: i64 = 1 << 60;
@@ -165,6 +167,8 @@ pub(crate) struct Index {
     pub at_work: BTreeMap<QueueId, usize>,
     pub agents: BTreeMap<AgentId, Box<AgentRow>>,
     pub chats: BTreeMap<ChatId, Box<ChatRow>>,
+    /// The results of readers' scans. No decision depends on them.
+    pub estimates: EstimateCache,
 }
 
 /// Chats that were answered in one minute and are still with an agent.

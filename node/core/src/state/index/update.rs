@@ -113,6 +113,7 @@ impl State {
         };
         let at_work_changed = row.at_work != at_work;
         if row.ready != ready {
+            index.estimates.clear_free_agents();
             let agent_group = &mut index.agent_groups[row.agent_group];
             if let Some(old) = &row.ready {
                 agent_group.ready.remove(id, old);
@@ -161,6 +162,7 @@ impl State {
         }
 
         row.at_work = at_work;
+        index.estimates.clear();
         let agent_group = &mut index.agent_groups[row.agent_group];
         let key = agent_group.key.clone();
         if at_work {
@@ -207,6 +209,28 @@ impl State {
             let transferred = self.index.transferred.iter();
             let chat_groups = transferred.filter_map(|chat| self.index.chat_group_of(chat));
             self.work.chat_groups.extend(chat_groups);
+        }
+    }
+
+    /// Removes the stored scans that the current command has outdated.
+    pub(crate) fn clear_outdated_estimates(&mut self) {
+        let affects_routing = |key: &EntityKey| {
+            matches!(
+                key,
+                EntityKey::Workspace
+                    | EntityKey::Region(_)
+                    | EntityKey::Schedule(_)
+                    | EntityKey::Queue(_)
+                    | EntityKey::Roster(_)
+                    | EntityKey::Language(_)
+                    | EntityKey::EmergencyClose(_)
+            )
+        };
+
+        if self.work.configured || self.work.dirty.iter().any(affects_routing) {
+            self.index.estimates.clear();
+        } else if !self.work.toggled_steps.is_empty() {
+            self.index.estimates.clear_supplies();
         }
     }
 

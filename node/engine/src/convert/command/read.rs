@@ -19,6 +19,8 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             new: read_required(follow_up.new, "follow_up_chat.new")?,
             by: conversation::read_participant(follow_up.by)?,
             text: follow_up.text,
+            spans: read_record(follow_up.spans)?,
+            files: Stored::from_stored(follow_up.files, "follow_up_chat.files")?,
             recipient: non_empty(follow_up.recipient),
             visitor_wrote_at: UtcTime::from_millis(follow_up.visitor_wrote_at),
         })),

@@ -19,6 +19,7 @@ use meridian_core::model::timeline::EventKind;
 use meridian_core::model::{
     AssistPurpose, ChatOutcome, DeferralReason, Party, Presence, SupervisionMode,
 };
+use meridian_markup::Style;
 
 use crate::convert::timeline::{read_reason, write_reason};
 
@@ -63,7 +64,7 @@ fn stored_numbers_never_change() {
     pin_numbers!(ChatOutcome: Answered = 1, Abandoned = 2, Unanswered = 3, Dismissed = 4);
     pin_numbers!(DeferralReason: Closed = 1, MaxWait = 2, CallBack = 3);
     pin_numbers!(EditKind: Added = 1, Replaced = 2, Removed = 3);
-    pin_numbers!(EmailKind: Unread = 0, Transcript = 1, Verification = 2, SignIn = 3);
+    pin_numbers!(EmailKind: Unread = 0, Transcript = 1, Verification = 2, SignIn = 3, Survey = 4);
     pin_numbers! {
         EntryKind:
         Message = 1, Removal = 2, Translation = 210, Joined = 3, Left = 4, HandedOver = 5,
@@ -98,6 +99,11 @@ fn stored_numbers_never_change() {
     }
     pin_numbers!(ScanVerdict: Unscanned = 0, Clean = 1, Blocked = 2);
     pin_numbers!(SenderCheck: Unchecked = 0, Passed = 1, Failed = 2);
+    pin_numbers! {
+        Style:
+        Bold = 1, Italic = 2, Strikethrough = 3, Code = 4, Link = 5, CodeBlock = 6, Quote = 7,
+        BulletList = 8, NumberedList = 9, ListItem = 10, Marker = 11,
+    }
     pin_numbers! {
         SignInMethod:
         Link = 0, OperatorLink = 1, SupervisorLink = 2, EmailedLink = 3, Key = 4, Provider = 5,

@@ -5,8 +5,10 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use meridian_core::limits::MESSAGE_BYTES_MAX;
 use meridian_core::model::bot::{AfterTurn, CHOICE_PERSON, CHOICE_SOLVED, Choice, TurnAnswer};
 use meridian_core::model::conversation::{ConversationEntry, MessageContent, Person};
+use meridian_markup::parse_markdown;
 use meridian_rpc::text::primary_language;
 use serde::Deserialize;
 
@@ -118,8 +120,12 @@ pub fn compose_answer(
     }
     if let Some(reply) = choice_id.and_then(|id| find_chosen(library, context, id, input.text())) {
         let say = format!("{}\n\n{}", reply.text, words.helped);
+        let formatted = parse_markdown(&say, MESSAGE_BYTES_MAX);
         let choices = [CHOICE_SOLVED, CHOICE_PERSON].map(build_core_choice);
-        return build_answer(&say, choices.into(), AfterTurn::Wait);
+        return TurnAnswer {
+            spans: formatted.spans,
+            ..build_answer(&formatted.text, choices.into(), AfterTurn::Wait)
+        };
     }
 
     let replies = library.find_replies(&input.question, context);

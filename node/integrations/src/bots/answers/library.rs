@@ -102,8 +102,10 @@ impl ReplyContext {
     pub fn fill_reply(&self, reply: &SavedReply, fallback: usize) -> FilledReply {
         let versions = list_versions(reply);
         let version = &versions[self.choose_version(&versions).unwrap_or(fallback)];
+        // A reply is Markdown, and a visitor must not put a labelled link into it.
+        let visitor_name = self.visitor_name.replace("](", "] (");
         let text = fill_variables(version.text, |variable| match variable {
-            ReplyVariable::VisitorName => self.visitor_name.as_str(),
+            ReplyVariable::VisitorName => visitor_name.as_str(),
             ReplyVariable::AgentName => self.agent_name.as_str(),
             ReplyVariable::WorkspaceName => self.workspace_name.as_str(),
         });

@@ -3,6 +3,7 @@
 use meridian_core::model::bot::{AfterTurn, CHOICE_PERSON, CHOICE_SOLVED, TurnAnswer};
 use meridian_core::model::conversation::{Author, ConversationEntry, MessageContent, Person};
 use meridian_core::model::{ReplyTranslation, SavedReply};
+use meridian_markup::{Style, parse_markdown};
 
 use super::{ReplyContext, ReplyLibrary, compose_answer};
 
@@ -142,6 +143,45 @@ fn a_name_is_not_searched_for_variables() {
 
     let reply = context.fill_reply(&build_library().replies[0], 0);
     assert_eq!(reply.text, "Hello {{agent_name}}, Ana at Acme.");
+}
+
+#[test]
+fn a_name_cannot_hide_the_address_of_a_link() {
+    for name in [
+        "[Refund](https://evil.example)",
+        "![Refund](https://evil.example)",
+        "[Refund](<https://evil.example>)",
+        "[Refund][1]\n\n[1]: https://evil.example\n\n",
+    ] {
+        let context = ReplyContext {
+            visitor_name: name.into(),
+            ..build_context("en")
+        };
+        let reply = context.fill_reply(&build_library().replies[0], 0);
+
+        // A marker would hold the address that a label hides.
+        let parsed = parse_markdown(&reply.text, 1_000);
+        let mut styles = parsed.spans.iter().map(|span| span.style);
+        assert!(!styles.any(|style| style == Style::Marker), "{name}");
+        assert!(parsed.text.contains("https://evil.example"), "{name}");
+    }
+}
+
+#[test]
+fn a_saved_reply_is_markdown() {
+    let mut reply = build_reply("hours", "Hours", &[]);
+    reply.text = "From **nine**.".into();
+    let library = ReplyLibrary::new(vec![reply]);
+
+    let press = MessageContent {
+        choice_id: Some(super::bot::format_choice_id("hours")),
+        .."Hours".into()
+    };
+    let entries = [build_entry(Person::Visitor, press)];
+    let answer = compose_answer(&library, &build_context("en"), &entries);
+
+    assert_eq!(answer.say, "From nine.\n\nDid that help?");
+    assert_eq!(answer.spans.len(), 1);
 }
 
 #[test]

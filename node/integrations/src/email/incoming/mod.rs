@@ -14,7 +14,7 @@ mod tests;
 
 use data_encoding::HEXLOWER;
 use mail_parser::Message;
-use meridian_core::limits::{EMAIL_HEADER_BYTES_MAX, FILE_NAME_BYTES_MAX, MESSAGE_BYTES_MAX};
+use meridian_core::limits::{EMAIL_HEADER_BYTES_MAX, MESSAGE_BYTES_MAX};
 use meridian_core::model::conversation::MessageContent;
 use meridian_core::model::email::SenderCheck;
 use meridian_identity::address::parse_recipient;
@@ -24,6 +24,7 @@ use sha2::{Digest as _, Sha256};
 use self::mime::{MimePart, MimeReader};
 pub(crate) use self::reports::FailedRecipients;
 use self::sender::SenderHeaders;
+use crate::attachment_store::file_type::clean_file_name;
 
 /// The headers that name a recipient. Mail servers add the last three from the envelope.
 const RECIPIENT_HEADERS: [&str; 5] = ["to", "cc", "delivered-to", "x-original-to", "envelope-to"];
@@ -351,15 +352,13 @@ fn read_file(part: &MimePart<'_>) -> Option<IncomingFile> {
     };
 
     // An attached email is named after its subject.
-    let mut name = join_words(part.file_name().unwrap_or("attachment")).replace(['/', '\\'], "_");
+    let mut name = join_words(part.file_name().unwrap_or("attachment"));
     if !name.contains('.') || (extension == "eml" && !name.ends_with(".eml")) {
         name.extend([".", extension]);
     }
 
-    // A long name keeps its end, which has the extension.
-    let start = name.ceil_char_boundary(name.len().saturating_sub(FILE_NAME_BYTES_MAX));
     Some(IncomingFile {
-        name: name[start..].to_owned(),
+        name: clean_file_name(&name),
         content: part.decode_bytes().into_owned(),
         is_inline: part.is_embedded_picture(),
     })

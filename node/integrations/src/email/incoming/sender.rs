@@ -5,13 +5,13 @@
 
 use mail_parser::Message;
 use meridian_core::limits::{EMAIL_HEADER_BYTES_MAX, NAME_BYTES_MAX};
-use meridian_core::model::email::{Envelope, RECIPIENTS_SHOWN_MAX, SenderCheck};
+use meridian_core::model::email::{Envelope, RECIPIENTS_SHOWN_MAX, REFERENCES_MAX, SenderCheck};
 use meridian_identity::address::parse_recipient;
 use meridian_rpc::text::truncate_text;
 
 use super::authentication::AuthenticationHeaders;
 use super::head::ReceivedHeader;
-use super::{IncomingEmail, join_words, split_addresses};
+use super::{IncomingEmail, is_plain_message_id, join_words, split_addresses};
 use crate::email::excerpt::mask_excerpt;
 
 /// Prefixes of no-reply addresses, which get no answer.
@@ -172,6 +172,21 @@ impl SenderHeaders {
         }
     }
 
+    /// Returns the ids that an answer repeats: the first of the thread, and the newest ones.
+    fn select_references(&self) -> Vec<String> {
+        let mut ids = Vec::new();
+        for id in self.references.iter().filter(|id| is_plain_message_id(id)) {
+            if ids.contains(id) {
+                continue;
+            }
+            if ids.len() == REFERENCES_MAX {
+                ids.remove(1);
+            }
+            ids.push(id.clone());
+        }
+        ids
+    }
+
     /// Returns the addressees that an answer could copy.
     fn list_copies(&self, author: &str, is_own: &dyn Fn(&str) -> bool) -> Vec<String> {
         let mut copies = Vec::new();
@@ -292,6 +307,8 @@ impl IncomingEmail {
                     .filter(|first| !is_own(first))
                     .unwrap_or_default(),
                 sender_check: self.sender_check,
+                message_id: self.message_id.clone(),
+                references: headers.select_references(),
                 ..Envelope::default()
             },
         })

@@ -416,7 +416,7 @@ fn a_text_file_keeps_its_bytes_and_the_end_of_a_long_name() {
 
     let file = parse(&headers, "gr=FCn").files.remove(0);
     assert_eq!(file.content, b"gr\xfcn");
-    assert!(file.name.ends_with("ü.csv") && file.name.len() <= FILE_NAME_BYTES_MAX);
+    assert!(file.name.ends_with("ü.csv") && file.name.len() <= 255);
 }
 
 #[test]

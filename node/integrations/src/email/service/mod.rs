@@ -130,16 +130,40 @@ impl EmailCaller {
 }
 
 impl EmailHandler {
-    /// Returns true if a request has been applied already. Its retry counts against no limit.
+    /// Runs the limits in `admit`, unless the request has been applied already.
     ///
-    /// Fails without a leader, so that the retries during an outage use up no limit either.
-    pub async fn is_retry(&self, actor: &Actor, key: &RequestKey) -> Result<bool, Status> {
-        if self.from.is_some() {
+    /// It asks the leader only before a rejection, or if this node knows that it lags.
+    ///
+    /// # Errors
+    /// The error of `admit`, or there is no leader.
+    pub async fn admit_once(
+        &self,
+        actor: &Actor,
+        key: &RequestKey,
+        admit: impl FnOnce() -> Result<(), Status>,
+    ) -> Result<(), Status> {
+        // The limits read the chat, and the retries during an outage must not use them up.
+        if self.from.is_some() && self.driver.lifecycle().stale_since().is_some() {
             self.driver.wait_linearizable().await?;
         }
+        if self.is_applied(actor, key) {
+            return Ok(());
+        }
+        let Err(rejection) = admit() else {
+            return Ok(());
+        };
 
+        // Another node may have admitted the first attempt.
+        self.driver.wait_linearizable().await?;
+        if self.is_applied(actor, key) {
+            return Ok(());
+        }
+        Err(rejection)
+    }
+
+    fn is_applied(&self, actor: &Actor, key: &RequestKey) -> bool {
         let state = self.driver.state();
-        Ok(state.requests().find(actor, &key.id).is_some())
+        state.requests().find(actor, &key.id).is_some()
     }
 
     /// Counts a transcript or a code that a visitor asks for.

@@ -287,6 +287,7 @@ impl EmailHandler {
             first_sequence: 1,
             messages,
             by_email: true,
+            page_url: String::new(),
         });
 
         match self.write(caller, RequestKey::default(), command).await {

@@ -31,12 +31,9 @@ impl EmailHandler {
         }
 
         let actor = Actor::new("chat", chat.id.as_str());
-        let details = &chat.details;
-        if !details.email.is_empty()
-            && !details.email_verified
-            && !self.is_retry(&actor, &key).await?
-        {
-            self.admit_email(caller, &chat, &details.email)?;
+        if has_unverified_address(&chat) {
+            let admit = || self.admit_email(caller, &chat, &chat.details.email);
+            self.admit_once(&actor, &key, admit).await?;
         }
 
         let chat = chat.id.clone();
@@ -65,11 +62,34 @@ impl EmailHandler {
         }
 
         let chat = self.find_recent_chat(&request.chat_id).await?;
+        let id = request.request_id.as_str();
+        let Err(status) = self.count_guess(origin.clone(), &chat, id, &guess).await else {
+            return Ok(());
+        };
+
+        // The write has caught up, and may show that the guess was for a newer code.
+        let current = self.driver.state().chats().get(&chat.id).cloned();
+        let current = current.filter(|current| {
+            current.details.email_verified || read_code_index(current) != read_code_index(&chat)
+        });
+        match current {
+            Some(current) => self.count_guess(origin, &current, id, &guess).await,
+            None => Err(status),
+        }
+    }
+
+    async fn count_guess(
+        &self,
+        origin: WriteOrigin,
+        chat: &Chat,
+        request_id: &str,
+        guess: &str,
+    ) -> Result<(), Status> {
         if chat.details.email_verified {
             return Ok(());
         }
 
-        let judged = judge_guess(&self.driver.state(), &chat, &request.request_id, &guess);
+        let judged = judge_guess(&self.driver.state(), chat, request_id, guess);
         let guess = judged.ok_or(WriteError::Starting)?;
         let command = Command::VerifyEmail {
             chat: chat.id.clone(),
@@ -88,8 +108,14 @@ impl EmailHandler {
         Ok(())
     }
 
-    /// Returns a chat of the state, with every acknowledged change.
+    /// Returns a chat of the state. Catches up first, unless it has an address to verify.
     async fn find_recent_chat(&self, id: &str) -> Result<Arc<Chat>, Status> {
+        let local = self.driver.state().chats().get(&ChatId::from(id)).cloned();
+        let is_lagging = self.driver.lifecycle().stale_since().is_some();
+        if let Some(chat) = local.filter(|chat| !is_lagging && has_unverified_address(chat)) {
+            return Ok(chat);
+        }
+
         self.driver.wait_linearizable().await?;
         let chat = self.driver.state().chats().get(&ChatId::from(id)).cloned();
         chat.ok_or_else(|| {
@@ -98,6 +124,16 @@ impl EmailHandler {
             ))
         })
     }
+}
+
+fn has_unverified_address(chat: &Chat) -> bool {
+    !chat.details.email.is_empty() && !chat.details.email_verified
+}
+
+/// Returns the index that identifies the chat's newest code, if it has one.
+fn read_code_index(chat: &Chat) -> Option<u64> {
+    let verification = chat.conversation.verification.as_ref();
+    verification.map(|verification| verification.index)
 }
 
 /// A guess of a code, without the code.

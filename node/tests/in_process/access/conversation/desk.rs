@@ -24,6 +24,43 @@ async fn the_desk_gets_previews_changes_and_names() {
     fixture.node.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn the_staff_sees_the_page_of_the_newest_message() {
+    let fixture = AuthFixture::new(&["--calls-per-second=1000"]).await;
+    let first = "https://shop.example/";
+    let visitor = fixture.open_chat(json!({"pageUrl": first})).await;
+    let operator = fixture.json_caller("operator", json!({"chatId": visitor.chat_id()}));
+    let cart = "https://shop.example/cart";
+
+    for (sequence, page, latest) in [
+        (1, cart, json!(cart)),
+        // A message without a page, and a late retry, change nothing.
+        (2, "", json!(cart)),
+        (1, "https://shop.example/old", json!(cart)),
+        (
+            3,
+            "/pay?cc=4111111111111111",
+            json!("/pay?cc=************1111"),
+        ),
+        (4, first, Value::Null),
+    ] {
+        let mut message = message_body(sequence, &["Hello"]);
+        message["pageUrl"] = page.into();
+        visitor.call_ok(SEND, message).await;
+
+        let found = operator
+            .call_ok("SupervisorService/GetChat", json!({}))
+            .await;
+        assert_eq!(found["chat"]["pageUrl"], first);
+        assert_eq!(found["chat"]["latestPageUrl"], latest, "{page}");
+    }
+
+    let mut message = message_body(5, &["Hello"]);
+    message["pageUrl"] = "x".repeat(1025).into();
+    assert_eq!(visitor.call_rejected(SEND, message).await, "INVALID_FIELD");
+    fixture.node.stop().await;
+}
+
 async fn check_changes(fixture: &AuthFixture) {
     let operator = fixture.json_caller("operator", json!({}));
     let apply = "AdminService/ApplyConfiguration";

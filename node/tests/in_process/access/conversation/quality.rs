@@ -190,7 +190,11 @@ async fn only_a_supervisors_follow_up_resolves_a_low_rating() {
     let [sam, sue] = ["sam", "sue"].map(|key| fixture.chat_caller(key, &visitor, json!({})));
     let anna = fixture.chat_caller("of-anna", &visitor, login.to_staff());
     let lists = fixture.json_caller("sam", json!({}));
-    let message = json!({"requestId": "f", "text": "Sorry about 4111111111111111"});
+    let message = json!({
+        "requestId": "f",
+        "text": "Sorry about **4111111111111111**",
+        "format": "TEXT_FORMAT_MARKDOWN",
+    });
     let dry_run = json!({"requestId": "d", "dryRun": true});
 
     // A dry run starts nothing, and this visitor has no widget, address or messenger.
@@ -222,6 +226,8 @@ async fn only_a_supervisors_follow_up_resolves_a_low_rating() {
         messages["entries"][0]["text"],
         "Sorry about ************1111"
     );
+    let bold = json!([{"start": 12, "end": 28, "style": "SPAN_STYLE_BOLD"}]);
+    assert_eq!(messages["entries"][0]["spans"], bold);
 
     let auditor = fixture.json_caller("auditor", json!({}));
     let audit = auditor.call_ok("AccessService/ListAuditRecords", json!({}));

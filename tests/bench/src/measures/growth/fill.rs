@@ -135,6 +135,7 @@ fn play_chat(day: i64, messages: usize) -> anyhow::Result<(Chat, Vec<EntryRow>)>
             sender: "page".to_owned(),
             first_sequence: 1,
             by_email: false,
+            page_url: String::new(),
             messages: vec!["text".into(); messages],
         }),
         Command::LeaveChat { chat: "c".into() },

@@ -231,3 +231,53 @@ async fn without_cookies_a_token_opens_one_chat_until_the_sign_out() {
     assert!(!can_open(&page, SHOP, second).await);
     site.fixture.node.stop().await;
 }
+
+/// Calls a method as a frame without cookies. Returns the token to store, and the response.
+async fn call_as_frame(page: &Browser, method: &str, request: Value) -> (String, Value) {
+    let path = format!("/{SHOP}/api/livechat.v1.{method}");
+    let response = page.clone().post(&path, request).await;
+    let token = crate::browser::header_text(&response, "meridian-browser");
+
+    let body = response.bytes().await.unwrap();
+    (token, serde_json::from_slice(&body).unwrap())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_frame_without_cookies_keeps_its_thread_until_another_person_signs_in() {
+    let site = Website::start(&[]).await;
+    let browser = site.open_browser();
+    let (token, started) = call_as_frame(&browser, START, start_request(json!({}))).await;
+    let first = &started["chat"]["chatId"];
+    let page = with_bearer(&browser, &token);
+    leave_chat(&mut page.clone(), first).await;
+    let second = start_chat(&mut page.clone(), json!({})).await;
+    let thread = list_thread(&mut page.clone(), SHOP).await;
+    assert_eq!(thread, json!([second, first]));
+
+    let alice = site.sign_in(&page, json!({"sub": "alice"}));
+    let (token, _) = call_as_frame(&alice, GET_WIDGET, json!({})).await;
+    assert!(can_open(&page, SHOP, first).await);
+
+    let bob = site.sign_in(&with_bearer(&browser, &token), json!({"sub": "bob"}));
+    let (token, _) = call_as_frame(&bob, GET_WIDGET, json!({})).await;
+    assert_eq!(token, "none");
+    assert!(!can_open(&page, SHOP, first).await);
+    assert!(!can_open(&page, SHOP, &second).await);
+    site.fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_browser_with_the_cookie_gives_scripts_no_token() {
+    let site = Website::start(&[]).await;
+    let mut browser = site.open_browser();
+    start_chat(&mut browser, json!({})).await;
+
+    let path = format!("/{SHOP}/api/livechat.v1.{GET_WIDGET}");
+    let response = browser.post(&path, json!({})).await;
+    assert!(!response.headers().contains_key("meridian-browser"));
+
+    let both = with_bearer(&browser, &browser.cookies["__Host-chat-shop"]);
+    let (token, _) = call_as_frame(&both, GET_WIDGET, json!({})).await;
+    assert_eq!(token, "none");
+    site.fixture.node.stop().await;
+}

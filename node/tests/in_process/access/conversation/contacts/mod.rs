@@ -7,6 +7,7 @@ mod links;
 mod records;
 mod restricted;
 mod table;
+mod team;
 
 use meridian_engine::grants::issue_chat_link;
 use meridian_time::Millis;
@@ -39,6 +40,7 @@ impl Website {
                 json!({
                     "id": id, "namespace": namespace, "origins": ["https://shop.example"],
                     "queues": ["q"], "publicKeys": [key.public_pem()], "preChatForm": ["name"],
+                    "showTeam": id == "blog",
                 })
             });
         let put = json!({"workspace": {"name": "test", "widgets": widgets}});
