@@ -1,37 +1,64 @@
 // Draws the chat button, and loads the chat in a frame. See docs/internals/pages.md.
+// In a browser that is too old for the chat, the button opens a form. iOS 12 must therefore be able
+// to parse this file, which rules out `?.` and `??`.
+/** @typedef {{ color?: string, texts?: { language?: string, key?: string, text?: string }[], nodes?: string[], code?: string, message?: string }} Settings */
 (() => {
   let script = /** @type {HTMLScriptElement} */ (document.currentScript);
   const globals = /** @type {Record<string, any>} */ (window);
   const home = new URL(script.src).origin;
   // Each node may have a tag, and some sites run them again on every page.
-  if (globals.meridianChat) return globals.meridianChat.addNode(home);
+  const stub = globals.meridianChat;
+  if (stub && !stub.early) return stub.addNode(home);
 
+  /** The options that the website has set by a call. They override the tag's. */
+  /** @type {Record<string, string | undefined>} */
+  const options = {};
   /** Reads an option. Tag managers drop attributes, so the address may hold it. */
   const read = (/** @type {string} */ name) =>
-    script.getAttribute(`data-${name}`) ?? new URL(script.src).searchParams.get(name) ?? undefined;
+    /** @type {string | undefined} */ (
+      [
+        options[name],
+        script.getAttribute(`data-${name}`),
+        new URL(script.src).searchParams.get(name),
+      ].find((value) => value != null)
+    );
   const complain = (/** @type {string} */ text) => console.error(`Meridian chat: ${text}`);
   const widget = read("widget");
   if (!widget) return complain('the script tag needs data-widget="ID", or ?widget=ID in its src');
 
-  const language = read("language");
   const flag = `meridian-chat-${widget}`;
-  const styles = new CSSStyleSheet();
-  styles.replaceSync(`
-    :host { all: initial !important; }
+  // These are the newest features that the chat needs: Safari 16.4, Chrome 105 and Firefox 121.
+  const canChat = !!navigator.userActivation && CSS.supports("selector(:has(a))");
+  const styles = canChat ? new CSSStyleSheet() : document.createElement("style");
+  // The website's CSS can change only `display`, and only while the panel is closed.
+  const resets = [...getComputedStyle(document.documentElement)]
+    .filter((name) => !/^(display$|direction|--)/.test(name))
+    .map((name) => `${name}: initial !important;`);
+  const describeStyles = () => `
+    :host { ${resets.join("")} }
+    :host([open]) { all: initial !important; }
     :host::before, :host::after, [hidden] { display: none !important; }
+    dialog { display: contents; padding: 0; border: 0; overflow: visible; }
+    ::backdrop { background: none; }
     button, iframe {
       position: fixed; z-index: var(--meridian-z-index, 1000);
       ${read("side") === "left" ? "left" : "right"}: 20px; bottom: var(--meridian-bottom, 20px);
       box-sizing: border-box; border: 1px solid #8886; box-shadow: 0 4px 24px #0003;
     }
     button {
-      padding: 14px 24px; border-radius: 26px 26px 6px; cursor: pointer;
+      display: flex; align-items: center; gap: 8px; margin-bottom: env(safe-area-inset-bottom);
+      padding: 13px 20px; border-radius: 26px; cursor: pointer;
       background: #0a6174; color: #fff; font: 600 16px/24px system-ui;
+    }
+    button::before {
+      content: ""; flex: none; width: 20px; height: 20px; background: currentColor;
+      clip-path: path("M4 1h12q4 0 4 4v7q0 4-4 4H6l-6 4V5q0-4 4-4"); forced-color-adjust: none;
     }
     button:focus-visible { outline: 2px solid #000; outline-offset: 2px; box-shadow: 0 0 0 6px #fff; }
     [aria-busy=true] { cursor: progress; }
+    b { position: absolute; top: -6px; right: -4px; }
     b:not(:empty) {
-      margin-inline-start: 4px; padding: 2px 8px; border-radius: 12px;
+      padding: 0 7px; border-radius: 11px; font-size: 13px; line-height: 22px;
       background: #b3261e; color: #fff; box-shadow: 0 0 0 2px #fff;
     }
     iframe {
@@ -41,21 +68,52 @@
     @media (max-width: 480px), (max-height: 480px) {
       iframe {
         z-index: 2147483647; inset: var(--corner); width: var(--width); height: var(--height);
-        border: 0; border-radius: 0;
+        border: 0; border-radius: 0; background: #000;
+        padding: env(safe-area-inset-top) env(safe-area-inset-right) env(safe-area-inset-bottom) env(safe-area-inset-left);
       }
     }
-    @media print { button, iframe { display: none; } }`);
+    @media print { button, iframe { display: none; } }`;
 
+  customElements.define(
+    "meridian-chat",
+    class extends HTMLElement {
+      // Turbo and its like restore a copy of the body, whose element would be empty.
+      connectedCallback() {
+        if (!this.shadowRoot) this.remove();
+      }
+      disconnectedCallback() {
+        queueMicrotask(() => this !== host || host.isConnected || place(document.documentElement));
+      }
+    },
+  );
   const host = document.createElement("meridian-chat");
   const root = host.attachShadow({ mode: "open" });
   const button = document.createElement("button");
   const badge = document.createElement("b");
   const frame = document.createElement("iframe");
-  const observer = new MutationObserver(() => host.isConnected || place(document.documentElement));
+  const panel = document.createElement("dialog");
+  /** @type {ResizeObserver | undefined} */
+  let coverObserver;
+  /** @type {Record<keyof MeridianChatEvents, Set<(event: any) => void>>} */
+  const listeners = {
+    ready: new Set(),
+    open: new Set(),
+    close: new Set(),
+    chatStarted: new Set(),
+    unread: new Set(),
+  };
   const nodes = new Set();
   let origin = home;
   let ready = false;
   let wanted = false;
+  /** The state that the website has heard of. A frame that reloads does not change it. */
+  let isOpen = false;
+  /** The element that opened the panel. @type {HTMLElement | null | undefined} */
+  let opener;
+  /** The website's dialog from which the panel was opened. @type {Element | null | undefined} */
+  let cover;
+  /** The widget's settings, once the button is on the page. @type {Settings | undefined} */
+  let settings;
   let loadTimer = 0;
   let titlePrefix = "";
   let unlock = () => {};
@@ -74,16 +132,22 @@
   let invitation;
 
   /** @param {object} message */
-  const post = (message) => frame.contentWindow?.postMessage(message, origin);
+  const post = (message) => frame.contentWindow && frame.contentWindow.postMessage(message, origin);
+
+  /** Runs listeners later, so that a faulty one cannot stop the loader. */
+  /** @param {keyof MeridianChatEvents} name @param {object} [event] */
+  function emit(name, event, targets = [...listeners[name]]) {
+    for (const listener of targets) queueMicrotask(() => listener(event));
+  }
 
   /** @param {string} name */
   function readCookie(name) {
     const pair = document.cookie.split("; ").find((pair) => pair.startsWith(`${name}=`));
-    return pair?.split("=")[1];
+    return pair && pair.split("=")[1];
   }
 
   /** Stores a cookie for the widest domain that takes it, so that subdomains share it. */
-  function writeCookie(/** @type {string} */ name, value = "", seconds = 30 * 86_400) {
+  function writeCookie(/** @type {string} */ name, value = "", seconds = 30 * 86400) {
     const labels = location.hostname.split(".");
     const cookie = `${name}=${value}; path=/; samesite=lax; max-age=${value ? seconds : 0}`;
     // Firefox logs each domain that it rejects, so a top-level domain is not tried.
@@ -91,6 +155,8 @@
       document.cookie = `${cookie}; domain=${labels.slice(-count).join(".")}`;
       if (value && readCookie(name) === value) return;
     }
+    // WebKit takes no domain at localhost.
+    document.cookie = cookie;
   }
 
   /** Returns the last frame's origin, "sign-out" or nothing. */
@@ -109,15 +175,29 @@
   /** The button stays until the frame works, so an error page never covers the site. */
   function draw(focus = false) {
     const open = wanted && ready;
-    frame.hidden = !open;
-    button.hidden = open;
+    panel.hidden = !open;
+    host.toggleAttribute("open", open);
+    button.hidden = open || read("button") === "hidden";
     button.ariaBusy = String(wanted && !ready);
+    // Only another modal dialog escapes the backdrop and the focus trap of the website's.
+    const isModal = open && cover && cover.clientWidth;
+    if (panel.open && !isModal) panel.close();
+    if (!panel.open && isModal) {
+      host.removeAttribute("aria-hidden");
+      panel.showModal();
+    }
     if (open && focus) frame.focus();
     if (ready) post({ type: "shown", open, focus });
+    if (isOpen ? !wanted : open) emit((isOpen = open) ? "open" : "close");
   }
 
   function drawUnread(count = "") {
+    if (count !== badge.textContent) emit("unread", { count: +count });
     badge.textContent = count;
+    drawTitle(count);
+  }
+
+  function drawTitle(count = "") {
     // A framework may still compare the title with its own.
     if (document.readyState !== "complete" || !(count || titlePrefix)) return;
     const title = document.title.slice(
@@ -128,11 +208,12 @@
   }
 
   function load() {
-    if (frame.parentNode) return;
+    if (frame.parentNode || !settings || !canChat) return;
+    const language = read("language");
     frame.src = `${origin}/embed/${widget}${language ? `?language=${encodeURIComponent(language)}` : ""}`;
-    root.append(frame);
+    panel.append(frame);
     clearTimeout(loadTimer);
-    loadTimer = setTimeout(giveUp, 30_000);
+    loadTimer = setTimeout(giveUp, 30000);
     if (nodes.size > 1) checkNode();
   }
 
@@ -171,16 +252,49 @@
     load();
   }
 
+  /** Loads the hidden frame, which counts unread messages, if the visitor has used the chat. */
+  function resume() {
+    const used = readFlag();
+    if (nodes.has(used) && !frame.parentNode) origin = used || home;
+    if (used || wanted) load();
+  }
+
+  function openForm() {
+    const query = new URLSearchParams({ page: readPageUrl() });
+    for (const name of ["language", "queue"]) query.set(name, read(name) || "");
+    globals.open(`${origin}/embed/${widget}/form?${query}`, "_blank", "noopener");
+  }
+
   function open() {
+    if (!canChat) return openForm();
+
+    // Safari does not focus a button that is clicked.
+    /** @type {any} */
+    let source = event && event.type === "click" ? event.target : document.activeElement;
+    if (!(source instanceof Element)) source = document.documentElement;
+    while (source.shadowRoot && source.shadowRoot.activeElement)
+      source = source.shadowRoot.activeElement;
+    if (source !== frame) {
+      opener = source.closest("a, button, [tabindex]") || source;
+      cover =
+        source.closest("[aria-modal=true], [role=dialog], :modal") ||
+        document.querySelector(":modal");
+      if (coverObserver) coverObserver.disconnect();
+      coverObserver = new ResizeObserver(() => draw());
+      if (cover) coverObserver.observe(cover);
+    }
+
     wanted = true;
     load();
     draw(true);
   }
 
   function close() {
+    const hadFocus = root.activeElement || panel.open;
     wanted = false;
     draw();
-    button.focus();
+    // The opener may be gone or hidden. The focus then stays on the button.
+    if (hadFocus) for (const target of [button, opener || button]) target.focus();
   }
 
   /** Signs the visitor out. The next page completes it if this one ends too early. */
@@ -191,7 +305,7 @@
     writeFlag("sign-out");
     wanted = false;
     reload();
-    return done;
+    return canChat ? done : Promise.resolve();
   }
 
   /** @param {string} [next] */
@@ -204,7 +318,8 @@
 
   function readTag() {
     script =
-      [...document.scripts].findLast(({ src }) => src.startsWith(`${home}/widget.js`)) ?? script;
+      [...document.scripts].reverse().find(({ src }) => src.startsWith(`${home}/widget.js`)) ||
+      script;
     const found = script.dataset.visitor;
     if (found === tagToken) return;
     tagToken = found;
@@ -214,9 +329,18 @@
 
   function refresh() {
     readTag();
+    drawButton();
     drawUnread(badge.textContent);
     if (ready) sendContext(true);
   }
+
+  /** @param {object} changes */
+  function setOptions(changes) {
+    Object.assign(options, changes);
+    refresh();
+  }
+
+  const readPageUrl = () => (location.origin + location.pathname).slice(0, 1024);
 
   async function sendContext(isNews = false) {
     readTag();
@@ -226,26 +350,28 @@
     /** @type {string | undefined} */
     let visitor = "unavailable";
     try {
-      visitor = token ?? (source && (await globals[source]()));
+      visitor = token !== undefined ? token : source && (await globals[source]());
     } finally {
-      const pageUrl = (location.origin + location.pathname).slice(0, 1024);
       const signOut = signOuts.length > 0 || readFlag() === "sign-out";
       const isUsedTab = !!tryStorage((storage) => storage.getItem(flag));
       // A frame that was loaded meanwhile may serve another visitor.
-      asker?.postMessage(
-        {
-          type: "context",
-          visitor,
-          queue: read("queue"),
-          pageUrl,
-          wanted,
-          signOut,
-          isUsedTab,
-          isNews,
-          invitation,
-        },
-        origin,
-      );
+      if (asker)
+        asker.postMessage(
+          {
+            type: "context",
+            visitor,
+            queue: read("queue"),
+            language: read("language") || "",
+            pageUrl: readPageUrl(),
+            answersPage: true,
+            wanted,
+            signOut,
+            isUsedTab,
+            isNews,
+            invitation,
+          },
+          origin,
+        );
     }
   }
 
@@ -265,33 +391,33 @@
 
   /** Keeps the field on a phone's screen: above the keyboard, and on a page that is too wide. */
   function fitViewport() {
-    const { offsetTop, offsetLeft, width, height } = visualViewport ?? {};
+    const { offsetTop, offsetLeft, width, height } = /** @type {VisualViewport} */ (visualViewport);
     frame.style.setProperty("--corner", `${offsetTop}px auto auto ${offsetLeft}px`);
     frame.style.setProperty("--width", `${width}px`);
     frame.style.setProperty("--height", `${height}px`);
   }
 
-  /** Adds the widget to the page, and again if the site removes it. @param {Element} parent */
+  /** Adds the widget to the page. Its frame loads anew. @param {Element} parent */
   function place(parent) {
     ready = false;
     draw();
     parent.append(host);
-    for (const node of [document, document.documentElement, parent])
-      observer.observe(node, { childList: true });
   }
 
-  /** @param {{ color?: string, texts?: { language?: string, key?: string, text?: string }[], nodes?: string[], code?: string, message?: string }} settings */
-  function start({ color, texts = [], nodes: others = [], code, message }) {
-    if (message && code !== "unavailable") return complain(message);
-
-    const tags = [language ?? [], navigator.languages].flat();
+  /** Draws the button with the options of the current page. */
+  function drawButton() {
+    if (!settings) return;
+    const { color, texts = [] } = settings;
+    const tags = [read("language") || [], navigator.languages].flat();
     const spoken =
       tags
         .map((tag) => tag.toLowerCase().split(/[-_]/)[0])
-        .find((tag) => /^(en|de|es|fr|pt|pl|n[bno]|sv|ar|ja|zh)$/.test(tag)) ?? "en";
+        .find((tag) => /^(en|de|es|fr|pt|pl|n[bno]|sv|ar|ja|zh)$/.test(tag)) || "en";
     const findLabel = (tag = "") =>
-      texts.find((text) => text.key === "chat" && (text.language ?? "").split("-")[0] === tag)
-        ?.text;
+      (
+        texts.find(({ key, language = "" }) => key === "chat" && language.split("-")[0] === tag) ||
+        {}
+      ).text;
     const translated = {
       ar: "محادثة",
       fr: "Discuter",
@@ -301,8 +427,10 @@
       sv: "Chatta",
       zh: "在线客服",
     }[spoken];
-    frame.title = read("label") ?? findLabel(spoken) ?? findLabel() ?? translated ?? "Chat";
-    button.append(frame.title, " ", badge);
+    frame.title = read("label") || findLabel(spoken) || findLabel() || translated || "Chat";
+    panel.ariaLabel = frame.title;
+    button.textContent = `${frame.title} `;
+    button.append(badge);
     if (color) {
       const [red, green, blue] = [1, 3, 5].map(
         (at) => ((parseInt(color.slice(at, at + 2), 16) / 255 + 0.055) / 1.055) ** 2.4,
@@ -310,20 +438,31 @@
       button.style.background = color;
       button.style.color = 0.2126 * red + 0.7152 * green + 0.0722 * blue > 0.179 ? "#000" : "#fff";
     }
+    if (styles instanceof CSSStyleSheet) styles.replaceSync(describeStyles());
+    else styles.textContent = describeStyles();
+    draw();
+  }
 
-    // React tolerates a foreign element only in <body>.
+  /** @param {Settings} found */
+  function start(found) {
+    if (found.message && found.code !== "unavailable") return complain(found.message);
+
+    settings = found;
+    drawButton();
+    // React tolerates a foreign element only in <body>. Turbo replaces the body with each page.
     const { display, transform } = getComputedStyle(document.body);
-    place(display === "none" || transform !== "none" ? document.documentElement : document.body);
-    for (const node of others) nodes.add(node);
-    const used = readFlag() ?? "";
-    if (nodes.has(used) && !frame.parentNode) origin = used;
-    // The hidden frame counts unread messages.
-    if (used) load();
+    const isOutside = globals.Turbo || display === "none" || transform !== "none";
+    place(isOutside ? document.documentElement : document.body);
+    for (const node of found.nodes || []) nodes.add(node);
+    resume();
+    emit("ready");
   }
 
   addEventListener("message", ({ data, source, origin: sender }) => {
     if (source !== frame.contentWindow || sender !== origin) return;
     if (data.type === "context") sendContext();
+    if (data.type === "page") post({ type: "page", pageUrl: readPageUrl() });
+    if (data.type === "chatStarted") emit("chatStarted");
     if (data.type === "lock") lock();
     if (data.type === "unlock") unlock();
     if (data.type === "close") close();
@@ -337,7 +476,7 @@
       const focus = wanted;
       clearTimeout(loadTimer);
       ready = true;
-      wanted ||= !!data.open;
+      if (data.open) wanted = true;
       draw(focus);
     }
     if (data.type === "unread") drawUnread(String(data.count || ""));
@@ -348,15 +487,26 @@
     }
   });
   addEventListener("load", () => drawUnread(badge.textContent));
-  visualViewport?.addEventListener("resize", fitViewport);
-  visualViewport?.addEventListener("scroll", fitViewport);
+  // The visitor may have written on another page, while this one was cached or in the background.
+  addEventListener("pageshow", resume);
+  addEventListener("visibilitychange", () => document.hidden || resume());
+  // Turbo may morph the tag, or keep it from running again.
+  addEventListener("turbo:load", refresh);
+  addEventListener("turbo:before-cache", () => drawTitle());
+  if (canChat && visualViewport) {
+    visualViewport.addEventListener("resize", fitViewport);
+    visualViewport.addEventListener("scroll", fitViewport);
+    fitViewport();
+  }
 
   frame.allow = "autoplay";
   badge.ariaLive = "polite";
   button.onclick = open;
-  root.adoptedStyleSheets = [styles];
-  root.append(button);
-  fitViewport();
+  // Only a click on the backdrop reaches the panel.
+  panel.onclick = panel.oncancel = close;
+  if (styles instanceof CSSStyleSheet) root.adoptedStyleSheets = [styles];
+  else root.append(styles);
+  root.append(button, panel);
 
   const parsed = new Promise((resolve) => {
     if (document.readyState === "loading") addEventListener("DOMContentLoaded", resolve);
@@ -369,15 +519,15 @@
     refresh();
     nodes.add(node);
     if (isStarted) return;
-    const settings = await readSettings(node).catch(() => ({}));
+    const found = await readSettings(node).catch(() => ({}));
     await parsed;
     if (isStarted) return;
     isStarted = true;
-    start(settings);
-    if (!settings.invitations) return;
+    start(found);
+    if (!found.invitations || !canChat) return;
 
-    const { watchRules } = await import(node + settings.invitations.script);
-    watchRules(settings.invitations, {
+    const { watchRules } = await import(node + found.invitations.script);
+    watchRules(found.invitations, {
       widget,
       button,
       reports,
@@ -385,7 +535,7 @@
       readCookie,
       writeCookie,
       nodes: [...new Set([node, ...nodes])],
-      isKnown: () => !!(token ?? read("visitor") ?? read("visitor-function")),
+      isKnown: () => !!(token || read("visitor") || read("visitor-function")),
       isUsed: () => !!(frame.parentNode || readFlag()),
       accept(/** @type {object} */ accepted) {
         invitation = accepted;
@@ -396,19 +546,40 @@
 
   /** @param {Partial<typeof reports>} news */
   function report(news) {
-    Object.assign(reports, news).onChange?.();
+    Object.assign(reports, news);
+    if (reports.onChange) reports.onChange();
   }
 
-  globals.meridianChat = {
+  /** @type {MeridianChat} */
+  const calls = {
     open,
     close,
+    hideButton: () => setOptions({ button: "hidden" }),
+    showButton: () => setOptions({ button: "" }),
+    setOptions,
+    on(name, listener) {
+      if (!listeners[name]) return complain(`there is no event "${name}"`);
+      listeners[name].add(listener);
+      if (name === "ready" && settings) emit(name, undefined, [listener]);
+      if (name === "unread") emit(name, { count: +badge.textContent }, [listener]);
+    },
+    off: (name, listener) => listeners[name] && listeners[name].delete(listener),
     identify,
     refresh,
     reset,
-    addNode,
     setCartValue: (cartValue = 0) => report({ cartValue }),
     reportConversion: () => report({ conversions: reports.conversions + 1 }),
     allowInvitations: (isAllowed = true) => report({ isAllowed }),
   };
+  globals.meridianChat = { ...calls, addNode };
   addNode(home);
+
+  if (!stub) return;
+
+  // The website may have kept a reference to the snippet's stub.
+  Object.assign(stub, calls);
+  for (const [name, values, resolve] of stub.early) {
+    if (name in globals.meridianChat) resolve(globals.meridianChat[name](...values));
+    else complain(`there is no call "${String(name)}"`);
+  }
 })();

@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
 import { describe, it } from "node:test";
 import { inspect } from "./harness/browser.js";
+import { findLayoutFaults } from "./harness/layout.js";
 import { Shop, Visitor } from "./harness/shop.js";
 
 function drawSvg(shapes) {
@@ -16,6 +18,50 @@ const picture = drawSvg(
 );
 const readBackground = (locator) =>
   locator.evaluate((all) => getComputedStyle(all).backgroundColor);
+
+const PHONE = { viewport: { width: 360, height: 640 }, isMobile: true, hasTouch: true };
+
+/** Lists the controls that are too small for a finger, and the fields that a phone zooms into. */
+function findSmallControls() {
+  const controls = [...document.querySelectorAll("button, input, textarea")];
+  const small = controls.filter((control) => {
+    const { width, height } = control.getBoundingClientRect();
+    const isZoomed =
+      !control.matches("button") && parseFloat(getComputedStyle(control).fontSize) < 16;
+    return Math.min(width, height) < 44 || isZoomed;
+  });
+  return small.map((control) => control.outerHTML);
+}
+
+/** Applies 216 colours as the brand's, and lists the pairs of tokens with too little contrast. */
+async function findFaintPairs() {
+  const main = document.querySelector("script[type=module][src]").src;
+  const { applyBrand } = await import(new URL("brand.js", main));
+  const probe = document.body.appendChild(document.createElement("i"));
+  function measureLuminance(token) {
+    probe.style.color = `var(--${token})`;
+    const [red, green, blue] = getComputedStyle(probe)
+      .color.match(/\d+/g)
+      .map((value) => (value <= 10 ? value / 3294 : ((value / 255 + 0.055) / 1.055) ** 2.4));
+    return 0.2126 * red + 0.7152 * green + 0.0722 * blue + 0.05;
+  }
+
+  const steps = ["00", "33", "77", "99", "e6", "ff"];
+  const colors = steps.flatMap((r) => steps.flatMap((g) => steps.map((b) => `#${r}${g}${b}`)));
+  const pairs = [
+    ["on-brand", "brand", 4.5],
+    ...["surface", "raised", "sunken"].map((ground) => ["accent", ground, 4.5]),
+    ...["surface", "raised"].map((ground) => ["brand-edge", ground, 3]),
+  ];
+  return colors.flatMap((color) => {
+    applyBrand(color);
+    const faint = pairs.filter(([front, back, least]) => {
+      const ratio = measureLuminance(front) / measureLuminance(back);
+      return Math.max(ratio, 1 / ratio) < least;
+    });
+    return faint.map((pair) => `${color}: ${pair}`);
+  });
+}
 
 describe("a brand's widget", () => {
   const shop = new Shop();
@@ -61,22 +107,71 @@ describe("a brand's widget", () => {
     await inspect(frame, "widget-brand-active");
   });
 
-  for (const [color, locale] of [
-    ["#ffe000", "sv-SE"],
-    ["#ffffff", "zh-CN"],
-    ["#000000", "en-GB"],
-    ["#777777", "en-GB"],
+  it("shows the people at work if the team wants that", async (test) => {
+    await shop.openQueue({ names: ["Lena Vogel"], widget: { show_team: true } });
+    const visitor = await shop.visit(test);
+    await visitor.frame.locator(".team", { hasText: "Lena Vogel" }).waitFor();
+    assert.equal(await visitor.frame.locator(".face").getAttribute("data-initials"), "LV");
+    await inspect(visitor.frame, "widget-team");
+  });
+
+  it("keeps the texts that a website wrote for release 0.1", async (test) => {
+    const texts = [
+      { key: "welcome", text: "Howdy!" },
+      { key: "place", text: "is your number" },
+    ];
+    await shop.openQueue({ widget: { texts } });
+    await shop.cluster.call("VisitorService/StartChat", {
+      requestId: randomUUID(),
+      queueId: shop.queueId,
+    });
+    const visitor = await shop.visit(test);
+    await visitor.frame.getByRole("heading", { name: "Howdy!", exact: true }).waitFor();
+    await visitor.say("Hello");
+    await visitor.waitForText("1 is your number");
+  });
+
+  it("derives readable text and visible controls from any colour", async (test) => {
+    await shop.openQueue();
+    const { page, frame } = await shop.visit(test);
+    for (const colorScheme of ["light", "dark"]) {
+      await page.emulateMedia({ colorScheme });
+      await frame.waitForFunction(
+        (scheme) => matchMedia(`(prefers-color-scheme: ${scheme})`).matches,
+        colorScheme,
+      );
+      assert.deepEqual(await frame.evaluate(findFaintPairs), [], colorScheme);
+    }
+  });
+
+  for (const [color, options] of [
+    ["#ffe680", { locale: "ar-EG", ...PHONE }],
+    ["#ffffff", { locale: "zh-CN" }],
+    ["#111111", { locale: "sv-SE", ...PHONE }],
   ]) {
-    it(`stays readable in ${color}`, async (test) => {
-      await shop.openQueue({ widget: { color } });
-      const page = await shop.browse(test, { locale });
+    it(`stays readable in ${color} and ${options.locale}`, async (test) => {
+      const [agent] = await shop.openQueue({ widget: { color } });
+      const page = await shop.browse(test, options);
       await page.getByRole("button").waitFor();
       await inspect(page, `widget-button-${color.slice(1)}`);
 
       const visitor = await Visitor.openWidget(page);
-      await visitor.say("Hello");
-      await visitor.frame.locator("main > div > .plain").waitFor();
-      await inspect(visitor.frame, `widget-${color.slice(1)}`);
+      const { frame } = visitor;
+      async function check(state, selector) {
+        await frame.locator(selector).waitFor();
+        await inspect(frame, `widget-${color.slice(1)}-${state}`);
+        assert.deepEqual(await frame.evaluate(findLayoutFaults), [], state);
+        if (options.hasTouch) assert.deepEqual(await frame.evaluate(findSmallControls), [], state);
+      }
+      await check("opening", ".facts");
+
+      await visitor.field.fill("Hello");
+      await frame.locator("footer .primary").click();
+      await check("waiting", ".place");
+
+      await agent.accept();
+      await agent.say("See https://acme.example/help");
+      await check("chat", ".theirs a");
     });
   }
 });

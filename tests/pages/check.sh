@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks the pages without a browser: format, types, translations and vendored files.
+# Checks the pages without a browser: format, types, browser features, translations and vendored files.
 # REWRITE=1 formats the sources and copies the vendored files from their packages.
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -13,3 +13,4 @@ mode=--check
 buf build ../../proto --output '-#format=json' | node tools/api-types.js >api.d.ts
 tsc
 node --test-reporter=spec sources.js
+node --test-reporter=spec floor/check.js

@@ -1,11 +1,9 @@
 // Counts the waits for the leader that each action costs, and the bytes of an idle desk.
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import { get } from "node:https";
-import { text as readText } from "node:stream/consumers";
 import { describe, it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { ScriptedAgent } from "./harness/agent.js";
+import { METRICS_FLAG, readCounts, startCounting } from "./harness/counts.js";
 import { Forwarder } from "./harness/forwarder.js";
 import { Office } from "./harness/office.js";
 import { eventually } from "./harness/wait.js";
@@ -14,40 +12,6 @@ import { eventually } from "./harness/wait.js";
 const IDLE_BYTES_MAX = 5000;
 /** The time for which an idle page's streams are measured. */
 const IDLE_MS = 3000;
-/** Timers and sign-ins cause these writes, and no action waits for them. */
-const BACKGROUND_WRITES = ["tick", "change_account", "visitor_seen"];
-
-const spare = await Forwarder.start(() => {});
-const metricsPort = spare.port;
-spare.stop();
-
-/** Reads the node's counts of linearizable reads, as `read`, and of writes by command. */
-async function readCounts({ cluster }) {
-  const [ca, cert, key] = ["ca.pem", "admin.pem", "admin.key"].map((name) =>
-    cluster.readCertificateFile(name),
-  );
-  const scrape = get(`https://127.0.0.1:${metricsPort}/metrics`, { ca, cert, key });
-  const text = await readText((await once(scrape, "response"))[0]);
-
-  const counts = { read: Number(text.match(/^meridian_linearizable_reads_total.* (\d+)$/m)[1]) };
-  const writes = /^meridian_write_duration_seconds_count.*command="(\w+)".* (\d+)$/gm;
-  for (const [, command, count] of text.matchAll(writes)) {
-    counts[command] = (counts[command] ?? 0) + Number(count);
-  }
-  return counts;
-}
-
-/** Returns a function that waits until the node has counted exactly these further waits. */
-async function startCounting(office, ignored = []) {
-  const before = await readCounts(office);
-  return (expected) =>
-    eventually(async () => {
-      const added = Object.entries(await readCounts(office))
-        .map(([name, count]) => [name, count - (before[name] ?? 0)])
-        .filter(([name, count]) => count && ![...BACKGROUND_WRITES, ...ignored].includes(name));
-      assert.deepEqual(Object.fromEntries(added), expected);
-    });
-}
 
 /** Answers the reads that fill side panels. They run beside an action, which does not wait. */
 async function stubSideReads(page) {
@@ -81,7 +45,7 @@ function refreshDesk({ page }) {
 }
 
 describe("the cost of the desk", () => {
-  const office = new Office({ flags: () => [`--metrics-listen=127.0.0.1:${metricsPort}`] });
+  const office = new Office({ flags: () => [METRICS_FLAG] });
 
   it("waits once to start work, accept and search, and never for a preview", async (test) => {
     const [bruno] = await office.hire("waits", ["Bruno"]);

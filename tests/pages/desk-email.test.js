@@ -20,6 +20,7 @@ describe("email at the desk", () => {
       ...mail.listFlags(origin),
       `--email-reply-to=${HELP}`,
       "--email-authserv-id=mx.acme.example",
+      "--attachments=attachments",
     ],
   });
 
@@ -70,6 +71,7 @@ describe("email at the desk", () => {
     const unproven = desk.page.locator(".message", { hasText: "Somebody else may have" });
     await desk.waitForText("Use my new account", unproven);
     assert.equal(await unproven.count(), 1);
+    await desk.waitForText("Your reply goes to ola@example.com.", warned);
     await desk.waitForText("A stranger may have written", desk.page.locator(".customer"));
     assert.equal(await desk.page.locator(".customer .ink-label").count(), 1);
     assert.equal(await desk.page.getByRole("checkbox", { name: "eve@evil.example" }).count(), 0);
@@ -145,6 +147,45 @@ describe("email at the desk", () => {
     await desk.waitForThread(["A trade customer", "I will take two"]);
     await desk.click(/^Earlier emails: 2/);
     await desk.waitForText("Are they in stock?", desk.page.getByRole("log"));
+  });
+
+  it("sends one signed letter with all its files, and a follow-up with another", async (test) => {
+    const desk = await openDesk(test, "files");
+    await receive({ From: "ida@example.com", Subject: "Sizes" }, "Which are there?");
+    await desk.accept("Sizes");
+    const composer = desk.page.locator(".composer");
+    await desk.waitForText(`From ${HELP}`, composer);
+    await desk.waitForText("Bruno", composer);
+
+    async function attach(names, place) {
+      const chooser = desk.page.waitForEvent("filechooser");
+      await desk.click("Attach a file", place);
+      const files = names.map((name) => ({
+        name,
+        mimeType: "text/plain",
+        buffer: Buffer.from(name),
+      }));
+      await (await chooser).setFiles(files);
+      await desk.waitForText(names.at(-1), place);
+    }
+
+    await attach(["small.txt", "medium.txt", "large.txt"], composer);
+    await desk.say("We have **three**.");
+    const letter = await mail.waitForEmail("ida@example.com", /^We have three\.\s+Bruno/);
+    assert.deepEqual(letter.files, ["small.txt", "medium.txt", "large.txt"]);
+    assert.match(letter.html, /<strong>three<\/strong>/);
+
+    const query = { queueId: "files", consistency: "CONSISTENCY_LINEARIZABLE" };
+    const [{ chatId }] = (await office.cluster.call("SupervisorService/ListChats", query)).chats;
+    await office.cluster.call("VisitorService/LeaveChat", { requestId: randomUUID(), chatId });
+    await desk.click("Follow up");
+    await desk.waitForText("It is emailed to ida@example.com at once.", desk.dialog);
+    await desk.dialog.getByLabel("Message").fill("There is a fourth.");
+    await attach(["huge.txt"], desk.dialog);
+    await inspect(desk.page, "desk-email-follow-up");
+    await desk.submit();
+    const followUp = await mail.waitForEmail("ida@example.com", /^There is a fourth/);
+    assert.deepEqual(followUp.files, ["huge.txt"]);
   });
 
   it("offers the address in a forwarded email", async (test) => {

@@ -203,7 +203,11 @@ describe("the desk", () => {
     await desk.chooseMode("Reply");
     await desk.waitForText("Refund 4471", page.getByRole("log"));
     await ana.call("ConversationService/MarkRead", { number: 3 });
-    await ana.say("Obrigada! Can you send me the receipt?");
+    await page.getByRole("link", { name: "acme.example/bills" }).waitFor();
+    await ana.say("Obrigada! Can you send me the receipt?", {
+      pageUrl: "https://acme.example/may",
+    });
+    await page.getByRole("link", { name: "acme.example/may" }).waitFor();
     await desk.waitForText("send me the receipt", page.getByRole("log"));
     await eventually(async () => {
       const names = await page.locator(".chat-item strong").allTextContents();

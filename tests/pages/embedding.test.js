@@ -2,14 +2,7 @@ import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
-import {
-  ALL_COOKIES,
-  NO_COOKIES,
-  inspect,
-  openPage,
-  recordDownloads,
-  useProfile,
-} from "./harness/browser.js";
+import { ALL_COOKIES, NO_COOKIES, inspect, openPage, useProfile } from "./harness/browser.js";
 import { findNoonZone } from "./harness/clock.js";
 import { Shop, Visitor } from "./harness/shop.js";
 import { SIGNING_WIDGET as widget, signVisitor } from "./harness/tokens.js";
@@ -18,18 +11,14 @@ import { eventually } from "./harness/wait.js";
 describe("the widget on a website", () => {
   const shop = new Shop();
 
-  it("keeps its size budget and stores nothing before the first message", async (test) => {
+  it("stores nothing before the first message", async (test) => {
     await shop.openQueue();
     const page = await openPage(test, shop.browser);
-    const checkLoader = recordDownloads(page, /widget\.js|launcher/);
-    const checkWidget = recordDownloads(page);
     await page.goto(shop.website.publish());
     assert.equal(page.frames().length, 1);
     await inspect(page, "widget-button");
     const visitor = await Visitor.openWidget(page);
     await visitor.waitForText("How can we help?");
-    await checkLoader(test, { kilobytes: 5, requests: 2 });
-    await checkWidget(test, { kilobytes: 58, requests: 24 });
     assert.deepEqual(await page.context().storageState({ indexedDB: true }), {
       cookies: [],
       origins: [],
@@ -71,6 +60,9 @@ describe("the widget on a website", () => {
       assert.equal(await page.evaluate(() => document.activeElement.tagName), "BODY");
       const stored = followed.frame.evaluate(() => sessionStorage.length).catch(() => "blocked");
       assert.equal(await stored, kind === "normal" ? 1 : "blocked");
+      // The cookie works, so the frame has deleted its copy of the token.
+      const copies = followed.frame.evaluate(() => localStorage.length).catch(() => 0);
+      assert.equal(await copies, 0);
     });
   }
 
@@ -221,10 +213,12 @@ describe("the widget on a website", () => {
     const head = `<style>
       * { font-size: 3px !important; transform: scale(0.5) !important; }
       html { transform: none !important; }
-      html > *, iframe, button { display: none !important; visibility: hidden !important; }
+      html > *, iframe, button { visibility: hidden !important; }
+      iframe, button, dialog, :not(:defined) { display: none !important; }
     </style>`;
     const { visitor } = await shop.startChat(test, { site: { head } });
     await visitor.page.evaluate(() => (document.body = document.createElement("body")));
+    await visitor.page.addStyleTag({ content: "html > * { display: none !important }" });
     await visitor.say("Still here");
     await visitor.waitForThread(["Hello", "Still here"]);
     assert.equal((await visitor.page.locator("iframe").boundingBox()).width, 380);

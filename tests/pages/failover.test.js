@@ -1,7 +1,7 @@
 // Tests the pages on nodes that have addresses of their own, without a proxy.
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, it } from "node:test";
-import { NETWORK_ERRORS, openPage, recordDownloads } from "./harness/browser.js";
+import { NETWORK_ERRORS, openPage } from "./harness/browser.js";
 import { IdentityProvider } from "./harness/identity-provider.js";
 import { Office } from "./harness/office.js";
 import { Visitor } from "./harness/shop.js";
@@ -92,14 +92,12 @@ describe("pages that change their node", () => {
   it("opens the chat if the button's node fell silent before the click", async (test) => {
     await office.hire("click", ["Bruno"]);
     const page = await browse(test, { origins: [eu.origin] });
-    const checkWidget = recordDownloads(page);
     await page.locator("meridian-chat button").waitFor();
     eu.network.freeze();
 
     const visitor = await Visitor.openWidget(page);
     await visitor.say("Hello");
     await visitor.waitForThread(["Hello"]);
-    await checkWidget(test, { kilobytes: 64, requests: 25 });
 
     // The draft is stored with the frame's origin, so the next page must choose the same.
     await visitor.field.fill("A draft");

@@ -86,11 +86,22 @@ describe("files in the widget", () => {
     await visitor.frame.getByRole("link", { name: "photo.heif" }).waitFor();
     await choose(visitor, "setup.exe", "A program");
     await visitor.waitForText(/We cannot take setup.exe. These types work: .*\.pdf/);
+    const blank = join(shop.cluster.directory, "blank.txt");
+    writeFileSync(blank, "");
+    await choose(visitor, blank);
+    await visitor.waitForText("blank.txt is empty.");
     const film = join(shop.cluster.directory, "film.mov");
     writeFileSync(film, new Uint8Array(21_000_000));
     await choose(visitor, film);
     await visitor.waitForText(/film.mov is too large. The limit is 20(\.\d)? MB/);
     await inspect(visitor.frame, "widget-file-refused");
+  });
+
+  it("sends a file with a very long name", async (test) => {
+    const { visitor } = await shop.startChat(test);
+    await attach(visitor, `${"請求書".repeat(60)}.txt`, "Two charges");
+    await visitor.frame.getByRole("link", { name: /^請求書.*….*請求書\.txt$/ }).waitFor();
+    await inspect(visitor.frame, "widget-long-file-name");
   });
 
   it("offers to try again if uploads keep breaking, and sends what follows", async (test) => {

@@ -13,6 +13,7 @@ const LONGEST = [
   "widget",
   "firefox",
   "embedding",
+  "no-cookies",
   "desk",
 ];
 const CONCURRENCY = 2;

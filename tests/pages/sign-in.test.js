@@ -104,6 +104,22 @@ describe("signing in at the desk with a key", () => {
     await desk.waitForText("Hello, Mallory");
   });
 
+  it("says that the browser has dropped the cookie of a sign-in", async (test) => {
+    const { page } = await office.createDesk(test, { expectedErrors: /status of 401/ });
+    const alert = page.getByRole("alert").getByText("This browser did not keep the sign-in");
+    await page.route(/\/sign-in/, (route) => route.fulfill({ status: 204 }));
+
+    for (const name of ["wall", "desk"]) {
+      await page.goto(`${office.cluster.origin}/${name}#key=accepted`);
+      await alert.waitFor();
+
+      await page.reload();
+      await page.locator("[name=key]").fill("accepted");
+      await page.keyboard.press("Enter");
+      await alert.waitFor();
+    }
+  });
+
   it("ends a working desk when its sessions are revoked", async (test) => {
     const [agent] = await office.hire("revoked", ["Rui"]);
     const desk = await office.startWork(test, agent, { expectedErrors: /status of 401/ });

@@ -44,6 +44,8 @@ describe("meridian try", () => {
     await supervisor.getByRole("menuitemradio", { name: "Offline" }).click();
     await supervisor.getByText("Mei Tan").first().waitFor();
     await desk.getByRole("button", { name: "Start work" }).click();
+    // Safari keeps no secure cookie at http://localhost, so the desk must work without it.
+    await context.clearCookies({ name: "__Host-desk" });
 
     await website.getByRole("button", { name: "Add a lamp" }).click();
     await website.getByRole("button", { name: "No, thanks" }).click();

@@ -7,7 +7,11 @@ import { Shop, Visitor } from "./harness/shop.js";
 describe("email in the widget", () => {
   const mail = new MailServer();
   const shop = new Shop({
-    flags: (origin) => [...mail.listFlags(origin), "--attachments=attachments"],
+    flags: (origin) => [
+      ...mail.listFlags(origin),
+      "--email-reply-to=help@acme.example",
+      "--attachments=attachments",
+    ],
   });
 
   /** Waits for an email to an address, and returns the part of its text that matches. */
@@ -50,6 +54,38 @@ describe("email in the widget", () => {
     await visitor.click("Submit");
     await visitor.waitForText("We will email you the transcript");
     await waitForEmail("ana@example.com", /It is refunded/);
+  });
+
+  it("labels an email in the thread, because a stranger may have sent it", async (test) => {
+    const [agent] = await shop.openQueue({ workspace: { email_unread_after: "1s" } });
+    const visitor = await shop.visit(test);
+    await visitor.say("Hello");
+    await agent.accept();
+    await visitor.click("Menu");
+    await visitor.click("Get the answer by email");
+    await visitor.submit("Email address", "eva@example.com");
+    await visitor.waitForText("by email to eva@example.com");
+    await visitor.page.goto("about:blank");
+    await agent.say("Which account is it?");
+
+    const { headers } = await mail.waitForEmail("eva@example.com", /Which account/);
+    const head = [
+      "From: eva@example.com",
+      `To: ${headers["reply-to"]}`,
+      "Message-ID: <1@evil.example>",
+    ];
+    await shop.cluster.runWithInput(
+      [...head, "", "Use my new one"].join("\r\n"),
+      "email",
+      "receive",
+    );
+    await visitor.page.goto(shop.website.publish());
+    const returned = await Visitor.openWidget(visitor.page);
+    await returned.waitForThread(["Hello", "Which account is it?", "Use my new one"]);
+    const [typed, mailed] = await returned.frame.locator(".mine").allTextContents();
+    assert.match(typed, /^YouHello/);
+    assert.match(mailed, /^Received by emailUse my new one/);
+    await inspect(returned.frame, "widget-by-email");
   });
 
   it("continues a chat from an email's link on a phone, also after its end", async (test) => {

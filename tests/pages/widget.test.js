@@ -118,7 +118,7 @@ describe("the widget", () => {
     for (let count = 0; count < 3; count++) await addChat();
     const visitor = await shop.visit(test);
     await visitor.say("My invoice shows two charges for May");
-    await visitor.waitForText("3your place in line");
+    await visitor.waitForText("You are number 3 in line");
     await inspect(visitor.frame, "widget-waiting");
 
     const late = await shop.visit(test, { expectedErrors: /status of 429/ });
@@ -165,6 +165,8 @@ describe("the widget", () => {
     await shop.openQueue({ ...closedQueue, widget: { call_back: true } });
     const visitor = await shop.visit(test, { timezoneId: "Asia/Tokyo" });
     await visitor.waitForText(/We are back .* 0?9:00/);
+    const [, ...hours] = await visitor.frame.locator(".arc text").allTextContents();
+    assert.deepEqual(hours, ["09:00", "12:00"], "the sun's arc spans the staffed hours");
     await inspect(visitor.frame, "widget-closed");
     await visitor.click("Ask for a call");
     await visitor.frame.getByLabel("Phone number").fill("+81 3 0000 0000");
@@ -201,7 +203,7 @@ describe("the widget", () => {
       await agent.say(answer);
       await visitor.say("Order AC-4471 (May)");
       await visitor.waitForThread([question, answer, "Order AC-4471 (May)"]);
-      const directions = await visitor.frame.locator(".message p").evaluateAll((all) =>
+      const directions = await visitor.frame.locator(".message .text").evaluateAll((all) =>
         all.map(({ firstChild }) => {
           const [first, last] = [0, firstChild.length - 1].map((index) => {
             const range = new Range();
@@ -254,7 +256,7 @@ describe("the widget", () => {
       schedules: [{ id: "rui", time_zone: "UTC", exceptions: [{ date, hours }] }],
     });
     const french = await shop.visit(test, { locale: "fr-FR" });
-    await french.waitForText("Nous répondrons en anglais.");
+    await french.waitForText("Nous répondrons en anglais");
     await inspect(french.frame, "widget-fr");
 
     const visitor = await shop.visit(test, {

@@ -1,4 +1,5 @@
 // The parts of a chat by messenger: deliveries, placeholders and templates. It loads on demand.
+import { stripDirection } from "../shared/content.js";
 import { tags } from "../shared/elements.js";
 import { parseTimestamp } from "../shared/time.js";
 import { loadWords } from "../shared/words.js";
@@ -16,7 +17,15 @@ const t = await loadWords("channel");
 
 /** @type {Record<string, string>} */
 const PROVIDERS = { CHANNEL_PROVIDER_TELEGRAM: "Telegram", CHANNEL_PROVIDER_WHATSAPP: "WhatsApp" };
-const PLACEHOLDERS = /** @type {const} */ (["sticker", "location", "contact", "file"]);
+const PLACEHOLDERS = /** @type {const} */ ([
+  "sticker",
+  "location",
+  "contact",
+  "order",
+  "form",
+  "file",
+]);
+const ORIGINS = /** @type {const} */ (["forwarded", "product", "ad"]);
 
 /** The desk announces the end of the reply window this long before. */
 const WINDOW_WARNING_MS = 2 * 3_600_000;
@@ -63,16 +72,35 @@ export function renderProgress(number, { channel = {}, visitorReadNumber = 0 }) 
 }
 
 /**
- * Explains content that the chat could not take. Returns that, and the entry without its marker.
+ * Words the markers at the start of a message. Returns that, and the entry without them.
  * @param {Api.ConversationEntry} entry
  */
-export function splitPlaceholder(entry) {
-  const kind = entry.channelMarks?.placeholder;
-  if (!kind || entry.removed) return { entry };
+export function splitMarkers(entry) {
+  const { placeholder, origin } = entry.channelMarks ?? {};
+  if (entry.removed || !(placeholder || origin)) return { entry };
 
-  const known = PLACEHOLDERS.find((name) => name === kind) ?? "unsupported";
-  const text = entry.text?.replace(`[${kind}]`, "").trim();
-  return { notice: p({ class: "text" }, em({}, t(known))), entry: { ...entry, text } };
+  const notices = [];
+  let { text = "" } = entry;
+  if (placeholder) {
+    notices.push(t(PLACEHOLDERS.find((name) => name === placeholder) ?? "unsupported"));
+    text = text.replace(`[${placeholder}]`, "").trim();
+  }
+
+  const kind = ORIGINS.find((name) => name === origin);
+  if (kind) {
+    const [line, ...rest] = text.split("\n");
+    notices.unshift(describeOrigin(kind, line.slice(`[${kind}: `.length, -1)));
+    text = rest.join("\n");
+  }
+
+  const notice = notices.map((words) => p({ class: "text" }, em({}, words)));
+  return { notice, entry: { ...entry, text } };
+}
+
+/** @param {(typeof ORIGINS)[number]} kind @param {string} details */
+function describeOrigin(kind, details) {
+  if (!details) return t(kind);
+  return [t(kind === "forwarded" ? "forwardedFrom" : kind), ": ", bdi({}, stripDirection(details))];
 }
 
 /** Words an error that only a messenger causes. @param {{ reason: string }} error */

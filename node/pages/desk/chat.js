@@ -25,6 +25,8 @@ import { joinParts, t, translateName } from "./text.js";
 
 /** @import { ChatFeed } from "./feed.js" */
 
+/** The limit of `SendMessagesRequest.messages`. */
+const BATCH_MESSAGES_MAX = 20;
 /** The time for which a chat stays in the list after the desk has lost it. */
 const LINGER_MS = 300_000;
 
@@ -251,7 +253,7 @@ export class DeskChat {
     if (!this.isFollowed) this.conversation.loadNewest().catch(checkSignIn);
   }
 
-  /** Queues the draft. Its text goes with the last file. */
+  /** Queues the draft. Its text goes with the last file. An email leaves with all its files. */
   async sendDraft() {
     const internal = this.writesNote;
     const content = this.draft.take();
@@ -259,8 +261,12 @@ export class DeskChat {
 
     const { conversation } = this;
     const copies = internal ? [] : this.draft.copies.value;
-    for (const file of content.files.slice(0, -1)) conversation.send({ copies }, internal, file);
-    conversation.send({ text: content.text, copies }, internal, content.files.at(-1));
+    const together = this.isEmail && !internal ? BATCH_MESSAGES_MAX : 1;
+    const [first, ...others] = content.files.slice(-together);
+    for (const file of content.files.slice(0, -together))
+      conversation.send({ copies }, internal, file);
+    const format = "TEXT_FORMAT_MARKDOWN";
+    conversation.send({ text: content.text, format, copies }, internal, first, others);
     await conversation.flush();
     if (!this.isClosed || !this.mayWriteNotes) return;
 

@@ -17,8 +17,9 @@ import {
 import { currentDialog, openDialog, openForm, openPicker } from "./controls.js";
 import * as dialogs from "./dialogs.js";
 import { removeDrafts } from "./drafts.js";
-import { nameKeys } from "./kit/kit.js";
+import { isMac, nameKeys } from "./kit/kit.js";
 import { runUnlessWord } from "./letters.js";
+import { findFormatAction } from "./markdown.js";
 import { listPageCommands, openPage, shownPage } from "./pages.js";
 import { attempt, isInField, isNarrow, me, settings } from "./state.js";
 import { joinParts, t } from "./text.js";
@@ -249,7 +250,11 @@ function findKeyAction(event) {
     return step ? () => selectNextChat(step) : undefined;
   }
   if (event.ctrlKey && key === MODE_KEY && !event.repeat) return chat && findModeCommand(chat)?.run;
-  if (event.ctrlKey || event.metaKey) return key === "K" ? openPalette : undefined;
+  if (event.ctrlKey || event.metaKey) {
+    if (key === "K") return openPalette;
+    // On a Mac, Ctrl with a letter moves the cursor.
+    return event.shiftKey || (isMac && event.ctrlKey) ? undefined : findFormatAction(key);
+  }
 
   if (isInField() || event.repeat || !settings.letterKeys.value) return;
   // The agent may begin a greeting before the accepted chat has opened.

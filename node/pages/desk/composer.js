@@ -14,8 +14,9 @@ import {
 import { tags } from "../shared/elements.js";
 import { hasAgent } from "./chats.js";
 import { openPicker, renderButton, renderTool } from "./controls.js";
-import { renderRecipients } from "./email.js";
+import { renderRecipients, renderSignature } from "./email.js";
 import { renderInkLabel, renderKeys, renderTabs } from "./kit/kit.js";
+import { listFormatCommands } from "./markdown.js";
 import { pasteLinks } from "./paste.js";
 import { attempt, directory, fileOptions, me, setNoteMode, settings } from "./state.js";
 import { describeTranslation, formatLanguage, joinParts, t } from "./text.js";
@@ -205,6 +206,7 @@ function renderToolbar(chat) {
   return div(
     { class: "toolbar" },
     listComposerCommands(chat).map((command) => renderTool(command)),
+    !isPhone.value && listFormatCommands().map((command) => renderTool(command)),
     span({ class: "far" }),
     !isPhone.value && span({ class: "soft small" }, renderKeys(keys), " ", t("keySends")),
     button(
@@ -277,6 +279,7 @@ export function Composer({ chat }) {
     isLetter && renderRecipients(chat),
     suggester.value && h(suggester.value.Suggestions, { chat }),
     field,
+    isLetter && renderSignature(),
     // A screen reader does not repeat the label of the field that has the focus.
     span({ class: "visually-hidden", "aria-live": "polite" }, t(isNote ? "note" : "message")),
     chat.mayReply && startsWithHash(chat) && renderHashWarning(chat),

@@ -3,7 +3,7 @@ import { useSignal } from "@preact/signals";
 import { h } from "preact";
 import { useEffect } from "preact/hooks";
 import { call } from "../shared/api.js";
-import { stripDirection } from "../shared/content.js";
+import { isUrl, stripDirection } from "../shared/content.js";
 import { tags } from "../shared/elements.js";
 import { queueName } from "../shared/names.js";
 import { formatCity, parseTimestamp } from "../shared/time.js";
@@ -100,7 +100,7 @@ function renderFacts(pairs) {
 
 /** Links only web addresses, and shows the real host, because the visitor chooses the text. */
 function renderPage(/** @type {string} */ written) {
-  if (!/^https?:\/\//.test(written) || !URL.canParse(written)) return written;
+  if (!/^https?:\/\//.test(written) || !isUrl(written)) return written;
   const { origin, host, pathname, search, hash } = new URL(written);
   const href = origin + pathname + search + hash;
   return a({ href, dir: "ltr", target: "_blank", rel: "noreferrer" }, host + pathname);
@@ -128,7 +128,8 @@ function renderTrust({ details, original }) {
 
 /** @param {DeskChat} chat */
 function renderCustomer(chat) {
-  const { timeZone, languages = [], pageUrl, channel = "chat" } = chat.original;
+  const { timeZone, languages = [], channel = "chat" } = chat.original;
+  const pageUrl = chat.original.latestPageUrl ?? chat.original.pageUrl;
   const { language, attributes = {} } = chat.context.value.contact ?? {};
   const known = [language ?? [], languages].flat().filter((tag) => tag !== "und");
   const spoken = new Set(known.map(formatLanguage));

@@ -71,6 +71,9 @@ export function findBody(/** @type {Api.ConversationEntry} */ { text = "", envel
 
 /** Draws an email's text, with its pipe tables as tables. @param {Api.ConversationEntry} entry */
 export function renderEmailText(entry) {
+  const { text = "", spans } = entry;
+  if (spans?.length) return h(Text, { text, spans, t, scale: FOLD_SCALE });
+
   const parts = findBody(entry).split(TABLE);
   const rest = parts.splice(2 * TABLES_MAX).join("");
   return [...parts, rest].map((part, index) => {
@@ -112,7 +115,11 @@ export function renderEmailHead(chat, entry, { name, time, tool }) {
   const subject = findNewSubject(chat, entry);
   return [
     doubt &&
-      div({ class: "doubt" }, renderInkLabel(doubt.label, "shield-alert"), p({}, doubt.text)),
+      div(
+        { class: "doubt" },
+        renderInkLabel(doubt.label, "shield-alert"),
+        p({}, doubt.text, " ", doubt.reply),
+      ),
     div(
       { class: "email-head" },
       h(Avatar, {

@@ -5,6 +5,7 @@ import { tags } from "../shared/elements.js";
 import { parseTimestamp } from "../shared/time.js";
 import { now } from "./clock.js";
 import { openForm, openPicker, renderButton } from "./controls.js";
+import { me } from "./state.js";
 import { formatMoment, joinParts, t, translateName } from "./text.js";
 
 /** @import { DeskChat } from "./chats.js" */
@@ -41,8 +42,11 @@ export function describeProof({ byEmail, envelope, proof = "VISITOR_PROOF_UNSPEC
  */
 export function describeDoubt(entry, customer) {
   const { envelope } = entry;
+  const address = stripDirection(customer.email);
+  const reply = address && t("replyGoesTo", { address });
   if (!isFromOther(entry, customer)) {
-    return hasFailed(envelope) && { label: t("senderNotVerified"), text: t("senderUnproven") };
+    const text = t("senderUnproven");
+    return hasFailed(envelope) && { label: t("senderNotVerified"), text, reply };
   }
 
   const isForm = envelope?.replyTo && envelope.replyTo === customer.email?.toLowerCase();
@@ -50,6 +54,7 @@ export function describeDoubt(entry, customer) {
   return {
     label: t(isProven ? "anotherSender" : "senderNotVerified"),
     text: t(isForm ? "replyToUnverified" : "otherSender"),
+    reply,
   };
 }
 
@@ -101,6 +106,7 @@ function renderCopyChoice({ draft: { copies } }, address) {
 /** Shows where an answer goes, and offers the other people as copies. @param {DeskChat} chat */
 export function renderRecipients(chat) {
   const { email = "" } = chat.details;
+  const { emailFrom } = me.value;
   const trusted = listEnvelopes(chat).filter((envelope) => !hasFailed(envelope));
   const named = trusted.flatMap(({ fromAddress, replyTo, copies = [] }) => [
     replyTo ?? fromAddress ?? "",
@@ -119,8 +125,13 @@ export function renderRecipients(chat) {
         others.map((address) => renderCopyChoice(chat, address)),
       ),
     renderForwardOffer(chat),
+    emailFrom && span({ class: "from" }, t("emailFrom"), " ", renderAddress(emailFrom)),
   );
 }
+
+/** Shows the lines that the node adds below an answer. */
+export const renderSignature = () =>
+  div({ class: "signature", dir: "auto", title: t("signatureAdded") }, me.value.emailSignature);
 
 /** @param {Api.IgnoredEmail} email */
 function describeIgnored({ receivedAt, fromAddress, subject, reason, count }) {

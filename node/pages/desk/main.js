@@ -111,7 +111,8 @@ async function loadDesk() {
     // Nothing of the previous person may remain for the next.
     if (isLoaded.value) return reloadPage();
     const { code } = ApiError.from(error);
-    signedOut.value = { error: code === "permission_denied" ? "no_role" : "expired" };
+    // The node has just accepted the sign-in, so the browser must have dropped its cookie.
+    signedOut.value = { error: code === "permission_denied" ? "no_role" : "cookie" };
     return;
   }
   problem.value = "";

@@ -123,7 +123,7 @@ function renderBubble({ chat, chatId, line }) {
     return div({ class: "bubble" }, renderEmailText(entry), rest);
   }
 
-  const shown = messenger.value?.splitPlaceholder(entry);
+  const shown = messenger.value?.splitMarkers(entry);
   return div({ class: "bubble" }, shown?.notice, renderContent(shown?.entry ?? entry, context));
 }
 
@@ -134,12 +134,13 @@ function renderRemoveButton({ chat, chatId, line: { entry = {}, internal } }) {
   const mayRemove = removeAnyMessage || (mayRemoveOwn && isMe(entry.author));
   if (entry.removed || !mayRemove || chatId !== chat.id) return;
 
+  const isLetter = chat.isEmail && !internal && entry.author?.role !== "AUTHOR_ROLE_VISITOR";
   return renderIconButton("x", t("remove"), () =>
     openForm(t("removeQuestion"), {
-      fields: p(
-        { dir: "auto", class: "clipped" },
-        stripDirection(entry.text ?? entry.attachment?.name),
-      ),
+      fields: [
+        p({ dir: "auto", class: "clipped" }, stripDirection(entry.text ?? entry.attachment?.name)),
+        isLetter && p({ class: "soft" }, t("emailStays")),
+      ],
       action: t("remove"),
       submit: () => chat.conversation.remove(entry.number ?? 0, internal),
     }),

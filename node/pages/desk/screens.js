@@ -101,6 +101,8 @@ export function SignInScreen({ onSignIn }) {
 
   let error = signedOut.value?.error;
   if (hasOidc && (error === "key" || error === "link")) error = "oidc_only";
+  // Browsers keep no session at an `http:` address of another machine.
+  if (!isSecureContext) error = "cookie";
   const alert = renderError(
     error === "network" ? t("unreachable") : translateName(`signIn_${error}`),
   );

@@ -143,10 +143,10 @@ function Log(/** @type {{ chat: DeskChat, lines: Api.TranscriptLine[] }} */ { ch
 
 /** @param {DeskChat} chat @param {Unsent} unsent */
 function renderUnsent({ conversation, draft, mayWriteNotes, state: info }, unsent) {
-  const { message, file, internal, state, error } = unsent;
+  const { message, file, enclosures = [], lastUpload, internal, state, error } = unsent;
   const resend = { label: t("tryAgain"), run: () => conversation.resend(unsent) };
   const discard = { label: t("remove"), run: () => conversation.discard(unsent) };
-  const refusal = file && error && draft.explainRefusal(file.name, error.reason);
+  const refusal = lastUpload && error && draft.explainRefusal(lastUpload.name, error.reason);
   const cause =
     refusal ||
     (error && (messenger.value?.explainRefusal(error) || describeError(error) || error.message));
@@ -161,7 +161,12 @@ function renderUnsent({ conversation, draft, mayWriteNotes, state: info }, unsen
     { class: `message hollow ${internal ? "internal" : "staff"}` },
     div(
       { class: "speech" },
-      div({ class: "bubble" }, file && h(FilePreview, { file }), renderContent(message, { t })),
+      div(
+        { class: "bubble" },
+        file && h(FilePreview, { file }),
+        enclosures.map(({ file }) => div({}, h(FilePreview, { file }))),
+        renderContent(message, { t }),
+      ),
     ),
     div({ class: "byline", role: "status" }, state === "failed" ? failure : progress),
   );
@@ -247,7 +252,10 @@ export function Thread({ chat }) {
   // Below the visitor's own message, only a failure of the answer before it is still news.
   const isOutdated =
     isFromVisitor(chat.messages.at(-1) ?? {}) && !DELIVERY_TONES[answerDelivery ?? ""];
-  const delivery = !chat.channel && !isPlain && !isOutdated && describeDelivery(answerDelivery);
+  // A letter does not wait to be read.
+  const isLeaving = chat.isEmail && answerDelivery === "ANSWER_DELIVERY_MAIL_QUEUED";
+  const fate = isLeaving ? t("emailLeaving") : describeDelivery(answerDelivery);
+  const delivery = !chat.channel && !isPlain && !isOutdated && fate;
 
   useLayoutEffect(() => {
     if (isVisible.value) chat.markRead();

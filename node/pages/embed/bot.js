@@ -29,7 +29,7 @@ function drawChoice({ store }, { id, text }) {
     keepFocus();
     store.send({ text, choiceId: id });
   }
-  return button({ dir: "auto", onClick }, stripDirection(text));
+  return button({ class: "outlined", dir: "auto", onClick }, stripDirection(text));
 }
 
 /** @param {ThreadChat} item */

@@ -1,28 +1,27 @@
 // The cards below the thread that explain each state, and the menu.
 import { effect, signal } from "@preact/signals";
 import { call } from "../shared/api.js";
-import { icon, tags } from "../shared/elements.js";
+import { tags } from "../shared/elements.js";
 import { parseDuration, parseTimestamp } from "../shared/time.js";
-import { formatDuration, locale } from "../shared/words.js";
+import { locale } from "../shared/words.js";
 import {
   drawAddress,
   drawCallBackForm,
+  drawCallLink,
   drawLink,
-  drawPreChatForm,
   drawTranscriptForm,
-  listCallTimes,
-  listHours,
 } from "./contact.js";
 import { drawForm, drawSubmit, perform } from "./fields.js";
 import {
   drawChatLanguage,
   drawLanguageView,
-  drawOutlookLanguage,
   findLanguageReturn,
   listLanguages,
 } from "./language.js";
-import { isCookieBlocked, waiting } from "./sending.js";
-import { forgetVisitor, invitation, isFramed, isLinked, visitorToken } from "./site.js";
+import { describeWait, drawOutlook, drawReturn } from "./outlook.js";
+import { drawEmblem, drawFaces, drawIcon, drawStatement } from "./parts.js";
+import { waiting } from "./sending.js";
+import { forgetVisitor, isFramed, visitorToken } from "./site.js";
 import {
   changeChat,
   chat,
@@ -33,19 +32,18 @@ import {
   isInLine,
   isMine,
   isRunning,
-  isTeamAway,
   outlook,
   readClock,
   sound,
   view,
   waitsForTeam,
 } from "./state.js";
-import { dates, findGreeting, panel, t } from "./words.js";
+import { endsWithPage } from "./token.js";
+import { dates, panel, t } from "./words.js";
 
 /** @import { ComponentChildren } from "preact" */
 
-const { button, circle, div, h2, input, label, p, path, small, strong, summary, svg, textarea } =
-  tags;
+const { button, div, h2, input, label, p, small, span, textarea } = tags;
 
 /** The widget asks for an address if the visitor has waited this long, or is expected to. */
 const LONG_WAIT_MS = 90_000;
@@ -53,13 +51,8 @@ const LONG_WAIT_MS = 90_000;
 const RECENT_MS = 600_000;
 /** The node takes an answer to the survey for this long after the close. */
 const SURVEY_MS = 7 * 86_400_000;
-
-const SPEAKER = "M4 9v6h4l5 4V5L8 9zm13 0q3 3 0 6";
-const GLOBE = "M3 12a9 9 0 0 0 18 0 9 9 0 0 0-18 0h18M12 3q-7 9 0 18 7-9 0-18";
-const ENVELOPE = "M3 6h18v12H3zl9 7 9-7";
-const DOWNLOAD = "M12 4v11m-5-5 5 5 5-5M5 20h14";
-const PAPER_PLANE = "M21 3 3 10l7 4 4 7zL10 14";
-const CROSS = "m6 6 12 12M6 18 18 6";
+/** The bar of progress has this many steps. The last ones are the last places in line. */
+const STEPS = 5;
 
 /** The chat whose survey this page has shown. @type {string | undefined} */
 let askedChat;
@@ -72,81 +65,6 @@ effect(() => {
 /** @param {ComponentChildren[]} children */
 const drawCard = (...children) => div({ key: "state", class: "card" }, ...children);
 
-/** @param {boolean} risen */
-function drawSun(risen) {
-  return svg(
-    { class: "sun", viewBox: "0 0 240 70", "aria-hidden": true },
-    path({ d: "M0 69H240M10 69Q120-41 230 69" }),
-    circle(risen ? { cx: 120, cy: 14, r: 13 } : { cx: 14, cy: 69, r: 13 }),
-  );
-}
-
-/** @param {Api.ExpectedWait} [wait] */
-function describeWait(wait) {
-  if (!wait) return t("waitUnknown");
-  const [low, high] = [wait.low, wait.high].map(parseDuration).map(formatDuration);
-  return t("wait", { range: low === high ? low : `${low} – ${high}` });
-}
-
-/** Says when the team returns, or when it calls. @param {Api.Timestamp | undefined} at */
-function drawReturn(at, isCall = false) {
-  const due = parseTimestamp(at);
-  const left = due - readClock();
-  if (left <= 0) return h2({}, t(isCall ? "callsSoon" : "later"));
-  return [
-    h2({}, t(isCall ? "callsAt" : "opens", { time: dates.format(due) })),
-    p({}, t("yourTime", { duration: formatDuration(left) })),
-  ];
-}
-
-function drawCallLink() {
-  if (!panel.value?.callBack) return;
-  // A link cannot give a number.
-  if (isLinked && !details.value.phone) return;
-  return listCallTimes().length > 0 && drawLink("callBack", () => (view.value = "callBack"));
-}
-
-function drawHours() {
-  const hours = listHours()?.map(([from, to]) => p({}, dates.formatRange(from, to)));
-  return hours && tags.details({}, summary({}, t("hours")), hours);
-}
-
-/** Says what a new chat can expect. Below a thread, it leaves out the welcome. */
-function drawOutlook() {
-  const { availability, botAvailable, expectedWait, opensAt } = outlook.value;
-  if (!availability) return;
-
-  const isFirst = !current.value;
-  const greeting = isFirst && findGreeting();
-  const welcome = greeting && p({ class: "greeting", dir: "auto" }, greeting);
-  const form = drawPreChatForm();
-  const hasSun = isFirst && !form;
-  if (availability === "AVAILABILITY_FULL" && !botAvailable)
-    return drawCard(h2({}, t("full")), p({}, t("fullHelp")));
-  if (isTeamAway.value) {
-    const away = [
-      drawReturn(opensAt),
-      p({}, t(botAvailable ? "botFree" : "writeNow")),
-      drawCallLink(),
-      isFirst && drawHours(),
-    ];
-    return [drawCard(hasSun && drawSun(false), welcome, away), drawOutlookLanguage(), form];
-  }
-
-  const wait = availability === "AVAILABILITY_OPEN" ? t("free") : describeWait(expectedWait);
-  return [
-    isFirst &&
-      !invitation.value &&
-      drawCard(
-        hasSun && drawSun(true),
-        welcome || h2({}, t("welcome")),
-        p({}, botAvailable ? t("botFree") : wait),
-      ),
-    drawOutlookLanguage(),
-    form,
-  ];
-}
-
 function drawStars() {
   const stars = [1, 2, 3, 4, 5].map((value) =>
     label(
@@ -158,7 +76,7 @@ function drawStars() {
         required: true,
         "aria-label": t("stars", { value }),
       }),
-      icon("m12 3 3 6 6 1-4.5 4.5 1 6.5-5.5-3-5.5 3 1-6.5L3 10l6-1z"),
+      drawIcon("star"),
     ),
   );
   return [
@@ -183,7 +101,7 @@ function drawScale(name, low, high) {
 /** @param {Api.SurveyKind} survey */
 function drawSurvey(survey) {
   return drawForm(
-    { key: "rating" },
+    { key: "rating", style: "card survey" },
     (_, { rating, comment }) =>
       changeChat("RateChat", { survey, rating: Number(rating.value), comment: comment.value }),
     survey === "SURVEY_KIND_CSAT" && drawStars(),
@@ -228,39 +146,70 @@ function drawEnded() {
   const thanks = surveyAnswered && (age < RECENT_MS || askedChat === chatId);
   return [
     isAsking && drawSurvey(survey),
-    thanks && div({ key: "thanks", class: "card" }, h2({}, t("thanks"))),
+    thanks && div({ key: "thanks", class: "statement" }, drawEmblem("check"), h2({}, t("thanks"))),
     age < RECENT_MS ? drawLink("transcript", () => perform(saveTranscript)) : restart,
   ];
+}
+
+/** @param {number} position */
+function describePlace(position) {
+  if (!position) return t("next");
+
+  const place = position.toLocaleString(locale);
+  const text = t("place", { place });
+  // A website's own text may lack the placeholder.
+  return text.includes(place) ? text : `${place} ${text}`;
+}
+
+function drawPlace() {
+  const { position = 0, expectedWait } = chat.value;
+  const done = Math.max(1, STEPS - position);
+  const steps = Array.from({ length: STEPS }, (_, step) =>
+    span({ class: step < done ? "done" : undefined }),
+  );
+  return div(
+    { class: "place" },
+    div(
+      {},
+      h2({}, describePlace(position)),
+      position > 0 && p({ class: "soft" }, describeWait(expectedWait)),
+    ),
+    drawFaces(outlook.value.team?.slice(0, 2)),
+    p({ class: "progress" }, steps),
+  );
+}
+
+/** Says whether the visitor may leave the page. @param {ComponentChildren} address */
+function drawLeaving(address) {
+  return div(
+    { class: "leaving" },
+    !endsWithPage.value && h2({}, t("noNeedToStay")),
+    p({ class: "soft" }, t(endsWithPage.value ? "keepOpen" : "mayLeave")),
+    address,
+  );
 }
 
 function drawWaiting() {
   const { position, expectedWait, arrivedAt, dueAt, opensAt, callBackAt } = chat.value;
   if (chat.value.languageChoiceNeeded) return drawChatLanguage();
-  if (callBackAt)
-    return drawCard(drawReturn(callBackAt, true), p({ dir: "ltr" }, details.value.phone));
+  if (callBackAt) {
+    const phone = p({ dir: "ltr" }, details.value.phone);
+    return drawStatement(drawEmblem("phone"), drawReturn(callBackAt, true), phone);
+  }
 
-  const leaving = small({}, t(isCookieBlocked.value ? "keepOpen" : "mayLeave"));
   const languageAt = findLanguageReturn();
   if (waitsForTeam.value || languageAt) {
     const returnsAt = languageAt ?? opensAt ?? dueAt ?? outlook.value.opensAt;
-    const card = drawCard(drawReturn(returnsAt), leaving);
+    const card = drawCard(div({}, drawReturn(returnsAt)), drawLeaving(drawAddress()));
     // The times of calls ignore languages.
-    return [card, drawChatLanguage(), drawAddress(), !languageAt && drawCallLink()];
+    return [card, drawChatLanguage(), !languageAt && drawCallLink()];
   }
 
   const waited = readClock() - parseTimestamp(arrivedAt);
   const isLong = Math.max(waited, parseDuration(expectedWait?.high)) > LONG_WAIT_MS;
-  const place = position
-    ? [
-        h2({}, strong({}, position.toLocaleString(locale)), t("place")),
-        p({}, describeWait(expectedWait)),
-      ]
-    : h2({}, t("next"));
-  return [
-    drawCard(place, leaving),
-    drawChatLanguage(),
-    isLong ? drawAddress() : drawLink(nameAddressLink(), () => (view.value = "byEmail")),
-  ];
+  const asksAddress = isLong || (position && panel.value?.email);
+  const address = asksAddress ? drawAddress() : drawLink(nameAddressLink(), show("byEmail"));
+  return [drawCard(drawPlace(), drawLeaving(address)), drawChatLanguage()];
 }
 
 const nameAddressLink = () => (panel.value?.email ? "byEmail" : "askAddress");
@@ -268,7 +217,8 @@ const nameAddressLink = () => (panel.value?.email ? "byEmail" : "askAddress");
 export function drawState() {
   const { phase, snoozed, dueAt } = chat.value;
   if (waiting.value.length) return;
-  if (isBlocked.value) return drawCard(h2({}, t("blocked")), p({}, t("blockedHelp")));
+  if (isBlocked.value)
+    return drawStatement(drawEmblem("ban"), h2({}, t("blocked")), p({}, t("blockedHelp")));
   if (!phase) return drawOutlook();
   if (ended.value) return drawEnded();
   if (isInLine.value) return drawWaiting();
@@ -278,11 +228,15 @@ export function drawState() {
   const time = dates.format(parseTimestamp(dueAt));
   const isEscalated = phase === "CHAT_PHASE_ESCALATED";
   const text = isEscalated ? t("escalated") : t(snoozed ? "snoozed" : "pending", { time });
-  return [p({ class: "aside" }, text), (isEscalated || snoozed) && drawAddress()];
+  return [p({ class: "aside" }, text), (isEscalated || snoozed) && drawCard(drawAddress())];
 }
 
-/** @param {Parameters<typeof t>[0]} name @param {string} shape @param {() => unknown} onClick */
-const drawItem = (name, shape, onClick) => button({ onClick }, icon(shape), t(name));
+/**
+ * @param {Parameters<typeof t>[0]} name
+ * @param {import("./parts.js").IconName} shape
+ * @param {() => unknown} onClick
+ */
+const drawItem = (name, shape, onClick) => button({ onClick }, drawIcon(shape), t(name));
 
 /** @param {typeof view.value} target */
 const show = (target) => () => (view.value = target);
@@ -304,19 +258,23 @@ function drawMenu() {
     { class: "menu" },
     div(
       {},
-      drawItem(sound.value ? "mute" : "unmute", SPEAKER, () => (sound.value = !sound.value)),
-      listLanguages().length > 1 && drawItem("language", GLOBE, show("language")),
+      drawItem(
+        sound.value ? "mute" : "unmute",
+        sound.value ? "volume-x" : "volume-2",
+        () => (sound.value = !sound.value),
+      ),
+      listLanguages().length > 1 && drawItem("language", "languages", show("language")),
     ),
     div(
       {},
-      isOpen && drawItem(nameAddressLink(), ENVELOPE, show("byEmail")),
-      chatId && drawItem("transcript", DOWNLOAD, performAndReturn(saveTranscript)),
-      panel.value?.email && answeredAt && drawItem("email", PAPER_PLANE, show("email")),
+      isOpen && drawItem(nameAddressLink(), "mail", show("byEmail")),
+      chatId && drawItem("transcript", "download", performAndReturn(saveTranscript)),
+      panel.value?.email && answeredAt && drawItem("email", "send", show("email")),
     ),
     div(
       { class: "problem" },
-      isOpen && drawItem("end", CROSS, performAndReturn(endChat)),
-      mayForget && drawItem("forget", CROSS, performAndReturn(forgetVisitor)),
+      isOpen && drawItem("end", "x", performAndReturn(endChat)),
+      mayForget && drawItem("forget", "eraser", performAndReturn(forgetVisitor)),
     ),
   );
 }
@@ -327,7 +285,7 @@ export function drawView() {
     chat: drawState,
     menu: drawMenu,
     callBack: drawCallBackForm,
-    byEmail: () => div({ class: "card" }, drawAddress()),
+    byEmail: () => div({ class: "sheet" }, drawAddress()),
     email: drawTranscriptForm,
     language: drawLanguageView,
   };

@@ -12,6 +12,7 @@ import {
   setField,
   showProblem,
 } from "./fields.js";
+import { drawIcon } from "./parts.js";
 import { draft, sendDraft, sendMessages } from "./sending.js";
 import { isLinked } from "./site.js";
 import {
@@ -69,19 +70,19 @@ export function drawAddress() {
   const change = !isLinked && drawLink("change", () => (step.value = "address"));
   if (!email || step.value === "address") {
     return drawForm(
-      { key: "address", fields: ["email"], style: "box" },
+      { key: "address", fields: ["email"], style: "address" },
       saveAddress,
       h2({}, t(sendsEmail ? "byEmail" : "askAddress")),
-      drawField("email", drawSubmit("save")),
+      drawField("email", drawSubmit("save", "outlined")),
     );
   }
 
   if (step.value === "code" && !emailVerified) {
     return drawForm(
-      { key: "code", fields: ["code"], style: "box" },
+      { key: "code", fields: ["code"], style: "address" },
       verifyCode,
       p({ role: "status" }, t("codeSent", { email })),
-      drawField("code", drawSubmit("confirm")),
+      drawField("code", drawSubmit("confirm", "outlined")),
       div({ class: "links" }, drawLink("newCode", sendCode), change),
     );
   }
@@ -89,9 +90,13 @@ export function drawAddress() {
   // A link proves nothing about its holder, so only the website confirms an address.
   const verify = sendsEmail && !isLinked && drawLink("verify", sendCode);
   return div(
-    { key: "known", class: "box" },
+    { key: "known", class: "address" },
     p({ role: "status" }, t(sendsEmail ? "willEmail" : "willReply", { email })),
-    div({ class: "links" }, emailVerified ? small({}, "✓ ", t("verified")) : verify, change),
+    div(
+      { class: "links" },
+      emailVerified ? small({}, drawIcon("check"), " ", t("verified")) : verify,
+      change,
+    ),
   );
 }
 
@@ -101,7 +106,7 @@ export function drawPreChatForm() {
   return (
     names.length > 0 &&
     div(
-      { key: "before", class: "box" },
+      { key: "before", class: "question" },
       names.map((name) => drawField(name)),
     )
   );
@@ -132,7 +137,7 @@ export const isStaffedAt = (ms) =>
   findQueue()?.alwaysOpen || !!listHours()?.some(([from, to]) => from <= ms && ms < to);
 
 /** Lists the next full hours at which somebody works, and the starts of their shifts. */
-export function listCallTimes() {
+function listCallTimes() {
   const earliest = readClock() + HOUR_MS / 4;
   const first = new Date(earliest + HOUR_MS).setMinutes(0, 0, 0);
   const hours = Array.from({ length: 168 }, (_, hour) => first + hour * HOUR_MS);
@@ -141,6 +146,18 @@ export function listCallTimes() {
     .filter((ms) => ms >= earliest && isStaffedAt(ms))
     .sort((a, b) => a - b)
     .slice(0, 36);
+}
+
+export function drawCallLink() {
+  if (!panel.value?.callBack) return;
+  // A link cannot give a number.
+  if (isLinked && !details.value.phone) return;
+
+  const onClick = () => (view.value = "callBack");
+  return (
+    listCallTimes().length > 0 &&
+    button({ class: "outlined call", onClick }, drawIcon("phone"), t("callBack"))
+  );
 }
 
 /** @param {{ phone?: string }} fields @param {HTMLFormElement} form */

@@ -96,17 +96,22 @@ export async function perform(action) {
   busy.value = false;
 }
 
-/** @param {FieldName} name @param {ComponentChildren} [beside] */
+/**
+ * Draws a field. With a button beside it, the field shows its label as the placeholder.
+ * @param {FieldName} name @param {ComponentChildren} [beside]
+ */
 export function drawField(name, beside) {
   const { title, error: _, pattern: __, ...props } = FIELDS[name];
   const error = problem.value.field === name && problem.value.text;
   return div(
     { key: name, class: "field" },
-    label({ for: name }, t(title)),
+    label({ for: name, class: beside ? "visually-hidden" : undefined }, t(title)),
     input({
       .../** @type {{ type: "text" }} */ (props),
       id: name,
-      dir: name === "name" ? "auto" : "ltr",
+      // An empty field keeps the direction of its placeholder.
+      dir: !readField(name) ? undefined : name === "name" ? "auto" : "ltr",
+      placeholder: beside ? t(title) : undefined,
       spellcheck: false,
       value: readField(name),
       "aria-required": true,
@@ -120,7 +125,8 @@ export function drawField(name, beside) {
 }
 
 /** @param {Parameters<typeof t>[0]} name */
-export const drawSubmit = (name) => button({ class: "primary", "aria-busy": busy.value }, t(name));
+export const drawSubmit = (name, style = "primary") =>
+  button({ class: style, "aria-busy": busy.value }, t(name));
 
 /**
  * Draws a form that checks some fields and then submits them.
@@ -128,7 +134,7 @@ export const drawSubmit = (name) => button({ class: "primary", "aria-busy": busy
  * @param {(values: ReturnType<typeof readFields>, form: HTMLFormElement) => Promise<unknown>} submit
  * @param {ComponentChildren[]} children
  */
-export function drawForm({ key, fields = [], style = "card" }, submit, ...children) {
+export function drawForm({ key, fields = [], style = "sheet" }, submit, ...children) {
   return form(
     {
       key,

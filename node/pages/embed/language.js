@@ -3,6 +3,7 @@ import { tags } from "../shared/elements.js";
 import { parseTimestamp } from "../shared/time.js";
 import { findLanguage, formatTime, locale, readerLanguages } from "../shared/words.js";
 import { perform } from "./fields.js";
+import { drawIcon } from "./parts.js";
 import {
   changeChat,
   chat,
@@ -18,7 +19,9 @@ import {
 } from "./state.js";
 import { dates, t } from "./words.js";
 
-const { button, div, h2, p } = tags;
+/** @typedef {Api.VisitorChat | Api.EstimateWaitResponse} Offer */
+
+const { button, div, h2, p, span } = tags;
 
 const languageNames = new Intl.DisplayNames(locale, { type: "language" });
 
@@ -75,33 +78,42 @@ function drawOptions(options, selected, isTranslated = false) {
         onClick: () =>
           (isTranslated && option.language === selected) || chooseLanguage(option.language),
       },
-      describeOption(option),
+      drawIcon("languages"),
+      span({}, describeOption(option)),
+      drawIcon(option.language === selected ? "check" : "chevron-right"),
     ),
   );
   return div({ class: "options", role: "group", "aria-label": t("language") }, buttons);
 }
 
-/** @param {Api.VisitorChat | Api.EstimateWaitResponse} offer @param {Api.LanguageOption[]} options */
-function drawChoice({ language: served, translatedLanguage }, options) {
-  const notice = t(translatedLanguage ? "translatedFrom" : "answersIn", {
-    language: nameLanguage(served),
-  });
-  const selected = chosenLanguage.value || served;
-  const hasWayOut = options.some((option) => option.availableNow && option.language !== selected);
-  if (options.length > 1 || (selected && hasWayOut))
-    return div(
-      { key: "language", class: "box" },
-      h2({}, t("chooseLanguage")),
-      drawOptions(options, selected, !!translatedLanguage),
-      translatedLanguage && p({}, notice),
-    );
-
-  const isNews = served && !isOwn(served);
-  return isNews && p({ key: "language", class: "aside" }, notice);
+/** Says in which language the team answers. @param {Offer} offer */
+export function describeLanguage({ language, translatedLanguage }) {
+  const key = translatedLanguage ? "translatedFrom" : "answersIn";
+  return language && t(key, { language: nameLanguage(language) });
 }
 
-/** Draws the language of a new chat, if it is not the visitor's own. */
-export function drawOutlookLanguage() {
+/** Draws the language of the answer, if it is not the visitor's own. @param {Offer} offer */
+export function drawLanguageNotice(offer) {
+  const isNews = offer.language && !isOwn(offer.language);
+  return isNews && p({ key: "language", class: "aside" }, describeLanguage(offer));
+}
+
+/** Draws the options, if they leave a choice. @param {Offer} offer @param {Api.LanguageOption[]} options */
+function drawChoice(offer, options) {
+  const selected = chosenLanguage.value || offer.language;
+  const hasWayOut = options.some((option) => option.availableNow && option.language !== selected);
+  if (options.length < 2 && !(selected && hasWayOut)) return;
+
+  return div(
+    { key: "language", class: "question" },
+    h2({}, t("chooseLanguage")),
+    drawOptions(options, selected, !!offer.translatedLanguage),
+    offer.translatedLanguage && p({ class: "soft" }, describeLanguage(offer)),
+  );
+}
+
+/** Draws the languages of a new chat, if it would not be in the visitor's own. */
+export function drawOutlookChoice() {
   const { language } = outlook.value;
   const chosen = chosenLanguage.value;
   if (!chosen && (!language || isOwn(language))) return;
@@ -126,12 +138,13 @@ export function drawChatLanguage() {
   const { phase, languageOptions = [], languageChoiceNeeded } = chat.value;
   const options = languageOptions.filter(isOffered);
   if (!languageChoiceNeeded || !options.length) {
-    if (phase !== "CHAT_PHASE_ACTIVE") return drawChoice(chat.value, options);
-    return !hasAgentWritten() && drawChoice(chat.value, []);
+    if (phase !== "CHAT_PHASE_ACTIVE")
+      return drawChoice(chat.value, options) ?? drawLanguageNotice(chat.value);
+    return !hasAgentWritten() && drawLanguageNotice(chat.value);
   }
 
   return div(
-    { key: "language", class: "box" },
+    { key: "language", class: "question" },
     div({ role: "status" }, h2({}, t("languageGone"))),
     drawOptions(options),
   );
@@ -140,7 +153,7 @@ export function drawChatLanguage() {
 export function drawLanguageView() {
   const served = isRunning(chat.value) ? chat.value.language : outlook.value.language;
   return div(
-    { class: "card" },
+    { class: "sheet" },
     h2({}, t("chooseLanguage")),
     drawOptions(listLanguages(), chosenLanguage.value || served),
   );

@@ -9,11 +9,21 @@ import {
   renderDraftStatus,
   renderMessageField,
 } from "../shared/composer.js";
-import { icon, tags } from "../shared/elements.js";
+import { tags } from "../shared/elements.js";
 import { applyBrand } from "./brand.js";
 import { drawView } from "./cards.js";
+import { drawFace, drawIcon, drawPicture } from "./parts.js";
 import { draft, isReloadUnsafe, sendDraft } from "./sending.js";
-import { context, isFramed, memory, open, openings, postToSite, startAgain } from "./site.js";
+import {
+  context,
+  isFramed,
+  memory,
+  open,
+  openings,
+  postToSite,
+  siteLanguage,
+  startAgain,
+} from "./site.js";
 import {
   chat,
   current,
@@ -21,15 +31,17 @@ import {
   fileOptions,
   isBlocked,
   isInLine,
+  isTeamAway,
   notice,
   offline,
+  outlook,
   refresh,
   report,
   unread,
   view,
   waitsForTeam,
 } from "./state.js";
-import { drawPicture, drawThread, nameAuthor } from "./thread.js";
+import { drawThread, nameAuthor } from "./thread.js";
 import { panel, t } from "./words.js";
 
 const { bdi, button, div, footer, h1, header, main, p } = tags;
@@ -59,17 +71,21 @@ function focusField() {
   if (mayFocus && field instanceof HTMLElement) field.focus();
 }
 
-/** @param {Parameters<typeof t>[0]} name @param {string} shape @param {() => void} onClick */
-function drawTool(name, shape, onClick, style = "plain") {
+/**
+ * @param {Parameters<typeof t>[0]} name
+ * @param {import("./parts.js").IconName} shape
+ * @param {() => void} onClick
+ */
+function drawTool(name, shape, onClick, style = "") {
   return button(
     { key: name, class: `tool ${style}`, "aria-label": t(name), title: t(name), onClick },
-    icon(shape),
+    drawIcon(shape),
   );
 }
 
 function describePhase() {
   const { phase, snoozed } = chat.value;
-  if (!phase) return;
+  if (!phase) return isTeamAway.value && !outlook.value.botAvailable && t("away");
   if (ended.value) return t("ended");
   if (phase === "CHAT_PHASE_PENDING" && !snoozed) return t("yourTurn");
 
@@ -80,21 +96,26 @@ function drawHeader() {
   const { phase, agentName: name = "", agentIsBot, agentPictureUrl } = chat.value;
   const title = panel.value?.title ?? t("chat");
   const active = phase === "CHAT_PHASE_ACTIVE";
-  const agent = nameAuthor({ name, role: agentIsBot ? "AUTHOR_ROLE_BOT" : undefined });
+  /** @type {Api.Author} */
+  const agent = {
+    name,
+    role: agentIsBot ? "AUTHOR_ROLE_BOT" : undefined,
+    pictureUrl: agentPictureUrl,
+  };
   const typist = !offline.value && current.value?.store.activity.value.typing?.[0];
   const status = active ? title : describePhase();
   return header(
     {},
-    (active && drawPicture("avatar", agentPictureUrl)) || drawPicture("logo", panel.value?.logo),
+    active ? drawFace(agent) : drawPicture("logo", panel.value?.logo),
     div(
       {},
-      h1({}, bdi({}, active ? agent : title)),
+      h1({}, bdi({}, active ? nameAuthor(agent) : title)),
       p({ role: "status" }, typist ? t("typing", { name: nameAuthor(typist) }) : status),
     ),
     view.value === "chat"
-      ? drawTool("menu", "M5 7h14M5 12h14M5 17h14", () => (view.value = "menu"))
-      : drawTool("back", "m15 5-7 7 7 7", goBack),
-    isFramed && drawTool("close", "m5 9 7 7 7-7", close),
+      ? drawTool("menu", "ellipsis", () => (view.value = "menu"))
+      : drawTool("back", "arrow-left", goBack, "mirrored"),
+    isFramed && drawTool("close", "chevron-down", close),
   );
 }
 
@@ -118,10 +139,13 @@ function Composer() {
   return footer(
     {},
     renderDraftStatus(draft),
-    !!fileOptions.value.maxAttachmentBytes &&
-      drawTool("attach", "M17 7v9a5 5 0 0 1-10 0V6a3 3 0 0 1 6 0v10", () => draft.chooseFiles()),
-    renderMessageField(draft, { onSend: send, onType: reportTyping }, props),
-    drawTool("send", "M5 12h14m-6-6 6 6-6 6", send, "primary"),
+    div(
+      { class: "composer" },
+      renderMessageField(draft, { onSend: send, onType: reportTyping }, props),
+      !!fileOptions.value.maxAttachmentBytes &&
+        drawTool("attach", "paperclip", () => draft.chooseFiles()),
+      drawTool("send", "arrow-up", send, draft.isEmpty ? "idle" : "primary"),
+    ),
   );
 }
 
@@ -129,9 +153,12 @@ function Widget() {
   useLayoutEffect(focusField, [openings.value, view.value, chat.value.surveyAnswered]);
   const chatting = view.value === "chat";
   return div(
-    { class: "widget", ...acceptDrops(draft) },
+    { class: isFramed ? "widget" : "widget alone", ...acceptDrops(draft) },
     drawHeader(),
-    main({ tabIndex: 0 }, div({ key: view.value }, chatting && drawThread(), drawView())),
+    main(
+      { tabIndex: 0, class: chatting && current.value ? "thread" : "" },
+      div({ key: view.value }, chatting && drawThread(), drawView()),
+    ),
     p({ role: "status", class: "notice" }, notice.value || (offline.value && t("offline"))),
     // A draft stays in sight, so that its writer can copy it.
     chatting && !(isBlocked.value && draft.isEmpty) && h(Composer, {}),
@@ -152,13 +179,18 @@ function reloadIfOutdated() {
   if (![...fields].some((field) => field.value)) startAgain();
 }
 
+// The texts follow a website that changes its language without a page load.
+siteLanguage.subscribe((language) => {
+  const loaded = new URLSearchParams(location.search).get("language") ?? "";
+  if (language !== loaded && !isReloadUnsafe()) startAgain();
+});
 setInterval(reloadIfOutdated, VERSION_CHECK_MS);
 addEventListener("keydown", (event) => {
   if (event.key === "Escape" && !isComposing(event)) (view.value === "chat" ? close : goBack)();
 });
 effect(() => {
   const { color, title = t("chat") } = panel.value ?? {};
-  if (color) applyBrand(color);
+  applyBrand(color);
   document.title = unread.value ? `(${unread.value}) ${title}` : title;
   postToSite({ type: "unread", count: unread.value });
 });

@@ -22,6 +22,7 @@ import {
   describeChat,
   fileOptions,
   identify,
+  isIdentified,
   isRunning,
   loadOutlook,
   notice,
@@ -29,6 +30,7 @@ import {
   shownChatId,
   thread,
 } from "./state.js";
+import { endsWithPage } from "./token.js";
 import { panel, t } from "./words.js";
 
 /** @import { Unsent } from "../shared/conversation.js" */
@@ -40,8 +42,6 @@ const TOPIC_BYTES_MAX = 4096;
 export const draft = new Draft(t, () => fileOptions.value);
 /** The messages that wait for their chat to start. */
 export const waiting = signal(/** @type {Message[]} */ ([]));
-/** True if the browser drops the cookie, so that the chat ends with this page. */
-export const isCookieBlocked = signal(false);
 /** The unsent messages of the previous page, until the thread has loaded. */
 const inherited = signal(memory.unsent ?? []);
 const hasWritten = signal(false);
@@ -84,16 +84,10 @@ async function requestChat() {
   const topic = new Blob([text]).size <= TOPIC_BYTES_MAX ? text : "";
   const contactDetails = readFields(listMissingFields());
   const request = { ...describeChat(), requestId: createId(), topic, contactDetails };
-  const hasThread = Boolean(panel.value?.chat ?? panel.value?.earlierChats);
   const { chat = {}, token, resumed } = await callPatiently("VisitorService/StartChat", request);
+  if (isLinked) useChatToken(chat.chatId, token);
 
-  // A link has no cookie. Otherwise the thread shows whether the browser has kept it.
-  if (token && !isLinked && !isCookieBlocked.value && !hasThread) {
-    const { queueId } = request;
-    const found = await callPatiently("PageService/GetWidget", { queueId }).catch(() => null);
-    isCookieBlocked.value = !found?.chat && !found?.earlierChats;
-  }
-  if (token && (isLinked || isCookieBlocked.value)) useChatToken(chat.chatId, token);
+  if (!resumed) postToSite({ type: "chatStarted" });
 
   // A chat that another tab started lacks the topic.
   batch(() => {
@@ -108,7 +102,9 @@ async function deliverWaiting() {
   await collectStranded();
   await askSite("lock");
   try {
-    await identify();
+    await askSite("context");
+    // `StartChat` itself resumes a chat that another tab has started.
+    if (!isIdentified() || isRunning(chat.value)) await identify();
     if (waiting.value.length && !isRunning(chat.value)) await requestChat();
     for (const { text, file } of waiting.value) current.value?.store.send({ text }, false, file);
   } catch (error) {
@@ -160,7 +156,7 @@ function resumeInherited() {
 /** Returns true if a reload would lose a text, a file, or the chat itself. */
 export function isReloadUnsafe() {
   const isSending = thread.value.some(({ store }) => store.unsent.value.length);
-  return !draft.isEmpty || waiting.value.length > 0 || isSending || isCookieBlocked.value;
+  return !draft.isEmpty || waiting.value.length > 0 || isSending || endsWithPage.value;
 }
 
 /** Stores what the next page needs. Stores nothing until the visitor writes. */

@@ -1,13 +1,16 @@
 // The surroundings of the chat: the loader on the website, the visitor's identity, the tab's memory.
 import { signal } from "@preact/signals";
 import { credentials, fetchChecked, reloadPage, retry } from "../shared/api.js";
+import { readBrowserToken, storeBrowserToken, updateBrowserToken } from "./token.js";
 
 /**
  * The loader's description of the page.
  * @typedef {object} Context
  * @property {string} [visitor] The website's token.
  * @property {string} [queue]
+ * @property {string} [language] The page's language; empty = none. The loader of 0.1 omits it.
  * @property {string} [pageUrl]
+ * @property {boolean} [answersPage] True if the loader answers "page". That of 0.1 does not.
  * @property {boolean} [wanted] True if the panel opens as soon as the frame is ready.
  * @property {boolean} [signOut] True if a sign-out is owed.
  * @property {boolean} [isUsedTab] True if the visitor has used the chat in this tab and origin.
@@ -41,10 +44,12 @@ export const openings = signal(0);
 export const wakeUps = signal(0);
 /** The website's token of the visitor. */
 export const visitorToken = signal("");
+/** The language of the website's current page; empty = none. */
+export const siteLanguage = signal(new URLSearchParams(location.search).get("language") ?? "");
 /** @type {Context} */
 export let context = {};
 
-/** The tokens of single chats. They replace a cookie that is blocked, or on another device. */
+/** The tokens of the chats that an email's link has opened or begun. */
 const chatTokens = new Map();
 /** True if an email's link has opened this page. */
 export const isLinked = !!readLink();
@@ -57,7 +62,7 @@ function readLink() {
 }
 
 /** Returns the id of the visitor. The node verifies the token. */
-function readPerson(token = visitorToken.peek()) {
+export function readPerson(token = visitorToken.peek()) {
   try {
     return String(JSON.parse(atob(token.split(".")[1].replace(/-/g, "+").replace(/_/g, "/"))).sub);
   } catch {
@@ -70,7 +75,7 @@ export function postToSite(message) {
   if (isFramed) parent.postMessage(message, "*");
 }
 
-/** Returns the loader's answer. @param {"context" | "lock"} type @returns {Promise<Context>} */
+/** Returns the loader's answer. @param {"context" | "lock" | "page"} type @returns {Promise<Context>} */
 export async function askSite(type) {
   if (!isFramed) return {};
   postToSite({ type });
@@ -81,6 +86,11 @@ export async function askSite(type) {
       resolve(data);
     });
   });
+}
+
+/** Returns the website's address. A router changes it without telling the loader. */
+export async function findPageUrl() {
+  return (context.answersPage ? await askSite("page") : context).pageUrl;
 }
 
 /** @param {Memory} [memory] */
@@ -164,6 +174,7 @@ async function signOut() {
   recall();
   remember();
   await retry(() => fetchChecked(`${location.pathname}/sign-out`, { method: "POST" }));
+  storeBrowserToken();
   postToSite({ type: "signedOut" });
 }
 
@@ -173,12 +184,12 @@ export async function forgetVisitor() {
   startAgain();
 }
 
-/** Uses a token for one chat, and for the chats after it. @param {string} token */
+/** Uses a link's token for one chat, and for the chats after it. @param {string} token */
 export function useChatToken(chatId = "", token = chatToken) {
   if (!token) return;
   chatTokens.set(chatId, token);
   chatToken = token;
-  if (readLink()) history.replaceState(null, "", `#link=${token}`);
+  history.replaceState(null, "", `#link=${token}`);
 }
 
 /** @param {Context} next */
@@ -189,22 +200,27 @@ function applyContext(next) {
   // A malformed token names nobody. The node rejects it.
   if (person && person !== nextPerson && (nextPerson || !token)) return startAgain();
 
-  const isNew = next.isNews && token !== visitorToken.peek();
+  const isNew = next.isNews && (token !== visitorToken.peek() || next.queue !== context.queue);
   context = next;
+  siteLanguage.value = next.language ?? siteLanguage.peek();
   if (nextPerson || !person) visitorToken.value = token;
   if (isNew) wakeUps.value++;
 }
 
 credentials.getHeaders = (chatId) => {
-  const token = chatTokens.get(chatId) ?? chatToken;
+  const token = chatTokens.get(chatId) ?? (chatToken || readBrowserToken());
   const visitor = visitorToken.peek();
   return {
     ...(visitor && { "meridian-visitor": visitor }),
     ...(token && { authorization: `Bearer ${token}` }),
   };
 };
-credentials.renew = async () => {
-  const rejected = visitorToken.peek();
+credentials.update = (response, sent) => {
+  // A late response must not bring back a token after the sign-out.
+  if (!isLinked && !isLeaving) updateBrowserToken(response, "authorization" in sent);
+};
+credentials.renew = async (sent) => {
+  const rejected = sent["meridian-visitor"] ?? "";
   await askSite("context");
   return !isLeaving && visitorToken.peek() !== rejected;
 };

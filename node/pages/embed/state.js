@@ -4,14 +4,17 @@ import { ApiError, call, createId, restores, retry, watch } from "../shared/api.
 import { Conversation } from "../shared/conversation.js";
 import { playChime } from "../shared/elements.js";
 import { parseTimestamp, toDuration } from "../shared/time.js";
-import { formatDuration, readerLanguages } from "../shared/words.js";
+import { formatDuration, listLanguages } from "../shared/words.js";
 import {
   askSite,
   chatToken,
   context,
+  findPageUrl,
   invitation,
   memory,
   open,
+  readPerson,
+  siteLanguage,
   useChatToken,
   wakeUps,
 } from "./site.js";
@@ -39,6 +42,7 @@ export class ThreadChat {
     this.id = info.chatId ?? "";
     this.info = signal(info);
     this.store = new Conversation(this.id, () => stream.value?.reconnect());
+    this.store.findPageUrl = findPageUrl;
   }
 
   /** Forgets the entries and read marks of a replaced cluster. */
@@ -104,6 +108,8 @@ export const details = computed(
 export const shownChats = computed(() => thread.value.slice(-shownCount.value));
 
 let clockOffset = 0;
+/** The visitor whom the thread was loaded for. @type {string | undefined} */
+let identified;
 /** @type {ThreadChat | undefined} */
 let streamed;
 /** The open chat that this tab has shown. A sign-in adopts it. */
@@ -115,18 +121,19 @@ export function readClock() {
   return Date.now() + clockOffset;
 }
 
+const nameQueue = () => invitation.value?.queue ?? context.queue;
+
 export function findQueue() {
   const queues = panel.value?.queues ?? [];
-  return (
-    queues.find(({ queueId }) => queueId === (invitation.value?.queue ?? context.queue)) ??
-    queues[0]
-  );
+  return queues.find(({ queueId }) => queueId === nameQueue()) ?? queues[0];
 }
 
 /** Explains a failed call in the visitor's language. @param {unknown} error */
 export function explain(error) {
-  const { code, reason, field, retryMs } = ApiError.from(error);
+  const { code, reason, field, limit, retryMs } = ApiError.from(error);
   if (reason === "VISITOR_BLOCKED") return t("blocked");
+  if (limit === "attachments") return t("tooManyFiles");
+  if (reason === "FILES_UNAVAILABLE") return t("filesUnavailable");
   if (code === "resource_exhausted") return t("limited", { duration: formatDuration(retryMs) });
   if (field === "call_back_at") return t("badTime");
   if (chatToken && (code === "unauthenticated" || code === "permission_denied")) return t("lost");
@@ -153,11 +160,10 @@ export function callPatiently(method, request) {
 export function describeChat() {
   const chosen = chosenLanguage.value;
   const option = outlook.value.languageOptions?.find(({ language }) => language === chosen);
+  const spoken = listLanguages([siteLanguage.value]);
   return {
-    queueId: findQueue()?.queueId,
-    languages: [...new Set([chosen, invitation.value?.language ?? "", ...readerLanguages])].filter(
-      Boolean,
-    ),
+    queueId: findQueue()?.queueId ?? nameQueue(),
+    languages: [...new Set([chosen, invitation.value?.language ?? "", ...spoken])].filter(Boolean),
     languageChosen: !!option && !option.availableNow,
     timeZone: Intl.DateTimeFormat().resolvedOptions().timeZone,
     pageUrl: context.pageUrl,
@@ -211,13 +217,17 @@ export function addChat(info) {
   follow();
 }
 
-/** Gets a fresh identity from the website, and the thread that belongs to it. */
+/** Returns true if the thread has loaded, and nobody has signed in since. */
+export const isIdentified = () => identified === readPerson();
+
+/** Loads the thread that belongs to the website's visitor. */
 export async function identify() {
-  await askSite("context");
+  const person = readPerson();
   const newest = current.value;
-  const request = { openChatId: shownChatId, queueId: invitation.value?.queue ?? context.queue };
+  const request = { openChatId: shownChatId, queueId: nameQueue() };
   const found = await callPatiently("PageService/GetWidget", request);
   clockOffset = parseTimestamp(found.clusterTime) - Date.now();
+  identified = person;
   // The answer is outdated if a chat has started meanwhile.
   if (newest !== current.value) return;
 
@@ -235,22 +245,33 @@ export async function identify() {
 }
 
 export async function loadOutlook() {
-  if (!findQueue()) return;
+  if (panel.value && !findQueue()) return;
   outlook.value = await callPatiently("VisitorService/EstimateWait", { chat: describeChat() });
 }
 
-/** Loads the thread, and the outlook for a visitor who looks at it. */
-export async function refresh() {
-  await identify();
-  if (!open.value) return;
-
+/** Loads the data that only an open panel shows. */
+function loadPanelExtras() {
   if (!fileOptions.value.maxAttachmentBytes) {
     callPatiently("FileService/GetFileOptions", {}).then(
       (found) => (fileOptions.value = found),
       () => {},
     );
   }
-  await loadOutlook();
+  return loadOutlook();
+}
+
+/** Loads the thread, and in the same trip the outlook for a visitor who looks at it. */
+export async function refresh() {
+  await askSite("context");
+  // The website may name a queue that the widget lacks. The second attempt knows the queues.
+  const isLoaded =
+    open.value &&
+    loadPanelExtras().then(
+      () => true,
+      () => false,
+    );
+  await identify();
+  if (open.value && !(await isLoaded)) await loadPanelExtras();
 }
 
 /**

@@ -1,11 +1,11 @@
 // The messages and events of all the visitor's chats, with their dates.
 import { h } from "preact";
-import { locate } from "../shared/api.js";
 import { FilePreview } from "../shared/composer.js";
 import { renderContent, renderDate, stripDirection } from "../shared/content.js";
 import { tags } from "../shared/elements.js";
 import { parseTimestamp } from "../shared/time.js";
 import { formatTime } from "../shared/words.js";
+import { drawFace, drawIcon } from "./parts.js";
 import { draft, isStranded, waiting } from "./sending.js";
 import { invitation } from "./site.js";
 import {
@@ -26,7 +26,7 @@ import { t } from "./words.js";
 /** @import { ThreadChat } from "./state.js" */
 /** @typedef {{ entry: Api.ConversationEntry, item: ThreadChat, ms: number }} Line */
 
-const { bdi, button, div, img, p, small } = tags;
+const { bdi, button, div, p, small, span } = tags;
 
 /** Messages of one author share their name and time, unless they lie further apart. */
 const GROUP_MS = 600_000;
@@ -45,14 +45,6 @@ const EVENTS = {
 /** @param {Api.Author} [author] */
 export function nameAuthor({ name = t("supervisor"), role } = {}) {
   return role === "AUTHOR_ROLE_BOT" ? t("bot", { name }) : stripDirection(name);
-}
-
-/** Draws a decorative picture. A broken one disappears. @param {string} style @param {string} [url] */
-export function drawPicture(style, url) {
-  const src = locate(url);
-  const onError = (/** @type {{ currentTarget: HTMLElement }} */ event) =>
-    (event.currentTarget.hidden = true);
-  return src && img({ key: src, class: style, src, alt: "", onError });
 }
 
 /** @param {Line} line */
@@ -82,29 +74,35 @@ function drawLine({ entry, item, ms }, next) {
   const { store, info } = item;
   const key = `${item.id} ${number}`;
   const mine = isMine(entry);
+  // Anybody can put the visitor's address on an email, so the widget does not say "You".
+  const isEmail = mine && entry.byEmail;
   const name = mine ? t("you") : nameAuthor(author);
   const time = formatTime(ms);
   const isBotLeaving = kind === "ENTRY_KIND_HANDED_OVER" && author?.role === "AUTHOR_ROLE_BOT";
   const event = isBotLeaving ? "botLeft" : EVENTS[String(kind)];
-  if (event) return small({ key, class: "event" }, t(event, { name, time }));
+  if (event) return small({ key, class: "event" }, span({}, t(event, { name, time })));
 
   const continued =
     !!next &&
     next.entry.kind === kind &&
     next.entry.author?.name === author?.name &&
     isMine(next.entry) === mine &&
+    next.entry.byEmail === entry.byEmail &&
     next.ms - ms < GROUP_MS;
   const seen = mine && number <= Number(store.activity.value.agentReadNumber);
   const remove = () => store.remove(number).catch(report);
   const fileUrl = store.locateAttachment({ number });
   return div(
-    { key, class: mine ? "message mine" : author?.pictureUrl ? "message pictured" : "message" },
-    bdi({ class: "visually-hidden" }, name),
+    { key, class: mine ? "message mine" : "message theirs" },
+    isEmail
+      ? small({ class: "origin" }, drawIcon("mail"), t("cameByEmail"))
+      : bdi({ class: "visually-hidden" }, name),
     div(
-      { class: entry.removed ? "bubble outlined" : "bubble" },
+      { class: entry.removed ? "bubble outlined" : isEmail ? "bubble mailed" : "bubble" },
       renderContent(mine ? { ...entry, translation: undefined } : entry, {
         t,
         fileUrl,
+        fileIcons: [drawIcon("file-text"), drawIcon("download")],
         onError: report,
       }),
     ),
@@ -112,13 +110,13 @@ function drawLine({ entry, item, ms }, next) {
       !entry.removed &&
       isRunning(info.value) &&
       button(
-        { class: "plain remove", "aria-label": t("remove"), title: t("remove"), onClick: remove },
-        "×",
+        { class: "tool remove", "aria-label": t("remove"), title: t("remove"), onClick: remove },
+        drawIcon("x"),
       ),
     !continued && [
-      drawPicture("avatar", author?.pictureUrl),
+      !mine && drawFace(author),
       small(
-        { "aria-live": "off" },
+        { class: "byline", "aria-live": "off" },
         !mine && [bdi({}, name), " · "],
         time,
         seen && ` · ${t("seen")}`,
@@ -153,7 +151,7 @@ function drawUnsent(unsent, store) {
     ),
     store && state === "failed" && !isStranded(unsent)
       ? drawFailure(unsent, store)
-      : small({}, t(offline.value || state === "delayed" ? "delayed" : "sending")),
+      : small({ class: "byline" }, t(offline.value || state === "delayed" ? "delayed" : "sending")),
   );
 }
 
@@ -162,6 +160,15 @@ function drawInvitation(text) {
   return (
     text &&
     div({ class: "message" }, div({ class: "bubble" }, p({ class: "text", dir: "auto" }, text)))
+  );
+}
+
+/** Draws three dots while the staff types. The header says it in words. */
+function drawTyping() {
+  const typist = !offline.value && current.value?.store.activity.value.typing?.[0];
+  return (
+    typist &&
+    div({ key: "typing", class: "typing" }, drawFace(typist), p({}, span(), span(), span()))
   );
 }
 
@@ -195,6 +202,7 @@ export function drawThread() {
     thread.value.flatMap(({ store }) =>
       store.unsent.value.map((unsent) => drawUnsent(unsent, store)),
     ),
+    drawTyping(),
     drawInvitation(invitation.value?.text),
     waiting.value.map(({ text, file }) =>
       drawUnsent({ message: { text }, file, internal: false, state: "sending" }),

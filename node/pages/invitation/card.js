@@ -31,21 +31,22 @@ const describeStyles = (side) => `
   aside {
     position: fixed; z-index: var(--meridian-z-index, 1000);
     ${side}: 20px; bottom: calc(var(--meridian-bottom, 20px) + 66px);
+    margin-bottom: env(safe-area-inset-bottom);
     box-sizing: border-box; width: min(320px, 100% - 40px); overflow: auto;
     max-height: calc(100% - 76px - var(--meridian-bottom, 20px));
-    padding: 16px; border: 1px solid #8886; border-radius: 16px; box-shadow: 0 4px 24px #0003;
-    background: #fffdf8; color: #18211f; font: 16px/1.4 system-ui;
+    padding: 16px; border: 1px solid #8884; border-radius: 16px; box-shadow: 0 4px 24px #0003;
+    background: #fff; color: #1b1b20; font: 16px/1.4 system-ui;
   }
   p { margin: 0 0 12px; white-space: pre-line; overflow-wrap: anywhere; }
   div { display: flex; flex-wrap: wrap; gap: 8px; }
   button {
     flex: 1 1 auto; min-height: 44px; padding: 8px 12px; cursor: pointer;
-    border: 1px solid #888; border-radius: 22px;
-    background: none; color: inherit; font: inherit; font-weight: 600;
+    border: 1px solid #888; border-radius: 8px;
+    background: none; color: inherit; font: inherit; font-size: 15px; font-weight: 600;
   }
   button:focus-visible { outline: 2px solid; outline-color: CanvasText; outline-offset: 2px; }
   @media (prefers-color-scheme: dark) {
-    aside { color-scheme: dark; background: #152023; color: #eef2ee; }
+    aside { color-scheme: dark; background: #1e1e23; color: #ededf0; }
   }
   @media (prefers-reduced-motion: no-preference) { aside { animation: appear 180ms; } }
   @keyframes appear { from { opacity: 0; } }

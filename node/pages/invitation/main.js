@@ -132,7 +132,9 @@ class InvitationWatcher {
       matchesRule(rule, location, cartValue) &&
       !matchesPage(quietPages, location) &&
       (!requireToken || isKnown()) &&
-      !isUsed()
+      !isUsed() &&
+      // The website has hidden the button, and the invitation belongs to it.
+      this.loader.button.offsetWidth > 0
     );
   }
 

@@ -26,8 +26,10 @@ export const restores = signal(0);
 export const credentials = {
   /** @type {(chatId?: string) => Record<string, string>} */
   getHeaders: () => ({}),
-  /** Replaces rejected credentials. Returns true if there are new ones. */
+  /** Replaces rejected credentials. Returns true if there are new ones. @type {(sent: Record<string, string>) => Promise<boolean>} */
   renew: async () => false,
+  /** Takes new credentials. @type {(response: Response, sent: Record<string, string>) => void} */
+  update: () => {},
 };
 
 /** Every stream starts with an event. If it takes longer than this, a proxy holds it back. */
@@ -51,6 +53,8 @@ const calls = new EventTarget();
 
 /** @type {ErrorCode[]} */
 const TRANSIENT_CODES = ["unavailable", "deadline_exceeded", "canceled", "internal", "unknown"];
+/** Fields that a call can do without. A node of release 0.1 rejects them. */
+const EXTRAS = ["format"];
 /** @type {ErrorBody} */
 const TOO_LARGE = { code: "out_of_range", details: [{ debug: { reason: "FILE_TOO_LARGE" } }] };
 
@@ -114,14 +118,20 @@ export function createId() {
  * @returns {Promise<Response>}
  */
 export async function fetchChecked(url, options = {}, chatId = url.match(/chat_id=([^&]*)/)?.[1]) {
-  const send = () =>
-    (nodes?.send ?? fetch)(url, {
-      ...options,
-      headers: { ...credentials.getHeaders(chatId), ...options.headers },
-    });
+  let given = credentials.getHeaders(chatId);
+  async function send() {
+    const headers = { ...given, ...options.headers };
+    const response = await (nodes?.send ?? fetch)(url, { ...options, headers });
+    credentials.update(response, given);
+    return response;
+  }
+
   try {
     let response = await send();
-    if (response.status === 401 && (await credentials.renew())) response = await send();
+    if (response.status === 401 && (await credentials.renew(given))) {
+      given = credentials.getHeaders(chatId);
+      response = await send();
+    }
     nodeVersion = response.headers.get("meridian-pages") ?? "";
     const knownUuid = clusterUuid;
     clusterUuid = response.headers.get("meridian-cluster-uuid") || knownUuid;
@@ -162,8 +172,16 @@ export async function call(method, request) {
     const response = await post(method, request, AbortSignal.timeout(10_000));
     calls.dispatchEvent(new Event("success"));
     return await response.json();
-  } catch (error) {
-    throw ApiError.from(error);
+  } catch (cause) {
+    const error = ApiError.from(cause);
+    const unknown = error.message.match(/unrecognized field name '(\w+)'/)?.[1] ?? "";
+    const json = JSON.stringify(request);
+    if (!EXTRAS.includes(unknown) || !json.includes(`"${unknown}":`)) throw error;
+
+    return call(
+      method,
+      JSON.parse(json, (key, value) => (key === unknown ? undefined : value)),
+    );
   }
 }
 

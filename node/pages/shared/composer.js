@@ -8,8 +8,8 @@ import { icon, tags } from "./elements.js";
 /** @import { JSX } from "preact" */
 /**
  * @typedef {import("./words.js").Translate<Record<
- *   "textTooLong" | "fileTooLarge" | "fileTypeNotAllowed" | "fileBlocked" | "filesOff" | "removeFile",
- *   unknown>>} Translate
+ *   "textTooLong" | "fileTooLarge" | "fileTypeNotAllowed" | "fileBlocked" | "filesOff" |
+ *   "fileEmpty" | "removeFile", unknown>>} Translate
  */
 
 const { bdi, button, div, img, p, textarea } = tags;
@@ -86,7 +86,7 @@ export class Draft {
   /**
    * Words a refusal of a file, with its limit. Returns "" for other reasons.
    * @param {string} fileName
-   * @param {string} reason As in `ApiError.reason`.
+   * @param {string} reason As in `ApiError.reason`, or "FILE_EMPTY".
    */
   explainRefusal(fileName, reason) {
     const { maxAttachmentBytes = 0, attachmentExtensions = [] } = this.getFileOptions();
@@ -97,6 +97,8 @@ export class Draft {
         return this.t("fileTooLarge", { name, size: formatSize(maxAttachmentBytes) });
       case "FILE_TYPE_NOT_ALLOWED":
         return this.t("fileTypeNotAllowed", { name, types: attachmentExtensions.join(" ") });
+      case "FILE_EMPTY":
+        return this.t("fileEmpty", { name });
       case "FILE_BLOCKED":
         return this.t("fileBlocked", { name });
       default:
@@ -108,6 +110,7 @@ export class Draft {
   #findRefusal({ name, size, type }) {
     const { maxAttachmentBytes = 0, attachmentExtensions: endings } = this.getFileOptions();
     if (!maxAttachmentBytes || size > maxAttachmentBytes) return "FILE_TOO_LARGE";
+    if (!size) return "FILE_EMPTY";
 
     const isAllowed = !endings || endings.some((ending) => name.toLowerCase().endsWith(ending));
     // The node judges a photo by its content. Browsers know only the types of common endings.
@@ -142,8 +145,30 @@ export function acceptDrops(draft) {
   };
 }
 
+/** The newest message field. @type {HTMLTextAreaElement | null} */
+let shownField = null;
+
+/** Gives a field the height of its text. Safari lacks `field-sizing` before 26.2. */
+function fitField(field = shownField) {
+  shownField = field;
+  const around = field?.parentElement;
+  if (!around || !field.offsetWidth) return;
+  if (getComputedStyle(field).getPropertyValue("field-sizing") === "content") return;
+
+  // The thread would scroll if it grew during the measurement.
+  around.style.minHeight = `${around.offsetHeight}px`;
+  field.style.height = "";
+  if (field.value) {
+    field.style.height = `${field.scrollHeight + field.offsetHeight - field.clientHeight}px`;
+  }
+  around.style.minHeight = "";
+}
+
+addEventListener("resize", () => fitField());
+
 /**
  * Renders the field. Enter sends, and Shift+Enter breaks the line.
+ * A phone has no Shift+Enter, so Enter breaks the line there, and Ctrl+Enter sends.
  * @param {Draft} draft
  * @param {{ onSend?: () => void, onType?: () => void }} handlers
  * @param {JSX.IntrinsicElements["textarea"]} props
@@ -152,6 +177,8 @@ export function renderMessageField(draft, { onSend, onType }, props) {
   return textarea({
     dir: draft.text.value ? "auto" : undefined,
     value: draft.text.value,
+    // A new function is called after each render.
+    ref: (field) => fitField(field),
     "aria-describedby": "draft-problem",
     "aria-invalid": countExcess(draft.text.value.trim()) > 0,
     onInput({ currentTarget }) {
@@ -161,6 +188,7 @@ export function renderMessageField(draft, { onSend, onType }, props) {
     },
     onKeyDown(event) {
       if (isComposing(event) || event.key !== "Enter" || event.shiftKey) return;
+      if (matchMedia("(pointer: coarse)").matches && !event.ctrlKey && !event.metaKey) return;
       event.preventDefault();
       if (!props.readOnly) onSend?.();
     },

@@ -12,16 +12,17 @@ import { locale } from "./words.js";
  *   "showMore" | "showLess" | "quotedText" | "removed" | "fileBlocked" | "original" |
  *   "untranslated", unknown>>} Translate
  */
-/** @typedef {Pick<Api.ConversationEntry, "text" | "attachment" | "removed" | "translation" | "channelMarks"> & { quotedText?: string }} Content */
+/** @typedef {Pick<Api.ConversationEntry, "text" | "spans" | "attachment" | "removed" | "translation" | "channelMarks"> & { quotedText?: string }} Content */
 /**
  * @typedef {object} Context
  * @property {Translate} t
  * @property {string} [fileUrl] The address of the message's attachment.
+ * @property {ComponentChildren} [fileIcons] The decoration of a file's card.
  * @property {string} [sentLabel] For the reader's own side: the label of the translation.
  * @property {(error: unknown) => void} [onError] Reports a failed download.
  */
 
-const { a, bdi, button, details, img, p, summary } = tags;
+const { a, bdi, button, details, div, img, p, span, summary } = tags;
 
 /** A longer text is folded. Until it is unfolded, only its first addresses are links. */
 const FOLD = { characters: 1200, lines: 20, links: 12 };
@@ -42,6 +43,15 @@ export function formatSize(bytes) {
 /** The library that finds links. It is large, so it loads with the first address. */
 const linkify = signal(/** @type {typeof import("linkifyjs") | undefined} */ (undefined));
 
+/** Returns true for a valid URL. Safari lacks `URL.canParse` before 17. @param {string} text */
+export function isUrl(text) {
+  try {
+    return !!new URL(text);
+  } catch {
+    return false;
+  }
+}
+
 /** @param {string} text */
 function findLinks(text) {
   if (!/https?:\/\/|www\./i.test(text)) return [];
@@ -56,7 +66,7 @@ function findLinks(text) {
   return links.filter(({ value, href, end }) => {
     // Without a scheme, the library ends a host at the last top-level domain that it knows.
     const isWhole = !/^\.\p{L}/u.test(text.slice(end, end + 2));
-    return isWhole && /^(https?:\/\/|www\.)/i.test(value) && URL.canParse(href);
+    return isWhole && /^(https?:\/\/|www\.)/i.test(value) && isUrl(href);
   });
 }
 
@@ -82,8 +92,70 @@ export function renderLinks(/** @type {string} */ written, isCut = false) {
   return [...parts, text.slice(position)];
 }
 
-/** @param {{ text: string, t: Translate, scale?: number }} props `scale` moves the fold. */
-export function Text({ text, t, scale = 1 }) {
+/** The element for each style of a span. @type {Partial<Record<Api.SpanStyle, "div">>} */
+const STYLE_TAGS = /** @type {any} */ ({
+  SPAN_STYLE_BOLD: "strong",
+  SPAN_STYLE_ITALIC: "em",
+  SPAN_STYLE_STRIKETHROUGH: "s",
+  SPAN_STYLE_CODE: "code",
+  SPAN_STYLE_CODE_BLOCK: "pre",
+  SPAN_STYLE_QUOTE: "blockquote",
+  SPAN_STYLE_BULLET_LIST: "ul",
+  SPAN_STYLE_NUMBERED_LIST: "ol",
+  SPAN_STYLE_LIST_ITEM: "li",
+});
+
+/** @param {Api.TextSpan} span @param {string} words @param {ComponentChildren[]} children */
+function renderSpan({ style = "SPAN_STYLE_UNSPECIFIED", url = "" }, words, children) {
+  if (style === "SPAN_STYLE_MARKER") return;
+  if (style === "SPAN_STYLE_LINK" && /^(https?|mailto|tel):/i.test(url))
+    return a({ href: url, title: url, target: "_blank", rel: "noreferrer" }, children);
+
+  const tag = STYLE_TAGS[style];
+  // An item keeps the number that its author gave it.
+  const value = (style === "SPAN_STYLE_LIST_ITEM" && words.match(/^[\s>]*(\d+)/)?.[1]) || undefined;
+  const dir = /LIST$|QUOTE|CODE/.test(style) ? "auto" : undefined;
+  return tag ? tags[tag](/** @type {{}} */ ({ dir, value }), children) : children;
+}
+
+/**
+ * Builds the elements of a formatted text. The text may be cut, so spans may reach beyond it.
+ * @param {string} text
+ * @param {Api.TextSpan[]} spans
+ * @param {boolean} isCut
+ */
+function renderSpans(text, spans, isCut) {
+  let next = 0;
+
+  /** @param {number} from @param {number} to @param {boolean} mayLink */
+  function renderWords(from, to, mayLink) {
+    const words = text.slice(from, to);
+    return mayLink ? renderLinks(words, isCut && to === text.length) : stripDirection(words);
+  }
+
+  /** @param {number} from @param {number} to @param {boolean} mayLink */
+  function renderRange(from, to, mayLink) {
+    /** @type {ComponentChildren[]} */
+    const parts = [];
+    while (next < spans.length && (spans[next].start ?? 0) < to) {
+      const span = spans[next++];
+      const { start = 0, end = 0, style = "" } = span;
+      const last = Math.min(end, to);
+      const children = renderRange(start, last, mayLink && !/CODE|LINK|MARKER/.test(style));
+      parts.push(renderWords(from, start, mayLink));
+      parts.push(renderSpan(span, text.slice(start, last), children));
+      from = last;
+    }
+    return [...parts, renderWords(from, to, mayLink)];
+  }
+  return renderRange(0, text.length, true);
+}
+
+/**
+ * Shows a text, which is folded if it is long. `scale` moves the fold.
+ * @param {{ text: string, spans?: Api.TextSpan[], t: Translate, scale?: number }} props
+ */
+export function Text({ text, spans = [], t, scale = 1 }) {
   const isOpen = useSignal(false);
   const head = text
     .slice(0, FOLD.characters * scale)
@@ -94,7 +166,7 @@ export function Text({ text, t, scale = 1 }) {
   const isCut = !isOpen.value && isLong;
   const toggle = () => (isOpen.value = !isOpen.value);
   return [
-    p({ class: "text" }, renderLinks(isCut ? head : text, isCut), isCut && " …"),
+    div({ class: "text" }, renderSpans(isCut ? head : text, spans, isCut), isCut && " …"),
     isLong &&
       button(
         { type: "button", class: "unfold", "aria-expanded": !isCut, onClick: toggle },
@@ -138,7 +210,7 @@ function Picture({ url }) {
 }
 
 /** @param {Content} content @param {Context} context */
-function renderFile({ attachment }, { t, fileUrl = "", onError }) {
+function renderFile({ attachment }, { t, fileUrl = "", fileIcons, onError }) {
   if (!attachment) return;
   const name = stripDirection(attachment.name);
   if (attachment.verdict === "SCAN_VERDICT_BLOCKED") return p({}, t("fileBlocked", { name }));
@@ -155,23 +227,31 @@ function renderFile({ attachment }, { t, fileUrl = "", onError }) {
       isPicture(attachment.mediaType) && h(Picture, { url: fileUrl }),
       bdi({}, name),
     ),
-    ` · ${formatSize(attachment.size ?? 0)}`,
+    span({ class: "file-dot" }, " · "),
+    span(
+      { class: "file-size", "data-type": name.match(/\.(\w{1,5})$/)?.[1] },
+      formatSize(attachment.size ?? 0),
+    ),
+    fileIcons,
   );
 }
 
 /** Renders a text in the reader's language, above its other form. @param {Content} content @param {Context} context */
-function renderText({ text, translation }, { t, sentLabel }) {
+function renderText({ text, spans, translation }, { t, sentLabel }) {
   if (!text) return;
-  const translated = translation?.text ?? text;
-  const [first, second] = sentLabel ? [text, translated] : [translated, text];
+  const original = { text, spans, t };
+  const translated = translation?.text &&
+    translation.text !== text && { text: translation.text, t };
+  const [first, second] =
+    translated && !sentLabel ? [translated, original] : [original, translated];
   return [
-    h(Text, { text: first, t }),
+    h(Text, first),
     translation?.failed && p({ class: "quote" }, t("untranslated")),
-    first !== second &&
+    second &&
       details(
         { class: "quote", open: true },
         summary({}, sentLabel || t("original")),
-        h(Text, { text: second, t }),
+        h(Text, second),
       ),
   ];
 }

@@ -8,6 +8,8 @@ import { API, ApiError, call, createId, fetchChecked, retry } from "./api.js";
  * @property {Api.OutgoingMessage} message
  * @property {boolean} internal
  * @property {File} [file] It is uploaded when the message has its turn.
+ * @property {{ file: File, receipt?: string }[]} [enclosures] Further files of the same call.
+ * @property {File} [lastUpload] The file that a refusal concerns.
  * @property {"sending" | "delayed" | "stored" | "failed"} state
  * @property {ApiError} [error]
  * @property {string} [senderId]
@@ -17,7 +19,7 @@ import { API, ApiError, call, createId, fetchChecked, retry } from "./api.js";
 /** An upload fails after this many attempts that broke although the node was reachable. */
 const UPLOAD_ATTEMPTS = 3;
 /** The fields that a removal changes in its message. */
-const REMOVED = { removed: true, text: "", attachment: undefined, envelope: undefined };
+const REMOVED = { removed: true, text: "", spans: [], attachment: undefined, envelope: undefined };
 
 /** The newest entries of a list, without gaps. */
 class EntryList {
@@ -53,6 +55,8 @@ export class Conversation {
   notes = new EntryList();
   unsent = signal(/** @type {Unsent[]} */ ([]));
   activity = signal(/** @type {Api.ConversationActivity} */ ({}));
+  /** Returns the page on which the visitor writes. @type {() => Promise<string | undefined>} */
+  findPageUrl = async () => undefined;
   #sender = { senderId: "", sequence: 0 };
   #queue = Promise.resolve();
   #typedAt = -Infinity;
@@ -105,10 +109,12 @@ export class Conversation {
    * @param {Api.OutgoingMessage} message
    * @param {boolean} [internal]
    * @param {File} [file]
+   * @param {File[]} [others] Files that are stored together with it, so that they make one email.
    */
-  send(message, internal = false, file) {
+  send(message, internal = false, file, others = []) {
     this.#typedAt = -Infinity;
-    this.enqueue({ message, internal, file, state: "sending" });
+    const enclosures = others.map((other) => ({ file: other }));
+    this.enqueue({ message, internal, file, enclosures, state: "sending" });
   }
 
   /** Puts a message at the end of the queue, with its sequence if it has one. @param {Unsent} unsent */
@@ -155,9 +161,14 @@ export class Conversation {
     this.#expect(await call("ConversationService/RemoveMessage", request), internal);
   }
 
-  /** Returns the receipt to send. @param {File} file @returns {Promise<string>} */
-  async upload(file, internal = false) {
-    const url = this.locateAttachment({ name: file.name, internal });
+  /**
+   * Returns the receipt to send.
+   * @param {File} file
+   * @param {{ internal?: boolean, follow_up?: boolean }} [purpose]
+   * @returns {Promise<string>}
+   */
+  async upload(file, purpose) {
+    const url = this.locateAttachment({ name: file.name, ...purpose });
     const response = await fetchChecked(url, { method: "POST", body: file });
     return (await response.json()).receipt;
   }
@@ -199,23 +210,29 @@ export class Conversation {
 
   /** @param {Unsent} unsent @returns {Promise<void>} */
   async #deliver(unsent) {
-    const { message, internal, file } = unsent;
+    const { message, internal, file, enclosures = [] } = unsent;
     const markDelayed = () => this.#mark(unsent, "delayed");
     let timer;
     try {
       if (file) message.attachmentReceipt ??= await this.#uploadPatiently(unsent, file);
+      const messages = [message];
+      for (const enclosure of enclosures) {
+        enclosure.receipt ??= await this.#uploadPatiently(unsent, enclosure.file);
+        messages.push({ attachmentReceipt: enclosure.receipt, copies: message.copies });
+      }
+
       if (!unsent.senderId) {
         this.#sender.senderId ||= createId();
         this.#sender.sequence++;
         Object.assign(unsent, this.#sender);
+        this.#sender.sequence += enclosures.length;
       }
 
       timer = setTimeout(markDelayed, 2000);
       const { senderId, sequence } = unsent;
-      const request = { senderId, firstSequence: sequence, messages: [message], internal };
-      const send = () =>
-        call("ConversationService/SendMessages", { ...this.#caller(), ...request });
-      const response = await retry(send, markDelayed);
+      const pageUrl = await this.findPageUrl();
+      const request = { senderId, firstSequence: sequence, messages, internal, pageUrl };
+      const response = await retry(() => this.#store(request), markDelayed);
       this.#mark(unsent, "stored");
       if (!this.#expect(response, internal)) this.discard(unsent);
     } catch (error) {
@@ -231,11 +248,23 @@ export class Conversation {
     }
   }
 
+  /** @param {Api.SendMessagesRequest} request @returns {Promise<Api.SendMessagesResponse>} */
+  async #store(request) {
+    try {
+      return await call("ConversationService/SendMessages", { ...this.#caller(), ...request });
+    } catch (error) {
+      // A node of release 0.1 rejects the page.
+      if (!request.pageUrl || ApiError.from(error).code !== "invalid_argument") throw error;
+      return this.#store({ ...request, pageUrl: undefined });
+    }
+  }
+
   /** Uploads a file, and waits for the network if need be. @param {Unsent} unsent @param {File} file */
   async #uploadPatiently(unsent, file) {
+    unsent.lastUpload = file;
     for (let attempt = 1; ; attempt++) {
       try {
-        return await this.upload(file, unsent.internal);
+        return await this.upload(file, { internal: unsent.internal });
       } catch (cause) {
         const { transient, reason } = ApiError.from(cause);
         if ((!transient && reason !== "SESSION_FENCED") || attempt === UPLOAD_ATTEMPTS) throw cause;

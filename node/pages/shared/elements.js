@@ -33,11 +33,28 @@ export function icon(d) {
 
 /** @type {AudioContext | undefined} */
 let audio;
+let restTimer = 0;
+const unlocked = new AbortController();
+
+/** Runs the audio context for the length of a chime. A running one costs power even in silence. */
+function wakeAudio() {
+  if (!navigator.userActivation.hasBeenActive) return;
+  const context = (audio ??= new AudioContext());
+  context.resume().then(() => unlocked.abort(), console.warn);
+  clearTimeout(restTimer);
+  restTimer = setTimeout(() => context.suspend(), 2000);
+  return context;
+}
+
+// Safari keeps a context silent until it has started during a click or a key press.
+for (const type of ["click", "keydown"]) {
+  addEventListener(type, wakeAudio, { capture: true, signal: unlocked.signal });
+}
 
 /** Plays a short, soft tone. Browsers allow it only after a click or a key press. */
 export function playChime(frequency = 660) {
-  if (!navigator.userActivation.hasBeenActive) return;
-  audio ??= new AudioContext();
+  const audio = wakeAudio();
+  if (!audio) return;
   const tone = new OscillatorNode(audio, { frequency });
   const volume = new GainNode(audio, { gain: 0.15 });
   volume.gain.setTargetAtTime(0, audio.currentTime, 0.1);

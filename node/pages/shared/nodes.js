@@ -13,6 +13,7 @@ const PROBE_MS = 5000;
 /** A working node is left for one whose round trip is shorter by this much. */
 const NEARER_MS = 50;
 const UPKEEP_MS = 30_000;
+const FIRST_READS = /^\/embed\/.*\/(GetWidget|EstimateWait|GetFileOptions)$/;
 
 const NODES = (document.documentElement.dataset.nodes ?? "").split(" ");
 const HOME = location.origin;
@@ -52,6 +53,8 @@ let silenceTimer = 0;
 /** The time by which a busy node stretches the interval between its events. */
 let slackMs = 0;
 let isChecking = false;
+/** True until the page knows which host has its session. */
+let isSearching = true;
 /** True if all nodes were compared, and the page has not had to move since. */
 let isSettled = false;
 /** The nodes that lack the newest cookie, each with its ticket. @type {Map<string, string>} */
@@ -159,8 +162,9 @@ async function checkNode() {
   if (isChecking) return;
   isChecking = true;
   const search = new AbortController();
-  const signal = AbortSignal.any([search.signal, AbortSignal.timeout(PROBE_MS)]);
-  const found = await findWorkingNode(signal).catch(() => origin);
+  const timer = setTimeout(() => search.abort(), PROBE_MS);
+  const found = await findWorkingNode(search.signal).catch(() => origin);
+  clearTimeout(timer);
   search.abort();
   isChecking = false;
   hear();
@@ -247,16 +251,40 @@ async function findSession() {
 
   const found = await answers[0].catch(() => first);
   origin = found || HOME;
+  isSearching = false;
   return !!found;
 }
 
 const started = findSession();
 
+/**
+ * Returns a signal that aborts with either one. Safari lacks `AbortSignal.any` before 17.4.
+ * @param {AbortSignal} lasting Loses its listener when `own` aborts.
+ * @param {AbortSignal | null} [own]
+ */
+function joinSignals(lasting, own) {
+  if (!own) return lasting;
+
+  const joined = new AbortController();
+  for (const source of [lasting, own]) {
+    if (source.aborted) joined.abort(source.reason);
+    source.addEventListener("abort", () => joined.abort(source.reason), { signal: joined.signal });
+  }
+  return joined.signal;
+}
+
 /** Fetches a path from the current node. A move aborts the request. @param {string} path @param {RequestInit} options */
 export async function send(path, options) {
+  // The session is usually at home, so the widget's first reads do not wait for the search.
+  const early = isSearching && FIRST_READS.test(path) && sendTo(HOME, path, options);
+  if (early) early.catch(ignore);
   await started;
-  const node = origin;
-  const signal = AbortSignal.any([connection.signal, options.signal ?? []].flat());
+  return early && origin === HOME ? early : sendTo(origin, path, options);
+}
+
+/** @param {string} node @param {string} path @param {RequestInit} options */
+async function sendTo(node, path, options) {
+  const signal = joinSignals(connection.signal, options.signal);
   const headers = new Headers(options.headers);
   // The nodes read JSON that is labelled as text, which needs no preflight.
   if (node !== HOME && headers.get("content-type") === "application/json")

@@ -55,8 +55,8 @@ export async function signOut() {
 /**
  * Finds the session. Consumes the `#key=` and `#link=` of sign-in links, and OIDC's `#error=`.
  * @returns {Promise<{ signedIn: boolean, error: string, link?: SessionSwitch, token: string }>}
- *   `error` is "key" for a rejected key. `link` and the one-time `token` wait for the user's
- *   consent, because any website or mail scanner can open a link.
+ *   `error` is "key" for a rejected key, and "cookie" if the browser dropped the cookie. `link` and
+ *   the one-time `token` wait for consent, because any website or mail scanner can open a link.
  */
 export async function resumeSession() {
   const fragment = new URLSearchParams(location.hash.slice(1));
@@ -73,6 +73,7 @@ export async function resumeSession() {
     error = "key";
   }
   const { signedIn } = await (await retry(() => fetchPagePath("session"))).json();
+  if (key && !error && !signedIn) error = "cookie";
   return { signedIn, error, link, token: fragment.get("link") ?? "" };
 }
 

@@ -25,11 +25,14 @@ function parseTag(tag) {
   }
 }
 
+/** Returns the valid ones of some languages, and then the browser's. @param {string[]} first */
+export const listLanguages = (first) =>
+  [...first, ...(navigator.languages ?? [])].flatMap(parseTag);
+
 /** The reader's languages, best first: `?language=` in the address, then the browser's. */
-export const readerLanguages = [
-  ...new URLSearchParams(location.search).getAll("language"),
-  ...(navigator.languages ?? []),
-].flatMap(parseTag);
+export const readerLanguages = listLanguages(
+  new URLSearchParams(location.search).getAll("language"),
+);
 
 /** The reader's best locale that has a translation. */
 export const locale =

@@ -34,8 +34,10 @@ function followBoard() {
       onEnd(error) {
         if (error?.code !== "unauthenticated" && error?.code !== "permission_denied")
           return setTimeout(followBoard, STALE_MS);
+        // A stream that never began lacked the cookie of an accepted sign-in.
+        const isDropped = !latest.value && error.code === "unauthenticated";
         stream.value = latest.value = undefined;
-        signInError.value = t("rejected");
+        signInError.value = t(isDropped ? "noCookie" : "rejected");
       },
     },
   );
@@ -126,7 +128,7 @@ function keepScreenAwake() {
 document.title = `${t("title")} · Meridian`;
 const session = await resumeSession();
 if (session.signedIn) followBoard();
-if (session.error) signInError.value = t("rejected");
+if (session.error) signInError.value = t(session.error === "cookie" ? "noCookie" : "rejected");
 render(h(Wallboard, {}), document.body);
 document.addEventListener("visibilitychange", keepScreenAwake);
 addEventListener("keydown", (event) => {

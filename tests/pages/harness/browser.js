@@ -57,7 +57,8 @@ export function useProfile(cluster, preferences) {
   };
 }
 
-function describeLaunch(cluster) {
+/** Returns the options that start Chromium for a cluster. */
+export function describeLaunch(cluster) {
   const keys = (cluster?.nodes ?? []).map(({ id }) => {
     const { publicKey } = new X509Certificate(cluster.readCertificateFile(`node-${id}.pem`));
     return createHash("sha256")

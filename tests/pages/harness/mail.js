@@ -9,7 +9,7 @@ const SCRIPT = fileURLToPath(new URL("mail_server.py", import.meta.url));
 
 /** A real SMTP server for the enclosing suite. Create it before the cluster. */
 export class MailServer {
-  /** The received emails, each with `to`, `headers`, `text` and `html`. */
+  /** The received emails, each with `to`, `headers`, `text`, `html` and the names of `files`. */
   emails = [];
 
   constructor() {

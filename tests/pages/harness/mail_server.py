@@ -14,6 +14,7 @@ class Handler:
             "headers": {name.lower(): value for name, value in message.items()},
             "text": message.get_body(("plain",)).get_content(),
             "html": message.get_body(("html", "plain")).get_content(),
+            "files": [part.get_filename() for part in message.iter_attachments()],
         }
         print(json.dumps(fields), flush=True)
         return "250 OK"

@@ -10,7 +10,7 @@ import { Office } from "./office.js";
 import { TIMEOUT_MS, eventually } from "./wait.js";
 
 /**
- * An office of three nodes that visitors reach by messenger. The stub of a messenger has:
+ * An office that visitors reach by messenger. The stub of a messenger has:
  * - `channel` and `secrets`: its settings without a queue, and its secrets by file name
  * - `buildWebhook({ sender, id, text })` and `forge(webhook)`, which return `{ headers, body }`
  * - `listTexts(sender)`: the texts that it was asked to send
@@ -18,15 +18,16 @@ import { TIMEOUT_MS, eventually } from "./wait.js";
 export class MessengerOffice extends Office {
   #posts = 0;
 
-  constructor(messengers) {
+  constructor(messengers, { size = 3, flags = [] } = {}) {
     const secrets = mkdtempSync(join(tmpdir(), "secrets-"));
     super({
-      size: 3,
+      size,
       environment: { RUST_LOG: "info,meridian=debug" },
       flags: () => [
         `--secrets=${secrets}`,
         "--allow-private-destinations=127.0.0.1",
         "--attachments=attachments",
+        ...flags,
       ],
     });
     Object.assign(this, { messengers, secrets });

@@ -244,11 +244,12 @@ export class Office extends Shop {
       chatId,
       call,
       read: async () => (await call("SupervisorService/ExplainChat")).chat,
-      say: (text) =>
+      say: (text, fields) =>
         call("ConversationService/SendMessages", {
           senderId: randomUUID(),
           firstSequence: 1,
           messages: [{ text }],
+          ...fields,
         }),
       waitForThread: (texts) =>
         eventually(async () => {

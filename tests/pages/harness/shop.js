@@ -34,7 +34,8 @@ export class Visitor {
 
   async say(text) {
     await this.field.fill(text);
-    await this.field.press("Enter");
+    const isPhone = await this.frame.evaluate(() => matchMedia("(pointer: coarse)").matches);
+    await this.field.press(isPhone ? "Control+Enter" : "Enter");
   }
 
   /** Fills a field of a form, and submits the form. */

@@ -33,6 +33,31 @@ const describeMessage = (message_id, chat) => ({
   chat: { id: Number(chat), type: "private" },
 });
 
+/** Returns true if Telegram lets one entity contain another. */
+function mayContain(outer, inner) {
+  if (outer.type === inner.type || ["code", "pre"].includes(outer.type)) return false;
+  return outer.type === "blockquote" || ["bold", "italic", "strikethrough"].includes(inner.type);
+}
+
+/** Names the rule that the entities of a text break, if any. */
+function findEntityProblem(text, entities = []) {
+  if (entities.length > 100) return "too many entities";
+
+  for (const [index, entity] of entities.entries()) {
+    const { offset, length } = entity;
+    const end = offset + length;
+    if (offset < 0 || length < 1 || end > text.length) return "an entity is out of range";
+    if (!text.slice(offset, end).isWellFormed()) return "an entity divides a character";
+
+    for (const earlier of entities.slice(0, index)) {
+      const earlierEnd = earlier.offset + earlier.length;
+      if (earlierEnd <= offset) continue;
+      if (earlier.offset > offset || earlierEnd < end) return "entities overlap";
+      if (!mayContain(earlier, entity)) return `${earlier.type} contains ${entity.type}`;
+    }
+  }
+}
+
 export class TelegramStub {
   secrets = { "telegram-token": "7:AAtopSecretBotToken" };
   /** The accepted messages, oldest first. */
@@ -41,6 +66,8 @@ export class TelegramStub {
   failures = [];
   /** The time of the last such error. */
   failedAt;
+  /** The messages that were rejected for their entities, each with its problem. */
+  entityProblems = [];
   /** The ids of the acknowledged clicks. */
   clicks = [];
   /** The registered webhook. */
@@ -125,6 +152,12 @@ export class TelegramStub {
     if (fields.text?.length > 4096) return fail(400, "Bad Request: message is too long");
     if (buttons.some(({ callback_data }) => Buffer.byteLength(callback_data) > 64)) {
       return fail(400, "Bad Request: BUTTON_DATA_INVALID");
+    }
+    const entities = fields.entities ?? fields.caption_entities;
+    const problem = findEntityProblem(fields.text ?? fields.caption, entities);
+    if (problem) {
+      this.entityProblems.push({ problem, ...fields });
+      return fail(400, `Bad Request: ${problem}`);
     }
     if (this.failures.length) {
       this.failedAt = Date.now();
@@ -212,5 +245,6 @@ async function parseBody(bytes, type = "") {
   const form = await new Response(bytes, { headers: { "content-type": type } }).formData();
   const [name, file] = [...form].find(([, value]) => value instanceof File);
   const fields = { ...Object.fromEntries(form), [name]: { upload: file.name } };
+  if (fields.caption_entities) fields.caption_entities = JSON.parse(fields.caption_entities);
   return { fields, content: await file.text() };
 }

@@ -33,8 +33,7 @@ export async function startWebsite(cluster) {
   }
 
   /** Adds a file with any content, and returns its address. */
-  function serve(html, headers) {
-    const path = `/page-${pages.size}`;
+  function serve(html, headers, path = `/page-${pages.size}`) {
     pages.set(path, { html, headers });
     return origin + path;
   }

@@ -9,8 +9,9 @@ import { buffer } from "node:stream/consumers";
 const NUMBER_ID = "106540352242922";
 const DISPLAY_NUMBER = "15550783881";
 const METADATA = { display_phone_number: DISPLAY_NUMBER, phone_number_id: NUMBER_ID };
-/** The types of messages that Meta documents, but that version 23 of its schema lacks. */
-const NEWER_TYPES = ["edit", "revoke"];
+
+/** Returns true for a message that Meta documents, but that version 23 of its schema lacks. */
+const isNewer = ({ type, context }) => ["edit", "revoke"].includes(type) || context?.forwarded;
 
 /** Appends an exchange to the file that tests/whatsapp_schema.py reads. */
 function record(exchange) {
@@ -145,8 +146,7 @@ export class WhatsAppStub {
       value: { messaging_product: "whatsapp", metadata: METADATA, ...value },
     }));
     const payload = { object: "whatsapp_business_account", entry: [{ id: "1", changes }] };
-    const types = values.flatMap(({ messages = [] }) => messages.map(({ type }) => type));
-    if (!types.some((type) => NEWER_TYPES.includes(type))) record({ webhook: payload });
+    if (!values.some(({ messages }) => messages?.some(isNewer))) record({ webhook: payload });
 
     // The signature covers these bytes, which no parser would write again.
     const body = JSON.stringify(payload, null, 1);

@@ -1,7 +1,13 @@
-// Adds Lucide icons to the desk's table: `node tools/icons.js NAME...`.
+// Adds Lucide icons to the desk's table, or the widget's: `node tools/icons.js [--widget] NAME...`.
 import { readFileSync, writeFileSync } from "node:fs";
+import { parseArgs } from "node:util";
 
-const TABLE = new URL("../../../node/pages/desk/kit/icons.js", import.meta.url);
+const { values, positionals } = parseArgs({
+  options: { widget: { type: "boolean" } },
+  allowPositionals: true,
+});
+const FOLDER = values.widget ? "embed" : "desk/kit";
+const TABLE = new URL(`../../../node/pages/${FOLDER}/icons.js`, import.meta.url);
 const SOURCE = new URL("../node_modules/lucide-static/icons/", import.meta.url);
 
 function traceEllipse({ cx, cy, r, rx = r, ry = r }) {
@@ -42,6 +48,6 @@ const source = readFileSync(TABLE, "utf8");
 const [table] = source.match(/(?<=ICONS = \{\n)[^}]*/);
 const names = [...table.matchAll(/^ {2}"?([\w-]+)"?:/gm)].map(([, name]) => name);
 
-const wanted = [...new Set([...names, ...process.argv.slice(2)])].sort();
+const wanted = [...new Set([...names, ...positionals])].sort();
 const rows = wanted.map((name) => `  "${name}": "${traceIcon(name)}",\n`);
 writeFileSync(TABLE, source.replace(/(?<=ICONS = \{\n)[^}]*/, rows.join("")));

@@ -4,6 +4,7 @@ import { h } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { locate } from "../../shared/api.js";
 import { tags } from "../../shared/elements.js";
+import { findHue, findInitials } from "../../shared/face.js";
 import { parseTimestamp } from "../../shared/time.js";
 import { formatWait } from "../../shared/wait.js";
 import { now } from "../clock.js";
@@ -55,9 +56,6 @@ export function renderKeys(keys) {
   return kbd({ "aria-hidden": true }, nameKeys(keys));
 }
 
-/** The hues of faces in OKLCH. They leave out amber and coral. */
-const HUES = [120, 155, 205, 245, 275, 305, 345];
-
 /** @type {Record<string, IconName>} */
 const CHANNEL_ICONS = { chat: "message-square", email: "mail", telegram: "send", phone: "phone" };
 
@@ -65,14 +63,6 @@ const CHANNEL_ICONS = { chat: "message-square", email: "mail", telegram: "send",
 export function findChannelIcon(channel = "chat") {
   const kind = Object.keys(CHANNEL_ICONS).find((name) => channel.toLowerCase().startsWith(name));
   return kind ? CHANNEL_ICONS[kind] : "smartphone";
-}
-
-/** Returns the first letters of a name's first and last word. @param {string} name */
-function findInitials(name) {
-  const letters = name.split("@")[0].match(/(?<![\p{L}\p{M}'’])\p{L}/gu) ?? [];
-  // Arabic letters would join into a word, and two wide characters do not fit.
-  const hasTwo = letters.length > 1 && letters.every((letter) => letter < "\u0590");
-  return `${letters[0] ?? "?"}${hasTwo ? letters.at(-1) : ""}`.toUpperCase();
 }
 
 /**
@@ -87,12 +77,11 @@ function findInitials(name) {
  */
 export function Avatar({ name, size = 32, channel, picture, presence, kind }) {
   const [brokenPicture, setBrokenPicture] = useState("");
-  const hash = [...name].reduce((sum, letter) => (sum * 31 + letter.charCodeAt(0)) % 9973, 0);
   const src = locate(picture);
   return span(
     {
       class: `avatar ${kind ?? ""}`,
-      style: { "--size": `${size}px`, "--hue": HUES[hash % HUES.length] },
+      style: { "--size": `${size}px`, "--hue": findHue(name) },
       // The style sheet draws the initials, so that they are no part of a copied text.
       "data-initials": kind === "unknown" ? "?" : findInitials(name),
       "aria-hidden": true,

@@ -1,17 +1,27 @@
 // The dialog in which the staff writes to the customer of a closed chat.
 import { signal } from "@preact/signals";
+import { h } from "preact";
 import { ApiError, call } from "../../shared/api.js";
+import { Draft, renderDraftStatus } from "../../shared/composer.js";
+import { Conversation } from "../../shared/conversation.js";
 import { tags } from "../../shared/elements.js";
 import { parseTimestamp } from "../../shared/time.js";
 import { nameVisitor } from "../../desk/chats.js";
 import { now } from "../../desk/clock.js";
-import { closeDialog, openDialog, openForm, renderChoices } from "../../desk/controls.js";
+import {
+  closeDialog,
+  openDialog,
+  openForm,
+  renderButton,
+  renderChoices,
+} from "../../desk/controls.js";
 import { locatePage } from "../../desk/pages.js";
 import { readLowRatings } from "../../desk/quality.js";
 import {
   announce,
   attempt,
   checkSignIn,
+  fileOptions,
   isSupervisor,
   me,
   refreshDirectory,
@@ -22,22 +32,40 @@ import { formatLanguage, joinParts, t as deskText } from "../../desk/text.js";
 import { getSession } from "../../desk/work.js";
 import { t } from "./parts.js";
 
-const { a, bdi, fieldset, label, legend, p, textarea } = tags;
+const { a, bdi, div, fieldset, label, legend, p, textarea } = tags;
 
 /** Counts this page's follow-ups. Each may have resolved a rating on screen. */
 export const followUpCount = signal(0);
 
+const getStaff = () => (isSupervisor.value ? { actor: me.value.name } : getSession());
+
 /** @param {Api.FollowUpChatRequest} request */
 function requestFollowUp(request) {
-  const staff = isSupervisor.value ? { actor: me.value.name } : getSession();
+  const staff = getStaff();
   return sendCommand((requestId) =>
     call("ConversationService/FollowUpChat", { ...request, requestId, staff }),
   );
 }
 
-/** @param {string | undefined} chatId @param {string} text */
-async function sendFollowUp(chatId, text) {
-  const { chatId: newChatId = "" } = await requestFollowUp({ chatId, text });
+/** Uploads a draft's files to the closed chat. @param {string} chatId @param {Draft} draft */
+async function uploadFiles(chatId, draft) {
+  const conversation = new Conversation(chatId, () => {}, getStaff);
+  const receipts = [];
+  for (const file of draft.files.value) {
+    try {
+      receipts.push(await conversation.upload(file, { follow_up: true }));
+    } catch (error) {
+      draft.problem.value = draft.explainRefusal(file.name, ApiError.from(error).reason);
+      throw error;
+    }
+  }
+  return receipts;
+}
+
+/** @param {Api.FollowUpChatRequest} request @param {Draft} draft */
+async function sendFollowUp(request, draft) {
+  const attachmentReceipts = await uploadFiles(request.chatId ?? "", draft);
+  const { chatId: newChatId = "" } = await requestFollowUp({ ...request, attachmentReceipts });
   followUpCount.value++;
   announce(t("followUpSent"));
   if (!isSupervisor.value) return void refreshDirectory();
@@ -47,10 +75,15 @@ async function sendFollowUp(chatId, text) {
   readLowRatings().catch(checkSignIn);
 }
 
-/** Says how the customer gets the message. @param {Api.FollowUpChatResponse} delivery */
-function renderDelivery({ channel, email, inWidget }) {
+/**
+ * Says how the customer gets the message.
+ * @param {Api.FollowUpChatResponse} delivery
+ * @param {Api.Chat} chat
+ */
+function renderDelivery({ channel, email, inWidget }, chat) {
   if (channel?.provider) return p({ class: "soft" }, t("byMessenger"));
-  if (email) return p({ class: "soft" }, t("byEmail", { email }));
+  const way = chat.channel === "email" ? "byLetter" : "byEmail";
+  if (email) return p({ class: "soft" }, t(way, { email }));
   return p({ class: "banner soon" }, t(inWidget ? "onlyInWidget" : "noWay"));
 }
 
@@ -65,6 +98,12 @@ function renderMessageField() {
   const onChange = ({ currentTarget }) => (currentTarget.value = currentTarget.value.trim());
   const field = textarea({ name: "text", dir: "auto", rows: 5, required: true, onChange });
   return label({ class: "field" }, t("message"), field);
+}
+
+/** @param {{ draft: Draft }} props */
+function FileField({ draft }) {
+  const choose = { label: deskText("attach"), run: () => draft.chooseFiles() };
+  return [renderDraftStatus(draft), div({}, renderButton({ ...choose, icon: "paperclip" }))];
 }
 
 /** Names the customer, and the language to write in. @param {Api.Chat} chat */
@@ -100,13 +139,17 @@ export async function openFollowUp(chatId) {
   const needsTemplate = !!replyWindowEndsAt && parseTimestamp(replyWindowEndsAt) <= now.peek();
   if (needsTemplate && !templates.length) return explainRefusal(t("noTemplate"));
 
+  const draft = new Draft(deskText, () => fileOptions.value);
+  const takesFiles = !needsTemplate && !!fileOptions.value.maxAttachmentBytes;
+  const format = needsTemplate ? undefined : "TEXT_FORMAT_MARKDOWN";
   openForm(t("followUp"), {
     fields: [
       renderCustomer(chat),
       needsTemplate ? renderTemplates(templates) : renderMessageField(),
-      renderDelivery(delivery),
+      takesFiles && h(FileField, { draft }),
+      renderDelivery(delivery, chat),
     ],
     action: t("send"),
-    submit: ({ text }) => sendFollowUp(chatId, text),
+    submit: ({ text }) => sendFollowUp({ chatId, text, format }, draft),
   });
 }

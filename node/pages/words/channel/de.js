@@ -10,6 +10,12 @@ export default {
   sticker: "Der Kunde hat einen Sticker gesendet.",
   location: "Der Kunde hat einen Standort geteilt.",
   contact: "Der Kunde hat einen Kontakt geteilt.",
+  order: "Der Kunde hat eine Bestellung aus dem Katalog gesendet.",
+  form: "Der Kunde hat ein Formular ausgefüllt.",
+  forwarded: "Vom Kunden weitergeleitet",
+  forwardedFrom: "Weitergeleitet von",
+  product: "Frage zu einem Produkt",
+  ad: "Antwort auf eine Anzeige",
   file: "Die Datei des Gasts konnte nicht gespeichert werden. Bitten Sie um eine kleinere oder ein anderes Format.",
   unsupported:
     "Der Kunde hat etwas gesendet, das hier nicht angezeigt werden kann. Bitten Sie um Text oder eine Datei.",

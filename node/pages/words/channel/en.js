@@ -10,6 +10,12 @@ export default {
   sticker: "The customer sent a sticker.",
   location: "The customer shared a location.",
   contact: "The customer shared a contact.",
+  order: "The customer sent an order from your catalogue.",
+  form: "The customer filled in a form.",
+  forwarded: "Forwarded by the customer",
+  forwardedFrom: "Forwarded from",
+  product: "Asks about a product",
+  ad: "Replies to an ad",
   file: "The customer sent a file that could not be stored. Ask for a smaller one, or another format.",
   unsupported:
     "The customer sent something that cannot be shown here. Ask for it as text or as a file.",

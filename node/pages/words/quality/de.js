@@ -21,6 +21,7 @@ export default {
   send: "Senden",
   followUpSent: "Die Nachricht wurde gesendet.",
   byMessenger: "Der Kunde erhält sie in seinem Messenger.",
+  byLetter: "Sie geht sofort per E-Mail an {email}.",
   byEmail: "Liest der Kunde sie nicht im Chat, geht sie per E-Mail an {email}.",
   onlyInWidget:
     "An diesen Kunden kann keine E-Mail gesendet werden. Er sieht die Nachricht nur, wenn er Ihre Website wieder besucht.",

@@ -20,6 +20,7 @@ export default {
   send: "Send",
   followUpSent: "The follow-up is sent.",
   byMessenger: "The customer gets it in their messenger.",
+  byLetter: "It is emailed to {email} at once.",
   byEmail: "Unless the customer reads it in the chat, it is emailed to {email}.",
   onlyInWidget:
     "No email can be sent to this customer. They see the message only if they return to your website.",

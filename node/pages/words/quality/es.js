@@ -20,6 +20,7 @@ export default {
   send: "Enviar",
   followUpSent: "Se ha enviado el mensaje.",
   byMessenger: "El cliente lo recibirá en su aplicación de mensajería.",
+  byLetter: "Se enviará de inmediato por correo a {email}.",
   byEmail: "Si el cliente no lo lee en el chat, se enviará por correo a {email}.",
   onlyInWidget:
     "No se puede enviar correo a este cliente. Solo verá el mensaje si vuelve al sitio web.",

@@ -20,6 +20,7 @@ export default {
   send: "送信",
   followUpSent: "フォローアップを送信しました。",
   byMessenger: "お客様のメッセージアプリに届きます。",
+  byLetter: "{email} にすぐにメールで送信されます。",
   byEmail: "チャットで読まれない場合は、{email} にメールで送信されます。",
   onlyInWidget: "このお客様にはメールを送れません。ウェブサイトを再訪したときにのみ表示されます。",
   noWay:

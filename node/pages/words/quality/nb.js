@@ -20,6 +20,7 @@ export default {
   send: "Send",
   followUpSent: "Oppfølgingen er sendt.",
   byMessenger: "Kunden får den i meldingsappen sin.",
+  byLetter: "Den sendes straks på e-post til {email}.",
   byEmail: "Hvis kunden ikke leser den i chatten, sendes den på e-post til {email}.",
   onlyInWidget:
     "Det kan ikke sendes e-post til denne kunden. Kunden ser meldingen bare ved et nytt besøk på nettstedet.",

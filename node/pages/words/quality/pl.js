@@ -20,6 +20,7 @@ export default {
   send: "Wyślij",
   followUpSent: "Wiadomość została wysłana.",
   byMessenger: "Klient otrzyma ją w swoim komunikatorze.",
+  byLetter: "Zostanie od razu wysłana na adres {email}.",
   byEmail: "Jeśli klient nie przeczyta jej na czacie, zostanie wysłana na adres {email}.",
   onlyInWidget:
     "Do tego klienta nie można wysłać e-maila. Zobaczy wiadomość tylko wtedy, gdy wróci na stronę.",

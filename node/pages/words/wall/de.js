@@ -6,6 +6,8 @@ export default {
   signIn: "Anmelden",
   company: "Firmenkonto verwenden",
   rejected: "Zugriff verweigert. Geben Sie einen gültigen Wallboard-Schlüssel ein.",
+  noCookie:
+    "Dieser Browser hat die Anmeldung nicht gespeichert. Erlauben Sie Cookies und öffnen Sie die Seite mit HTTPS.",
   stale: "Keine Verbindung. Stand: {time}.",
   nodes: "Knoten erreichbar: {reachable} von {all}",
   leader: "Leader in {region}",

@@ -6,6 +6,7 @@ export default {
   signIn: "Sign in",
   company: "Use your company account",
   rejected: "Access was denied. Enter a valid wallboard key.",
+  noCookie: "This browser did not keep the sign-in. Allow cookies, and open this page with HTTPS.",
   stale: "No connection. These figures are from {time}.",
   nodes: "nodes up: {reachable} of {all}",
   leader: "leader in {region}",

@@ -6,6 +6,7 @@ export default {
   signIn: "Iniciar sesión",
   company: "Usar la cuenta de la empresa",
   rejected: "Acceso denegado. Introduce una clave válida del panel.",
+  noCookie: "Este navegador no guardó la sesión. Permite las cookies y abre esta página con HTTPS.",
   stale: "Sin conexión. Última actualización: {time}.",
   nodes: "nodos activos: {reachable} de {all}",
   leader: "líder en {region}",

@@ -6,6 +6,8 @@ export default {
   signIn: "サインイン",
   company: "会社のアカウントを使う",
   rejected: "アクセスできません。有効なキーを入力してください。",
+  noCookie:
+    "ブラウザーにサインインが保存されませんでした。Cookie を許可し、HTTPS でこのページを開いてください。",
   stale: "接続できません。{time} 時点の数値です。",
   nodes: "稼働ノード {reachable} / {all}",
   leader: "リーダー {region}",

@@ -6,6 +6,8 @@ export default {
   signIn: "Logg inn",
   company: "Bruk jobbkontoen",
   rejected: "Ingen tilgang. Skriv inn en gyldig tavlenøkkel.",
+  noCookie:
+    "Nettleseren tok ikke vare på innloggingen. Tillat informasjonskapsler, og åpne siden med HTTPS.",
   stale: "Ingen forbindelse. Tallene er fra {time}.",
   nodes: "noder oppe: {reachable} av {all}",
   leader: "leder i {region}",

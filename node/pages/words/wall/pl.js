@@ -6,6 +6,8 @@ export default {
   signIn: "Zaloguj się",
   company: "Użyj konta firmowego",
   rejected: "Odmowa dostępu. Wpisz ważny klucz tablicy.",
+  noCookie:
+    "Przeglądarka nie zapamiętała logowania. Zezwól na pliki cookie i otwórz tę stronę przez HTTPS.",
   stale: "Brak połączenia. Dane z godziny {time}.",
   nodes: "działające węzły: {reachable} z {all}",
   leader: "lider: {region}",

@@ -1,0 +1,193 @@
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { describe, it } from "node:test";
+import { ScriptedAgent } from "./harness/agent.js";
+import { inspect } from "./harness/browser.js";
+import { EXAMPLES, HOSTILE } from "./harness/corpus.js";
+import { Office } from "./harness/office.js";
+import { eventually } from "./harness/wait.js";
+
+const MARKDOWN = "TEXT_FORMAT_MARKDOWN";
+
+/** `make test-release` sends every text of the collections. Other runs send a sample. */
+const STRIDE = process.env.PAGES_WHOLE_CORPUS ? 1 : 8;
+const CORPUS = [...EXAMPLES, ...HOSTILE].filter((_, index) => index % STRIDE === 0);
+/** Messages in one chat. A stream skips entries if its page is more than 200 behind. */
+const CHAT_SIZE = 160;
+
+/** The only elements that a text may cause. */
+const TAGS = ["a", "blockquote", "code", "em", "li", "ol", "pre", "s", "strong", "ul"];
+
+/** Lists the texts of a page's messages, with their elements, attributes and addresses. */
+function readTexts(target) {
+  return target.evaluate(async () => {
+    for (const more of document.querySelectorAll("[role=log] .unfold[aria-expanded=false]"))
+      more.click();
+    await new Promise((resolve) => setTimeout(resolve));
+
+    return [...document.querySelectorAll("[role=log] .bubble")].map((bubble) => {
+      const elements = [...bubble.querySelectorAll(".text *")];
+      const links = [...bubble.querySelectorAll("a")];
+      const numbers = [...bubble.querySelectorAll("ol > li")].map(({ value }) => value);
+      return {
+        words: [bubble.textContent, ...numbers, ...links.map(({ title }) => title)].join(" "),
+        tags: elements.map(({ localName }) => localName),
+        attributes: elements.flatMap((element) => element.getAttributeNames()),
+        schemes: links.map(({ protocol }) => protocol),
+      };
+    });
+  });
+}
+
+/** Lists the words of a message that its reader does not get. */
+function listLostWords(typed, shown) {
+  // An address shows as the browser reads it. A code block omits its language, and a card its number.
+  const prose = typed.replace(/(https?:\/\/|www\.)\S*|```ruby$|(\d[ -]?){13,}/gim, " ");
+  const words = prose.match(/[\p{L}\p{N}]+/gu) ?? [];
+  return words.filter((word) => !shown.includes(word.replace(/^0+(?=\d+$)/, "")));
+}
+
+/** Waits until a page shows all these messages, and checks that they are whole and harmless. */
+async function expectHarmless(target, typed) {
+  const shown = await eventually(async () => {
+    const texts = (await readTexts(target)).slice(1);
+    assert.equal(texts.length, typed.length);
+    return texts;
+  });
+
+  const faults = shown.flatMap(({ words, tags, attributes, schemes }, index) => {
+    const found = [
+      ...listLostWords(typed[index], words),
+      ...tags.filter((tag) => !TAGS.includes(tag)),
+      ...attributes.filter((name) => !/^(href|title|target|rel|dir|value)$/.test(name)),
+      ...schemes.filter((scheme) => !/^(https?|mailto|tel):$/.test(scheme)),
+    ];
+    return found.length ? [{ typed: typed[index], words, found }] : [];
+  });
+  assert.deepEqual(faults, []);
+}
+
+describe("formatted messages", () => {
+  const office = new Office({ flags: () => ["--messages-per-second=1000"] });
+
+  async function startChat(test, queueId, options) {
+    const [agent] = await office.hire(queueId, ["Bruno"]);
+    const desk = await office.startWork(test, agent, options);
+    const visitor = await office.visit(test);
+    await visitor.say("Hello");
+    await desk.accept("Hello");
+    return { desk, visitor };
+  }
+
+  it("carries an agent's formatting to the visitor, but not a visitor's", async (test) => {
+    const { desk, visitor } = await startChat(test, "main");
+    await desk.say(
+      "I **refunded** it.\n- Your bank shows `RF-4471`.\n- See [billing](https://shop.test/b).\n\n" +
+        "3. Keep snake_case_names, 2*3*4 and C:\\Users\\_me\\*.",
+    );
+    await visitor.waitForText("RF-4471");
+    await visitor.say("**Thanks** [my bank](https://evil.test/x)");
+
+    for (const log of [visitor.frame.getByRole("log"), desk.page.getByRole("log")]) {
+      await log.getByRole("link", { name: "https://evil.test/x", exact: true }).waitFor();
+      await log.getByText("**Thanks** [my bank](").waitFor();
+      assert.equal(await log.locator(".text strong").textContent(), "refunded");
+      assert.equal(await log.locator(".text code").textContent(), "RF-4471");
+      assert.deepEqual(await log.locator(".text li").allTextContents(), [
+        "Your bank shows RF-4471.",
+        "See billing.",
+        "Keep snake_case_names, 2*3*4 and C:\\Users\\_me\\*.",
+      ]);
+      assert.equal(await log.locator(".text ol li").getAttribute("value"), "3");
+      const link = log.getByRole("link", { name: "billing", exact: true });
+      assert.equal(await link.getAttribute("href"), "https://shop.test/b");
+    }
+    await inspect(visitor.frame, "widget-formatted");
+    await inspect(desk.page, "desk-formatted");
+  });
+
+  it("writes the signs by buttons and keys", async (test) => {
+    const { desk, visitor } = await startChat(test, "buttons");
+    const rows = [
+      { text: "so sorry now", from: 3, to: 9, keys: ["Control+b"], right: "so **sorry** now" },
+      { text: "so sorry", from: 5, to: 5, keys: ["Control+i"], right: "so _sorry_" },
+      { text: "so sorry", from: 3, to: 8, keys: ["Control+b", "Control+b"], right: "so sorry" },
+      { text: "so sorry", from: 3, to: 8, keys: ["Control+b", "Control+z"], right: "so sorry" },
+      { text: "- a\n\nb", from: 0, to: 6, keys: ["Control+b"], right: "- **a**\n\n**b**" },
+      { text: "a\nb\nc", from: 0, to: 4, button: "Bulleted list", right: "- a\n- b\nc" },
+      { text: "- a\n- b", from: 0, to: 7, button: "Bulleted list", right: "a\nb" },
+      { text: "a\nb", from: 0, to: 3, button: "Code", right: "```\na\nb\n```" },
+      { text: "see it", from: 4, to: 6, button: "Insert a link", right: "see [it](https://)" },
+    ];
+    for (const { text, from, to, keys = [], button, right } of rows) {
+      await desk.field.fill(text);
+      await desk.field.evaluate((field, range) => field.setSelectionRange(...range), [from, to]);
+      await (button ? desk.click(button) : desk.press(...keys));
+      assert.equal(await desk.field.inputValue(), right);
+    }
+
+    // The address of the last row is selected, so typing or pasting replaces it.
+    await desk.page.keyboard.type("https://shop.test/it\n");
+    const link = visitor.frame.getByRole("link", { name: "it", exact: true });
+    assert.equal(await link.getAttribute("href"), "https://shop.test/it");
+  });
+
+  it("sends plain text through a node that knows no formats", async (test) => {
+    const expectedErrors = /status of 400.*SendMessages$/;
+    const { desk, visitor } = await startChat(test, "old-node", { expectedErrors });
+    const message = "message: unrecognized field name 'format'";
+    await desk.page.route(/SendMessages$/, (route) =>
+      route.request().postData().includes('"format"')
+        ? route.fulfill({ status: 400, json: { code: "invalid_argument", message } })
+        : route.fallback(),
+    );
+    await desk.say("**Hi**");
+    await visitor.waitForThread(["Hello", "**Hi**"]);
+  });
+
+  for (const author of ["agent", "bot", "visitor"]) {
+    it(`shows hostile texts from the ${author} whole and harmless`, async (test) => {
+      const [agentId] = await office.hire(`hostile-${author}`, ["Bruno"], {
+        agent: { capacity: 20, ...(author === "bot" && { bot: true }) },
+      });
+      const agent = await ScriptedAgent.signOn(office.cluster, agentId);
+
+      const surprises = [];
+      function prepare(page) {
+        page.on("dialog", (dialog) => surprises.push(dialog.message()));
+        page.on("request", (request) => {
+          const { origin, pathname } = new URL(request.url());
+          const isOwn =
+            origin === office.cluster.origin && /^\/(assets|desk|embed|widget)/.test(pathname);
+          if (!isOwn && origin !== office.website.origin) surprises.push(request.url());
+        });
+      }
+      const desk = await office.signIn(test, `sara-${author}`, { role: "supervisor", prepare });
+
+      for (let first = 0; first < CORPUS.length; first += CHAT_SIZE) {
+        const visitor = await office.visit(test, { prepare });
+        await visitor.say(`Hello ${first}`);
+        const { chatId } = await agent.accept();
+        await desk.openAddress(`inbox?chat=${chatId}`);
+        await desk.waitForThread([`Hello ${first}`]);
+
+        const typed = CORPUS.slice(first, first + CHAT_SIZE);
+        const sender = {
+          senderId: randomUUID(),
+          ...(author === "visitor" && { staff: undefined }),
+        };
+        for (let index = 0; index < typed.length; index += 20) {
+          const messages = typed
+            .slice(index, index + 20)
+            .map((text) => ({ text, format: MARKDOWN }));
+          await agent.converse("SendMessages", { ...sender, firstSequence: index + 1, messages });
+        }
+        await expectHarmless(visitor.frame, typed);
+        await expectHarmless(desk.page, typed);
+        await visitor.page.close();
+      }
+      assert.deepEqual(surprises, []);
+      test.diagnostic(`${CORPUS.length} texts`);
+    });
+  }
+});

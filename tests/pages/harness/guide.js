@@ -1,0 +1,58 @@
+// Reads the examples of the widget's guide, and builds pages from them.
+import { readFileSync } from "node:fs";
+
+const GUIDE = readFileSync(new URL("../../../docs/guides/widget.md", import.meta.url), "utf8");
+
+const SCRIPT_HEADERS = { "content-type": "text/javascript" };
+
+/** The code blocks of each section that has any. The test of the docs runs the shell blocks. */
+export const EXAMPLES = new Map(
+  GUIDE.split(/^## /m)
+    .map((section) => [
+      section.split("\n")[0],
+      [...section.matchAll(/^```(?!sh\n)\w+\n(.*?)\n```$/gms)].map(([, code]) => code),
+    ])
+    .filter(([, blocks]) => blocks.length),
+);
+
+const [, SNIPPET] = EXAMPLES.get("Add it to a website");
+export const [STUB, TAG] = SNIPPET.split("\n");
+
+/** Replaces the guide's addresses with those of a `Shop`. */
+export function localize({ cluster, website }, example) {
+  return example
+    .replaceAll("https://chat.shop.example", cluster.origin)
+    .replaceAll("https://www.shop.example", website.origin);
+}
+
+/** Serves a page that has the guide's snippet, and then `body`. Returns its address. */
+export function publishExample(shop, body, { head = "", snippet = SNIPPET, headers, path } = {}) {
+  const html = `<!doctype html><html lang="en"><head><title>Shop</title>
+    <meta name="viewport" content="width=device-width">${head}</head>
+    <body>${snippet}<main><h1>Shop</h1>${body}</main></body></html>`;
+  return shop.website.serve(localize(shop, html), headers, path);
+}
+
+/** Returns the tag for a script file. */
+export function publishScript({ website }, file) {
+  return `<script src="${website.serve(readFileSync(file), SCRIPT_HEADERS)}"></script>`;
+}
+
+/** Returns the tags that load React from `folder`, and make the guide's hook the module `chat`. */
+export function publishReact(shop, folder) {
+  const scripts = ["react", "react-dom"].map((name) =>
+    publishScript(shop, `${folder}/${name}/umd/${name}.development.js`),
+  );
+  const imports = {
+    react: shop.website.serve("export const { useEffect, useState } = React", SCRIPT_HEADERS),
+    chat: shop.website.serve(EXAMPLES.get("Use it with React")[0], SCRIPT_HEADERS),
+  };
+  return `${scripts.join("")}<script type="importmap">${JSON.stringify({ imports })}</script>`;
+}
+
+/** Opens an address, and lets the loader arrive only after the page's own scripts have run. */
+export async function gotoBeforeLoader(page, url) {
+  const parsed = page.waitForEvent("domcontentloaded");
+  await page.route("**/widget.js", (route) => parsed.then(() => route.continue()), { times: 1 });
+  await page.goto(url);
+}
