@@ -8,7 +8,7 @@ use crate::commands::cluster::{
     self, backup, bots, channels, deliveries, deploy, email, hooks, wait,
 };
 use crate::commands::command_line::{completion, context, man};
-use crate::commands::configuration::{apply, config, coverage, plan, schedules};
+use crate::commands::configuration::{apply, config, coverage, plan, schedules, topics};
 use crate::commands::security::{accounts, audit, certs, keys, visitors};
 use crate::commands::testing::{demo, drill, load, trial};
 use crate::commands::troubleshooting::{doctor, support};
@@ -76,6 +76,9 @@ pub enum CliCommand {
     /// List, test and replay webhooks
     #[command(subcommand)]
     Hooks(hooks::HooksCommand),
+    /// Check which topic a question matches
+    #[command(subcommand)]
+    Topics(topics::TopicsCommand),
     /// Check a bot with a sample turn
     #[command(subcommand)]
     Bots(bots::BotsCommand),
@@ -102,7 +105,7 @@ pub enum CliCommand {
     #[command(subcommand)]
     Chats(chats::ChatsCommand),
     /// Report service level, times and ratings of past days
-    Report(report::ReportCommand),
+    Report(Box<report::ReportCommand>),
     /// Apply a configuration file
     Apply(apply::ApplyCommand),
     /// Replay past days with other staff, hours or rules
@@ -223,10 +226,11 @@ pub async fn run(cli: Cli, output: Output) -> Result<(), CliError> {
         CliCommand::Channels(command) => channels::run(&connect()?, command).await,
         CliCommand::Hooks(command) => hooks::run(&connect()?, command).await,
         CliCommand::Bots(command) => bots::run(&connect()?, command).await,
+        CliCommand::Topics(command) => topics::run(&connect()?, command).await,
         CliCommand::Agents(command) => agents::run(&connect()?, command).await,
         CliCommand::Queues(command) => queues::run(&connect()?, command).await,
         CliCommand::Chats(command) => chats::run(&connect()?, command).await,
-        CliCommand::Report(command) => report::run(&connect()?, command).await,
+        CliCommand::Report(command) => report::run(&connect()?, *command).await,
         CliCommand::Emergency(command) => emergency_close::run(&connect()?, command).await,
         CliCommand::Apply(command) => apply::run(&connect()?, command).await,
         CliCommand::Plan(command) => plan::run(&connect()?, command).await,

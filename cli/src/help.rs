@@ -25,7 +25,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ),
     (
         "Configuration",
-        &["apply", "plan", "config", "schedules", "coverage"],
+        &["apply", "plan", "config", "topics", "schedules", "coverage"],
     ),
     (
         "Cluster",

@@ -6,6 +6,13 @@ workspace:
   translators:
     - {id: local, provider: apertium, url: "https://apertium.example", visitor_languages: [es], agent_languages: [en], queues: [support]}
     - {id: model, provider: openai, url: "https://models.example/v1", api_key_secret: model-key, model: small, visitor_languages: [ja, pl], agent_languages: [en], timeout: 8s}
+  topics:
+    - {id: billing, name: Billing, skill: billing, examples: [I was charged twice, "Where is my invoice?"]}
+    - {id: quote, queue: sales, examples: [I would like a quote, "What does the larger plan cost?"]}
+  embeddings_url: https://models.example/v1
+  embeddings_model: multilingual
+  embeddings_api_key_secret: model-key
+  embeddings_queues: [support]
   order: deadline
   capacity_costs:
     - {channel: chat, weight: 1}
@@ -13,7 +20,7 @@ workspace:
     - {channel: sms, weight: 1, interrupting: true}
   email_unread_after: 5m
   email_signature: "Kind regards,\n{{agent_name}} · {{workspace_name}}"
-  support_addresses: [{address: help@shop.example, queue: support, language: en}]
+  support_addresses: [{address: help@shop.example, queue: support, topic_queues: [sales], language: en}]
   review_sample_size: 5
   scorecard:
     - {id: solved, text: "Was the request solved?", weight: 3}
@@ -24,7 +31,7 @@ workspace:
     - {id: crm, url: "https://crm.example/events", signing_secrets: [crm-key], events: [chat_closed], queues: [support], include_contact: true}
     - {id: slack, url_secret: slack-url, format: slack}
   channels:
-    - {id: telegram, provider: telegram, queue: support, language: en, token_secret: telegram-token, api_url: "https://api.telegram.org", idle_timeout: 8m}
+    - {id: telegram, provider: telegram, queue: support, topic_queues: [sales], language: en, token_secret: telegram-token, api_url: "https://api.telegram.org", idle_timeout: 8m}
     - id: whatsapp
       provider: whatsapp
       queue: support
@@ -62,7 +69,7 @@ workspace:
       reinvite_after_decline: 45d
       uninvited_share: 20%
       origins: ["https://shop.example", "https://*.shop.example"]
-      queues: [support]
+      queues: [support, sales]
       public_keys:
         - |
           -----BEGIN PUBLIC KEY-----

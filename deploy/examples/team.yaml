@@ -4,6 +4,12 @@ workspace:
   name: Acme
   widgets:
     - {id: shop, origins: ["https://*.shop.example"], queues: [support], show_team: true}
+  topics:
+    - id: payments
+      skill: billing
+      examples: [I was charged twice, My card was declined, The payment failed, The amount is wrong]
+    - id: delivery
+      examples: [Where is my order?, My parcel is late, When will it arrive?, Do you ship abroad?]
 
 regions:
   - {id: eu, name: Europe, time_zone: Europe/Lisbon, schedule: eu-day, neighbors: [us, ap]}

@@ -159,7 +159,7 @@ groups:
         expr: sum by (meridian_cluster, meridian_node) (increase(meridian_paid_calls_total{result="daily_limit"}[15m])) > 0
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.meridian_node }} has reached its daily limit for language models or translators"
+          summary: "Node {{ $labels.meridian_node }} has reached its daily limit for models or translators"
           runbook_url: docs/operate/runbooks/spending-limit-reached.md
 
   - name: meridian-storage

@@ -291,7 +291,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, meridian_cluster: c, meridian_node: "1"}
             exp_annotations:
-              summary: "Node 1 has reached its daily limit for language models or translators"
+              summary: "Node 1 has reached its daily limit for models or translators"
               runbook_url: docs/operate/runbooks/spending-limit-reached.md
 
   - interval: 1m

@@ -116,6 +116,12 @@ def list_parts(is_smallest):
             (*BROWSER, need_tools("apertium")),
         ),
         Part(
+            "meaning",
+            "English examples route questions in five other languages, with a real embedding model",
+            PROGRAMS + f'python3 -B tests/meaning/measure.py "$MERIDIAN_BIN" {TOOLS}',
+            (COMPILER, need_tools("embeddings")),
+        ),
+        Part(
             "frameworks",
             "the widget works with real Turbo, React Router and Bootstrap",
             PROGRAMS + "cd tests/pages && node run.js frameworks/websites.js",

@@ -204,6 +204,20 @@ install_apertium() {
   install_packages "${packages[@]}"
 }
 
+# Installs llama.cpp, and converts a multilingual embedding model for it.
+install_embeddings() {
+  local tools="$TOOLS/embeddings"
+  install_from_conda llama 'llama.cpp=9222=cpu*'
+  [ -e "$tools/model.gguf" ] && return
+
+  install_venv
+  echo "setup: converting an embedding model into $tools"
+  python3 -m venv --clear "$tools"
+  "$tools/bin/pip" install --quiet --disable-pip-version-check --only-binary :all: \
+    gguf==0.19.0 huggingface_hub==2.8.0 safetensors==0.8.0
+  "$tools/bin/python" "$ROOT/tests/meaning/convert.py" "$tools/model.gguf"
+}
+
 # Installs pebble, an ACME CA for tests, and its DNS server.
 install_pebble() {
   has_command pebble || install_packages pebble

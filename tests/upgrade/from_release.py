@@ -79,11 +79,11 @@ class Node:
         self.peer_address = f"127.0.0.1:{peer_port}"
         self.process = None
 
-    def start(self, programs):
+    def start(self, programs, more_flags=STEADY_FLAGS):
         flags = [f"--node-id={self.number}", "--region=eu", f"--data-dir={self.data}"]
         flags += [f"--listen=127.0.0.1:{self.port}", f"--peer-listen={self.peer_address}"]
         with self.log.open("a") as log:
-            command = [programs / "meridian-node", *flags, *STEADY_FLAGS]
+            command = [programs / "meridian-node", *flags, *more_flags]
             self.process = subprocess.Popen(command, stdout=log, stderr=log)
 
     def stop(self):

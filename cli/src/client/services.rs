@@ -41,6 +41,7 @@ service_clients! {
     api::privacy_service_client::PrivacyServiceClient<Channel>,
     api::report_service_client::ReportServiceClient<Channel> => usize::MAX,
     api::supervisor_service_client::SupervisorServiceClient<Channel> => MESSAGE_BYTES_MAX,
+    api::topic_service_client::TopicServiceClient<Channel>,
     api::visitor_service_client::VisitorServiceClient<Channel>,
     tonic_health::pb::health_client::HealthClient<Channel>,
 }

@@ -79,6 +79,7 @@ const COMMANDS_TESTED_ELSEWHERE: &[(&str, &str)] = &[
         "node/tests/integration/files/delivery.rs",
     ),
     ("meridian channels ", "cli/tests/integration/channels.rs"),
+    ("meridian topics ", "tests/pages/try.test.js"),
     ("meridian hooks ", "cli/tests/integration/hooks.rs"),
     ("meridian load", "cli/tests/integration/load.rs"),
     ("wait; meridian load", "cli/tests/integration/load.rs"),

@@ -18,6 +18,7 @@ mod preview;
 mod source_limits;
 mod supervisor;
 mod thread;
+mod topic_guess;
 mod visitor;
 mod visitor_presence;
 mod wallboard;
@@ -48,7 +49,7 @@ pub fn install(
     contacts::install(context, integrations, registry);
     conversation::install(context, integrations, presence.clone(), registry);
     inbox::install(context, rows.clone(), registry);
-    pages::install(context, registry);
+    pages::install(context, integrations, registry);
     supervisor::install(context, registry);
     visitor::install(context, integrations, inviter.clone(), presence, registry);
     inviter

@@ -3,16 +3,18 @@
 use meridian_core::state::State;
 use meridian_proto::livechat::v1::DisplayNames;
 
-/// Returns the names of all queues, regions and teams that have one.
+/// Returns the names of all queues, regions, teams and topics that have one.
 pub(super) fn list_display_names(state: &State) -> DisplayNames {
     let queues = state.queues().values();
     let regions = state.regions().values();
     let teams = state.roster().teams().values();
+    let topics = state.workspace().topics.iter();
 
     DisplayNames {
         queues: collect_names(queues.map(|queue| (queue.id.as_str(), &queue.name))),
         regions: collect_names(regions.map(|region| (region.id.as_str(), &region.name))),
         teams: collect_names(teams.map(|team| (team.id.as_str(), &team.name))),
+        topics: collect_names(topics.map(|topic| (topic.id.as_str(), &topic.name))),
     }
 }
 

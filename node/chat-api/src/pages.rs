@@ -10,7 +10,8 @@ use meridian_admission::request::{principal_of, visitor_origin};
 use meridian_core::ids::{Actor, AgentId, ChatId};
 use meridian_core::model::Phase;
 use meridian_core::model::conversation::EntryList;
-use meridian_core::model::reason::{CandidateVerdict, DecisionReason};
+use meridian_core::model::reason::{Candidate, CandidateVerdict, DecisionReason};
+use meridian_core::model::timeline::{EventKind, TimelineEvent};
 use meridian_core::state::{Chat, State};
 use meridian_engine::context::NodeContext;
 use meridian_engine::convert::ConfigValue as _;
@@ -19,8 +20,10 @@ use meridian_engine::convert::view;
 use meridian_engine::driver::Driver;
 use meridian_engine::images::format_image_url;
 use meridian_identity::credentials::AccessRole;
+use meridian_integrations::Integrations;
 use meridian_integrations::bots::answers::{ReplyAudience, ReplyContext, ReplyIndex};
 use meridian_integrations::email::format_signature;
+use meridian_integrations::matching::{QuestionMatcher, QuestionSource};
 use meridian_proto::livechat::v1::page_service_server::{PageService, PageServiceServer};
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::to_timestamp;
@@ -34,11 +37,12 @@ use crate::thread::VisitorThread;
 use crate::wallboard::WallboardFeed;
 
 /// Serves `PageService`.
-pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
+pub(super) fn install(context: &NodeContext, integrations: &Integrations, registry: &mut Registry) {
     let email_from = context.settings.email.email_from.as_ref();
     let handler = PageHandler {
         driver: context.driver.clone(),
         board: WallboardFeed::new(context.driver.clone()),
+        matcher: integrations.matcher.clone(),
         replies: ReplyIndex::default(),
         email_from: email_from
             .map(|from| from.email.to_string())
@@ -51,6 +55,7 @@ pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
 pub struct PageHandler {
     driver: Arc<Driver>,
     board: Arc<WallboardFeed>,
+    matcher: Arc<QuestionMatcher>,
     replies: ReplyIndex,
     /// The address from which this node sends email; empty = none.
     email_from: String,
@@ -76,8 +81,41 @@ fn build_reply_context(
     ReplyContext::new(state, chat, name).prefer_language(chat.language.served.as_ref())
 }
 
+/// Returns `topic` or `topic_lapsed` if the skill of a chat's topic had a part in an offer.
+fn find_topic_rule(
+    state: &State,
+    chat: &Chat,
+    offer: &TimelineEvent,
+    chosen: &Candidate,
+) -> Option<&'static str> {
+    // The visitor's own agent goes first, whatever the topic.
+    if matches!(chosen.reason, DecisionReason::Affinity(_)) {
+        return None;
+    }
+    let mut reasons = offer.candidates.iter().map(|c| &c.reason);
+    if reasons.any(|reason| matches!(reason, DecisionReason::Topic(_))) {
+        return Some("topic");
+    }
+
+    // A guess that came after the offer had no part in it.
+    let mut later = chat.events.iter().filter(|event| event.index > offer.index);
+    if later.any(|event| event.kind == EventKind::TopicGuessed) {
+        return None;
+    }
+
+    chat.guess.find_skill_topic(state.workspace())?;
+    let skill = chat.guess.skill.as_ref()?;
+    let agent = &state.agents().get(&chosen.agent)?.config;
+    let has_skill = agent.skills.iter().any(|own| own.skill == *skill);
+    (!has_skill && !agent.bot).then_some("topic_lapsed")
+}
+
 /// Returns the recipient and the rules of the latest offer to `agent`; empty = to any agent.
-fn explain_offer<'a>(chat: &'a Chat, agent: &str) -> Option<(&'a AgentId, Vec<String>)> {
+fn explain_offer<'a>(
+    state: &State,
+    chat: &'a Chat,
+    agent: &str,
+) -> Option<(&'a AgentId, Vec<String>)> {
     let (event, chosen) = chat.events.iter().rev().find_map(|event| {
         let mut chosen = event
             .candidates
@@ -93,10 +131,12 @@ fn explain_offer<'a>(chat: &'a Chat, agent: &str) -> Option<(&'a AgentId, Vec<St
         .candidates
         .iter()
         .filter(|c| c.verdict == CandidateVerdict::Eligible);
-    let mut rules = Vec::new();
+    let topic_rule = find_topic_rule(state, chat, event, chosen);
+    let mut rules = Vec::from_iter(topic_rule.map(str::to_owned));
     for candidate in [chosen].into_iter().chain(outranked) {
         let rule = match candidate.reason {
             DecisionReason::OnlyFreeAgent(_) => "only_free",
+            DecisionReason::Topic(_) => continue,
             _ => view::rule_name(candidate.rule()),
         };
         if !rules.iter().any(|known| known == rule) {
@@ -187,8 +227,9 @@ impl PageService for PageHandler {
             .await?;
         let named = self.driver.state().chats().get(&id).cloned();
         let chat = named.unwrap_or(original);
-        let (offer, now_ms) = (explain_offer(&chat, &request.agent_id), self.driver.now());
+        let now_ms = self.driver.now();
         let state = self.driver.state();
+        let offer = explain_offer(&state, &chat, &request.agent_id);
         let agent = request.agent_id.into();
         Ok(Response::new(GetChatContextResponse {
             chat: Some(view::agent_chat_to_api(&state, &chat, &agent)),
@@ -228,7 +269,13 @@ impl PageService for PageHandler {
                 .replies
                 .load_library(&self.driver, &chat.queue, ReplyAudience::Staff)
                 .await;
-            library.find_replies(&request.question, &context)
+            // The desk asks after each message of the visitor, whose limits therefore apply.
+            let source = QuestionSource::from(&*chat);
+            let meaning = self
+                .matcher
+                .score_meaning(&library.examples, &source, &request.question)
+                .await;
+            library.find_replies(&request.question, &meaning, &context)
         } else {
             let state = self.driver.state();
             let reply = state.roster().saved_replies().get(&request.reply_id);

@@ -35,6 +35,7 @@ use meridian_engine::rewrite::record_feedback;
 use meridian_identity::credentials::{AccessRole, tokens};
 use meridian_integrations::Integrations;
 use meridian_integrations::email::service::{EmailCaller, EmailHandler};
+use meridian_integrations::topics::TopicGuesser;
 use meridian_proto::livechat::v1::visitor_service_server::{VisitorService, VisitorServiceServer};
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::to_timestamp;
@@ -48,6 +49,7 @@ use crate::chat_stream;
 use crate::source_limits::{SourceLimits, start_error_to_status};
 use crate::thread::VisitorThread;
 use crate::thread::start::ChatStarter;
+use crate::topic_guess::{guess_start, list_allowed_queues};
 use crate::visitor_presence::VisitorPresence;
 
 /// A larger start is validated before it waits, so that the write queue holds little memory.
@@ -69,6 +71,13 @@ fn authorize_start(
 ) -> Result<StartChatRequest, Status> {
     if !principal.covers_queue(&request.queue_id) {
         return Err(permission_denied("this API key is not made for that queue"));
+    }
+
+    let mut others = request.topic_queue_ids.iter();
+    if !others.all(|queue| principal.covers_queue(queue)) {
+        return Err(permission_denied(
+            "this API key is not made for every queue in topic_queue_ids",
+        ));
     }
 
     match &principal.scope {
@@ -93,6 +102,7 @@ fn check_anonymous_fields(request: &StartChatRequest) -> Result<(), Status> {
         ("channel", !request.channel.is_empty()),
         ("kind", !request.kind.is_empty()),
         ("skills", !request.skills.is_empty()),
+        ("topic_queue_ids", !request.topic_queue_ids.is_empty()),
         ("visitor_id", !request.visitor_id.is_empty()),
         ("preferred_agent_id", !request.preferred_agent_id.is_empty()),
     ];
@@ -178,6 +188,7 @@ pub(super) fn install(
         presence,
         source_limits: SourceLimits::new(&context.settings),
         email: integrations.email.clone(),
+        topics: integrations.topics.clone(),
         inviter,
     };
     registry.add_service(VisitorServiceServer::new(handler));
@@ -191,6 +202,7 @@ struct StartCall<'a> {
     caller: &'a EmailCaller,
     visit: Option<&'a WidgetVisit>,
     source: u64,
+    guessed_topic: Option<String>,
 }
 
 /// Implements `VisitorService`.
@@ -199,6 +211,7 @@ pub struct VisitorHandler {
     presence: Arc<VisitorPresence>,
     source_limits: SourceLimits,
     email: Arc<EmailHandler>,
+    topics: Arc<TopicGuesser>,
     inviter: Arc<Inviter>,
 }
 
@@ -249,6 +262,7 @@ impl VisitorHandler {
             caller,
             visit,
             source,
+            guessed_topic,
         } = call;
         if let Some(running) = starter.find_running(&self.driver, &id.id) {
             return Ok(Some(StartChatResponse {
@@ -268,7 +282,11 @@ impl VisitorHandler {
                 .verify_token(&visit.widget, &request.invitation_token)?;
             Some((find_shown_text(&visit.widget, &token)?, token))
         });
+        let accepted = invitation.as_ref().map(|(_, token)| token.rule.as_str());
+        let allowed_queues = list_allowed_queues(&request, visit, accepted);
         let (mut new, unreadable) = self.new_chat(request)?;
+        new.guessed_topic = guessed_topic;
+        new.allowed_queues = allowed_queues;
         starter.complete_chat(&self.driver.state(), &mut new, visit);
         new.visit.source = SourceDigest::new(source);
         if let Some((text, _)) = invitation {
@@ -387,6 +405,8 @@ impl VisitorHandler {
                 previous_chat: non_empty(request.previous_chat_id),
                 ..VisitContext::default()
             }),
+            guessed_topic: None,
+            allowed_queues: Vec::new(),
         };
         Ok((new, ignored))
     }
@@ -534,6 +554,14 @@ impl VisitorService for VisitorHandler {
         let request = authorize_start(&principal, request.into_inner())?;
         let id = request_key(&request.request_id, &request)?;
 
+        // The wait for a provider must not hold a write permit, nor repeat after a stale view.
+        let guessed_topic = if self.topics.has_topics() {
+            let guess = guess_start(&self.driver, &self.topics, &request, visit, source);
+            Box::pin(guess).await
+        } else {
+            None
+        };
+
         if request.encoded_len() <= RESERVING_BYTES_MAX {
             self.driver.reserve_new_chat(&mut origin).await?;
         }
@@ -543,6 +571,7 @@ impl VisitorService for VisitorHandler {
             caller: &caller,
             visit,
             source,
+            guessed_topic,
         };
 
         let mut starter = self.identify_starter(&principal, visit, &request).await?;

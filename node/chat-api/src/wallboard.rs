@@ -295,6 +295,7 @@ fn summarize_queues(mut queues: Vec<(QueueState, Millis)>, now: UtcTime) -> Wall
 fn select_names(board: &Wallboard, state: &State) -> DisplayNames {
     let mut names = list_display_names(state);
     names.teams.clear();
+    names.topics.clear();
     names.queues.retain(|id, _| {
         let mut shown = board.queues.iter().flat_map(|queue| &queue.state);
         *id == board.oldest_queue_id

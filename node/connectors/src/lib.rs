@@ -5,6 +5,7 @@
 
 pub mod bot;
 pub mod channel;
+pub mod embeddings;
 pub mod http;
 pub mod openai;
 pub mod signature;

@@ -66,7 +66,7 @@ pub enum OpenAiError {
     Truncated,
 }
 
-fn advise(status: u16) -> &'static str {
+pub(crate) fn advise(status: u16) -> &'static str {
     match status {
         400 | 422 => "; check the model's name, and that it supports JSON schemas",
         401 | 403 => "; check the API key",
@@ -102,7 +102,8 @@ pub async fn complete(
         });
     }
 
-    let mut request = HttpRequest::post_json(build_url(&endpoint.base_url)?, &body);
+    let mut request =
+        HttpRequest::post_json(build_url(&endpoint.base_url, "chat/completions")?, &body);
     request.response_bytes_max = RESPONSE_BYTES_MAX;
     if let Some(key) = &endpoint.api_key {
         request = request.with_header("authorization", format!("Bearer {key}"));
@@ -116,12 +117,12 @@ pub async fn complete(
 }
 
 /// Appends the method's path, and keeps a query.
-fn build_url(base: &str) -> Result<String, HttpError> {
+pub(crate) fn build_url(base: &str, method: &str) -> Result<String, HttpError> {
     let mut url = parse_url(base)?;
     let path = url.path().trim_end_matches('/');
-    let path = path.trim_end_matches("/chat/completions").to_owned();
+    let path = path.trim_end_matches(&format!("/{method}")).to_owned();
 
-    url.set_path(&format!("{path}/chat/completions"));
+    url.set_path(&format!("{path}/{method}"));
     Ok(url.into())
 }
 
@@ -143,7 +144,11 @@ mod tests {
     #[test]
     fn appends_the_path_once_and_keeps_the_query() {
         for base in ["v1", "v1/", "v1/chat/completions"] {
-            let url = build_url(&format!("https://llm.example/{base}?v=2")).unwrap();
+            let url = build_url(
+                &format!("https://llm.example/{base}?v=2"),
+                "chat/completions",
+            )
+            .unwrap();
             assert_eq!(url, "https://llm.example/v1/chat/completions?v=2");
         }
     }

@@ -418,6 +418,7 @@ impl State {
                     self.index_chat(chat);
                 }
                 Deadline::Language(chat) => self.end_language_wait(chat),
+                Deadline::Guess(chat) => self.check_guessed_queue(chat),
                 Deadline::MaxWait(chat) => self.on_max_wait(chat),
                 Deadline::Backlog(chat) => self.on_backlog_due(chat),
                 Deadline::Pending(chat) => self.on_pending_due(chat),

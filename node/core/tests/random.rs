@@ -32,7 +32,7 @@ agent a2 eu langs=pt-BR,es queues=a,b:1:2 cap=3 skills=billing:4 team=red interr
 agent a3 us langs=en:fluent queues=b,c cap=1 schedule=night share=300
 agent b1 us langs=en,es queues=a,c cap=9 bot
 agent b2 eu langs=es,pt queues=a,b cap=3 bot
-workspace acme fallbacks=ca:es+en capacity_costs=chat:1,chat/sales:2,sms:1! break_after=2h min_break=5m bots=b2
+workspace acme fallbacks=ca:es+en capacity_costs=chat:1,chat/sales:2,sms:1! break_after=2h min_break=5m bots=b2 topics=bill/billing/,tob//b,toa/billing/a,toc/k1/c
 agent a4 us langs=en,ca queues=a:1:1,b cap=4 skills=billing:9 ramp=1h:1,3h:2 interrupt_capacity=2";
 
 /// The steps of the outbox. `addresses` gives every answered chat an address.
@@ -50,13 +50,15 @@ const OUTBOX_LINES: [&str; 10] = [
 ];
 
 /// The steps of a chat that a bot holds or has parked.
-const BOT_LINES: [&str; 14] = [
+const BOT_LINES: [&str; 16] = [
     "say visitor CHAT hi",
     "say visitor CHAT hi",
     "say visitor CHAT hi",
     "say visitor CHAT thanks pick=solved",
     "say visitor CHAT help pick=person",
     "person CHAT",
+    "say visitor CHAT hi guess=tob",
+    "answer BOT CHAT then=hand_over guess=toa",
     "answer BOT CHAT hello",
     "answer BOT CHAT hello choices=solved,person",
     "answer BOT CHAT late turn=1",
@@ -123,8 +125,9 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
             let more = ["", " vip", " channel=sms", " kind=sales", " region=eu", " region=us", " preferred_agent=a1", " lease=20s", " lease=5s topic=help", " lease=20s topic=help", " via=email topic=help"];
             let more = more[(n / 4) as usize % more.len()];
             let skill = if s < 9 { String::new() } else { format!(" skills=billing:{s}") };
+            let guess = ["", " allow=a,b,c", " allow=a,b,c guess=bill", " allow=a,b,c guess=tob", " allow=a guess=toa", " allow=c guess=toc"][(p + s) as usize % 6];
             let visitor = ["v0 source=2", "v1 source=1", "browser/w:2 source=1 source_max=3", "browser/w:3 source=1"][v as usize];
-            ScriptStep::Line(format!("chat {c} {queue} langs={l} priority={p} weight={w} visitor={visitor}{skill}{more}{}", request_id_arg(id)))
+            ScriptStep::Line(format!("chat {c} {queue} langs={l} priority={p} weight={w} visitor={visitor}{skill}{more}{guess}{}", request_id_arg(id)))
         }),
         2 => (0..40u32, 1..4u64).prop_map(|(n, node)| ScriptStep::Line(format!("ready k{n} {node}"))),
         1 => (chat.clone(), 0..6u32).prop_map(|(c, id)| ScriptStep::Line(format!("leave {c}{}", request_id_arg(id)))),
@@ -138,12 +141,12 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
         1 => (agent.clone(), prop_oneof![Just("break"), Just("finishing"), Just("lose"), Just("close"), Just("offline")]).prop_map(|(a, p)| ScriptStep::Line(format!("{p} {a}"))),
         1 => (1..4u64).prop_map(|n| ScriptStep::Line(format!("nodelost {n}"))),
         6 => who.prop_map(|(a, _, n)| ScriptStep::Line(format!("held {a} {n}"))),
-        3 => (chat.clone(), prop_oneof![Just("visitor"), Just("@script"), agent.clone()], 0..7usize).prop_map(|(c, by, n)| {
-            let (verb, rest) = [("say", "hi"), ("say", "hi via=email"), ("say", "hi ho seq=1"), ("say", "hi seq=3"), ("note", "psst"), ("unsay", "number=2"), ("read", "number=2")][n];
+        3 => (chat.clone(), prop_oneof![Just("visitor"), Just("@script"), agent.clone()], 0..10usize).prop_map(|(c, by, n)| {
+            let (verb, rest) = [("say", "hi"), ("say", "hi via=email"), ("say", "hi ho seq=1"), ("say", "hi seq=3"), ("note", "psst"), ("unsay", "number=2"), ("read", "number=2"), ("say", "hi guess=bill"), ("say", "hi guess=tob"), ("say", "hi guess=toa")][n];
             ScriptStep::Line(format!("{verb} {by} {c} {rest}"))
         }),
         2 => (chat.clone(), prop_oneof![Just("en"), Just("es"), Just("pt-PT"), Just("sv"), Just("es inferred")]).prop_map(|(c, l)| ScriptStep::Line(format!("choose {c} {l}"))),
-        1 => prop_oneof![Just("es"), Just("pt"), Just("sv")].prop_map(|l| ScriptStep::Line(format!("workspace acme default_language={l}"))),
+        1 => prop_oneof![Just("es"), Just("pt"), Just("sv")].prop_map(|l| ScriptStep::Line(format!("workspace acme default_language={l} topics=bill/billing/,tob//b,toa/billing/a,toc/k1/c"))),
         1 => (chat.clone(), 0..7u32).prop_map(|(c, n)| ScriptStep::Line(format!("rate {c} {n}"))),
         2 => (chat.clone(), 1..4u64, 0..7usize).prop_map(|(c, node, n)| {
             ScriptStep::Line(match n {
@@ -160,7 +163,7 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
             ScriptStep::Line(format!("{verb} {c} {rest}"))
         }),
         8 => (0..40u64, 0..BOT_LINES.len()).prop_map(|(c, n)| ScriptStep::Line(format!("bot {c} {n}"))),
-        1 => prop_oneof![Just("workspace acme bots=b2"), Just("workspace acme bots=b1,b2"), Just("restore b2"), Just("ready b1 1")].prop_map(|l| ScriptStep::Line(l.into())),
+        1 => prop_oneof![Just("workspace acme bots=b2 topics=bill/billing/,tob//b,toa/billing/a,toc/k1/c"), Just("workspace acme bots=b1,b2"), Just("restore b2"), Just("ready b1 1")].prop_map(|l| ScriptStep::Line(l.into())),
         3 => (agent.clone(), 0..40u64).prop_map(|(a, c)| ScriptStep::Line(format!("free {a} {c}"))),
         3 => (0..40u64, 0..4u64).prop_map(|(c, n)| ScriptStep::Line(format!("parked {c} {n}"))),
         1 => (1..12u32, 0..7usize).prop_map(|(h, n)| {
@@ -180,7 +183,7 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
         1 => (0..3u32, 1..5u32, prop_oneof![Just("red"), Just("blue")]).prop_map(|(e, n, t)| ScriptStep::Line(format!("agent a2 us langs=es,en queues=a:{n}:{e},b,c cap={n} interrupt_capacity={e} team={t} ramp={n}h:1"))),
         3 => prop::sample::select(&OUTBOX_LINES[..]).prop_map(|l| ScriptStep::Line(l.into())),
         1 => (0..60u32).prop_map(|h| ScriptStep::Line(format!("settime {h}h"))),
-        1 => prop_oneof![Just("arrival"), Just("deadline")].prop_map(|o| ScriptStep::Line(format!("workspace acme order={o} capacity_costs=chat:1,sms:2!"))),
+        1 => prop_oneof![Just("arrival"), Just("deadline")].prop_map(|o| ScriptStep::Line(format!("workspace acme order={o} capacity_costs=chat:1,sms:2! topics=bill//b,tob/billing/,toa//a"))),
         1 => prop_oneof![Just("remove agent a3"), Just("remove queue b"), Just("remove region us"), Just("queue b overflow=a@1s"), Just("queue c overflow=a@0s/nobody")].prop_map(|l| ScriptStep::Line(l.into())),
         5 => prop_oneof![0..3_000i64, 0..90_000i64, Just(3_600_000i64), Just(7 * 3_600_000i64), Just(1i64)].prop_map(ScriptStep::Wait),
     ]

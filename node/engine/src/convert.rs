@@ -32,6 +32,7 @@ mod roster;
 pub(crate) mod stored;
 pub mod time_fields;
 mod timeline;
+pub mod topic;
 mod tracking;
 pub mod translation;
 pub mod typing;

@@ -42,6 +42,7 @@ pub struct Subscriptions {
     /// The deadline for streams to end, while this node is drained.
     drained: watch::Sender<Option<UtcTime>>,
     turns: watch::Sender<()>,
+    configuration: watch::Sender<()>,
     credentials: watch::Sender<()>,
     outbox: watch::Sender<()>,
     translations: watch::Sender<()>,
@@ -127,6 +128,11 @@ impl Subscriptions {
     /// Watches the start and the end of bots' turns.
     pub fn subscribe_turns(&self) -> watch::Receiver<()> {
         self.turns.subscribe()
+    }
+
+    /// Watches for changes of the configuration.
+    pub fn subscribe_configuration(&self) -> watch::Receiver<()> {
+        self.configuration.subscribe()
     }
 
     /// Watches for changes that may revoke a key or a token.
@@ -226,7 +232,10 @@ impl Subscriptions {
                 | Effect::OfferWithdrawn { agent, .. }
                 | Effect::AgentChanged { agent }
                 | Effect::SessionFenced { agent, .. } => notify_key(&mut agents, agent),
-                Effect::ConfigChanged => notify_every_key(&agents),
+                Effect::ConfigChanged => {
+                    self.configuration.send_replace(());
+                    notify_every_key(&agents);
+                }
             }
         }
 
@@ -237,6 +246,7 @@ impl Subscriptions {
     /// Wakes all subscribers after the whole state was replaced.
     pub fn notify_all(&self) {
         self.turns.send_replace(());
+        self.configuration.send_replace(());
         self.notify_credentials();
         self.notify_outbox();
         self.notify_translations();

@@ -125,7 +125,7 @@ fn take_typed_text(content: MessageContent) -> Option<String> {
 }
 
 /// Drops a leading subject that the visitor only repeats.
-fn strip_reply_subject(text: &str) -> &str {
+pub(crate) fn strip_reply_subject(text: &str) -> &str {
     let (first, rest) = text.split_once('\n').unwrap_or((text, ""));
     let prefix = first.split_once(':').map_or("", |(prefix, _)| prefix);
     let mut prefixes = ["re", "aw", "sv", "fw", "fwd", "wg"].iter();

@@ -12,10 +12,12 @@ pub mod file_api;
 pub mod hooks;
 pub mod language;
 mod leader_jobs;
+pub mod matching;
 mod outbox;
 mod request_body;
 pub mod secrets;
 mod spending;
+pub mod topics;
 pub mod transcript;
 pub mod translation;
 
@@ -33,6 +35,8 @@ use self::channels::ChannelGateway;
 use self::email::service::EmailHandler;
 use self::email::smtp::{SmtpRelay, SmtpSettingsError};
 use self::hooks::HookCaller;
+use self::matching::QuestionMatcher;
+use self::topics::TopicGuesser;
 use self::translation::TranslationCaller;
 
 /// The parts of the integrations that other services use.
@@ -48,8 +52,12 @@ pub struct Integrations {
     pub email: Arc<EmailHandler>,
     /// Calls hooks and lookups.
     pub hooks: Arc<HookCaller>,
+    /// Finds the topics and the saved replies that fit questions.
+    pub matcher: Arc<QuestionMatcher>,
     /// Talks to the mail server; `None` without `--smtp`.
     pub relay: Option<Arc<SmtpRelay>>,
+    /// Guesses the topics of visitors' messages.
+    pub topics: Arc<TopicGuesser>,
     /// Calls translators.
     pub translations: Arc<TranslationCaller>,
 }
@@ -79,17 +87,28 @@ pub fn install<'a>(
         let attachments = attachment_store::install(context, registry);
         let attachments = attachments.map_err(IntegrationError::Attachments)?;
 
-        let email = email::install(context, attachments.clone(), relay.clone(), registry);
+        let matcher = matching::install(context, registry);
+
+        let topics = topics::install(context, matcher.clone(), registry);
+        let email = email::install(
+            context,
+            attachments.clone(),
+            relay.clone(),
+            topics.clone(),
+            registry,
+        );
         file_api::install(context, attachments.clone(), email.clone(), registry);
 
         Ok(Integrations {
-            bots: bots::install(context, registry),
-            channels: channels::install(context, attachments.clone(), registry),
+            bots: bots::install(context, matcher.clone(), registry),
+            channels: channels::install(context, attachments.clone(), topics.clone(), registry),
             hooks: hooks::install(context, registry),
             translations: translation::install(context, registry),
             attachments,
             email,
+            matcher,
             relay,
+            topics,
         })
     };
     installed.boxed()

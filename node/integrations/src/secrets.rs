@@ -67,6 +67,13 @@ fn list_references(workspace: &Workspace) -> Vec<SecretReference> {
         let usage = SecretUse::SentTo(find_base_url(translator).to_owned());
         list.add(&format!("translators[{i}]"), "api_key_secret", key, usage);
     }
+    if let Some(name) = &workspace.embeddings_api_key_secret {
+        list.0.push(SecretReference {
+            field: "workspace.embeddings_api_key_secret".to_owned(),
+            name: name.clone(),
+            usage: SecretUse::SentTo(workspace.embeddings_url.clone()),
+        });
+    }
     for (i, channel) in workspace.channels.iter().enumerate() {
         let at = format!("channels[{i}]");
         let token = Some(channel.token_secret.as_str());
@@ -196,6 +203,7 @@ mod tests {
                 verify_token_secret: Some("i".into()),
                 ..MessengerChannel::default()
             }],
+            embeddings_api_key_secret: Some("j".into()),
             ..Workspace::default()
         }
     }
@@ -203,7 +211,7 @@ mod tests {
     #[test]
     fn lists_the_secrets_of_every_feature() {
         let names = list_configured_secrets(&build_workspace());
-        assert_eq!(String::from_iter(names), "abcdefghi");
+        assert_eq!(String::from_iter(names), "abcdefghij");
     }
 
     #[tokio::test]

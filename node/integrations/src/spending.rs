@@ -1,11 +1,11 @@
-//! Limits the calls that visitors cause at paid services: language models and translators.
+//! Limits the calls that visitors cause at paid services: models and translators.
 //!
 //! A call costs one unit for each started block of its text, which bounds calls and bytes alike.
-//! The counts are in this node's memory. The leader makes all calls that visitors cause.
+//! The counts are in this node's memory. The leader makes most calls that visitors cause.
 
 use std::time::Duration;
 
-use meridian_core::ids::ChatId;
+use meridian_core::ids::{ChatId, ContactId, SourceDigest};
 use meridian_core::state::Chat;
 use meridian_rpc::rate_limit::RateLimiter;
 use meridian_telemetry::metrics::{Operation, count_result};
@@ -22,6 +22,37 @@ pub(crate) enum SpendingLimit {
     Source,
     #[error("the daily spending limit is reached (--spending-units-per-day)")]
     Day,
+}
+
+/// The visitor who pays for a call.
+#[derive(Clone, Debug)]
+pub(crate) struct Spender {
+    chat: ChatId,
+    source: String,
+}
+
+impl Spender {
+    pub(crate) fn new(
+        chat: &ChatId,
+        address: Option<SourceDigest>,
+        contact: Option<&ContactId>,
+    ) -> Self {
+        let source = match (address, contact) {
+            (None, None) => format!("chat:{chat}"),
+            (None, Some(contact)) => format!("contact:{contact}"),
+            (Some(address), _) => address.to_string(),
+        };
+        Self {
+            chat: chat.clone(),
+            source,
+        }
+    }
+}
+
+impl From<&Chat> for Spender {
+    fn from(chat: &Chat) -> Self {
+        Self::new(&chat.id, chat.visit.source, chat.visitor.as_ref())
+    }
 }
 
 /// The units that are left at one kind of service.
@@ -54,13 +85,26 @@ impl SpendingBudget {
         }
     }
 
+    /// Creates the budget of the embeddings service. A question costs one unit.
+    pub(crate) fn for_embeddings(units_per_day: u32) -> Self {
+        Self {
+            unit_bytes: 500,
+            ..Self::for_translators(units_per_day)
+        }
+    }
+
     /// Pays for a call that a chat's visitor causes. Without a chat, only the daily limit applies.
     pub(crate) fn charge(&self, chat: Option<&Chat>, bytes: usize) -> Result<(), SpendingLimit> {
-        let visitor = chat.map(|chat| match (chat.visit.source, &chat.visitor) {
-            (None, None) => (&chat.id, format!("chat:{}", chat.id)),
-            (None, Some(contact)) => (&chat.id, format!("contact:{contact}")),
-            (Some(address), _) => (&chat.id, address.to_string()),
-        });
+        self.charge_spender(chat.map(Spender::from).as_ref(), bytes)
+    }
+
+    /// Pays for a call that a visitor causes, whose chat may not exist yet.
+    pub(crate) fn charge_spender(
+        &self,
+        spender: Option<&Spender>,
+        bytes: usize,
+    ) -> Result<(), SpendingLimit> {
+        let visitor = spender.map(|spender| (&spender.chat, spender.source.clone()));
         let charged = self.take_units(visitor, bytes);
 
         let result = match charged {

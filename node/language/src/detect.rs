@@ -2,17 +2,19 @@
 //!
 //! `whichlang` is accurate on short texts, but names one of its few languages for any text.
 //! `whatlang` knows many more, so it tells a Ukrainian text from a Russian one.
+//!
+//! A message may mix languages. One of its first passages is taken as the visitor's request.
+//! Passages in a clearly different language are then left out, however long they are.
 
 use whatlang::{Detector, Lang};
 
 use crate::canonical;
+use crate::passages::{PASSAGE_BYTES_MIN, Passage, split_passages};
 
-/// Minimum size of the words that can tell a language. Greetings and thanks are shorter.
-const SAMPLE_BYTES_MIN: usize = 32;
-/// Size of the words after which no paragraph is added. Legal notices and pasted texts come later.
+/// Size of the words after which no passage is added.
 const SAMPLE_BYTES_ENOUGH: usize = 100;
-/// Number of bytes that are read of each message.
-const MESSAGE_BYTES_MAX: usize = 1_000;
+/// Number of first passages among which the visitor's request is sought.
+const OPENING_PASSAGES: usize = 3;
 /// The confidence from which one language clearly fits better than another.
 const CONFIDENCE_MIN: f64 = 0.3;
 
@@ -30,53 +32,65 @@ impl DetectedLanguage {
     }
 }
 
-/// Detects the language in which a visitor's messages begin. Returns `None` if unsure.
+/// Detects the language of the request in a visitor's messages. Returns `None` if unsure.
 pub fn detect_language(messages: &[&str]) -> Option<DetectedLanguage> {
-    let sample = sample_words(messages);
-    if sample.len() < SAMPLE_BYTES_MIN {
+    let passages = split_passages(messages);
+    let request = find_request(&passages);
+
+    let mut sample = String::new();
+    for passage in &passages {
+        if sample.len() >= SAMPLE_BYTES_ENOUGH {
+            break;
+        }
+        if request.is_none_or(|request| !is_foreign(passage, request)) {
+            sample.push_str(&passage.words);
+        }
+    }
+
+    let language = detect_words(&sample)?;
+    canonical(language.code()).ok().map(DetectedLanguage)
+}
+
+/// Returns the first question of the opening, or else its first statement or fragment.
+fn find_request(passages: &[Passage]) -> Option<&Passage> {
+    let opening = passages.iter().take(OPENING_PASSAGES);
+    let long = opening.filter(|passage| passage.words.len() >= PASSAGE_BYTES_MIN);
+    long.min_by_key(|passage| std::cmp::Reverse(passage.form))
+}
+
+/// Returns true if a passage has a language that clearly does not fit the request.
+///
+/// A short request is easily taken for a related language. The rest of the text must then count.
+fn is_foreign(passage: &Passage, request: &Passage) -> bool {
+    let languages = detect_words(&request.words).zip(detect_words(&passage.words));
+    let Some((own, other)) = languages.filter(|(own, other)| own != other) else {
+        return false;
+    };
+
+    let duel = Detector::with_allowlist(vec![own, other]).detect(&request.words);
+    duel.is_some_and(|duel| duel.lang() == own && duel.confidence() >= CONFIDENCE_MIN)
+}
+
+/// Detects the language of words that share one. Returns `None` if unsure.
+fn detect_words(sample: &str) -> Option<Lang> {
+    if sample.len() < PASSAGE_BYTES_MIN {
         return None;
     }
 
-    let common = Lang::from_code(whichlang::detect_language(&sample).three_letter_code())?;
-    let rival = whatlang::detect(&sample)?;
-    let lead = Detector::with_allowlist(vec![common, rival.lang()]).detect(&sample)?;
+    let common = Lang::from_code(whichlang::detect_language(sample).three_letter_code())?;
+    let rival = whatlang::detect(sample)?;
+    let lead = Detector::with_allowlist(vec![common, rival.lang()]).detect(sample)?;
     let is_rare = !whichlang::LANGUAGES
         .iter()
         .any(|known| known.three_letter_code() == rival.lang().code());
 
-    let language = if rival.lang() == common || lead.confidence() < CONFIDENCE_MIN {
-        common
+    if rival.lang() == common || lead.confidence() < CONFIDENCE_MIN {
+        Some(common)
     } else if is_rare && rival.confidence() >= CONFIDENCE_MIN {
-        rival.lang()
+        Some(rival.lang())
     } else {
-        return None;
-    };
-    canonical(language.code()).ok().map(DetectedLanguage)
-}
-
-/// Returns the first words of the messages, without quotes, signatures, addresses and numbers.
-fn sample_words(messages: &[&str]) -> String {
-    let mut sample = String::new();
-    for text in messages {
-        let text = &text[..text.floor_char_boundary(MESSAGE_BYTES_MAX)];
-        let lines = text.lines().map(str::trim).take_while(|line| *line != "--");
-
-        // The empty line ends the message's last paragraph.
-        for line in lines.filter(|line| !line.starts_with('>')).chain([""]) {
-            if line.is_empty() && sample.len() >= SAMPLE_BYTES_ENOUGH {
-                return sample;
-            }
-            let words = line.split_whitespace().filter(|word| !is_code(word));
-            sample.extend(words.flat_map(|word| [word, " "]));
-        }
+        None
     }
-    sample
-}
-
-/// Returns true for an address, a number or a sign. Text without spaces may contain those.
-fn is_code(word: &str) -> bool {
-    let is_marked = word.contains(|c: char| c.is_ascii_digit() || "@/_".contains(c));
-    (word.is_ascii() && is_marked) || !word.contains(char::is_alphabetic)
 }
 
 #[cfg(test)]

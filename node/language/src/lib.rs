@@ -60,6 +60,7 @@ mod error;
 mod groups;
 mod list;
 mod matcher;
+mod passages;
 mod rule;
 mod table;
 mod tag;

@@ -16,5 +16,5 @@ pub mod test_util;
 pub use self::error::StoreError;
 pub use self::interrupt::Interrupter;
 pub use self::purge::Cutoffs;
-pub use self::search::{Candidate, ChatDocument, ChatSearch, ChatText, visit_tokens};
+pub use self::search::{Candidate, ChatDocument, ChatSearch, ChatText};
 pub use self::store::{Cursor, QueueScope, SqlFragment, Store};

@@ -19,6 +19,7 @@ fn list_export_names(state: &State) -> ExportNames {
     let regions = state.regions().values();
     let teams = state.roster().teams().values();
     let agents = state.agents().values().map(|agent| &agent.config);
+    let topics = state.workspace().topics.iter();
 
     ExportNames {
         queues: queues.map(|q| (q.id.to_string(), q.name.clone())).collect(),
@@ -27,6 +28,7 @@ fn list_export_names(state: &State) -> ExportNames {
             .collect(),
         teams: teams.map(|t| (t.id.to_string(), t.name.clone())).collect(),
         agents: agents.map(|a| (a.id.to_string(), a.name.clone())).collect(),
+        topics: topics.map(|t| (t.id.clone(), t.name.clone())).collect(),
     }
 }
 
@@ -58,7 +60,7 @@ impl Reporting {
         Err(not_found(field, "queue", queue))
     }
 
-    /// Checks the queue and the agent that a report's filter names.
+    /// Checks the queue, the topic and the agent that a report's filter names.
     async fn check_filter(
         &self,
         principal: &Principal,
@@ -69,6 +71,7 @@ impl Reporting {
         };
         self.check_queue(principal, "filter.queue_id", filter.queue_id())
             .await?;
+        self.check_topic(filter.topic_id()).await?;
 
         let agent = filter.agent_id();
         let exists = self.driver.state().agents().contains_key(&agent.into());
@@ -82,7 +85,20 @@ impl Reporting {
         Err(not_found("filter.agent_id", "agent", agent))
     }
 
-    /// Returns true if the store has, or may yet get, facts about a removed queue or agent.
+    /// Rejects a misspelt topic. A removed one is valid while it has facts.
+    async fn check_topic(&self, topic: &str) -> Result<(), Status> {
+        let exists = self.driver.state().workspace().find_topic(topic).is_some();
+        let filter = ReportFilter {
+            topic_id: Some(topic.to_owned()),
+            ..ReportFilter::default()
+        };
+        if topic.is_empty() || exists || self.may_have_facts(filter).await? {
+            return Ok(());
+        }
+        Err(not_found("filter.topic_id", "topic", topic))
+    }
+
+    /// Returns true if the store has, or may yet get, facts about a removed queue, topic or agent.
     async fn may_have_facts(&self, filter: ReportFilter) -> Result<bool, Status> {
         self.query(move |store, status| Ok(!status.complete || store.has_facts(&filter)?))
             .await

@@ -1,6 +1,7 @@
 //! Tests authorization by API keys and tokens on a real node. The CLI tests cover certificates.
 
 mod conversation;
+mod meaning;
 mod pages;
 mod people;
 mod reports;

@@ -337,6 +337,7 @@ async fn reflection_lists_only_the_public_api() {
                 "livechat.v1.ReportService",
                 "livechat.v1.RosterService",
                 "livechat.v1.SupervisorService",
+                "livechat.v1.TopicService",
                 "livechat.v1.VisitorService",
             ]
             .into_iter()

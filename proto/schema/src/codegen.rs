@@ -139,7 +139,10 @@ fn is_optional(setting: &Setting) -> bool {
     let may_be_absent = setting.keeps_zero()
         || is_reference(setting)
         || is_optional_number(setting)
-        || matches!(setting.format, ValueFormat::Language | ValueFormat::Id);
+        || matches!(
+            setting.format,
+            ValueFormat::Language | ValueFormat::Id | ValueFormat::Skill
+        );
     let has_no_default = !setting.required && !setting.field.is_list() && setting.default == 0;
     (may_be_absent && has_no_default) || is_optional_timer(setting)
 }

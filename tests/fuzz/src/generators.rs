@@ -24,6 +24,7 @@ pub const SCHEDULES: [&str; 4] = ["day", "night", "always", "none"];
 pub const AGENTS: [&str; 6] = ["a1", "a2", "a3", "a4", "b1", "none"];
 pub const LANGUAGES: [&str; 6] = ["en", "es", "pt", "pt-BR", "ca", "x"];
 pub const SKILLS: [&str; 3] = ["billing", "tech", "vip"];
+const TOPICS: [&str; 3] = ["refund", "login", "parcel"];
 /// Typical and boundary durations, in ms.
 pub const TIMES: [u32; 12] = [
     0, 1, 999, 1_000, 5_000, 20_000, 60_000, 600_000, 3_600_000, 3_600_001, 86_400_000, 86_400_001,
@@ -81,6 +82,21 @@ pub fn gen_destination(source: &mut FuzzInput<'_>) -> TransferTo {
     }
 }
 
+fn gen_guess(source: &mut FuzzInput<'_>) -> Option<String> {
+    source.once_in(3).then(|| source.choose(&TOPICS).to_owned())
+}
+
+fn gen_topic(source: &mut FuzzInput<'_>) -> Topic {
+    let id = source.choose(&TOPICS);
+    Topic {
+        id: id.to_owned(),
+        name: String::new(),
+        examples: vec![format!("about {id}")],
+        skill: source.once_in(2).then(|| source.choose(&SKILLS).into()),
+        queue: source.once_in(2).then(|| source.choose(&QUEUES).into()),
+    }
+}
+
 pub fn gen_new_chat(source: &mut FuzzInput<'_>) -> NewChat {
     let languages = 1 + source.below(2);
     NewChat {
@@ -119,6 +135,8 @@ pub fn gen_new_chat(source: &mut FuzzInput<'_>) -> NewChat {
             .nonzero(),
         by_email: source.once_in(8),
         excerpt: String::new(),
+        guessed_topic: gen_guess(source),
+        allowed_queues: source.vec_of(3, |source| source.choose(&QUEUES).into()),
     }
 }
 
@@ -151,6 +169,7 @@ pub fn gen_conversation_command(
             by_email: source.once_in(8),
             page_url: String::new(),
             messages: source.vec_of(3, |source| gen_text(source).as_str().into()),
+            guessed_topic: gen_guess(source),
         }),
         4 => {
             let entry = ConversationEntry {
@@ -205,6 +224,7 @@ fn gen_bot_command(
             note: gen_text(source),
             skills: Vec::new(),
             queue: source.once_in(4).then(|| source.choose(&QUEUES).into()),
+            guessed_topic: gen_guess(source),
         })),
     }
 }
@@ -320,6 +340,10 @@ pub fn gen_workspace(source: &mut FuzzInput<'_>) -> Workspace {
             agent_languages: vec![s.choose(&LANGUAGES).into()],
             ..Translator::default()
         }),
+        embeddings_url: String::new(),
+        embeddings_model: String::new(),
+        embeddings_api_key_secret: None,
+        embeddings_queues: Vec::new(),
         order: source.choose(&[ServingOrder::Arrival, ServingOrder::Deadline]),
         capacity_costs: source.vec_of(3, |s| CapacityCost {
             channel: s.choose(&["chat", "sms"]).into(),
@@ -341,6 +365,7 @@ pub fn gen_workspace(source: &mut FuzzInput<'_>) -> Workspace {
         bots: Vec::new(),
         widgets: Vec::new(),
         tags: Vec::new(),
+        topics: source.vec_of(2, gen_topic),
     }
 }
 

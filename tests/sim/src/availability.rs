@@ -268,6 +268,7 @@ fn build_message(size: WriteSize) -> Command {
         messages: vec!["x".repeat(bytes).as_str().into()],
         by_email: false,
         page_url: String::new(),
+        guessed_topic: None,
     })
 }
 

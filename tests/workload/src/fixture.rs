@@ -14,6 +14,8 @@ pub const LANGUAGES: [&str; 3] = ["en", "pt-BR", "de"];
 pub const VISITOR_LANGUAGES: [&str; 4] = ["en", "pt-BR", "de", "fr-FR"];
 /// Queue ids. The second queue has opening hours.
 pub const QUEUES: [&str; 2] = ["q", "desk"];
+/// A question that matches a topic. Half of the agents have that topic's skill.
+pub const BILLING_QUESTION: &str = "I was charged twice";
 /// The number of agents for a short run.
 pub const AGENTS: u64 = 9;
 /// Longest wait in the first queue, in ms. Then a chat is deferred and must still be offered to the
@@ -128,6 +130,10 @@ pub fn test_configuration(calendar: &RunCalendar, agents: u64, handover: bool) -
             .collect(),
         queues: QUEUES.map(str::to_owned).to_vec(),
         capacity: capacity(n),
+        skills: Vec::from_iter(n.is_multiple_of(2).then(|| SkillLevel {
+            skill: "billing".to_owned(),
+            level: 1,
+        })),
         ..Default::default()
     };
     let queue = |id: &str, schedule: String| Queue {
@@ -147,6 +153,12 @@ pub fn test_configuration(calendar: &RunCalendar, agents: u64, handover: bool) -
         workspace: Some(Workspace {
             name: "sim".to_owned(),
             email_unread_after: to_duration(2_000),
+            topics: vec![Topic {
+                id: "billing".to_owned(),
+                examples: vec![BILLING_QUESTION.to_owned()],
+                skill: "billing".to_owned(),
+                ..Default::default()
+            }],
             ..Default::default()
         }),
         schedules: region_hours

@@ -17,7 +17,7 @@ use tonic::{Code, Response, Status};
 
 use crate::chat_model::ChatOp;
 use crate::erasure::retry_internal;
-use crate::fixture::{LANGUAGES, QUEUES, VISITOR_LANGUAGES};
+use crate::fixture::{BILLING_QUESTION, LANGUAGES, QUEUES, VISITOR_LANGUAGES};
 use crate::harness::{
     ClientHost, RESPONSE_TIMEOUT, RunPhase, WorkloadHarness, await_response, random_delay,
 };
@@ -69,8 +69,13 @@ async fn run_visitor(harness: WorkloadHarness, number: u64, seed: u64) {
     let has_page = random.random_bool(0.3);
     // A question outlives its page, in the backlog.
     let has_question = has_page && random.random_bool(0.65);
+    let question = if number % 2 == 1 {
+        BILLING_QUESTION
+    } else {
+        "help"
+    };
     let ask = StartChatRequest {
-        topic: if has_question { "help" } else { "" }.to_owned(),
+        topic: if has_question { question } else { "" }.to_owned(),
         request_id: request.clone(),
         queue_id: QUEUES[usize::from(random.random_bool(0.2))].to_owned(),
         languages: vec![VISITOR_LANGUAGES[random.random_range(0..4)].to_owned()],

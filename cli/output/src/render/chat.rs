@@ -135,6 +135,7 @@ fn list_optional_fields(chat: &api::Chat, clock: &DisplayClock) -> Vec<(&'static
         ("call back", rfc3339(chat.call_back_at.to_millis())),
         ("escalated", escalated),
         ("topic", non_empty(&chat.topic)),
+        ("guess", chat.guessed_topic.as_ref().map(format_guess)),
         ("note", non_empty(&chat.note)),
         ("time zone", non_empty(&chat.time_zone)),
         ("page", non_empty(&chat.page_url)),
@@ -166,8 +167,11 @@ pub fn describe_for_agent(chat: &api::Chat) -> String {
 
     let call_back = rfc3339(chat.call_back_at.to_millis()).unwrap_or_default();
     let tags = chat.tags.join(", ");
+    let guess = chat.guessed_topic.as_ref().map(format_guess);
+    let guess = guess.unwrap_or_default();
     for (label, value) in [
         ("topic", &chat.topic),
+        ("guess", &guess),
         ("note", &chat.note),
         ("tags", &tags),
         ("contact", &format_contact(chat)),
@@ -233,6 +237,18 @@ fn format_contact(chat: &api::Chat) -> String {
     let details = chat.contact_details.iter();
     let parts = details.flat_map(|d| [d.name.as_str(), &d.email, &d.phone]);
     Vec::from_iter(parts.filter(|part| !part.is_empty())).join(", ")
+}
+
+/// Names a guessed topic and its effects.
+fn format_guess(guess: &api::GuessedTopic) -> String {
+    let mut text = guess.name.clone();
+    if !guess.skill.is_empty() {
+        text += &format!("; prefers skill {}", guess.skill);
+    }
+    if !guess.from_queue_id.is_empty() {
+        text += &format!("; moved from {}", guess.from_queue_id);
+    }
+    text
 }
 
 fn format_assist(assist: &api::Assist) -> String {
@@ -309,6 +325,25 @@ pub(super) mod tests {
             log_index: 7,
             ..Default::default()
         }
+    }
+
+    #[test]
+    fn names_the_guessed_topic_and_its_effects() {
+        let guess = api::GuessedTopic {
+            name: "Refunds".to_owned(),
+            skill: "billing".to_owned(),
+            from_queue_id: "support".to_owned(),
+            ..Default::default()
+        };
+        let guessed = api::Chat {
+            guessed_topic: Some(guess),
+            ..chat()
+        };
+
+        assert_eq!(
+            describe_for_agent(&guessed),
+            "from sales in ca, es, guess: Refunds; prefers skill billing; moved from support"
+        );
     }
 
     #[test]

@@ -22,8 +22,13 @@ const COLUMNS: &[FigureColumn] = &[
     ("csat", |m| format_survey(m.csat)),
 ];
 
-const WIDE_COLUMNS: &[FigureColumn] = &[
+/// The columns that a report by topic starts with. Any other report has them among its wide ones.
+const CHAT_COLUMNS: &[FigureColumn] = &[
     ("chats", |m| m.chats.to_string()),
+    ("transferred", |m| format_share(m.transfer_rate)),
+];
+
+const WIDE_COLUMNS: &[FigureColumn] = &[
     ("waiting", |m| m.waiting.to_string()),
     ("first response", |m| format_mean(m.first_response)),
     ("next response", |m| format_mean(m.next_response)),
@@ -42,7 +47,14 @@ pub fn render_report(
     output: &Output,
 ) -> String {
     let wide = if output.wide { WIDE_COLUMNS } else { &[] };
-    let columns = [COLUMNS, wide].concat();
+    let columns = if groups.contains(&ReportDimension::Topic) {
+        [CHAT_COLUMNS, COLUMNS, wide].concat()
+    } else if output.wide {
+        [COLUMNS, CHAT_COLUMNS, wide].concat()
+    } else {
+        COLUMNS.to_vec()
+    };
+
     let names: Vec<_> = groups.iter().map(|group| name_group(*group)).collect();
     let names = names.join(", ");
     let mut header = vec![names.as_str()];
@@ -138,6 +150,7 @@ fn format_key(key: &api::ReportFilter, group: ReportDimension) -> String {
         ReportDimension::Language => key.language(),
         ReportDimension::Region => key.region_id(),
         ReportDimension::Channel => key.channel(),
+        ReportDimension::Topic => key.topic_id(),
         ReportDimension::Team => key.team_id(),
         ReportDimension::Agent => key.agent_id(),
         ReportDimension::Day => key.date(),

@@ -86,6 +86,9 @@ struct ReportFilterArgs {
     /// Only chats of this channel
     #[arg(long, value_name = "ID")]
     channel: Option<String>,
+    /// Only chats of this topic
+    #[arg(long, value_name = "ID")]
+    topic: Option<String>,
     /// Only agents of this region
     #[arg(long, value_name = "ID", add = completers::region_ids())]
     region: Option<String>,
@@ -102,6 +105,7 @@ struct ReportFilterArgs {
 enum ReportGroupArg {
     Queue = api::ReportDimension::Queue as i32,
     Channel = api::ReportDimension::Channel as i32,
+    Topic = api::ReportDimension::Topic as i32,
     Language = api::ReportDimension::Language as i32,
     Region = api::ReportDimension::Region as i32,
     Team = api::ReportDimension::Team as i32,
@@ -126,6 +130,7 @@ impl ReportFilterArgs {
         api::ReportFilter {
             queue_id: self.queue,
             channel: self.channel,
+            topic_id: self.topic,
             language: self.language,
             region_id: self.region,
             team_id: self.team,

@@ -148,11 +148,14 @@ fn describe_report(report: &api::TestBotResponse) -> String {
     }];
 
     let choices = report.choices.join(" | ");
+    let skills = report.skills.join(", ");
     let fields = [
         ("say", &report.say),
         ("choices", &choices),
         ("then", &report.then),
         ("note", &report.note),
+        ("skills", &skills),
+        ("topic", &report.topic_id),
     ];
     for (name, value) in fields.into_iter().filter(|(_, value)| !value.is_empty()) {
         lines.push(format!("  {name:<8} {}", printable(value)));

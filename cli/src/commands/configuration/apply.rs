@@ -5,7 +5,7 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use tonic::Code;
 
-use super::config;
+use super::{config, topics};
 use crate::args::ActorArgs;
 use crate::commands::{Context, confirm, new_request_id, read_input};
 use crate::config_file::ConfigFile;
@@ -58,6 +58,7 @@ pub async fn run(context: &Context, command: ApplyCommand) -> Result<(), CliErro
         }
         let changes = send_apply(context, &command, &file, None, command.dry_run).await?;
         warn_of_dead_ends(context, &file, &changes);
+        warn_of_idle_topics(context, &file, &api::Configuration::default());
         changes
     } else {
         merge_and_apply(context, &command, &name, &text).await?
@@ -86,6 +87,7 @@ async fn merge_and_apply(
         let failure = match sent {
             Ok(changes) => {
                 warn_of_dead_ends(context, &file, &changes);
+                warn_of_idle_topics(context, &file, &current);
                 return Ok(changes);
             }
             Err(failure) => failure,
@@ -117,6 +119,12 @@ fn warn_of_dead_ends(
                 queue.id
             ));
         }
+    }
+}
+
+fn warn_of_idle_topics(context: &Context, file: &ConfigFile, kept: &api::Configuration) {
+    for problem in topics::list_idle_topics(&file.configuration, kept) {
+        context.output.print_note(&format!("warning: {problem}"));
     }
 }
 

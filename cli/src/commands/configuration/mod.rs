@@ -5,3 +5,4 @@ pub mod config;
 pub mod coverage;
 pub mod plan;
 pub mod schedules;
+pub mod topics;

@@ -31,6 +31,8 @@ pub struct DeliveryFacts {
     pub(crate) unreachable_hooks: Vec<String>,
     /// The translators that fail a test call, each with its problem.
     pub(crate) failing_translators: Vec<String>,
+    /// The problem of the embeddings service, if it fails a test call.
+    pub(crate) embeddings_problem: Option<String>,
     /// The channels, as their providers describe them to the node.
     pub(crate) channels: Vec<ChannelStatus>,
     /// The reasons that secrets cannot be read.
@@ -54,6 +56,7 @@ impl DeliveryFacts {
         let mut facts = Self {
             unreachable_hooks: integrations.hooks.list_unreachable().await,
             failing_translators: integrations.translations.list_failing(&translators).await,
+            embeddings_problem: integrations.matcher.check_embeddings().await,
             channels: integrations.channels.check_channels().await,
             unreachable_bots: integrations.bots.list_unreachable().await,
             ..Self::default()
@@ -135,6 +138,12 @@ pub(super) fn check_deliveries(state: &State, facts: &NodeFacts, found: &mut Vec
         let what = format!("it cannot use {problem}");
         let fix =
             "every node must reach the translator and have its key; see docs/guides/translation.md";
+        found.push(facts.build_finding(Severity::Warning, &what, fix));
+    }
+    if let Some(problem) = &facts.deliveries.embeddings_problem {
+        let what = format!("it matches questions by words alone: {problem}");
+        let fix = "every node must reach the embeddings service quickly and have its key; \
+                   see docs/guides/meaning.md";
         found.push(facts.build_finding(Severity::Warning, &what, fix));
     }
     for problem in &facts.deliveries.secret_problems {

@@ -585,6 +585,7 @@ fn is_last_owner(chat: &Chat, agent: &AgentId) -> bool {
         | EventKind::VisitorReturned
         | EventKind::Pending
         | EventKind::CallBackRequested
+        | EventKind::TopicGuessed
         | EventKind::Escalated
         | EventKind::Overdue
         | EventKind::Resumed => None,

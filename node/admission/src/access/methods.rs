@@ -187,6 +187,7 @@ const SERVICES: &[(&str, Methods)] = &[
         ],
     ),
     ("livechat.v1.BotTestService", &[("TestBot", OPERATORS_ONLY)]),
+    ("livechat.v1.TopicService", &[("TestTopic", OPERATORS_ONLY)]),
     (
         "livechat.v1.HookService",
         &[

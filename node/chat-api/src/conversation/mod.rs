@@ -27,6 +27,7 @@ use meridian_engine::rewrite::rewrite_closed_chat;
 use meridian_integrations::Integrations;
 use meridian_integrations::attachment_store::AttachmentStore;
 use meridian_integrations::email::service::EmailHandler;
+use meridian_integrations::topics::TopicGuesser;
 use meridian_integrations::translation::TranslationCaller;
 use meridian_proto::livechat::v1::conversation_service_server::{
     ConversationService, ConversationServiceServer,
@@ -54,6 +55,7 @@ pub(super) fn install(
         presence,
         attachments: integrations.attachments.clone(),
         email: integrations.email.clone(),
+        topics: integrations.topics.clone(),
         translations: integrations.translations.clone(),
         rate_limit: RateLimiter::new(
             per_second * BURST_SECONDS,
@@ -70,6 +72,7 @@ pub struct ConversationHandler {
     presence: Arc<VisitorPresence>,
     attachments: Option<Arc<AttachmentStore>>,
     email: Arc<EmailHandler>,
+    topics: Arc<TopicGuesser>,
     translations: Arc<TranslationCaller>,
     /// Limits the messages of each person in each chat.
     rate_limit: RateLimiter<(ChatId, Person)>,

@@ -59,6 +59,7 @@ impl ConversationHandler {
                 .into_iter()
                 .map(|message| build_content(&self.driver, scope, caller.proof(), message))
                 .collect::<Result<_, _>>()?,
+            guessed_topic: None,
         };
         let repeat = chat.conversation.find_repeat(&batch);
         let is_late_note = scope.list == EntryList::Internal
@@ -71,7 +72,7 @@ impl ConversationHandler {
         drop(chat);
         let count = batch.messages.len() as u32;
         let translator = self.choose_translator(&batch);
-        let command = Command::SendMessages(batch);
+        let mut command = Command::SendMessages(batch);
         command.validate().map_err(|r| reject_status(&r))?;
         // Both facts are final, so even a lagging replica can answer without the log.
         match repeat {
@@ -86,6 +87,9 @@ impl ConversationHandler {
                 "too many messages; retry shortly (--messages-per-second)",
                 delay,
             ));
+        }
+        if let Command::SendMessages(batch) = &mut command {
+            batch.guessed_topic = self.topics.guess_batch(batch).await;
         }
         let written = if let Some(translator) = translator {
             Box::pin(self.write_translated(translator, origin, command)).await?

@@ -4,7 +4,7 @@ use meridian_proto::livechat::v1::TextFormat;
 use serde_json::Value;
 
 const SAY_BYTES_MAX: usize = 16 << 10;
-const NOTE_BYTES_MAX: usize = 4 << 10;
+pub(super) const NOTE_BYTES_MAX: usize = 4 << 10;
 const CHOICES_MAX: usize = 10;
 const CHOICE_ID_BYTES_MAX: usize = 64;
 const CHOICE_TEXT_BYTES_MAX: usize = 256;
@@ -27,6 +27,8 @@ pub struct BotAnswer {
     pub skills: Vec<(String, u32)>,
     /// The queue of a hand-over; empty = the chat's own.
     pub queue_id: String,
+    /// The topic that a language model's hand-over names; empty = none.
+    pub topic: String,
 }
 
 /// A button.

@@ -44,6 +44,12 @@ pub struct TurnRequest {
     /// The team's answers for a language model, as title and text, best first.
     #[serde(skip)]
     pub saved_answers: Vec<(String, String)>,
+    /// The skills that a language model's hand-over may ask for.
+    #[serde(skip)]
+    pub skills: Vec<String>,
+    /// The topics that a language model's hand-over may name, as id and description.
+    #[serde(skip)]
+    pub topics: Vec<(String, String)>,
     /// True for a sample turn, whose chat does not exist.
     pub trial: bool,
     /// The bot's agent id.

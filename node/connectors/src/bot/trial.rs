@@ -24,6 +24,8 @@ pub fn build_sample_turn(id: String, sent_at: i64, text: &str, language: &str) -
         id,
         sent_at,
         saved_answers: Vec::new(),
+        skills: Vec::new(),
+        topics: Vec::new(),
         trial: true,
         agent_id: "trial".to_owned(),
         turn: 1,
@@ -100,6 +102,8 @@ fn describe_answer(answer: BotAnswer) -> TestBotResponse {
         choices: answer.choices.into_iter().map(label_choice).collect(),
         then: answer.then.as_str().to_owned(),
         note: answer.note,
+        skills: answer.skills.into_iter().map(|(skill, _)| skill).collect(),
+        topic_id: answer.topic,
         ..TestBotResponse::default()
     }
 }

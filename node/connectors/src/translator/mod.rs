@@ -7,6 +7,7 @@ mod tests;
 use serde_json::{Value, json};
 
 use self::shield::ShieldedText;
+pub use self::shield::hide_identifiers;
 use crate::http::{HttpClient, HttpError, HttpRequest};
 use crate::openai::{self, ChatEndpoint, ChatMessage, ChatRole, OpenAiError};
 

@@ -92,6 +92,13 @@ impl<'a> ShieldedText<'a> {
     }
 }
 
+/// Replaces each link, address and order number by an ellipsis.
+pub fn hide_identifiers(text: &str) -> String {
+    let mut shielded = ShieldedText::new(text);
+    shielded.parts.fill("…");
+    shielded.restore(shielded.text())
+}
+
 /// Returns the index and the length of the code that starts a text.
 fn parse_code(text: &str) -> Option<(usize, usize)> {
     let rest = text.strip_prefix(CODE_START)?;

@@ -7,7 +7,7 @@ use crate::model::bot::TurnAnswer;
 use crate::model::effect::{Answer, Reject};
 use crate::model::timeline::EventKind;
 use crate::model::validate::unknown_object;
-use crate::model::{Phase, SkillLevel};
+use crate::model::{BotKind, Phase, SkillLevel};
 use crate::state::{Chat, State};
 
 impl State {
@@ -86,20 +86,48 @@ impl State {
         self.check_weight(queue, chat.weight, chat.interrupting)
     }
 
-    /// Passes a chat to people as its bot asks.
+    /// Passes a chat to people as its bot asks. A queue or skills that it requires replace a
+    /// guess.
     pub(super) fn hand_over(&mut self, answer: &TurnAnswer) {
         let id = &answer.chat;
-        let queue = answer.queue.clone();
+        self.guess_topic(id, answer.guessed_topic.as_deref());
+
+        // A language model can be wrong, and it knows nobody's languages or shifts.
+        let mut required = answer.skills.as_slice();
+        if self.is_language_model(&answer.agent) {
+            self.guess_skill(id, required.first().map(|wanted| &wanted.skill));
+            required = &[];
+        }
+
+        self.edit_unindexed(id, |chat| {
+            if answer.queue.is_some() {
+                chat.guess.fix_queue();
+            }
+            if !required.is_empty() {
+                chat.guess.skill = None;
+                chat.guess.queue = None;
+            }
+        });
+
+        let guessed = self.find_guessed_queue(&self.chats[id]);
+        let queue = answer.queue.clone().or(guessed);
         let queue = queue.unwrap_or_else(|| self.chats[id].queue.clone());
-        let skills = self.merge_skills(&self.chats[id], &queue, &answer.skills);
+        let skills = self.merge_skills(&self.chats[id], &queue, required);
         let detail = format!("to {}", TransferTo::Queue(queue.clone()));
 
         self.emit_transfer(id, Some(&queue), None);
         self.release_bot(id, &answer.agent, EventKind::Transferred, &detail, |chat| {
-            chat.queue = queue;
+            if answer.queue.is_some() {
+                chat.queue = queue;
+            }
             chat.skills = skills;
             chat.note.clone_from(&answer.note);
         });
+    }
+
+    fn is_language_model(&self, agent: &AgentId) -> bool {
+        let mut bots = self.workspace.bots.iter();
+        bots.any(|bot| bot.agent == *agent && bot.kind == BotKind::Openai)
     }
 
     /// Adds a bot's skills to a chat's own. Lowers or drops those that no person of the queue has.
@@ -118,7 +146,8 @@ impl State {
         skills
     }
 
-    /// Takes an active chat from its bot, and puts it in line or defers it.
+    /// Takes an active chat from its bot, and puts it in line or defers it. The chat goes to its
+    /// topic's queue if it may.
     pub(super) fn release_bot(
         &mut self,
         id: &ChatId,
@@ -130,7 +159,17 @@ impl State {
         self.end_all_assists(id, "the chat went back to the line");
 
         let event = self.new_event(kind, Some(bot), detail);
-        self.reset_to_waiting(id, event, change);
+        let guessed = self.find_guessed_queue(&self.chats[id]);
+        let mut moved = None;
+        self.reset_to_waiting(id, event, |chat| {
+            change(chat);
+            moved = guessed.map(|queue| chat.enter_guessed_queue(queue));
+        });
+        if let Some(detail) = moved {
+            let event = self.new_event(EventKind::TopicGuessed, None, &detail);
+            self.append_chat_event(id, event);
+        }
+
         self.reset_idle_time(Some(bot));
         self.enqueue_or_defer(id, self.nearest_open_queue_id(&self.chats[id].queue));
     }

@@ -234,6 +234,10 @@ impl State {
             self.chats[assist].assist,
             Some((_, AssistPurpose::SilentOwner))
         );
+        let is_transfer = matches!(
+            self.chats[assist].assist,
+            Some((_, AssistPurpose::Handover))
+        );
         self.remove_assist(assist);
         self.end_silence_handover(chat, "another agent took over");
         let from = before
@@ -244,6 +248,9 @@ impl State {
         self.emit_transfer(chat, None, Some(agent));
         self.edit_chat(chat, |c| {
             c.exclude_silent_owner();
+            if is_transfer {
+                c.guess.record_transfer();
+            }
             // The conversation calls the owner replaced only if their silence caused the handover.
             if is_requested {
                 c.conversation.silence = OwnerSilence::None;

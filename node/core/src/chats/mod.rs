@@ -7,6 +7,7 @@ mod closing;
 mod contact;
 mod deferral;
 mod escalation;
+mod guess;
 mod invitation;
 mod language_choice;
 mod pending;
@@ -130,6 +131,7 @@ impl State {
             via: None,
             estimate_ms: None,
             topic: [new.topic.as_str(), &new.excerpt].concat(),
+            guess: Box::new(self.prepare_guess(new)),
             note: String::new(),
             tags: Vec::new(),
             arrived: now,
@@ -194,9 +196,15 @@ impl State {
 
         let Admission {
             mut chat,
-            place,
+            mut place,
             ignored,
         } = self.admit(new)?;
+        let topic = new.guessed_topic.as_deref();
+        let guessed = topic.and_then(|topic| self.decide_guess(&mut chat, topic, &new.resolved));
+        if chat.queue != new.queue {
+            place = Some(chat.queue.clone());
+        }
+
         if let Some(queue) = self.queues.get(place.as_ref().unwrap_or(&new.queue)) {
             // Email and messengers cannot show that the line is full, and their visitors do not
             // watch it.
@@ -216,6 +224,9 @@ impl State {
         }
 
         self.insert_chat(new, chat, &describe_unmet_preferences(&ignored));
+        if let Some(event) = guessed {
+            self.append_chat_event(&new.chat, event);
+        }
         self.append_visitor_text(&new.chat, &new.topic);
         if let Some(received) = received {
             self.link_channel(received);

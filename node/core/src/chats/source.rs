@@ -36,7 +36,12 @@ impl State {
         let chats = self.chats_of_source(new.visit.source);
         let waiting: Vec<_> = chats.filter(|chat| awaits_agent(chat)).collect();
         let present = waiting.iter().filter(|chat| chat.visitor_present());
-        let in_line = present.filter(|chat| chat.queue == new.queue).count() as u64;
+        let came_by = |queue: &QueueId| *queue == new.queue;
+        let in_line = present
+            .filter(|chat| {
+                came_by(&chat.queue) || chat.guess.from_queue.as_ref().is_some_and(came_by)
+            })
+            .count() as u64;
 
         let line_max = u64::from(line_max.get());
         let waiting_max = line_max * SOURCE_WAITING_FACTOR;

@@ -44,6 +44,7 @@ impl TransferTo {
     /// Updates the chat's routing requirements for this target.
     pub(crate) fn apply_to(&self, chat: &mut Chat) {
         chat.region_hold = None;
+        chat.guess.record_transfer();
         // The staff may pass a chat to agents with other languages.
         chat.language.awaited = None;
         match self {

@@ -776,6 +776,12 @@ pub struct NewChat {
     pub by_email: bool,
     /// Maximum places that the chat's source may hold in the queue's line; `None` = unlimited.
     pub source_waiting_max: Option<NonZeroU32>,
+    /// The id of the configured [`Topic`] that the visitor's words matched, if any. For a message
+    /// from a messenger, it also applies to the sender's open chat.
+    pub guessed_topic: Option<String>,
+    /// The queues into which this or a later guess may move the chat: the widget's `queues`, or the
+    /// `topic_queues` of the address or channel. Empty if `queue` was chosen explicitly.
+    pub allowed_queues: Vec<QueueId>,
 }
 
 /// A message of the staff, with the chat that it starts.

@@ -15,6 +15,7 @@ use crate::model::effect::Reject;
 use crate::model::hooks::{HOOK_ERROR_BYTES_MAX, HOOK_POLICY};
 use crate::model::outbox::DELIVERY_BATCH_MAX;
 use crate::model::retention::ERASED_CHATS_MAX;
+use crate::model::topic::ALLOWED_QUEUES_MAX;
 use crate::model::validate::{
     check_bounds, check_count, check_id, check_length, check_millis, check_range, check_resolved,
     check_skills, check_tags, check_time, invalid, prefix_field,
@@ -342,6 +343,12 @@ impl NewChat {
         if let Some(agent) = &self.last_agent {
             check_length("last_agent_id", agent.as_str(), 1, ID_BYTES_MAX)?;
         }
+        check_count(
+            "allowed_queues",
+            self.allowed_queues.len(),
+            0,
+            ALLOWED_QUEUES_MAX,
+        )?;
         check_skills("skills", &self.skills, CHAT_SKILLS_MAX)?;
         check_range("priority", self.priority.into(), 0, PRIORITY_MAX.into())?;
         if let Some(weight) = self.weight {

@@ -11,7 +11,7 @@ use crate::model::hooks::MESSAGE_ADDED;
 use crate::state::State;
 
 impl State {
-    /// Emits the arrival of a chat, in the queue that it asked for.
+    /// Emits the arrival of a chat, in the queue that it asked for or in that of its topic.
     pub(crate) fn emit_start(&mut self, new: &NewChat) {
         let chat = &self.chats[&new.chat];
         let previous_chat = new
@@ -33,9 +33,10 @@ impl State {
             vip: chat.vip,
             weight: chat.weight,
             preferred_agent: chat.preferred_agent.clone(),
+            guess: chat.guess.clone(),
         });
 
-        self.emit(&new.chat, &new.queue, fact);
+        self.emit(&new.chat, &chat.queue.clone(), fact);
     }
 
     /// Emits and resets the counts of rejected arrivals.
@@ -112,6 +113,7 @@ impl State {
             absent_ms: tracking.absent_since.map(|at| self.elapsed_ms(at)),
             survey: chat.asked_survey(),
             went_quiet: chat.quiet_since().is_some(),
+            guess: chat.guess.clone(),
         });
 
         self.emit(id, &chat.queue.clone(), fact);

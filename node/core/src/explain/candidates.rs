@@ -275,7 +275,53 @@ impl State {
         let chosen = Candidate::chosen(chat, strategy, best, others.first(), all_seen);
         let others = others.iter();
         let others = others.map(|p| Candidate::runner_up(chat, strategy, best, p));
-        [chosen].into_iter().chain(others).collect()
+        let mut candidates: Vec<_> = [chosen].into_iter().chain(others).collect();
+
+        if !self.is_bot(&best.agent) {
+            self.credit_topic(context, &mut candidates);
+        }
+        candidates
+    }
+
+    /// Returns the reason that names the topic behind a chat's guessed skill, if there is one.
+    fn name_topic(&self, chat: &Chat) -> Option<DecisionReason> {
+        let topic = chat.guess.find_skill_topic(&self.workspace)?;
+        Some(DecisionReason::Topic(topic.to_owned()))
+    }
+
+    /// Names the topic as the reason where its skill sets the chosen agent, the first, apart.
+    fn credit_topic(&self, context: &MatchContext, candidates: &mut [Candidate]) {
+        let Some(topic) = self.name_topic(context.chat) else {
+            return;
+        };
+        let Some((chosen, others)) = candidates.split_first_mut() else {
+            return;
+        };
+        if self.lacks_guessed_skill(context, &chosen.agent) {
+            return;
+        }
+
+        for other in others.iter_mut() {
+            let is_by_skill = matches!(other.reason, DecisionReason::MissingSkills(_));
+            if is_by_skill && self.lacks_guessed_skill(context, &other.agent) {
+                other.reason = topic.clone();
+            }
+        }
+
+        let next = others.first();
+        let is_deciding = next.is_none_or(|next| matches!(next.reason, DecisionReason::Topic(_)));
+        if is_deciding && !matches!(chosen.reason, DecisionReason::Affinity(_)) {
+            chosen.reason = topic;
+        }
+    }
+
+    fn lacks_guessed_skill(&self, context: &MatchContext, agent: &AgentId) -> bool {
+        let group = self.index.agent_group_of(agent);
+        group.is_some_and(|id| {
+            self.index.agent_groups[id]
+                .key
+                .lacks_guessed_skill(&context.rows.key)
+        })
     }
 
     /// Returns the agent groups of each reachable queue, by group key. A group appears once per
@@ -322,8 +368,13 @@ impl State {
         }
         no(first.unwrap_or_else(|| {
             let in_reach = mine().all(|row| context.conditions.allows_queue(&row.entry));
-            match &rows.steps[step].tiers[usize::from(context.conditions.tier)].only {
+            let tier = &rows.steps[step].tiers[usize::from(context.conditions.tier)];
+            match &tier.only {
                 _ if !in_reach => DecisionReason::NoOverflow,
+                _ if tier.specialists && self.lacks_guessed_skill(context, agent) => {
+                    let topic = self.name_topic(context.chat);
+                    topic.unwrap_or(DecisionReason::Ineligible(Ineligibility::Skill))
+                }
                 HoldScope::Anyone => DecisionReason::EarlierStep,
                 only => DecisionReason::HeldFor(only.clone()),
             }

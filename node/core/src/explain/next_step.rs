@@ -83,6 +83,11 @@ impl State {
             (_, Some(after)) => changes.push(format!("held for {after}")),
             (_, None) => {}
         }
+        if now.tiers.iter().any(|tier| tier.specialists)
+            && !next.tiers.iter().any(|tier| tier.specialists)
+        {
+            changes.push("without the topic's skill".to_owned());
+        }
         let configured = |resolved: &ResolvedStep| {
             let step = resolved.tiers.first().map_or(0, |tier| tier.step);
             self.queues.get(queue)?.effective_steps().get(step)

@@ -15,6 +15,9 @@ pub(super) struct WaitPosition {
     place: i64,
     since: UtcTime,
     assignment: u64,
+    /// A guess may change the chat's queue and its tiers.
+    has_topic: bool,
+    is_moved: bool,
 }
 
 impl WaitPosition {
@@ -23,6 +26,8 @@ impl WaitPosition {
             place: state.sort_key(chat),
             since: chat.since,
             assignment: chat.assignment,
+            has_topic: chat.guess.topic.is_some(),
+            is_moved: chat.guess.from_queue.is_some(),
         })
     }
 }

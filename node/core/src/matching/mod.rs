@@ -46,6 +46,7 @@ use meridian_mutants::{self as mutants, Mutant};
 use meridian_time::UtcTime;
 
 use crate::ids::*;
+use crate::matching::languages::OtherLanguages;
 use crate::matching::relaxation::Conditions;
 use crate::matching::sun::SunOrder;
 use crate::model::eligibility::{Fit, HoldScope, POSITION_WEIGHT, ResolvedStep};
@@ -65,9 +66,9 @@ pub(crate) struct AgentRank {
     pub shift_ending: bool,
     /// The value that the strategy compares: occupancy in thousandths, idle start, turn or pass.
     pub strategy_key: u64,
-    /// Number of the agent's languages, so that scarce speakers stay free. 0 if the strategy takes
+    /// The agent's other languages, so that scarce speakers stay free. Zero if the strategy takes
     /// turns.
-    pub languages: usize,
+    pub languages: OtherLanguages,
     /// Place of the agent's region in sun order.
     pub sun: usize,
     /// Minutes between the local times of the visitor and the agent's region.
@@ -437,7 +438,11 @@ impl State {
             fit: row.entry.fit,
             shift_ending: spares && value > 0,
             strategy_key,
-            languages: if spares { group.languages.len() } else { 0 },
+            languages: if spares {
+                self.count_other_languages(context.chat, &group.languages)
+            } else {
+                OtherLanguages::default()
+            },
             sun: sun.get(&group.region).copied().unwrap_or(usize::MAX),
             zone_distance: distance.map_or(u32::MAX, |(_, minutes)| *minutes),
             idle_since,

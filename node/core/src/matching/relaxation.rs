@@ -12,7 +12,8 @@
 //! resolved step lists everything that could apply, so its eligible agent groups can be cached:
 //!
 //! - Its *tiers* are sets of agents, in fallback order. The holds come first, then the current
-//!   relaxation step, then the later ones to which an unstaffed step skips.
+//!   relaxation step, then the later ones to which an unstaffed step skips. Until a guessed skill
+//!   lapses, each of those steps first has a tier of the agents with that skill.
 //! - Its *reach* is the queue and its overflow queues, each with the conditions along its path.
 //!
 //! The part that depends on the moment is evaluated for each match, as [`Conditions`]. They only
@@ -95,19 +96,34 @@ impl Queue {
             return after;
         }
 
-        let exact = (self.service_level_threshold_ms * 2 / 3).max(Millis::ONE);
-        let second_start = if exact < Millis::SECOND {
-            exact
-        } else {
-            Millis::from_secs(exact.as_secs())
-        };
+        let second_start = take_two_thirds(self.service_level_threshold_ms);
         after * second_start.as_millis() / DEFAULT_STEPS[1].after_ms.as_millis()
+    }
+
+    /// Returns the waiting time at which the chats of a group stop waiting for a guessed skill.
+    ///
+    /// It precedes the maximum wait, so that no guess makes a visitor hear that all are busy.
+    fn guess_lapse(&self, chat_group: &ChatGroup) -> Millis {
+        match chat_group.guessed_skill {
+            None => Millis::ZERO,
+            Some(_) if chat_group.backlog => take_two_thirds(self.backlog_target_ms),
+            Some(_) => take_two_thirds(self.service_level_threshold_ms.min(self.max_wait_ms)),
+        }
     }
 
     /// Returns the step that never ends.
     pub(crate) fn last_step(&self) -> &RelaxationStep {
         self.steps.last().unwrap_or_else(|| widest_step())
     }
+}
+
+/// Returns two thirds of a target, in whole seconds if it can.
+fn take_two_thirds(target: Millis) -> Millis {
+    let exact = (target * 2 / 3).max(Millis::ONE);
+    if exact < Millis::SECOND {
+        return exact;
+    }
+    Millis::from_secs(exact.as_secs())
 }
 
 impl State {
@@ -129,6 +145,7 @@ impl State {
         };
         let default_language = self.default_language_in_use(chat_group);
         let translatable = self.is_translatable(chat_group);
+        let lapse = queue.guess_lapse(chat_group);
 
         let mut times: Vec<Millis> = queue
             .effective_steps()
@@ -137,6 +154,7 @@ impl State {
             .collect();
         times.extend(reach.iter().map(|r| r.after));
         times.extend(holds.iter().map(|(_, until)| *until));
+        times.push(lapse);
         times.sort_unstable();
         times.dedup();
 
@@ -152,7 +170,11 @@ impl State {
             default_language: default_language.clone(),
             reach: reach.iter().filter(|r| r.after <= after).cloned().collect(),
         };
-        times.into_iter().map(step).collect()
+        let mut steps: Vec<_> = times.into_iter().map(step).collect();
+        for early in steps.iter_mut().filter(|early| early.after < lapse) {
+            early.add_specialist_tiers();
+        }
+        steps
     }
 
     /// Returns the holds for an agent and their team, each with the waiting time at which it ends.
@@ -327,6 +349,20 @@ impl Conditions {
 }
 
 impl ResolvedStep {
+    /// Puts a tier of specialists before each unrestricted tier. Holds and languages thus come
+    /// before a guessed skill, and the skill is not awaited unless a specialist is at work.
+    fn add_specialist_tiers(&mut self) {
+        for tier in std::mem::take(&mut self.tiers) {
+            if tier.only == HoldScope::Anyone {
+                self.tiers.push(Tier {
+                    specialists: true,
+                    ..tier.clone()
+                });
+            }
+            self.tiers.push(tier);
+        }
+    }
+
     /// Returns true if the step has no dynamic conditions.
     pub(crate) fn is_unconditional(&self) -> bool {
         self.tiers.len() == 1 && self.conditions().next().is_none()
@@ -371,12 +407,14 @@ fn tiers_at(
             },
             only: only.clone(),
             translated: translatable && returning && matches!(only, HoldScope::Agent(_)),
+            specialists: false,
         })
         .collect();
     tiers.push(Tier {
         step,
         only: HoldScope::Anyone,
         translated: false,
+        specialists: false,
     });
 
     // The steps to which an unstaffed one skips follow as tiers, so skipping needs no timer.
@@ -388,6 +426,7 @@ fn tiers_at(
             step: at,
             only: HoldScope::Anyone,
             translated: false,
+            specialists: false,
         });
     }
 
@@ -397,6 +436,7 @@ fn tiers_at(
             step: at,
             only: HoldScope::Anyone,
             translated: true,
+            specialists: false,
         });
     }
     tiers

@@ -47,6 +47,7 @@ impl State {
                 .iter()
                 .map(|s| (s.skill.clone(), s.level))
                 .collect(),
+            guessed_skill: chat.guess.skill.clone(),
             held,
             min_hold_ms: chat.return_hold_ms(),
             backlog: chat.yields_to_live(),
@@ -71,6 +72,10 @@ impl State {
         let mut entries: Vec<Eligibility> = Vec::new();
         let mut misfit = Ineligibility::Held;
         for (tier, rule) in resolved.tiers.iter().enumerate() {
+            // The same tier follows without this restriction, and reports any other reason.
+            if rule.specialists && agent_group.lacks_guessed_skill(chat_group) {
+                continue;
+            }
             match &rule.only {
                 HoldScope::Agent(agent) => {
                     let agent = self.agents.get(agent);
@@ -159,7 +164,8 @@ impl State {
             .position(|r| *r == agent_group.region)
             .unwrap_or(preferred.len());
         let lacking = step.prefer_skills.iter();
-        let lacking = lacking.filter(|s| level(&s.skill) < s.level).count();
+        let lacking = lacking.filter(|s| level(&s.skill) < s.level).count()
+            + usize::from(agent_group.lacks_guessed_skill(chat_group));
         let most = self.queues.get(&chat_group.queue);
         let unskilled = if most.is_some_and(|q| q.strategy == Strategy::MostSkilled) {
             let short = chat_group

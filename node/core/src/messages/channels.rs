@@ -41,7 +41,9 @@ impl State {
         let id = open.clone().unwrap_or_else(|| received.new.chat.clone());
         match (open, content) {
             (None, _) => drop(self.start_chat(&received.new, Some(received))?),
-            (Some(_), Some(content)) => self.append_received(&id, content)?,
+            (Some(_), Some(content)) => {
+                self.append_received(&id, content, received.new.guessed_topic.clone())?
+            }
             (Some(_), None) => {}
         }
 
@@ -82,7 +84,12 @@ impl State {
         self.extend_reply_window(id, content);
     }
 
-    fn append_received(&mut self, id: &ChatId, content: &MessageContent) -> Result<(), Reject> {
+    fn append_received(
+        &mut self,
+        id: &ChatId,
+        content: &MessageContent,
+        guessed_topic: Option<String>,
+    ) -> Result<(), Reject> {
         let mut batch = MessageBatch {
             chat: id.clone(),
             by: Participant::VISITOR,
@@ -92,6 +99,7 @@ impl State {
             messages: vec![content.clone()],
             by_email: false,
             page_url: String::new(),
+            guessed_topic,
         };
         batch.first_sequence += self.chats[id]
             .conversation

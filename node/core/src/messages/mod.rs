@@ -96,6 +96,7 @@ impl State {
                 self.update_presence(id, batch.by_email);
                 let repeated = (next - batch.first_sequence) as usize;
                 let new = batch.messages.get(repeated..).unwrap_or_default();
+                self.guess_topic(id, batch.guessed_topic.as_deref());
                 self.route_visitor_messages(id, new, batch.by_email);
             }
             (Person::Supervisor(_), EntryList::Public) => {

@@ -147,6 +147,8 @@ pub struct TurnAnswer {
     pub skills: Vec<SkillLevel>,
     /// For a hand-over: the queue; `None` = the chat's own.
     pub queue: Option<QueueId>,
+    /// For a hand-over: the id of a configured topic. Unlike `skills` and `queue`, it is a guess.
+    pub guessed_topic: Option<String>,
 }
 
 impl TurnAnswer {

@@ -328,6 +328,9 @@ pub struct MessageBatch {
     pub by_email: bool,
     /// The page on which the visitor wrote; empty = unchanged. Ignored for the staff.
     pub page_url: String,
+    /// The id of the configured topic that the visitor's words matched, if any. It counts only
+    /// while [`crate::state::State::may_guess_topic`] holds. Ignored for the staff.
+    pub guessed_topic: Option<String>,
 }
 
 /// The answer to a [`MessageBatch`].

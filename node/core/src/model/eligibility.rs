@@ -39,6 +39,8 @@ pub(crate) struct ChatGroup {
     /// Locale data for tags that the state lacks. Set only by read-only queries.
     pub extra_languages: Vec<ResolvedLanguage>,
     pub skills: Vec<(SkillId, u32)>,
+    /// The skill of the chats' guessed topic, if any.
+    pub guessed_skill: Option<SkillId>,
     /// The agent or region that the chats are held for, if any.
     pub held: Option<HoldTarget>,
     /// Minimum time for which the chats are held for an agent.
@@ -81,6 +83,8 @@ pub(crate) struct Tier {
     pub only: HoldScope,
     /// True if a translator may be used, although the step lacks the default language.
     pub translated: bool,
+    /// True if people need the skill of the chats' guessed topic.
+    pub specialists: bool,
 }
 
 /// The agents that a chat is restricted to.
@@ -204,6 +208,12 @@ impl AgentGroup {
         agent_group.languages.sort();
         agent_group.skills.sort();
         agent_group
+    }
+
+    /// Returns true if the group's people lack the skill of a guessed topic. Bots need none.
+    pub(crate) fn lacks_guessed_skill(&self, chat_group: &ChatGroup) -> bool {
+        let guessed = chat_group.guessed_skill.as_ref().filter(|_| !self.bot);
+        guessed.is_some_and(|guessed| self.skills.iter().all(|(skill, _)| skill != guessed))
     }
 
     /// Returns the group's assignment to a queue, if any.

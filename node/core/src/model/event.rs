@@ -7,6 +7,7 @@ use meridian_time::{Millis, UtcTime};
 
 use crate::ids::*;
 use crate::model::invitation::{InvitationCohort, InvitationCounts};
+use crate::model::topic::ChatGuess;
 use crate::model::tracking::{OpenHandling, OpenWait};
 use crate::model::{ChatOutcome, Presence, SkillLevel};
 
@@ -108,6 +109,8 @@ pub struct ChatStarted {
     pub weight: u32,
     /// The agent who gets the first offer.
     pub preferred_agent: Option<AgentId>,
+    /// The topic that the first words matched, and its effect.
+    pub guess: Box<ChatGuess>,
 }
 
 /// The reason a chat waits. The numbers are those of the public API.
@@ -296,6 +299,8 @@ pub struct ChatClosed {
     pub survey: Option<SurveyKind>,
     /// True if the chat went quiet, and the staff neither wrote again nor ended it.
     pub went_quiet: bool,
+    /// The guessed topic.
+    pub guess: Box<ChatGuess>,
 }
 
 /// The part of an agent's state that changes without a change of the configuration.

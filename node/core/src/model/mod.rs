@@ -32,6 +32,7 @@ pub mod roster;
 pub mod service_level;
 pub mod session;
 pub mod timeline;
+pub mod topic;
 pub mod tracking;
 pub mod translation;
 pub(crate) mod validate;

@@ -109,6 +109,8 @@ pub enum DecisionReason {
     Region,
     /// Number of preferred skills that are missing.
     MissingSkills(u8),
+    /// The chosen agent has the skill of this guessed topic; any other lacks it.
+    Topic(String),
     /// Total levels below the maximum in the wanted skills.
     SkillGap(u16),
     /// Place of their region in sun order, from 1.
@@ -238,7 +240,10 @@ impl Candidate {
                 DecisionRule::LanguageRank
             }
             DecisionReason::Region => DecisionRule::PreferredRegion,
-            DecisionReason::MissingSkills(_) => DecisionRule::PreferredSkill,
+            DecisionReason::Topic(_) if !self.eligible() => DecisionRule::Skill,
+            DecisionReason::Topic(_) | DecisionReason::MissingSkills(_) => {
+                DecisionRule::PreferredSkill
+            }
             DecisionReason::SkillGap(_) => DecisionRule::SkillLevel,
             DecisionReason::Sun(_) => DecisionRule::Sun,
             DecisionReason::ShiftLeft => DecisionRule::ShiftLeft,
@@ -372,6 +377,10 @@ impl fmt::Display for Candidate {
             DecisionReason::Region => {
                 pick("is in a preferred region", "is in a less preferred region")
             }
+            DecisionReason::Topic(topic) if chosen => {
+                write!(f, "has the skill for topic '{topic}'")
+            }
+            DecisionReason::Topic(topic) => write!(f, "lacks the skill for topic '{topic}'"),
             DecisionReason::MissingSkills(0) => f.write_str("has every preferred skill"),
             DecisionReason::MissingSkills(n) => write!(f, "lacks {n} of the preferred skills"),
             DecisionReason::SkillGap(0) => {

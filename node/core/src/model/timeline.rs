@@ -91,4 +91,6 @@ pub enum EventKind {
     Overdue = 28,
     /// The visitor wrote during wrap-up, or the agent took a pending chat back.
     Resumed = 29,
+    /// The visitor's words matched a topic, or a topic changed its queue.
+    TopicGuessed = 800,
 }

@@ -27,6 +27,7 @@ use crate::model::retention::ArchivePlan;
 use crate::model::roster::{RosterEntry, RosterKey};
 use crate::model::service_level::QueueStats;
 use crate::model::timeline::TimelineEvent;
+use crate::model::topic::ChatGuess;
 use crate::model::tracking::ChatTracking;
 use crate::model::*;
 use crate::state::requests::CachedRequest;
@@ -247,6 +248,8 @@ pub struct Chat {
     pub estimate_ms: Option<Millis>,
     /// First message.
     pub topic: String,
+    /// The configured topic that the visitor's words matched, and its effect.
+    pub guess: Box<ChatGuess>,
     /// The note from the last transfer.
     pub note: String,
     /// The staff's tags, in the order given.

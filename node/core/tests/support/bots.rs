@@ -8,14 +8,21 @@ use meridian_core::model::{BotKind, BotResponder};
 use super::Play;
 use super::objects::{Args, skills};
 
-/// Parses `bots=AGENT,…`, the bots that the cluster calls.
+/// Parses `bots=AGENT,…` and `models=AGENT,…`, the bots that the cluster calls.
 pub(super) fn parse_called_bots(args: &Args<'_>) -> Vec<BotResponder> {
     let bots = args.list("bots").into_iter().map(|agent| BotResponder {
         agent: agent.into(),
         kind: BotKind::Answers,
         ..BotResponder::default()
     });
-    bots.collect()
+    let models = args.list("models").into_iter().map(|agent| BotResponder {
+        agent: agent.into(),
+        kind: BotKind::Openai,
+        url: "https://models.example/v1".into(),
+        model: "small".into(),
+        ..BotResponder::default()
+    });
+    bots.chain(models).collect()
 }
 
 /// Parses `ID:TEXT`, or the id of a choice with a default label.
@@ -75,6 +82,7 @@ impl Play {
             note: named("note").unwrap_or_default().into(),
             skills: skills(args),
             queue: named("queue").map(Into::into),
+            guessed_topic: args.text("guess"),
         }
     }
 

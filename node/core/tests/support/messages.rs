@@ -54,6 +54,7 @@ impl Play {
             page_url: String::new(),
             first_sequence: args.number("seq", next.into()) as u32,
             messages: messages.collect(),
+            guessed_topic: args.text("guess"),
         })
     }
 

@@ -11,6 +11,7 @@ mod messages;
 mod objects;
 mod outbox;
 mod quality;
+mod topics;
 mod translation;
 mod waiting;
 
@@ -147,6 +148,7 @@ impl Play {
                 return unread.iter().map(events::format_event).collect();
             }
             "service" => return self.service(args.word(1)),
+            "guessed" => return self.format_guess(args.word(1)),
             "why" => return self.why(args.word(1)),
             "outlook" => return self.outlook(&parse_chat(&args)),
             "invitable" => {

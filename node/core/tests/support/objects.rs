@@ -219,6 +219,10 @@ pub fn parse_workspace(args: &Args<'_>) -> Command {
     let mut changes: Vec<_> = learn.map(ConfigChange::LearnLanguage).collect();
     changes.push(ConfigChange::PutWorkspace(Workspace {
         translators: Vec::new(),
+        embeddings_url: String::new(),
+        embeddings_model: String::new(),
+        embeddings_api_key_secret: None,
+        embeddings_queues: Vec::new(),
         name: args.word(1).into(),
         fallbacks,
         default_language,
@@ -248,6 +252,7 @@ pub fn parse_workspace(args: &Args<'_>) -> Command {
         bots: super::bots::parse_called_bots(args),
         widgets: Vec::new(),
         tags: Vec::new(),
+        topics: super::topics::parse_topics(args),
     }));
     Command::Configure(changes)
 }
@@ -470,5 +475,7 @@ pub fn parse_chat(args: &Args<'_>) -> Command {
         lease_ms: args.ms("lease", 0).nonzero(),
         by_email: args.named.get("via") == Some(&"email"),
         excerpt: String::new(),
+        guessed_topic: args.text("guess"),
+        allowed_queues: args.list("allow").into_iter().map(Into::into).collect(),
     })
 }

@@ -26,6 +26,7 @@ convert_record! {
         note,
         skills,
         queue,
+        guessed_topic,
     }
 }
 

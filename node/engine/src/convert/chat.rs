@@ -143,6 +143,7 @@ convert_record! {
         supervisions,
     }
     write(chat) {
+        guess: write_unless_default(&*chat.guess),
         phase: Some(write_phase(&chat.phase)),
         languages: chat.languages.iter().map(|w| w.language.to_string()).collect(),
         language_weights: write_language_weights(&chat.languages),
@@ -179,6 +180,7 @@ convert_record! {
         conversation: Some(chat.conversation.to_stored()),
     }
     read(stored) {
+        guess: read_or_default(stored.guess)?,
         phase: read_phase(stored.phase)?,
         languages: read_wanted_languages(stored.languages, &stored.language_weights),
         language: ChatLanguage {

@@ -189,6 +189,8 @@ convert_record! {
         lease_ms,
         by_email,
         source_waiting_max,
+        guessed_topic,
+        allowed_queues,
     }
     write(new) {
         languages: new.languages.iter().map(|w| w.language.to_string()).collect(),

@@ -112,7 +112,7 @@ macro_rules! convert_optional_ids {
     )*};
 }
 
-convert_optional_ids!(QueueId, RegionId, ScheduleId, String);
+convert_optional_ids!(QueueId, RegionId, ScheduleId, SkillId, String);
 
 impl ConfigValue for Option<NonZeroU32> {
     type Proto = u32;

@@ -124,7 +124,15 @@ pub(super) fn read_participant(by: Option<log::Participant>) -> CodecResult<Part
 }
 
 convert_record! {
-    MessageBatch as log::SendMessages { chat, sender, first_sequence, by_email, messages, page_url }
+    MessageBatch as log::SendMessages {
+        chat,
+        sender,
+        first_sequence,
+        by_email,
+        messages,
+        page_url,
+        guessed_topic,
+    }
     write(batch) {
         by: Some(write_participant(&batch.by)),
         internal: batch.list == EntryList::Internal,

@@ -136,6 +136,7 @@ fn start_to_api(start: &ChatStarted) -> api::ChatStarted {
         vip: start.vip,
         weight: start.weight,
         preferred_agent_id: start.preferred_agent.clone().unwrap_or_default().into(),
+        guessed_topic: super::topic::guess_to_api(&start.guess),
     }
 }
 
@@ -227,6 +228,7 @@ fn close_to_api(close: &ChatClosed) -> api::ChatClosed {
         visitor_absent: close.absent_ms.and_then(to_duration),
         survey: close.survey.map_or(0, |kind| kind as i32),
         went_quiet: close.went_quiet,
+        guessed_topic: super::topic::guess_to_api(&close.guess),
     }
 }
 

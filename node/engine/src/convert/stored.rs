@@ -126,7 +126,7 @@ macro_rules! convert_optional_text {
 }
 
 convert_optional_text!(String, ChannelId, ChatId, ContactId, Language);
-convert_optional_text!(QueueId, RegionId, WidgetId);
+convert_optional_text!(QueueId, RegionId, SkillId, WidgetId);
 
 /// Converts optional numbers. Zero stands for `None`.
 macro_rules! convert_optional_number {

@@ -107,6 +107,7 @@ pub(super) fn write_reason(reason: &DecisionReason) -> (u32, Vec<u64>, &str) {
         DecisionReason::Occupancy(part) => with(27, *part),
         DecisionReason::Idle => plain(28),
         DecisionReason::Id => plain(29),
+        DecisionReason::Topic(topic) => (800, Vec::new(), topic),
     }
 }
 pub(super) fn read_reason(number: u32, figures: &[u64], name: String) -> Option<DecisionReason> {
@@ -158,6 +159,7 @@ pub(super) fn read_reason(number: u32, figures: &[u64], name: String) -> Option<
         27 => DecisionReason::Occupancy(first?),
         28 => DecisionReason::Idle,
         29 => DecisionReason::Id,
+        800 => DecisionReason::Topic(name),
         _ => return None,
     })
 }
@@ -169,7 +171,7 @@ mod tests {
     #[test]
     fn every_reason_round_trips() {
         let mut read = Vec::new();
-        for number in 0..=409 {
+        for number in 0..=899 {
             for first in 0..=8 {
                 let figures = [first, 7, 300];
                 read.extend(read_reason(number, &figures, "x".into()));
@@ -185,7 +187,10 @@ mod tests {
             );
         }
         // The compiler checks that encoding is exhaustive. This checks decoding.
-        assert_eq!(numbers, (1..=29).chain([50, 110, 400, 401, 402]).collect());
+        assert_eq!(
+            numbers,
+            (1..=29).chain([50, 110, 400, 401, 402, 800]).collect()
+        );
         assert_eq!(read_reason(9, &[1, u64::MAX, 3], String::new()), None);
         assert_eq!(read_reason(2, &[], String::new()), None);
     }

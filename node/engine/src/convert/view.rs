@@ -144,6 +144,7 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         owner_silence: silence_to_api(c.conversation.silence).into(),
         customer_wait: state.find_customer_wait(c).map(customer_wait_to_api),
         quiet_since: to_timestamp(c.quiet_since()),
+        guessed_topic: super::topic::named_guess_to_api(state.workspace(), &c.guess),
     }
 }
 
@@ -222,6 +223,7 @@ pub fn visitor_chat_to_api(state: &State, c: &Chat) -> api::VisitorChat {
         closed_at: to_timestamp(c.closed),
         unread: 0,
         contact_details: details_to_api(&c.details),
+        queue_id: find_widget_queue(state, c).unwrap_or_default().to_owned(),
         queue_closed: closed_queue.is_some(),
         opens_at: closed_queue
             .and_then(|q| state.next_opening(q))
@@ -250,6 +252,15 @@ pub fn visitor_chat_to_api(state: &State, c: &Chat) -> api::VisitorChat {
         survey: super::quality::survey_to_api(c.asked_survey()),
         survey_answered: c.quality.score.is_some(),
     }
+}
+
+/// Returns the id of a chat's queue, if its visitor may know it.
+fn find_widget_queue<'a>(state: &State, chat: &'a Chat) -> Option<&'a str> {
+    let id = chat.visit.widget.as_ref()?;
+    let widget = state.workspace().widgets.iter().find(|w| w.id == *id)?;
+
+    let is_shown = widget.queues.contains(&chat.queue) && !state.is_restricted(&chat.queue);
+    is_shown.then_some(chat.queue.as_str())
 }
 
 /// Converts the languages that a visitor can choose from.
@@ -680,6 +691,7 @@ mod tests {
         "VisitorChat.phase",
         "VisitorChat.position",
         "VisitorChat.queue_closed",
+        "VisitorChat.queue_id",
         "VisitorChat.rating",
         "VisitorChat.snoozed",
         "VisitorChat.survey",

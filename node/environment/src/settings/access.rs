@@ -36,8 +36,9 @@ pub struct AccessSettings {
     /// Five times as many may wait in all lines and backlogs. A whole office may share one address.
     #[arg(long, env = "MERIDIAN_MAX_ANONYMOUS_WAITING", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     pub max_anonymous_waiting: u32,
-    /// Maximum units per day that this node spends at language-model bots, and again at
-    /// translators. A unit is one call with up to 20,000 bytes of prompt, or 250 to translate.
+    /// Maximum units per day that this node spends at language-model bots, again at translators,
+    /// and again for embeddings. A unit is one call with up to 20,000 bytes of prompt, 250 to
+    /// translate, or 500 to embed.
     #[arg(long, env = "MERIDIAN_SPENDING_UNITS_PER_DAY", default_value_t = 50_000, value_parser = clap::value_parser!(u32).range(1..=1_000_000_000))]
     pub spending_units_per_day: u32,
     /// OpenID Connect (OIDC).

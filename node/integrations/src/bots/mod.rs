@@ -18,7 +18,7 @@ use meridian_connectors::bot::{
 };
 use meridian_connectors::http::HttpClient;
 use meridian_connectors::openai::ChatEndpoint;
-use meridian_core::ids::AgentId;
+use meridian_core::ids::{AgentId, non_empty};
 use meridian_core::model::bot::{AfterTurn, BotTurn, Choice, TurnAnswer};
 use meridian_core::model::{Agent, BotKind, BotResponder, SkillLevel};
 use meridian_core::state::{Chat, State};
@@ -35,17 +35,25 @@ use meridian_proto::time::to_duration;
 use tokio::time::Instant;
 
 use self::question::BotQuestion;
-use crate::bots::answers::{ReplyAudience, ReplyIndex, ReplyLibrary, compose_answer};
+use crate::bots::answers::{
+    ReplyAudience, ReplyIndex, ReplyLibrary, compose_answer, read_open_question,
+};
 use crate::hooks::{CallError, CallTarget};
 use crate::leader_jobs;
+use crate::matching::QuestionMatcher;
 use crate::spending::SpendingBudget;
 
 /// Adds the services of bots to a node, and the leader's calls to them.
-pub(crate) fn install(context: &NodeContext, registry: &mut Registry) -> Arc<BotCaller> {
+pub(crate) fn install(
+    context: &NodeContext,
+    matcher: Arc<QuestionMatcher>,
+    registry: &mut Registry,
+) -> Arc<BotCaller> {
     let caller = Arc::new(BotCaller {
         driver: context.driver.clone(),
         http: context.http.clone(),
         secrets: ConfigSecrets::new(context.secrets.clone()),
+        matcher,
         replies: ReplyIndex::default(),
         budget: SpendingBudget::for_models(context.settings.access.spending_units_per_day),
     });
@@ -113,6 +121,7 @@ pub struct BotCaller {
     driver: Arc<Driver>,
     http: Arc<dyn HttpClient>,
     secrets: ConfigSecrets,
+    matcher: Arc<QuestionMatcher>,
     replies: ReplyIndex,
     budget: SpendingBudget,
 }
@@ -233,7 +242,7 @@ impl BotCaller {
         Ok(())
     }
 
-    /// Reads a bot's secrets. For a language model, adds the saved replies to the question.
+    /// Reads a bot's secrets. For a language model, adds saved replies, skills and topics.
     async fn prepare_call(
         &self,
         bot: &CalledBot,
@@ -248,7 +257,8 @@ impl BotCaller {
         }
 
         let library = self.load_library(question).await;
-        question.add_saved_answers(&library);
+        question.add_saved_answers(&self.matcher, &library).await;
+        question.add_targets(&self.driver.state());
         Ok(BotEndpoint::Model {
             endpoint: ChatEndpoint {
                 base_url: url,
@@ -275,7 +285,12 @@ impl BotCaller {
 
     async fn compose_own_answer(&self, question: &BotQuestion) -> TurnAnswer {
         let library = self.load_library(question).await;
-        compose_answer(&library, &question.context, &question.entries)
+        let text = read_open_question(&question.entries).unwrap_or_default();
+        let meaning = self
+            .matcher
+            .score_meaning(&library.examples, &question.source, &text)
+            .await;
+        compose_answer(&library, &question.context, &question.entries, &meaning)
     }
 
     async fn try_own_answer(&self, question: &BotQuestion) -> TestBotResponse {
@@ -328,6 +343,7 @@ fn convert_answer(answer: BotAnswer) -> TurnAnswer {
         note: answer.note,
         skills: skills.collect(),
         queue: (!answer.queue_id.is_empty()).then(|| answer.queue_id.into()),
+        guessed_topic: non_empty(answer.topic),
         ..TurnAnswer::default()
     }
 }

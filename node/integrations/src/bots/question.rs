@@ -1,5 +1,7 @@
 //! Collects what a bot may know about a chat. It reads only the public list, so never a note.
 
+use std::collections::BTreeSet;
+
 use meridian_connectors::bot::trial::build_sample_turn;
 use meridian_connectors::bot::{MessageSide, TurnMessage, TurnRequest};
 use meridian_core::command::NewChat;
@@ -8,13 +10,16 @@ use meridian_core::ids::QueueId;
 use meridian_core::model::bot::BotTurn;
 use meridian_core::model::contact::ContactDetails;
 use meridian_core::model::conversation::{Author, ConversationEntry, EntryList, Person};
+use meridian_core::model::{Presence, Topic};
 use meridian_core::state::{Chat, State};
 use meridian_engine::history::HistoryError;
+use meridian_text_match::MeaningScores;
 use meridian_time::Millis;
 
 use super::answers::{ReplyContext, ReplyLibrary};
 use super::{BotCaller, CalledBot};
 use crate::hooks::describe_contact;
+use crate::matching::{QuestionMatcher, QuestionSource};
 
 /// Maximum number of entries that a bot sees.
 const ENTRIES_MAX: u32 = 40;
@@ -22,26 +27,61 @@ const ENTRIES_MAX: u32 = 40;
 const TEXT_BYTES_MAX: usize = 32 << 10;
 /// Number of the visitor's last messages for which a language model gets saved replies.
 const MATCHED_MESSAGES: usize = 3;
+/// Maximum number of skills that a language model may choose from.
+const SKILLS_MAX: usize = 64;
 /// Maximum time of a sample turn. The command line waits longer.
 const SAMPLE_MS_MAX: Millis = Millis::MINUTE;
 
 /// The input of all kinds of bots.
 pub(super) struct BotQuestion {
     pub(super) queue: QueueId,
+    pub(super) source: QuestionSource,
     pub(super) context: ReplyContext,
     pub(super) entries: Vec<ConversationEntry>,
     pub(super) request: TurnRequest,
 }
 
 impl BotQuestion {
+    /// Adds the skills and the topics that a language model's hand-over may name.
+    ///
+    /// A chat waits for a skill only while a person at work has it, so no other is offered.
+    pub(super) fn add_targets(&mut self, state: &State) {
+        let mut skills = BTreeSet::new();
+        for agent in state.agents().values() {
+            let config = &agent.config;
+            let serves = config.queues.iter().any(|own| own.queue == self.queue);
+            let is_at_work = agent.presence == Presence::Available && state.takes_chats(agent);
+            if serves && is_at_work && !config.bot {
+                skills.extend(config.skills.iter().map(|own| own.skill.to_string()));
+            }
+        }
+        self.request.skills = skills.into_iter().take(SKILLS_MAX).collect();
+
+        if !state.is_restricted(&self.queue) {
+            let topics = state.workspace().topics.iter();
+            self.request.topics = topics.map(describe_topic).collect();
+        }
+    }
+
     /// Adds the replies that fit the visitor's last messages. A follow-up rarely names its subject.
-    pub(super) fn add_saved_answers(&mut self, library: &ReplyLibrary) {
-        let newest_first = self.request.messages.iter().rev();
-        let questions = newest_first.filter(|message| message.from == MessageSide::Visitor);
+    pub(super) async fn add_saved_answers(
+        &mut self,
+        matcher: &QuestionMatcher,
+        library: &ReplyLibrary,
+    ) {
+        let mut questions = Vec::new();
+        let mut calls = Vec::new();
+        for message in self.request.messages.iter().rev() {
+            if message.from == MessageSide::Visitor && questions.len() < MATCHED_MESSAGES {
+                questions.push(message.text.as_str());
+                calls.push(matcher.score_meaning(&library.examples, &self.source, &message.text));
+            }
+        }
+        let meanings: Vec<MeaningScores> = futures::future::join_all(calls).await;
 
         let mut answers = Vec::new();
-        for question in questions.take(MATCHED_MESSAGES) {
-            for reply in library.find_replies(&question.text, &self.context) {
+        for (question, meaning) in questions.into_iter().zip(&meanings) {
+            for reply in library.find_replies(question, meaning, &self.context) {
                 let answer = (reply.title, reply.text);
                 if !answers.contains(&answer) {
                     answers.push(answer);
@@ -90,6 +130,7 @@ impl BotCaller {
         request.availability = describe_availability(&state, chat);
         Ok(BotQuestion {
             queue: chat.queue.clone(),
+            source: chat.into(),
             context: ReplyContext::new(&state, chat, &bot.agent.name),
             entries,
             request,
@@ -131,6 +172,7 @@ impl BotCaller {
             request.reply_within_ms = queue.bot_turn_timeout_ms.min(SAMPLE_MS_MAX).to_u64();
         }
         BotQuestion {
+            source: QuestionSource::for_staff(queue.clone()),
             queue,
             context: ReplyContext::without_chat(&state, &agent.name)
                 .prefer_language(Some(&language.into())),
@@ -138,6 +180,15 @@ impl BotCaller {
             request,
         }
     }
+}
+
+/// Returns a topic's id, and its name or else its first example.
+fn describe_topic(topic: &Topic) -> (String, String) {
+    let about = match topic.examples.first() {
+        Some(example) if topic.name.is_empty() => example,
+        _ => &topic.name,
+    };
+    (topic.id.clone(), about.clone())
 }
 
 /// Lists the newest messages. The list ends with the visitor's, which is empty if all are removed.

@@ -88,5 +88,6 @@ fn answer_from_api(request: api::AnswerTurnRequest) -> Result<TurnAnswer, Status
         note: request.note,
         skills: skills_from_api(&request.skills),
         queue: (!request.queue_id.is_empty()).then(|| request.queue_id.into()),
+        guessed_topic: None,
     })
 }

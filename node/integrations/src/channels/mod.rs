@@ -27,6 +27,7 @@ use tokio::sync::Semaphore;
 
 use crate::attachment_store::AttachmentStore;
 use crate::outbox;
+use crate::topics::TopicGuesser;
 
 /// Maximum time of a call to a provider for which an operator or a webhook waits.
 const CALL_TIMEOUT: Duration = Duration::from_secs(4);
@@ -39,11 +40,13 @@ const REACTION_BURST: u32 = 20;
 pub(crate) fn install(
     context: &NodeContext,
     attachments: Option<Arc<AttachmentStore>>,
+    topics: Arc<TopicGuesser>,
     registry: &mut Registry,
 ) -> Arc<ChannelGateway> {
     let gateway = Arc::new(ChannelGateway {
         driver: context.driver.clone(),
         attachments,
+        topics,
         http: context.http.clone(),
         secrets: ConfigSecrets::new(context.secrets.clone()),
         downloads: Semaphore::new(TRANSFERS_MAX),
@@ -60,6 +63,7 @@ pub(crate) fn install(
 pub struct ChannelGateway {
     driver: Arc<Driver>,
     attachments: Option<Arc<AttachmentStore>>,
+    topics: Arc<TopicGuesser>,
     http: Arc<dyn HttpClient>,
     secrets: ConfigSecrets,
     downloads: Semaphore,

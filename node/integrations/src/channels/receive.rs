@@ -229,10 +229,13 @@ impl ChannelGateway {
             .state()
             .find_channel_chat(contact)
             .map(|c| c.id.clone());
-        match open {
-            Some(id) => revise_language(&self.driver, webhook.origin, &id, text).await,
-            None => infer_language(&self.driver, &mut received.new, text),
-        }
+        received.new.guessed_topic = if let Some(id) = open {
+            revise_language(&self.driver, webhook.origin, &id, text).await;
+            self.topics.guess_next(&id, text).await
+        } else {
+            infer_language(&self.driver, &mut received.new, text);
+            self.topics.guess_first(&received.new, text).await
+        };
 
         let content = self.read_content(webhook, message, &mut received).await?;
         received.content = Some(content);
@@ -267,6 +270,7 @@ impl ChannelGateway {
         let mut new = NewChat {
             chat: self.driver.new_id().into(),
             queue: channel.queue.clone(),
+            allowed_queues: channel.topic_queues.clone(),
             languages: parse_visitor_languages(&[], language).map_err(WriteError::Rejected)?,
             visitor: Some(format_contact_id(&channel.id, &message.sender)),
             channel: Some(channel.id.clone()),

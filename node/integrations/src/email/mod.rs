@@ -10,6 +10,7 @@ mod excerpt;
 pub mod incoming;
 mod letter;
 mod personal;
+mod question;
 pub(crate) mod reply_address;
 mod sender;
 pub mod service;
@@ -34,12 +35,14 @@ use self::service::EmailHandler;
 use self::smtp::SmtpRelay;
 use crate::attachment_store::AttachmentStore;
 use crate::outbox;
+use crate::topics::TopicGuesser;
 
 /// Adds the services and routes of email to a node, and the leader's deliveries.
 pub(crate) fn install(
     context: &NodeContext,
     attachments: Option<Arc<AttachmentStore>>,
     relay: Option<Arc<SmtpRelay>>,
+    topics: Arc<TopicGuesser>,
     registry: &mut Registry,
 ) -> Arc<EmailHandler> {
     let mailer = Mailer::new(context, attachments.clone());
@@ -52,5 +55,5 @@ pub(crate) fn install(
     ));
     outbox::install(context, EmailSender::new(mailer, server), registry);
     deliveries::install(context, relay, registry);
-    service::install(context, attachments, registry)
+    service::install(context, attachments, topics, registry)
 }

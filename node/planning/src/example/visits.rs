@@ -108,6 +108,8 @@ impl ExampleVisit {
             visitor: Some(format!("example:{customer}").into()),
             details: Box::new(details),
             topic: self.fill_line(&self.lines[0]),
+            // The core ignores a tag that is not the id of a topic.
+            guessed_topic: Some(self.tag.to_owned()),
             visit: Box::new(visit),
             ..NewChat::default()
         }

@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 
 use meridian_core::apply::Outcome;
-use meridian_core::command::{Command, StampedCommand};
+use meridian_core::command::{Command, StampedCommand, TransferTo};
 use meridian_core::ids::{AgentId, ChatId, Epoch, NodeId};
 use meridian_core::model::effect::Answer;
 use meridian_core::model::quality::ChatFeedback;
@@ -156,7 +156,7 @@ impl WeekScript {
         self.add_line(tasks, Act::Say(audience.transfer.clone()));
 
         let note = visit.fill_line("Payment question about order {order}.");
-        let transfer = Act::Transfer(BILLING_QUEUE.into(), note);
+        let transfer = Act::Transfer(TransferTo::Queue(BILLING_QUEUE.into()), note);
         tasks.push_back(Task::new(Millis::from_secs(10), transfer));
     }
 

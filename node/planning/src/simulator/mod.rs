@@ -7,10 +7,12 @@
 mod people;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod topic_tests;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use meridian_core::command::{Command, ConfigChange, StampedCommand, TransferTo};
+use meridian_core::command::{Command, ConfigChange, StampedCommand};
 use meridian_core::ids::{AgentId, ChatId, NodeId};
 use meridian_core::model::conversation::{EntryList, MessageBatch, Participant, Person};
 use meridian_core::model::effect::{Effect, Reject};
@@ -375,11 +377,11 @@ impl Simulator<'_> {
                 chat,
                 tags: vec![tag],
             },
-            Act::Transfer(queue, note) => Command::TransferChat {
+            Act::Transfer(to, note) => Command::TransferChat {
                 agent,
                 epoch,
                 chat,
-                to: TransferTo::Queue(queue),
+                to,
                 note,
                 take_back: false,
             },
@@ -400,6 +402,7 @@ impl Simulator<'_> {
             messages: vec![text.into()],
             by_email: false,
             page_url: String::new(),
+            guessed_topic: None,
         })
     }
 }

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 
 use meridian_core::apply::Outcome;
-use meridian_core::command::{Command, NewChat, StampedCommand};
-use meridian_core::ids::{AgentId, QueueId};
+use meridian_core::command::{Command, NewChat, StampedCommand, TransferTo};
+use meridian_core::ids::AgentId;
 use meridian_core::model::{Agent, Presence};
 use meridian_time::{Millis, UtcTime};
 
@@ -80,8 +80,8 @@ pub enum Act {
     Hear(String),
     /// The owner tags the chat.
     Tag(String),
-    /// The owner transfers the chat to a queue, with a note.
-    Transfer(QueueId, String),
+    /// The owner transfers the chat, with a note.
+    Transfer(TransferTo, String),
     /// The owner ends the chat.
     End,
     /// The owner finishes the wrap-up.

@@ -7,7 +7,7 @@ use meridian_proto::time::ToMillis as _;
 use rusqlite::{Connection, OptionalExtension as _, Transaction, params};
 
 use super::period::{DAYS_MAX, HourSlot, ReportPeriod};
-use super::record::{execute, intern_label};
+use super::record::{ChatTraits, execute, intern_label};
 use super::{DAY_MS, strip_subtags};
 use crate::QueueScope;
 
@@ -52,7 +52,7 @@ pub(super) fn change_agent_state(
     let mut state = match read_state(tx, &agent.agent_id)? {
         Some(state) => state,
         None => AgentStateRow {
-            label: intern_label(tx, "", "", "", "", Some(agent))?,
+            label: intern_label(tx, "", &ChatTraits::default(), "", "", Some(agent))?,
             ..AgentStateRow::default()
         },
     };
@@ -65,7 +65,7 @@ pub(super) fn change_agent_state(
         // The start of the handling may be past its retention.
         AgentStateChange::ReleasedChat => state.chats = (state.chats - 1).max(0),
         AgentStateChange::Changed(new) => {
-            state.label = intern_label(tx, "", "", "", "", Some(agent))?;
+            state.label = intern_label(tx, "", &ChatTraits::default(), "", "", Some(agent))?;
             state.profile = intern_profile(tx, new)?;
             state.available = new.on_shift && new.presence() == api::Presence::Available;
         }

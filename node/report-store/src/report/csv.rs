@@ -19,6 +19,8 @@ pub struct ExportNames {
     pub teams: BTreeMap<String, String>,
     /// Names of agents, by id.
     pub agents: BTreeMap<String, String>,
+    /// Names of topics, by id.
+    pub topics: BTreeMap<String, String>,
 }
 
 /// Writes CSV in one style.
@@ -70,6 +72,7 @@ impl CsvWriter<'_> {
             "region" => Some(&self.names.regions),
             "team" => Some(&self.names.teams),
             "agent" => Some(&self.names.agents),
+            "topic" => Some(&self.names.topics),
             _ => None,
         }
     }

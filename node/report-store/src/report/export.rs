@@ -144,6 +144,8 @@ fn list_chat_columns() -> Vec<(&'static str, String)> {
             "answered_in_own_language",
             format!("SELECT sum(own_language) {waits}"),
         ),
+        ("topic", "labels.topic".into()),
+        ("transferred", "transferred".into()),
     ]
 }
 
@@ -374,6 +376,11 @@ fn append_metrics(line: &mut ExportLine, m: &api::ReportMetrics) {
     line.push(("left_unanswered".to_owned(), m.left_unanswered.into()));
     line.push(("went_quiet".to_owned(), m.went_quiet.into()));
     append_duration(line, "next_response", m.next_response);
+    line.push(("transferred".to_owned(), m.transferred.into()));
+    line.push((
+        "transferred_percent".to_owned(),
+        round_cell(m.transfer_rate),
+    ));
 }
 
 fn append_duration(line: &mut ExportLine, name: &str, summary: Option<api::DurationSummary>) {

@@ -15,8 +15,8 @@ use crate::{QueueScope, Store, StoreError};
 /// Maximum number of rows in a report.
 const ROWS_MAX: usize = 10_000;
 
-/// A row's queue, language, region, team, agent and channel; `None` = not grouped by it.
-type GroupNames = [Option<String>; 6];
+/// A row's queue, language, region, team, agent, channel and topic; `None` = not grouped by it.
+type GroupNames = [Option<String>; 7];
 
 /// Identifies a row.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -220,8 +220,8 @@ pub(super) fn parse_dimensions(numbers: &[i32]) -> Result<Vec<ReportDimension>, 
     for number in numbers {
         let dimension = ReportDimension::try_from(*number).unwrap_or_default();
         if dimension == ReportDimension::Unspecified || dimensions.contains(&dimension) {
-            let problem =
-                "must list queue, channel, language, region, team, agent, hour or day, once each";
+            let problem = "must list queue, channel, topic, language, region, team, agent, hour \
+                or day, once each";
             return Err(StoreError::invalid("group_by", problem));
         }
         dimensions.push(dimension);
@@ -250,6 +250,11 @@ impl ReportPlan {
         let mut groups = Vec::new();
         let mut labels = LabelMap::default();
         scan_labels(connection, filter, &label_scope, |label| {
+            // Staffed time has no topic either, but does not belong to the chats without one.
+            if filter.topic_id.is_some() && label.queue.is_empty() {
+                return;
+            }
+
             let id = label.id;
             let bot = label.bot;
             let names = name_group(label, &group_by);
@@ -284,10 +289,11 @@ impl ReportPlan {
             })?;
         }
 
-        // Idle time belongs to no queue, channel or language.
+        // Idle time belongs to no queue, channel, topic or language.
         let has_staff_rows = has_rows
             && !self.group_by.contains(&ReportDimension::Queue)
             && !self.group_by.contains(&ReportDimension::Channel)
+            && !self.group_by.contains(&ReportDimension::Topic)
             && !self.group_by.contains(&ReportDimension::Language);
         scan_staffed_time(connection, period, self.now, |time| {
             let profiles = self.profiles.as_ref();
@@ -340,8 +346,15 @@ impl ReportPlan {
     ) -> Vec<api::ReportRow> {
         let mut sorted = BTreeMap::new();
         for (place, mut row) in rows {
-            let [queue_id, language, region_id, team_id, agent_id, channel] =
-                self.groups[place.group].clone();
+            let [
+                queue_id,
+                language,
+                region_id,
+                team_id,
+                agent_id,
+                channel,
+                topic_id,
+            ] = self.groups[place.group].clone();
             let key = api::ReportFilter {
                 queue_id,
                 language,
@@ -349,6 +362,7 @@ impl ReportPlan {
                 team_id,
                 agent_id,
                 channel,
+                topic_id,
                 hour: place.hour.map(u32::from),
                 date: place.day.map(|day| period.format_date(day)),
             };
@@ -370,6 +384,7 @@ fn name_group(label: FactLabel, group_by: &[ReportDimension]) -> GroupNames {
         (ReportDimension::Team, label.team),
         (ReportDimension::Agent, label.agent),
         (ReportDimension::Channel, label.channel),
+        (ReportDimension::Topic, label.topic),
     ];
     parts.map(|(dimension, name)| group_by.contains(&dimension).then_some(name))
 }
@@ -383,6 +398,7 @@ pub(super) fn format_key_part(key: &api::ReportFilter, dimension: ReportDimensio
         ReportDimension::Team => key.team_id().to_owned(),
         ReportDimension::Agent => key.agent_id().to_owned(),
         ReportDimension::Channel => key.channel().to_owned(),
+        ReportDimension::Topic => key.topic_id().to_owned(),
         ReportDimension::Hour => format!("{:02}", key.hour()),
         ReportDimension::Day => key.date().to_owned(),
         ReportDimension::Unspecified => String::new(),

@@ -1,8 +1,8 @@
 //! The tables of facts, and the reports over them. docs/guides/reports.md has the definitions.
 //!
 //! Each table is ordered by time, so a report reads one contiguous part of it. Rows refer to a
-//! *label*: one combination of queue, channel, language, region, team and agent. A report decides
-//! once per label whether it counts, and for which row.
+//! *label*: one combination of queue, channel, topic, language, region, team and agent. A report
+//! decides once per label whether it counts, and for which row.
 
 mod agent_time;
 mod csv;
@@ -17,6 +17,7 @@ mod selection;
 mod tally;
 #[cfg(test)]
 mod tests;
+mod topics;
 
 use rusqlite::Transaction;
 
@@ -46,7 +47,8 @@ pub(crate) const SCHEMA: &str = "
         agent TEXT NOT NULL,
         bot INTEGER NOT NULL,
         channel TEXT NOT NULL,
-        UNIQUE (agent, queue, language, region, team, bot, channel)
+        topic TEXT NOT NULL,
+        UNIQUE (agent, queue, language, region, team, bot, channel, topic)
     );
 
     CREATE TABLE arrivals (
@@ -66,6 +68,7 @@ pub(crate) const SCHEMA: &str = "
         transfers INTEGER NOT NULL DEFAULT 0,
         tags TEXT NOT NULL DEFAULT '',
         went_quiet INTEGER NOT NULL DEFAULT 0,
+        transferred INTEGER NOT NULL DEFAULT 0, -- Unlike `transfers`, it ignores leaving a bot.
         PRIMARY KEY (at, number)
     ) WITHOUT ROWID;
     CREATE INDEX arrivals_by_chat ON arrivals (chat);

@@ -9,17 +9,25 @@ use rusqlite::{OptionalExtension as _, Params, Transaction, params};
 
 use super::agent_time::{AgentStateChange, change_agent_state};
 use super::strip_subtags;
+use super::topics::relabel_chat;
 
 /// The channel of a chat that began on a web page.
 const WEB_CHANNEL: &str = "chat";
 
+/// The parts of a label that all facts of a chat share.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct ChatTraits {
+    channel: String,
+    topic: String,
+}
+
 /// One transaction, with the memory that saves most of its look-ups.
 struct EventBatch<'a> {
     tx: &'a Transaction<'a>,
-    /// The ids of labels without an agent, by queue, channel, language and region.
-    labels: BTreeMap<[String; 4], i64>,
-    /// The channel of each chat that arrived in this batch.
-    channels: BTreeMap<&'a str, &'a str>,
+    /// The ids of labels without an agent, by traits, queue, language and region.
+    labels: BTreeMap<(ChatTraits, [String; 3]), i64>,
+    /// The traits of each chat that arrived in this batch.
+    traits: BTreeMap<&'a str, ChatTraits>,
     /// The starts of open waits, by number. They are written last, unless their ends come first.
     waits: BTreeMap<u64, (&'a api::Event, &'a api::ChatWait)>,
 }
@@ -29,7 +37,7 @@ pub(crate) fn record_events(tx: &Transaction, events: &[api::Event]) -> rusqlite
     let batch = &mut EventBatch {
         tx,
         labels: BTreeMap::new(),
-        channels: BTreeMap::new(),
+        traits: BTreeMap::new(),
         waits: BTreeMap::new(),
     };
 
@@ -49,7 +57,11 @@ pub(crate) fn record_events(tx: &Transaction, events: &[api::Event]) -> rusqlite
                 change_agent_state(tx, event, agent, AgentStateChange::TookChat)?;
             }
             Some(Fact::HandlingEnded(handling)) => record_handling(batch, event, handling)?,
-            Some(Fact::ChatClosed(close)) => record_close(batch, event, close)?,
+            Some(Fact::ChatTransferred(transfer)) => record_transfer(batch, event, transfer)?,
+            Some(Fact::ChatClosed(close)) => {
+                record_final_topic(batch, event, close)?;
+                record_close(batch, event, close)?;
+            }
             Some(Fact::AgentChanged(state)) => {
                 let agent = state.agent.as_ref();
                 change_agent_state(tx, event, agent, AgentStateChange::Changed(state))?;
@@ -74,7 +86,7 @@ pub(super) fn execute(tx: &Transaction, sql: &str, values: impl Params) -> rusql
 pub(super) fn intern_label(
     tx: &Transaction,
     queue: &str,
-    channel: &str,
+    traits: &ChatTraits,
     language: &str,
     region: &str,
     agent: Option<&api::EventAgent>,
@@ -87,31 +99,37 @@ pub(super) fn intern_label(
         agent.map_or(region, |agent| agent.region_id.as_str()),
         agent.map_or("", |agent| agent.team.as_str()),
         agent.is_some_and(|agent| agent.bot),
-        channel,
+        traits.channel.as_str(),
+        traits.topic.as_str(),
     );
 
     let find = "SELECT id FROM labels
         WHERE agent = ? AND queue = ? AND language = ? AND region = ? AND team = ? AND bot = ?
-        AND channel = ?";
+        AND channel = ? AND topic = ?";
     let found = tx.prepare_cached(find)?.query_row(values, |row| row.get(0));
     if let Some(id) = found.optional()? {
         return Ok(id);
     }
 
-    let create = "INSERT INTO labels (agent, queue, language, region, team, bot, channel)
-        VALUES (?, ?, ?, ?, ?, ?, ?)";
+    let create = "INSERT INTO labels (agent, queue, language, region, team, bot, channel, topic)
+        VALUES (?, ?, ?, ?, ?, ?, ?, ?)";
     tx.prepare_cached(create)?.insert(values)
 }
 
-/// Returns the channel of an event's chat. It is empty if the arrival has expired.
-fn find_channel(batch: &EventBatch, event: &api::Event) -> rusqlite::Result<String> {
-    if let Some(channel) = batch.channels.get(event.chat_id.as_str()) {
-        return Ok((*channel).to_owned());
+/// Returns the traits of an event's chat. They are empty if the arrival has expired.
+fn find_traits(batch: &EventBatch, event: &api::Event) -> rusqlite::Result<ChatTraits> {
+    if let Some(traits) = batch.traits.get(event.chat_id.as_str()) {
+        return Ok(traits.clone());
     }
 
-    let sql = "SELECT channel FROM arrivals JOIN labels ON labels.id = label WHERE chat = ?";
+    let sql = "SELECT channel, topic FROM arrivals JOIN labels ON labels.id = label WHERE chat = ?";
     let mut statement = batch.tx.prepare_cached(sql)?;
-    let found = statement.query_row([&event.chat_id], |row| row.get::<_, String>(0));
+    let found = statement.query_row([&event.chat_id], |row| {
+        Ok(ChatTraits {
+            channel: row.get(0)?,
+            topic: row.get(1)?,
+        })
+    });
     Ok(found.optional()?.unwrap_or_default())
 }
 
@@ -123,16 +141,17 @@ fn intern_chat_label(
     region: &str,
     agent: Option<&api::EventAgent>,
 ) -> rusqlite::Result<i64> {
-    let channel = find_channel(batch, event)?;
+    let traits = find_traits(batch, event)?;
     if agent.is_some() {
-        return intern_label(batch.tx, &event.queue_id, &channel, language, region, agent);
+        return intern_label(batch.tx, &event.queue_id, &traits, language, region, agent);
     }
 
-    let key = [event.queue_id.as_str(), channel.as_str(), language, region].map(str::to_owned);
+    let names = [event.queue_id.as_str(), language, region].map(str::to_owned);
+    let key = (traits, names);
     if let Some(id) = batch.labels.get(&key) {
         return Ok(*id);
     }
-    let id = intern_label(batch.tx, &event.queue_id, &channel, language, region, None)?;
+    let id = intern_label(batch.tx, &event.queue_id, &key.0, language, region, None)?;
     batch.labels.insert(key, id);
     Ok(id)
 }
@@ -164,7 +183,13 @@ fn record_arrival<'a>(
 ) -> rusqlite::Result<()> {
     let at = event.occurred_at.to_millis();
     let language = start.languages.first().map_or("", String::as_str);
-    batch.channels.insert(&event.chat_id, &start.channel);
+    let guess = start.guessed_topic.as_ref();
+    let traits = ChatTraits {
+        channel: start.channel.clone(),
+        topic: guess.map(|it| it.topic_id.clone()).unwrap_or_default(),
+    };
+    batch.traits.insert(&event.chat_id, traits);
+
     let label = intern_chat_label(batch, event, language, &start.region_id, None)?;
     execute(
         batch.tx,
@@ -228,7 +253,7 @@ fn record_wait(
     );
     let is_timed = is_passed_on
         && wait.result() == api::WaitResult::Unspecified
-        && find_channel(batch, event)? == WEB_CHANNEL;
+        && find_traits(batch, event)?.channel == WEB_CHANNEL;
     execute(
         batch.tx,
         "INSERT INTO waits
@@ -322,6 +347,38 @@ fn record_handling(
             event.chat_id
         ],
     )
+}
+
+fn record_transfer(
+    batch: &EventBatch,
+    event: &api::Event,
+    transfer: &api::ChatTransferred,
+) -> rusqlite::Result<()> {
+    if transfer.from_agent.as_ref().is_some_and(|agent| agent.bot) {
+        return Ok(());
+    }
+
+    let sql = "UPDATE arrivals SET transferred = TRUE WHERE chat = ?";
+    execute(batch.tx, sql, [&event.chat_id])
+}
+
+/// Gives all facts of a closing chat the topic that a later message has decided.
+fn record_final_topic(
+    batch: &mut EventBatch,
+    event: &api::Event,
+    close: &api::ChatClosed,
+) -> rusqlite::Result<()> {
+    let Some(guess) = &close.guessed_topic else {
+        return Ok(());
+    };
+    if find_traits(batch, event)?.topic == guess.topic_id {
+        return Ok(());
+    }
+
+    if let Some(traits) = batch.traits.get_mut(event.chat_id.as_str()) {
+        traits.topic.clone_from(&guess.topic_id);
+    }
+    relabel_chat(batch.tx, &event.chat_id, &guess.topic_id)
 }
 
 fn record_close(

@@ -34,7 +34,8 @@ pub(super) const WAITS: FactTable = FactTable {
 pub(super) const FACT_TABLES: [FactTable; 6] = [
     FactTable {
         name: "arrivals",
-        columns: "resolution, known, ended_at, repeated_at, survey, csat, nps, ces, went_quiet",
+        columns: "resolution, known, ended_at, repeated_at, survey, csat, nps, ces, went_quiet,
+            transferred",
         read: |row| {
             Ok(ReportFact::Arrival(ArrivalFact {
                 resolution: row.get(2)?,
@@ -46,6 +47,7 @@ pub(super) const FACT_TABLES: [FactTable; 6] = [
                 nps: row.get(8)?,
                 ces: row.get(9)?,
                 went_quiet: row.get(10)?,
+                transferred: row.get(11)?,
             }))
         },
     },
@@ -125,6 +127,7 @@ pub(super) struct FactLabel {
     pub agent: String,
     pub bot: bool,
     pub channel: String,
+    pub topic: String,
 }
 
 /// A value for some labels. Their ids are small, and each fact needs a lookup.
@@ -159,7 +162,7 @@ pub(super) fn scan_labels(
 ) -> rusqlite::Result<()> {
     let condition = filter_labels(filter, scope);
     let mut statement = connection.prepare(&format!(
-        "SELECT id, queue, language, region, team, agent, bot, channel FROM labels WHERE {}",
+        "SELECT id, queue, language, region, team, agent, bot, channel, topic FROM labels WHERE {}",
         condition.sql
     ))?;
 
@@ -174,6 +177,7 @@ pub(super) fn scan_labels(
             agent: row.get(5)?,
             bot: row.get(6)?,
             channel: row.get(7)?,
+            topic: row.get(8)?,
         });
     }
     Ok(())

@@ -55,6 +55,7 @@ pub(super) struct ArrivalFact {
     pub nps: Option<u32>,
     pub ces: Option<u32>,
     pub went_quiet: bool,
+    pub transferred: bool,
 }
 
 /// The facts of one row of a report, or of its totals.
@@ -165,6 +166,7 @@ impl ReportTally {
         self.counts.chats += 1;
         self.counts.resolved += u32::from(chat.resolution.is_some());
         self.counts.went_quiet += u32::from(chat.went_quiet);
+        self.counts.transferred += u32::from(chat.transferred);
         self.resolution_time.add(chat.resolution);
 
         if chat.known && chat.resolution.is_some() {
@@ -195,6 +197,7 @@ impl ReportTally {
         api::ReportMetrics {
             service_level: compute_share(counts.answered_in_target, judged),
             abandonment: compute_share(counts.abandoned, counts.received),
+            transfer_rate: compute_share(counts.transferred, counts.chats),
             own_language: compute_share(self.own_language, self.known_language),
             speed_of_answer: self.speed_of_answer.summarize(),
             speed_of_answer_while_open: self.speed_of_answer_while_open.summarize(),

@@ -6,7 +6,7 @@
 
 use std::ops::Range;
 
-use super::tokens::visit_tokens;
+use meridian_text_match::tokens::visit_tokens;
 
 /// The characters of one token in the index, and of the shortest code.
 const GRAM_CHARS: usize = 3;

@@ -3,10 +3,10 @@
 use std::fmt::Write as _;
 
 use meridian_proto::livechat::v1::TextSource;
+use meridian_text_match::tokens::{spell_out, visit_tokens};
 use rusqlite::{OptionalExtension as _, Transaction, params};
 
 use super::codes::push_code_tokens;
-use super::tokens::{spell_out, visit_tokens};
 use super::{ChatDocument, KEYS_PER_MS, Label};
 use crate::{Store, StoreError};
 

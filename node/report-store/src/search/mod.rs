@@ -9,7 +9,6 @@ mod label;
 mod query;
 #[cfg(test)]
 mod tests;
-mod tokens;
 
 use std::ops::Range;
 
@@ -21,7 +20,6 @@ use rusqlite::{Connection, params_from_iter};
 pub(crate) use self::index::delete_expired_chats;
 use self::label::Label;
 use self::query::{WordQuery, cut_opening};
-pub use self::tokens::visit_tokens;
 use crate::{QueueScope, SqlFragment, Store, StoreError, report};
 
 /// The tables of the search. Raise the version whenever tokens or labels change.

@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use meridian_proto::livechat::v1::{Snippet, TextSource};
+use meridian_text_match::tokens::{may_be_spelled_out, spell_out, visit_tokens};
 
 use super::codes::Code;
-use super::tokens::{may_be_spelled_out, spell_out, visit_tokens};
 use super::{ChatDocument, ChatText};
 use crate::StoreError;
 

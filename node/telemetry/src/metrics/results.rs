@@ -22,12 +22,14 @@ pub enum Operation {
     BotCall,
     /// A call of a hook.
     HookCall,
-    /// A call of a language model or a translator, before it is made.
+    /// A call of the embeddings service.
+    EmbeddingCall,
+    /// A call of a language model, a translator or the embeddings service, before it is made.
     PaidCall,
 }
 
 /// The operation, name, description and results of each counter.
-const COUNTERS: [(Operation, &str, &str, &[&str]); 8] = [
+const COUNTERS: [(Operation, &str, &str, &[&str]); 9] = [
     (
         Operation::ChannelReceive,
         "meridian.channel.received",
@@ -88,9 +90,15 @@ const COUNTERS: [(Operation, &str, &str, &[&str]); 8] = [
         &["sent", "failed"],
     ),
     (
+        Operation::EmbeddingCall,
+        "meridian.embedding.calls",
+        "Calls of the embeddings service by this node",
+        &["answered", "late", "failed"],
+    ),
+    (
         Operation::PaidCall,
         "meridian.paid.calls",
-        "Calls of language models and translators that this node checked against its limits",
+        "Calls of models and translators that this node checked against its limits",
         &["allowed", "chat_limit", "source_limit", "daily_limit"],
     ),
 ];

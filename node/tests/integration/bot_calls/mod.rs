@@ -1,6 +1,7 @@
 //! Lets real nodes call bots: the documented Python bot, a scripted server and a language model.
 
 mod email;
+mod embeddings;
 mod model;
 mod python;
 mod scripted;
@@ -81,6 +82,10 @@ async fn configure_bots(nodes: &[Process], bots: Vec<(BotResponder, u64)>) {
         address: "bot@example.com".into(),
         queue: bots[0].0.agent.clone(),
         ..Default::default()
+    }];
+    config.agents[0].skills = vec![SkillLevel {
+        skill: "claims".into(),
+        level: 5,
     }];
     for (bot, seconds) in bots {
         config.queues.push(Queue {

@@ -54,6 +54,23 @@ async fn check_model(node: &Process, server: &mut BotServer, anna: &mut Desktop)
     chat.wait_failure().await;
 }
 
+async fn check_model_hand_over(node: &Process, server: &mut BotServer, anna: &mut Desktop) {
+    for skill in ["claims", "astrology"] {
+        let chat = TestChat::start(node, "sage", skill).await;
+        let call = server.next_call().await;
+        let schema = &call.body["response_format"]["json_schema"]["schema"];
+        assert_eq!(
+            schema["properties"]["skill"]["enum"],
+            json!(["none", "claims"])
+        );
+
+        let output = json!({"say": "", "then": "hand_over", "skill": skill, "note": "Lost parcel"});
+        call.respond(200, format_completion(&output.to_string()));
+        assert_eq!(anna.accept_next().await, chat.id);
+        assert_eq!(chat.read().await.note, "Lost parcel");
+    }
+}
+
 /// The bot takes one call at a time, and an overtaken turn gives up its call.
 async fn check_concurrency(node: &Process, server: &mut BotServer) {
     let first = TestChat::start(node, "robo", "first").await;
@@ -111,6 +128,7 @@ async fn slow_turns_fail_at_once_wait_for_a_call_and_survive_the_leader() {
     let mut anna = sign_on_anna(&nodes).await;
     check_invalid_answers(&nodes[0], &mut server, &mut anna).await;
     check_model(&nodes[0], &mut server, &mut anna).await;
+    check_model_hand_over(&nodes[0], &mut server, &mut anna).await;
     check_concurrency(&nodes[0], &mut server).await;
 
     let mut leader = nodes.remove(leader_index(&nodes).await);

@@ -111,6 +111,7 @@ impl FilesFixture {
             address: SUPPORT_ADDRESS.into(),
             queue: "support".into(),
             language: String::new(),
+            topic_queues: Vec::new(),
         }];
         apply_config(&nodes[..2], config).await;
         let mut anna = Desktop::open(&nodes[0], 0).await.unwrap();

@@ -243,7 +243,10 @@ async fn slow_a_receiver_that_is_down_across_a_leader_change_gets_every_event() 
     wait_idle(&nodes[0]).await;
     let replay = json!({"requestId": "replay", "hookId": "crm", "fromEvent": all.first()});
     call(&nodes[0], "HookService/ReplayHook", replay).await;
-    let repeated = check_order(&receiver.collect_events(all.clone()).await);
+    let mut replayed = receiver.collect_events(all.clone()).await;
+    // The agent's session may end just before the replay. That event then comes twice.
+    replayed.retain(|event| all.contains(&read_number(&event["data"]["number"])));
+    let repeated = check_order(&replayed);
     assert!(all.iter().all(|number| repeated[number] == ids[number]));
     assert_eq!(
         ids.values()

@@ -96,6 +96,8 @@ impl Player {
     async fn start_own_chat(&mut self, step: &Step) -> ActionResult {
         let queue = self.choose_queue();
         let (topic, text) = self.invent(step, SecretKind::Message, Some(queue));
+        // A code alone has no topic, so it would never reach the embeddings service.
+        let text = format!("{text} is my lost parcel");
         let mut request = json!({"queueId": queue.id(), "topic": text, "contactDetails": {}});
 
         // A returning customer seldom types her address again.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use mail_parser::MessageParser;
 use serde_json::Value;
 
-use crate::model::{ChatLabel, Person, SecretId, SecretKind};
+use crate::model::{ChatLabel, Person, Queue, SecretId, SecretKind};
 use crate::node::{Output, PUBLIC_URL};
 use crate::player::Player;
 
@@ -48,6 +48,9 @@ impl Player {
                     text,
                 } => self.judge_text(reader, &source, &text),
                 Output::Email { recipient, raw } => self.judge_email(&recipient, &raw),
+                Output::Request { receiver, body } if receiver == "embeddings" => {
+                    self.judge_embedded(&body);
+                }
                 Output::Request { receiver, body } => self.judge_request(&receiver, &body),
             }
         }
@@ -129,6 +132,23 @@ impl Player {
             reply_to: reply_to.to_owned(),
             reply_chat: label,
         });
+    }
+
+    /// Checks that the embeddings service gets only the visitors' messages to the open queue.
+    fn judge_embedded(&mut self, body: &str) {
+        for id in self.model.find_secrets(body) {
+            let secret = &self.model.secrets[id];
+            let is_allowed = secret.kind == SecretKind::Message
+                && secret.queue == Some(Queue::Open)
+                && !secret.author.is_staff();
+            if !is_allowed {
+                let kind = format!("The embeddings service gets {}", self.describe_secret(id));
+                self.report_breach(kind, body.into());
+            }
+            self.outcome
+                .seen
+                .insert("a secret in embeddings".to_owned());
+        }
     }
 
     /// Checks that a request about a chat has only that chat's secrets and marks.

@@ -13,6 +13,7 @@ mod node;
 mod player;
 mod reads;
 mod steps;
+mod topics;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -90,6 +91,7 @@ fn list_expected() -> BTreeSet<String> {
     let channels = [
         "email",
         "bot",
+        "embeddings",
         "hook",
         "lookup",
         "attachments",

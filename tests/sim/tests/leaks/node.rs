@@ -1,5 +1,6 @@
 //! One simulated node, and a record of everything that leaves it.
 
+use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -62,16 +63,53 @@ pub enum Output {
         recipient: String,
         raw: Vec<u8>,
     },
-    /// A request to the `bot`, the `hook` or the `lookup`.
+    /// A request to the `bot`, the `hook`, the `lookup` or `embeddings`.
     Request {
         receiver: String,
         body: String,
     },
 }
 
-/// Collects the outputs. It is also the mail server, the bot and the receiver of hooks.
+/// The behaviour of the embeddings service.
+#[derive(Clone, Copy, Debug, Default)]
+pub enum EmbeddingsHealth {
+    #[default]
+    Sound,
+    /// It refuses connections.
+    Dead,
+    /// It never answers.
+    Silent,
+}
+
+/// Collects the outputs. It is also the mail server and every service that the node calls.
 #[derive(Default)]
-pub struct OutputLog(pub Mutex<Vec<Output>>);
+pub struct OutputLog(pub Mutex<Vec<Output>>, pub Mutex<EmbeddingsHealth>);
+
+impl OutputLog {
+    /// Gives each text a vector that is unrelated to all others.
+    async fn embed_texts(&self, request: &[u8]) -> Result<String, HttpError> {
+        let health = *self.1.lock();
+        match health {
+            EmbeddingsHealth::Sound => {}
+            EmbeddingsHealth::Dead => return Err(HttpError::Connect(ErrorKind::ConnectionRefused)),
+            EmbeddingsHealth::Silent => std::future::pending::<()>().await,
+        }
+
+        let request: Value = serde_json::from_slice(request).expect("a JSON request");
+        let mut data = Vec::new();
+        for (index, text) in request["input"]
+            .as_array()
+            .expect("texts")
+            .iter()
+            .enumerate()
+        {
+            let bytes = (0..4).flat_map(|part| Sha256::digest(format!("{part}{text}")).to_vec());
+            let vector = Vec::from_iter(bytes.map(|byte| i16::from(byte) - 128));
+            data.push(json!({"index": index, "embedding": vector}));
+        }
+        Ok(json!({"data": data}).to_string())
+    }
+}
 
 #[tonic::async_trait]
 impl MailServer for OutputLog {
@@ -99,8 +137,9 @@ impl HttpClient for OutputLog {
         });
 
         let answer = match receiver {
-            "bot" => r#"{"then": "hand_over"}"#,
-            _ => "{}",
+            "bot" => r#"{"then": "hand_over"}"#.to_owned(),
+            "embeddings" => self.embed_texts(&request.body).await?,
+            _ => "{}".to_owned(),
         };
         Ok(HttpResponse {
             status: 200,

@@ -19,6 +19,43 @@ workspace:
     - {id: help, origins: ["{{website}}"], queues: [help]}
   bots:
     - {agent: robin, kind: answers}
+  # A question waits briefly for the topic's specialist, but only while one is at work.
+  topics:
+    - id: payments
+      name: Payments
+      skill: payments
+      examples:
+        - I was charged twice
+        - My card was declined
+        - The payment failed at the checkout
+        - You charged me the wrong amount
+        - There is a charge that I do not recognise
+        - Can I pay by bank transfer?
+        - I need an invoice
+        - My payment did not go through
+        - Fui cobrado duas vezes
+    - id: repairs
+      name: Repairs
+      skill: repairs
+      examples:
+        - The lamp does not turn on
+        - The light flickers
+        - My lamp keeps flickering
+        - It does not work any more
+        - It arrived broken
+        - The switch has stopped working
+        - Is the repair covered by the warranty?
+        - I need a spare part
+    # Without a skill or a queue, a topic only appears in reports.
+    - id: delivery
+      name: Delivery
+      examples:
+        - Where is my order?
+        - My parcel has not arrived
+        - How long does shipping take?
+        - Can I change the delivery address?
+        - How can I track my parcel?
+        - Do you ship abroad?
 
 regions:
   - {id: dublin, name: Dublin, time_zone: Europe/Dublin, schedule: dublin}
@@ -61,12 +98,14 @@ agents:
     name: Ana Costa
     region: dublin
     queues: [support, help]
+    skills: [{skill: payments, level: 5}]
     capacity: 3
     languages: [{language: pt-PT, level: native}, {language: en, level: fluent}]
   - id: mei
     name: Mei Tan
     region: singapore
     queues: [support, billing]
+    skills: [{skill: repairs, level: 5}]
     capacity: 2
     languages: [{language: en, level: fluent}, {language: zh, level: native}]
   - id: robin

@@ -11,6 +11,7 @@ mod hooks;
 mod queue;
 mod responders;
 mod roster;
+mod topics;
 mod translators;
 
 use std::collections::BTreeMap;
@@ -205,6 +206,8 @@ impl<'a> PendingConfig<'a> {
                 email::check_signature(workspace)?;
                 responders::check_responders(workspace)?;
                 translators::check_translators(workspace)?;
+                topics::check_topics(workspace)?;
+                translators::check_embeddings(workspace)?;
                 hooks::check_hooks(workspace)
             }
             ConfigChange::PutRegion(region) => {
@@ -290,6 +293,13 @@ impl<'a> PendingConfig<'a> {
             let user = format_args!("translator '{}'", translator.id);
             self.queues.check_kept(&translator.queues, user)?;
         }
+        for topic in &self.workspace.topics {
+            let user = format_args!("topic '{}'", topic.id);
+            self.queues.check_kept(&topic.queue, user)?;
+        }
+        let user = "workspace.embeddings_queues";
+        self.queues
+            .check_kept(&self.workspace.embeddings_queues, user)?;
         for lookup in &self.workspace.lookups {
             let user = format_args!("lookup '{}'", lookup.id);
             self.queues.check_kept(&lookup.queues, user)?;
@@ -297,11 +307,13 @@ impl<'a> PendingConfig<'a> {
         for support in &self.workspace.support_addresses {
             let user = format_args!("support address '{}'", support.address);
             self.queues.check_kept([&support.queue], user)?;
+            self.queues.check_kept(&support.topic_queues, user)?;
         }
         self.check_responder_agents()?;
         for channel in &self.workspace.channels {
             let user = format_args!("channel '{}'", channel.id);
             self.queues.check_kept([&channel.queue], user)?;
+            self.queues.check_kept(&channel.topic_queues, user)?;
         }
         for widget in &self.workspace.widgets {
             let user = format_args!("widget '{}'", widget.id);

@@ -1,12 +1,14 @@
-//! Checks the rules across the fields of translators.
+//! Checks the rules across the fields of translators, and of the embeddings service.
 
 use crate::model::validate::{CheckResult, invalid};
-use crate::model::{TranslationProvider, Translator, Workspace};
+use crate::model::{TranslationProvider, Workspace};
 
 pub(super) fn check_translators(workspace: &Workspace) -> CheckResult {
     for (i, translator) in workspace.translators.iter().enumerate() {
         let at = format!("workspace.translators[{i}]");
-        check_url(&at, translator)?;
+        if !translator.url.is_empty() || translator.provider != TranslationProvider::Google {
+            check_url(format!("{at}.url"), &translator.url)?;
+        }
 
         match translator.provider {
             TranslationProvider::Google if translator.api_key_secret.is_none() => {
@@ -26,14 +28,25 @@ pub(super) fn check_translators(workspace: &Workspace) -> CheckResult {
     Ok(())
 }
 
-/// Requires a base URL without credentials. No error repeats the URL.
-fn check_url(at: &str, translator: &Translator) -> CheckResult {
-    let url = translator.url.as_str();
-    if url.is_empty() && translator.provider == TranslationProvider::Google {
+pub(super) fn check_embeddings(workspace: &Workspace) -> CheckResult {
+    let has_model = !workspace.embeddings_model.is_empty();
+    if workspace.embeddings_url.is_empty() && !has_model {
         return Ok(());
     }
 
-    let field = format!("{at}.url");
+    check_url(
+        "workspace.embeddings_url".to_owned(),
+        &workspace.embeddings_url,
+    )?;
+    if !has_model {
+        let field = "workspace.embeddings_model".to_owned();
+        return Err(invalid(field, "is missing", "name the endpoint's model"));
+    }
+    Ok(())
+}
+
+/// Requires a base URL without credentials. No error repeats the URL.
+fn check_url(field: String, url: &str) -> CheckResult {
     if url.contains(['@', '?', '#']) {
         let fix = "give the base URL, and name the file with the key in api_key_secret";
         return Err(invalid(

@@ -6,7 +6,7 @@
 //!
 //! # Idea
 //! A scan's result depends only on the chat group. The first reader stores it here. A change
-//! removes the results that depend on it, so a stored result always equals a new scan:
+//! removes the results that depend on it, so only its look ahead in time lags, by under a minute:
 //!
 //! | change | removes |
 //! |---|---|

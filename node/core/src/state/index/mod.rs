@@ -63,6 +63,8 @@ pub(crate) enum Deadline {
     Reoffer(ChatId),
     /// A chat stops waiting for one language.
     Language(ChatId),
+    /// A chat that a guess has moved checks the staff of its queue.
+    Guess(ChatId),
     /// A chat reaches its maximum wait, or a chat of the backlog expires.
     MaxWait(ChatId),
     /// A chat of the backlog passes its target.
@@ -372,8 +374,8 @@ impl Deadline {
             | Self::Turn(c)
             | Self::Escalated(c)
             | Self::Evict(c) => c == id,
-            // The chat needs another deadline, because this one leaves its phase unchanged.
-            Self::Language(_) => false,
+            // The chat needs another deadline, because these leave its phase unchanged.
+            Self::Language(_) | Self::Guess(_) => false,
             Self::Shift(_)
             | Self::Grace(_)
             | Self::Visitor(_)

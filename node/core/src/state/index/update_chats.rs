@@ -205,6 +205,9 @@ impl State {
         {
             deadlines.push((until, Deadline::Lease(id.clone())));
         }
+        if let Some(at) = chat.guess_deadline(self.meta.now) {
+            deadlines.push((at, Deadline::Guess(id.clone())));
+        }
         if let Some(until) = chat.language_deadline() {
             deadlines.push((until, Deadline::Language(id.clone())));
         }

@@ -10,10 +10,10 @@ use meridian_core::model::bot::{AfterTurn, CHOICE_PERSON, CHOICE_SOLVED, Choice,
 use meridian_core::model::conversation::{ConversationEntry, MessageContent, Person};
 use meridian_markup::parse_markdown;
 use meridian_rpc::text::primary_language;
+use meridian_text_match::{MeaningScores, hash_term, lacks_subject, split_words};
 use serde::Deserialize;
 
 use super::library::{FilledReply, ReplyContext, ReplyLibrary, list_versions};
-use super::matcher::{hash_term, lacks_subject, split_words};
 
 const NO_MATCH_NOTE: &str = "No saved reply fits the visitor's last message.";
 const NOT_HELPED_NOTE: &str = "The saved replies did not help.";
@@ -99,13 +99,21 @@ impl<'a> VisitorInput<'a> {
     }
 }
 
+/// Returns the visitor's newest messages in `entries`, unless they make a choice.
+pub fn read_open_question(entries: &[ConversationEntry]) -> Option<String> {
+    let input = VisitorInput::read(entries);
+    input.find_choice_id().is_none().then_some(input.question)
+}
+
 /// Answers the newest messages in `entries`, which are public and oldest first.
 ///
+/// `meaning` is that of [`read_open_question`].
 /// The caller fills in the chat, the agent and the turn.
 pub fn compose_answer(
     library: &ReplyLibrary,
     context: &ReplyContext,
     entries: &[ConversationEntry],
+    meaning: &MeaningScores,
 ) -> TurnAnswer {
     let words = choose_words(context);
     let input = VisitorInput::read(entries);
@@ -128,7 +136,7 @@ pub fn compose_answer(
         };
     }
 
-    let replies = library.find_replies(&input.question, context);
+    let replies = library.find_replies(&input.question, meaning, context);
     if !replies.is_empty() {
         return offer_replies(words, replies);
     }

@@ -5,8 +5,9 @@ use meridian_core::model::SavedReply;
 use meridian_core::model::reply_variable::{ReplyVariable, fill_variables};
 use meridian_core::state::{Chat, State};
 use meridian_rpc::text::primary_language;
+use meridian_text_match::MeaningScores;
 
-use super::matcher::AnswerMatcher;
+use crate::matching::ExampleIndex;
 
 /// Maximum number of replies for one question.
 const MATCHES_MAX: usize = 3;
@@ -143,9 +144,10 @@ impl ReplyContext {
 #[derive(Debug)]
 pub struct ReplyLibrary {
     pub(super) replies: Vec<SavedReply>,
-    /// The positions of the reply and of its version, for each answer of the matcher.
+    /// The positions of the reply and of its version, for each group of examples.
     sources: Vec<(usize, usize)>,
-    matcher: AnswerMatcher,
+    /// The titles and phrasings.
+    pub examples: ExampleIndex,
 }
 
 impl ReplyLibrary {
@@ -165,18 +167,23 @@ impl ReplyLibrary {
             }
         }
 
-        let matcher = AnswerMatcher::new(&answers);
+        let examples = ExampleIndex::new(&answers);
         Self {
             replies,
             sources,
-            matcher,
+            examples,
         }
     }
 
     /// Returns at most three replies that fit `question`, best first; empty = none fits.
-    pub fn find_replies(&self, question: &str, context: &ReplyContext) -> Vec<FilledReply> {
+    pub fn find_replies(
+        &self,
+        question: &str,
+        meaning: &MeaningScores,
+        context: &ReplyContext,
+    ) -> Vec<FilledReply> {
         let mut found: Vec<FilledReply> = Vec::new();
-        for answer in self.matcher.find_answers(question) {
+        for answer in self.examples.matcher().find_answers(question, meaning) {
             let (position, version) = self.sources[answer];
             let reply = &self.replies[position];
             if found.len() < MATCHES_MAX && found.iter().all(|other| other.id != reply.id) {

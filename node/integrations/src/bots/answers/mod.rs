@@ -1,10 +1,7 @@
 //! Finds the saved replies that fit a question, for the answer bot, other bots and the desk.
 
-#[cfg(test)]
-mod banking77_tests;
 mod bot;
 mod library;
-mod matcher;
 #[cfg(test)]
 mod tests;
 
@@ -18,7 +15,7 @@ use meridian_engine::driver::Driver;
 use meridian_runtime::blocking::block_in_place;
 use tokio::sync::Mutex;
 
-pub use self::bot::compose_answer;
+pub use self::bot::{compose_answer, read_open_question};
 pub use self::library::{FilledReply, ReplyContext, ReplyLibrary};
 
 /// The readers of a [`ReplyLibrary`].

@@ -4,6 +4,7 @@ use meridian_core::model::bot::{AfterTurn, CHOICE_PERSON, CHOICE_SOLVED, TurnAns
 use meridian_core::model::conversation::{Author, ConversationEntry, MessageContent, Person};
 use meridian_core::model::{ReplyTranslation, SavedReply};
 use meridian_markup::{Style, parse_markdown};
+use meridian_text_match::MeaningScores;
 
 use super::{ReplyContext, ReplyLibrary, compose_answer};
 
@@ -71,7 +72,7 @@ fn build_entry(person: Person, content: MessageContent) -> ConversationEntry {
     }
 }
 
-pub(super) fn build_question(text: &str) -> ConversationEntry {
+fn build_question(text: &str) -> ConversationEntry {
     build_entry(Person::Visitor, text.into())
 }
 
@@ -82,7 +83,12 @@ fn talk(language: &str, texts: &[&str]) -> TurnAnswer {
     let mut answer = TurnAnswer::default();
     for text in texts {
         entries.push(build_question(text));
-        answer = compose_answer(&library, &build_context(language), &entries);
+        answer = compose_answer(
+            &library,
+            &build_context(language),
+            &entries,
+            &MeaningScores::default(),
+        );
 
         let content = MessageContent {
             choices: answer.choices.clone(),
@@ -104,7 +110,7 @@ fn finds_replies_despite_typing_errors_and_without_spaces() {
         ("返金できますか", "refund"),
         ("ขอคืนเงินได้ไหม", "refund"),
     ] {
-        let found = library.find_replies(question, &build_context("en"));
+        let found = library.find_replies(question, &MeaningScores::default(), &build_context("en"));
         assert_eq!(found.first().map(|r| &*r.id), Some(id), "{question}");
     }
 }
@@ -113,7 +119,7 @@ fn finds_replies_despite_typing_errors_and_without_spaces() {
 fn finds_nothing_for_another_subject() {
     let library = build_library();
     for question in ["What is the weather?", "天気はどうですか", "bare", "?!", ""] {
-        let found = library.find_replies(question, &build_context("en"));
+        let found = library.find_replies(question, &MeaningScores::default(), &build_context("en"));
         assert!(found.is_empty(), "{question}: {found:?}");
     }
 }
@@ -127,7 +133,11 @@ fn prefers_the_visitors_language_and_then_that_of_the_question() {
         ("fi", "商品はいつ届きますか", "In ja."),
         ("en-GB", "quando chega", "Hello, we at Acme."),
     ] {
-        let found = library.find_replies(question, &build_context(language));
+        let found = library.find_replies(
+            question,
+            &MeaningScores::default(),
+            &build_context(language),
+        );
         let texts: Vec<_> = found.iter().map(|reply| &reply.text).collect();
         assert_eq!(texts, [text], "{language}");
     }
@@ -178,7 +188,12 @@ fn a_saved_reply_is_markdown() {
         .."Hours".into()
     };
     let entries = [build_entry(Person::Visitor, press)];
-    let answer = compose_answer(&library, &build_context("en"), &entries);
+    let answer = compose_answer(
+        &library,
+        &build_context("en"),
+        &entries,
+        &MeaningScores::default(),
+    );
 
     assert_eq!(answer.say, "From nine.\n\nDid that help?");
     assert_eq!(answer.spans.len(), 1);
@@ -195,7 +210,12 @@ fn a_choice_works_as_its_id_its_text_or_its_number() {
         .."Passw…".into()
     };
     let entries = [build_entry(Person::Visitor, press)];
-    let pressed = compose_answer(&build_library(), &build_context("en"), &entries);
+    let pressed = compose_answer(
+        &build_library(),
+        &build_context("en"),
+        &entries,
+        &MeaningScores::default(),
+    );
     assert_eq!(pressed.say, "About person.\n\nDid that help?");
     assert_eq!(pressed.choices[0].id, CHOICE_SOLVED);
 
@@ -227,6 +247,11 @@ fn greets_once_and_hands_over_without_a_match() {
 fn reads_a_question_from_several_messages() {
     let entries = ["I forgot my password", "thanks"].map(build_question);
 
-    let answer = compose_answer(&build_library(), &build_context("en"), &entries);
+    let answer = compose_answer(
+        &build_library(),
+        &build_context("en"),
+        &entries,
+        &MeaningScores::default(),
+    );
     assert_eq!(answer.choices[0].text, "Password");
 }

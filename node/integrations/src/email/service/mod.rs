@@ -41,6 +41,7 @@ use tonic::{Request, Response, Status};
 use self::limits::{EmailLimits, EmailSource};
 use self::staff_limits::StaffLimits;
 use crate::attachment_store::AttachmentStore;
+use crate::topics::TopicGuesser;
 
 /// Number of received emails that are parsed and stored at once.
 const RECEIVING_MAX: usize = 4;
@@ -49,12 +50,14 @@ const RECEIVING_MAX: usize = 4;
 pub(crate) fn install(
     context: &NodeContext,
     attachments: Option<Arc<AttachmentStore>>,
+    topics: Arc<TopicGuesser>,
     registry: &mut Registry,
 ) -> Arc<EmailHandler> {
     let settings = &context.settings;
     let handler = Arc::new(EmailHandler {
         driver: context.driver.clone(),
         attachments,
+        topics,
         from: settings.email.email_from.clone().map(|from| from.email),
         reply_to: settings.email.email_reply_to.clone(),
         authserv_id: settings.email.email_authserv_id.clone(),
@@ -74,6 +77,7 @@ pub(crate) fn install(
 pub struct EmailHandler {
     driver: Arc<Driver>,
     attachments: Option<Arc<AttachmentStore>>,
+    topics: Arc<TopicGuesser>,
     /// The sender of email; `None` if this node sends none.
     from: Option<Address>,
     reply_to: Option<Address>,

@@ -28,6 +28,7 @@ use crate::email::excerpt::mask_excerpt;
 use crate::email::incoming::head::EmailHead;
 use crate::email::incoming::sender::{EmailAuthor, IgnoreReason};
 use crate::email::incoming::{IncomingEmail, IncomingError, split_into_messages};
+use crate::email::question::extract_question;
 use crate::email::reply_address::{ReplyClaim, ReplyThread};
 use crate::language::revise_language;
 
@@ -169,6 +170,8 @@ impl EmailHandler {
                 ..continue_chat(self.driver.new_id().into(), last, entry_point.queue)
             };
             Heir::Holder(last).fill_record(&self.driver.state(), &mut new);
+            let question = extract_question(&email.text);
+            new.guessed_topic = self.topics.guess_first(&new, &question).await;
             self.start_next_chat(caller, new).await?
         } else {
             last.clone()
@@ -273,6 +276,14 @@ impl EmailHandler {
     ) -> Result<ReceiveEmailResponse, Status> {
         revise_language(&self.driver, &caller.origin, &chat.id, &email.text).await;
 
+        // A chat's first email was matched when the chat started.
+        let guessed_topic = if chat.conversation.last_visitor_number > 0 {
+            let question = extract_question(&email.text);
+            self.topics.guess_next(&chat.id, &question).await
+        } else {
+            None
+        };
+
         let mut messages = self.add_files(caller, chat, messages, email.files).await?;
         for message in &mut messages {
             message.proof = VisitorProof::Email;
@@ -288,6 +299,7 @@ impl EmailHandler {
             messages,
             by_email: true,
             page_url: String::new(),
+            guessed_topic,
         });
 
         match self.write(caller, RequestKey::default(), command).await {

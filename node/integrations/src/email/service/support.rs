@@ -27,6 +27,7 @@ use crate::email::EMAIL_CHANNEL;
 use crate::email::excerpt::mask_excerpt;
 use crate::email::incoming::IncomingEmail;
 use crate::email::incoming::sender::EmailAuthor;
+use crate::email::question::extract_question;
 use crate::language::infer_language;
 
 /// Maximum size of the start of an email that an offer shows.
@@ -35,6 +36,8 @@ pub(super) const EXCERPT_BYTES_MAX: usize = 500;
 /// The place at which an email's new chat starts.
 pub(super) struct EntryPoint {
     pub(super) queue: QueueId,
+    /// The other queues to which a topic may move the chat.
+    topic_queues: Vec<QueueId>,
     language: Option<Language>,
     /// The support address; empty for a reply address, which is a secret.
     pub(super) address: String,
@@ -62,8 +65,13 @@ impl EmailHandler {
         if chat.is_none()
             && let Some(support) = addressed.next()
         {
+            // The same key must be able to deliver the chat's later emails.
+            let mut topic_queues = support.topic_queues.clone();
+            topic_queues.retain(|queue| caller.principal.covers_queue(queue.as_str()));
+
             return Ok(Some(EntryPoint {
                 queue: support.queue.clone(),
+                topic_queues,
                 language: support.language.clone(),
                 address: support.address.clone(),
                 chat: None,
@@ -81,6 +89,7 @@ impl EmailHandler {
         let queue = choose_queue(&state, &caller.principal, chat.as_deref());
         Ok(queue.map(|queue| EntryPoint {
             queue,
+            topic_queues: Vec::new(),
             language: None,
             address: String::new(),
             chat,
@@ -125,6 +134,9 @@ impl EmailHandler {
                 let id = self.driver.new_id().into();
                 let mut new = describe_chat(id, contact, entry_point, &email, &author)?;
                 infer_language(&self.driver, &mut new, &email.text);
+                let question = extract_question(&email.text);
+                new.guessed_topic = self.topics.guess_first(&new, &question).await;
+
                 // Simultaneous deliveries share the request id, and therefore the chat.
                 let key = RequestKey::from(format!("{}-{}", email.id, chats.len()));
                 self.start_chat(caller, key, new).await?
@@ -206,6 +218,7 @@ fn describe_chat(
     Ok(NewChat {
         chat: id,
         queue: entry_point.queue.clone(),
+        allowed_queues: entry_point.topic_queues.clone(),
         languages,
         visitor: Some(contact),
         details: Box::new(ContactDetails {
@@ -249,6 +262,7 @@ mod tests {
                 address: "help@example.com".into(),
                 queue: "mail".into(),
                 language: None,
+                topic_queues: Vec::new(),
             }],
             ..Workspace::default()
         };

@@ -4,6 +4,7 @@ mod call_records;
 mod replies;
 mod script;
 mod spreadsheets;
+mod topics;
 
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::ReportDimension::{self, Agent, Day, Hour, Language, Queue};
@@ -641,7 +642,7 @@ fn export_has_one_line_per_chat_and_no_formulas() {
     let chats = store.export(&request, ExportFormat::ChatsCsv).concat();
     assert_eq!(chats.lines().count(), 11);
     let quick = "\nquick,2026-11-02T14:45:00+05:45,answered,support,pt,eu,day,ana,chat,'=1+1,\
-        0,1,1,1,0,20.0,21.0,600.0,,620.0,5,,,80.0,1\n";
+        0,1,1,1,0,20.0,21.0,600.0,,620.0,5,,,80.0,1,,0\n";
     assert!(chats.contains(quick), "{chats}");
     assert!(chats.contains(r#"," '@a ""b"";'-c","#), "{chats}");
 

@@ -146,6 +146,30 @@ impl ChatScript<'_> {
         self
     }
 
+    /// Gives the chat a topic. The arrival has it only if the chat has no other facts yet.
+    pub fn guess(mut self, topic: &str) -> Self {
+        self.close.guessed_topic = Some(api::GuessedTopic {
+            topic_id: topic.to_owned(),
+            ..api::GuessedTopic::default()
+        });
+
+        let last = self.script.events.last_mut().and_then(|e| e.fact.as_mut());
+        if let Some(Fact::ChatStarted(start)) = last {
+            start.guessed_topic.clone_from(&self.close.guessed_topic);
+        }
+        self
+    }
+
+    /// Adds a handling that ends with the agent's transfer.
+    pub fn transfer(self, agent: &str) -> Self {
+        let mut chat = self.serve(1, agent, 5, HandlingResult::Transferred);
+        chat.push(Fact::ChatTransferred(api::ChatTransferred {
+            from_agent: Some(build_agent(agent)),
+            ..api::ChatTransferred::default()
+        }));
+        chat
+    }
+
     pub fn move_to(mut self, queue: &str) -> Self {
         self.queue = queue.to_owned();
         self.close.transfers += 1;

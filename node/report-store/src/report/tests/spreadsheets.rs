@@ -35,9 +35,9 @@ fn a_spreadsheet_gets_a_byte_order_mark_and_names() {
 
     assert!(chats.starts_with("\u{feff}chat_id,"), "{chats}");
     for part in [
-        ",queue_id,region_id,team_id,agent_id\n",
+        ",queue_id,region_id,team_id,agent_id,topic_id\n",
         r#",サポート,de,eu,'@Früh,"Núñez, Ana",chat,"Rückgabe, =1",0,"#,
-        ",support,eu,day,ana\n",
+        ",support,eu,day,ana,\n",
     ] {
         assert!(chats.contains(part), "{part} in {chats}");
     }

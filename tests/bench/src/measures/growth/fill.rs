@@ -137,6 +137,7 @@ fn play_chat(day: i64, messages: usize) -> anyhow::Result<(Chat, Vec<EntryRow>)>
             by_email: false,
             page_url: String::new(),
             messages: vec!["text".into(); messages],
+            guessed_topic: None,
         }),
         Command::LeaveChat { chat: "c".into() },
     ];

@@ -1,4 +1,4 @@
-//! Splits text into the tokens that the index holds and a query asks for.
+//! Splits text into the tokens that search and matching compare.
 //!
 //! A token is a word without case, accents or compatibility forms. In scripts without spaces, each
 //! character is a token, and a query asks for its characters as a phrase.
@@ -41,7 +41,7 @@ pub fn visit_tokens(text: &str, visit: impl FnMut(&str, Range<usize>)) {
 
 /// Returns the token of a word as people type it without its letters, such as `mueller` for
 /// `Müller`. Returns `None` if the word has no such letter.
-pub(super) fn spell_out(word: &str) -> Option<String> {
+pub fn spell_out(word: &str) -> Option<String> {
     if word.is_ascii() {
         return None;
     }
@@ -66,7 +66,7 @@ pub(super) fn spell_out(word: &str) -> Option<String> {
 }
 
 /// Returns true if [`spell_out`] can give this token.
-pub(super) fn may_be_spelled_out(token: &str) -> bool {
+pub fn may_be_spelled_out(token: &str) -> bool {
     DIGRAPHS.iter().any(|(_, digraph)| token.contains(digraph))
 }
 

@@ -1,4 +1,4 @@
-//! Ranks answers by the words that their phrasings share with a question.
+//! Scores groups of examples by the words that they share with a question.
 //!
 //! A text becomes a TF-IDF vector of its words, pairs of words and pieces of words. The pieces
 //! replace a stemmer and tolerate typing errors. In scripts without spaces, each character is a
@@ -8,15 +8,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 use std::sync::LazyLock;
 
-use meridian_report_store::visit_tokens;
+use crate::tokens::visit_tokens;
+use crate::weigh_nearest;
 
-/// An answer fits only if one of its phrasings is at least this similar to the question.
-const SIMILARITY_MIN: f32 = 0.15;
-/// An answer fits only if it reaches this share of the best answer's score.
-const SHARE_OF_BEST_MIN: f32 = 0.4;
-/// Weight of the nearest phrasing in a score. The mean of all phrasings has weight 1.
-const NEAREST_WEIGHT: f32 = 0.3;
-/// Weight of a term that every answer has. Rarer terms get more.
+/// Weight of a term that every group has. Rarer terms get more.
 const IDF_BASE: f32 = 2.0;
 const PIECE_WEIGHT: f32 = 1.5;
 const PAIR_WEIGHT: f32 = 0.7;
@@ -24,8 +19,10 @@ const COMMON_WORD_WEIGHT: f32 = 0.4;
 const PIECE_LENGTHS: Range<usize> = 3..5;
 /// Later characters are ignored, which bounds the work for one text.
 const TEXT_CHARS_MAX: usize = 1_000;
+/// A word with this many digits is a code, such as an order number.
+const CODE_DIGITS_MIN: usize = 3;
 
-/// Words that say little about a subject. A few answers are too few to reveal them by frequency.
+/// Words that say little about a subject. A few groups are too few to reveal them by frequency.
 static COMMON_WORDS: LazyLock<BTreeSet<String>> = LazyLock::new(|| {
     let lines = include_str!("common_words.txt").lines();
     lines
@@ -39,103 +36,88 @@ type Term = u64;
 /// Weights by term. The order is fixed, so that every node computes the same sums.
 type TermVector = BTreeMap<Term, f32>;
 
-/// An index of the phrasings of some answers.
-#[derive(Debug)]
-pub struct AnswerMatcher {
+/// An index of the terms of some groups of examples.
+#[derive(Debug, Default)]
+pub(crate) struct WordIndex {
     terms: HashMap<Term, IndexedTerm>,
-    answers: Vec<IndexedAnswer>,
-    phrasing_count: usize,
+    /// The length of the sum of each group's vectors.
+    lengths: Vec<f32>,
+    example_count: usize,
 }
 
 #[derive(Debug, Default)]
 struct IndexedTerm {
-    /// The number of answers that have the term.
-    answer_count: usize,
-    /// The phrasings that have the term, and its weight in each.
+    /// The number of groups that have the term.
+    group_count: usize,
+    /// The examples that have the term, and its weight in each.
     postings: Vec<(u32, f32)>,
 }
 
-#[derive(Debug)]
-struct IndexedAnswer {
-    phrasings: Range<usize>,
-    /// The length of the sum of the phrasings' vectors.
-    length: f32,
+/// The fit of a group's words to a question.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WordScore {
+    /// The mean of the similarities to the group as a whole, and to its nearest examples.
+    pub(crate) score: f32,
+    /// The similarity to the nearest example.
+    pub(crate) nearest: f32,
 }
 
-impl AnswerMatcher {
-    /// Indexes answers, each given as its phrasings.
-    pub fn new(answers: &[Vec<&str>]) -> Self {
-        let mut matcher = Self {
-            terms: HashMap::new(),
-            answers: Vec::new(),
-            phrasing_count: 0,
-        };
-
-        for phrasings in answers {
-            let vectors = phrasings.iter().map(|text| extract_terms(text));
+impl WordIndex {
+    pub(crate) fn new(groups: &[Vec<&str>]) -> Self {
+        let mut index = Self::default();
+        for examples in groups {
+            let vectors = examples.iter().map(|text| extract_terms(text));
             let terms: BTreeSet<Term> = vectors.flat_map(TermVector::into_keys).collect();
             for term in terms {
-                matcher.terms.entry(term).or_default().answer_count += 1;
+                index.terms.entry(term).or_default().group_count += 1;
             }
         }
 
-        for phrasings in answers {
-            matcher.add_answer(phrasings, answers.len());
+        for examples in groups {
+            index.add_group(examples, groups.len());
         }
-        matcher
+        index
     }
 
-    /// Returns the positions of the answers that fit `question`, best first; empty = none fits.
-    pub fn find_answers(&self, question: &str) -> Vec<usize> {
-        let mut similarities = vec![0.0; self.phrasing_count];
-        for (term, weight) in self.build_vector(question, self.answers.len()) {
+    /// Scores each group, given as the positions of its examples.
+    pub(crate) fn score_groups(&self, question: &str, groups: &[Range<usize>]) -> Vec<WordScore> {
+        let mut similarities = vec![0.0; self.example_count];
+        for (term, weight) in self.build_vector(question, groups.len()) {
             let postings = self.terms.get(&term).map_or(&[][..], |term| &term.postings);
-            for (phrasing, other_weight) in postings {
-                similarities[*phrasing as usize] += weight * other_weight;
+            for (example, other_weight) in postings {
+                similarities[*example as usize] += weight * other_weight;
             }
         }
 
-        let mut scores = Vec::new();
-        for (position, answer) in self.answers.iter().enumerate() {
-            let own = &similarities[answer.phrasings.clone()];
-            let nearest = own.iter().copied().fold(0.0, f32::max);
-            if nearest >= SIMILARITY_MIN {
-                let mean = own.iter().sum::<f32>() / answer.length;
-                scores.push((position, mean + NEAREST_WEIGHT * nearest));
+        let scores = groups.iter().zip(&self.lengths).map(|(group, length)| {
+            let own = &similarities[group.clone()];
+            let whole = own.iter().sum::<f32>() / length.max(f32::EPSILON);
+            WordScore {
+                score: f32::midpoint(whole, weigh_nearest(own)),
+                nearest: own.iter().copied().fold(0.0, f32::max),
             }
-        }
-        scores.sort_by(|a, b| b.1.total_cmp(&a.1));
-
-        let floor = scores
-            .first()
-            .map_or(0.0, |best| best.1 * SHARE_OF_BEST_MIN);
-        scores.retain(|(_, score)| *score >= floor);
-        scores.into_iter().map(|(position, _)| position).collect()
+        });
+        scores.collect()
     }
 
-    fn add_answer(&mut self, phrasings: &[&str], total: usize) {
-        let first = self.phrasing_count;
+    fn add_group(&mut self, examples: &[&str], total: usize) {
         let mut sum = TermVector::new();
-        for text in phrasings {
+        for text in examples {
             for (term, weight) in self.build_vector(text, total) {
                 let postings = &mut self.terms.entry(term).or_default().postings;
-                postings.push((self.phrasing_count as u32, weight));
+                postings.push((self.example_count as u32, weight));
                 *sum.entry(term).or_default() += weight;
             }
-            self.phrasing_count += 1;
+            self.example_count += 1;
         }
-
-        self.answers.push(IndexedAnswer {
-            phrasings: first..self.phrasing_count,
-            length: measure_length(&sum),
-        });
+        self.lengths.push(measure_length(&sum));
     }
 
-    /// Returns a vector of length 1. A term weighs less the more of the `total` answers have it.
+    /// Returns a vector of length 1. A term weighs less the more of the `total` groups have it.
     fn build_vector(&self, text: &str, total: usize) -> TermVector {
         let mut vector = extract_terms(text);
         for (term, weight) in &mut vector {
-            let count = self.terms.get(term).map_or(1, |term| term.answer_count);
+            let count = self.terms.get(term).map_or(1, |term| term.group_count);
             *weight *= IDF_BASE + (total as f32 / count as f32).ln();
         }
 
@@ -151,7 +133,7 @@ fn measure_length(vector: &TermVector) -> f32 {
 }
 
 /// Splits a text into words without case, accents or punctuation.
-pub(super) fn split_words(text: &str) -> Vec<String> {
+pub fn split_words(text: &str) -> Vec<String> {
     let start: String = text.chars().take(TEXT_CHARS_MAX).collect();
     let mut words = Vec::new();
     visit_tokens(&start, |word, _| words.push(word.to_owned()));
@@ -159,9 +141,29 @@ pub(super) fn split_words(text: &str) -> Vec<String> {
 }
 
 /// Returns true if a text has only common words, as a greeting does.
-pub(super) fn lacks_subject(text: &str) -> bool {
+pub fn lacks_subject(text: &str) -> bool {
     let words = split_words(text);
     words.iter().all(|word| COMMON_WORDS.contains(word))
+}
+
+/// Counts the words that are neither common nor numbers. Two single characters count as one.
+pub(crate) fn count_subject_words(words: &[String]) -> usize {
+    let mut halves: usize = 0;
+    for word in words {
+        let is_number = is_code(word) || word.chars().all(char::is_numeric);
+        if !is_number && !COMMON_WORDS.contains(word) {
+            halves += word.chars().take(2).count();
+        }
+    }
+    halves.div_ceil(2)
+}
+
+pub(crate) fn has_code(words: &[String]) -> bool {
+    words.iter().any(|word| is_code(word))
+}
+
+fn is_code(word: &str) -> bool {
+    word.chars().filter(char::is_ascii_digit).count() >= CODE_DIGITS_MIN
 }
 
 fn weigh_word(word: &str) -> f32 {
@@ -201,7 +203,7 @@ fn extract_terms(text: &str) -> TermVector {
 }
 
 /// Hashes with FNV-1a.
-pub(super) fn hash_term(letters: impl Iterator<Item = char>) -> Term {
+pub fn hash_term(letters: impl Iterator<Item = char>) -> u64 {
     letters.fold(0xcbf2_9ce4_8422_2325, |hash, letter| {
         (hash ^ u64::from(letter)).wrapping_mul(0x100_0000_01b3)
     })
