@@ -50,7 +50,7 @@ describe("the open chat", () => {
     await desk.pick("Sign out");
     await desk.dialog.locator(".primary").click();
     await page.getByLabel("Access key").waitFor();
-    assert.doesNotMatch(await readStorage(desk), /A secret/);
+    assert.doesNotMatch(await eventually(() => readStorage(desk)), /A secret/);
 
     // A session that has only expired leaves its drafts behind.
     await page.evaluate((left) => void Object.assign(localStorage, left), left);
@@ -69,7 +69,8 @@ describe("the open chat", () => {
     await desk.pick("Sessions");
     await desk.click("End session");
     await desk.page.getByLabel("Access key").waitFor();
-    assert.doesNotMatch(await readStorage(desk), /A secret/);
+    // The form may show before the page reloads, which interrupts a read.
+    assert.doesNotMatch(await eventually(() => readStorage(desk)), /A secret/);
   });
 
   it("keeps the addresses of pasted links, and lets a phone make new lines", async (test) => {

@@ -83,6 +83,12 @@ describe("text at the desk", () => {
     assert.ok(order < number && mark < hebrew, "each line has its own direction");
     assert.doesNotMatch(await desk.page.locator("body").textContent(), /[\u202a-\u202e]/);
     await inspect(desk.page, "desk-links");
+
+    await desk.say(`שלום ${"ההזמנה בדרך ".repeat(10)}`);
+    await desk.waitForText("שלום", desk.rows);
+    const [start] = await locateWords(desk.rows, ["שלום"]);
+    const row = await desk.rows.boundingBox();
+    assert.ok(row.x < start && start < row.x + row.width, "the row shows the reply's start");
   });
 
   it("folds long messages, and stays quick", async (test) => {

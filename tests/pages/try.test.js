@@ -55,11 +55,13 @@ describe("meridian try", () => {
     assert.doesNotMatch(await website.evaluate(() => document.cookie), /meridian-invited/);
 
     const visitor = await Visitor.openWidget(website);
-    await visitor.say("Hello");
+    const question = await website.locator("q").first().textContent();
+    await visitor.say(question);
     await desk.getByRole("button", { name: "Accept" }).click();
+    await desk.getByText("Payments").first().waitFor();
     await desk.locator("textarea").fill("Welcome");
     await desk.keyboard.press("Enter");
-    await visitor.waitForThread(["Hello", "Welcome"]);
+    await visitor.waitForThread([question, "Welcome"]);
     await desk.getByRole("button", { name: "Attach a file" }).waitFor();
     await wallboard.getByText("100%").first().waitFor();
     assert.equal(await wallboard.getByText("1 / 2").count(), 0, "the bot is not staff");
@@ -140,6 +142,17 @@ describe("meridian try", () => {
     await visitor.click("Delivery times");
     await visitor.waitForText("Orders arrive within three working days.");
     await inspect(page, "example-bot");
+  });
+
+  it("gives both questions that its website suggests a topic", async (test) => {
+    const page = await openPage(test, trial.browser);
+    await page.goto(trial.findAddress("website"));
+
+    const [charge, lamp] = await page.locator("q").allTextContents();
+    const match = (text) => trial.run(["topics", "test", text]).stdout;
+    assert.match(match(charge), /^topic 'payments'; prefers skill 'payments'/);
+    assert.match(match(lamp), /^topic 'repairs'/);
+    assert.match(match("Hello"), /^no topic/);
   });
 
   it("checks access, and leaves nothing behind", async () => {

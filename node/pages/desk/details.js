@@ -215,6 +215,11 @@ function nameOwners(chat) {
   return former.length ? t("ownerAfter", { name, former: [...new Set(former)].join(", ") }) : name;
 }
 
+/** Names the guessed topic, and the queue from which it moved the chat. @param {Api.Chat} chat */
+function describeTopic({ guessedTopic: { name, fromQueueId } = {} }) {
+  return joinParts(name, fromQueueId && t("movedFrom", { queue: queueName(fromQueueId) }));
+}
+
 /** @param {DeskChat} chat */
 function renderChatFacts(chat) {
   const state = chat.original;
@@ -226,6 +231,7 @@ function renderChatFacts(chat) {
   const isAgent = chat.isHeld && chat.feed.getReader().agentId;
   return renderFacts([
     [t("queue"), state.queueId && queueName(state.queueId)],
+    [t("topic"), describeTopic(state)],
     [t("channel"), !chat.isEmail && nameChannel(state)],
     [t("state"), !chat.isOwned && phase],
     [t(hasAgent(state) ? "owner" : "lastOwner"), nameOwners(chat)],
@@ -234,7 +240,7 @@ function renderChatFacts(chat) {
     [t("servedIn"), servedLanguage && !isOnlyLanguage && formatLanguage(servedLanguage)],
     [t("callBack"), callBackAt && formatDate(parseTimestamp(callBackAt))],
     [t("CHAT_PHASE_ESCALATED"), joinParts(state.escalationChannel, state.escalationReference)],
-    [t("whyYou"), isAgent && renderReasons(chat.context.value)],
+    [t("whyYou"), isAgent && renderReasons(chat.context.value, state)],
   ]);
 }
 
@@ -253,23 +259,29 @@ function renderTags(chat) {
   return items.length > 0 && ul({ class: "tags row" }, items);
 }
 
-/** @param {Api.GetChatContextResponse} context */
-function renderReasons({ rules = [], language: spoken }) {
+/** @param {Api.GetChatContextResponse} context @param {Api.Chat} chat */
+function renderReasons({ rules = [], language: spoken }, { guessedTopic = {} }) {
+  const { name: topic = "", fromQueueId, transferred } = guessedTopic;
+  const queue = fromQueueId && !transferred && t("topicQueue", { topic });
   const language = spoken && t("youSpeak", { language: formatLanguage(spoken.language) });
-  const reasons = rules.map(
-    (rule) => (rule === "language_rank" && language) || translateName(`chosen_${rule}`),
-  );
-  const items = [...new Set([...reasons, language])]
+  const reasons = rules.map((rule) => {
+    if (rule === "topic" || rule === "topic_lapsed") return t(`chosen_${rule}`, { topic });
+    return (rule === "language_rank" && language) || translateName(`chosen_${rule}`);
+  });
+  const items = [...new Set([queue, ...reasons, language])]
     .filter(Boolean)
     .map((text) => span({ class: "reason" }, text));
   return items.length > 0 && items;
 }
 
-/** @param {Api.WaitReasons} reasons */
-function renderWaitReasons({ rules = [], nextStep, nextShiftAt, summary }) {
+/** @param {Api.WaitReasons} reasons @param {Api.Chat} chat */
+function renderWaitReasons({ rules = [], nextStep, nextShiftAt, summary }, { guessedTopic }) {
+  // A chat with a guessed skill has no skills of its own.
+  const notSpecialist =
+    guessedTopic?.skill && t("noSpecialist", { topic: guessedTopic.name ?? "" });
   const counts = rules.map(({ rule, agents }) => [
     formatNumber(agents),
-    translateName(`excluded_${rule}`) || rule,
+    (rule === "skill" && notSpecialist) || translateName(`excluded_${rule}`) || rule,
   ]);
   return [
     rules.length ? p({ class: "soft" }, t("excludedAgents")) : p({ lang: "en" }, summary),
@@ -298,12 +310,17 @@ function renderParticipants(chat) {
 
 /** Renders the events that concern routing. @param {DeskChat} chat */
 function renderTimeline(chat) {
+  const { events = [] } = chat.explanation.value;
+  // A chat knows only its last topic.
+  const guess = events.findLast(({ kind }) => kind === "CHAT_EVENT_KIND_TOPIC_GUESSED");
   const facts = renderFacts(
-    (chat.explanation.value.events ?? []).map(({ occurredAt, kind = "", agentId }) => {
+    events.map((event) => {
+      const { occurredAt, kind = "", agentId } = event;
       const text = translateName(kind);
+      const topic = event === guess && chat.original.guessedTopic?.name;
       return [
         formatMoment(parseTimestamp(occurredAt), now.peek()),
-        text && joinParts(text, chat.nameAgent(agentId)),
+        text && joinParts(text, topic, chat.nameAgent(agentId)),
       ];
     }),
   );
@@ -379,7 +396,7 @@ export function Details({ chat, isSheet }) {
       renderSection(t("colleaguesNote"), state.note && p({ class: "text" }, state.note)),
       renderSection(
         t("whyWaiting"),
-        waitReasons && renderWaitReasons(waitReasons),
+        waitReasons && renderWaitReasons(waitReasons, state),
         waitReasons && [refresh],
       ),
       section(

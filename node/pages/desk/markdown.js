@@ -42,7 +42,7 @@ function toggleSign(sign) {
   const { start, end, text } = selectWords();
   if (text.includes("\n") && sign === "`") return rewriteLines((lines) => ["```", ...lines, "```"]);
   if (text.includes("\n")) {
-    const marked = text.replace(/^(\s*(?:[-*•]|\d+[.)]) )?\s*(\S.*?) *$/gm, `$1${sign}$2${sign}`);
+    const marked = text.replace(/^( *(?:[-*•] +|\d+[.)] +)?)(\S.*?) *$/gm, `$1${sign}$2${sign}`);
     return replace({ start, end }, marked, [0, 0]);
   }
 

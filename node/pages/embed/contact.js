@@ -20,7 +20,7 @@ import {
   changeChat,
   chat,
   details,
-  findQueue,
+  findChatQueue,
   isRunning,
   notice,
   readClock,
@@ -130,11 +130,14 @@ export function drawTranscriptForm() {
 
 /** Lists the staffed hours as pairs of times. */
 export const listHours = () =>
-  findQueue()?.hours?.map((span) => [parseTimestamp(span.startsAt), parseTimestamp(span.endsAt)]);
+  findChatQueue()?.hours?.map((span) => [
+    parseTimestamp(span.startsAt),
+    parseTimestamp(span.endsAt),
+  ]);
 
 /** @param {number} ms */
 export const isStaffedAt = (ms) =>
-  findQueue()?.alwaysOpen || !!listHours()?.some(([from, to]) => from <= ms && ms < to);
+  findChatQueue()?.alwaysOpen || !!listHours()?.some(([from, to]) => from <= ms && ms < to);
 
 /** Lists the next full hours at which somebody works, and the starts of their shifts. */
 function listCallTimes() {

@@ -5,6 +5,7 @@ import { Draft } from "../shared/composer.js";
 import { checkFields, listMissingFields, readFields, rejectField } from "./fields.js";
 import {
   askSite,
+  context,
   invitation,
   isLinked,
   memory,
@@ -83,7 +84,10 @@ async function requestChat() {
   const [{ text = "" }] = waiting.value;
   const topic = new Blob([text]).size <= TOPIC_BYTES_MAX ? text : "";
   const contactDetails = readFields(listMissingFields());
-  const request = { ...describeChat(), requestId: createId(), topic, contactDetails };
+  const fields = describeChat();
+  // No topic moves a chat from the queue that the website has named.
+  const queueChosen = fields.queueId === context.queue || undefined;
+  const request = { ...fields, queueChosen, requestId: createId(), topic, contactDetails };
   const { chat = {}, token, resumed } = await callPatiently("VisitorService/StartChat", request);
   if (isLinked) useChatToken(chat.chatId, token);
 

@@ -128,6 +128,14 @@ export function findQueue() {
   return queues.find(({ queueId }) => queueId === nameQueue()) ?? queues[0];
 }
 
+/** Returns the queue of the open chat, which a topic may have changed, or else of the next one. */
+export function findChatQueue() {
+  const own = isRunning(chat.value) && chat.value.queueId;
+  return panel.value?.queues?.find(({ queueId }) => queueId === own) ?? findQueue();
+}
+
+const nameChatQueue = () => findChatQueue()?.queueId ?? nameQueue();
+
 /** Explains a failed call in the visitor's language. @param {unknown} error */
 export function explain(error) {
   const { code, reason, field, limit, retryMs } = ApiError.from(error);
@@ -246,7 +254,11 @@ export async function identify() {
 
 export async function loadOutlook() {
   if (panel.value && !findQueue()) return;
-  outlook.value = await callPatiently("VisitorService/EstimateWait", { chat: describeChat() });
+  const queueId = nameChatQueue();
+  const request = { chat: { ...describeChat(), queueId } };
+  const found = await callPatiently("VisitorService/EstimateWait", request);
+  // A later call is under way if the chat has moved meanwhile.
+  if (!isRunning(chat.value) || !queueId || queueId === nameChatQueue()) outlook.value = found;
 }
 
 /** Loads the data that only an open panel shows. */
@@ -312,6 +324,10 @@ setInterval(() => {
 // The team may have closed the chat to block its visitor.
 const isClosed = computed(() => chat.value.phase === "CHAT_PHASE_CLOSED");
 isClosed.subscribe((closed) => closed && open.peek() && loadOutlook().catch(() => {}));
+
+// The outlook follows a chat that changes its queue, and returns to the page's queue afterwards.
+const movedTo = computed(() => findChatQueue() !== findQueue() && findChatQueue()?.queueId);
+movedTo.subscribe(() => open.peek() && loadOutlook().catch(() => {}));
 
 restores.subscribe((count) => {
   if (!count) return;

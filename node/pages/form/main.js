@@ -99,9 +99,11 @@ async function sendMessage() {
 
   const content = JSON.stringify([topic, contactDetails]);
   if (content !== attempt.content) attempt = { content, requestId: createId() };
+  const queueId = await loadWidget();
   await call("VisitorService/StartChat", {
     requestId: attempt.requestId,
-    queueId: await loadWidget(),
+    queueId,
+    queueChosen: queueId === query.get("queue") || undefined,
     topic,
     contactDetails,
     languages,

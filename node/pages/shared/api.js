@@ -54,7 +54,7 @@ const calls = new EventTarget();
 /** @type {ErrorCode[]} */
 const TRANSIENT_CODES = ["unavailable", "deadline_exceeded", "canceled", "internal", "unknown"];
 /** Fields that a call can do without. A node of release 0.1 rejects them. */
-const EXTRAS = ["format"];
+const EXTRAS = ["format", "pageUrl", "queueChosen"];
 /** @type {ErrorBody} */
 const TOO_LARGE = { code: "out_of_range", details: [{ debug: { reason: "FILE_TOO_LARGE" } }] };
 

@@ -232,7 +232,9 @@ export class Conversation {
       const { senderId, sequence } = unsent;
       const pageUrl = await this.findPageUrl();
       const request = { senderId, firstSequence: sequence, messages, internal, pageUrl };
-      const response = await retry(() => this.#store(request), markDelayed);
+      const send = () =>
+        call("ConversationService/SendMessages", { ...this.#caller(), ...request });
+      const response = await retry(send, markDelayed);
       this.#mark(unsent, "stored");
       if (!this.#expect(response, internal)) this.discard(unsent);
     } catch (error) {
@@ -245,17 +247,6 @@ export class Conversation {
       return this.#deliver(unsent);
     } finally {
       clearTimeout(timer);
-    }
-  }
-
-  /** @param {Api.SendMessagesRequest} request @returns {Promise<Api.SendMessagesResponse>} */
-  async #store(request) {
-    try {
-      return await call("ConversationService/SendMessages", { ...this.#caller(), ...request });
-    } catch (error) {
-      // A node of release 0.1 rejects the page.
-      if (!request.pageUrl || ApiError.from(error).code !== "invalid_argument") throw error;
-      return this.#store({ ...request, pageUrl: undefined });
     }
   }
 

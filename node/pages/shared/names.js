@@ -1,4 +1,4 @@
-// The display names of queues, regions and teams. An object without one shows its id.
+// The display names of queues, regions, teams and topics. An object without one shows its id.
 import { signal } from "@preact/signals";
 
 /** The desk's directory and the wallboard's stream keep this current. */
@@ -13,3 +13,4 @@ export function findName(kind, id = "") {
 export const queueName = (id = "") => findName("queues", id) ?? id;
 export const regionName = (id = "") => findName("regions", id) ?? id;
 export const teamName = (id = "") => findName("teams", id) ?? id;
+export const topicName = (id = "") => findName("topics", id) ?? id;

@@ -101,10 +101,17 @@ function TimeLeft({ endsAt }) {
   return span({ class: "wait" }, t("timeLeft", { time }));
 }
 
-/** @param {Api.Chat} chat @param {Api.MessagePreview} [preview] @param {string} [author] */
-function describeNews({ subject, topic }, preview, author) {
-  if (subject) return stripDirection(subject);
-  return preview ? describePreview(preview, author) : stripDirection(topic);
+/**
+ * Returns a row's text, and the label that names its writer. In one element with the label, a text
+ * in the other direction would be clipped at its start.
+ * @param {Api.Chat} chat @param {Api.MessagePreview} [preview] @param {string} [author]
+ */
+function renderNews({ subject, topic }, preview, author) {
+  if (subject || !preview) return { text: stripDirection(subject || topic) };
+
+  const writer = describePreview({ ...preview, text: "" }, author);
+  const label = writer && span({ class: "writer clipped" }, writer);
+  return { label, text: stripDirection(preview.text) };
 }
 
 /** Returns the newest message, in the agent's language. @param {DeskChat} chat */
@@ -136,7 +143,7 @@ export function DeskRow({ chat }) {
     channel: state.channel ?? "chat",
     time: endsAt ? h(TimeLeft, { endsAt }) : !chat.gone.value && h(Wait, { chat: state, wait }),
     doubt: renderDoubt(state),
-    text: describeNews(state, findPreview(chat)),
+    ...renderNews(state, findPreview(chat)),
     facts: joinParts(describeChat(state), messenger || nameOtherChannel(state)),
     unread: chat.unread,
     open: () => desk.openChat(chat.id),
@@ -165,7 +172,7 @@ export function ListedRow({ listed }) {
     channel: chat.channel ?? "chat",
     time: h(Wait, { chat }),
     doubt: renderDoubt(chat, preview),
-    text: describeNews(chat, preview, isOwners ? agentName : ""),
+    ...renderNews(chat, preview, isOwners ? agentName : ""),
     facts: isPaused
       ? joinParts(holder)
       : joinParts(holder, describeChat(chat), nameOtherChannel(chat)),

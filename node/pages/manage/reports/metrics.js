@@ -93,6 +93,8 @@ export const METRICS = {
   waiting: defineCount("waiting", ""),
   leftUnanswered: defineCount("leftUnanswered", "LEFT_UNANSWERED", -1),
   wentQuiet: defineCount("wentQuiet", "WENT_QUIET", -1),
+  transferred: defineCount("transferred", "TRANSFERRED", -1),
+  transferRate: defineShare("transferRate", "TRANSFERRED", -1),
   serviceLevel: defineShare("serviceLevel", "MISSED_TARGET", 1),
   abandonment: defineShare("abandonment", "ABANDONED", -1),
   ownLanguage: defineShare("ownLanguage", "OTHER_LANGUAGE", 1),
@@ -127,8 +129,8 @@ export const METRICS = {
   botCsat: defineSurvey("botCsat", "BOT_CSAT"),
 };
 
-/** The metrics by topic. Each topic is one view of the table. */
-export const TOPICS = /** @satisfies {Record<string, MetricName[]>} */ ({
+/** The columns in each tab of the table. */
+export const TABS = /** @satisfies {Record<string, MetricName[]>} */ ({
   service: [
     "received",
     "answered",
@@ -150,7 +152,7 @@ export const TOPICS = /** @satisfies {Record<string, MetricName[]>} */ ({
     "handleTime",
     "resolutionTime",
   ],
-  volume: ["chats", "received", "answeredInTarget", "resolved"],
+  volume: ["chats", "transferred", "transferRate", "received", "answeredInTarget", "resolved"],
   work: ["handled", "occupancy", "concurrency", "offers", "offersDeclined", "offersMissed"],
   quality: ["csat", "nps", "ces", "firstContactResolution", "sampledReviews", "pickedReviews"],
   bots: ["botSolved", "botLeft", "botHandedOver", "botFailed", "botTime", "botCsat"],

@@ -14,7 +14,7 @@ import { StoreNotices, t as sharedText } from "../text.js";
 import { drawOutcomes, drawTrend, listPoints } from "./charts.js";
 import { Demand } from "./demand.js";
 import { renderInvitations } from "./invitations.js";
-import { METRICS, METRIC_NAMES, TOPICS, formatValue, renderChange, t } from "./metrics.js";
+import { METRICS, METRIC_NAMES, TABS, formatValue, renderChange, t } from "./metrics.js";
 import { LOCAL_ZONE, ZONES, findToday, formatRange, listPresets } from "./period.js";
 import { DIMENSIONS, locateChats, nameGroup, parseSelection } from "./selection.js";
 import { ReportTable } from "./table.js";
@@ -41,7 +41,7 @@ const STATISTICS = /** @type {const} */ (["mean", "median", "p90"]);
 const PERIODS = /** @type {(keyof ReturnType<typeof listPresets>)[]} */ (
   Object.keys(listPresets("UTC"))
 );
-const TOPIC_NAMES = /** @type {(keyof typeof TOPICS)[]} */ (Object.keys(TOPICS));
+const TAB_NAMES = /** @type {(keyof typeof TABS)[]} */ (Object.keys(TABS));
 const EXPORTS = /** @type {const} */ ([
   ["FIGURES_CSV", "report", "csv"],
   ["CHATS_CSV", "chats", "csv"],
@@ -53,6 +53,7 @@ function parseView(/** @type {Params} */ params) {
   const zone = params.zone ?? LOCAL_ZONE;
   const preset = PERIODS.find((name) => name === params.period) ?? "days7";
   const [from, to] = listPresets(zone)[preset];
+  const firstTab = params.by === "about" ? "volume" : "service";
   return {
     period: params.from || params.to ? "custom" : preset,
     from: params.from ?? from,
@@ -61,7 +62,7 @@ function parseView(/** @type {Params} */ params) {
     statistic: STATISTICS.find((name) => name === params.statistic) ?? "mean",
     trend: METRIC_NAMES.find((name) => name === params.trend) ?? "serviceLevel",
     by: DIMENSIONS.find((name) => name === params.by) ?? "queue",
-    topic: TOPIC_NAMES.find((name) => name === params.topic) ?? "service",
+    topic: TAB_NAMES.find((name) => name === params.topic) ?? firstTab,
   };
 }
 
@@ -75,7 +76,8 @@ function mergeChanges(params, changes) {
 
 /** @param {Api.ReportSelection} selection @param {Dimension} dimension */
 function buildRequest({ range, filter }, dimension) {
-  const name = /** @type {Api.ReportDimension} */ (`REPORT_DIMENSION_${dimension.toUpperCase()}`);
+  const suffix = dimension === "about" ? "TOPIC" : dimension.toUpperCase();
+  const name = /** @type {Api.ReportDimension} */ (`REPORT_DIMENSION_${suffix}`);
   return { range, filter, groupBy: [name], compare: true };
 }
 
@@ -219,11 +221,11 @@ function renderReport(
     t("groupBy"),
     DIMENSIONS.map((name) => [name, t(name)]),
   );
-  const topics = TOPIC_NAMES.map((name) => {
+  const tabs = TAB_NAMES.map((name) => {
     const run = () => apply({ topic: name });
     return { label: t(`topic_${name}`), pressed: name === topic, run };
   });
-  const table = { report: groups, selection, dimension: by, columns: TOPICS[topic], statistic };
+  const table = { report: groups, selection, dimension: by, columns: TABS[topic], statistic };
   const { queueId, ...others } = selection.filter ?? {};
   const kept = timeline.keptFromDate;
   const date = kept && formatRange({ fromDate: kept, toDate: kept });
@@ -241,7 +243,7 @@ function renderReport(
     renderBand(
       t("details"),
       grouping,
-      renderTabs(t("details"), topics),
+      renderTabs(t("details"), tabs),
       h(ReportTable, { ...table, narrow: apply }),
     ),
     !Object.keys(others).length &&

@@ -1,5 +1,5 @@
 // Converts between a page's parameters and the facts that a report selects.
-import { queueName, regionName, teamName } from "../../shared/names.js";
+import { queueName, regionName, teamName, topicName } from "../../shared/names.js";
 import { locatePage } from "../../desk/pages.js";
 import { formatLanguage } from "../../desk/text.js";
 import { nameAgent } from "../filters.js";
@@ -9,9 +9,13 @@ import { formatDay, formatHour } from "./period.js";
 /** @import { Params } from "../../desk/pages.js" */
 /** @typedef {keyof typeof FIELDS} Dimension */
 
-/** The field of `ReportFilter` for each dimension. A dimension's name is also its parameter. */
+/**
+ * The field of `ReportFilter` for each dimension. A dimension's name is also its parameter.
+ * A chat's topic is `about`, because bookmarks name the table's tab by `topic`.
+ */
 export const FIELDS = /** @type {const} */ ({
   queue: "queueId",
+  about: "topicId",
   channel: "channel",
   language: "language",
   region: "regionId",
@@ -43,7 +47,8 @@ export function formatKey(key) {
 
 /** Names a group by its parameter. @param {Dimension} dimension @param {string} value */
 export function nameGroup(dimension, value) {
-  if (value === NONE) return t("none");
+  if (value === NONE) return t(dimension === "about" ? "noTopic" : "none");
+  if (dimension === "about") return topicName(value);
   if (dimension === "queue") return queueName(value);
   if (dimension === "region") return regionName(value);
   if (dimension === "team") return teamName(value);

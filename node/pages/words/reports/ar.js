@@ -16,6 +16,7 @@ export default {
   p90: "المئين 90",
   groupBy: "التجميع حسب",
   queue: "قائمة الانتظار",
+  about: "الموضوع",
   channel: "القناة",
   language: "اللغة",
   region: "المنطقة",
@@ -24,6 +25,7 @@ export default {
   hour: "الساعة",
   day: "اليوم",
   none: "بلا",
+  noTopic: "بلا موضوع",
 
   // Comparison
   compared: "{period}، مقارنةً بـ {before}",
@@ -93,6 +95,8 @@ export default {
   waiting: "قيد الانتظار",
   leftUnanswered: "المتروكة دون رد",
   wentQuiet: "ساد الصمت",
+  transferred: "المحوَّلة بين الموظفين",
+  transferRate: "نسبة التحويل بين الموظفين",
   serviceLevel: "مستوى الخدمة",
   abandonment: "نسبة الترك",
   ownLanguage: "بلغة الزائر",

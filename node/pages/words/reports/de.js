@@ -16,6 +16,7 @@ export default {
   p90: "90. Perzentil",
   groupBy: "Gruppieren nach",
   queue: "Warteschlange",
+  about: "Thema",
   channel: "Kanal",
   language: "Sprache",
   region: "Region",
@@ -24,6 +25,7 @@ export default {
   hour: "Stunde",
   day: "Tag",
   none: "Ohne",
+  noTopic: "Ohne Thema",
 
   // Comparison
   compared: "{period}, verglichen mit {before}",
@@ -95,6 +97,8 @@ export default {
   waiting: "Wartend",
   leftUnanswered: "Unbeantwortet gelassen",
   wentQuiet: "Verstummt",
+  transferred: "Übergeben",
+  transferRate: "Übergabequote",
   serviceLevel: "Servicelevel",
   abandonment: "Abbruchquote",
   ownLanguage: "In der Sprache des Besuchers",

@@ -16,6 +16,7 @@ export default {
   p90: "90th percentile",
   groupBy: "Group by",
   queue: "Queue",
+  about: "Topic",
   channel: "Channel",
   language: "Language",
   region: "Region",
@@ -24,6 +25,7 @@ export default {
   hour: "Hour",
   day: "Day",
   none: "None",
+  noTopic: "No topic",
 
   // Comparison
   compared: "{period}, compared with {before}",
@@ -93,6 +95,8 @@ export default {
   waiting: "Still waiting",
   leftUnanswered: "Left unanswered",
   wentQuiet: "Went quiet",
+  transferred: "Transferred",
+  transferRate: "Transfer rate",
   serviceLevel: "Service level",
   abandonment: "Abandonment",
   ownLanguage: "In the visitor's language",

@@ -16,6 +16,7 @@ export default {
   p90: "Percentil 90",
   groupBy: "Agrupar por",
   queue: "Cola",
+  about: "Tema",
   channel: "Canal",
   language: "Idioma",
   region: "Región",
@@ -24,6 +25,7 @@ export default {
   hour: "Hora",
   day: "Día",
   none: "Ninguno",
+  noTopic: "Sin tema",
 
   // Comparison
   compared: "{period}, frente a {before}",
@@ -94,6 +96,8 @@ export default {
   waiting: "En espera",
   leftUnanswered: "Dejados sin respuesta",
   wentQuiet: "En silencio",
+  transferred: "Transferidos",
+  transferRate: "Tasa de transferencia",
   serviceLevel: "Nivel de servicio",
   abandonment: "Abandono",
   ownLanguage: "En el idioma del visitante",

@@ -16,6 +16,7 @@ export default {
   p90: "90パーセンタイル",
   groupBy: "グループ化",
   queue: "キュー",
+  about: "トピック",
   channel: "チャネル",
   language: "言語",
   region: "地域",
@@ -24,6 +25,7 @@ export default {
   hour: "時間帯",
   day: "日",
   none: "なし",
+  noTopic: "トピックなし",
 
   // Comparison
   compared: "{period}（比較：{before}）",
@@ -94,6 +96,8 @@ export default {
   waiting: "待機中",
   leftUnanswered: "未返信のまま終了・保留",
   wentQuiet: "やり取りなし",
+  transferred: "転送済み",
+  transferRate: "転送率",
   serviceLevel: "サービスレベル",
   abandonment: "放棄率",
   ownLanguage: "訪問者の言語での応答率",

@@ -16,6 +16,7 @@ export default {
   p90: "90-persentil",
   groupBy: "Grupper etter",
   queue: "Kø",
+  about: "Emne",
   channel: "Kanal",
   language: "Språk",
   region: "Region",
@@ -24,6 +25,7 @@ export default {
   hour: "Time",
   day: "Dag",
   none: "Ingen",
+  noTopic: "Uten emne",
 
   // Comparison
   compared: "{period}, sammenlignet med {before}",
@@ -93,6 +95,8 @@ export default {
   waiting: "Venter",
   leftUnanswered: "Etterlatt ubesvart",
   wentQuiet: "Ble stille",
+  transferred: "Overført",
+  transferRate: "Andel overført",
   serviceLevel: "Servicenivå",
   abandonment: "Frafall",
   ownLanguage: "På besøkendes språk",

@@ -16,6 +16,7 @@ export default {
   p90: "90. percentyl",
   groupBy: "Grupuj według",
   queue: "Kolejka",
+  about: "Temat",
   channel: "Kanał",
   language: "Język",
   region: "Region",
@@ -24,6 +25,7 @@ export default {
   hour: "Godzina",
   day: "Dzień",
   none: "Brak",
+  noTopic: "Bez tematu",
 
   // Comparison
   compared: "{period}, w porównaniu z {before}",
@@ -94,6 +96,8 @@ export default {
   waiting: "Oczekujące",
   leftUnanswered: "Pozostawione bez odpowiedzi",
   wentQuiet: "Ucichło",
+  transferred: "Przekazane",
+  transferRate: "Odsetek przekazanych",
   serviceLevel: "Poziom obsługi",
   abandonment: "Odsetek porzuceń",
   ownLanguage: "W języku odwiedzającego",
