@@ -96,8 +96,10 @@ impl Player {
     async fn start_own_chat(&mut self, step: &Step) -> ActionResult {
         let queue = self.choose_queue();
         let (topic, text) = self.invent(step, SecretKind::Message, Some(queue));
-        // A code alone has no topic, so it would never reach the embeddings service.
-        let text = format!("{text} is my lost parcel");
+        // The embeddings service gets no order number, and a secret looks like one. Its two halves
+        // do not, so the message repeats it with a space.
+        let (word, number) = text.split_at(text.len() - 3);
+        let text = format!("{text} is my lost parcel, {word} {number}");
         let mut request = json!({"queueId": queue.id(), "topic": text, "contactDetails": {}});
 
         // A returning customer seldom types her address again.

@@ -136,7 +136,7 @@ impl Player {
 
     /// Checks that the embeddings service gets only the visitors' messages to the open queue.
     fn judge_embedded(&mut self, body: &str) {
-        for id in self.model.find_secrets(body) {
+        for id in self.model.find_secrets(&body.replace(' ', "")) {
             let secret = &self.model.secrets[id];
             let is_allowed = secret.kind == SecretKind::Message
                 && secret.queue == Some(Queue::Open)
