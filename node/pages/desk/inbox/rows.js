@@ -110,7 +110,7 @@ function renderNews({ subject, topic }, preview, author) {
   if (subject || !preview) return { text: stripDirection(subject || topic) };
 
   const writer = describePreview({ ...preview, text: "" }, author);
-  const label = writer && span({ class: "writer clipped" }, writer);
+  const label = writer && bdi({ class: "writer clipped" }, writer);
   return { label, text: stripDirection(preview.text) };
 }
 
