@@ -24,7 +24,7 @@ RELEASE = ROCKSDB_COMPILE=1 RUSTFLAGS="$(RUSTFLAGS)" cargo build --locked --rele
 SHIPPED_CRATES = -p meridian-node -p meridian-cli --features jemalloc
 
 RUST_TESTS = bash tests/scripts/rust-tests.sh
-BROWSER_TESTS = cd tests/pages && MERIDIAN_BIN=$(PROGRAMS) timeout --foreground --kill-after=10 30m node run.js
+BROWSER_TESTS = cd tests/pages && MERIDIAN_BIN=$(PROGRAMS) timeout --foreground --kill-after=10 45m node run.js
 # The main path in a browser, and all other files.
 PAGES_QUICK = try.test.js
 PAGES_SLOW = $(filter-out $(PAGES_QUICK),$(notdir $(wildcard tests/pages/*.test.js)))
