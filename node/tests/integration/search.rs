@@ -78,15 +78,27 @@ fn damage_stores(dir: &Path, nodes: &mut [Process]) {
     nodes[2].restart();
 }
 
-async fn wait_purged(nodes: &[Process]) {
+/// Returns the `index` of the last log line with a message.
+fn find_last_index<'a>(log: &'a str, message: &str) -> Option<&'a str> {
+    let (_, fields) = log.rsplit_once(&format!("{message} index="))?;
+    fields.split_whitespace().next()
+}
+
+/// Waits until each store has followed an archive run other than `earlier`, and returns its index.
+///
+/// A store may be purged before its node has logged its start.
+async fn wait_purged(nodes: &[Process], earlier: &str) -> String {
+    let find_run = |node: &Process| {
+        let log = node.log();
+        let purged = find_last_index(&log, "search and reports is purged")?;
+        let completed = find_last_index(&log, "the archive run is complete")?;
+        (purged == completed && purged != earlier).then(|| purged.to_owned())
+    };
+
     for node in nodes {
-        wait_until("the store is purged", async || {
-            let log = node.log();
-            let since_start = log.rsplit("node started").next().unwrap_or_default();
-            since_start.contains("search and reports is purged")
-        })
-        .await;
+        wait_until("the store is purged", async || find_run(node).is_some()).await;
     }
+    find_run(&nodes[0]).expect("a run")
 }
 
 #[tokio::test]
@@ -127,7 +139,7 @@ async fn slow_all_nodes_find_the_same_chats_and_forget_erased_and_expired_words(
     // Rebuilt from archive files, two stores agree with the one that followed the events.
     let all = find_hits(&nodes[0], SearchChatsRequest::default()).await;
     jump_ahead(&mut nodes, 25).await;
-    wait_purged(&nodes).await;
+    let first_run = wait_purged(&nodes, "").await;
     damage_stores(dir, &mut nodes);
     for node in &nodes {
         assert_eq!(find_ids(node, KEPT).await, [&*kept]);
@@ -155,7 +167,7 @@ async fn slow_all_nodes_find_the_same_chats_and_forget_erased_and_expired_words(
     assert!(find_ids(&nodes[1], ERASED).await.is_empty());
 
     jump_ahead(&mut nodes, 5 * 24).await;
-    wait_purged(&nodes).await;
+    wait_purged(&nodes, &first_run).await;
     for node in &nodes {
         assert_eq!(find_ids(node, "").await, [&*kept]);
         assert!(is_in_store(dir, node, KEPT));
