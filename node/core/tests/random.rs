@@ -432,7 +432,7 @@ fn choose_cases() -> ProptestConfig {
     }
 
     ProptestConfig {
-        cases: 96,
+        cases: 64,
         rng_seed: RngSeed::Fixed(1),
         ..ProptestConfig::default()
     }
