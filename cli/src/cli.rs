@@ -108,8 +108,8 @@ pub enum CliCommand {
     Report(Box<report::ReportCommand>),
     /// Apply a configuration file
     Apply(apply::ApplyCommand),
-    /// Replay past days with other staff, hours or rules
-    Plan(plan::PlanCommand),
+    /// Predict the effect of a change, or find the staff for a goal
+    Plan(Box<plan::PlanCommand>),
     /// Show the configuration and its history, or delete objects
     #[command(subcommand)]
     Config(config::ConfigCommand),
@@ -233,7 +233,7 @@ pub async fn run(cli: Cli, output: Output) -> Result<(), CliError> {
         CliCommand::Report(command) => report::run(&connect()?, *command).await,
         CliCommand::Emergency(command) => emergency_close::run(&connect()?, command).await,
         CliCommand::Apply(command) => apply::run(&connect()?, command).await,
-        CliCommand::Plan(command) => plan::run(&connect()?, command).await,
+        CliCommand::Plan(command) => plan::run(&connect()?, *command).await,
         CliCommand::Coverage(command) => coverage::run(&connect()?, &command).await,
         CliCommand::Config(command) => config::run(&connect()?, command).await,
         CliCommand::Load(command) => load::run(&connect()?, command).await,

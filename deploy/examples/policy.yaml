@@ -89,7 +89,7 @@ schedules:
     name: Day shift
     time_zone: Etc/UTC
     week: [{days: [mon, tue, wed, thu, fri], from: "08:00", to: "16:00"}]
-    holidays: ["2026-12-25"]
+    holidays: ["2026-12-25", "2027-12-25"]
     exceptions: [{date: "2026-12-31", hours: [{from: "08:00", to: "13:00"}]}]
     breaks: [{days: [mon, tue, wed, thu, fri], from: "12:00", to: "12:30"}]
     closures: [{from: "2026-12-23T14:00", to: "2026-12-27T00:00", reason: stocktaking}]
@@ -158,7 +158,7 @@ teams:
     region: eu
     schedule: day
     languages: [{language: en, level: fluent}]
-    skills: [{skill: tax, level: 2}]
+    skills: [{skill: billing, level: 3}, {skill: tax, level: 2}]
     queues: [support, {queue: sales, rank: 3, max_chats: 5}]
     capacity: 20
     interrupt_capacity: 1

@@ -1,5 +1,6 @@
 //! The `meridian-node` binary.
 
+use std::path::PathBuf;
 use std::pin::pin;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -171,6 +172,7 @@ fn start_runtime(settings: &NodeSettings) -> anyhow::Result<()> {
     let client_runtime = build_runtime("clients")?;
     let environment = Environment {
         client_runtime: Some(client_runtime.handle().clone()),
+        own_program: find_own_program(),
         ..Environment::real()
     };
 
@@ -182,6 +184,15 @@ fn start_runtime(settings: &NodeSettings) -> anyhow::Result<()> {
     client_runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     ran
+}
+
+/// Returns a path that starts this program. On Linux, it still does after an upgrade.
+fn find_own_program() -> Option<PathBuf> {
+    let link = PathBuf::from("/proc/self/exe");
+    if link.exists() {
+        return Some(link);
+    }
+    std::env::current_exe().ok()
 }
 
 fn build_runtime(name: &str) -> anyhow::Result<Runtime> {

@@ -34,6 +34,7 @@ REASONS = {
     ],
     "external syntax": [
         r": filter: |\b(address|email|phone): is not valid",
+        r": calendar: ",
         r"name: (is not the name of a client|names a node, whose certificate)",
         r"is not (an IANA time zone|a known language|a language tag|a date|a local time)",
         r"is not (an address|an origin|a P-256 public key|an https: or data: URL|an HTTP URL)",
@@ -43,6 +44,8 @@ REASONS = {
         r"ramp_up\[\d+\].capacity: |lies outside the shifts|no later than it begins",
         r"does not come after|ends before it begins|overlaps",
         r"the last step has none after it|is the region itself|forms a cycle",
+        # An edit has the shape of a whole configuration, but only some of its kinds.
+        r"edit: has people, teams|edit: has a time or a duration",
         r"served\[\d+\].queue: .* is not among the agent",
     ],
     "rate limit": [r"^resource_exhausted: "],

@@ -98,6 +98,16 @@ def list_parts(is_smallest):
             minutes_max=180,
         ),
         Part(
+            "calendars",
+            "every date of the calendars in the folder CALENDARS is offered, as another parser reads it",
+            PROGRAMS + f'{TOOLS}/calendars/bin/python -B tests/calendars/compare.py "$MERIDIAN_BIN" "$CALENDARS"',
+            (
+                Need("CALENDARS names no folder, such as Thunderbird's media/caldata", '[ -d "${CALENDARS:-}" ]'),
+                COMPILER,
+                need_tools("calendars"),
+            ),
+        ),
+        Part(
             "mailbox",
             "the mailbox guide works with a Dovecot that takes only OAuth",
             PROGRAMS + f"{TOOLS}/mailbox/bin/python -m unittest discover -v -s tests/mailbox",
@@ -191,9 +201,23 @@ def list_parts(is_smallest):
         ),
         Part(
             "plan",
-            "`meridian plan` predicts a real smaller team",
-            PROGRAMS + f"python3 tests/plan/truth.py {OUTPUT}/plan" + size("", " --seeds 1 --hours 1"),
+            "a plan delays no chat, has honest ranges, and predicts a real smaller team",
+            PROGRAMS
+            + "cargo test ${CARGO_FLAGS/--workspace} --workspace --lib plan::truth_tests -- --ignored\n"
+            + f"python3 -B tests/plan/latency.py {OUTPUT}/plan/latency\n"
+            + f"python3 tests/plan/truth.py {OUTPUT}/plan"
+            + size("", " --seeds 1 --hours 1"),
             (COMPILER,),
+        ),
+        Part(
+            "staffing",
+            "proposed shifts gain in 20 simulated organisations, in weeks that the proposal did not see",
+            size(
+                "cargo test --locked --profile trial -p meridian-planning --bench staffing",
+                "cargo test $CARGO_FLAGS --bench staffing -- 1 0 25",
+            ),
+            (COMPILER,),
+            minutes_max=180,
         ),
         Part(
             "acme",

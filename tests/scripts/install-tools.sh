@@ -275,6 +275,18 @@ install_cyclonedx() {
   echo "$wanted" >"$tools/installed"
 }
 
+# Installs a second parser of iCalendar files, to compare with ours.
+install_calendars() {
+  local tools="$TOOLS/calendars" wanted=(icalendar==7.3.3 recurring-ical-events==3.10.3)
+  [ "$(cat "$tools/installed" 2>/dev/null)" = "${wanted[*]}" ] && return
+
+  install_venv
+  echo "setup: installing ${wanted[*]} into $tools"
+  python3 -m venv --clear "$tools"
+  "$tools/bin/pip" install --quiet --disable-pip-version-check --only-binary :all: "${wanted[@]}"
+  echo "${wanted[*]}" >"$tools/installed"
+}
+
 # Installs schemathesis, which generates requests from an OpenAPI schema.
 install_schemathesis() {
   local tools="$TOOLS/schemathesis" wanted=schemathesis==4.32.5

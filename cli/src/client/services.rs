@@ -38,6 +38,7 @@ service_clients! {
     api::history_service_client::HistoryServiceClient<Channel>,
     api::hook_service_client::HookServiceClient<Channel>,
     api::invitation_service_client::InvitationServiceClient<Channel>,
+    api::plan_service_client::PlanServiceClient<Channel> => MESSAGE_BYTES_MAX,
     api::privacy_service_client::PrivacyServiceClient<Channel>,
     api::report_service_client::ReportServiceClient<Channel> => usize::MAX,
     api::supervisor_service_client::SupervisorServiceClient<Channel> => MESSAGE_BYTES_MAX,

@@ -43,7 +43,11 @@ pub fn require_terminal(question: &str) -> Result<(), CliError> {
     }
 }
 
-fn read_answer(question: &str) -> Result<String, CliError> {
+/// Prints a question, and returns the next line of standard input.
+///
+/// # Errors
+/// Fails if the terminal cannot be used.
+pub fn read_answer(question: &str) -> Result<String, CliError> {
     let mut stderr = std::io::stderr();
     write!(stderr, "{question} ")?;
     stderr.flush()?;

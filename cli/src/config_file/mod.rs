@@ -60,6 +60,14 @@ impl ConfigFile {
         Self::from_tree(name, parse_yaml(name, text)?, Some(current))
     }
 
+    /// Returns true if a text is YAML with a section of this name, such as `agents`.
+    pub fn has_section(text: &str, name: &str) -> bool {
+        tree::parse(text).is_ok_and(|file| match &file.value {
+            tree::YamlValue::Map(sections) => sections.iter().any(|(key, _)| key == name),
+            _ => false,
+        })
+    }
+
     /// Checks the file; `known` is the cluster's configuration, if ids may refer to it.
     fn from_tree(
         name: &str,

@@ -34,8 +34,15 @@ fn one_removed() -> ApplyConfigurationResponse {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dry_run_prints_a_diff() {
+    let mut apply = one_removed();
+    apply
+        .warnings
+        .push(meridian_proto::livechat::v1::ConfigurationWarning {
+            text: "queue 'sales' never serves some visitors".into(),
+            ..Default::default()
+        });
     let node = MockNode::start(Script {
-        apply: one_removed(),
+        apply,
         ..Default::default()
     })
     .await;

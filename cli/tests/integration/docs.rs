@@ -30,7 +30,7 @@ const PAGES_TESTED_ELSEWHERE: &[(&str, &str, &str)] = &[
     (
         "docs/start/your-team.md",
         "",
-        "cli/tests/integration/trial.rs",
+        "tests/pages/first-steps.test.js",
     ),
     ("docs/operate/manual-install.md", "", "make test-deploy"),
     (
@@ -71,7 +71,7 @@ const COMMANDS_TESTED_ELSEWHERE: &[(&str, &str)] = &[
     ("apt-get install", "make test-deploy"),
     ("meridian deploy", "make test-deploy"),
     ("meridian try", "cli/tests/integration/trial.rs"),
-    ("meridian plan", "tests/pages/try.test.js"),
+    ("meridian plan", "tests/pages/plan.test.js"),
     ("meridian drill node", "cli/tests/integration/drill.rs"),
     ("meridian drill region", "cli/tests/integration/drill.rs"),
     (

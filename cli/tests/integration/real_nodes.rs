@@ -1,10 +1,12 @@
 //! Runs the CLI against a real node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead as _, Read as _};
 use std::process::Command;
 
 use meridian_local_cluster::PATIENCE;
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::settings_service_client::SettingsServiceClient;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
@@ -285,12 +287,75 @@ async fn shipped_examples_apply() {
         &["cluster", "init", "--member", &member][..],
         &["apply", "-f", &world],
         &["apply", "-f", &policy, "--prune", "--yes"],
-        &["apply", "-f", &example("team.yaml"), "--prune", "--yes"],
     ] {
-        let common = ["--endpoint", &url, "--timeout", "30s"];
-        let output = meridian(&[args, &common].concat()).await;
-        assert_eq!(output.status.code(), Some(0), "{args:?}: {}", err(&output));
+        operate(&url, args).await;
     }
+
+    check_saves_keep_other_settings(&url).await;
+    let team = example("team.yaml");
+    operate(
+        &url,
+        &["apply", "-f", &team, "--prune", "--yes", "--overwrite"],
+    )
+    .await;
+}
+
+async fn operate(url: &str, args: &[&str]) -> String {
+    let output = meridian(&[args, &["--endpoint", url, "--timeout", "30s"]].concat()).await;
+    assert_eq!(output.status.code(), Some(0), "{args:?}: {}", err(&output));
+    out(&output)
+}
+
+/// Saves the settings unchanged. Then renames every object, and undoes that.
+async fn check_saves_keep_other_settings(url: &str) {
+    let shown = operate(url, &["config", "show"]).await;
+    let mut client = SettingsServiceClient::connect(url.to_owned())
+        .await
+        .unwrap();
+    let read = client.get_settings(api::GetSettingsRequest {}).await;
+    let read = read.unwrap().into_inner();
+    let before = read.settings.unwrap();
+    let build_request = |id: &str, after: api::Configuration| api::EditSettingsRequest {
+        request_id: id.into(),
+        edit: Some(api::SettingsEdit {
+            before: Some(before.clone()),
+            after: Some(after),
+        }),
+        ..Default::default()
+    };
+
+    let unchanged = client.edit_settings(build_request("same", before.clone()));
+    assert_eq!(unchanged.await.unwrap().into_inner().version, read.version);
+
+    let mut after = before.clone();
+    let workspace = after.workspace.as_mut().unwrap();
+    let mut names = vec![&mut workspace.name];
+    names.extend(workspace.widgets.iter_mut().map(|w| &mut w.title));
+    names.extend(workspace.topics.iter_mut().map(|t| &mut t.name));
+    names.extend(after.queues.iter_mut().map(|q| &mut q.name));
+    let own = after
+        .schedules
+        .iter_mut()
+        .filter(|s| !s.id.contains(".break-"));
+    names.extend(own.map(|s| &mut s.name));
+    names.into_iter().for_each(|name| name.push('!'));
+    let saved = client.edit_settings(build_request("rename", after)).await;
+    let saved = saved.unwrap().into_inner();
+    let fields: BTreeSet<_> = saved.changes.iter().map(|c| c.field.as_str()).collect();
+    assert_eq!(fields, BTreeSet::from(["name", "title"]));
+
+    let undo = api::UndoSettingsRequest {
+        request_id: "undo".into(),
+        version: saved.version,
+        ..Default::default()
+    };
+    client.undo_settings(undo).await.unwrap();
+    let without_comments = |text: &str| -> Vec<String> {
+        let lines = text.lines().filter(|line| !line.starts_with('#'));
+        lines.map(str::to_owned).collect()
+    };
+    let restored = operate(url, &["config", "show"]).await;
+    assert_eq!(without_comments(&restored), without_comments(&shown));
 }
 
 /// Returns the contents of a support bundle, by file name.

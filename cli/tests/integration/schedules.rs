@@ -79,7 +79,7 @@ async fn preview_shows_local_time_utc_and_why() {
 DATE        DAY  LOCAL                     UTC                       LENGTH  NOTES
 2026-12-22  Tue  09:00-13:00, 14:00-18:00  09:00-13:00, 14:00-18:00  8h
 2026-12-23  Wed  09:00-13:00, 14:00-18:00  09:00-13:00, 14:00-18:00  8h
-2026-12-24  Thu  09:00-12:00               09:00-12:00               3h      hours of its own
+2026-12-24  Thu  09:00-12:00               09:00-12:00               3h      hours of its own; closed from 14:00: Christmas Eve
 2026-12-25  Fri  -                         -                         -       holiday: Christmas
 2026-12-26  Sat  -                         -                         -       closed on this date
 total of the 5 days from 2026-12-22: 19h";
@@ -202,21 +202,19 @@ async fn import_writes_a_config_file() {
     let (_dir, source) = schedule_file("Europe/Lisbon", SPLIT_SHIFTS);
     let output = import(&source).await;
     assert_eq!(output.status.code(), Some(0), "{}", err(&output));
-    assert!(err(&output).ends_with("2 holidays\n"), "{}", err(&output));
+    assert!(
+        err(&output).ends_with("2 holidays, 1 closure\n"),
+        "{}",
+        err(&output)
+    );
     let comments = "# 2026-12-25 Christmas\n# 2027-12-25 Christmas\n";
     assert!(
         out(&output).starts_with(&format!("{comments}schedules:\n- id: office\n")),
         "{}",
         out(&output)
     );
-    let skipped = "line 9: skipped 'Christmas Eve': it has a time of day; add it to `closures`";
-    assert!(err(&output).contains(skipped), "{}", err(&output));
 
-    // A closure that was added by hand survives the next import.
-    let closure = "  closures:\n  - from: 2026-12-24T14:00\n    to: 2026-12-25T00:00\n    reason: Christmas Eve\n";
-    let (_dir, edited) = temp_file("config.yaml", &(out(&output) + closure));
-    let output = import(&edited).await;
-    assert!(out(&output).contains(closure), "{}", out(&output));
+    // A second import adds nothing twice.
     let (_dir, path) = temp_file("config.yaml", &out(&output));
     assert_eq!(out(&import(&path).await), out(&output));
     let shown = meridian(&[
@@ -281,20 +279,65 @@ async fn files_of_calendar_programs_are_read_with_notes() {
         (closed, notes)
     };
     let (closed, notes) = preview("windows-zone.ics", "Europe/London", "2027-03-22", "9").await;
-    assert_eq!(closed, ["2027-03-29 Mon - - - holiday: Easter Monday"]);
-    assert!(
-        notes.starts_with("windows-zone.ics: line 21: skipped 'Training'"),
-        "{notes}"
-    );
-    let (closed, notes) = preview("odd-newline.ics", "Europe/Berlin", "2027-05-03", "4").await;
     assert_eq!(closed.len(), 3, "{closed:?}");
-    assert_eq!(notes, "");
+    assert!(closed[0].ends_with("closed from 12:00 until 13:30: Training"));
+    assert_eq!(closed[1], "2027-03-29 Mon - - - holiday: Easter Monday");
+    assert!(notes.contains("only these hours"), "{notes}");
+    let (closed, _) = preview("odd-newline.ics", "Europe/Berlin", "2027-05-03", "4").await;
+    assert_eq!(closed.len(), 3, "{closed:?}");
     let zone = "America/New_York";
     let (closed, notes) = preview("observance.ics", zone, "2027-03-17", "90").await;
     assert_eq!(closed, ["2027-05-31 Mon - - - holiday: Memorial Day"]);
+    assert!(
+        notes.contains("St. Patrick's Day  an observance"),
+        "{notes}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn flags_choose_the_days() {
+    let ics = calendar_path("observance.ics");
+    let (_dir, path) = schedule_file("America/New_York", WEEKDAYS);
+    let import = [
+        "schedules",
+        "import",
+        &path,
+        "--ics",
+        &ics,
+        "--from",
+        "2027-01-01",
+        "-o",
+        "json",
+    ];
+
+    for (flags, expected) in [
+        (&["--yes"][..], &["2027-05-31"][..]),
+        (&["--all"], &["2027-03-17", "2027-05-31"]),
+        (
+            &["--include", "patrick", "--exclude", "2027-05-31"],
+            &["2027-03-17"],
+        ),
+    ] {
+        let output = meridian(&[&import[..], flags].concat()).await;
+        let file: Value = serde_json::from_str(&out(&output)).unwrap();
+        assert_eq!(
+            file["schedules"][0]["holidays"],
+            serde_json::json!(expected),
+            "{flags:?}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn preview_warns_of_a_twenty_hour_shift() {
+    let (_dir, path) = schedule_file("UTC", &WEEKDAYS.replace("17:00", "05:00"));
+    let output = meridian(&["schedules", "preview", &path]).await;
+
+    assert_eq!(output.status.code(), Some(0));
     assert_eq!(
-        notes,
-        "observance.ics: line 8: skipped 'St. Patrick's Day': it is an observance\n"
+        err(&output),
+        "warning: schedule 'office' has 09:00-05:00 in `week[0]`, which lasts 20h; did you mean \
+         09:00-17:00?\n"
     );
 }
 

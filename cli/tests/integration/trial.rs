@@ -6,7 +6,6 @@ use std::path::Path;
 use std::process::{Child, Command, Output};
 use std::time::{Duration, Instant};
 
-use meridian_local_cluster::shell_blocks;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
@@ -234,37 +233,6 @@ fn shows_an_own_agent_and_widget_and_leaves_nothing_behind() {
 
     assert!(trial.stop().contains("signs in 'kari'"));
     assert_eq!(count_entries(dir), 1);
-}
-
-#[test]
-fn the_tutorial_sets_up_a_team() {
-    let page = include_str!("../../../docs/start/your-team.md");
-    let (_, rest) = page.split_once("```yaml\n").unwrap();
-    let (team, _) = rest.split_once("```").unwrap();
-    let temporary = tempfile::tempdir().unwrap();
-    let dir = temporary.path();
-    fs::write(dir.join("team.yaml"), team).unwrap();
-
-    let trial = Trial::start(dir, "--data-dir trial -f team.yaml");
-    let lines = shell_blocks(page).flat_map(str::lines);
-    let script: Vec<_> = lines.filter(|line| line.starts_with("meridian ")).collect();
-    let output = Command::new("/bin/bash")
-        .args(["-ec", &script.join("\n")])
-        .current_dir(dir)
-        .env("PATH", node_binary().parent().unwrap())
-        .env("HOME", dir)
-        .env("MERIDIAN_ENDPOINTS", trial.address("endpoint"))
-        .env("MERIDIAN_TOKEN", trial.address("token"))
-        .output()
-        .unwrap();
-
-    assert!(output.status.success(), "{}", err(&output));
-    assert!(out(&output).contains("/desk#link="), "{}", out(&output));
-
-    let file = dir.join("team.yaml");
-    fs::write(&file, team.replace("7a1f5c", "1f5c7a")).unwrap();
-    let diff = trial.operate(&format!("apply -f {}", file.display()));
-    assert!(diff.contains("].color: #7a1f5c -> #1f5c7a"), "{diff}");
 }
 
 #[test]

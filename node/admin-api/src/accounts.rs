@@ -23,7 +23,7 @@ use meridian_rpc::status::{invalid, permission_denied};
 use meridian_time::UtcTime;
 use tonic::{Request, Response, Status};
 
-use crate::roster::list_managed_agents;
+use crate::scope::list_managed_agents;
 
 /// Serves `AccountService`.
 pub(super) fn install(context: &NodeContext, access: Arc<AccessControl>, registry: &mut Registry) {

@@ -7,9 +7,7 @@ use meridian_core::ids::Actor;
 use meridian_core::limits::EDITED_FIELDS_MAX;
 use meridian_core::model::roster::{DeskEdit, RosterEntry, RosterKind};
 use meridian_core::state::State;
-use meridian_proto::livechat::v1::{
-    ApplyConfigurationRequest, ChangeKind, Configuration, ObjectChange,
-};
+use meridian_proto::livechat::v1::{ApplyConfigurationRequest, ChangeKind, ObjectChange};
 use meridian_rpc::status::{StatusReason, status_with_reason};
 use meridian_time::UtcTime;
 use tonic::Status;
@@ -30,11 +28,11 @@ pub(super) fn name_object(kind: &str, id: &str) -> String {
 }
 
 impl ApplyPlan {
-    /// Records the plan as a change at the desk. Omits the objects that only follow those `given`.
+    /// Records the plan as a change at the desk. Omits the objects that only follow the request's.
     pub(super) fn record_desk_edits(
         &mut self,
         state: &State,
-        given: &Configuration,
+        request: &ApplyConfigurationRequest,
         actor: &Actor,
         now: UtcTime,
     ) {
@@ -50,9 +48,15 @@ impl ApplyPlan {
                 {
                     fields.clear()
                 }
-                ChangeKind::Removed if change.kind == "schedule" => continue,
+                // The schedule of a break group goes with its team's breaks.
+                ChangeKind::Removed
+                    if change.kind == "schedule"
+                        && !request.remove_schedules.contains(&change.id) =>
+                {
+                    continue;
+                }
                 ChangeKind::Removed => fields = vec![REMOVAL.to_owned()],
-                _ if !collect_ids(given, &change.kind).contains(&change.id) => continue,
+                _ if !is_given(request, change) => continue,
                 kind => {
                     if kind == ChangeKind::Added {
                         fields = vec![ADDITION.to_owned()];
@@ -97,7 +101,7 @@ impl ApplyPlan {
                 edit.fields
                     .iter()
                     .cloned()
-                    .partition(|field| changed.contains(field))
+                    .partition(|field| changed.iter().any(|other| is_overlap(field, other)))
             } else {
                 (edit.fields.clone(), Vec::new())
             };
@@ -111,7 +115,10 @@ impl ApplyPlan {
             }));
             if !is_expected_removal(state, request, change, now) {
                 let what = describe_edit(edit, &lost);
-                undone.push(format!("{} '{}': {what}", change.kind, change.id));
+                undone.push(match change.id.as_str() {
+                    "" => format!("{}: {what}", change.kind),
+                    id => format!("{} '{id}': {what}", change.kind),
+                });
                 change.fields.push(format!("undoes {what}"));
             }
         }
@@ -125,6 +132,18 @@ impl ApplyPlan {
         );
         Err(status_with_reason(StatusReason::Unconfirmed, problem))
     }
+}
+
+/// Returns true if the request itself puts the changed object.
+fn is_given(request: &ApplyConfigurationRequest, change: &ObjectChange) -> bool {
+    let mut put = request.put.iter();
+    change.kind == "workspace" || put.any(|put| collect_ids(put, &change.kind).contains(&change.id))
+}
+
+/// Returns true if two fields are the same, or one is part of the other.
+fn is_overlap(one: &str, other: &str) -> bool {
+    let rest = one.strip_prefix(other).or_else(|| other.strip_prefix(one));
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
 /// Returns true for a removal that the request names, or that drops an absence after its end.

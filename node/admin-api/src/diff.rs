@@ -4,10 +4,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use meridian_core::model;
+use meridian_engine::convert::ConfigValue as _;
 use meridian_proto::livechat::v1::*;
 use meridian_schema::{FileFormatter, FileValue, Setting, list_settings, reflect_message};
 use prost::Message;
 use prost_reflect::{DynamicMessage, ReflectMessage as _};
+
+use crate::field_changes::list_changes;
 
 /// Maximum number of characters shown per value.
 const VALUE_CHARS_MAX: usize = 200;
@@ -45,12 +49,15 @@ pub(super) fn diff_configuration(
 }
 
 /// Returns the fields and list entries in which an object differs between two configurations, such
-/// as `capacity` and `languages[de]`. A missing object counts as an empty one.
+/// as `capacity` and `languages[de]`. A missing object counts as one with the defaults.
 pub(super) fn list_changed_fields(
     change: &ObjectChange,
     now: &Configuration,
     put: &Configuration,
 ) -> Vec<String> {
+    if change.kind == "workspace" {
+        return list_workspace_fields(now, put);
+    }
     let (Some(old), Some(new)) = (find_object(now, change), find_object(put, change)) else {
         return Vec::new();
     };
@@ -59,6 +66,7 @@ pub(super) fn list_changed_fields(
     for setting in list_settings(&old.descriptor())
         .iter()
         .filter(|s| !s.is_merged() && !s.key)
+        .filter(|s| change.change() != ChangeKind::Added || s.default == 0 || s.is_customised(&new))
     {
         let name = &setting.name;
         match [&old, &new].map(|m| split_value(setting, FORMATTER.format_field(m, setting))) {
@@ -76,7 +84,45 @@ pub(super) fn list_changed_fields(
     paths
 }
 
-/// Returns the changed object, or an empty one. Returns `None` if the desk cannot edit its kind.
+/// Returns the changed fields of the workspace, also within its objects: `widgets[shop].color`.
+fn list_workspace_fields(now: &Configuration, put: &Configuration) -> Vec<String> {
+    let default = model::Workspace::default().to_proto();
+    let [mut old, new] = [now, put].map(|all| Configuration {
+        workspace: Some(all.workspace.as_ref().unwrap_or(&default).clone()),
+        ..Default::default()
+    });
+    if let (Some(old), Some(new)) = (&mut old.workspace, &new.workspace) {
+        add_blank_objects(old, new);
+    }
+
+    let changes = list_changes(&old, &new);
+    let paths = changes
+        .iter()
+        .filter_map(|change| change.path.strip_prefix("workspace."));
+    paths.map(str::to_owned).collect()
+}
+
+/// Gives `old` a blank for each new widget and topic, so that only the fields they set differ.
+fn add_blank_objects(old: &mut Workspace, new: &Workspace) {
+    for Widget { id, .. } in &new.widgets {
+        if !old.widgets.iter().any(|widget| widget.id == *id) {
+            old.widgets.push(Widget {
+                id: id.clone(),
+                ..model::Widget::default().to_proto()
+            });
+        }
+    }
+    for Topic { id, .. } in &new.topics {
+        if !old.topics.iter().any(|topic| topic.id == *id) {
+            old.topics.push(Topic {
+                id: id.clone(),
+                ..Default::default()
+            });
+        }
+    }
+}
+
+/// Returns the changed object, or an empty one. Returns `None` for the workspace.
 fn find_object(all: &Configuration, change: &ObjectChange) -> Option<DynamicMessage> {
     fn reflect<T: Message + Default>(kind: &str, object: Option<&T>) -> DynamicMessage {
         reflect_object(kind, object.unwrap_or(&T::default()))
@@ -84,6 +130,8 @@ fn find_object(all: &Configuration, change: &ObjectChange) -> Option<DynamicMess
 
     let ObjectChange { kind, id, .. } = change;
     Some(match kind.as_str() {
+        "region" => reflect(kind, all.regions.iter().find(|o| o.id == *id)),
+        "queue" => reflect(kind, all.queues.iter().find(|o| o.id == *id)),
         "schedule" => reflect(kind, all.schedules.iter().find(|o| o.id == *id)),
         "team" => reflect(kind, all.teams.iter().find(|o| o.id == *id)),
         "agent" => reflect(kind, all.agents.iter().find(|o| o.id == *id)),

@@ -4,17 +4,23 @@
 mod access;
 mod accounts;
 mod backup;
+mod calendar;
 mod certificates;
+mod desk_change;
 mod desk_edits;
 mod diagnostics;
 mod diff;
+mod field_changes;
 mod leadership;
 mod members;
 mod nodes;
 pub mod plan;
+mod plan_service;
 mod privacy;
 mod roster;
+mod scope;
 mod service;
+pub mod settings;
 mod succession;
 mod time;
 mod upgrade;
@@ -39,7 +45,9 @@ pub fn install(
 ) {
     access::install(context, access_control.clone(), registry);
     accounts::install(context, access_control, registry);
+    plan_service::install(context, registry);
     privacy::install(context, integrations, registry);
     roster::install(context, registry);
+    settings::install(context, registry);
     service::install(context, integrations, reporting, backups, registry);
 }

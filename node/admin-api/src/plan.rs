@@ -1,6 +1,6 @@
 //! Computes the effect of an `ApplyConfiguration` request before anything is written.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_core::command::{Command, ConfigChange};
 use meridian_core::ids::*;
@@ -11,15 +11,22 @@ use meridian_core::model::roster::{RosterEntry, RosterKind};
 use meridian_core::state::State;
 use meridian_engine::convert::command::{self, RequestKey};
 use meridian_engine::convert::{ConfigValue as _, api};
+use meridian_engine::driver::Driver;
 use meridian_engine::history::HistoryReader;
+use meridian_environment::secrets::SecretStore;
+use meridian_environment::secrets::uses::ConfigSecrets;
+use meridian_integrations::secrets::{check_references, list_new_references};
 use meridian_proto::livechat::v1::*;
 use meridian_raft::group::COMMAND_BYTES_MAX;
 use meridian_roster::teams::{Removals, expand_teams, list_break_schedules};
-use meridian_rpc::status::{StatusReason, invalid, reject_status, status_with_reason};
+use meridian_rpc::status::{StatusReason, conflict, invalid, reject_status, status_with_reason};
 use meridian_time::UtcTime;
 use tonic::Status;
 
 use crate::diff;
+
+/// Maximum number of times that a change is planned, if it names no version.
+pub(super) const APPLY_ATTEMPTS_MAX: usize = 32;
 
 /// A validated `ApplyConfiguration` request.
 pub struct ApplyPlan {
@@ -86,11 +93,61 @@ impl ApplyPlan {
         })
     }
 
+    /// Returns the whole configuration after the plan.
+    pub(super) fn build_result(&self) -> Configuration {
+        macro_rules! overlay {
+            ($kind:literal, $list:ident) => {
+                overlay(
+                    $kind,
+                    &self.before.$list,
+                    &self.wanted.$list,
+                    &self.diff,
+                    |o| &o.id,
+                )
+            };
+        }
+
+        let workspace = self.wanted.workspace.as_ref();
+        Configuration {
+            workspace: workspace.or(self.before.workspace.as_ref()).cloned(),
+            regions: overlay!("region", regions),
+            schedules: overlay!("schedule", schedules),
+            queues: overlay!("queue", queues),
+            teams: overlay!("team", teams),
+            agents: overlay!("agent", agents),
+            absences: overlay!("absence", absences),
+            saved_replies: overlay!("saved_reply", saved_replies),
+        }
+    }
+
+    /// Checks the plan's size, the secrets that it names, and the chats that it deletes.
+    pub(super) async fn check_effects(
+        &mut self,
+        driver: &Driver,
+        secrets: &SecretStore,
+        now: UtcTime,
+        may_delete_chats: bool,
+    ) -> Result<(), Status> {
+        self.check_size()?;
+
+        let secrets = ConfigSecrets::new(secrets.clone());
+        for change in &self.changes {
+            if let ConfigChange::PutWorkspace(workspace) = change {
+                let added = list_new_references(driver.state().workspace(), workspace);
+                check_references(&secrets, &added).await?;
+            }
+        }
+
+        let archive = driver.state().meta().archive.clone();
+        self.check_deletions(driver.history(), &archive, now, may_delete_chats)
+            .await
+    }
+
     /// Adds the number of chats that a shorter retention deletes to each queue's changes.
     ///
     /// # Errors
     /// Fails if chats would be deleted and `is_confirmed` is false.
-    pub async fn check_deletions(
+    async fn check_deletions(
         &mut self,
         history: &HistoryReader,
         archive: &ArchivePlan,
@@ -157,6 +214,37 @@ impl ApplyPlan {
 
 /// Space reserved for the request id, actor, time, trace context and Raft framing.
 const ENVELOPE_BYTES: usize = 2_048;
+
+/// Returns the error after `APPLY_ATTEMPTS_MAX` plans.
+pub(super) fn report_contention() -> Status {
+    conflict("other changes of the configuration keep coming first; try again")
+}
+
+/// Returns a state's configuration. An empty cluster has the default workspace, without a name.
+pub(super) fn read_configuration(state: &State) -> Configuration {
+    let mut configuration = api::configuration_to_api(state);
+    if configuration.workspace.is_none() {
+        configuration.workspace = Some(state.workspace().to_proto());
+    }
+    configuration
+}
+
+fn overlay<T: Clone>(
+    kind: &str,
+    stored: &[T],
+    put: &[T],
+    changes: &[ObjectChange],
+    id: fn(&T) -> &String,
+) -> Vec<T> {
+    let mut objects: BTreeMap<_, _> = stored.iter().chain(put).map(|o| (id(o), o)).collect();
+    for change in changes
+        .iter()
+        .filter(|c| c.kind == kind && c.change() == ChangeKind::Removed)
+    {
+        objects.remove(&change.id);
+    }
+    objects.into_values().cloned().collect()
+}
 
 /// Returns the objects that the request names for removal, prunes, or removes with their agent.
 fn list_removals(

@@ -8,7 +8,7 @@ use meridian_admission::registry::Registry;
 use meridian_admission::request::{
     audit_actor, origin_of, principal_of, request_key, wait_consistent,
 };
-use meridian_core::command::{Command, ConfigChange};
+use meridian_core::command::Command;
 use meridian_core::ids::{Actor, NodeId, QueueId, RegionId};
 use meridian_core::limits;
 use meridian_core::model::CloseTarget;
@@ -25,9 +25,7 @@ use meridian_engine::pagination::{self, Paginator};
 use meridian_engine::replay::{ReplayPoint, check_replay};
 use meridian_environment::dial::PeerDialer;
 use meridian_environment::secrets::SecretStore;
-use meridian_environment::secrets::uses::ConfigSecrets;
 use meridian_integrations::Integrations;
-use meridian_integrations::secrets::{check_references, list_new_references};
 use meridian_maintenance::Backups;
 use meridian_proto::livechat::v1::admin_service_server::{AdminService, AdminServiceServer};
 use meridian_proto::livechat::v1::*;
@@ -35,6 +33,7 @@ use meridian_proto::peer::v1::forwarded_request;
 use meridian_proto::time::{to_duration, to_nonzero_duration, to_timestamp};
 use meridian_raft::{RaftStatus, SnapshotError};
 use meridian_reports::Reporting;
+use meridian_roster::warnings::list_warnings;
 use meridian_rpc::protocol::ADMIN_BYTES_MAX;
 use meridian_rpc::status::{
     StatusReason, conflict, invalid, not_found, reject_status, status_with_reason,
@@ -51,15 +50,13 @@ use tonic::{Request, Response, Status};
 
 use crate::backup::{BackupHandler, PartStream};
 use crate::diagnostics::{DeliveryFacts, FileFacts, NodeFacts, TimeFacts, diagnose};
-use crate::plan::ApplyPlan;
+use crate::plan::{APPLY_ATTEMPTS_MAX, ApplyPlan, report_contention};
 use crate::{leadership, members, nodes, succession, time, upgrade};
 
 /// Maximum size of an unpaginated configuration: the message limit minus the envelope.
 const UNPAGED_BYTES_MAX: usize = ADMIN_BYTES_MAX - 1_024;
 /// Maximum number of changes listed per configuration version.
 const VERSION_OBJECTS_MAX: u32 = 100;
-/// Maximum number of times that an `ApplyConfiguration` without `if_version` is planned.
-const APPLY_ATTEMPTS_MAX: usize = 32;
 /// Default duration of a log filter override.
 const LOG_FILTER_TTL: Duration = Duration::from_secs(15 * 60);
 /// Maximum length of a log filter in the audit log.
@@ -138,18 +135,6 @@ impl AdminHandler {
         Ok(then)
     }
 
-    /// Rejects a change that names a secret which was not meant for it.
-    async fn check_secrets(&self, changes: &[ConfigChange]) -> Result<(), Status> {
-        let secrets = ConfigSecrets::new(self.secrets.clone());
-        for change in changes {
-            if let ConfigChange::PutWorkspace(workspace) = change {
-                let added = list_new_references(self.driver.state().workspace(), workspace);
-                check_references(&secrets, &added).await?;
-            }
-        }
-        Ok(())
-    }
-
     /// Plans and writes a request. Returns `None` if the configuration changed in between.
     async fn try_apply(
         &self,
@@ -181,16 +166,15 @@ impl AdminHandler {
             plan
         };
         if plan.has_changes {
-            plan.check_size()?;
-            self.check_secrets(&plan.changes).await?;
-            let archive = self.driver.state().meta().archive.clone();
             let is_confirmed = request.delete_chats || request.dry_run;
-            plan.check_deletions(self.driver.history(), &archive, now, is_confirmed)
+            plan.check_effects(&self.driver, &self.secrets, now, is_confirmed)
                 .await?;
         }
+        let warnings = list_warnings(&plan.before, &plan.build_result(), now);
         if request.dry_run || !plan.has_changes {
             return Ok(Some(ApplyConfigurationResponse {
                 changes: plan.diff,
+                warnings,
                 version: self.driver.state().meta().version,
                 ..Default::default()
             }));
@@ -225,6 +209,7 @@ impl AdminHandler {
         }
         Ok(Some(ApplyConfigurationResponse {
             changes: plan.diff,
+            warnings,
             log_index: written.index,
             version: self.driver.state().meta().version,
             ..Default::default()
@@ -321,9 +306,7 @@ impl AdminService for AdminHandler {
                 return Ok(Response::new(response));
             }
         }
-        Err(conflict(
-            "other changes of the configuration keep coming first; try again",
-        ))
+        Err(report_contention())
     }
 
     async fn set_emergency_close(

@@ -1,66 +1,92 @@
-//! Imports holidays from an iCalendar file (RFC 5545).
+//! Lists the days of an iCalendar file (RFC 5545), so that a person can choose among them.
 //!
-//! All-day events are holidays. They may repeat yearly, with excluded, moved or cancelled
-//! instances. Any other event is skipped with an [`IcalNote`]. A file is rejected only if it is
-//! incomplete, too large or not iCalendar.
+//! No rule can tell which events are time off. So every occurrence is offered, with a suggestion
+//! and its reason. A file is rejected only if it is incomplete, too large or not iCalendar.
 
-mod lines;
-mod recur;
+mod occurrences;
+mod suggestion;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::time::{Duration, Instant};
 
-use jiff::civil::Date;
-use jiff::{Span, SpanTotal, ToSpan as _, Unit};
+use calcard::icalendar::{ICalendar, ICalendarComponent, ICalendarProperty, ICalendarStatus};
+use calcard::{Entry, Parser};
+use jiff::civil::{Date, DateTime};
+use jiff::tz::TimeZone;
 
-use crate::{CalendarError, HORIZON_DAYS_MAX, add_days, check_bounds};
-use lines::IcalEvent;
-use recur::YearlyRule;
+use crate::{CalendarError, HORIZON_DAYS_MAX, REASON_BYTES_MAX, add_days, check_bounds};
+use occurrences::EventExpander;
+pub use suggestion::SuggestionReason;
 
 /// Longest file, in bytes.
 const BYTES_MAX: usize = 8 << 20;
+/// Maximum number of dates and closures that a file may offer.
+const DAYS_MAX: usize = 10_000;
+/// Time after which no further event is read. A rule that matches no date is slow to expand.
+const READING_TIME_MAX: Duration = Duration::from_secs(30);
 
-/// The holidays within the requested days.
+/// The days that a calendar offers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct IcalImport {
-    /// Holidays with their names, one entry per date. Several names are joined with commas.
-    pub dates: Vec<(Date, String)>,
-    /// The skipped events that may fall within the requested days, by line.
-    pub notes: Vec<IcalNote>,
+pub struct CalendarListing {
+    /// The occurrences within the requested days, sorted by start.
+    pub entries: Vec<CalendarEntry>,
+    /// The names of the events whose dates cannot be read.
+    pub unreadable: Vec<String>,
 }
 
-/// An event that was skipped.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("line {line}: skipped '{name}': {reason}")]
-pub struct IcalNote {
-    /// The line on which the event begins, from 1.
-    pub line: usize,
-    /// Display name; may be empty.
+/// One occurrence of an event.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CalendarEntry {
+    /// The event's title, cut to [`REASON_BYTES_MAX`]; may be empty.
     pub name: String,
-    /// The reason, and the fix if there is one.
-    pub reason: SkipReason,
+    /// The event's description, cut likewise.
+    pub description: String,
+    /// The time that it takes.
+    pub period: EntryPeriod,
+    /// The reason to take it as time off, or not.
+    pub reason: SuggestionReason,
 }
 
-/// The reason that an event is no holiday.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum SkipReason {
-    /// A day to remember, not a day off.
-    #[error("it is an observance")]
-    Observance,
-    /// The event does not block time (`TRANSP:TRANSPARENT`).
-    #[error("it is marked as free; add it to `holidays` if it is a day off")]
-    Free,
-    /// The event is not an all-day event.
-    #[error("it has a time of day; add it to `closures` if the team is away")]
-    Timed,
-    /// The event has a rule that is not a simple yearly one.
-    #[error("its repetition is not supported; add its dates to `holidays`")]
-    UnsupportedRule,
-    /// The start or the end is missing or malformed.
-    #[error("its start or end cannot be read; add its dates to `holidays`")]
-    InvalidDate,
+/// The time that an occurrence takes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum EntryPeriod {
+    /// Consecutive dates within the requested days; at least one.
+    Days(Vec<Date>),
+    /// Whole minutes of local time in the requested zone.
+    Hours(Range<DateTime>),
+}
+
+impl EntryPeriod {
+    /// Returns the start, in local time.
+    pub fn start(&self) -> DateTime {
+        match self {
+            Self::Days(dates) => dates.first().copied().unwrap_or_default().into(),
+            Self::Hours(hours) => hours.start,
+        }
+    }
+
+    /// Returns the start and the end of hours as a closure has them, `YYYY-MM-DDTHH:MM`.
+    pub fn format_hours(&self) -> Option<[String; 2]> {
+        let Self::Hours(hours) = self else {
+            return None;
+        };
+        Some([hours.start, hours.end].map(|time| time.strftime("%Y-%m-%dT%H:%M").to_string()))
+    }
+
+    /// Returns the whole days; none for hours.
+    pub fn dates(&self) -> &[Date] {
+        match self {
+            Self::Days(dates) => dates,
+            Self::Hours(_) => &[],
+        }
+    }
+
+    /// Returns the number of holidays or closures that the period adds to a schedule.
+    fn count_days(&self) -> usize {
+        self.dates().len().max(1)
+    }
 }
 
 /// An error that rejects the whole file.
@@ -72,131 +98,116 @@ pub enum IcalError {
     /// The file is truncated.
     #[error("file: does not end with END:VCALENDAR; give the whole file")]
     Incomplete,
+    /// The file offers too many days, or takes too long to read.
+    #[error("file: has too many events; give a calendar that holds only time off")]
+    TooManyEvents,
     /// The file or the number of days is too large.
     #[error(transparent)]
     Calendar(#[from] CalendarError),
 }
 
-/// Reads the holidays within `days` dates starting at `from`.
+/// Lists the occurrences within `days` dates starting at `from`. Times are converted to `zone`.
 ///
 /// # Errors
 /// Fails if the whole file is rejected, or `days` is not 1 to [`HORIZON_DAYS_MAX`].
-pub fn holidays_from(file: &[u8], from: Date, days: u32) -> Result<IcalImport, IcalError> {
+pub fn list_entries(
+    file: &[u8],
+    zone: &TimeZone,
+    from: Date,
+    days: u32,
+) -> Result<CalendarListing, IcalError> {
     check_bounds("days", days.into(), 1, HORIZON_DAYS_MAX.into())?;
     check_bounds("bytes", file.len() as u64, 0, BYTES_MAX as u64)?;
     let window = from..add_days(from, days.into())?;
-    let events = lines::parse_events(file)?;
-    let replaced = list_replaced_instances(&events);
+    let started = Instant::now();
+    let calendar = parse_calendar(file)?;
+    let expander = EventExpander::new(&calendar, zone, window);
 
-    let mut names: BTreeMap<Date, BTreeSet<String>> = BTreeMap::new();
-    let mut notes = Vec::new();
-    for event in events.iter().filter(|e| !e.has("STATUS", "CANCELLED")) {
-        let name = event.read_text("SUMMARY");
-        match list_holidays(event, &replaced, &window) {
-            Ok(dates) => {
-                for date in dates {
-                    names.entry(date).or_default().insert(name.clone());
-                }
-            }
-            Err(reason) => notes.push(IcalNote {
-                line: event.line,
-                name,
+    let mut listing = CalendarListing::default();
+    let mut offered = 0;
+    for event in calendar.components.iter().filter(|c| is_held_event(c)) {
+        if started.elapsed() > READING_TIME_MAX {
+            return Err(IcalError::TooManyEvents);
+        }
+
+        let name = read_text(event, &ICalendarProperty::Summary);
+        let description = read_text(event, &ICalendarProperty::Description);
+        let Some(series) = expander.expand_event(event) else {
+            listing.unreadable.push(name);
+            continue;
+        };
+
+        let reason = suggestion::find_reason(event, &series);
+        for period in series.periods {
+            offered += period.count_days();
+            listing.entries.push(CalendarEntry {
+                name: name.clone(),
+                description: description.clone(),
+                period,
                 reason,
-            }),
+            });
+        }
+        if offered > DAYS_MAX {
+            return Err(IcalError::TooManyEvents);
         }
     }
 
-    let dates = names
-        .into_iter()
-        .map(|(date, names)| (date, Vec::from_iter(names).join(", ")))
-        .collect();
-    Ok(IcalImport { dates, notes })
+    let entries = &mut listing.entries;
+    entries.sort_by_cached_key(|entry| (entry.period.start(), entry.name.clone(), entry.reason));
+    // Some calendars repeat an event for each region.
+    entries.dedup_by(|a, b| a.period == b.period && a.name == b.name);
+    Ok(listing)
 }
 
-/// Returns the instances that another event moves or cancels, each with the UID of its series.
-fn list_replaced_instances(events: &[IcalEvent]) -> BTreeSet<(&str, Date)> {
-    let instances = events.iter().filter_map(|event| {
-        let date = parse_date(event.find("RECURRENCE-ID")?)?;
-        Some((event.find("UID")?, date))
-    });
-    instances.collect()
-}
-
-/// Returns the days of an event within the window.
-fn list_holidays(
-    event: &IcalEvent,
-    replaced: &BTreeSet<(&str, Date)>,
-    window: &Range<Date>,
-) -> Result<Vec<Date>, SkipReason> {
-    let start = event.find("DTSTART").and_then(parse_date);
-    let start = start.ok_or(SkipReason::InvalidDate)?;
-    let length = read_length(event, start).ok_or(SkipReason::InvalidDate)?;
-
-    let mut starts = BTreeSet::from([start]);
-    starts.extend(event.read_dates("RDATE"));
-    if let Some(rule) = event.find("RRULE") {
-        let reason = find_skip_reason(event, start).unwrap_or(SkipReason::UnsupportedRule);
-        let rule = YearlyRule::parse(rule, start).ok_or(reason)?;
-        starts.extend(rule.list_starts(window.end));
+/// Parses a file. Joins its calendars if it has several.
+fn parse_calendar(file: &[u8]) -> Result<ICalendar, IcalError> {
+    let text = String::from_utf8_lossy(&unfold_lines(file)).into_owned();
+    let text = text.trim_start_matches('\u{feff}').trim();
+    let upper = text.to_ascii_uppercase();
+    if !upper.starts_with("BEGIN:VCALENDAR") {
+        return Err(IcalError::NotCalendar);
+    }
+    if upper.rfind("END:VCALENDAR") < upper.rfind("BEGIN:") {
+        return Err(IcalError::Incomplete);
     }
 
-    for excluded in event.read_dates("EXDATE") {
-        starts.remove(&excluded);
-    }
-    if let (Some(uid), None) = (event.find("UID"), event.find("RECURRENCE-ID")) {
-        starts.retain(|start| !replaced.contains(&(uid, *start)));
-    }
-
-    // All instances have one length, so only the latest start can cover a date.
-    let is_covered = |date: &Date| {
-        let latest = starts.range(..=*date).next_back();
-        latest.is_some_and(|start| *date < start.saturating_add(length))
-    };
-    let days = window.start.series(1.day());
-    let days = days.take_while(|date| *date < window.end);
-    let dates: Vec<_> = days.filter(is_covered).collect();
-
-    match find_skip_reason(event, start) {
-        Some(reason) if !dates.is_empty() => Err(reason),
-        _ => Ok(dates),
+    let mut parser = Parser::new(text);
+    let mut components = Vec::new();
+    loop {
+        match parser.entry() {
+            Entry::ICalendar(calendar) => components.extend(calendar.components),
+            Entry::Eof => return Ok(ICalendar { components }),
+            _ => {}
+        }
     }
 }
 
-/// Returns an event's length in whole days, at least one. Returns `None` if its end is invalid.
-fn read_length(event: &IcalEvent, start: Date) -> Option<Span> {
-    let length = match (event.find("DTEND"), event.find("DURATION")) {
-        (Some(end), _) => start.until(parse_date(end)?).ok()?,
-        (None, Some(duration)) => duration.parse().ok()?,
-        (None, None) => Span::new(),
-    };
-
-    let days = length.total(SpanTotal::from(Unit::Day).days_are_24_hours());
-    let days = days.ok().filter(|days| *days >= 0.0)?;
-    Span::new().try_days((days.ceil() as i64).max(1)).ok()
+/// Joins folded lines. This precedes decoding, because a fold may split a character.
+fn unfold_lines(file: &[u8]) -> Vec<u8> {
+    let mut unfolded = Vec::with_capacity(file.len());
+    for line in file.split(|byte| *byte == b'\n') {
+        match line.strip_suffix(b"\r").unwrap_or(line) {
+            [b' ' | b'\t', rest @ ..] => unfolded.extend(rest),
+            line => {
+                unfolded.push(b'\n');
+                unfolded.extend(line);
+            }
+        }
+    }
+    unfolded
 }
 
-/// Returns the reason that a readable event is no holiday, if there is one.
-///
-/// Google marks all days in its holiday calendars as free. Only observances have a description that
-/// mentions Google, in every language.
-fn find_skip_reason(event: &IcalEvent, start: Date) -> Option<SkipReason> {
-    if event.find("DTSTART")?.contains(['T', 't']) {
-        return Some(SkipReason::Timed);
-    }
-
-    let about = event.read_text("DESCRIPTION").to_lowercase();
-    let prefix = format!("{}_", start.strftime("%Y%m%d"));
-    let uid = event.find("UID").unwrap_or_default();
-    let by_google = uid.starts_with(&prefix) && uid.ends_with("@google.com");
-    if about.starts_with("observance") || by_google && about.contains("google") {
-        return Some(SkipReason::Observance);
-    }
-
-    let is_public = about.starts_with("public holiday") || by_google;
-    (event.has("TRANSP", "TRANSPARENT") && !is_public).then_some(SkipReason::Free)
+/// Returns true for an event that is not cancelled.
+fn is_held_event(component: &ICalendarComponent) -> bool {
+    component.component_type.is_event() && component.status() != Some(&ICalendarStatus::Cancelled)
 }
 
-/// Reads the date of a value such as `20261225` or `20261225T090000Z`.
-fn parse_date(text: &str) -> Option<Date> {
-    Date::strptime("%Y%m%d", text.get(..8)?).ok()
+/// Returns the first line of a property, cut to [`REASON_BYTES_MAX`].
+fn read_text(event: &ICalendarComponent, name: &ICalendarProperty) -> String {
+    let entry = event.property(name);
+    let text = entry.and_then(|entry| entry.values.first()?.as_text());
+    let line = text.and_then(|text| text.trim().lines().next());
+    let line = line.unwrap_or_default().replace(char::is_control, " ");
+    let end = line.floor_char_boundary(REASON_BYTES_MAX);
+    line[..end].trim().to_owned()
 }

@@ -10,7 +10,7 @@
 //! - [`WeeklyPlan`] holds the week and its exceptional dates.
 //! - [`WorkingHours`] adds breaks and closures.
 //! - [`preview`] lists upcoming days.
-//! - [`ical`] reads holidays from iCalendar files.
+//! - [`ical`] lists the days of iCalendar files.
 
 mod coordinates;
 mod hours;

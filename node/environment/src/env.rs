@@ -5,6 +5,7 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -201,6 +202,8 @@ pub struct Environment {
     pub derives_store: bool,
     /// Serves the client port on other threads than Raft's. `None` uses the current runtime.
     pub client_runtime: Option<Handle>,
+    /// The file of `meridian-node`, which runs plans. `None` in a program that embeds the node.
+    pub own_program: Option<PathBuf>,
 }
 
 impl Environment {
@@ -222,6 +225,7 @@ impl Environment {
             apply_observer: None,
             derives_store: true,
             client_runtime: None,
+            own_program: None,
         }
     }
 
@@ -376,6 +380,7 @@ mod tests {
                 http_client: None,
                 apply_observer: None,
                 derives_store: true,
+                own_program: None,
                 client_runtime: None,
             }
             .new_id()

@@ -1,6 +1,7 @@
 //! Seeded random choices, and the distribution of people's times.
 
 use std::f64::consts::{SQRT_2, TAU};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
 use std::ops::Range;
 
 use meridian_environment::env::{Random as _, SeededRandom};
@@ -13,6 +14,11 @@ impl Dice {
     /// Starts from a seed.
     pub fn new(seed: u64) -> Self {
         Self(SeededRandom::new(seed))
+    }
+
+    /// Starts from a key, so that a thing keeps its luck whatever else is drawn.
+    pub fn from_key(key: impl Hash) -> Self {
+        Self::new(BuildHasherDefault::<DefaultHasher>::new().hash_one(key))
     }
 
     /// Draws a number from a range that is not empty.
@@ -65,6 +71,11 @@ impl LogNormal {
     pub fn draw_above(self, dice: &Dice, least: Millis) -> Millis {
         let mut draws = (0..100).map(|_| self.draw(dice));
         draws.find(|draw| *draw > least).unwrap_or(2 * least)
+    }
+
+    /// Returns the mean, in ms.
+    pub fn compute_mean(self) -> f64 {
+        self.median * (self.sigma.powi(2) / 2.0).exp()
     }
 
     /// Returns the number of standard deviations by which a duration exceeds the median.

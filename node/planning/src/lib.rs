@@ -4,7 +4,9 @@
 
 pub mod chance;
 pub mod example;
+pub mod forecast;
 pub mod measurement;
 pub mod plan;
 pub mod runs;
 pub mod simulator;
+pub mod staffing;

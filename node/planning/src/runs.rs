@@ -1,8 +1,16 @@
 //! Repeats a simulation on all processors, and averages its results.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc;
 use std::thread;
+
+/// The number of runs at once in this process; 0 = one for each processor.
+static THREADS: AtomicUsize = AtomicUsize::new(0);
+
+/// Sets the number of runs at once, for the whole process; 0 = one for each processor.
+pub fn limit_threads(threads: usize) {
+    THREADS.store(threads, Ordering::Relaxed);
+}
 
 /// Calls `run` with the numbers below `count`, in parallel. Passes each result to `collect`.
 pub fn run_parallel<T: Send>(count: u64, run: impl Fn(u64) -> T + Sync, collect: impl FnMut(T)) {
@@ -16,7 +24,10 @@ pub fn run_parallel<T: Send>(count: u64, run: impl Fn(u64) -> T + Sync, collect:
     };
 
     thread::scope(|scope| {
-        let threads = thread::available_parallelism().map_or(1, usize::from);
+        let threads = match THREADS.load(Ordering::Relaxed) {
+            0 => thread::available_parallelism().map_or(1, usize::from),
+            limit => limit,
+        };
         for sender in vec![sender; threads] {
             scope.spawn(|| work(sender));
         }
@@ -45,6 +56,45 @@ impl Average {
             mean,
             margin: (count > 1.0).then(|| 2.0 * (squares / (count - 1.0) / count).sqrt()),
         })
+    }
+}
+
+/// The spread of a figure over runs.
+#[derive(Clone, Copy, Debug)]
+pub struct Spread {
+    /// The standard deviation.
+    deviation: f64,
+    /// The number of runs, less one.
+    freedom: f64,
+}
+
+impl Spread {
+    /// Measures the spread of values. Returns `None` for fewer than two.
+    pub fn of(values: impl IntoIterator<Item = f64>) -> Option<Self> {
+        let values = Vec::from_iter(values);
+        let count = values.len() as f64;
+
+        Some(Self {
+            deviation: Average::of(values)?.margin? / 2.0 * count.sqrt(),
+            freedom: count - 1.0,
+        })
+    }
+
+    /// Returns the distance from the mean within which 90 % of the values lie.
+    pub fn reach_90(self) -> f64 {
+        self.reach(1.645)
+    }
+
+    /// Returns the distance from the mean within which 95 % of the values lie.
+    pub fn reach_95(self) -> f64 {
+        self.reach(1.96)
+    }
+
+    /// Widens a normal quantile to Student's t, because few runs may understate the deviation.
+    fn reach(self, z: f64) -> f64 {
+        let first = (z.powi(3) + z) / 4.0;
+        let second = (5.0 * z.powi(5) + 16.0 * z.powi(3) + 3.0 * z) / 96.0;
+        self.deviation * (z + first / self.freedom + second / self.freedom.powi(2))
     }
 }
 

@@ -196,6 +196,13 @@ impl<'a> LanguageCoverage<'a> {
         self.shifts.contains_key(id)
     }
 
+    /// Returns the ids of the agents who serve the language.
+    pub fn list_agents(&self) -> impl Iterator<Item = &'a str> {
+        let scheduled = self.shifts.values().flat_map(|(_, agents)| agents);
+        let ids = scheduled.map(|agent| agent.id.as_str());
+        ids.chain(self.unscheduled.iter().copied())
+    }
+
     /// True if an agent with a schedule serves the language.
     pub fn has_scheduled_agents(&self) -> bool {
         !self.shifts.is_empty()

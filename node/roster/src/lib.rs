@@ -3,6 +3,7 @@
 pub mod coverage;
 pub mod opened_gaps;
 pub mod teams;
+pub mod warnings;
 
 /// A configuration that cannot be expanded or evaluated.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]

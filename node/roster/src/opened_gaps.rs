@@ -78,7 +78,12 @@ pub fn find_opened_gaps(
 ) -> Result<Vec<api::OpenedGap>, RosterError> {
     let mut opened = Vec::new();
     for queue in queues {
-        let old = queue_coverage(&before.configuration, &before.schedules, queue)?;
+        // A new queue has no coverage to lose.
+        let mut stored = before.configuration.queues.iter();
+        let Some(stored) = stored.find(|stored| stored.id == queue.id) else {
+            continue;
+        };
+        let old = queue_coverage(&before.configuration, &before.schedules, stored)?;
         let new = queue_coverage(&after.configuration, &after.schedules, queue)?;
 
         // If a queue lists its languages, check only those.

@@ -1,7 +1,8 @@
 //! Message limits and headers of the client protocol.
 
 use meridian_proto::livechat::v1::{
-    admin_service_server, conversation_service_server, email_service_server,
+    admin_service_server, conversation_service_server, email_service_server, plan_service_server,
+    roster_service_server, settings_service_server,
 };
 use tonic::codegen::http::{HeaderMap, HeaderValue, header};
 
@@ -10,6 +11,8 @@ use tonic::codegen::http::{HeaderMap, HeaderValue, header};
 pub const MESSAGE_BYTES_MAX: usize = 128 << 10;
 /// Maximum size of a conversation request. It fits 20 full messages, also with escapes in JSON.
 pub const CONVERSATION_BYTES_MAX: usize = 1 << 20;
+/// Maximum size of a request with people, settings or volumes. It fits pictures, logos and a CSV.
+const EDIT_BYTES_MAX: usize = 2 << 20;
 /// Maximum size of an admin request or response. It fits the configuration of a whole organisation.
 pub const ADMIN_BYTES_MAX: usize = 32 << 20;
 
@@ -42,6 +45,9 @@ pub fn request_bytes_max(service: &str) -> usize {
         admin_service_server::SERVICE_NAME => ADMIN_BYTES_MAX,
         conversation_service_server::SERVICE_NAME => CONVERSATION_BYTES_MAX,
         email_service_server::SERVICE_NAME => EMAIL_BYTES_MAX,
+        plan_service_server::SERVICE_NAME
+        | roster_service_server::SERVICE_NAME
+        | settings_service_server::SERVICE_NAME => EDIT_BYTES_MAX,
         _ => MESSAGE_BYTES_MAX,
     }
 }

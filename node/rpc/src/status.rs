@@ -276,6 +276,30 @@ pub fn conflict(message: impl Into<String>) -> Status {
     })
 }
 
+/// Returns a CONFLICT error that names a field.
+pub fn field_conflict(field: &str, problem: &str) -> Status {
+    status_with_details(StatusReason::Conflict, format!("{field}: {problem}"), |d| {
+        d.add_bad_request_violation(field, problem);
+    })
+}
+
+/// Gives the field of an error another name, if `rename` returns one.
+pub fn rename_field(status: Status, rename: impl FnOnce(&str) -> Option<String>) -> Status {
+    let mut details = status.get_error_details();
+    let violations = details.bad_request().map(|bad| &bad.field_violations);
+    let Some(mut violation) = violations.and_then(|all| all.first()).cloned() else {
+        return status;
+    };
+    let Some(field) = rename(&violation.field) else {
+        return status;
+    };
+
+    let message = status.message().replacen(&violation.field, &field, 1);
+    violation.field = field;
+    details.set_bad_request(vec![violation]);
+    Status::with_error_details(status.code(), message, details)
+}
+
 /// Finds the first object in a message from the core, which formats objects as `chat 'c1'`.
 fn find_resource(message: &str) -> Option<(&'static str, String)> {
     let found = ["chat", "agent", "queue", "region", "schedule"]

@@ -4,8 +4,10 @@ mod conversation;
 mod meaning;
 mod pages;
 mod people;
+mod plans;
 mod reports;
 mod roster;
+mod settings;
 mod spending;
 mod visitors;
 
@@ -140,7 +142,12 @@ impl AuthFixture {
 async fn start_node(settings: &NodeSettings) -> Node {
     let started = async {
         loop {
-            match Node::start(settings, Environment::real()).await {
+            let environment = Environment {
+                // Tests of plans put their program there.
+                own_program: Some(settings.data_dir.with_file_name("meridian-node")),
+                ..Environment::real()
+            };
+            match Node::start(settings, environment).await {
                 // Connections to a node stopped in this process hold its database lock a little
                 // longer.
                 Err(NodeError::Raft(StartError::Storage(StorageError::Locked { .. }))) => {

@@ -46,6 +46,10 @@ pub(super) struct DocumentOptions {
     pub(super) failover: NodeOrigins,
     /// True if the page may frame the other nodes.
     pub(super) frames_nodes: bool,
+    /// True if the page may frame the widget's preview.
+    pub(super) frames_preview: bool,
+    /// True if the page must call no server, not even its own node.
+    pub(super) forbids_calls: bool,
     pub(super) has_oidc: bool,
     /// True if a person can ask for a sign-in link by email.
     pub(super) emails_links: bool,
@@ -203,11 +207,18 @@ impl Assets {
         };
         let frames = if options.frames_nodes && !sources.is_empty() {
             format!("frame-src{sources}; ")
+        } else if options.frames_preview {
+            "frame-src 'self'; ".to_owned()
         } else {
             String::new()
         };
+        let callees = if options.forbids_calls {
+            "'none'".to_owned()
+        } else {
+            format!("'self'{sources}")
+        };
         let policy = format!(
-            "{POLICY}; connect-src 'self'{sources}; img-src 'self' blob: data:{images}{sources}; \
+            "{POLICY}; connect-src {callees}; img-src 'self' blob: data:{images}{sources}; \
              script-src 'self'{sources}{scripts}; style-src 'self'{styles}; \
              {frames}frame-ancestors {ancestors}"
         );

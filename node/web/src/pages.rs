@@ -243,6 +243,9 @@ impl PageServer {
             (WebPage::Embed(widget), "/form", true) => {
                 self.serve_form(widget, headers)?.ok_or_else(missing)
             }
+            (WebPage::Embed(_), "/preview", true) => {
+                self.serve_preview(headers).ok_or_else(missing)
+            }
             (WebPage::Embed(widget), "/invitation", true) => Ok(serve_invitation(
                 &self.driver,
                 &self.inviter,
@@ -300,6 +303,8 @@ impl PageServer {
         let mut options = DocumentOptions {
             origins: Vec::new(),
             frames_nodes: matches!(page, WebPage::Embed(_)),
+            frames_preview: page == WebPage::Desk,
+            forbids_calls: false,
             failover: self.failover.list_origins(),
             // The desk has no other way in, even if the provider's set-up is incomplete.
             has_oidc: self.sign_in.code_flow.is_some()
@@ -323,6 +328,20 @@ impl PageServer {
 
         let assets = self.reload_assets()?;
         Ok(assets.serve_document("form", &DocumentOptions::default(), request))
+    }
+
+    /// Serves the widget's page for the desk's preview. The widget need not exist yet.
+    ///
+    /// No website may frame it. It can call no node, so it starts no chat and counts in no figure.
+    fn serve_preview(&self, request: &HeaderMap) -> Option<Response> {
+        let options = DocumentOptions {
+            origins: vec!["'self'".to_owned()],
+            forbids_calls: true,
+            has_remote_images: true,
+            ..DocumentOptions::default()
+        };
+        let assets = self.assets.read().clone();
+        assets.serve_document("embed", &options, request)
     }
 
     /// Serves the hidden page through which another node's widget stores its token at this host.

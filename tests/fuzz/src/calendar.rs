@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jiff::ToSpan as _;
 use jiff::civil::{Date, Time, Weekday};
-use meridian_calendar::ical::{IcalError, holidays_from};
+use meridian_calendar::ical::{IcalError, list_entries};
 use meridian_calendar::preview::{clock_changes, preview_days, total_open_ms};
 use meridian_calendar::{
     CalendarError, ClosedPeriod, Span, WeeklyPlan, WeeklyShift, WorkingHours, zone,
@@ -95,15 +95,20 @@ pub fn ical(data: &[u8]) {
         n => Date::constant(2021 + n as i16, 6, 1),
     };
     let days: u32 = 366;
-    match holidays_from(file, from, days) {
-        Ok(imported) => {
-            assert!(imported.dates.is_sorted_by(|a, b| a.0 < b.0));
-            let until = from.saturating_add(i64::from(days).days());
-            let within = |date: Date| from <= date && date < until;
-            assert!(imported.dates.iter().all(|(date, _)| within(*date)));
-            assert!(imported.notes.iter().all(|n| n.line > 0));
+    match list_entries(
+        file,
+        &zone("Australia/Lord_Howe").expect("a zone"),
+        from,
+        days,
+    ) {
+        Ok(listing) => {
+            let periods = listing.entries.iter().map(|entry| &entry.period);
+            assert!(periods.clone().is_sorted_by_key(|period| period.start()));
+            let window = from..from.saturating_add(i64::from(days).days());
+            let mut dates = periods.flat_map(|period| period.dates());
+            assert!(dates.all(|date| window.contains(date)));
         }
-        Err(IcalError::NotCalendar | IcalError::Incomplete) => {}
+        Err(IcalError::NotCalendar | IcalError::Incomplete | IcalError::TooManyEvents) => {}
         Err(IcalError::Calendar(error)) => check_calendar_error(&error),
     }
 }

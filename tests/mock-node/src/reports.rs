@@ -121,6 +121,8 @@ impl ReportService for MockReports {
             service_level: Some(0.0),
             received_per_hour: 2.0,
             speakers: 0.0,
+            language_service_level: Some(0.0),
+            translated_in_time: Some(0.0),
         };
         Ok(Response::new(GetDemandResponse {
             status: build_status(range.as_ref()),

@@ -244,6 +244,7 @@ impl SimNode {
             storage: Arc::new(self.disk.clone()),
             derives_store: false,
             client_runtime: None,
+            own_program: None,
             mail_server: self.environment.mail_server.clone(),
             http_client: None,
             apply_observer: self.environment.checker.clone().map(|checker| {

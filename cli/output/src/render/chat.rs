@@ -134,8 +134,11 @@ fn list_optional_fields(chat: &api::Chat, clock: &DisplayClock) -> Vec<(&'static
         ("copies", failed_copies),
         ("call back", rfc3339(chat.call_back_at.to_millis())),
         ("escalated", escalated),
-        ("topic", non_empty(&chat.topic)),
-        ("guess", chat.guessed_topic.as_ref().map(format_guess)),
+        ("first message", non_empty(&chat.topic)),
+        (
+            "guessed topic",
+            chat.guessed_topic.as_ref().map(format_guess),
+        ),
         ("note", non_empty(&chat.note)),
         ("time zone", non_empty(&chat.time_zone)),
         ("page", non_empty(&chat.page_url)),
@@ -170,8 +173,8 @@ pub fn describe_for_agent(chat: &api::Chat) -> String {
     let guess = chat.guessed_topic.as_ref().map(format_guess);
     let guess = guess.unwrap_or_default();
     for (label, value) in [
-        ("topic", &chat.topic),
-        ("guess", &guess),
+        ("first message", &chat.topic),
+        ("guessed topic", &guess),
         ("note", &chat.note),
         ("tags", &tags),
         ("contact", &format_contact(chat)),
@@ -342,7 +345,7 @@ pub(super) mod tests {
 
         assert_eq!(
             describe_for_agent(&guessed),
-            "from sales in ca, es, guess: Refunds; prefers skill billing; moved from support"
+            "from sales in ca, es, guessed topic: Refunds; prefers skill billing; moved from support"
         );
     }
 

@@ -15,6 +15,7 @@ mod leadership;
 mod nodes;
 mod plan;
 mod report;
+mod staffing;
 mod state;
 mod version;
 
@@ -33,6 +34,7 @@ pub use leadership::render_leadership;
 pub use nodes::{NodeLogFilter, NodeStatus, role_cell};
 pub use plan::{render_plan, summarize_plan};
 pub use report::{render_demand, render_demand_csv, render_report};
+pub use staffing::describe_staffing_change;
 pub use state::{read_customers, summarize_agent};
 
 use meridian_proto::livechat::v1 as api;

@@ -3,91 +3,154 @@
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::ToMillis as _;
 
-use crate::output::{DisplayClock, Output, TableCell, render_table};
+use super::staffing::render_staffing;
+use crate::output::{DisplayClock, Output, TableCell, printable, render_table};
 use crate::time::format_rough;
 
 /// Renders the figures, followed by the advice or by the reason why there is none.
-pub fn render_plan(plan: &api::Plan, output: &Output) -> String {
-    let clock = DisplayClock::system();
-    let heading = format!(
-        "{} chats as they came from {} to {}, {} runs",
-        plan.chats,
-        clock.format_local(plan.starts_at.to_millis()),
-        clock.format_local(plan.ends_at.to_millis()),
-        plan.runs
-    );
-    let mut parts = vec![heading, render_figures(plan, output)];
+pub fn render_plan(plan: &api::Plan, clock: &DisplayClock, output: &Output) -> String {
+    let mut parts = vec![describe_demand(plan, clock), render_figures(plan, output)];
 
     if !plan.mismatch.is_empty() {
         parts.push(format!("No verdict. {}", plan.mismatch));
         return parts.join("\n\n");
     }
-    if !plan.worst_hours.is_empty() {
-        parts.push(render_hours(&plan.worst_hours, output));
+    if !plan.languages.is_empty() {
+        parts.push(render_languages(plan, output));
     }
-    parts.extend(plan.extra_speaker.as_ref().map(describe_speaker));
-    parts.push(format!(
-        "Estimated from the history: each further chat slows an agent by {:.0} %, and half of the \
-         visitors wait for {}.",
-        plan.slowdown,
-        format_rough(plan.patience.to_millis())
-    ));
+    match &plan.staffing {
+        Some(staffing) => parts.push(render_staffing(staffing, clock, output)),
+        None if plan.worst_hours.is_empty() => {}
+        None => {
+            parts.push(render_hours(&plan.worst_hours, output));
+            parts.push("To learn whom you need, add --goal 80%.".to_owned());
+        }
+    }
+
+    parts.push(list_notes(plan).join("\n"));
     parts.join("\n\n")
 }
 
-/// Describes the service levels of an unfinished plan in one line.
+/// Describes the language service level of an unfinished plan in one line.
 pub fn summarize_plan(plan: &api::Plan) -> String {
-    let level = plan.service_level.unwrap_or_default();
-    let [was, replayed, planned] =
-        [level.was, level.replayed, level.planned].map(|share| format_value(share, " %"));
-    format!("in time: was {was}, replayed {replayed}, planned {planned}")
+    let level = plan.language_service_level.unwrap_or_default();
+    let [before, after] = [level.replayed, level.planned].map(|share| format_value(share, " %"));
+    format!("in time and language: {before} unchanged, {after} planned")
+}
+
+fn describe_demand(plan: &api::Plan, clock: &DisplayClock) -> String {
+    let past = format!(
+        "{} chats from {} to {}",
+        plan.chats,
+        clock.format_local(plan.starts_at.to_millis()),
+        clock.format_local(plan.ends_at.to_millis())
+    );
+    let week = clock.format_local(plan.week_starts_at.to_millis());
+    let runs = plan.runs;
+
+    match plan.week_starts_at {
+        None => format!("A replay of {past}, {runs} runs"),
+        Some(_) if plan.chats == 0 => format!("The week from {week}, {runs} runs"),
+        Some(_) => format!("The week from {week}, {runs} runs\nLearned from {past}"),
+    }
 }
 
 fn render_figures(plan: &api::Plan, output: &Output) -> String {
-    let mut rows = vec![
-        build_row("answered in time", plan.service_level, " %"),
-        build_row("abandoned", plan.abandonment, " %"),
-        build_row("left for later", plan.unanswered, " %"),
-        build_row("in own language", plan.own_language, " %"),
-    ];
-
-    // A change may cure the worst language, and leave another.
-    let replayed = |l: &&api::PlanLanguage| l.service_level.unwrap_or_default().replayed();
-    let languages = plan.languages.iter();
-    let worst_before = languages.min_by(|a, b| replayed(a).total_cmp(&replayed(b)));
-    let mut worst = Vec::from_iter(worst_before.into_iter().chain(plan.languages.first()));
-    worst.dedup();
-    for language in worst {
-        let title = format!("worst language: {}", language.language);
-        rows.push(build_row(&title, language.service_level, " %"));
+    let mut figures = vec![(
+        "in time, in their language",
+        plan.language_service_level,
+        " %",
+    )];
+    if has_cases(plan.translated_in_time) {
+        figures.push(("in time, by translation", plan.translated_in_time, " %"));
+    }
+    figures.extend([
+        ("in time, in any language", plan.answered_in_time, " %"),
+        ("abandoned", plan.abandonment, " %"),
+        ("left for later", plan.unanswered, " %"),
+        ("staff hours", plan.staff_hours, ""),
+    ]);
+    if has_cases(plan.turned_away) {
+        figures.push(("chats turned away", plan.turned_away, ""));
     }
 
-    rows.push(build_row("staff hours", plan.staff_hours, ""));
-    if (plan.turned_away).is_some_and(|chats| chats.was() + chats.planned() > 0.0) {
-        rows.push(build_row("chats turned away", plan.turned_away, ""));
-    }
+    let rows = figures.into_iter();
+    let rows = rows.map(|(title, figure, unit)| build_row(title, figure, unit));
+    render_comparison("", rows.collect(), plan, output)
+}
 
-    let header = ["", "was", "replayed", "planned", "change"];
-    let columns = if plan.mismatch.is_empty() { 5 } else { 3 };
-    rows.iter_mut().for_each(|row| row.truncate(columns));
-    render_table(&header[..columns], rows, output.paint)
+/// Returns true if any value of a figure is above zero.
+fn has_cases(figure: Option<api::PlanFigure>) -> bool {
+    figure.is_some_and(|figure| figure.was() + figure.replayed() + figure.planned() > 0.0)
+}
+
+fn render_languages(plan: &api::Plan, output: &Output) -> String {
+    let rows = plan.languages.iter().map(|language| {
+        let title = format!("{}, {:.0} chats a week", language.language, language.chats);
+        build_row(&title, language.language_service_level, " %")
+    });
+    render_comparison("in time, in their language", rows.collect(), plan, output)
+}
+
+/// Renders the rows of [`build_row`]. Omits the columns that the plan cannot fill.
+fn render_comparison(
+    title: &str,
+    mut rows: Vec<Vec<TableCell>>,
+    plan: &api::Plan,
+    output: &Output,
+) -> String {
+    let mut header = vec![title, "was", "unchanged", "planned", "change"];
+    if !plan.mismatch.is_empty() {
+        header.truncate(3);
+        rows.iter_mut().for_each(|row| row.truncate(3));
+    }
+    if plan.chats == 0 {
+        header.remove(1);
+        for row in &mut rows {
+            row.remove(1);
+        }
+    }
+    render_table(&header, rows, output.paint)
 }
 
 fn build_row(title: &str, figure: Option<api::PlanFigure>, unit: &str) -> Vec<TableCell> {
     let figure = figure.unwrap_or_default();
     let change = match (figure.change, figure.margin) {
-        (Some(change), Some(margin)) if margin >= 0.05 => format!("{change:+.1} ±{margin:.1}"),
-        (Some(change), _) => format!("{change:+.1}"),
+        (Some(change), Some(margin)) if margin >= 0.05 => {
+            let [change, low, high] = [change, change - margin, change + margin].map(round_tenths);
+            format!("{change:+.1} ({low:+.1} to {high:+.1})")
+        }
+        (Some(change), _) => format!("{:+.1}", round_tenths(change)),
         (None, _) => "-".to_owned(),
     };
 
-    let values = [figure.was, figure.replayed, figure.planned].map(|v| format_value(v, unit));
-    let cells = [title.to_owned()].into_iter().chain(values).chain([change]);
-    cells.map(Into::into).collect()
+    let cells = [
+        title.to_owned(),
+        format_value(figure.was, unit),
+        format_value(figure.replayed, unit) + &format_range(figure.replayed_range),
+        format_value(figure.planned, unit) + &format_range(figure.planned_range),
+        change,
+    ];
+    cells.into_iter().map(Into::into).collect()
+}
+
+/// Rounds to one decimal. Adding zero keeps a tiny loss from reading `-0.0`.
+fn round_tenths(value: f64) -> f64 {
+    (value * 10.0).round() / 10.0 + 0.0
 }
 
 fn format_value(value: Option<f64>, unit: &str) -> String {
     value.map_or("-".to_owned(), |value| format!("{value:.1}{unit}"))
+}
+
+/// Formats a range in whole numbers, rounded outwards. A single value has no range.
+fn format_range(range: Option<api::PlanRange>) -> String {
+    match range {
+        Some(range) if range.high - range.low >= 0.05 => {
+            format!(" ({:.0}-{:.0})", range.low.floor(), range.high.ceil())
+        }
+        _ => String::new(),
+    }
 }
 
 fn render_hours(hours: &[api::PlanHour], output: &Output) -> String {
@@ -97,18 +160,21 @@ fn render_hours(hours: &[api::PlanHour], output: &Output) -> String {
             format!("{:.0} of {:.0}", hour.late, hour.chats).into(),
         ]
     });
-    let header = ["worst hours", "late or abandoned"];
-    render_table(&header, rows.collect(), output.paint)
+    render_table(&["worst hours", "missed"], rows.collect(), output.paint)
 }
 
-fn describe_speaker(speaker: &api::PlanSpeaker) -> String {
-    format!(
-        "One more speaker of {language}, every day {:02}:00-{:02}:00 UTC: {:+.1} points overall, \
-         {:+.1} for {language}.",
-        speaker.from_hour(),
-        speaker.to_hour(),
-        speaker.overall_gain(),
-        speaker.language_gain(),
-        language = speaker.language
-    )
+fn list_notes(plan: &api::Plan) -> Vec<String> {
+    let mut notes = vec!["A percentage lies within its range in nine weeks of ten.".to_owned()];
+    notes.extend(plan.notes.iter().map(|note| printable(&note.text)));
+
+    let mut kinds = plan.notes.iter().map(api::PlanNote::kind);
+    if !kinds.any(|kind| kind == api::PlanNoteKind::AssumedWork) {
+        notes.push(format!(
+            "Estimated from the history: each further chat slows an agent by {:.0} %, and half of \
+             the visitors wait for {}.",
+            plan.slowdown,
+            format_rough(plan.patience.to_millis())
+        ));
+    }
+    notes
 }

@@ -16,6 +16,9 @@ const COLUMNS: &[FigureColumn] = &[
     ("abandoned", |m| m.abandoned.to_string()),
     ("flowed out", |m| m.flowed_out.to_string()),
     ("service level", |m| format_share(m.service_level)),
+    ("language service level", |m| {
+        format_share(m.language_service_level)
+    }),
     ("own language", |m| format_share(m.own_language)),
     ("speed of answer", |m| format_mean(m.speed_of_answer)),
     ("handle time", |m| format_mean(m.handle_time)),
@@ -27,6 +30,9 @@ const CHAT_COLUMNS: &[FigureColumn] = &[
     ("chats", |m| m.chats.to_string()),
     ("transferred", |m| format_share(m.transfer_rate)),
 ];
+
+/// The column that follows the language service level, if any visitor got a translation in time.
+const TRANSLATED_COLUMN: FigureColumn = ("translated", |m| format_share(m.translated_in_time));
 
 const WIDE_COLUMNS: &[FigureColumn] = &[
     ("waiting", |m| m.waiting.to_string()),
@@ -47,13 +53,18 @@ pub fn render_report(
     output: &Output,
 ) -> String {
     let wide = if output.wide { WIDE_COLUMNS } else { &[] };
-    let columns = if groups.contains(&ReportDimension::Topic) {
+    let mut columns = if groups.contains(&ReportDimension::Topic) {
         [CHAT_COLUMNS, COLUMNS, wide].concat()
     } else if output.wide {
         [COLUMNS, CHAT_COLUMNS, wide].concat()
     } else {
         COLUMNS.to_vec()
     };
+    let has_translations = report.totals.iter().any(|m| m.translated_in_time() > 0.0);
+    let level = columns.iter().position(|c| c.0 == "language service level");
+    if let Some(position) = level.filter(|_| has_translations) {
+        columns.insert(position + 1, TRANSLATED_COLUMN);
+    }
 
     let names: Vec<_> = groups.iter().map(|group| name_group(*group)).collect();
     let names = names.join(", ");
@@ -81,28 +92,38 @@ pub fn render_report(
 
 /// Renders the hours in which a language had demand. Hours without a speaker are red.
 pub fn render_demand(demand: &api::GetDemandResponse, output: &Output) -> String {
-    let header = [
+    let mut header = vec![
         "language",
         "hour",
         "chats per hour",
         "speakers",
         "abandoned",
         "service level",
+        "language service level",
+        "translated",
     ];
+    let mut hours = demand.languages.iter().flat_map(|language| &language.hours);
+    if !hours.any(|hour| hour.translated_in_time() > 0.0) {
+        header.pop();
+    }
 
     let mut rows = Vec::new();
     for language in &demand.languages {
         for hour in language.hours.iter().filter(|hour| hour.received > 0) {
             let unstaffed = hour.speakers == 0.0;
             let tone = if unstaffed { Tone::Bad } else { Tone::Plain };
-            rows.push(vec![
+            let mut row = vec![
                 TableCell::from(&language.language),
                 TableCell::from(format!("{:02}:00", hour.hour)),
                 TableCell::from(format!("{:.1}", hour.received_per_hour)),
                 TableCell(format!("{:.1}", hour.speakers), tone),
                 TableCell::from(hour.abandoned),
                 TableCell::from(format_share(hour.service_level)),
-            ]);
+                TableCell::from(format_share(hour.language_service_level)),
+                TableCell::from(format_share(hour.translated_in_time)),
+            ];
+            row.truncate(header.len());
+            rows.push(row);
         }
     }
 
@@ -112,11 +133,17 @@ pub fn render_demand(demand: &api::GetDemandResponse, output: &Output) -> String
 
 /// Renders all hours of all languages as CSV. A language tag needs no quotes and starts no formula.
 pub fn render_demand_csv(demand: &api::GetDemandResponse) -> String {
-    let mut text =
-        "language,hour,received,received_per_hour,speakers,abandoned,service_level\n".to_owned();
+    let mut text = "language,hour,received,received_per_hour,speakers,abandoned,service_level,\
+                    language_service_level,translated_in_time\n"
+        .to_owned();
     for language in &demand.languages {
         for hour in &language.hours {
-            let service_level = hour.service_level.map(|share| format!("{share:.2}"));
+            let shares = [
+                hour.service_level,
+                hour.language_service_level,
+                hour.translated_in_time,
+            ];
+            let shares = shares.map(|share| share.map_or(String::new(), |s| format!("{s:.2}")));
             text += &format!(
                 "{},{},{},{:.2},{:.2},{},{}\n",
                 language.language,
@@ -125,7 +152,7 @@ pub fn render_demand_csv(demand: &api::GetDemandResponse) -> String {
                 hour.received_per_hour,
                 hour.speakers,
                 hour.abandoned,
-                service_level.unwrap_or_default()
+                shares.join(",")
             );
         }
     }

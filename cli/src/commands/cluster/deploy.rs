@@ -13,7 +13,7 @@ mod record;
 mod rollout;
 mod ssh;
 mod summary;
-mod team;
+pub(crate) mod team;
 #[cfg(test)]
 mod tests;
 mod upgrade;

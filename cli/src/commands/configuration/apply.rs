@@ -5,12 +5,12 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use tonic::Code;
 
-use super::{config, topics};
+use super::config;
 use crate::args::ActorArgs;
 use crate::commands::{Context, confirm, new_request_id, read_input};
 use crate::config_file::ConfigFile;
 use crate::error::CliError;
-use crate::output::{pluralize, printable};
+use crate::output::{Output, pluralize, printable};
 use crate::render::{count_changes, render_diff};
 
 /// Apply a configuration file
@@ -56,13 +56,11 @@ pub async fn run(context: &Context, command: ApplyCommand) -> Result<(), CliErro
                 confirm::confirm(&format!("Delete {}?", pluralize(removed, "object")), false)?;
             }
         }
-        let changes = send_apply(context, &command, &file, None, command.dry_run).await?;
-        warn_of_dead_ends(context, &file, &changes);
-        warn_of_idle_topics(context, &file, &api::Configuration::default());
-        changes
+        send_apply(context, &command, &file, None, command.dry_run).await?
     } else {
         merge_and_apply(context, &command, &name, &text).await?
     };
+    print_warnings(output, &changes.warnings);
     if output.only_ids() {
         return Ok(());
     }
@@ -85,11 +83,7 @@ async fn merge_and_apply(
         file.reject_dangling(Some(&current))?;
         let sent = send_apply(context, command, &file, Some(version), command.dry_run).await;
         let failure = match sent {
-            Ok(changes) => {
-                warn_of_dead_ends(context, &file, &changes);
-                warn_of_idle_topics(context, &file, &current);
-                return Ok(changes);
-            }
+            Ok(changes) => return Ok(changes),
             Err(failure) => failure,
         };
         if !matches!(&failure, CliError::Server(error) if error.code == Code::FailedPrecondition) {
@@ -103,28 +97,10 @@ async fn merge_and_apply(
     }
 }
 
-/// Warns of each added or changed queue whose steps never reach the default language.
-fn warn_of_dead_ends(
-    context: &Context,
-    file: &ConfigFile,
-    applied: &api::ApplyConfigurationResponse,
-) {
-    for queue in &file.configuration.queues {
-        let is_dead_end = queue.steps.last().is_some_and(|s| !s.default_language);
-        let mut changes = applied.changes.iter();
-        if is_dead_end && changes.any(|c| c.kind == "queue" && c.id == queue.id) {
-            context.output.print_note(&format!(
-                "warning: queue '{}' never serves a visitor whose languages its agents lack; add \
-                 `default_language: true` to its last step, or remove its `steps`",
-                queue.id
-            ));
-        }
-    }
-}
-
-fn warn_of_idle_topics(context: &Context, file: &ConfigFile, kept: &api::Configuration) {
-    for problem in topics::list_idle_topics(&file.configuration, kept) {
-        context.output.print_note(&format!("warning: {problem}"));
+/// Prints the likely mistakes of a configuration to standard error.
+pub(super) fn print_warnings(output: &Output, warnings: &[api::ConfigurationWarning]) {
+    for warning in warnings {
+        output.print_note(&format!("warning: {}", printable(&warning.text)));
     }
 }
 

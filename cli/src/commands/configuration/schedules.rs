@@ -1,5 +1,6 @@
 //! `meridian schedules`: previews working hours, and imports holidays. Works offline.
 
+mod choice;
 mod import;
 mod preview;
 
@@ -7,22 +8,25 @@ use clap::{Args, Subcommand};
 use jiff::Timestamp;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
-use meridian_calendar::ical::{self, IcalImport};
+use meridian_calendar::ical::CalendarEntry;
 use meridian_calendar::{HORIZON_DAYS_MAX, WorkingHours};
 use meridian_proto::livechat::v1 as api;
+use meridian_roster::warnings::check_schedule;
 use meridian_time::UtcTime;
 
+use self::choice::CalendarArgs;
+use super::apply::print_warnings;
 use crate::commands::read_input;
 use crate::config_file::{ConfigFile, calendar};
-use crate::error::{CliError, Violation};
-use crate::output::{Output, printable};
+use crate::error::CliError;
+use crate::output::Output;
 
 /// Subcommands of `meridian schedules`.
 #[derive(Debug, Subcommand)]
 pub enum SchedulesCommand {
     /// Show the coming days of a schedule, in local time and in UTC
     Preview(preview::PreviewCommand),
-    /// Print a schedule with the holidays of an iCalendar file added
+    /// Print a schedule with the chosen days of an iCalendar file added
     Import(import::ImportCommand),
 }
 
@@ -37,39 +41,6 @@ pub fn run(output: &Output, command: SchedulesCommand) -> Result<(), CliError> {
     }
 }
 
-/// The `--ics` option, shared by all subcommands.
-#[derive(Debug, Args)]
-struct HolidayArgs {
-    /// iCalendar file. All-day events become holidays; observances and free events are skipped
-    #[arg(long = "ics", value_name = "PATH")]
-    path: Option<String>,
-}
-
-impl HolidayArgs {
-    fn load_calendar(&self, from: Date, days: u32) -> Result<IcalImport, CliError> {
-        let Some(path) = &self.path else {
-            return Ok(IcalImport::default());
-        };
-        let file = std::fs::read(path)
-            .map_err(|error| CliError::Usage(format!("--ics: cannot read {path}: {error}")))?;
-        ical::holidays_from(&file, from, days).map_err(|error| CliError::Invalid {
-            summary: format!("{path} cannot be used"),
-            violations: vec![Violation {
-                file: Some(path.clone()),
-                ..Violation::new("", error.to_string())
-            }],
-        })
-    }
-
-    /// Prints the events that were skipped.
-    fn print_import_notes(&self, output: &Output, imported: &IcalImport) {
-        let path = self.path.as_deref().unwrap_or_default();
-        for note in &imported.notes {
-            output.print_note(&printable(&format!("{path}: {note}")));
-        }
-    }
-}
-
 /// The arguments that select a schedule of a file, and a calendar to add to it.
 #[derive(Debug, Args)]
 struct ScheduleArgs {
@@ -80,45 +51,52 @@ struct ScheduleArgs {
     #[arg(long, value_name = "ID")]
     schedule: Option<String>,
     #[command(flatten)]
-    holidays: HolidayArgs,
+    calendar: CalendarArgs,
     /// First date; defaults to today in the schedule's time zone
     #[arg(long, value_name = "DATE", value_parser = parse_date)]
     from: Option<Date>,
 }
 
-/// A schedule of a file, with a calendar's holidays.
+/// A schedule of a file, with the chosen days of a calendar.
 struct LoadedSchedule {
-    /// The schedule as the file has it.
-    given: api::Schedule,
-    /// The schedule's hours, including the calendar.
+    schedule: api::Schedule,
     hours: WorkingHours,
-    imported: IcalImport,
+    chosen: Vec<CalendarEntry>,
     zone: TimeZone,
     from: Date,
 }
 
+impl LoadedSchedule {
+    /// Returns the names of the chosen events that take the whole date.
+    fn name_holiday(&self, date: Date) -> String {
+        let entries = self.chosen.iter();
+        let entries = entries.filter(|e| e.period.dates().contains(&date) && !e.name.is_empty());
+        Vec::from_iter(entries.map(|entry| entry.name.as_str())).join(", ")
+    }
+}
+
 impl ScheduleArgs {
-    /// Loads the schedule, and adds `days` days of the calendar.
+    /// Loads the schedule, warns of its likely mistakes, and adds `days` days of the calendar.
     fn load_schedule(&self, days: u32, output: &Output) -> Result<LoadedSchedule, CliError> {
-        let given = self.select_schedule()?;
-        if !given.spans.is_empty() {
+        let mut schedule = self.select_schedule()?;
+        if !schedule.spans.is_empty() {
             return Err(CliError::Usage(format!(
                 "--schedule: '{}' is made of spans; read their UTC times in the file",
-                given.id
+                schedule.id
             )));
         }
 
-        let (zone, from) = first_day(&given.time_zone, self.from)?;
-        let imported = self.holidays.load_calendar(from, days)?;
-        self.holidays.print_import_notes(output, &imported);
+        let (zone, from) = first_day(&schedule.time_zone, self.from)?;
+        let start = TimeZone::UTC.to_timestamp(from.at(0, 0, 0, 0));
+        let start = UtcTime::from_millis(start.unwrap_or_default().as_millisecond());
+        print_warnings(output, &check_schedule(None, &schedule, start));
 
-        let mut hours = calendar::parse_schedule(&given)?.hours;
-        let dates = imported.dates.iter().map(|(date, _)| *date);
-        hours.plan.holidays.extend(dates);
+        let chosen = self.calendar.choose_entries(&zone, from, days, output)?;
+        add_entries(&mut schedule, &chosen);
         Ok(LoadedSchedule {
-            given,
-            hours,
-            imported,
+            hours: calendar::parse_schedule(&schedule)?.hours,
+            schedule,
+            chosen,
             zone,
             from,
         })
@@ -146,6 +124,28 @@ impl ScheduleArgs {
             "--schedule: {name} has {ids}; name one of them"
         )))
     }
+}
+
+/// Adds whole days as holidays, and hours as closures. Adds nothing twice.
+fn add_entries(schedule: &mut api::Schedule, entries: &[CalendarEntry]) {
+    for entry in entries {
+        let dates = entry.period.dates().iter();
+        schedule.holidays.extend(dates.map(Date::to_string));
+
+        if let Some([from, to]) = entry.period.format_hours() {
+            let closure = api::ScheduleClosure {
+                from,
+                to,
+                reason: entry.name.clone(),
+            };
+            let mut known = schedule.closures.iter();
+            if !known.any(|c| c.from == closure.from && c.to == closure.to) {
+                schedule.closures.push(closure);
+            }
+        }
+    }
+    schedule.holidays.sort();
+    schedule.holidays.dedup();
 }
 
 /// Returns the time zone and the start date, which defaults to today in that zone.

@@ -24,6 +24,7 @@ use self::directory::TrialDirectory;
 use self::mailbox::{MAILBOX_PATH, TrialMailbox};
 use self::team::{TeamFile, TrialTeam};
 use crate::client::ClusterClient;
+use crate::commands::cluster::deploy::team::{DeskAccess, replace_link};
 use crate::commands::{Context, stop_signal};
 use crate::credentials::CredentialArgs;
 use crate::error::CliError;
@@ -33,8 +34,9 @@ use crate::output::Output;
 const BOT_PAGE: &str = include_str!("trial/bot.html");
 const BOT_PATH: &str = "/bot";
 const WEBSITE: &str = include_str!("trial/website.html");
-const WEBSITE_WITHOUT_WIDGET: &str = "<!doctype html><title>No widget</title>\
-    <p>No widget allows this website. The terminal of <code>meridian try</code> says what to add.";
+const WEBSITE_WITHOUT_WIDGET: &str = include_str!("trial/blank.html");
+/// The name under which the operator of an empty trial signs in.
+const OWNER: &str = "owner";
 /// Makes a new node generate the example week for its first configuration, and exit.
 const EXAMPLE_FLAG: &str = "--example-week";
 /// Interval between checks that the node still runs.
@@ -54,6 +56,9 @@ pub struct TryCommand {
     /// Start without the example week of chats; implied by --file
     #[arg(long)]
     no_example: bool,
+    /// Start without a team, and print a link that leads through its setup in the browser
+    #[arg(long, conflicts_with = "file")]
+    empty: bool,
     #[command(flatten)]
     node: NodeBinary,
 }
@@ -61,7 +66,7 @@ pub struct TryCommand {
 impl TryCommand {
     /// Returns true if this start generates the example week.
     fn wants_example(&self, directory: &TrialDirectory) -> bool {
-        directory.is_new() && self.file.is_none() && !self.no_example
+        directory.is_new() && self.file.is_none() && !self.no_example && !self.empty
     }
 }
 
@@ -70,6 +75,8 @@ impl TryCommand {
 struct TrialAddresses {
     /// `None` if the configuration has no person to sign in.
     desk: Option<String>,
+    /// The operator's one-time link, for an empty trial.
+    link: Option<String>,
     website: String,
     /// `None` if no second widget has a bot.
     bot: Option<String>,
@@ -83,6 +90,27 @@ struct TrialAddresses {
 
 impl TrialAddresses {
     fn render_text(&self, command: &TryCommand) -> String {
+        let fate = match &command.data_dir {
+            Some(path) => format!(". Its data stays in {}", path.display()),
+            None => " and deletes its data".to_owned(),
+        };
+        let ending = format!(
+            "For the command line:\n\
+             export MERIDIAN_ENDPOINTS={} MERIDIAN_TOKEN={}\n\n\
+             Ctrl-C stops the node{fate}.\n",
+            self.endpoint, self.token
+        );
+        if let Some(link) = &self.link {
+            return format!(
+                "Open the link. The desk leads you to your first chat.\n\n\
+                 link        {link}\n\
+                 website     {}\n\
+                 mailbox     {}\n\n\
+                 {ending}",
+                self.website, self.mailbox
+            );
+        }
+
         let mut text = String::new();
         if let Some(desk) = &self.desk {
             text += "Open the desk and start work. Then write a message on the website.\n\n";
@@ -91,18 +119,12 @@ impl TrialAddresses {
 
         let bot = self.bot.as_ref();
         let bot = bot.map_or(String::new(), |bot| format!("bot         {bot}\n"));
-        let fate = match &command.data_dir {
-            Some(path) => format!(". Its data stays in {}", path.display()),
-            None => " and deletes its data".to_owned(),
-        };
         let Self {
             website,
             mailbox,
             supervisor,
             operator,
             wallboard,
-            endpoint,
-            token,
             ..
         } = self;
         format!(
@@ -114,9 +136,7 @@ impl TrialAddresses {
              operator    {operator}\n\
              wallboard   {wallboard}\n\n\
              The operator can also give people access, under People.\n\
-             For the command line:\n\
-             export MERIDIAN_ENDPOINTS={endpoint} MERIDIAN_TOKEN={token}\n\n\
-             Ctrl-C stops the node{fate}.\n"
+             {ending}"
         )
     }
 }
@@ -202,7 +222,15 @@ async fn serve_trial(
     let token = start_node(output, directory, cluster, example_website).await?;
     let context = connect(output, &endpoint, Some(&token))?;
     let known = keys::list_keys(&context, directory).await?;
-    let team = TrialTeam::set_up(&context, file, &website, keys::find_agent(&known)).await?;
+    let mut link = None;
+    let team = if command.empty {
+        if let DeskAccess::Link(token) = replace_link(&context, OWNER).await? {
+            link = Some(format!("{node}/desk#link={token}"));
+        }
+        TrialTeam::empty()
+    } else {
+        TrialTeam::set_up(&context, file, &website, keys::find_agent(&known)).await?
+    };
 
     let mut desk = None;
     if let Some(agent) = &team.agent {
@@ -216,6 +244,7 @@ async fn serve_trial(
     let mut routes = mailbox.build_routes(&website, channel, token.parse().map_err(node_failure)?);
     let addresses = TrialAddresses {
         desk,
+        link,
         bot: team
             .bot_widget
             .is_some()

@@ -131,8 +131,22 @@ const SERVICES: &[(&str, Methods)] = &[
     ),
     (
         "livechat.v1.RosterService",
-        &[("GetRoster", SUPERVISORS), ("EditRoster", SUPERVISORS)],
+        &[
+            ("GetRoster", SUPERVISORS),
+            ("EditRoster", SUPERVISORS),
+            ("ListCalendarDays", SUPERVISORS),
+        ],
     ),
+    (
+        "livechat.v1.SettingsService",
+        &[
+            ("GetSettings", SUPERVISORS),
+            ("EditSettings", SUPERVISORS),
+            ("ListSettingsHistory", SUPERVISORS),
+            ("UndoSettings", SUPERVISORS),
+        ],
+    ),
+    ("livechat.v1.PlanService", &[("RunPlan", SUPERVISORS)]),
     (
         "livechat.v1.QualityService",
         &[
@@ -348,6 +362,7 @@ pub(super) fn is_stream(path: &str) -> bool {
             "CreateBackup",
             "ReadBackupPart",
             "ExportVisitor",
+            "RunPlan",
         ]
         .contains(&method)
 }

@@ -23,6 +23,9 @@ use super::calls::PREFIX_BYTES;
 /// operators may call it.
 const APPLY: &str = "/livechat.v1.AdminService/ApplyConfiguration";
 
+/// Maximum entries of a list without a bound of its own. Only the configuration has such lists.
+const ENTRIES_MAX: u32 = 1_000;
+
 /// The rules of each method whose request has lists, by path.
 static METHODS: LazyLock<BTreeMap<String, MethodRules>> = LazyLock::new(build_method_rules);
 
@@ -74,7 +77,7 @@ impl FieldRule {
     }
 
     fn entries_max(&self) -> u32 {
-        self.setting.entries.map_or(u32::MAX, |(_, max)| max)
+        self.setting.entries.map_or(ENTRIES_MAX, |(_, max)| max)
     }
 
     /// Counts the entries in one occurrence of the field. A packed one holds many varints.
@@ -224,8 +227,18 @@ mod tests {
         for rule in rules {
             // `count_entries` cannot count packed numbers of a fixed width.
             let field = &rule.setting.field;
-            let is_countable = !field.is_packed() || field.kind().as_enum().is_some();
-            if rule.is_repeated() && (rule.entries_max() > 1_000 || !is_countable) {
+            let is_varint = matches!(
+                field.field_descriptor_proto().r#type().as_str_name(),
+                "TYPE_ENUM" | "TYPE_UINT32"
+            );
+            let is_countable = !field.is_packed() || is_varint;
+            // The bounds of the configuration are stored, so a call cannot tighten them.
+            let is_bounded = field.parent_file().name().ends_with("/config.proto")
+                || rule
+                    .setting
+                    .entries
+                    .is_some_and(|(_, max)| max <= ENTRIES_MAX);
+            if rule.is_repeated() && !(is_bounded && is_countable) {
                 names.push(field.full_name().to_owned());
             }
             names.extend(list_unbounded(&rule.children));

@@ -1,10 +1,6 @@
 use super::*;
 
-fn date(text: &str) -> Date {
-    text.parse().unwrap()
-}
-
-fn ical_file(events: &[&str]) -> String {
+fn build_file(events: &[&str]) -> String {
     let body: String = events
         .iter()
         .map(|e| format!("BEGIN:VEVENT\n{e}\nEND:VEVENT\n"))
@@ -13,236 +9,243 @@ fn ical_file(events: &[&str]) -> String {
     text.replace('\n', "\r\n")
 }
 
-fn import(text: &str) -> IcalImport {
-    let imported = holidays_from(text.as_bytes(), date("2026-11-25"), 400);
-    imported.unwrap_or_else(|e| panic!("{text}: {e}"))
+fn list_file(file: impl AsRef<[u8]>) -> Result<CalendarListing, IcalError> {
+    let zone = crate::zone("Europe/London").unwrap();
+    list_entries(file.as_ref(), &zone, Date::constant(2026, 11, 25), 400)
 }
 
-fn import_events(events: &[&str]) -> IcalImport {
-    import(&ical_file(events))
+/// Returns one line for each entry, with its dates or hours and its name.
+fn describe_file(file: impl AsRef<[u8]>) -> Vec<String> {
+    let listing = list_file(file).unwrap();
+    assert_eq!(listing.unreadable, [""; 0]);
+
+    let lines = listing.entries.into_iter().map(|entry| {
+        let period = match entry.period {
+            EntryPeriod::Days(dates) => Vec::from_iter(dates.iter().map(Date::to_string)).join(" "),
+            EntryPeriod::Hours(hours) => format!(
+                "{:.16}/{:.16}",
+                hours.start.to_string(),
+                hours.end.to_string()
+            ),
+        };
+        format!("{period} {}", entry.name).trim_end().to_owned()
+    });
+    lines.collect()
 }
 
-fn dates(events: &[&str]) -> Vec<String> {
-    let dates = import_events(events).dates.into_iter();
-    dates
-        .map(|(date, name)| format!("{date} {name}").trim_end().to_owned())
-        .collect()
-}
-
-fn list_skipped(imported: &IcalImport) -> Vec<(&str, SkipReason)> {
-    let notes = imported.notes.iter();
-    notes.map(|n| (n.name.as_str(), n.reason)).collect()
+fn describe_events(events: &[&str]) -> Vec<String> {
+    describe_file(build_file(events))
 }
 
 #[test]
-fn whole_days_are_holidays() {
+fn offers_whole_days() {
     assert_eq!(
-        dates(&[
-            "UID:1\nDTSTART;VALUE=DATE:20261225\nDTEND;VALUE=DATE:20261227\nSUMMARY:Christmas\\, both days",
-            "UID:2\nDTSTART;VALUE=DATE:20270101\nSUMMARY:New Year",
-            "UID:3\nDTSTART:20270102\nDTEND:20270102\nSUMMARY:Ends on its day",
-            "UID:4\nDTSTART;VALUE=DATE:20270103\nDURATION:P2D\nSUMMARY:Two",
-            "UID:5\nDTSTART;VALUE=DATE:20270103\nSUMMARY:Other",
-            "UID:6\nDTSTART;VALUE=DATE:20270110\nSTATUS:CANCELLED\nSUMMARY:Not",
-            "UID:7\nDTSTART;VALUE=DATE:20200101\nSUMMARY:Past",
+        describe_events(&[
+            "DTSTART;VALUE=DATE:20261225\nDTEND;VALUE=DATE:20261227\nSUMMARY:Christmas\\, both days",
+            "DTSTART;VALUE=DATE:20270101\nSUMMARY:New Year\nBEGIN:VALARM\nDURATION:P3D\nEND:VALARM",
+            "DTSTART;VALUE=DATE:20270101\nSUMMARY:New Year",
+            "DTSTART:20270102\nDTEND:20270102\nSUMMARY:Ends on its day",
+            "DTSTART;VALUE=DATE:20270103\nDURATION:P2D\nSUMMARY:Two",
+            "DTSTART;TZID=Asia/Tokyo:20270105T000000\nDTEND;TZID=Asia/Tokyo:20270106T000000",
+            "DTSTART;VALUE=DATE:20270110\nSTATUS:CANCELLED",
+            "DTSTART;VALUE=DATE:20200101\nSUMMARY:Past",
+            "DTSTART;VALUE=DATE:20261101\nDTEND;VALUE=DATE:20261127\nSUMMARY:Clipped",
         ]),
         [
-            "2026-12-25 Christmas, both days",
-            "2026-12-26 Christmas, both days",
+            "2026-11-25 2026-11-26 Clipped",
+            "2026-12-25 2026-12-26 Christmas, both days",
             "2027-01-01 New Year",
             "2027-01-02 Ends on its day",
-            "2027-01-03 Other, Two",
-            "2027-01-04 Two",
+            "2027-01-03 2027-01-04 Two",
+            "2027-01-05",
         ]
     );
-    // The window clips a long event.
-    let long = "UID:1\nDTSTART;VALUE=DATE:20261101\nDTEND;VALUE=DATE:20261127";
-    assert_eq!(dates(&[long]), ["2026-11-25", "2026-11-26"]);
 }
 
 #[test]
-fn imports_moved_instances() {
-    // A yearly day that each year's instance moves, as programs write Easter Monday.
-    let series = "UID:e\nDTSTART;VALUE=DATE:20260406\nRRULE:FREQ=YEARLY\nEXDATE;VALUE=DATE:20280406\nSUMMARY:Easter Monday";
-    let moved = "UID:e\nRECURRENCE-ID;VALUE=DATE:20270406\nDTSTART;VALUE=DATE:20270329\nSUMMARY:Easter Monday";
-    assert_eq!(dates(&[series, moved]), ["2027-03-29 Easter Monday"]);
-    assert_eq!(
-        dates(&[moved, series]),
-        ["2027-03-29 Easter Monday"],
-        "in either order"
-    );
-    let cancelled =
-        "UID:e\nRECURRENCE-ID;VALUE=DATE:20270406\nDTSTART;VALUE=DATE:20270406\nSTATUS:CANCELLED";
-    assert_eq!(dates(&[series, cancelled]), [""; 0]);
-    assert_eq!(dates(&[series]), ["2027-04-06 Easter Monday"]);
-}
-
-#[test]
-fn rules_are_followed_and_bounded() {
-    for (rule, expected) in [
-        ("FREQ=YEARLY", vec!["2026-12-25", "2027-12-25"]),
-        ("FREQ=YEARLY;COUNT=7", vec!["2026-12-25"]),
-        ("FREQ=YEARLY;UNTIL=20261225", vec!["2026-12-25"]),
-        ("FREQ=YEARLY;UNTIL=20261225T000000Z", vec!["2026-12-25"]),
-        ("FREQ=YEARLY;UNTIL=20261224", vec![]),
-        ("FREQ=YEARLY;BYMONTH=5;BYDAY=-1MO", vec!["2027-05-31"]),
+fn offers_the_hours_of_timed_events_in_the_schedules_zone() {
+    for (event, expected) in [
         (
-            "FREQ=YEARLY;INTERVAL=1;BYDAY=4TH;BYMONTH=11;",
-            vec!["2026-11-26", "2027-11-25"],
+            "DTSTART:20261224T120000\nDTEND:20261224T235959",
+            "2026-12-24T12:00/2026-12-25T00:00",
         ),
         (
-            "FREQ=YEARLY;BYDAY=MO;BYMONTH=5;BYSETPOS=-1",
-            vec!["2027-05-31"],
+            "DTSTART:20261224T120000",
+            "2026-12-24T12:00/2026-12-25T00:00",
         ),
         (
-            "FREQ=YEARLY;BYSETPOS=1;BYDAY=MO;BYMONTH=9",
-            vec!["2027-09-06"],
+            "DTSTART:20270701T120000Z\nDURATION:PT90M",
+            "2027-07-01T13:00/2027-07-01T14:30",
         ),
-        ("FREQ=YEARLY;BYMONTH=7;BYMONTHDAY=4", vec!["2027-07-04"]),
-        // Matches no day.
-        ("FREQ=YEARLY;BYMONTH=2;BYMONTHDAY=30", vec![]),
+        (
+            "DTSTART;TZID=India Standard Time:20270104T120000\nDTEND:20270105T080000Z",
+            "2027-01-04T06:30/2027-01-05T08:00",
+        ),
     ] {
-        let event = format!("UID:1\nDTSTART;VALUE=DATE:20201225\nRRULE:{rule}");
-        assert_eq!(dates(&[&event]), expected, "{rule}");
+        assert_eq!(describe_events(&[event]), [expected], "{event}");
     }
-    let also = "UID:1\nDTSTART;VALUE=DATE:20261225\nRDATE;VALUE=DATE:20270102,20270103\nEXDATE;VALUE=DATE:20270103";
-    assert_eq!(dates(&[also]), ["2026-12-25", "2027-01-02"]);
-    // The rule ends before it starts, so only the start remains.
-    let early = "UID:1\nDTSTART;VALUE=DATE:20261225\nRRULE:FREQ=YEARLY;UNTIL=20200101";
-    assert_eq!(dates(&[early]), ["2026-12-25"]);
+
+    // New York changes its clocks two weeks before London.
+    let weekly = "DTSTART;TZID=America/New_York:20270301T090000\nDURATION:PT1H\n\
+                  RRULE:FREQ=WEEKLY;UNTIL=20270322T125959Z\nEXDATE:20270308T140000Z";
+    assert_eq!(
+        describe_events(&[weekly]),
+        [
+            "2027-03-01T14:00/2027-03-01T15:00",
+            "2027-03-15T13:00/2027-03-15T14:00"
+        ]
+    );
 }
 
 #[test]
-fn rejects_an_incomplete_file() {
-    let from = date("2026-11-25");
+fn moves_and_cancels_instances_of_their_own_series() {
+    let series = "UID:e\nDTSTART;VALUE=DATE:20260406\nRRULE:FREQ=YEARLY\nSUMMARY:Easter";
+    let other = "UID:o\nDTSTART;VALUE=DATE:20260406\nRRULE:FREQ=YEARLY\nSUMMARY:Other";
+    let instance = "UID:e\nSEQUENCE:2\nRECURRENCE-ID;VALUE=DATE:20270406";
+    let moved = format!("{instance}\nDTSTART;VALUE=DATE:20270329\nSUMMARY:Moved");
+    let cancelled = format!("{instance}\nDTSTART;VALUE=DATE:20270406\nSTATUS:CANCELLED");
+
+    assert_eq!(
+        describe_events(&[&moved, other, series]),
+        ["2027-03-29 Moved", "2027-04-06 Other"]
+    );
+    assert_eq!(describe_events(&[series, &cancelled]), [""; 0]);
+}
+
+#[test]
+fn follows_rules() {
+    for (rule, expected) in [
+        ("FREQ=YEARLY", "2026-12-25 2027-12-25"),
+        ("FREQ=YEARLY;INTERVAL=2", "2026-12-25"),
+        ("FREQ=YEARLY;COUNT=7", "2026-12-25"),
+        ("FREQ=YEARLY;UNTIL=20261225", "2026-12-25"),
+        ("FREQ=YEARLY;UNTIL=20261225T000000Z", "2026-12-25"),
+        ("FREQ=YEARLY;UNTIL=20261224", ""),
+        ("FREQ=YEARLY;UNTIL=20100101", ""),
+        ("FREQ=YEARLY;BYMONTH=5;BYDAY=-1MO", "2027-05-31"),
+        ("FREQ=YEARLY;BYDAY=4TH;BYMONTH=11;", "2026-11-26 2027-11-25"),
+        ("FREQ=YEARLY;BYDAY=MO;BYMONTH=5;BYSETPOS=-1", "2027-05-31"),
+        (
+            "FREQ=MONTHLY;INTERVAL=6;BYMONTHDAY=-1",
+            "2026-12-31 2027-06-30",
+        ),
+        ("FREQ=YEARLY;BYMONTH=2;BYMONTHDAY=30", ""),
+        (
+            "FREQ=YEARLY\nRDATE;VALUE=DATE:20270102,20270103\nEXDATE;VALUE=DATE:20270103,20271225",
+            "2026-12-25 2027-01-02",
+        ),
+    ] {
+        let event = format!("DTSTART;VALUE=DATE:20201225\nRRULE:{rule}");
+        assert_eq!(describe_events(&[&event]).join(" "), expected, "{rule}");
+    }
+}
+
+#[test]
+fn suggests_with_a_reason() {
+    use SuggestionReason::*;
+
+    for (properties, expected) in [
+        ("\nTRANSP:TRANSPARENT\nCATEGORIES:Holidays", WholeDay),
+        (
+            "\nDESCRIPTION:National holiday - an observance of peace",
+            WholeDay,
+        ),
+        ("\nRRULE:FREQ=DAILY;COUNT=3", WholeDay),
+        ("\nSUMMARY:Repentance Day (regional holiday)", Regional),
+        ("\nDESCRIPTION:Common local holiday - Epiphany", Regional),
+        ("\nDESCRIPTION:Observance\\nNot a day off", Observance),
+        ("\nSUMMARY:Allerheiligen (BW\\, BY)", Regional),
+        ("\nSTATUS:TENTATIVE", Free),
+        ("\nDURATION:P6W", Long),
+        (
+            "T120000\nDURATION:PT6H\nSUMMARY:Closed from noon",
+            BusyHours,
+        ),
+        ("T120000\nDURATION:PT1H\nTRANSP:TRANSPARENT", Free),
+        ("T120000\nDURATION:PT1H\nRRULE:FREQ=WEEKLY", Frequent),
+    ] {
+        let listing = list_file(build_file(&[&format!("DTSTART:20270106{properties}")])).unwrap();
+        assert_eq!(listing.entries[0].reason, expected, "{properties}");
+    }
+}
+
+#[test]
+fn rejects_incomplete_and_excessive_files() {
+    let daily = build_file(&["DTSTART:20261101\nRRULE:FREQ=DAILY\nDURATION:P99D"]);
     for (text, expected) in [
         ("", IcalError::NotCalendar),
         ("<html>", IcalError::NotCalendar),
         ("BEGIN:VEVENT\nEND:VEVENT\n", IcalError::NotCalendar),
         ("BEGIN:VCALENDAR\nVERSION:2.0\n", IcalError::Incomplete),
+        (&daily, IcalError::TooManyEvents),
     ] {
-        assert_eq!(holidays_from(text.as_bytes(), from, 400), Err(expected));
+        assert_eq!(list_file(text), Err(expected));
     }
 
-    for (file, days) in [(Vec::new(), 0), (vec![b' '; BYTES_MAX + 1], 400)] {
-        assert!(matches!(
-            holidays_from(&file, from, days),
-            Err(IcalError::Calendar(CalendarError::OutOfBounds { .. }))
-        ));
-    }
+    assert!(matches!(
+        list_file(vec![b' '; BYTES_MAX + 1]),
+        Err(IcalError::Calendar(CalendarError::OutOfBounds { .. }))
+    ));
 }
 
-/// Each skipped event is paired with a holiday, which must still be imported.
 #[test]
-fn an_unreadable_event_becomes_a_note() {
-    use SkipReason::{InvalidDate, Timed, UnsupportedRule};
+fn stops_expanding_an_event_that_offers_too_many_days() {
+    let file = build_file(&["DTSTART:20260101\nRRULE:FREQ=DAILY\nDURATION:P999W"]);
+    let calendar = parse_calendar(file.as_bytes()).unwrap();
+    let zone = TimeZone::UTC;
+    let window = Date::constant(2027, 1, 1)..Date::constant(2028, 1, 1);
+    let event = calendar.components.iter().find(|c| is_held_event(c));
 
-    for (properties, reason) in [
-        ("UID:1", InvalidDate),
-        ("DTSTART:tomorrow", InvalidDate),
-        ("DTSTART:20270102\nDTEND:20270101", InvalidDate),
-        ("DTSTART:20270101\nDURATION:a day", InvalidDate),
-        ("DTSTART;TZID=\"a:b\":20270101T090000", Timed),
-        ("DTSTART:20270101T090000\nRRULE:FREQ=WEEKLY", Timed),
-        ("DTSTART:20270101\nRRULE:FREQ=WEEKLY", UnsupportedRule),
-        (
-            "DTSTART:20270101\nRRULE:FREQ=YEARLY;BYMONTH=1;BYDAY=MO,TU;BYSETPOS=1",
-            UnsupportedRule,
-        ),
-        (
-            "DTSTART:20270101\nRRULE:FREQ=YEARLY;INTERVAL=2",
-            UnsupportedRule,
-        ),
-        (
-            "DTSTART:20270101\nRRULE:FREQ=YEARLY;BYDAY=20MO",
-            UnsupportedRule,
-        ),
-        (
-            "DTSTART:20270101\nRRULE:FREQ=YEARLY;BYMONTH=1;BYDAY=éU",
-            UnsupportedRule,
-        ),
+    let series = EventExpander::new(&calendar, &zone, window).expand_event(event.unwrap());
+
+    assert_eq!(series.unwrap().periods.len(), DAYS_MAX / 365 + 1);
+}
+
+#[test]
+fn names_an_unreadable_event_and_offers_the_others() {
+    for properties in [
+        "UID:1",
+        "DTSTART:tomorrow",
+        "DTSTART:20270102\nDTEND:20270101",
+        "DTSTART:20270101\nDURATION:a day",
+        "DTSTART:20270101\nRRULE:FREQ=SECONDLY",
+        "DTSTART:20270101\nRRULE:FREQ=DAILY;BYHOUR=1,2",
+        "DTSTART:16010101\nRRULE:FREQ=DAILY",
+        "DTSTART:20270101\nRRULE:FREQ=SOMETIMES",
+        "DTSTART:20270101\nRECURRENCE-ID;RANGE=THISANDFUTURE:20270102",
     ] {
         let event = format!("SUMMARY:Odd\n{properties}");
-        let imported = import_events(&["DTSTART:20270104\nSUMMARY:Holiday", &event]);
+        let listing = list_file(build_file(&[&event, "DTSTART:20270104"])).unwrap();
 
-        assert_eq!(imported.dates, [(date("2027-01-04"), "Holiday".to_owned())]);
-        assert_eq!(list_skipped(&imported), [("Odd", reason)], "{event}");
-        assert_eq!(imported.notes[0].line, 8);
+        assert_eq!(listing.unreadable, ["Odd"], "{event}");
+        assert_eq!(listing.entries.len(), 1, "{event}");
     }
-}
-
-#[test]
-fn events_that_do_not_matter_are_not_reported() {
-    for event in [
-        "DTSTART:20200101T090000\nDTEND:20200101T100000",
-        "DTSTART:20200101\nTRANSP:TRANSPARENT",
-        "DTSTART:tomorrow\nSTATUS:CANCELLED",
-    ] {
-        assert_eq!(import_events(&[event]), IcalImport::default(), "{event}");
-    }
-}
-
-#[test]
-fn ignores_the_properties_of_an_alarm() {
-    let event =
-        "BEGIN:VALARM\nDURATION:P3D\nSUMMARY:Ring\nEND:VALARM\nDTSTART:20270101\nSUMMARY:New Year";
-    assert_eq!(dates(&[event]), ["2027-01-01 New Year"]);
 }
 
 #[test]
 fn reads_split_and_invalid_utf_8() {
-    let mut text = ical_file(&["DTSTART;VALUE=DATE:20270101\nSUMMARY:Año"]).into_bytes();
+    let mut text = build_file(&["DTSTART;VALUE=DATE:20270101\nSUMMARY:Año"]).into_bytes();
     // Folded between the two bytes of a character.
     let cut = text.iter().position(|b| *b == 0xc3).unwrap() + 1;
     text.splice(cut..cut, *b"\r\n ");
-    let name = |text: &[u8]| {
-        let imported = holidays_from(text, date("2026-11-25"), 400).unwrap();
-        imported.dates[0].1.clone()
-    };
-    assert_eq!(name(&text), "Año");
+    assert_eq!(describe_file(&text), ["2027-01-01 Año"]);
+
     text.splice(cut - 1..cut + 4, [0xf1]);
-    assert_eq!(name(&text), "A\u{fffd}o");
+    assert_eq!(describe_file(&text), ["2027-01-01 A\u{fffd}o"]);
 }
 
 #[test]
-fn files_of_calendar_programs() {
-    let outlook = include_str!("../../testdata/windows-zone.ics");
-    let imported = import(outlook);
+fn reads_the_files_of_calendar_programs() {
     assert_eq!(
-        imported.dates,
-        [(date("2027-03-29"), "Easter Monday".to_owned())]
-    );
-    assert_eq!(list_skipped(&imported), [("Training", SkipReason::Timed)]);
-
-    let newline = import(include_str!("../../testdata/odd-newline.ics"));
-    let days: Vec<_> = newline.dates.iter().map(|(date, _)| *date).collect();
-    assert_eq!(days, ["2027-05-03", "2027-05-04", "2027-05-05"].map(date));
-    assert!(newline.notes.is_empty());
-}
-
-#[test]
-fn observances_and_free_events_stay_open_and_are_listed() {
-    let google = import(include_str!("../../testdata/observance.ics"));
-    assert_eq!(
-        google.dates,
-        [(date("2027-05-31"), "Memorial Day".to_owned())]
-    );
-    assert_eq!(
-        list_skipped(&google),
-        [("St. Patrick's Day", SkipReason::Observance)]
-    );
-
-    let german = import_events(&[
-        "UID:20270101_a@google.com\nDTSTART;VALUE=DATE:20270101\nSUMMARY:Neujahr\nTRANSP:TRANSPARENT\nDESCRIPTION:Gesetzlicher Feiertag",
-        "UID:20270214_b@google.com\nDTSTART;VALUE=DATE:20270214\nSUMMARY:Valentinstag\nTRANSP:TRANSPARENT\nDESCRIPTION:Gedenktag\\nWenn Sie Gedenktage ausblenden möchten\\, rufen Sie die Google Kalender-Einstellungen auf",
-        "UID:e\nDTSTART;VALUE=DATE:20271225\nDTEND;VALUE=DATE:20271227\nSUMMARY:Christmas\nTRANSP:TRANSPARENT",
-    ]);
-    assert_eq!(german.dates, [(date("2027-01-01"), "Neujahr".to_owned())]);
-    assert_eq!(
-        list_skipped(&german),
+        describe_file(include_str!("../../testdata/windows-zone.ics")),
         [
-            ("Valentinstag", SkipReason::Observance),
-            ("Christmas", SkipReason::Free)
+            "2027-03-23T12:00/2027-03-23T13:30 Training",
+            "2027-03-29 Easter Monday",
+            "2027-03-30T12:00/2027-03-30T13:30 Training",
         ]
+    );
+    assert_eq!(
+        describe_file(include_str!("../../testdata/odd-newline.ics")),
+        ["2027-05-03 First", "2027-05-04 Second", "2027-05-05 Third"]
     );
 }

@@ -201,7 +201,7 @@ impl Mailer {
         Some(EmailDraft {
             kind: email.kind,
             words: choose_words(state, &chat),
-            brand: find_brand(state, &chat),
+            brand: find_brand(state, &chat, &self.public_url),
             zone: zone.unwrap_or(TimeZone::UTC),
             is_verified: is_own && chat.details.email_verified,
             code: verification.and_then(|open| derive_code(&chat.id, open, state)),

@@ -75,7 +75,7 @@ fn text_key(kind: SurveyKind) -> &'static str {
 /// The page shows nothing of the chat, because emails get forwarded.
 pub(crate) fn render_survey_page(state: &State, chat: &Chat, kind: SurveyKind) -> String {
     let words = choose_words(state, chat);
-    let brand = find_brand(state, chat);
+    let brand = find_brand(state, chat, "");
 
     let content = if chat.quality.score.is_some() {
         html! { h1 { (words.format("survey_thanks", &[])) } }

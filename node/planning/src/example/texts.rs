@@ -28,6 +28,8 @@ pub(super) struct Audience {
     pub(super) tag: String,
     pub(super) time_zone: String,
     pub(super) utc_offset_hours: i64,
+    /// The local hour in which most of them write.
+    pub(super) peak_hour: i64,
     /// Their share of all chats.
     pub(super) weight: usize,
     pub(super) names: Vec<String>,

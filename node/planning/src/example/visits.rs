@@ -17,7 +17,9 @@ pub(super) const SUPPORT_QUEUE: &str = "support";
 pub(super) const BILLING_QUEUE: &str = "billing";
 /// The tags of the questions that billing answers.
 const BILLING_TAGS: [&str; 2] = ["refund", "invoice"];
-const CHATS_PER_DAY: Range<i64> = 34..50;
+const CHATS_PER_DAY: Range<i64> = 80..100;
+/// The share of the visitors who write around their peak hour, in percent.
+const PEAK_PERCENT: i64 = 60;
 /// The chats of the rush after a carrier's outage, which overloads the team.
 const RUSH_CHATS: usize = 26;
 const RUSH_MS: Millis = Millis::from_mins(5);
@@ -81,6 +83,16 @@ impl ExampleVisit {
         BILLING_TAGS.contains(&self.tag)
     }
 
+    /// Returns the example team's topic for the question, if it has one.
+    fn find_topic(&self) -> Option<&'static str> {
+        match self.tag {
+            "refund" | "invoice" => Some("payments"),
+            "damaged" | "warranty" => Some("repairs"),
+            "delivery" => Some("delivery"),
+            _ => None,
+        }
+    }
+
     pub(super) fn fill_line(&self, line: &str) -> String {
         line.replace("{order}", &format!("AC-{}", self.order))
     }
@@ -108,8 +120,7 @@ impl ExampleVisit {
             visitor: Some(format!("example:{customer}").into()),
             details: Box::new(details),
             topic: self.fill_line(&self.lines[0]),
-            // The core ignores a tag that is not the id of a topic.
-            guessed_topic: Some(self.tag.to_owned()),
+            guessed_topic: self.find_topic().map(str::to_owned),
             visit: Box::new(visit),
             ..NewChat::default()
         }
@@ -127,10 +138,7 @@ pub(super) fn draw_visits(dice: &Dice, period: Range<UtcTime>) -> Vec<ExampleVis
     for day in period.start.period(Millis::DAY) - 1..=period.end.period(Millis::DAY) + 1 {
         for _ in 0..dice.draw(CHATS_PER_DAY) {
             let audience = dice.pick(&audiences);
-            // Most visitors write in their early afternoon.
-            let local = Millis::from_hours(7)
-                + dice.draw_millis(Millis::ZERO..Millis::from_hours(6))
-                + dice.draw_millis(Millis::ZERO..Millis::from_hours(9));
+            let local = draw_local_time(dice, audience);
             let arrival = UtcTime::from_period(day, Millis::DAY) + local
                 - audience.utc_offset_hours * Millis::HOUR;
             visits.push(ExampleVisit::draw(dice, audience, arrival));
@@ -145,6 +153,20 @@ pub(super) fn draw_visits(dice: &Dice, period: Range<UtcTime>) -> Vec<ExampleVis
     visits.retain(|visit| period.contains(&visit.arrival));
     visits.sort_by_key(|visit| visit.arrival);
     visits
+}
+
+/// Draws the time of day of a visit.
+///
+/// The peaks give planning something to find. The Germans' is after their speakers' shifts.
+fn draw_local_time(dice: &Dice, audience: &Audience) -> Millis {
+    let draw_hours = |hours| dice.draw_millis(Millis::ZERO..Millis::from_hours(hours));
+
+    if dice.draw_chance(PEAK_PERCENT) {
+        let middle = Millis::from_hours(audience.peak_hour) + Millis::HOUR / 2;
+        middle + draw_hours(1) - draw_hours(1)
+    } else {
+        Millis::from_hours(7) + draw_hours(6) + draw_hours(9)
+    }
 }
 
 /// Draws a rush of questions about deliveries. The last visitor complains.

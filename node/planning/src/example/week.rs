@@ -9,7 +9,7 @@ use meridian_core::command::{Command, StampedCommand, TransferTo};
 use meridian_core::ids::{AgentId, ChatId, Epoch, NodeId};
 use meridian_core::model::effect::Answer;
 use meridian_core::model::quality::ChatFeedback;
-use meridian_core::model::{Agent, Presence, Span};
+use meridian_core::model::{Agent, Presence};
 use meridian_core::state::State;
 use meridian_report_store::report::strip_subtags;
 use meridian_time::{Millis, UtcTime};
@@ -17,13 +17,14 @@ use meridian_time::{Millis, UtcTime};
 use super::texts::TEXTS;
 use super::visits::{BILLING_QUEUE, ExampleVisit, draw_visits};
 use crate::chance::Dice;
+use crate::forecast::list_shifts;
 use crate::simulator::{
     Act, OfferResponse, People, PresenceChange, SLOWDOWN_DEFAULT, Script, Task, Visit, simulate,
 };
 
 const SEED: u64 = 39;
 /// The quiet time at the end of the week, after which no live figure shows an example chat.
-const QUIET_MS: Millis = Millis::HOUR;
+const QUIET_MS: Millis = Millis::from_mins(90);
 const RATINGS: [u32; 12] = [5, 5, 5, 5, 5, 5, 5, 4, 4, 4, 3, 2];
 
 /// The commands of a week.
@@ -76,16 +77,12 @@ fn draw_response(dice: &Dice) -> OfferResponse {
     OfferResponse::Accept(dice.draw_millis(Millis::from_secs(3)..slowest * Millis::SECOND))
 }
 
-/// Draws each agent's working days, with a lunch break, in the hours of their region.
+/// Draws each agent's working days, with a lunch break.
 fn draw_working_days(state: &State, dice: &Dice, end: UtcTime) -> Vec<PresenceChange> {
     let start = state.meta().now;
     let mut changes = Vec::new();
-    for (id, agent) in state.agents().iter().filter(|(_, a)| !a.config.bot) {
-        let region = state.regions().get(&agent.config.region);
-        let hours = region.and_then(|region| state.schedules().get(&region.schedule));
-        let shifts = hours.map(|hours| hours.clip_spans(Span { start, end }, Millis::ZERO));
-
-        for shift in shifts.unwrap_or_default() {
+    for (id, _) in state.agents().iter().filter(|(_, a)| !a.config.bot) {
+        for shift in list_shifts(state, id, start..end) {
             let lunch =
                 shift.start + dice.draw_millis(Millis::from_hours(4)..Millis::from_hours(6));
             let back = lunch + Millis::from_mins(45);
@@ -140,7 +137,7 @@ impl Script for WeekScript {
 
 impl WeekScript {
     fn add_line(&self, tasks: &mut VecDeque<Task>, line: Act) {
-        let slowest = if tasks.is_empty() { 25 } else { 110 };
+        let slowest = if tasks.is_empty() { 25 } else { 260 };
         let effort = self
             .dice
             .draw_millis(Millis::from_secs(8)..slowest * Millis::SECOND);

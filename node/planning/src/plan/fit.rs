@@ -7,13 +7,9 @@ use std::collections::BTreeMap;
 use meridian_time::Millis;
 
 use crate::chance::LogNormal;
+use crate::forecast::PATIENCE_DEFAULT;
 use crate::simulator::{SLOWDOWN_DEFAULT, compute_stretch};
 
-/// The patience of visitors about whom nothing is known.
-pub(super) const PATIENCE_DEFAULT: LogNormal = LogNormal {
-    median: 160_000.0,
-    sigma: 1.0,
-};
 /// The resolution of waits and of the median, in steps per factor of e.
 const STEPS_PER_E: f64 = 20.0;
 

@@ -1,34 +1,39 @@
 //! Turns recorded events into visits that can be replayed.
 //!
 //! Each wait for a person is one visit, at its recorded time and in its recorded queue. A transfer
-//! is thus a visit of its own, and the time with bots is left out. Work that followed no wait, such
-//! as an assist, joins the backlog and is not counted.
+//! is thus a visit of its own, and the time with bots is left out. A first wait that overflowed is
+//! one visit with its sequel. Work that followed no wait, such as an assist, joins the backlog and
+//! is not counted.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::num::NonZeroU32;
 use std::ops::Range;
 
 use meridian_core::command::NewChat;
-use meridian_core::ids::{AgentId, OrEmpty, non_empty};
+use meridian_core::ids::{OrEmpty, non_empty};
 use meridian_core::model::conversation::VisitorProof;
 use meridian_core::model::language::UNDETERMINED;
 use meridian_core::model::{WantedLanguage, Workspace};
+use meridian_core::state::State;
 use meridian_engine::convert::api::skills_from_api;
 use meridian_integrations::email::EMAIL_CHANNEL;
 use meridian_proto::livechat::v1::event::Fact;
 use meridian_proto::livechat::v1::{self as api, HandlingResult, OfferResult, WaitResult};
 use meridian_proto::time::{Duration, ToMillis as _};
+use meridian_report_store::report::FirstAnswer;
 use meridian_time::{Millis, UtcTime};
 
-use super::attendance::RecordedStatus;
-use super::fit::{Handling, PATIENCE_DEFAULT, PatienceSamples, fit_slowdown};
-use super::{CHATS_MIN, PlanError};
-use crate::chance::{Dice, LogNormal};
-use crate::measurement::{Measurement, UNCOUNTED_PREFIX};
-use crate::simulator::{Act, OfferResponse, SLOWDOWN_DEFAULT, Task, Visit};
+use super::fit::{Handling, PatienceSamples, fit_slowdown};
+use crate::chance::Dice;
+use crate::forecast::attendance::{RecordedStatus, StatusRecord};
+use crate::forecast::{Behaviour, Work};
+use crate::measurement::{FURTHER_PREFIX, LOST_PREFIX, Measurement, Scope, UNCOUNTED_PREFIX};
+use crate::simulator::{OfferResponse, Visit};
 
-/// Number of offers of a visit whose responses are drawn, after the recorded ones.
-const DRAWN_RESPONSES: usize = 3;
+/// Minimum number of finished chats from which their work is known.
+const WORK_SAMPLES_MIN: usize = 20;
+/// The time without a chat after which a period's start counts as before the cluster's use.
+const UNUSED_MS: Millis = Millis::from_days(3);
 /// Maximum time between a recorded visit and an additional one that is like it.
 const COPY_SPREAD_MS: Millis = Millis::from_mins(15);
 
@@ -38,14 +43,10 @@ pub(super) struct History {
     /// The recorded figures.
     pub was: Measurement,
     pub visits: Vec<PastVisit>,
-    /// Each person's statuses, in order. They may begin before the period.
-    pub statuses: BTreeMap<AgentId, Vec<RecordedStatus>>,
+    pub attendance: StatusRecord,
     /// The versions of the configuration under which the chats arrived.
     pub config_versions: BTreeSet<u64>,
-    pub slowdown: f64,
-    pub patience: LogNormal,
-    /// All responses to offers.
-    responses: Vec<OfferResponse>,
+    pub behaviour: Behaviour,
     /// The live visits that have handlings; without any, the other ones.
     typical: Vec<usize>,
 }
@@ -53,7 +54,7 @@ pub(super) struct History {
 /// One recorded wait with the work that followed it.
 #[derive(Clone, Default)]
 pub(super) struct PastVisit {
-    arrival: UtcTime,
+    pub arrival: UtcTime,
     pub chat: NewChat,
     waited: Millis,
     /// True if the visitor's patience ended the wait.
@@ -70,17 +71,58 @@ impl PastVisit {
     fn is_asynchronous(&self) -> bool {
         self.chat.visit.proof == VisitorProof::Email
     }
+
+    /// Returns the work that followed the wait; `None` if there was none.
+    pub fn measure_work(&self, slowdown: f64) -> Option<Work> {
+        let handlings = self.handlings.iter();
+        let effort: f64 = handlings.map(|h| h.compute_effort(slowdown)).sum();
+        let wrap_up = Millis::new((effort * self.wrap_up_share) as i64);
+
+        (!self.handlings.is_empty()).then(|| Work {
+            talk: Millis::new(effort as i64) - wrap_up,
+            wrap_up,
+        })
+    }
 }
 
 impl History {
-    /// Draws what the record leaves open, and adds `busier` percent of visits. The same seed gives
-    /// each recorded visit the same luck.
-    pub fn draw_visits(&self, seed: u64, busier: u32) -> Vec<Visit> {
-        let dice = Dice::new(seed);
-        let visits = self.visits.iter().map(|past| self.complete(past, &dice));
-        let mut visits = Vec::from_iter(visits);
+    /// Returns the part of the period in which the cluster was in use. It is not empty.
+    pub fn find_recorded_time(&self) -> Range<UtcTime> {
+        let Range { start, end } = self.period;
+        let first = self.visits.iter().map(|visit| visit.arrival).min();
+        let late = first.filter(|first| *first - start > UNUSED_MS);
+        late.unwrap_or(start).min(end - Millis::ONE)..end
+    }
 
-        for number in 0..self.visits.len() * busier as usize / 100 {
+    /// Returns true if any chat was finished.
+    pub fn has_work(&self) -> bool {
+        !self.typical.is_empty()
+    }
+
+    /// Returns true if enough chats were finished to know their work.
+    pub fn is_work_known(&self) -> bool {
+        self.typical.len() >= WORK_SAMPLES_MIN
+    }
+
+    /// Returns the work of typical chats, or else assumes it.
+    pub fn list_typical_work(&self) -> Vec<Work> {
+        if !self.is_work_known() {
+            return Work::assume();
+        }
+        let visits = self.typical.iter().map(|index| &self.visits[*index]);
+        Vec::from_iter(visits.filter_map(|visit| visit.measure_work(self.behaviour.slowdown)))
+    }
+
+    /// Draws what the record leaves open, and multiplies the number of visits by `factor`. The same
+    /// seed gives each recorded visit the same luck.
+    pub fn draw_visits(&self, seed: u64, factor: f64) -> Vec<Visit> {
+        let dice = Dice::new(seed);
+        let typical = self.list_typical_work();
+        let visits = self.visits.iter();
+        let mut visits = Vec::from_iter(visits.map(|past| self.complete(past, &typical, &dice)));
+        visits.retain(|_| dice.draw_fraction() <= factor);
+
+        for number in 0..(self.visits.len() as f64 * (factor - 1.0)).round() as usize {
             let like = &self.visits[dice.draw(0..self.visits.len() as i64) as usize];
             let arrival = like.arrival + dice.draw_millis(-COPY_SPREAD_MS..COPY_SPREAD_MS);
             let mut copy = PastVisit {
@@ -93,41 +135,31 @@ impl History {
                 ..PastVisit::default()
             };
             copy.chat.chat = format!("{}-{number}", like.chat.chat).into();
-            visits.push(self.complete(&copy, &dice));
+            visits.push(self.complete(&copy, &typical, &dice));
         }
         visits
     }
 
-    fn complete(&self, past: &PastVisit, dice: &Dice) -> Visit {
+    fn complete(&self, past: &PastVisit, typical: &[Work], dice: &Dice) -> Visit {
         let patience = if past.is_asynchronous() {
             None
         } else if past.has_left {
             Some(past.waited)
         } else {
-            Some(self.patience.draw_above(dice, past.waited))
+            Some(self.behaviour.patience.draw_above(dice, past.waited))
         };
-        let drawn = (0..DRAWN_RESPONSES).map(|_| dice.pick(&self.responses));
+        let drawn = self.behaviour.draw_responses(dice);
 
         // A visitor who left would have made as much work as any other.
-        let worked = if past.handlings.is_empty() {
-            &self.visits[dice.pick(&self.typical)]
-        } else {
-            past
-        };
-        let handlings = worked.handlings.iter();
-        let effort: f64 = handlings.map(|h| h.compute_effort(self.slowdown)).sum();
-        let wrap_up = Millis::new((effort * worked.wrap_up_share) as i64);
+        let work = past.measure_work(self.behaviour.slowdown);
+        let work = work.unwrap_or_else(|| dice.pick(typical));
 
         Visit {
             arrival: past.arrival,
             chat: past.chat.clone(),
             patience,
             responses: past.responses.iter().copied().chain(drawn).collect(),
-            tasks: [
-                Task::new(Millis::new(effort as i64) - wrap_up, Act::End),
-                Task::new(wrap_up, Act::FinishWrapUp),
-            ]
-            .into(),
+            tasks: work.to_tasks().into(),
         }
     }
 }
@@ -138,6 +170,10 @@ struct OpenChat {
     start: api::ChatStarted,
     /// The queue that it asked for. It may have overflowed at once.
     first_queue: String,
+    /// True until its first wait for a person has ended, other than by a move.
+    is_new: bool,
+    /// The start of its first wait, if that ended by a move to another queue.
+    moved_since: Option<UtcTime>,
     /// The responses to the offers of its current wait.
     responses: Vec<OfferResponse>,
     /// Its latest visit.
@@ -164,19 +200,20 @@ pub(super) struct HistoryBuilder {
 }
 
 impl HistoryBuilder {
-    pub fn new(period: Range<UtcTime>, workspace: &Workspace) -> Self {
+    pub fn new(period: Range<UtcTime>, workspace: &Workspace, scope: Scope) -> Self {
         let channels = workspace.channels.iter();
 
         Self {
             history: History {
-                was: Measurement::new(period.clone()),
+                was: Measurement::with_scope(period.clone(), scope),
+                attendance: StatusRecord {
+                    period: period.clone(),
+                    statuses: BTreeMap::new(),
+                },
                 period,
                 visits: Vec::new(),
-                statuses: BTreeMap::new(),
                 config_versions: BTreeSet::new(),
-                slowdown: SLOWDOWN_DEFAULT,
-                patience: PATIENCE_DEFAULT,
-                responses: Vec::new(),
+                behaviour: Behaviour::default(),
                 typical: Vec::new(),
             },
             messengers: channels
@@ -197,14 +234,12 @@ impl HistoryBuilder {
             Some(Fact::ChatStarted(start)) => {
                 let chat = self.open_chat(event);
                 chat.start = start.clone();
+                chat.is_new = !start.follow_up;
                 chat.first_queue.clone_from(&event.queue_id);
                 let version = is_in_period.then_some(start.config_version);
                 self.history.config_versions.extend(version);
             }
             Some(Fact::ChatClosed(_)) => drop(self.chats.remove(&event.chat_id)),
-            Some(Fact::ArrivalsRejected(rejected)) if is_in_period => {
-                self.history.was.turned_away += rejected.count;
-            }
             Some(Fact::OfferEnded(offer)) if is_person(&offer.agent) => {
                 self.add_offer(event, offer)
             }
@@ -216,7 +251,9 @@ impl HistoryBuilder {
                 self.end_handling(event, handling);
             }
             Some(Fact::AgentChanged(changed)) if is_person(&changed.agent) => {
-                let statuses = self.history.statuses.entry(get_id(&changed.agent).into());
+                self.advance_agent(&changed.agent, at);
+                let agent = get_id(&changed.agent).into();
+                let statuses = self.history.attendance.statuses.entry(agent);
                 statuses.or_default().push(RecordedStatus::new(at, changed));
             }
             _ => {}
@@ -224,31 +261,31 @@ impl HistoryBuilder {
     }
 
     /// Estimates the people's behaviour.
-    pub fn finish(self) -> Result<History, PlanError> {
+    pub fn finish(self, current: &State) -> History {
         let mut history = self.history;
-        let chats = history.was.tally_all().received as usize;
-        if chats < CHATS_MIN {
-            return Err(PlanError::ShortHistory(chats));
-        }
-
         let visits = &history.visits;
         let handled = (0..visits.len()).filter(|i| !visits[*i].handlings.is_empty());
         let (emails, live): (Vec<_>, Vec<_>) = handled.partition(|i| visits[*i].is_asynchronous());
         history.typical = if live.is_empty() { emails } else { live };
-        if history.typical.is_empty() {
-            return Err(PlanError::NoWork);
-        }
 
         let whole = history.typical.iter().filter(|i| !visits[**i].is_split);
         let handlings = whole.flat_map(|i| &visits[*i].handlings);
-        history.slowdown = fit_slowdown(&Vec::from_iter(handlings));
-        history.patience = self.patience.fit();
-
-        history.responses = visits.iter().flat_map(|v| v.responses.clone()).collect();
-        if history.responses.is_empty() {
-            history.responses.push(OfferResponse::Accept(Millis::ZERO));
+        let behaviour = &mut history.behaviour;
+        if history.typical.len() >= WORK_SAMPLES_MIN {
+            behaviour.slowdown = fit_slowdown(&Vec::from_iter(handlings));
+            behaviour.patience = self.patience.fit();
+            behaviour.responses = visits.iter().flat_map(|v| v.responses.clone()).collect();
         }
-        Ok(history)
+        if behaviour.responses.is_empty() {
+            behaviour
+                .responses
+                .push(OfferResponse::Accept(Millis::ZERO));
+        }
+
+        let record = &history.attendance;
+        let habits = record.measure_habits(current, record.statuses.keys());
+        behaviour.habits = habits.unwrap_or_default();
+        history
     }
 
     fn open_chat(&mut self, event: &api::Event) -> &mut OpenChat {
@@ -266,31 +303,54 @@ impl HistoryBuilder {
     }
 
     fn add_wait(&mut self, event: &api::Event, wait: &api::ChatWait) {
-        let responses = std::mem::take(&mut self.open_chat(event).responses);
+        let start = UtcTime::from_millis(wait.started_at.to_millis());
+        let chat = self.open_chat(event);
+        let responses = std::mem::take(&mut chat.responses);
+        let moved_since = chat.moved_since.take();
+        if moved_since.is_none() && wait.cause() != api::WaitCause::Arrival {
+            chat.first_queue.clone_from(&event.queue_id);
+        }
+
         let waited = match wait.result() {
-            WaitResult::Answered => to_span(wait.open_duration),
+            WaitResult::Answered | WaitResult::Expired => to_span(wait.open_duration),
             WaitResult::Abandoned => to_span(wait.left_after),
-            WaitResult::LeftMessage => Millis::ZERO,
+            WaitResult::LeftMessage | WaitResult::CallBack => Millis::ZERO,
+            // The router of the replay decides anew whether the chat overflows.
+            WaitResult::Moved if chat.is_new => {
+                chat.moved_since = moved_since.or(Some(start));
+                return;
+            }
             _ => return,
         };
+        let arrival = moved_since.unwrap_or(start);
+        let waited = waited + (start - arrival);
+        let asked = parse_optional_id(&chat.first_queue);
+        let prefix = if std::mem::take(&mut chat.is_new) {
+            ""
+        } else {
+            FURTHER_PREFIX
+        };
+
         let mut visit = PastVisit {
-            arrival: UtcTime::from_millis(wait.started_at.to_millis()),
-            chat: self.build_chat(event, &wait.language, ""),
+            arrival,
+            chat: self.build_chat(event, &wait.language, prefix),
             waited,
             has_left: wait.result() == WaitResult::Abandoned,
             responses,
             ..PastVisit::default()
         };
-
-        let asked = parse_optional_id(&self.open_chat(event).first_queue);
-        if let Some(queue) = asked.filter(|_| wait.cause() == api::WaitCause::Arrival) {
+        if let Some(queue) = asked {
             visit.chat.queue = queue;
         }
+
         if let Some(presence_ms) = self.messengers.get(visit.chat.channel.or_empty()) {
             make_asynchronous(&mut visit.chat, Some(*presence_ms));
         } else if visit.chat.channel.or_empty() == EMAIL_CHANNEL {
             make_asynchronous(&mut visit.chat, None);
-        } else if wait.result() != WaitResult::LeftMessage {
+        } else if !matches!(
+            wait.result(),
+            WaitResult::LeftMessage | WaitResult::CallBack
+        ) {
             self.patience.add(waited, visit.has_left);
         }
         self.open_chat(event).visit = self.push_visit(visit);
@@ -300,6 +360,11 @@ impl HistoryBuilder {
     fn build_chat(&mut self, event: &api::Event, language: &str, prefix: &str) -> NewChat {
         let chat = format!("{prefix}{}", self.history.visits.len()).into();
         let start = &self.open_chat(event).start;
+        // The router applies a topic anew, unless an explicit choice has won over it.
+        let topic = start
+            .guessed_topic
+            .as_ref()
+            .filter(|it| !it.skill.is_empty());
         let first = Some(language).filter(|tag| !tag.is_empty());
         let others = start.languages.iter().filter(|tag| *tag != language);
         let tags = [first.unwrap_or(UNDETERMINED)].into_iter();
@@ -320,6 +385,7 @@ impl HistoryBuilder {
             kind: non_empty(start.kind.as_str()),
             weight: NonZeroU32::new(start.weight),
             preferred_agent: parse_optional_id(&start.preferred_agent_id),
+            guessed_topic: topic.map(|topic| topic.topic_id.clone()),
             ..NewChat::default()
         }
     }
@@ -364,6 +430,10 @@ impl HistoryBuilder {
         if let Some((Some(visit), times)) = open.remove(&handling.start_number) {
             let visit = &mut self.history.visits[visit];
             visit.handlings.push(times);
+            let id = visit.chat.chat.as_str();
+            if FirstAnswer::is_lost_by(handling) && id.starts_with(|c: char| c.is_ascii_digit()) {
+                visit.chat.chat = format!("{LOST_PREFIX}{id}").into();
+            }
             visit.is_split |= matches!(
                 handling.result(),
                 HandlingResult::Transferred | HandlingResult::Requeued
@@ -384,6 +454,17 @@ impl HistoryBuilder {
 
         for (_, handling) in open.by_number.values_mut() {
             handling.add_time(chats, at.since(open.counted_until));
+        }
+        let statuses = self
+            .history
+            .attendance
+            .statuses
+            .get_mut(&get_id(agent).into());
+        if let Some(status) = statuses
+            .and_then(|all| all.last_mut())
+            .filter(|_| chats > 0)
+        {
+            status.busy += at.since(open.counted_until);
         }
         open.counted_until = at;
         &mut open.by_number

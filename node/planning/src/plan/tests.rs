@@ -6,17 +6,19 @@ use meridian_core::apply::Outcome;
 use meridian_core::command::{NewChat, StampedCommand};
 use meridian_core::model::{Presence, WantedLanguage};
 use meridian_engine::convert::event::event_to_api;
-use meridian_proto::time::to_timestamp;
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::time::{ToMillis as _, to_timestamp};
 use meridian_time::{Millis, UtcTime};
 
+use super::variant::States;
 use super::*;
 use crate::chance::{Dice, LogNormal};
 use crate::measurement::Measurement;
 use crate::simulator::{Act, OfferResponse, People, PresenceChange, Script, Task, Visit, simulate};
 
-const START: UtcTime = UtcTime::from_millis(1_767_571_200_000);
+pub(super) const START: UtcTime = UtcTime::from_millis(1_767_571_200_000);
 const END: UtcTime = START.saturating_add(Millis::from_hours(12));
-const TEAM: [&str; 6] = ["aiko", "ana", "ben", "cem", "dee", "eli"];
+pub(super) const TEAM: [&str; 6] = ["aiko", "ana", "ben", "cem", "dee", "eli"];
 
 /// Returns a team whose shift is the whole period. Only Aiko speaks Japanese.
 fn build_config(team: &[&str]) -> api::Configuration {
@@ -64,7 +66,7 @@ fn build_schedule(end: UtcTime) -> api::Schedule {
     }
 }
 
-fn build_setup(team: &[&str]) -> api::PlanSetup {
+pub(super) fn build_setup(team: &[&str]) -> api::PlanSetup {
     api::PlanSetup {
         starts_at: to_timestamp(START),
         ends_at: to_timestamp(END),
@@ -74,9 +76,9 @@ fn build_setup(team: &[&str]) -> api::PlanSetup {
 }
 
 /// Keeps all events of a simulation.
-struct Recorder {
-    measurement: Measurement,
-    events: Vec<api::Event>,
+pub(super) struct Recorder {
+    pub measurement: Measurement,
+    pub events: Vec<api::Event>,
 }
 
 impl Script for Recorder {
@@ -132,7 +134,7 @@ fn record(team: &[&str], chats: usize) -> Recorder {
         slowdown: 0.5,
     };
 
-    let (state, _) = build_states(&build_setup(team)).unwrap();
+    let state = States::new(&build_setup(team)).unwrap().current;
     let mut recorder = Recorder {
         measurement: Measurement::new(START..END),
         events: Vec::new(),
@@ -142,17 +144,17 @@ fn record(team: &[&str], chats: usize) -> Recorder {
 }
 
 fn run_plan(setup: api::PlanSetup, chats: usize) -> Result<api::Plan, PlanError> {
-    let mut planner = Planner::new(setup)?;
+    let mut planner = Planner::new(setup)?.with_runs(2);
     for event in record(&TEAM, chats).events {
-        planner.history.add(&event);
+        planner.add_event(&event);
     }
 
     let mut last = api::Plan::default();
-    planner.run(2, |plan| last = plan)?;
+    planner.run(|plan| last = plan)?;
     Ok(last)
 }
 
-fn assert_near(value: f64, expected: f64, tolerance: f64) {
+pub(super) fn assert_near(value: f64, expected: f64, tolerance: f64) {
     assert!(
         (value - expected).abs() <= tolerance,
         "{value}, not {expected}"
@@ -179,23 +181,18 @@ fn predicts_a_smaller_team() {
     assert_near(level.replayed(), level.was(), 2.0);
     assert_near(level.planned(), truth, 4.0);
     assert!(level.change() < -6.0, "{level:?}");
-    assert_eq!(plan.staff_hours.unwrap().change, Some(-11.0));
+    assert_near(plan.staff_hours.unwrap().change(), -11.0, 0.5);
 }
 
 #[test]
-fn no_change_changes_nothing_and_names_the_missing_speaker() {
+fn no_change_changes_nothing_and_names_the_worst_hours() {
     let plan = run_plan(build_setup(&TEAM), 700).unwrap();
-    let speaker = plan.extra_speaker.unwrap();
 
     assert_eq!(plan.service_level.unwrap().change, Some(0.0));
     assert_eq!(plan.progress, 100);
     assert_eq!(plan.languages[0].language, "ja");
     assert!(plan.worst_hours.is_sorted_by(|a, b| a.late >= b.late));
     assert_eq!(plan.worst_hours.len(), 5);
-    assert_eq!(speaker.language, "ja");
-    assert!(speaker.from_hour() <= 3, "{speaker:?}");
-    assert!(speaker.overall_gain() > 1.0, "{speaker:?}");
-    assert!(speaker.language_gain() > 5.0, "{speaker:?}");
 }
 
 #[test]
@@ -209,6 +206,34 @@ fn more_chats_or_fewer_people_lower_the_service_level() {
         let level = run_plan(setup, 450).unwrap().service_level.unwrap();
         assert!(level.change() < -4.0, "{busier} {without:?}: {level:?}");
     }
+}
+
+#[test]
+fn fewer_chats_raise_the_service_level() {
+    let setup = api::PlanSetup {
+        quieter: 40,
+        ..build_setup(&TEAM)
+    };
+    let plan = run_plan(setup, 600).unwrap();
+    assert!(plan.answered_in_time.unwrap().change() > 2.0, "{plan:?}");
+}
+
+#[test]
+fn says_that_a_longer_wrap_up_does_not_count() {
+    let mut changed = build_config(&TEAM);
+    changed.queues[0].wrap_up = meridian_proto::time::to_duration(1_200_000);
+    let setup = api::PlanSetup {
+        change: Some(api::ApplyConfigurationRequest {
+            put: Some(changed),
+            ..Default::default()
+        }),
+        ..build_setup(&TEAM)
+    };
+
+    let notes = run_plan(setup, 50).unwrap().notes;
+
+    let is_named = |note: &api::PlanNote| note.text.ends_with("longer ones in: q.");
+    assert!(notes.iter().any(is_named), "{notes:?}");
 }
 
 #[test]
@@ -239,14 +264,14 @@ fn gives_no_verdict_if_the_replay_misses_the_record() {
         "{plan:?}"
     );
     assert_eq!(plan.service_level.unwrap().planned, None);
-    assert!(plan.worst_hours.is_empty() && plan.extra_speaker.is_none());
+    assert!(plan.worst_hours.is_empty());
 }
 
 #[test]
 fn says_what_is_missing() {
-    let short = run_plan(build_setup(&TEAM), 50).unwrap_err().to_string();
+    let short = run_plan(build_setup(&TEAM), 12).unwrap_err().to_string();
     assert!(
-        short.contains("these days have 50") && short.contains("150 more"),
+        short.contains("these days have 12") && short.contains("CSV"),
         "{short}"
     );
 

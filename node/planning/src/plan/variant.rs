@@ -1,107 +1,88 @@
 //! The configurations of a plan, and their replay.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use meridian_admin_api::plan::ApplyPlan;
 use meridian_core::command::ConfigChange;
 use meridian_core::ids::AgentId;
-use meridian_core::model::language::UNDETERMINED;
-use meridian_core::model::{Agent, LanguageLevel, Level, Presence, QueueAssignment};
+use meridian_core::model::Agent;
 use meridian_core::state::State;
-use meridian_engine::convert::api::{changes_from_api, resolve_schedule};
+use meridian_engine::convert::api::changes_from_api;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::ToMillis as _;
-use meridian_report_store::report::strip_subtags;
-use meridian_time::{Millis, UtcTime};
+use meridian_time::UtcTime;
 
 use super::PlanError;
-use super::attendance::{Attendance, plan_attendance};
 use super::history::History;
-use super::summary::{RunFigures, SHIFT_HOURS};
-use crate::measurement::Measurement;
-use crate::simulator::{People, PresenceChange, configure_state, simulate};
+use crate::forecast::Forecast;
+use crate::forecast::attendance::{Attendance, Habits, list_shifts};
+use crate::measurement::Figures;
+use crate::simulator::{PresenceChange, Visit, configure_state};
 
-/// The time after the period in which its last visitors are served.
-const RUN_OUT_MS: Millis = Millis::HOUR;
-
-/// The id of the extra speaker, and of their schedule.
-const SPEAKER_ID: &str = "plan.extra-speaker";
-
-/// One answer to "what if": a configuration with its people.
-#[derive(Clone)]
-pub(super) struct Variant<'a> {
-    history: &'a History,
-    state: State,
-    attendance: BTreeMap<AgentId, Attendance>,
-    /// Additional chats, in percent.
-    busier: u32,
-    /// True if the capacity costs have changed, so that the recorded weights are outdated.
-    is_reweighed: bool,
+/// The configuration without and with the changes.
+pub(super) struct States {
+    pub current: State,
+    pub planned: State,
 }
 
-/// Returns the current and the planned configuration, at the start of the period.
-pub(super) fn build_states(setup: &api::PlanSetup) -> Result<(State, State), PlanError> {
-    let start = UtcTime::from_millis(setup.starts_at.to_millis());
-    let mut current = State::default();
-    let changes = changes_from_api(&setup.current.clone().unwrap_or_default(), start)?;
-    configure_state(&mut current, start, changes)?;
+impl States {
+    /// Builds both at the start of the period. The planned one lacks those who stay away.
+    pub fn new(setup: &api::PlanSetup) -> Result<Self, PlanError> {
+        let start = UtcTime::from_millis(setup.starts_at.to_millis());
+        let mut current = State::default();
+        let changes = changes_from_api(&setup.current.clone().unwrap_or_default(), start)?;
+        configure_state(&mut current, start, changes)?;
 
-    let mut planned = current.clone();
-    if let Some(change) = &setup.change {
-        let apply = ApplyPlan::from_request(&current, change, start)
-            .map_err(|status| PlanError::Configuration(status.message().to_owned()))?;
-        configure_state(&mut planned, start, apply.changes)?;
-    }
-
-    for group in &setup.without {
-        if !planned
-            .agents()
-            .values()
-            .any(|a| is_member(&a.config, group))
-        {
-            return Err(PlanError::NobodyMatches(group.clone()));
+        let mut planned = current.clone();
+        if let Some(change) = &setup.change {
+            let apply = ApplyPlan::from_request(&current, change, start)
+                .map_err(|status| PlanError::Configuration(status.message().to_owned()))?;
+            configure_state(&mut planned, start, apply.changes)?;
         }
+        remove_groups(&mut planned, &setup.without, start)?;
+
+        // A called bot would take the chats that the record shows it has handed over.
+        for state in [&mut current, &mut planned] {
+            let mut workspace = state.workspace().clone();
+            if !std::mem::take(&mut workspace.bots).is_empty() {
+                configure_state(state, start, vec![ConfigChange::PutWorkspace(workspace)])?;
+            }
+        }
+        Ok(Self { current, planned })
     }
 
-    // A called bot would take the chats that the record shows it has handed over.
-    for state in [&mut current, &mut planned] {
-        let mut workspace = state.workspace().clone();
-        if !std::mem::take(&mut workspace.bots).is_empty() {
-            configure_state(state, start, vec![ConfigChange::PutWorkspace(workspace)])?;
-        }
+    /// Returns true if the capacity costs change, so that the recorded weights are outdated.
+    pub fn is_reweighed(&self) -> bool {
+        self.current.workspace().capacity_costs != self.planned.workspace().capacity_costs
     }
-    Ok((current, planned))
+
+    /// Returns the names of the queues in which the change allows a longer wrap-up.
+    pub fn list_longer_wrap_ups(&self) -> Vec<String> {
+        let longer = self.planned.queues().values().filter(|queue| {
+            let current = self.current.queues().get(&queue.id);
+            current.is_some_and(|current| current.wrap_up_ms < queue.wrap_up_ms)
+        });
+        let names = longer.map(|queue| match queue.name.as_str() {
+            "" => queue.id.to_string(),
+            name => name.to_owned(),
+        });
+        names.collect()
+    }
 }
 
-/// Returns the variants without and with the changes.
-pub(super) fn build_variants<'a>(
-    history: &'a History,
-    setup: &api::PlanSetup,
-    current: State,
-    planned: State,
-) -> (Variant<'a>, Variant<'a>) {
-    let mut attendance = plan_attendance(history, &planned, &current, &planned);
-    attendance.retain(|id, _| {
-        let agent = &planned.agents()[id].config;
-        !setup.without.iter().any(|group| is_member(agent, group))
-    });
+fn remove_groups(state: &mut State, groups: &[String], at: UtcTime) -> Result<(), PlanError> {
+    let agents = state.agents().values().map(|agent| &agent.config);
+    let is_empty = |group: &&String| !agents.clone().any(|agent| is_member(agent, group));
+    if let Some(group) = groups.iter().find(is_empty) {
+        return Err(PlanError::NobodyMatches(group.clone()));
+    }
 
-    let is_reweighed = current.workspace().capacity_costs != planned.workspace().capacity_costs;
-    let replayed = Variant {
-        history,
-        attendance: plan_attendance(history, &current, &current, &planned),
-        state: current,
-        busier: 0,
-        is_reweighed: false,
-    };
-    let changed = Variant {
-        history,
-        state: planned,
-        attendance,
-        busier: setup.busier,
-        is_reweighed,
-    };
-    (replayed, changed)
+    let away = agents.filter(|agent| !agent.bot && groups.iter().any(|g| is_member(agent, g)));
+    let changes = Vec::from_iter(away.map(|agent| ConfigChange::RemoveAgent(agent.id.clone())));
+    if !changes.is_empty() {
+        configure_state(state, at, changes)?;
+    }
+    Ok(())
 }
 
 fn is_member(agent: &Agent, group: &str) -> bool {
@@ -113,88 +94,84 @@ fn is_member(agent: &Agent, group: &str) -> bool {
     }
 }
 
-impl Variant<'_> {
-    /// Replays the period once. A seed gives the same luck in every variant.
-    pub(super) fn play(&self, seed: u64) -> RunFigures {
-        let attendance = self.attendance.iter();
-        let mut people = People {
-            visits: self.history.draw_visits(seed, self.busier),
-            presence: attendance.flat_map(|(id, a)| a.draw(id, seed)).collect(),
-            slowdown: self.history.slowdown,
-        };
-        if self.is_reweighed {
-            people.visits.iter_mut().for_each(|v| v.chat.weight = None);
+/// Returns the own habits of those agents who have come to work.
+pub(super) fn measure_own_habits(history: &History, current: &State) -> BTreeMap<AgentId, Habits> {
+    let record = &history.attendance;
+    let agents = record.statuses.keys();
+    BTreeMap::from_iter(
+        agents.filter_map(|id| Some((id.clone(), record.measure_habits(current, [id])?))),
+    )
+}
+
+/// One answer to "what if" about past days: a configuration with its people.
+pub(super) struct Variant<'a> {
+    history: &'a History,
+    state: &'a State,
+    attendance: BTreeMap<AgentId, Attendance<'a>>,
+    /// The demand that the record suggests, times `factor`.
+    forecast: Forecast,
+    /// The number of chats, as a multiple of the recorded ones.
+    pub factor: f64,
+    /// True if the recorded weights of chats are outdated.
+    pub is_reweighed: bool,
+}
+
+impl<'a> Variant<'a> {
+    /// Returns the variant of `state`, which is one of `states`, with the recorded chats.
+    pub fn new(
+        history: &'a History,
+        habits: &'a BTreeMap<AgentId, Habits>,
+        states: &States,
+        state: &'a State,
+        forecast: Forecast,
+    ) -> Self {
+        let people = state.agents().iter().filter(|(_, a)| !a.config.bot);
+        let attendance = people.map(|(id, _)| {
+            let [before, after] = [&states.current, &states.planned].map(|state| {
+                let has_schedule = state.agents().get(id)?.config.schedule.is_some();
+                Some(has_schedule.then(|| list_shifts(state, id, history.period.clone())))
+            });
+
+            let attendance = if after.is_none() || before == after {
+                Attendance::Recorded(history.attendance.replay_statuses(&states.current, id))
+            } else {
+                let habits = habits.get(id).unwrap_or(&history.behaviour.habits);
+                Attendance::Scheduled(list_shifts(state, id, history.period.clone()), habits)
+            };
+            (id.clone(), attendance)
+        });
+
+        Self {
+            history,
+            state,
+            attendance: attendance.collect(),
+            forecast,
+            factor: 1.0,
+            is_reweighed: false,
         }
+    }
+
+    /// Replays the recorded visitors. A seed gives the same luck in every variant.
+    pub fn replay(&self, seed: u64) -> Figures {
+        self.play(self.history.draw_visits(seed, self.factor), seed)
+    }
+
+    /// Plays the period with other visitors, who could as well have come.
+    pub fn play_fresh(&self, seed: u64) -> Figures {
+        let period = self.history.find_recorded_time();
+        self.play(self.forecast.draw_visits(period, seed), seed)
+    }
+
+    fn play(&self, mut visits: Vec<Visit>, seed: u64) -> Figures {
+        if self.is_reweighed {
+            visits.iter_mut().for_each(|visit| visit.chat.weight = None);
+        }
+        let attendance = self.attendance.iter();
+        let presence: Vec<PresenceChange> =
+            attendance.flat_map(|(id, a)| a.draw(id, seed)).collect();
 
         let period = self.history.period.clone();
-        let until = period.end + RUN_OUT_MS;
-        let mut measurement = Measurement::new(period);
-        simulate(self.state.clone(), 1, people, until, &mut measurement);
-        RunFigures::from(&measurement)
-    }
-
-    /// Returns this variant with one more agent, who attends the speaker's shift every day.
-    pub(super) fn add_speaker(&self, speaker: &api::PlanSpeaker) -> Result<Self, PlanError> {
-        let mut helped = self.clone();
-        let period = &self.history.period;
-        let Some(agent) = self.build_speaker(&speaker.language) else {
-            return Ok(helped);
-        };
-
-        let (day, hour) = (Millis::DAY, Millis::HOUR);
-        let days = period.start.period(day) - 1..=period.end.period(day);
-        let starts = days.map(|number| {
-            UtcTime::from_period(number, day) + i64::from(speaker.from_hour()) * hour
-        });
-        let length = i64::from(SHIFT_HOURS) * hour;
-        let schedule = api::Schedule {
-            id: SPEAKER_ID.to_owned(),
-            spans: Vec::from_iter(starts.map(|at| api::UtcSpan::from_millis(at, at + length))),
-            ..api::Schedule::default()
-        };
-
-        let presence = PresenceChange::new(period.start, &agent.id, Presence::Available);
-        let attendance = Attendance::Recorded(vec![presence]);
-        helped.attendance.insert(agent.id.clone(), attendance);
-        let changes = vec![
-            ConfigChange::PutSchedule(resolve_schedule("speaker", &schedule, period.start)?),
-            ConfigChange::PutAgent(agent),
-        ];
-        configure_state(&mut helped.state, period.start, changes)?;
-        Ok(helped)
-    }
-
-    /// Copies a speaker of a language, or else teaches it to any person. The copy serves all
-    /// queues in which that language was wanted.
-    fn build_speaker(&self, language: &str) -> Option<Agent> {
-        let is_wanted = |tag: &str| strip_subtags(tag) == language;
-        let people = self.state.agents().values().map(|agent| &agent.config);
-        let model = people.filter(|agent| !agent.bot).max_by_key(|agent| {
-            let mut spoken = agent.languages.iter();
-            spoken.any(|own| is_wanted(own.language.as_str()))
-        })?;
-
-        let chats = self.history.visits.iter().map(|visit| &visit.chat);
-        let wanted = chats.filter(|chat| is_wanted(chat.languages[0].language.as_str()));
-        let mut queues = BTreeSet::from_iter(wanted.map(|chat| &chat.queue));
-        queues.retain(|queue| self.state.queues().contains_key(queue));
-
-        let mut agent = Agent {
-            id: SPEAKER_ID.into(),
-            schedule: Some(SPEAKER_ID.into()),
-            queues: Vec::from_iter(queues.iter().map(|q| QueueAssignment::from(q.as_str()))),
-            ramp_up: Vec::new(),
-            ..model.clone()
-        };
-        if language != UNDETERMINED {
-            agent
-                .languages
-                .retain(|own| !is_wanted(own.language.as_str()));
-            agent.languages.push(LanguageLevel {
-                language: language.into(),
-                level: Level::Native,
-            });
-        }
-        Some(agent).filter(|agent| !agent.queues.is_empty())
+        self.forecast
+            .play_period(self.state, period, visits, presence)
     }
 }

@@ -3,6 +3,7 @@
 //! The core makes every decision. The simulator knows only how people behave:
 //! - A visitor gives up once a wait outlasts their patience.
 //! - An agent works on all their chats at once, and each further chat slows all of them down.
+//! - An agent who pauses finishes their chats first, and then rests.
 
 mod people;
 #[cfg(test)]
@@ -25,6 +26,8 @@ use meridian_time::{Millis, UtcTime};
 pub use self::people::*;
 
 const GRACE_MS: Millis = Millis::from_secs(30);
+/// The longest time for which an agent's chats put off a pause.
+const PAUSE_DELAY_MAX_MS: Millis = Millis::from_mins(30);
 
 /// Plays the time from the state's last command to `until`. `node` holds the agents' sessions.
 pub fn simulate(
@@ -74,6 +77,12 @@ pub fn configure_state(
     state.apply(&stamped).result.map(drop)
 }
 
+/// Lets the time pass until `at`.
+pub fn advance_state(state: &mut State, at: UtcTime) {
+    let stamped = stamp_command(state, at, Command::Tick);
+    state.apply(&stamped);
+}
+
 fn stamp_command(state: &State, at: UtcTime, command: Command) -> StampedCommand {
     let meta = state.meta();
     let command = attach_resolved_tags(state, command);
@@ -88,6 +97,9 @@ enum Action {
     ChangePresence(PresenceChange),
     /// The agent returns to the presence that they chose last.
     RestorePresence(AgentId),
+    /// The agent's rest starts, although they still have chats.
+    StartRest(AgentId),
+    EndPause(AgentId),
     FinishTask(AgentId),
     Execute(Box<Command>),
 }
@@ -106,6 +118,10 @@ struct Worker {
     worked_until: UtcTime,
     /// The planned end of the next task.
     next_finish: Option<AgendaKey>,
+    /// The rest that the agent takes once their chats have ended.
+    due_rest: Option<Millis>,
+    /// The next step of the current pause.
+    pause_step: Option<AgendaKey>,
 }
 
 struct Simulator<'a> {
@@ -154,11 +170,13 @@ impl Simulator<'_> {
             }
             Action::GiveUp(chat, wait) if self.open_waits.contains(&wait) => self.give_up(chat),
             Action::GiveUp(..) => {}
-            Action::ChangePresence(change) => {
-                let worker = self.workers.entry(change.agent.clone()).or_default();
-                worker.presence = change.presence;
-                worker.overtime = change.overtime;
-                self.restore_presence(change.agent);
+            Action::ChangePresence(change) => self.change_presence(change),
+            Action::StartRest(agent) => self.start_rest(&agent),
+            Action::EndPause(agent) => {
+                let worker = self.workers.entry(agent.clone()).or_default();
+                worker.presence = Presence::Available;
+                worker.pause_step = None;
+                self.restore_presence(agent);
             }
             Action::RestorePresence(agent) => self.restore_presence(agent),
             Action::FinishTask(agent) => self.finish_task(agent),
@@ -220,6 +238,8 @@ impl Simulator<'_> {
                 worker.visits.retain(|own| *own != visit);
                 if worker.presence == Presence::Offline {
                     self.plan(self.now, Action::RestorePresence(agent.clone()));
+                } else if worker.visits.is_empty() {
+                    self.start_rest(agent);
                 }
                 self.plan_next_finish(agent);
             }
@@ -277,6 +297,50 @@ impl Simulator<'_> {
             _ => Command::LeaveChat { chat },
         };
         self.execute(command);
+    }
+
+    /// Starts a pause or another presence. A pause adds to one that is still under way.
+    fn change_presence(&mut self, change: PresenceChange) {
+        let agent = change.agent;
+        let worker = self.workers.entry(agent.clone()).or_default();
+        worker.overtime = change.overtime;
+        let step = worker.pause_step;
+        if step.is_some() && change.presence == Presence::Available {
+            return self.restore_presence(agent);
+        }
+
+        let resting = step.map(|(until, _)| until - self.now);
+        let owed = worker.due_rest.or(resting).unwrap_or_default();
+        worker.due_rest = change.rest.map(|rest| rest + owed);
+        worker.presence = change.presence;
+        let is_idle = worker.visits.is_empty();
+
+        let latest = self.now + PAUSE_DELAY_MAX_MS;
+        let step = change
+            .rest
+            .map(|_| (latest, Action::StartRest(agent.clone())));
+        self.replace_pause_step(&agent, step);
+        if is_idle {
+            self.start_rest(&agent);
+        }
+        self.restore_presence(agent);
+    }
+
+    /// Starts an agent's rest, if one is due.
+    fn start_rest(&mut self, agent: &AgentId) {
+        let worker = self.workers.get_mut(agent);
+        if let Some(rest) = worker.and_then(|worker| worker.due_rest.take()) {
+            let step = (self.now + rest, Action::EndPause(agent.clone()));
+            self.replace_pause_step(agent, Some(step));
+        }
+    }
+
+    fn replace_pause_step(&mut self, agent: &AgentId, step: Option<(UtcTime, Action)>) {
+        let next = step.map(|(at, action)| self.plan(at, action));
+        let worker = self.workers.entry(agent.clone()).or_default();
+        if let Some(outdated) = std::mem::replace(&mut worker.pause_step, next) {
+            self.agenda.remove(&outdated);
+        }
     }
 
     /// Gives an agent the presence that they chose. One who leaves drains their chats first.

@@ -101,6 +101,8 @@ pub struct PresenceChange {
     pub presence: Presence,
     /// True if the agent takes chats off shift.
     pub overtime: bool,
+    /// Makes the change a pause: the agent finishes their chats, rests this long, and is available.
+    pub rest: Option<Millis>,
 }
 
 impl PresenceChange {
@@ -111,6 +113,7 @@ impl PresenceChange {
             agent: agent.clone(),
             presence,
             overtime: false,
+            rest: None,
         }
     }
 }

@@ -101,8 +101,10 @@ fn build_visit(chat: &str, arrival: i64, effort: i64) -> Visit {
 }
 
 fn play(capacity: u32, visits: Vec<Visit>, presence: &[(i64, &str, Presence)]) -> Notes {
-    let presence = presence.iter().map(|(at, agent, presence)| {
-        PresenceChange::new(START + *at * Millis::SECOND, &(*agent).into(), *presence)
+    let presence = presence.iter().map(|(at, agent, presence)| PresenceChange {
+        // In these tests, an agent who finishes their chats then rests for 20 s.
+        rest: (*presence == Presence::Finishing).then_some(Millis::from_secs(20)),
+        ..PresenceChange::new(START + *at * Millis::SECOND, &(*agent).into(), *presence)
     });
     let people = People {
         visits,
@@ -171,6 +173,19 @@ fn an_agent_finishes_their_chats_before_signing_off() {
         notes.lines[1..],
         ["50 a Completed by ben", "80 b Abandoned"]
     );
+}
+
+#[test]
+fn a_pause_starts_after_the_running_chat() {
+    let (work, pause) = (Presence::Available, Presence::Finishing);
+    for (pauses, answered_at) in [(&[10][..], 70), (&[10, 30], 90), (&[10, 60], 90)] {
+        let mut presence = vec![(0, "ben", work)];
+        presence.extend(pauses.iter().map(|at| (*at, "ben", pause)));
+        let visits = vec![build_visit("a", 0, 50), build_visit("b", 40, 50)];
+
+        let notes = play(2, visits, &presence);
+        assert_eq!(notes.lines[2], format!("{answered_at} b Answered"));
+    }
 }
 
 #[test]

@@ -79,6 +79,8 @@ fn list_languages(
                 received: metrics.received,
                 abandoned: metrics.abandoned,
                 service_level: metrics.service_level,
+                language_service_level: metrics.language_service_level,
+                translated_in_time: metrics.translated_in_time,
                 // The first minutes of the current hour say little about a whole one.
                 received_per_hour: f64::from(metrics.received)
                     / (observed / HOUR_MS as f64).max(1.0),

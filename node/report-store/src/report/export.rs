@@ -381,6 +381,12 @@ fn append_metrics(line: &mut ExportLine, m: &api::ReportMetrics) {
         "transferred_percent".to_owned(),
         round_cell(m.transfer_rate),
     ));
+    line.push(("language_visitors".to_owned(), m.language_visitors.into()));
+    let shares = [
+        ("language_service_level_percent", m.language_service_level),
+        ("translated_in_time_percent", m.translated_in_time),
+    ];
+    line.extend(shares.map(|(name, share)| (name.to_owned(), round_cell(share))));
 }
 
 fn append_duration(line: &mut ExportLine, name: &str, summary: Option<api::DurationSummary>) {

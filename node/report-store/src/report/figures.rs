@@ -182,8 +182,8 @@ fn find_first_arrival(connection: &Connection) -> rusqlite::Result<Option<i64>> 
     connection.query_row("SELECT min(at) FROM arrivals", [], |row| row.get(0))
 }
 
-/// Removes the service level and the abandonment of teams and agents. An abandoned wait belongs
-/// to none of them, so both would flatter.
+/// Removes the service levels and the abandonment of teams and agents. An abandoned wait belongs
+/// to none of them, so these figures would flatter.
 fn omit_shares_of_people(report: &mut api::GetReportResponse, filter: &api::ReportFilter) {
     let mut figures = Vec::new();
     if selects_people(filter) {
@@ -197,6 +197,8 @@ fn omit_shares_of_people(report: &mut api::GetReportResponse, filter: &api::Repo
 
     for metrics in figures.into_iter().flatten() {
         metrics.service_level = None;
+        metrics.language_service_level = None;
+        metrics.translated_in_time = None;
         metrics.abandonment = None;
     }
 }

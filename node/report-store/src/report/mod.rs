@@ -9,6 +9,7 @@ mod csv;
 mod demand;
 mod export;
 mod figures;
+mod first_answer;
 pub(crate) mod invitations;
 mod period;
 mod record;
@@ -23,6 +24,7 @@ use rusqlite::Transaction;
 
 pub use self::csv::ExportNames;
 pub use self::figures::mark_expired_days;
+pub use self::first_answer::{FirstAnswer, is_known_language};
 pub(crate) use self::record::record_events;
 pub(crate) use self::selection::select_chats;
 pub use self::tally::tally_waits;
@@ -82,6 +84,7 @@ pub(crate) const SCHEMA: &str = "
         duration INTEGER NOT NULL,
         open_duration INTEGER NOT NULL,
         own_language INTEGER, -- Null unless an agent answered a visitor with a known language.
+        first_answer INTEGER, -- Null unless this is the first wait of a visitor with a language.
         late_at INTEGER, -- An open wait is overdue after this. Null if that is not known yet.
         chat TEXT NOT NULL,
         PRIMARY KEY (at, number)

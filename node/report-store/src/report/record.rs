@@ -8,6 +8,7 @@ use meridian_proto::time::{Duration, ToMillis as _};
 use rusqlite::{OptionalExtension as _, Params, Transaction, params};
 
 use super::agent_time::{AgentStateChange, change_agent_state};
+use super::first_answer::{FirstAnswer, judge_wait, record_lost_answer, replace_awaited_answer};
 use super::strip_subtags;
 use super::topics::relabel_chat;
 
@@ -245,23 +246,25 @@ fn record_wait(
     let agent = agent.as_ref();
     let label = intern_chat_label(batch, event, &wait.language, &wait.region_id, agent)?;
 
+    let is_live = find_traits(batch, event)?.channel == WEB_CHANNEL;
+    let first_answer = judge_wait(batch.tx, &event.chat_id, wait, at, is_live)?;
+
     // A customer who was overdue before causes no second `reply_overdue` in their next line. The
     // store does not know staffed hours, so it times only the chats of the web pages.
     let is_passed_on = matches!(
         wait.cause(),
         api::WaitCause::Transfer | api::WaitCause::Requeue
     );
-    let is_timed = is_passed_on
-        && wait.result() == api::WaitResult::Unspecified
-        && find_traits(batch, event)?.channel == WEB_CHANNEL;
+    let is_timed = is_passed_on && is_live && wait.result() == api::WaitResult::Unspecified;
     execute(
         batch.tx,
         "INSERT INTO waits
-        (at, number, label, result, in_target, duration, open_duration, own_language, chat, late_at)
-        VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10)
+        (at, number, label, result, in_target, duration, open_duration, own_language, chat, late_at,
+            first_answer)
+        VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11)
         ON CONFLICT DO UPDATE
         SET label = ?3, result = ?4, in_target = ?5, duration = ?6, open_duration = ?7,
-            own_language = ?8, late_at = ?10",
+            own_language = ?8, late_at = ?10, first_answer = ?11",
         params![
             at,
             number,
@@ -272,7 +275,8 @@ fn record_wait(
             to_column(wait.open_duration),
             wait.own_language,
             event.chat_id,
-            is_timed.then(|| at + to_column(wait.target))
+            is_timed.then(|| at + to_column(wait.target)),
+            first_answer
         ],
     )
 }
@@ -289,7 +293,8 @@ fn record_overdue(batch: &mut EventBatch, event: &api::Event) -> rusqlite::Resul
         batch.tx,
         "UPDATE waits SET late_at = coalesce(late_at, at) WHERE chat = ? AND result = 0",
         [&event.chat_id],
-    )
+    )?;
+    replace_awaited_answer(batch.tx, &event.chat_id, FirstAnswer::Missed)
 }
 
 fn record_offer(
@@ -323,6 +328,10 @@ fn record_handling(
 ) -> rusqlite::Result<()> {
     let agent = handling.agent.as_ref();
     change_agent_state(batch.tx, event, agent, AgentStateChange::ReleasedChat)?;
+
+    if FirstAnswer::is_lost_by(handling) && find_traits(batch, event)?.channel == WEB_CHANNEL {
+        record_lost_answer(batch.tx, &event.chat_id)?;
+    }
 
     let label = intern_chat_label(batch, event, &handling.language, "", agent)?;
     let by_person = agent.is_some_and(|agent| !agent.bot);

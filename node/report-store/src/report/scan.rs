@@ -17,7 +17,7 @@ pub(super) struct FactTable {
 
 pub(super) const WAITS: FactTable = FactTable {
     name: "waits",
-    columns: "result, in_target, duration, open_duration, own_language, late_at",
+    columns: "result, in_target, duration, open_duration, own_language, late_at, first_answer",
     read: |row| {
         Ok(ReportFact::Wait {
             result: read_enum(row, 2)?,
@@ -26,6 +26,7 @@ pub(super) const WAITS: FactTable = FactTable {
             open_duration: row.get(5)?,
             own_language: row.get(6)?,
             late_at: row.get(7)?,
+            first_answer: row.get(8)?,
         })
     },
 };

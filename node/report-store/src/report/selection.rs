@@ -5,6 +5,7 @@ use meridian_proto::livechat::v1::{HandlingResult, OfferResult, ReportFigure, Wa
 use rusqlite::Connection;
 use rusqlite::types::Value;
 
+use super::first_answer::FirstAnswer;
 use super::period::ReportPeriod;
 use super::{REPEAT_WINDOW_MS, strip_subtags};
 use crate::{QueueScope, SqlFragment, StoreError};
@@ -119,6 +120,12 @@ fn locate_figure(figure: ReportFigure, now: i64) -> Vec<(&'static str, String)> 
         ),
         Waiting => ("waits", format!("fact.result = {open}")),
         OtherLanguage => ("waits", "NOT fact.own_language".to_owned()),
+        MissedInLanguage => locate_first_answers(&[
+            FirstAnswer::Missed,
+            FirstAnswer::Translated,
+            FirstAnswer::InOtherLanguage,
+        ]),
+        TranslatedInTime => locate_first_answers(&[FirstAnswer::Translated]),
         Handled => ("handlings", "NOT labels.bot".to_owned()),
         NextResponse => ("handlings", "fact.next_responses NOT NULL".to_owned()),
         WentQuiet => ("arrivals", "fact.went_quiet".to_owned()),
@@ -140,6 +147,12 @@ fn locate_figure(figure: ReportFigure, now: i64) -> Vec<(&'static str, String)> 
         Reviewed => ("review_scores", "TRUE".to_owned()),
     };
     vec![place]
+}
+
+fn locate_first_answers(answers: &[FirstAnswer]) -> (&'static str, String) {
+    let numbers: Vec<_> = answers.iter().map(|a| (*a as i32).to_string()).collect();
+    let condition = format!("fact.first_answer IN ({})", numbers.join(", "));
+    ("waits", condition)
 }
 
 fn locate_offers(result: OfferResult) -> (&'static str, String) {

@@ -5,6 +5,7 @@ use meridian_proto::livechat::v1::{HandlingResult, OfferResult, SurveyKind, Wait
 use meridian_proto::time::{ToMillis as _, to_duration};
 
 use super::REPEAT_WINDOW_MS;
+use super::first_answer::FirstAnswer;
 use super::selection::{BOT_HANDOVERS, BOT_LEFT};
 
 /// The quantile of the normal distribution for a 95 % range.
@@ -21,6 +22,7 @@ pub(super) enum ReportFact {
         open_duration: i64,
         own_language: Option<bool>,
         late_at: Option<i64>,
+        first_answer: Option<FirstAnswer>,
     },
     Offer(OfferResult),
     Handling {
@@ -75,6 +77,9 @@ pub(super) struct ReportTally {
     /// The answered waits with known languages, and those of them in the visitor's own.
     known_language: u32,
     own_language: u32,
+    /// The parts of `language_visitors` who were answered in time.
+    in_time_in_language: u32,
+    in_time_translated: u32,
     busy_ms: u64,
     idle_ms: u64,
     /// The busy time, counted once for each parallel chat.
@@ -100,7 +105,14 @@ impl ReportTally {
                 open_duration,
                 own_language,
                 late_at,
+                first_answer,
             } => {
+                counts.language_visitors +=
+                    u32::from(first_answer.is_some_and(FirstAnswer::is_judged));
+                self.in_time_in_language +=
+                    u32::from(first_answer == Some(FirstAnswer::InLanguage));
+                self.in_time_translated += u32::from(first_answer == Some(FirstAnswer::Translated));
+
                 counts.received += 1;
                 counts.left_unanswered += u32::from(result == WaitResult::Dismissed);
                 match result {
@@ -196,6 +208,11 @@ impl ReportTally {
 
         api::ReportMetrics {
             service_level: compute_share(counts.answered_in_target, judged),
+            language_service_level: compute_share(
+                self.in_time_in_language,
+                counts.language_visitors,
+            ),
+            translated_in_time: compute_share(self.in_time_translated, counts.language_visitors),
             abandonment: compute_share(counts.abandoned, counts.received),
             transfer_rate: compute_share(counts.transferred, counts.chats),
             own_language: compute_share(self.own_language, self.known_language),
@@ -225,6 +242,8 @@ impl ReportTally {
 }
 
 /// Returns the figures of waits for a person, as a report would count them.
+///
+/// It omits the language service level, which counts visitors by their [`FirstAnswer`].
 pub fn tally_waits<'a>(waits: impl IntoIterator<Item = &'a api::ChatWait>) -> api::ReportMetrics {
     let mut tally = ReportTally::default();
     for wait in waits {
@@ -235,6 +254,7 @@ pub fn tally_waits<'a>(waits: impl IntoIterator<Item = &'a api::ChatWait>) -> ap
             open_duration: wait.open_duration.to_millis().cast_signed(),
             own_language: wait.own_language,
             late_at: None,
+            first_answer: None,
         };
         tally.add(fact, false, 0);
     }

@@ -340,6 +340,7 @@ async fn only_a_widgets_origins_may_frame_it() {
         ("desk", "'none'"),
         ("wall", "'none'"),
         (SHOP, "https://shop.example"),
+        ("embed/unsaved/preview", "'self'"),
     ] {
         let response = website.get(&format!("/{page}")).await;
         let policy = header_text(&response, "content-security-policy");
@@ -350,6 +351,11 @@ async fn only_a_widgets_origins_may_frame_it() {
         assert!(
             policy.ends_with(&format!("frame-ancestors {ancestors}")),
             "{policy}"
+        );
+        assert_eq!(policy.contains("frame-src 'self';"), page == "desk");
+        assert_eq!(
+            policy.contains("connect-src 'none';"),
+            page.ends_with("/preview")
         );
         assert_eq!(header_text(&response, "cache-control"), "no-cache");
         let script = website

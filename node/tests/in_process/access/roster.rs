@@ -211,7 +211,41 @@ async fn a_supervisor_changes_only_their_own_people() {
     check_sick_day(&fixture).await;
     check_protection(&fixture).await;
     check_concurrent_change(&fixture).await;
+    check_warnings_and_closures(&fixture).await;
     fixture.node.stop().await;
+}
+
+async fn check_warnings_and_closures(fixture: &AuthFixture) {
+    let mut edit = holiday("typo");
+    edit.agents = vec![person("tia", &["sales"], "", "typo")];
+    edit.schedules[0].holidays.clear();
+    edit.schedules[0].week = vec![shift("09:00", "05:00")];
+    let periods = vec![ScheduleClosure {
+        from: "2099-12-24T12:00".into(),
+        to: "2099-12-25T00:00".into(),
+        reason: "Christmas Eve".into(),
+    }];
+    edit.schedules[0].closures = Some(ScheduleClosures {
+        periods: periods.clone(),
+    });
+    let warnings = fixture.edit(edit.clone()).await.unwrap().warnings;
+    assert_eq!(warnings[0].suggestion, "09:00-17:00");
+
+    // A client that knows no closures keeps them, and the known shift warns no more.
+    edit.schedules[0].closures = None;
+    edit.schedules[0].name = "Long".into();
+    assert_eq!(fixture.edit(edit).await.unwrap().warnings, []);
+    let schedules = fixture.read_configuration(OPERATOR).await.schedules;
+    let mut schedule = schedules.into_iter().find(|s| s.id == "typo").unwrap();
+    assert_eq!(schedule.closures, periods);
+
+    schedule.id = "copy".into();
+    let put = Configuration {
+        schedules: vec![schedule],
+        ..Default::default()
+    };
+    let applied = fixture.apply_file(put, false).await.unwrap();
+    assert_eq!(applied.warnings[0].kind(), WarningKind::LongShift);
 }
 
 async fn check_reads(fixture: &AuthFixture) {

@@ -1,12 +1,13 @@
 //! `meridian schedules import`.
 
+use std::collections::BTreeSet;
+
 use clap::Args;
 use jiff::civil::Date;
 use meridian_calendar::HORIZON_DAYS_MAX;
-use meridian_calendar::ical::IcalImport;
 use meridian_proto::livechat::v1 as api;
 
-use super::ScheduleArgs;
+use super::{LoadedSchedule, ScheduleArgs};
 use crate::config_file::{ConfigFile, ConfigYaml};
 use crate::error::CliError;
 use crate::output::{Output, encode_yaml, pluralize, printable};
@@ -22,40 +23,39 @@ pub struct ImportCommand {
     days: u32,
 }
 
-/// Prints the schedule with the calendar's holidays.
+/// Prints the schedule with the chosen days of the calendar.
 ///
 /// # Errors
 /// Fails if either file or the resulting schedule is invalid.
 pub(super) fn run(output: &Output, command: &ImportCommand) -> Result<(), CliError> {
     let loaded = command.source.load_schedule(command.days, output)?;
-    let hours = &loaded.hours;
-    let schedule = api::Schedule {
-        holidays: hours.plan.holidays.iter().map(Date::to_string).collect(),
-        ..loaded.given
-    };
+    let dates = loaded.chosen.iter().flat_map(|entry| entry.period.dates());
+    let dates: BTreeSet<Date> = dates.copied().collect();
+    let closures = loaded.chosen.iter().filter(|e| e.period.dates().is_empty());
 
     let document = ConfigYaml::from(api::Configuration {
-        schedules: vec![schedule],
+        schedules: vec![loaded.schedule.clone()],
         ..Default::default()
     });
-    let text = holiday_comments(&loaded.imported) + &encode_yaml(&document)?;
+    let text = holiday_comments(&loaded, &dates) + &encode_yaml(&document)?;
     // Validate the result as `apply` would.
     ConfigFile::parse("the schedule", &text)?;
 
     output.print_note(&format!(
-        "{}, {} from {} on: {}",
-        command.source.holidays.path.as_deref().unwrap_or_default(),
+        "{}, {} from {} on: {}, {}",
+        command.source.calendar.path.as_deref().unwrap_or_default(),
         pluralize(command.days as usize, "day"),
         loaded.from,
-        pluralize(loaded.imported.dates.len(), "holiday"),
+        pluralize(dates.len(), "holiday"),
+        pluralize(closures.count(), "closure"),
     ));
     output.print_document(&document, || text)
 }
 
 /// Returns the holiday names as YAML comments, since the configuration has no field for them.
-fn holiday_comments(imported: &IcalImport) -> String {
-    let names = imported.dates.iter();
-    let lines = names.map(|(date, name)| format!("# {date} {name}"));
+fn holiday_comments(loaded: &LoadedSchedule, dates: &BTreeSet<Date>) -> String {
+    let dates = dates.iter();
+    let lines = dates.map(|date| format!("# {date} {}", loaded.name_holiday(*date)));
     // A line break in a name must not end its comment.
     lines.map(|l| printable(l.trim_end()) + "\n").collect()
 }

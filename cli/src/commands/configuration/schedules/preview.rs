@@ -76,8 +76,8 @@ pub(super) fn run(output: &Output, command: &PreviewCommand) -> Result<(), CliEr
         .map_err(CliError::from_error)?;
 
     let preview = Preview {
-        schedule: loaded.given.id.clone(),
-        time_zone: loaded.given.time_zone.clone(),
+        schedule: loaded.schedule.id.clone(),
+        time_zone: loaded.schedule.time_zone.clone(),
         zone_data: zone_data_version(),
         days: build_days(&loaded, &days)?,
         weeks: weekly_totals(&days),
@@ -121,9 +121,9 @@ fn weekly_totals(days: &[CalendarDay]) -> Vec<WeekTotal> {
 
 fn format_note(loaded: &LoadedSchedule, date: Date, note: &DayNote) -> String {
     match note {
-        DayNote::Holiday => match loaded.imported.dates.iter().find(|(day, _)| *day == date) {
-            Some((_, name)) if !name.is_empty() => format!("holiday: {name}"),
-            _ => "holiday".to_owned(),
+        DayNote::Holiday => match loaded.name_holiday(date).as_str() {
+            "" => "holiday".to_owned(),
+            name => format!("holiday: {name}"),
         },
         DayNote::Exception => match loaded.hours.plan.exceptions.get(&date) {
             Some(hours) if hours.is_empty() => "closed on this date".to_owned(),

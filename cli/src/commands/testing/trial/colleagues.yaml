@@ -12,7 +12,7 @@ agents:
     region: dublin
     schedule: dublin
     queues: [support]
-    capacity: 3
+    capacity: 2
     languages: [{language: de, level: native}, {language: en, level: fluent}]
   - id: niamh
     name: Niamh Byrne
@@ -26,12 +26,12 @@ agents:
     region: denver
     schedule: denver
     queues: [support]
-    capacity: 3
+    capacity: 2
     languages: [{language: en, level: native}]
   - id: yuki
     name: Yuki Mori
     region: singapore
     schedule: singapore
     queues: [support]
-    capacity: 3
+    capacity: 2
     languages: [{language: ja, level: native}, {language: en, level: fluent}]

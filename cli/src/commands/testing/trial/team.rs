@@ -73,6 +73,16 @@ pub struct TrialTeam {
 }
 
 impl TrialTeam {
+    /// Returns the team of a trial that is set up in the browser.
+    pub fn empty() -> Self {
+        Self {
+            agent: None,
+            supervisor: choose_supervisor(&api::Configuration::default()).to_owned(),
+            widget: None,
+            bot_widget: None,
+        }
+    }
+
     /// Applies the file, or the example on a node without configuration. Notes what is lacking.
     ///
     /// Keeps `previous_agent` at the desk if possible.

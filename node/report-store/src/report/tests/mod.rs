@@ -1,6 +1,7 @@
 //! Checks reports against figures that were computed by hand.
 
 mod call_records;
+mod first_answers;
 mod replies;
 mod script;
 mod spreadsheets;

@@ -1,5 +1,7 @@
 //! Decides which objects a supervisor may change, by the queues that each one affects.
 
+pub(super) mod overflow;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_admission::access::Principal;
@@ -12,11 +14,14 @@ use meridian_roster::teams::list_break_schedules;
 use meridian_rpc::status::permission_denied;
 use tonic::Status;
 
+use self::overflow::OverflowMap;
+
 /// The queues that a caller supervises.
 pub(super) struct RosterScope {
     pub(super) queues: BTreeSet<String>,
     /// True if the caller supervises every queue.
     pub(super) is_total: bool,
+    pub(super) is_operator: bool,
 }
 
 impl RosterScope {
@@ -25,6 +30,7 @@ impl RosterScope {
 
         Self {
             is_total: principal.queues.is_empty() && queues.len() == state.queues().len(),
+            is_operator: principal.role == AccessRole::Operator,
             queues,
         }
     }
@@ -41,6 +47,14 @@ impl RosterScope {
         reply.queues.is_empty() || reply.queues.iter().any(|queue| self.queues.contains(queue))
     }
 
+    /// Returns the schedules that the caller cannot change, because they move restricted chats.
+    pub(super) fn list_guarded_schedules(&self, configuration: &Configuration) -> BTreeSet<String> {
+        if self.is_operator {
+            return BTreeSet::new();
+        }
+        OverflowMap::of(&configuration.queues).list_guarded_schedules(&configuration.queues)
+    }
+
     /// Checks every changed object, as it is `before` and `after` the change.
     ///
     /// # Errors
@@ -53,10 +67,17 @@ impl RosterScope {
     ) -> Result<(), Status> {
         let old = ReachMap::of(before);
         let new = ReachMap::of(after);
+        let guarded = self.list_guarded_schedules(before);
 
         for ObjectChange { kind, id, .. } in changes {
             if let Some(reach) = old.get(kind, id) {
                 self.require(kind, id, reach)?;
+            }
+            if kind == "schedule" && guarded.contains(id) {
+                return Err(permission_denied(format!(
+                    "schedule '{id}' decides when chats overflow into or out of a restricted \
+                     queue; ask an operator"
+                )));
             }
             // A schedule or a team affects nobody until it is used.
             let may_be_unused = kind == "schedule" || kind == "team";
@@ -99,7 +120,7 @@ impl RosterScope {
 }
 
 /// Returns the ids of the agents whom the principal may change.
-pub(crate) fn list_managed_agents(principal: &Principal, state: &State) -> BTreeSet<String> {
+pub(super) fn list_managed_agents(principal: &Principal, state: &State) -> BTreeSet<String> {
     let reach = ReachMap::of(&configuration_to_api(state));
     let scope = RosterScope::of(state, principal);
 
@@ -138,7 +159,7 @@ pub(super) fn protect_supervisors(
 /// The ids of the queues that an object affects.
 pub(super) type Reach = BTreeSet<String>;
 
-/// The reach of each agent, team, schedule, absence and saved reply of a configuration.
+/// The reach of the objects of a configuration. The workspace, topics and regions have none.
 pub(super) struct ReachMap(BTreeMap<&'static str, BTreeMap<String, Reach>>);
 
 impl ReachMap {
@@ -167,7 +188,17 @@ impl ReachMap {
             }
         }
         for queue in &configuration.queues {
+            map.extend("queue", &queue.id, [&queue.id]);
             map.extend("schedule", &queue.schedule, [&queue.id]);
+        }
+        if let Some(workspace) = &configuration.workspace {
+            for widget in &workspace.widgets {
+                map.extend("widget", &widget.id, &widget.queues);
+            }
+            for support in &workspace.support_addresses {
+                let queues = support.topic_queues.iter().chain([&support.queue]);
+                map.extend("support_address", &support.address, queues);
+            }
         }
         // A region's hours decide when its agents get chats first.
         for region in &configuration.regions {

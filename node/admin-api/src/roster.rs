@@ -1,41 +1,32 @@
 //! The roster service: supervisors read and change the people within their queues.
 
-mod scope;
-
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use meridian_admission::access::Principal;
 use meridian_admission::access::redaction::redact_workspace;
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{audit_actor, origin_of, principal_of, request_key};
-use meridian_core::command::{Command, ConfigChange};
-use meridian_core::ids::Actor;
-use meridian_core::model::Span;
+use meridian_core::command::Command;
 use meridian_core::state::State;
 use meridian_engine::context::NodeContext;
-use meridian_engine::convert::api::{HORIZON_DAYS_LEFT, configuration_to_api};
+use meridian_engine::convert::api::configuration_to_api;
 use meridian_engine::driver::Driver;
 use meridian_identity::credentials::AccessRole;
 use meridian_proto::livechat::v1::roster_service_server::{RosterService, RosterServiceServer};
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::{ToMillis as _, to_timestamp};
-use meridian_roster::RosterError;
-use meridian_roster::coverage::Schedules;
-use meridian_roster::opened_gaps::{StaffPlan, find_opened_gaps};
 use meridian_roster::teams::list_break_schedules;
-use meridian_rpc::status::{StatusReason, invalid, reject_status, status_with_reason};
-use meridian_runtime::blocking::spawn_blocking;
+use meridian_roster::warnings::list_warnings;
+use meridian_rpc::status::reject_status;
 use meridian_time::{Millis, UtcTime};
 use tonic::{Request, Response, Status};
 
-pub(super) use self::scope::list_managed_agents;
-use self::scope::{ReachMap, RosterScope, protect_supervisors};
+use crate::calendar;
+use crate::desk_change::DeskChange;
 use crate::desk_edits::name_object;
-use crate::plan::ApplyPlan;
+use crate::scope::{ReachMap, RosterScope};
 
-/// Maximum number of gaps in a response.
-const GAPS_MAX: usize = 100;
 /// Time after its end for which an absence is still listed.
 const ABSENCE_LISTED_MS: Millis = Millis::from_days(30);
 
@@ -43,6 +34,7 @@ const ABSENCE_LISTED_MS: Millis = Millis::from_days(30);
 pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
     let handler = RosterHandler {
         driver: context.driver.clone(),
+        calendar_turn: Arc::default(),
     };
     registry.add_service(RosterServiceServer::new(handler));
 }
@@ -50,6 +42,8 @@ pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
 /// Implements `RosterService`.
 pub struct RosterHandler {
     driver: Arc<Driver>,
+    /// Lets the node read one calendar at a time.
+    calendar_turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl RosterService for RosterHandler {
@@ -93,17 +87,18 @@ impl RosterService for RosterHandler {
                     .map_err(|r| reject_status(&r))?;
                 return Ok(Response::new(response));
             }
-            RosterEdit::from_request(&state, &principal, &request, &actor, now)?
+
+            let apply = build_apply_request(&state, &request);
+            let mut edit = DeskChange::from_request(&state, &principal, &apply, now)?;
+            edit.plan.record_desk_edits(&state, &apply, &actor, now);
+            edit
         };
+        edit.plan.check_size()?;
         response.changes.clone_from(&edit.plan.diff);
+        response.warnings = list_warnings(&edit.plan.before, &edit.after, now);
 
         if request.dry_run {
-            let gaps = spawn_blocking(move || edit.find_gaps(now)).await;
-            let gaps =
-                gaps.map_err(|e| status_with_reason(StatusReason::Internal, e.to_string()))?;
-            response.gaps = gaps.map_err(|e| invalid(&e.field, &e.problem))?;
-            response.gap_count = response.gaps.len() as u32;
-            response.gaps.truncate(GAPS_MAX);
+            (response.gaps, response.gap_count) = edit.find_gaps(now).await?;
         } else if edit.plan.has_changes {
             // The plan names its version, so the core rejects it if the checks above are outdated.
             let command = Command::Configure(edit.plan.changes);
@@ -111,6 +106,15 @@ impl RosterService for RosterHandler {
             response.version = request.if_version + 1;
         }
         Ok(Response::new(response))
+    }
+
+    async fn list_calendar_days(
+        &self,
+        request: Request<ListCalendarDaysRequest>,
+    ) -> Result<Response<ListCalendarDaysResponse>, Status> {
+        let turn = self.calendar_turn.clone();
+        let listed = calendar::list_days(turn, request.into_inner(), self.driver.now());
+        Ok(Response::new(listed.await?))
     }
 }
 
@@ -169,11 +173,13 @@ fn build_roster(state: &State, principal: &Principal, now: UtcTime) -> GetRoster
             || is_unused(&s.id)
     });
 
+    let guarded = scope.list_guarded_schedules(&all);
     let mut read_only = Vec::new();
     for schedule in &mut all.schedules {
         // A rota from another tool has no weekly shifts to edit.
         let is_rota = !std::mem::take(&mut schedule.spans).is_empty();
-        if is_rota || copies.contains(&schedule.id) || !is_editable("schedule", &schedule.id) {
+        let is_locked = copies.contains(&schedule.id) || guarded.contains(&schedule.id);
+        if is_rota || is_locked || !is_editable("schedule", &schedule.id) {
             read_only.push(name_object("schedule", &schedule.id));
         }
     }
@@ -204,78 +210,17 @@ fn build_roster(state: &State, principal: &Principal, now: UtcTime) -> GetRoster
     }
 }
 
-/// An `EditRoster` request that is valid and permitted.
-struct RosterEdit {
-    plan: ApplyPlan,
-    after: Configuration,
-    /// The resolved schedules before the change; empty unless the request is a dry run.
-    schedules: Schedules,
-    scope: RosterScope,
-}
-
-impl RosterEdit {
-    fn from_request(
-        state: &State,
-        principal: &Principal,
-        request: &EditRosterRequest,
-        actor: &Actor,
-        now: UtcTime,
-    ) -> Result<Self, Status> {
-        let apply = build_apply_request(state, request);
-        let mut plan = ApplyPlan::from_request(state, &apply, now)?;
-        let after = build_result(&plan);
-
-        let scope = RosterScope::of(state, principal);
-        scope.check_changes(&plan.diff, &plan.before, &after)?;
-        protect_supervisors(state, principal, &plan.diff)?;
-        plan.record_desk_edits(state, &apply.put.unwrap_or_default(), actor, now);
-        plan.check_size()?;
-
-        let schedules = state.schedules().values().filter(|_| request.dry_run);
-        Ok(Self {
-            plan,
-            after,
-            schedules: schedules.map(|s| (s.id.to_string(), s.clone())).collect(),
-            scope,
-        })
-    }
-
-    /// Returns the gaps that the change opens in the caller's queues.
-    fn find_gaps(self, now: UtcTime) -> Result<Vec<OpenedGap>, RosterError> {
-        let mut changed = self.schedules.clone();
-        for change in self.plan.changes {
-            if let ConfigChange::PutSchedule(schedule) = change {
-                changed.insert(schedule.id.to_string(), schedule);
-            }
-        }
-
-        // Nothing is known beyond the earliest horizon.
-        let latest = now + Millis::from_days(HORIZON_DAYS_LEFT.into());
-        let horizons = self
-            .schedules
-            .values()
-            .chain(changed.values())
-            .map(|s| s.horizon);
-        let window = Span {
-            start: now,
-            end: horizons.fold(latest, UtcTime::min).max(now),
-        };
-
-        let mut queues = self.after.queues.clone();
-        queues.retain(|queue| self.scope.queues.contains(&queue.id));
-        let before = StaffPlan::new(self.plan.before, self.schedules)?;
-        find_opened_gaps(
-            &before,
-            &StaffPlan::new(self.after, changed)?,
-            &queues,
-            window,
-        )
-    }
-}
-
 fn build_apply_request(state: &State, request: &EditRosterRequest) -> ApplyConfigurationRequest {
     let schedules = request.schedules.iter().map(|hours| {
-        let stored = state.schedules().get(&hours.id.as_str().into());
+        let mut ids = [&hours.id, &hours.copy_of].into_iter();
+        let stored = ids.find_map(|id| state.schedules().get(&id.as_str().into()));
+        let mut stored = stored
+            .map(meridian_engine::convert::api::schedule_to_api)
+            .unwrap_or_default();
+        if let Some(closures) = &hours.closures {
+            stored.closures.clone_from(&closures.periods);
+        }
+
         Schedule {
             id: hours.id.clone(),
             name: hours.name.clone(),
@@ -284,8 +229,6 @@ fn build_apply_request(state: &State, request: &EditRosterRequest) -> ApplyConfi
             breaks: hours.breaks.clone(),
             holidays: hours.holidays.clone(),
             ..stored
-                .map(meridian_engine::convert::api::schedule_to_api)
-                .unwrap_or_default()
         }
     });
 
@@ -302,57 +245,7 @@ fn build_apply_request(state: &State, request: &EditRosterRequest) -> ApplyConfi
         remove_absences: request.remove_absences.clone(),
         remove_saved_replies: request.remove_saved_replies.clone(),
         if_version: Some(request.if_version),
+        dry_run: request.dry_run,
         ..Default::default()
     }
-}
-
-/// Returns the configuration after a plan that changes no workspace, region or queue.
-fn build_result(plan: &ApplyPlan) -> Configuration {
-    let ApplyPlan {
-        before,
-        wanted,
-        diff,
-        ..
-    } = plan;
-    Configuration {
-        workspace: None,
-        regions: before.regions.clone(),
-        queues: before.queues.clone(),
-        schedules: overlay(
-            "schedule",
-            &before.schedules,
-            &wanted.schedules,
-            diff,
-            |o| &o.id,
-        ),
-        teams: overlay("team", &before.teams, &wanted.teams, diff, |o| &o.id),
-        agents: overlay("agent", &before.agents, &wanted.agents, diff, |o| &o.id),
-        absences: overlay("absence", &before.absences, &wanted.absences, diff, |o| {
-            &o.id
-        }),
-        saved_replies: overlay(
-            "saved_reply",
-            &before.saved_replies,
-            &wanted.saved_replies,
-            diff,
-            |o| &o.id,
-        ),
-    }
-}
-
-fn overlay<T: Clone>(
-    kind: &str,
-    stored: &[T],
-    put: &[T],
-    changes: &[ObjectChange],
-    id: fn(&T) -> &String,
-) -> Vec<T> {
-    let mut objects: BTreeMap<_, _> = stored.iter().chain(put).map(|o| (id(o), o)).collect();
-    for change in changes
-        .iter()
-        .filter(|c| c.kind == kind && c.change() == ChangeKind::Removed)
-    {
-        objects.remove(&change.id);
-    }
-    objects.into_values().cloned().collect()
 }

@@ -1,0 +1,309 @@
+//! Needed against scheduled speakers, and the proposal of `meridian plan`.
+
+use std::collections::BTreeSet;
+
+use jiff::Timestamp;
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::time::ToMillis as _;
+
+use crate::output::{DisplayClock, Output, pluralize, printable};
+use crate::time::format_rough;
+
+const WEEKDAYS: [&str; 7] = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
+const HOURS_PER_WEEK: i64 = 168;
+const HOUR_MS: i64 = 3_600_000;
+/// A smaller need is no reason to show an hour without staff.
+const NEEDED_MIN: f64 = 0.05;
+
+/// One hour of the week, in the reader's time zone.
+#[derive(Clone, Copy)]
+struct LocalHour {
+    /// The position in [`WEEKDAYS`].
+    day: usize,
+    hour: usize,
+}
+
+/// Renders the chart of speakers, the proposal, and the shortages that it leaves.
+pub(super) fn render_staffing(
+    staffing: &api::Staffing,
+    clock: &DisplayClock,
+    output: &Output,
+) -> String {
+    let hours = list_local_hours(staffing, clock);
+    let mut parts = vec![
+        render_chart(staffing, &hours, output),
+        render_proposal(staffing),
+    ];
+
+    if !staffing.shortages.is_empty() {
+        let shortages = staffing.shortages.iter();
+        let lines = Vec::from_iter(shortages.map(|s| describe_shortage(s, &hours)));
+        parts.push(format!("Still short, in your time:\n{}", lines.join("\n")));
+    }
+    parts.join("\n\n")
+}
+
+fn list_local_hours(staffing: &api::Staffing, clock: &DisplayClock) -> Vec<LocalHour> {
+    let start = staffing.week_starts_at.to_millis();
+    let hours = (0..HOURS_PER_WEEK).filter_map(|number| {
+        let at = Timestamp::from_millisecond(start + number * HOUR_MS).ok()?;
+        let local = at.to_zoned_datetime(clock.time_zone.clone());
+        Some(LocalHour {
+            day: local.weekday().to_monday_zero_offset() as usize,
+            hour: local.hour() as usize,
+        })
+    });
+    hours.collect()
+}
+
+/// Renders one row for each language. A wide chart has one for each of its days.
+fn render_chart(staffing: &api::Staffing, hours: &[LocalHour], output: &Output) -> String {
+    let days = if output.wide {
+        "on each day"
+    } else {
+        "on an average day (-o wide shows each day)"
+    };
+    let scale = String::from_iter((0..24).map(|hour| format!("  {hour:02}")));
+    let mut lines = vec![
+        format!("Speakers scheduled minus needed, by the hour of your time, {days}:"),
+        format!("{:8}{scale}", ""),
+    ];
+
+    for language in &staffing.languages {
+        let name = printable(&language.language);
+        if output.wide {
+            for (day, weekday) in WEEKDAYS.iter().enumerate() {
+                let cells = render_row(language, hours, Some(day), output);
+                lines.push(format!("{name:4}{weekday:4}{cells}"));
+            }
+        } else {
+            let cells = render_row(language, hours, None, output);
+            lines.push(format!("{name:8}{cells}"));
+        }
+    }
+    lines.join("\n")
+}
+
+/// Renders the 24 hours of one day, or of the mean of all days. Shortages are red.
+fn render_row(
+    language: &api::LanguageStaffing,
+    hours: &[LocalHour],
+    day: Option<usize>,
+    output: &Output,
+) -> String {
+    let mut surpluses: [Vec<f64>; 24] = Default::default();
+    let speakers = language.scheduled.iter().zip(&language.needed);
+    for (local, (scheduled, needed)) in hours.iter().zip(speakers) {
+        let is_relevant = *scheduled > 0.0 || *needed >= NEEDED_MIN;
+        if is_relevant && day.is_none_or(|day| day == local.day) {
+            surpluses[local.hour].push(scheduled - needed);
+        }
+    }
+
+    let cells = surpluses.iter().map(|days| {
+        let mean = days.iter().sum::<f64>() / days.len().max(1) as f64;
+        match mean.round() as i64 {
+            _ if days.is_empty() => "   .".to_owned(),
+            0 => "   0".to_owned(),
+            short @ ..0 => output.paint.error(&format!("{short:4}")),
+            spare => format!("{spare:+4}"),
+        }
+    });
+    cells.collect()
+}
+
+fn render_proposal(staffing: &api::Staffing) -> String {
+    let goal = match staffing.target.to_millis() {
+        0 => format!("{} % in time", staffing.goal),
+        target => format!("{} % within {}", staffing.goal, format_rough(target)),
+    };
+    let mut lines = vec![match (staffing.changes.len(), staffing.reaches_goal) {
+        (0, true) => format!("Your shifts reach {goal}. Nothing needs to change."),
+        (0, false) => format!("Your shifts miss {goal}, and no change within your limits helps."),
+        (_, true) => format!("This proposal reaches {goal}:"),
+        (_, false) => format!("This proposal helps, but misses {goal}:"),
+    }];
+
+    for (number, change) in (1..).zip(&staffing.changes) {
+        let office = staffing.offices.iter().find(|office| {
+            let limits = office.limits.as_ref();
+            !office.name.is_empty() && limits.is_some_and(|l| l.region_id == change.region_id)
+        });
+        let name = office.map_or(&change.region_id, |office| &office.name);
+        lines.push(format!(
+            "{number}. {}",
+            describe_staffing_change(change, name)
+        ));
+    }
+    lines.join("\n")
+}
+
+/// Describes a change in one sentence, with the local times of its office.
+pub fn describe_staffing_change(change: &api::StaffingChange, office: &str) -> String {
+    let after = change.after.clone().unwrap_or_default();
+    let days = WEEKDAYS.map(|name| after.days.iter().any(|d| d.eq_ignore_ascii_case(name)));
+    let days = format_days(days);
+    let hours = format!("{}-{}", after.from, after.to);
+
+    let sentence = match &change.before {
+        Some(before) => {
+            let names = Vec::from_iter(change.people.iter().map(|person| person.name.as_str()));
+            format!(
+                "{office}: move {} from {}-{} to {hours}, {days}.",
+                names.join(", "),
+                before.from,
+                before.to
+            )
+        }
+        None => format!(
+            "{office}: add {} of {} for {hours}, {days} (+{:.0} hours a week).",
+            pluralize(change.added as usize, "speaker"),
+            change.languages.join(" and "),
+            change.extra_hours
+        ),
+    };
+    printable(&sentence)
+}
+
+fn describe_shortage(shortage: &api::Shortage, hours: &[LocalHour]) -> String {
+    let mut days = [false; 7];
+    let mut times = BTreeSet::new();
+    for local in shortage.hours.iter().filter_map(|h| hours.get(*h as usize)) {
+        days[local.day] = true;
+        times.insert(local.hour);
+    }
+
+    let runs = find_runs(times).into_iter();
+    let times =
+        Vec::from_iter(runs.map(|(first, last)| format!("{first:02}:00-{:02}:00", last + 1)));
+    format!(
+        "- {}, {} {}: up to {:.1} speakers, for {:.0} chats",
+        printable(&shortage.language),
+        format_days(days),
+        times.join(", "),
+        shortage.missing,
+        shortage.chats
+    )
+}
+
+/// Formats the chosen weekdays, such as `Mon-Wed, Sat`.
+fn format_days(chosen: [bool; 7]) -> String {
+    let runs = find_runs((0..7).filter(|day| chosen[*day])).into_iter();
+    let texts = runs.map(|(first, last)| {
+        if first == last {
+            WEEKDAYS[first].to_owned()
+        } else {
+            format!("{}-{}", WEEKDAYS[first], WEEKDAYS[last])
+        }
+    });
+    Vec::from_iter(texts).join(", ")
+}
+
+/// Returns the first and the last of each run of consecutive numbers.
+fn find_runs(ascending: impl IntoIterator<Item = usize>) -> Vec<(usize, usize)> {
+    let mut runs: Vec<(usize, usize)> = Vec::new();
+    for number in ascending {
+        match runs.last_mut() {
+            Some((_, last)) if *last + 1 == number => *last = number,
+            _ => runs.push((number, number)),
+        }
+    }
+    runs
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::tz::TimeZoneDatabase;
+    use meridian_proto::time::{to_duration, to_timestamp};
+
+    use super::*;
+    use crate::output::{ColorMode, OutputMode};
+
+    /// Monday, 16 November 2026, at 00:00 UTC.
+    const MONDAY_MS: i64 = 1_794_787_200_000;
+
+    fn build_shift(from: &str, to: &str) -> Option<api::WeeklyShift> {
+        Some(api::WeeklyShift {
+            days: ["mon", "tue", "wed", "sat"].map(String::from).into(),
+            from: from.into(),
+            to: to.into(),
+        })
+    }
+
+    fn build_staffing() -> api::Staffing {
+        let mut german = api::LanguageStaffing {
+            language: "de".into(),
+            needed: vec![0.0; 168],
+            scheduled: vec![0.0; 168],
+            ..Default::default()
+        };
+        german.scheduled[0] = 2.0;
+        german.needed[1] = 1.0;
+        german.needed[25] = 3.0;
+
+        let moved = api::StaffingChange {
+            region_id: "eu".into(),
+            people: vec![api::StaffingPerson {
+                agent_id: "a1".into(),
+                name: "Ana".into(),
+            }],
+            before: build_shift("08:00", "16:00"),
+            after: build_shift("10:00", "18:00"),
+            ..Default::default()
+        };
+        let added = api::StaffingChange {
+            region_id: "eu".into(),
+            added: 2,
+            languages: vec!["de".into()],
+            after: build_shift("12:00", "20:00"),
+            extra_hours: 64.0,
+            ..Default::default()
+        };
+
+        api::Staffing {
+            week_starts_at: to_timestamp(MONDAY_MS),
+            languages: vec![german],
+            offices: vec![api::StaffingOffice {
+                limits: Some(api::OfficeLimits {
+                    region_id: "eu".into(),
+                    ..Default::default()
+                }),
+                name: "Lisbon".into(),
+                ..Default::default()
+            }],
+            changes: vec![moved, added],
+            shortages: vec![api::Shortage {
+                language: "de".into(),
+                hours: vec![1, 25],
+                missing: 1.5,
+                chats: 12.0,
+            }],
+            goal: 80,
+            target: to_duration(30_000_u64),
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn shows_the_readers_hours_and_a_proposal_with_names() {
+        let clock = DisplayClock {
+            now_ms: MONDAY_MS,
+            time_zone: TimeZoneDatabase::bundled().get("Europe/Berlin").unwrap(),
+        };
+        let output = Output::new(OutputMode::Table, ColorMode::Never, false);
+
+        let text = render_staffing(&build_staffing(), &clock, &output);
+
+        let lines = Vec::from_iter(text.lines());
+        assert!(lines[2].starts_with("de         .  +2  -2   ."), "{text}");
+        let advice = [
+            "This proposal helps, but misses 80 % within 30s:",
+            "1. Lisbon: move Ana from 08:00-16:00 to 10:00-18:00, Mon-Wed, Sat.",
+            "2. Lisbon: add 2 speakers of de for 12:00-20:00, Mon-Wed, Sat (+64 hours a week).",
+            "",
+            "Still short, in your time:",
+            "- de, Mon-Tue 02:00-03:00: up to 1.5 speakers, for 12 chats",
+        ];
+        assert_eq!(lines[4..], advice);
+    }
+}
