@@ -22,7 +22,7 @@ const SNIPPET_FILES = [
   "cli/src/commands/testing/trial/bot.html",
   "cli/src/commands/testing/trial/website.html",
   "docs/start/quickstart.md",
-  "docs/start/your-team.md",
+  "node/pages/manage/settings/widget/snippet.js",
 ];
 
 describe("the widget's guide", () => {

@@ -186,8 +186,23 @@ describe("the layout", () => {
         await tour.check(page, `${name}-tab-${index}`);
       }
     }
-    for (const name of ["now", "inbox", "reports", "quality", "people"])
+    for (const name of ["now", "inbox", "reports", "quality", "staffing", "people"])
       assert.ok(names.includes(name), `${name} is not among ${names}`);
+
+    for (const section of [
+      "queues",
+      "hours",
+      "widget",
+      "invitations",
+      "email",
+      "topics",
+      "history",
+    ]) {
+      await page.goto(`${trial.endpoint}/desk#/settings?section=${section}`);
+      await page.locator(".settings-rows").waitFor();
+      // The forms do not grow with a wide screen.
+      await tour.check(page, `settings-${section}`, undefined, SCREENS.slice(0, 2));
+    }
 
     for (const address of ["people", "people?tab=schedules", "answers"]) {
       await page.goto(`${trial.endpoint}/desk#/${address}`);

@@ -131,6 +131,42 @@ describe("the team editor", () => {
     const { agents, absences } = await read();
     assert.deepEqual([agents[0].capacity, absences.length], [2, 1]);
   });
+
+  it("adds many people, skips the known ones, and renews their links", async (test) => {
+    await office.cluster.apply(FILE);
+    const desk = await office.signIn(test, "sara", { role: "supervisor" });
+    const { page, dialog } = desk;
+    const pasted = dialog.getByLabel("Names and email addresses");
+    const lines = ["Ren Ito", "Aiko, aiko@a.example", "佐藤 愛子", "A. Iko <AIKO@a.example>"];
+    await desk.click("People");
+    await desk.click("Add several people");
+
+    await pasted.fill([...lines, "Kim, kim@a"].join("\n"));
+    await dialog.getByLabel("Team").selectOption("tokyo");
+    await desk.click("Save");
+    await dialog.getByRole("alert").getByText("kim@a").waitFor();
+    await pasted.fill(lines.join("\n"));
+    await inspect(page, "people-many");
+    await desk.click("Save");
+    await desk.waitForText("Done: 2 of 2", dialog);
+    await inspect(page, "people-links");
+    await desk.press("Escape");
+
+    const { configuration } = await office.cluster.call("AdminService/GetConfiguration");
+    const names = configuration.agents.map(({ id, name, team }) => `${id} ${name} ${team}`);
+    assert.deepEqual(names.slice(0, 3), [
+      "agent 佐藤 愛子 tokyo",
+      "aiko Aiko Sato tokyo",
+      "aiko.2 Aiko tokyo",
+    ]);
+    assert.equal(names.length, 5);
+
+    await desk.click("Sign-in links");
+    await dialog.getByLabel("佐藤 愛子").uncheck();
+    await desk.click("Create links");
+    await desk.waitForText("Done: 1 of 1", dialog);
+    await dialog.getByRole("button", { name: "Copy the link for Aiko" }).waitFor();
+  });
 });
 
 describe("the example team", () => {
@@ -269,6 +305,7 @@ describe("the example team", () => {
     await findText(desk, "Name").fill("Late shift");
     await findList(desk, "Time zone").selectOption("Europe/Oslo");
     await desk.click("Add a shift");
+    await dialog.locator(".entry").last().getByLabel("Fri").check();
     await desk.click("Save");
     await desk.waitForText("overlaps another", dialog.locator(".entry").last());
     await inspect(page, "people-schedule");

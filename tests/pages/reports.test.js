@@ -109,7 +109,8 @@ describe("the manager's pages", () => {
     await page.getByRole("link", { name: "Received 26", exact: true }).waitFor();
     await desk.waitForText("too little history to compare");
     assert.equal(await page.getByText("Period before").count(), 0);
-    await page.getByRole("link", { name: "Service level 7.7%" }).waitFor();
+    await page.getByRole("link", { name: "Service level 7.7%", exact: true }).waitFor();
+    await page.getByRole("link", { name: "Language service level 7.7%" }).waitFor();
     await page.getByRole("rowheader", { name: "Japanese Received: 24 ▲ No speaker: 24" }).waitFor();
     await inspect(page, "reports");
 
@@ -124,6 +125,10 @@ describe("the manager's pages", () => {
     await page.getByRole("link", { name: /^German · 1[23]:00 · Received per hour: [1-9]/ }).click();
     await waitForHits(page, ["Wo ist die Rechnung?"]);
     await page.goBack();
+
+    await page.getByRole("tab", { name: "Languages" }).click();
+    await page.locator(".groups").getByRole("rowheader", { name: "German" }).waitFor();
+    await page.getByRole("tab", { name: "Service" }).click();
 
     await page.getByLabel("Period").selectOption("Today");
     await page.getByLabel("Group by").selectOption("Language");

@@ -7,6 +7,7 @@ import { spec } from "node:test/reporters";
 const LONGEST = [
   "week",
   "layout",
+  "plan",
   "proxy",
   "faults",
   "failover",

@@ -33,6 +33,26 @@ test("vendored files equal their packages", () => {
   assert.deepEqual(readdirSync(new URL("vendor", PAGES)).sort(), [...new Set(copies)].sort());
 });
 
+test("people are read from a spreadsheet or an email", async () => {
+  const { parsePeople, hasValidAddress } = await importPageModule("manage/people/pasted.js");
+  const kim = { name: "Kim Berg", email: "kim@a.example" };
+  const aiko = { name: "佐藤 愛子", email: "aiko@a.example" };
+  for (const [text, expected] of [
+    ["Kim Berg, Kim@A.example\r\n\r\n", [kim]],
+    ["First name\tLast name\tE-Mail\nKim\tBerg\tkim@a.example", [kim]],
+    ["kim@a.example;Kim Berg", [kim]],
+    ["Kim Berg (kim@a.example)", [kim]],
+    ['"Berg, Kim" <kim@a.example>; 佐藤 愛子 <aiko@a.example>', [kim, aiko]],
+    ["kim.berg@a.example", [{ ...kim, email: "kim.berg@a.example" }]],
+    ["Emaila O'Neil", [{ name: "Emaila O'Neil", email: "" }]],
+  ]) {
+    assert.deepEqual(parsePeople(text), expected, text);
+  }
+  for (const text of ["Kim kim@", "Kim kim@a", "Kim @a.example", "kim@@a.example"]) {
+    assert.ok(!parsePeople(text).every(hasValidAddress), text);
+  }
+});
+
 test("every language has the nicknames that nodes index", async () => {
   for (const file of readdirSync(new URL("words/desk", PAGES))) {
     const words = (await importPageModule(`words/desk/${file}`)).default;

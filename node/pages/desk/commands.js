@@ -105,7 +105,7 @@ export const COMMANDS = {
     icon: "monitor",
     run: async () => (await import("./sessions.js")).openSessions(),
   },
-  help: { label: t("keysAndSettings"), icon: "settings", key: "?", run: openHelp },
+  help: { label: t("keysAndSettings"), icon: "keyboard", key: "?", run: openHelp },
 };
 
 /** @returns {Command[]} */

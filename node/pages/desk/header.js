@@ -135,6 +135,9 @@ function listNameCommands() {
 /** @param {ReturnType<typeof listPageCommands>[number]} page */
 const renderPageButton = (page) => h(PageButton, { key: page.name, page });
 
+/** @param {{ name: string }} page */
+const isAtFoot = ({ name }) => name === "settings";
+
 /** Draws the person's face, which opens their menu. @param {Command[]} extras */
 function renderAccount(extras) {
   const { agentName, workspaceName = "Meridian" } = me.value;
@@ -185,10 +188,11 @@ export function Rail() {
   return nav(
     { class: "rail", "aria-label": t("pages") },
     renderLogo(),
-    pages.map(renderPageButton),
+    pages.filter((page) => !isAtFoot(page)).map(renderPageButton),
     div(
       { class: "rail-foot" },
       tools.map((command) => renderTool(command)),
+      pages.filter(isAtFoot).map(renderPageButton),
       renderAccount([]),
     ),
   );

@@ -31,8 +31,10 @@ const PAGES = {
   team: { agentLabel: t("page_team"), icon: "users", key: "T", forAgents: true },
   reports: { label: t("page_reports"), icon: "chart-column" },
   quality: { label: t("page_quality"), agentLabel: t("myReviews"), icon: "star", forAgents: true },
+  staffing: { label: t("page_staffing"), icon: "calendar-clock" },
   answers: { label: t("page_answers"), icon: "book-open" },
   people: { label: t("page_people"), icon: "users" },
+  settings: { label: t("page_settings"), icon: "settings" },
 };
 
 const address = signal(location.hash);
@@ -74,6 +76,9 @@ function showAddress(hash) {
   });
 }
 
+/** A page with unsaved work sets `ask`, which returns true if it takes over. @type {{ ask?: (leave: () => void) => boolean }} */
+export const leaveGuard = {};
+
 /**
  * Shows a page, or the first for "".
  * @param {string} name
@@ -81,6 +86,10 @@ function showAddress(hash) {
  * @param {{ replaces?: boolean }} [options] `replaces` adds no step for the Back button.
  */
 export function openPage(name, params, { replaces = false } = {}) {
+  // A visitor must not wait for that question.
+  const mayAsk = name !== shownPage.peek() && !params?.chat;
+  if (mayAsk && leaveGuard.ask?.(() => openPage(name, params))) return;
+
   const hash = name && locatePage(name, params);
   const url = location.pathname + location.search + hash;
   if (hash !== location.hash) history[replaces ? "replaceState" : "pushState"](null, "", url);

@@ -1,7 +1,7 @@
 // Derives readable colours from a brand's colour, for the light and the dark theme.
 
 /** The colour of a widget that has none of its own. */
-const DEFAULT_COLOR = "#0a6174";
+export const DEFAULT_COLOR = "#0a6174";
 /** The contrast that WCAG requires of text, and of the outline of a control. */
 const CONTRAST_MIN = { text: 4.5, control: 3 };
 /** A shade that replaces the brand's colour has this contrast. With less, grey looks disabled. */
@@ -20,7 +20,7 @@ function measureLuminance(color) {
 }
 
 /** @param {number[]} color @param {number} background A luminance. */
-function measureContrast(color, background) {
+export function measureContrast(color, background) {
   const ratio = (measureLuminance(color) + 0.05) / (background + 0.05);
   return Math.max(ratio, 1 / ratio);
 }
@@ -38,13 +38,19 @@ function findShade(color, background, contrast) {
   return `rgb(${shade})`;
 }
 
+/** @param {string} hex */
+export const splitColor = (hex) => [1, 3, 5].map((at) => parseInt(hex.slice(at, at + 2), 16));
+/** @param {number[]} color */
+export const findInk = (color) =>
+  measureContrast(color, 1) >= CONTRAST_MIN.text ? "#fff" : "#000";
+
 /** Uses the exact colour for surfaces, and readable shades for text and outlines. */
 export function applyBrand(hex = DEFAULT_COLOR) {
-  const color = [1, 3, 5].map((at) => parseInt(hex.slice(at, at + 2), 16));
+  const color = splitColor(hex);
   const { style } = document.documentElement;
   const { text, control } = CONTRAST_MIN;
   style.setProperty("--brand", hex);
-  style.setProperty("--on-brand", measureContrast(color, 1) >= text ? "#fff" : "#000");
+  style.setProperty("--on-brand", findInk(color));
 
   for (const [time, ground] of Object.entries(SUNKEN)) {
     const contrast = measureContrast(color, ground);

@@ -11,6 +11,9 @@ export const t = await loadWords("manage");
 
 const REBUILD_POLL_MS = 2000;
 
+/** Excel reads a CSV file by the computer's region, whatever the desk's language is. */
+export const HAS_DECIMAL_COMMA = (1.5).toLocaleString(navigator.language).includes(",");
+
 /** @param {number} percent */
 export function formatPercent(percent, maximumFractionDigits = 1) {
   return (percent / 100).toLocaleString(locale, { style: "percent", maximumFractionDigits });

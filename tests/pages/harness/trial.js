@@ -17,9 +17,12 @@ export class Trial {
   directory = mkdtempSync(join(tmpdir(), "meridian-pages-"));
   #printed = "";
 
-  constructor() {
+  /** Takes further options of the command. */
+  constructor(...options) {
     before(async () => {
-      this.program = spawn(MERIDIAN, ["try"], { env: { ...process.env, TMPDIR: this.directory } });
+      this.program = spawn(MERIDIAN, ["try", ...options], {
+        env: { ...process.env, TMPDIR: this.directory },
+      });
       this.exited = once(this.program, "exit");
       for (const output of [this.program.stdout, this.program.stderr])
         output.on("data", (data) => (this.#printed += data));

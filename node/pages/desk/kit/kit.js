@@ -160,7 +160,7 @@ export function renderPresence(presence) {
   return span({ class: `presence ${presence}` }, translateName(presence));
 }
 
-/** @typedef {{ label: string, run: () => unknown, pressed?: boolean, disabled?: boolean, count?: number, icon?: IconName, keys?: string }} Tab */
+/** @typedef {{ label: string, run: () => unknown, pressed?: boolean, disabled?: boolean, count?: number, icon?: IconName, keys?: string, mark?: string }} Tab */
 
 /** Draws underlined tabs. Arrow keys move between them. @param {string} label @param {Tab[]} tabs */
 export function renderTabs(label, tabs) {
@@ -178,21 +178,23 @@ export function renderTabs(label, tabs) {
     tabs[next].run();
   }
 
-  const buttons = tabs.map(({ label, run, pressed = false, disabled, count, icon, keys }, index) =>
-    button(
-      {
-        type: "button",
-        role: "tab",
-        disabled,
-        "aria-selected": pressed,
-        tabIndex: index === Math.max(0, current) ? 0 : -1,
-        onClick: () => run(),
-        ...(keys && { "data-tooltip": label, "data-keys": nameKeys(keys) }),
-      },
-      icon && renderIcon(icon),
-      label,
-      count !== undefined && [" ", span({ class: "soft" }, formatNumber(count))],
-    ),
+  const buttons = tabs.map(
+    ({ label, run, pressed = false, disabled, count, icon, keys, mark }, index) =>
+      button(
+        {
+          type: "button",
+          role: "tab",
+          disabled,
+          "aria-selected": pressed,
+          tabIndex: index === Math.max(0, current) ? 0 : -1,
+          onClick: () => run(),
+          ...(keys && { "data-tooltip": label, "data-keys": nameKeys(keys) }),
+        },
+        icon && renderIcon(icon),
+        label,
+        count !== undefined && [" ", span({ class: "soft" }, formatNumber(count))],
+        mark && span({ class: "dot", role: "img", "aria-label": mark }),
+      ),
   );
   return div({ class: "tabs", role: "tablist", "aria-label": label, onKeyDown }, buttons);
 }

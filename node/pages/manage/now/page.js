@@ -1,5 +1,6 @@
 // Now, the supervisor's first page: four figures, the chats that need someone, queues and agents.
 import { h } from "preact";
+import { useLayoutEffect } from "preact/hooks";
 import { tags } from "../../shared/elements.js";
 import { queueName, regionName } from "../../shared/names.js";
 import { formatCity } from "../../shared/time.js";
@@ -103,6 +104,12 @@ function renderView(view, params) {
 /** @param {PageProps} props */
 export function Page({ params }) {
   const { view, error, retry } = useNow({ queueId: params.queue, regionId: params.region });
+  useLayoutEffect(() => {
+    // An empty cluster greets its operator with the first steps.
+    if (me.value.role === "operator" && !directory.value.queues)
+      openPage("settings", { section: "start" }, { replaces: true });
+  }, []);
+
   return main(
     { class: "now-page", "aria-busy": !view && !error },
     renderHead(params),

@@ -24,6 +24,15 @@ export const HAS_LINKS = dataset.oidc !== "true";
 
 export const isOperator = () => me.value.role === "operator";
 
+/** Reads the roster and its accounts. */
+export async function readPeople() {
+  const [roster, accounts] = await Promise.all([
+    call("RosterService/GetRoster", {}),
+    call("AccountService/ListAccounts", {}),
+  ]);
+  return { roster, ...accounts };
+}
+
 /** @param {PeopleView} view @param {string | undefined} id */
 export const findAccount = ({ accounts }, id) => accounts?.find(({ name }) => name === id);
 
@@ -57,16 +66,22 @@ export function renderSessionsLink({ id, name }) {
 }
 
 /** @param {string} text */
-const copyText = (text) => navigator.clipboard.writeText(text).then(() => announce(t("copied")));
+export const copyText = (text) =>
+  navigator.clipboard.writeText(text).then(() => announce(t("copied")));
 
-/** Gives a person a link, and shows it. @param {PeopleView} view @param {Person} person */
-async function createLink(view, { id, name = "" }, { email = "", role = "" } = {}) {
+/** Gives a person a link. Returns it, if the reader may see it. @param {string | undefined} id */
+export async function requestLink(id, { email = "", role = "" }) {
   const { link, emailed } = await sendCommand((requestId) =>
     call("AccountService/CreateSignInLink", { requestId, name: id, email, role }),
   );
+  return { link: link && new URL(link, location.href).href, emailed };
+}
+
+/** Gives a person a link, and shows it. @param {PeopleView} view @param {Person} person */
+async function createLink(view, { id, name = "" }, options = {}) {
+  const { link: address, emailed } = await requestLink(id, options);
   view.reload();
 
-  const address = link && new URL(link, location.href).href;
   openDialog(
     t("linkFor", { name }),
     emailed && p({}, t("linkEmailed")),

@@ -1,4 +1,4 @@
-// The dialog that edits the roster, shows the coverage gaps that a change opens, and saves it.
+// The dialog that edits the roster, shows the gaps and likely mistakes of a change, and saves it.
 import { signal } from "@preact/signals";
 import { call } from "../../shared/api.js";
 import { tags } from "../../shared/elements.js";
@@ -6,6 +6,7 @@ import { queueName, teamName } from "../../shared/names.js";
 import { closeDialog } from "../../desk/controls.js";
 import { announce, refreshDirectory, sendCommand } from "../../desk/state.js";
 import { joinParts } from "../../desk/text.js";
+import { renderWarnings } from "../warnings.js";
 import { openDraftForm } from "./draft.js";
 import { formatSpan, nameLanguage, nameZone, t } from "./text.js";
 
@@ -19,6 +20,7 @@ import { formatSpan, nameLanguage, nameZone, t } from "./text.js";
  * @property {Draft} draft The edited object, with the field names of the API.
  * @property {() => ComponentChildren} renderFields
  * @property {() => Api.EditRosterRequest} buildEdit
+ * @property {() => DraftError | undefined} [check] Finds a mistake that the controls allow.
  * @property {string | false} [idKey] For a new object: the field that decides its id.
  * @property {string} [action] The label of the submit button.
  * @property {string} [timeZone] The zone in which gaps are shown. Defaults to the reader's.
@@ -39,11 +41,11 @@ export const REPLY_VARIABLES = "{{visitor_name}}, {{agent_name}}, {{workspace_na
  */
 const ADVICE = [
   [/(language|skill)$/, "listedTwice"],
-  [/^(languages|skills|translations|week|breaks|holidays)$/, "tooMany"],
+  [/^(languages|skills|translations|week|breaks|holidays|closures)$/, "tooMany"],
   [/^week\[/, "shiftOverlaps"],
   [/^breaks\[/, "breakOutside"],
-  [/(name|title|note|text|phrasings)$/, "tooLong"],
-  [/^(starts|ends)_at$/, "endsEarly"],
+  [/(name|title|note|reason|text|phrasings)$/, "tooLong"],
+  [/^(starts|ends)_at$|^closures\[/, "endsEarly"],
 ];
 
 /** Finds the part of a draft that a path such as `week[1].from` names. @param {Draft} draft */
@@ -78,7 +80,7 @@ function explainRejection({ draft, idKey }, { code, reason, field, message }) {
   if (field === "teams[0].breaks" && !draft.schedule) return explainBreakGroup(draft, []);
 
   // One field has all phrasings.
-  const path = field.replace(/^\w+\[\d+\]\./, "").replace(/(phrasings)\[\d+\]$/, "$1");
+  const path = field.replace(/^\w+\[\d+\]\.|\.periods/g, "").replace(/(phrasings)\[\d+\]$/, "$1");
   const [, advice] = ADVICE.find(([pattern]) => pattern.test(path)) ?? [];
   if (!advice) return;
 
@@ -107,15 +109,25 @@ function listTouched(roster, edit) {
   ].flat();
 }
 
+/**
+ * Returns true if an edit would undo a change between two readings of the roster.
+ * @param {Api.GetRosterResponse} earlier
+ * @param {Api.GetRosterResponse} latest
+ * @param {Api.EditRosterRequest} edit
+ */
+export function isTouchedMeanwhile(earlier, latest, edit) {
+  return JSON.stringify(listTouched(earlier, edit)) !== JSON.stringify(listTouched(latest, edit));
+}
+
 /** @param {Api.EditRosterRequest} edit */
-function sendEdit(edit) {
+export function sendEdit(edit) {
   return sendCommand((requestId) => call("RosterService/EditRoster", { ...edit, requestId }));
 }
 
 /** @param {string} title @param {RosterView} view @param {EditorProps} props */
 export function openEditor(title, view, props) {
   const { draft, renderFields, buildEdit, idKey, action = t("save"), remove, onSaved } = props;
-  /** The gaps on screen, and the edit that opens them. */
+  /** The gaps and warnings on screen, and the edit that causes them. */
   const warning = signal(
     /** @type {{ edit: string, preview: Api.EditRosterResponse } | undefined} */ (undefined),
   );
@@ -124,14 +136,17 @@ export function openEditor(title, view, props) {
     return warning.value?.edit === JSON.stringify(buildEdit()) ? warning.value.preview : undefined;
   }
 
-  /** Saves the draft, unless it opens gaps that the reader has not seen. */
+  /** Saves the draft, unless it has gaps or warnings that the reader has not seen. */
   async function submit() {
+    const mistake = props.check?.();
+    if (mistake) return mistake;
+
     const edit = structuredClone(buildEdit());
     const latest = await call("RosterService/GetRoster", {});
     const touched = listTouched(latest, edit);
     if (idKey && touched.length) return { owner: draft, key: idKey, text: t("taken") };
     // Changes of other objects do not concern this form.
-    if (JSON.stringify(touched) !== JSON.stringify(listTouched(view.roster, edit))) {
+    if (isTouchedMeanwhile(view.roster, latest, edit)) {
       view.reload();
       return { text: t("changedMeanwhile") };
     }
@@ -139,10 +154,9 @@ export function openEditor(title, view, props) {
     const request = { ...edit, ifVersion: latest.version };
     const preview = await sendEdit({ ...request, dryRun: true });
     const seen = warning.value;
-    if (
-      preview.gapCount &&
-      (seen?.edit !== JSON.stringify(edit) || seen.preview.gapCount !== preview.gapCount)
-    ) {
+    const isSeen =
+      seen?.edit === JSON.stringify(edit) && countDoubts(seen.preview) === countDoubts(preview);
+    if (countDoubts(preview) && !isSeen) {
       warning.value = { edit: JSON.stringify(edit), preview };
       return;
     }
@@ -157,7 +171,7 @@ export function openEditor(title, view, props) {
 
   openDraftForm(title, {
     renderFields,
-    renderWarning: () => renderGaps(findPreview(), props.timeZone),
+    renderWarning: () => renderDoubts(findPreview(), props.timeZone),
     nameAction: () => (findPreview() ? t("saveAnyway") : action),
     submit,
     explain: (error) => explainRejection(props, error),
@@ -172,8 +186,25 @@ export function confirmRemoval(view, question, edit) {
   openEditor(action, view, { draft: {}, renderFields, buildEdit: () => edit, action });
 }
 
-/** @param {Api.EditRosterResponse} [preview] */
-function renderGaps({ gaps = [], gapCount = 0 } = {}, timeZone = READER_ZONE) {
+/** @typedef {Pick<Api.EditRosterResponse, "gaps" | "gapCount" | "warnings">} Doubts */
+
+/** Counts the gaps and warnings of a dry run. @param {Doubts} preview */
+export function countDoubts({ gapCount = 0, warnings = [] } = {}) {
+  return gapCount + warnings.length;
+}
+
+/** Draws the warnings and gaps of a dry run. @param {Doubts} preview */
+export function renderDoubts(preview = {}, timeZone = READER_ZONE) {
+  if (!countDoubts(preview)) return;
+  return div(
+    { class: "gaps soon", role: "alert" },
+    renderWarnings(preview.warnings),
+    renderGaps(preview, timeZone),
+  );
+}
+
+/** @param {Doubts} preview @param {string} timeZone */
+function renderGaps({ gaps = [], gapCount = 0 }, timeZone) {
   if (!gapCount) return;
   const lines = gaps
     .slice(0, GAPS_SHOWN)
@@ -181,10 +212,9 @@ function renderGaps({ gaps = [], gapCount = 0 } = {}, timeZone = READER_ZONE) {
       li({}, joinParts(queueName(queueId), nameLanguage(language), formatSpan(span, timeZone))),
     );
   const more = gapCount > GAPS_SHOWN && t("moreGaps", { number: gapCount - GAPS_SHOWN });
-  return div(
-    { class: "gaps soon", role: "alert" },
+  return [
     p({}, t("gaps")),
     ul({}, lines),
     p({}, joinParts(more, t("timesIn", { timeZone: nameZone(timeZone) }))),
-  );
+  ];
 }

@@ -5,9 +5,10 @@ import { locale } from "../../shared/words.js";
 import { renderButton, renderIconButton } from "../../desk/controls.js";
 import { directory } from "../../desk/state.js";
 import { clearError, linkError, renderError } from "./draft.js";
-import { DAYS, listLanguageTags, nameLanguage, nameZone, t } from "./text.js";
+import { listLanguageTags, nameLanguage, nameZone, t } from "./text.js";
 
 /** @import { ComponentChildren } from "preact" */
+/** @import { ListField } from "../hours/lists.js" */
 /** @import { Draft } from "./draft.js" */
 
 const { datalist, div, fieldset, input, label, legend, option, select, textarea } = tags;
@@ -158,10 +159,15 @@ export function renderLanguage(draft, unset) {
   return renderSelect(t("language"), draft, "language", choices, { required: !unset });
 }
 
+/** Lists the time zones, including a stored one that the browser lacks. @param {string} [stored] */
+export function listZoneChoices(stored) {
+  longLists.zones ??= listChoices(["UTC", ...Intl.supportedValuesOf("timeZone")], nameZone);
+  return includeChoice(longLists.zones, nameZone, stored);
+}
+
 /** @param {Draft} draft */
 export function renderTimeZone(draft) {
-  longLists.zones ??= listChoices(["UTC", ...Intl.supportedValuesOf("timeZone")], nameZone);
-  const choices = includeChoice(longLists.zones, nameZone, draft.timeZone);
+  const choices = listZoneChoices(draft.timeZone);
   return renderSelect(t("timeZone"), draft, "timeZone", choices, { required: true });
 }
 
@@ -192,16 +198,22 @@ export function renderSkills(draft) {
   ];
 }
 
-export const WORKDAYS = Object.keys(DAYS).slice(0, 5);
-export const LUNCH = { days: WORKDAYS, from: "12:00", to: "12:30" };
+/** Ties a list of a draft to the editor of working hours. @param {Draft} draft @param {string} name @returns {ListField<any>} */
+export function bindList(draft, name) {
+  /** @type {any[]} */
+  const entries = (draft[name] ??= []);
+  return {
+    entries,
+    write: (changed) => (draft[name] = changed),
+    link: (index, key) => (key ? linkError(entries[index], key) : linkError(entries, `${index}`)),
+    renderErrors: (index) => [
+      renderError(entries, `${index}`),
+      [undefined, "days", "from", "to", "reason"].map((key) => renderError(entries[index], key)),
+    ],
+  };
+}
 
-/** @param {[string, string]} labels @param {Api.WeeklyShift[]} list @param {Api.WeeklyShift} blank */
-export function renderShifts(labels, list, blank) {
-  const time = { type: "time", required: true };
-  return renderRows(labels, list, blank, (shift) => [
-    renderChecks(t("days"), shift, "days", Object.entries(DAYS)),
-    renderInput(t("from"), shift, "from", time),
-    // A time field has no 24:00. As an end, 00:00 means the same.
-    renderInput(t("to"), shift, "to", { ...time, value: shift.to.replace("24:00", "00:00") }),
-  ]);
+/** Frames a list of `bindList`. @param {string} title @param {ListField<any>} field @param {ComponentChildren[]} content */
+export function renderListFrame(title, field, ...content) {
+  return fieldset({ class: "entries" }, legend({}, title), content, renderError(field.entries));
 }

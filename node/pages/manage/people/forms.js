@@ -3,20 +3,30 @@ import { createId } from "../../shared/api.js";
 import { tags } from "../../shared/elements.js";
 import { regionName, teamName } from "../../shared/names.js";
 import { parseTimestamp, toTimestamp } from "../../shared/time.js";
-import { attempt, me } from "../../desk/state.js";
+import { attempt, me, refreshDesk } from "../../desk/state.js";
+import { renderCalendarImport } from "../hours/import.js";
+import {
+  LUNCH,
+  WORKDAY,
+  renderClosures,
+  renderHolidays,
+  renderShifts,
+  suggestBreak,
+  suggestShift,
+} from "../hours/lists.js";
+import { t as hours } from "../hours/text.js";
 import { HAS_LINKS, findAccount, isOperator, renderAddress, welcomePerson } from "./access.js";
 import { confirmRemoval, openEditor } from "./editor.js";
 import {
   ID_RULES,
-  LUNCH,
-  WORKDAYS,
+  bindList,
   listChoices,
   renderInput,
   renderLanguages,
+  renderListFrame,
   renderQueues,
   renderRows,
   renderSelect,
-  renderShifts,
   renderSkills,
   renderTimeZone,
 } from "./fields.js";
@@ -50,7 +60,7 @@ export function describeSchedule(roster, scheduleId = "") {
 }
 
 /** Renders the settings that people and teams have. @param {RosterView} view @param {Draft} draft */
-function renderSettings({ roster }, draft, isTeam = false) {
+export function renderSettings({ roster }, draft, isTeam = false) {
   const regionIds = roster.regions?.map(({ id = "" }) => id);
   const regions = listChoices(regionIds, regionName);
   if (!draft.region) regions.unshift(["", "–"]);
@@ -78,21 +88,21 @@ function renderSettings({ roster }, draft, isTeam = false) {
 }
 
 /** Drops the settings of queues that are no longer served. @param {Draft} draft */
-function dropUnserved(draft) {
+export function dropUnserved(draft) {
   /** @type {Api.ServedQueue[]} */
   const served = draft.served ?? [];
   return { ...draft, served: served.filter(({ queue }) => draft.queues?.includes(queue)) };
 }
 
 /** Returns the settings of a new person or team. @param {Api.GetRosterResponse} roster */
-function createDraft({ regions = [], queueIds = [] }) {
+export function createDraft({ regions = [], queueIds = [] }) {
   const languages = [{ language: "en", level: "LANGUAGE_LEVEL_FLUENT" }];
   const queues = queueIds.length === 1 ? queueIds : [];
   return { region: regions[0]?.id, capacity: 3, queues, languages };
 }
 
 /** Derives an id from a name, as far as it has Latin letters. */
-function suggestId(name = "", separator = ".") {
+export function suggestId(name = "", separator = ".") {
   const words = name
     .normalize("NFD")
     .replace(/\p{M}/gu, "")
@@ -166,6 +176,21 @@ export function editPerson(view, agent) {
   });
 }
 
+/** Makes the reader an agent, under the name that they sign in with. @param {RosterView} view @param {string} title */
+export function addOneself(view, title) {
+  /** @type {Draft} */
+  const draft = { ...createDraft(view.roster), id: me.value.name, name: me.value.displayName };
+  openEditor(title, view, {
+    draft,
+    renderFields: () => [
+      renderInput(t("name"), draft, "name", { required: true, maxLength: 128 }),
+      renderSettings(view, draft),
+    ],
+    buildEdit: () => ({ agents: [draft] }),
+    onSaved: () => attempt(refreshDesk),
+  });
+}
+
 /** @param {RosterView} view @param {Api.Absence} absence A new one has only its `agent`. */
 export function editAbsence(view, absence) {
   const { roster } = view;
@@ -228,49 +253,61 @@ export function editTeam(view, team) {
         [t("breakGroups"), t("addBreakGroup")],
         (draft.breaks ??= []),
         { times: [LUNCH] },
-        (group, index) =>
-          renderShifts(
-            [t("breakGroup", { number: index + 1 }), t("addBreak")],
-            (group.times ??= []),
-            LUNCH,
-          ),
+        (group, index) => {
+          const times = bindList(group, "times");
+          const title = t("breakGroup", { number: index + 1 });
+          return renderListFrame(title, times, renderShifts(times, t("addBreak"), LUNCH));
+        },
       ),
     ],
     buildEdit: () => ({ teams: [{ ...dropUnserved(draft), id: findId() }] }),
   });
 }
 
+/** @param {Draft} draft */
+function renderHours(draft) {
+  const { timeZone } = draft;
+  const [week, breaks, holidays, closures] = ["week", "breaks", "holidays", "closures"].map(
+    (name) => bindList(draft, name),
+  );
+  return [
+    renderListFrame(t("shifts"), week, renderShifts(week, t("addShift"), suggestShift(draft.week))),
+    renderListFrame(
+      t("breaks"),
+      breaks,
+      renderShifts(breaks, t("addBreak"), suggestBreak(draft.week)),
+    ),
+    renderListFrame(
+      t("holidays"),
+      holidays,
+      renderHolidays(holidays, timeZone),
+      renderCalendarImport({ timeZone, holidays, closures }),
+    ),
+    renderListFrame(hours("closures"), closures, renderClosures(closures, timeZone)),
+  ];
+}
+
 /** @param {RosterView} view @param {Api.Schedule} [schedule] */
 export function editSchedule(view, schedule) {
   const { roster } = view;
-  const workday = { days: WORKDAYS, from: "09:00", to: "17:00" };
-  const blank = { timeZone: roster.regions?.[0]?.timeZone, week: [workday] };
-  const {
-    id,
-    name,
-    timeZone,
-    week = [],
-    breaks = [],
-    holidays = [],
-  } = structuredClone(/** @type {Api.Schedule} */ (schedule ?? blank));
-  const draft = { id, name, timeZone, week, breaks, holidays };
+  const blank = { timeZone: roster.regions?.[0]?.timeZone, week: [WORKDAY] };
+  const stored = /** @type {Api.Schedule} */ (schedule ?? blank);
+  const { id, name, timeZone, week, breaks, holidays, closures } = structuredClone(stored);
+  const draft = { id, name, timeZone, week, breaks, holidays, closures };
   const findId = createIdFinder(draft, roster.schedules);
 
   openEditor(schedule ? describeSchedule(roster, id) : t("addSchedule"), view, {
     draft,
     idKey: !schedule && "name",
     timeZone: schedule?.timeZone,
-    renderFields: () => [
-      renderName(draft),
-      renderTimeZone(draft),
-      renderShifts([t("shifts"), t("addShift")], week, workday),
-      renderShifts([t("breaks"), t("addBreak")], breaks, LUNCH),
-      renderRows([t("holidays"), t("addHoliday")], holidays, "", (_, index) =>
-        renderInput(t("date"), holidays, String(index), { type: "date", required: true }),
-      ),
-    ],
-    buildEdit: () => ({
-      schedules: [{ ...draft, id: findId(), holidays: [...new Set(holidays)].sort() }],
-    }),
+    renderFields: () => [renderName(draft), renderTimeZone(draft), renderHours(draft)],
+    buildEdit() {
+      const periods = draft.closures ?? [];
+      // A node of release 0.1 knows no closures here.
+      const isChanged = JSON.stringify(periods) !== JSON.stringify(stored.closures ?? []);
+      const dates = [...new Set(draft.holidays)].sort();
+      const lists = { holidays: dates, closures: isChanged ? { periods } : undefined };
+      return { schedules: [{ ...draft, ...lists, id: findId() }] };
+    },
   });
 }

@@ -1,6 +1,5 @@
 // The team editor: people and their access, absences, teams and schedules.
 import { useSignal } from "@preact/signals";
-import { call } from "../../shared/api.js";
 import { tags } from "../../shared/elements.js";
 import { teamName } from "../../shared/names.js";
 import { parseTimestamp } from "../../shared/time.js";
@@ -17,6 +16,7 @@ import {
   findAccount,
   findLinkCommand,
   isOperator,
+  readPeople,
   renderSessionsLink,
 } from "./access.js";
 import {
@@ -27,6 +27,7 @@ import {
   editTeam,
   findTimeZone,
 } from "./forms.js";
+import { addManyPeople, chooseRecipients, listUninvited } from "./many.js";
 import { listQueues, renderAdd, renderLink, renderName, renderTable } from "./table.js";
 import { findBreakTeam } from "./teams.js";
 import {
@@ -57,17 +58,9 @@ const TABS = {
   supervisors: renderSupervisors,
 };
 
-async function readRoster() {
-  const [roster, accounts] = await Promise.all([
-    call("RosterService/GetRoster", {}),
-    call("AccountService/ListAccounts", {}),
-  ]);
-  return { roster, ...accounts };
-}
-
 /** @param {import("../../desk/pages.js").PageProps} props */
 export function Page({ params }) {
-  const load = useLoad(readRoster);
+  const load = useLoad(readPeople);
   const search = useSignal("");
   const tabs = /** @type {(keyof typeof TABS)[]} */ (Object.keys(TABS)).filter(
     (tab) => tab !== "supervisors" || (HAS_LINKS && isOperator()),
@@ -177,14 +170,20 @@ function renderPeople(view, search) {
   ];
   const rows = shown.map((agent) => listPersonCells(view, agent));
   const hints = [!roster.supervisesAll && t("scopeHint"), needsOperator && t("accessHint")];
+  const links = { label: t("links"), run: () => chooseRecipients(view) };
   return {
-    add: roster.queueIds && roster.regions && renderAdd(t("addPerson"), () => editPerson(view)),
+    add: roster.queueIds &&
+      roster.regions && [
+        renderButton({ label: t("addMany"), run: () => addManyPeople(view) }),
+        renderAdd(t("addPerson"), () => editPerson(view)),
+      ],
     content: section(
       { class: "band" },
       div(
         { class: "row" },
         div({ class: "search-field" }, renderIcon("search"), searchField),
         hints.map((hint) => hint && p({ class: "soft small" }, hint)),
+        HAS_LINKS && listUninvited(view).length > 1 && renderButton(links, "quiet far"),
       ),
       renderTable(headings, rows, wanted ? desk("nothingFound") : undefined),
       found.length > shown.length && p({ class: "soft" }, t("morePeople")),

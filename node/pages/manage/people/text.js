@@ -51,7 +51,7 @@ export function nameZone(timeZone = "UTC") {
 }
 
 /** Names weekdays, and three or more in a row as a range. @param {string[]} days */
-function formatDays(days) {
+export function formatDays(days) {
   const week = Object.keys(DAYS);
   const sorted = week.filter((day) => days.includes(day));
   const names = sorted.map((day) => DAYS[day]);

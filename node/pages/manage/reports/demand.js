@@ -4,6 +4,7 @@ import { tags } from "../../shared/elements.js";
 import { locale } from "../../shared/words.js";
 import { renderButton } from "../../desk/controls.js";
 import { formatLanguage, formatNumber, joinParts, t as deskText } from "../../desk/text.js";
+import { formatPercent } from "../text.js";
 import { renderLegend } from "./charts.js";
 import { METRICS, formatValue, t } from "./metrics.js";
 import { formatHour } from "./period.js";
@@ -23,13 +24,14 @@ const isGap = ({ received, speakers }) => Boolean(received && !speakers);
 
 /** @param {Api.LanguageDemand} row @param {number} hour */
 function describeHour({ language, hours = [] }, hour) {
-  const { receivedPerHour, speakers, serviceLevel } = hours[hour] ?? {};
+  const { receivedPerHour, speakers, languageServiceLevel, translatedInTime } = hours[hour] ?? {};
   return joinParts(
     nameLanguage(language),
     formatHour(hour),
     `${t("perHour")}: ${formatMean(receivedPerHour)}`,
     `${t("speakers")}: ${formatMean(speakers)}`,
-    `${t("serviceLevel")}: ${formatValue(METRICS.serviceLevel, serviceLevel)}`,
+    `${t("languageServiceLevel")}: ${formatValue(METRICS.languageServiceLevel, languageServiceLevel)}`,
+    translatedInTime && t("plusTranslated", { percent: formatPercent(translatedInTime) }),
   );
 }
 

@@ -96,6 +96,8 @@ export const METRICS = {
   transferred: defineCount("transferred", "TRANSFERRED", -1),
   transferRate: defineShare("transferRate", "TRANSFERRED", -1),
   serviceLevel: defineShare("serviceLevel", "MISSED_TARGET", 1),
+  languageServiceLevel: defineShare("languageServiceLevel", "MISSED_IN_LANGUAGE", 1),
+  translatedInTime: defineShare("translatedInTime", "TRANSLATED_IN_TIME"),
   abandonment: defineShare("abandonment", "ABANDONED", -1),
   ownLanguage: defineShare("ownLanguage", "OTHER_LANGUAGE", 1),
   speedOfAnswer: defineDuration("speedOfAnswer", "ANSWERED"),
@@ -141,6 +143,12 @@ export const TABS = /** @satisfies {Record<string, MetricName[]>} */ ({
     "wentQuiet",
     "serviceLevel",
     "abandonment",
+  ],
+  languages: [
+    "received",
+    "serviceLevel",
+    "languageServiceLevel",
+    "translatedInTime",
     "ownLanguage",
   ],
   times: [
@@ -163,6 +171,7 @@ export const METRIC_NAMES = /** @type {MetricName[]} */ (Object.keys(METRICS));
 /** Names the chats of a figure. @param {string} figure */
 export function nameFigure(figure) {
   if (figure === "MISSED_TARGET") return t("missedTarget");
+  if (figure === "MISSED_IN_LANGUAGE") return t("missedInLanguage");
   if (figure === "OTHER_LANGUAGE") return t("otherLanguage");
   if (figure === "REVIEWED") return t("reviewed");
   const name = METRIC_NAMES.find((name) => METRICS[name].figure === figure);

@@ -10,7 +10,7 @@ import { announce } from "../../desk/state.js";
 import { joinParts, t as deskText } from "../../desk/text.js";
 import { findInvalidParam, renderFilterChip, useDirectory, useFilters } from "../filters.js";
 import { renderFailure, useLoad } from "../load.js";
-import { StoreNotices, t as sharedText } from "../text.js";
+import { HAS_DECIMAL_COMMA, StoreNotices, formatPercent, t as sharedText } from "../text.js";
 import { drawOutcomes, drawTrend, listPoints } from "./charts.js";
 import { Demand } from "./demand.js";
 import { renderInvitations } from "./invitations.js";
@@ -32,6 +32,7 @@ const { a, b, button, div, form, li, main, p, section, small, span, ul } = tags;
 const HEADLINES = [
   "received",
   "serviceLevel",
+  "languageServiceLevel",
   "abandonment",
   "speedOfAnswer",
   "handleTime",
@@ -54,6 +55,7 @@ function parseView(/** @type {Params} */ params) {
   const preset = PERIODS.find((name) => name === params.period) ?? "days7";
   const [from, to] = listPresets(zone)[preset];
   const firstTab = params.by === "about" ? "volume" : "service";
+  const firstGrouping = params.topic === "languages" ? "language" : "queue";
   return {
     period: params.from || params.to ? "custom" : preset,
     from: params.from ?? from,
@@ -61,7 +63,7 @@ function parseView(/** @type {Params} */ params) {
     zone,
     statistic: STATISTICS.find((name) => name === params.statistic) ?? "mean",
     trend: METRIC_NAMES.find((name) => name === params.trend) ?? "serviceLevel",
-    by: DIMENSIONS.find((name) => name === params.by) ?? "queue",
+    by: DIMENSIONS.find((name) => name === params.by) ?? firstGrouping,
     topic: TAB_NAMES.find((name) => name === params.topic) ?? firstTab,
   };
 }
@@ -99,16 +101,13 @@ async function readReport(
   return { selection, by, timeline, groups, demand, invitations, status };
 }
 
-/** Excel reads a CSV file by the computer's region, whatever the desk's language is. */
-function chooseCsvStyle() {
-  const hasDecimalComma = (1.5).toLocaleString(navigator.language).includes(",");
-  return hasDecimalComma ? "CSV_STYLE_SPREADSHEET_DECIMAL_COMMA" : "CSV_STYLE_SPREADSHEET";
-}
-
 /** @param {Api.GetReportRequest} report @param {(typeof EXPORTS)[number]} kind */
 async function exportReport(report, [format, name, extension]) {
+  const csvStyle = HAS_DECIMAL_COMMA
+    ? "CSV_STYLE_SPREADSHEET_DECIMAL_COMMA"
+    : "CSV_STYLE_SPREADSHEET";
   /** @type {Api.ExportReportRequest} */
-  const request = { report, format: `EXPORT_FORMAT_${format}`, csvStyle: chooseCsvStyle() };
+  const request = { report, format: `EXPORT_FORMAT_${format}`, csvStyle };
   const texts = [];
   do {
     const page = await call("ReportService/ExportReport", request);
@@ -177,6 +176,7 @@ function renderHeadlines({ totals = {}, previousTotals }, selection, statistic) 
     const value = metric.read(totals, statistic);
     const before = previousTotals && metric.read(previousTotals, statistic);
     const count = name === "csat" && totals.csat?.answers;
+    const translated = name === "languageServiceLevel" && totals.translatedInTime;
     const link = a(
       { href: locateChats(selection, metric.figure) },
       span({ class: "soft" }, t(name)),
@@ -187,6 +187,8 @@ function renderHeadlines({ totals = {}, previousTotals }, selection, statistic) 
         before !== undefined &&
           span({ class: "soft" }, t("before", { value: formatValue(metric, before) })),
         !!count && span({ class: "soft" }, t("answers", { count })),
+        !!translated &&
+          span({ class: "soft" }, t("plusTranslated", { percent: formatPercent(translated) })),
       ),
     );
     return li({}, link);

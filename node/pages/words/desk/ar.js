@@ -478,8 +478,10 @@ export default {
 
   // Supervision
   page_reports: "التقارير",
+  page_staffing: "تخطيط الفريق",
   page_quality: "الجودة",
   page_people: "الأشخاص",
+  page_settings: "الإعدادات",
   page_answers: "الإجابات",
   queue: "قائمة الانتظار",
   region: "المنطقة",

@@ -489,8 +489,10 @@ export default {
 
   // Supervision
   page_reports: "Berichte",
+  page_staffing: "Personalbedarf",
   page_quality: "Qualität",
   page_people: "Personen",
+  page_settings: "Einstellungen",
   page_answers: "Antworten",
   queue: "Warteschlange",
   region: "Region",

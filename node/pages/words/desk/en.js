@@ -484,8 +484,10 @@ export default {
 
   // Supervision
   page_reports: "Reports",
+  page_staffing: "Staffing",
   page_quality: "Quality",
   page_people: "People",
+  page_settings: "Settings",
   page_answers: "Answers",
   queue: "Queue",
   region: "Region",

@@ -483,8 +483,10 @@ export default {
 
   // Supervision
   page_reports: "Informes",
+  page_staffing: "Dotación",
   page_quality: "Calidad",
   page_people: "Personas",
+  page_settings: "Ajustes",
   page_answers: "Respuestas",
   queue: "Cola",
   region: "Región",

@@ -485,8 +485,10 @@ export default {
 
   // Supervision
   page_reports: "レポート",
+  page_staffing: "人員計画",
   page_quality: "品質",
   page_people: "メンバー",
+  page_settings: "設定",
   page_answers: "回答集",
   queue: "キュー",
   region: "地域",

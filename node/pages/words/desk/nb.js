@@ -482,8 +482,10 @@ export default {
 
   // Supervision
   page_reports: "Rapporter",
+  page_staffing: "Bemanning",
   page_quality: "Kvalitet",
   page_people: "Personer",
+  page_settings: "Innstillinger",
   page_answers: "Svar",
   queue: "Kø",
   region: "Region",

@@ -483,8 +483,10 @@ export default {
 
   // Supervision
   page_reports: "Raporty",
+  page_staffing: "Obsada",
   page_quality: "Jakość",
   page_people: "Osoby",
+  page_settings: "Ustawienia",
   page_answers: "Odpowiedzi",
   queue: "Kolejka",
   region: "Region",

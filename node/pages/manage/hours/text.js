@@ -1,0 +1,34 @@
+// The texts and formats of the editor of working hours.
+import { loadWords, locale } from "../../shared/words.js";
+
+/** @type {import("../../shared/words.js").Translate<typeof import("../../words/hours/en.js").default>} */
+export const t = await loadWords("hours");
+
+export const DAY_MINUTES = 24 * 60;
+
+/** Returns a shift's start and length in minutes. @param {Api.WeeklyShift} shift */
+export function measureShift({ from = "", to = "" }) {
+  /** @param {string} time */
+  const parse = (time) => Number(time.slice(0, 2)) * 60 + Number(time.slice(3, 5));
+  const length = (parse(to) - parse(from) + DAY_MINUTES) % DAY_MINUTES || DAY_MINUTES;
+  return { start: parse(from), length };
+}
+
+/** Formats two local dates or times, as the API writes them. */
+export function formatPeriod(from = "", to = from) {
+  const hasTime = from.includes("T");
+  /** @param {string} local */
+  const parse = (local) => Date.parse(`${local}${hasTime ? "" : "T00:00"}Z`);
+  if (!(parse(from) <= parse(to))) return "";
+
+  const time = hasTime && /** @type {const} */ ({ hour: "2-digit", minute: "2-digit" });
+  return new Intl.DateTimeFormat(locale, {
+    weekday: "short",
+    day: "numeric",
+    month: "short",
+    year: "numeric",
+    ...time,
+    hourCycle: "h23",
+    timeZone: "UTC",
+  }).formatRange(parse(from), parse(to));
+}

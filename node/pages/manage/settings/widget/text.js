@@ -1,0 +1,28 @@
+// The texts and styles of the sections Widget and Invitations.
+import { signal } from "@preact/signals";
+import { LANGUAGES, findLanguage, loadWords, locale } from "../../../shared/words.js";
+import { loadStyle } from "../../../desk/pages.js";
+import { draft } from "../draft.js";
+
+/** @type {import("../../../shared/words.js").Translate<typeof import("../../../words/settings-widget/en.js").default>} */
+export const t = await loadWords("settings-widget");
+
+await loadStyle("settings/widget/widget.css");
+
+const widgetWords = signal(/** @type {Record<string, Record<string, string>>} */ ({}));
+
+/** Returns one of the widget's built-in texts, or "" until it has loaded. @param {string} tag @param {string} key */
+export function readWidgetText(tag, key) {
+  const language = LANGUAGES.embed.find((known) => known === findLanguage(tag)) ?? "en";
+  const words = widgetWords.value[language];
+  if (words) return words[key];
+
+  import(`../../../words/embed/${language}.js`).then((module) => {
+    widgetWords.value = { ...widgetWords.value, [language]: module.default };
+  }, console.warn);
+  return "";
+}
+
+/** Returns the language in which a first text is most likely written. */
+export const findMainLanguage = () =>
+  draft.value.workspace?.defaultLanguage || findLanguage(locale);

@@ -1,0 +1,171 @@
+// The proposal in sentences, and the shortages that remain.
+import { tags } from "../../shared/elements.js";
+import { regionName } from "../../shared/names.js";
+import { formatUnit } from "../../shared/words.js";
+import { renderButton } from "../../desk/controls.js";
+import { renderIcon } from "../../desk/kit/kit.js";
+import { formatLanguage, formatNumber, joinParts } from "../../desk/text.js";
+import { formatDays } from "../people/text.js";
+import { findWorstDay } from "./grid.js";
+import { openOptions } from "./question.js";
+import { chosenDay, findOutcome, listTicked, tickChange } from "./state.js";
+import { formatList, renderText, t } from "./text.js";
+import { describeHours, formatHours, readWeek } from "./week.js";
+
+/** @import { Answer } from "./state.js" */
+/** @import { Office } from "./week.js" */
+
+const { button, div, h2, input, label, li, ol, p, section, span, strong } = tags;
+
+/** A sentence names this many people. It counts a larger group, whose names follow. */
+const NAMES_MAX = 3;
+const SHORTAGES_SHOWN = 3;
+
+/** @param {Api.StaffingChange} change */
+function listNames({ people = [] }) {
+  return formatList(people.map(({ name, agentId = "" }) => name ?? agentId));
+}
+
+/** Words a change, with its subject in bold. @param {Api.StaffingChange} change */
+export function renderSentence(change) {
+  const { regionId, people = [], added = 0, languages = [], before = {}, after = {} } = change;
+  const values = {
+    office: regionName(regionId),
+    days: formatDays(after.days ?? []),
+    from: formatHours(before),
+    to: formatHours(after),
+  };
+  if (added) {
+    const who = t("speakers", {
+      count: added,
+      languages: formatList(languages.map(formatLanguage)),
+    });
+    return renderText("addSpeakers", { who: strong({}, who) }, values);
+  }
+
+  const who = people.length > NAMES_MAX ? t("people", { count: people.length }) : listNames(change);
+  return renderText("moveShifts", { who: strong({}, who) }, values);
+}
+
+/** Names the people whom the sentence of a change only counts. @param {Api.StaffingChange} change */
+export function nameGroup(change) {
+  return (change.people?.length ?? 0) > NAMES_MAX && listNames(change);
+}
+
+/** @param {"lacks" | "staysShort"} key @param {Office} office @param {Api.Shortage} [shortage] */
+function describeShortage(key, office, { language, hours = [], missing = 0, chats = 0 } = {}) {
+  if (!hours.length) return;
+
+  // The table shows 0 where less than half a speaker is missing.
+  const isTight = key === "lacks" && missing < 0.5;
+  const sentence = t(isTight ? "isTight" : key, {
+    language: formatLanguage(language),
+    count: Math.max(1, Math.round(missing)),
+    hours: describeHours(office, hours),
+    office: office.name,
+  });
+  return `${sentence} ${t("chatsThen", { count: Math.max(1, Math.round(chats)) })}`;
+}
+
+/** @param {Answer} answer @param {Api.Staffing} staffing @param {number} index */
+function renderChange(answer, staffing, index) {
+  const change = staffing.changes?.[index] ?? {};
+  const { offices, home } = readWeek(staffing);
+  const office = offices.find(({ id }) => id === change.regionId) ?? home;
+  const number = index + 1;
+  const hours = Math.round(change.extraHours ?? 0);
+  const isTicked = !answer.unticked.includes(index);
+
+  function showInGrid() {
+    chosenDay.value = findWorstDay(staffing, change);
+    document.querySelector(".needs-grid")?.scrollIntoView({ block: "nearest" });
+  }
+
+  const tip = t("showInGrid", { number });
+  return li(
+    { class: isTicked ? "" : "dropped" },
+    button(
+      {
+        type: "button",
+        class: "tool",
+        "aria-label": tip,
+        "data-tooltip": tip,
+        onClick: showInGrid,
+      },
+      span({ class: "change-number", "data-number": formatNumber(number) }),
+    ),
+    div(
+      {},
+      p({ id: `change-${number}`, class: "sentence" }, renderSentence(change)),
+      p(
+        { class: "soft small" },
+        joinParts(nameGroup(change), describeShortage("lacks", office, change.eases)),
+      ),
+    ),
+    label(
+      { class: "choice soft" },
+      span(
+        { id: `cost-${number}` },
+        hours ? t("extraHours", { hours: formatUnit(hours, "hour") }) : t("noExtraHours"),
+      ),
+      input({
+        type: "checkbox",
+        "aria-labelledby": `change-${number} cost-${number}`,
+        checked: isTicked,
+        disabled: answer.isSaved || answer.run.state.value.phase !== "done",
+        onChange: ({ currentTarget }) => tickChange(answer, index, currentTarget.checked),
+      }),
+    ),
+  );
+}
+
+/**
+ * Returns the office in whose time a shortage is named. A change for its language decides first.
+ * @param {Api.Staffing} staffing
+ * @param {Api.Shortage} shortage
+ */
+function findOffice(staffing, { language, hours = [] }) {
+  const { offices, home } = readWeek(staffing);
+  const change = staffing.changes?.find(({ eases }) => eases?.language === language);
+  const atWork = [home, ...offices].find(({ staffed }) => staffed[hours[0]]);
+  return offices.find(({ id }) => id === change?.regionId) ?? atWork ?? home;
+}
+
+/** Says whether the ticked changes reach the goal. @param {Answer} answer */
+function judgeProposal(answer) {
+  const { plan, isStale } = findOutcome(answer);
+  const count = listTicked(answer).length;
+  if (answer.run.state.value.phase !== "done") return { title: t("soFar") };
+  if (isStale || plan.mismatch) return { title: t("changes", { count }) };
+  if (plan.staffing?.reachesGoal)
+    return { title: count ? t("reaches", { count }) : t("alreadyMet") };
+
+  const title = count ? t("fallsShort", { count }) : t("goalMissed");
+  return { title, isOutOfReach: !answer.unticked.length };
+}
+
+/** @param {Answer} answer @param {Api.Staffing} staffing That of the whole proposal. */
+export function renderProposal(answer, staffing) {
+  const { title, isOutOfReach } = judgeProposal(answer);
+  const { plan, isStale } = findOutcome(answer);
+  const shortages = (isStale ? [] : (plan.staffing?.shortages ?? [])).slice(0, SHORTAGES_SHOWN);
+  const remarks = shortages.map((shortage) =>
+    p({}, describeShortage("staysShort", findOffice(staffing, shortage), shortage)),
+  );
+  const advice =
+    isOutOfReach &&
+    p({}, t("outOfReach"), " ", renderButton({ label: t("options"), run: openOptions }, "link"));
+  const { changes = [] } = staffing;
+
+  return section(
+    { class: "proposal" },
+    h2({ "aria-live": "polite" }, title),
+    changes.length > 0 &&
+      ol(
+        {},
+        changes.map((_, index) => renderChange(answer, staffing, index)),
+      ),
+    (advice || remarks.length > 0) &&
+      div({ class: "remarks soft small" }, renderIcon("info"), div({}, advice, remarks)),
+  );
+}

@@ -1,0 +1,31 @@
+export default {
+  welcome: "Willkommen. Diese Schritte führen zu Ihrem ersten Chat.",
+  finished: "Ihr erster Chat ist beantwortet. Die Besucher können kommen.",
+  progress: "{number} von {total} erledigt",
+  done: "erledigt",
+  open: "Zu „{name}“",
+  name: "Organisation benennen",
+  nameHint: "Besucher und Kollegen sehen diesen Namen in E-Mails.",
+  enterName: "Namen eingeben",
+  hours: "Öffnungszeiten festlegen",
+  hoursHint: "Außerhalb dieser Zeiten hinterlassen Besucher eine Nachricht.",
+  queue: "Warteschlange anlegen",
+  queueHint: "Dort warten Chats auf die passende Person. Für den Anfang genügt eine.",
+  people: "Kollegen hinzufügen",
+  peopleHint: "Fügen Sie Namen und Adressen ein. Jede Person erhält einen Anmeldelink.",
+  self: "Selbst ins Team eintreten",
+  selfHint: "Dann können auch Sie Chats beantworten.",
+  addSelf: "Sich selbst hinzufügen",
+  widget: "Widget anlegen",
+  widgetHint: "Es ist der Chat auf Ihrer Website, mit Ihrer Farbe und Begrüßung.",
+  snippet: "Chat in eine Seite einbauen",
+  snippetHint:
+    "Fügen Sie den Code des Widgets in Ihre Website ein. Schreiben Sie dann dort als Besucher eine Nachricht.",
+  answer: "Ersten Chat beantworten",
+  answerHint: "Sobald Sie arbeiten, wird Ihnen der Chat angeboten.",
+  openInbox: "Posteingang öffnen",
+  isClosed:
+    "{name} ist gerade geschlossen, daher warten Chats bis zur Öffnung. Ändern Sie die Öffnungszeiten, um es sofort zu testen.",
+  notServed:
+    "Die Chats des Widgets gehen an {name}. Fügen Sie diese Warteschlange unter „Personen“ zu Ihren hinzu.",
+};
