@@ -93,6 +93,7 @@ pub fn start_exporters(
         metrics::install_instruments(&meter);
         raft::register_metrics(&meter, driver);
         system::register_metrics(&meter, driver);
+        system::register_tasks(&meter, driver, context.env.client_runtime.clone());
         routing::register_metrics(&meter, driver);
         customers::register_metrics(&meter, driver);
         register_store_lag(&meter, driver, reporting);

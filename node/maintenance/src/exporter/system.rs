@@ -10,6 +10,7 @@ use meridian_telemetry::log_writer;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
 use rustix::time::{ClockId, clock_gettime};
+use tokio::runtime::Handle;
 use tokio::time::Instant;
 
 /// Number of hash bits to export. Prometheus values are exact up to 53 bits.
@@ -141,12 +142,18 @@ fn register_process(meter: &Meter, driver: &Arc<Driver>) {
         "Resident memory of this process.",
     );
     register_gauge(meter, driver, about, |_, emit| {
-        // Available only on Linux.
-        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-        let line = status.lines().find_map(|l| l.strip_prefix("VmRSS:"));
-        let kib = line.and_then(|l| l.split_whitespace().next()?.parse::<f64>().ok());
-        if let Some(kib) = kib {
+        if let Some(kib) = read_process_status("VmRSS:") {
             emit(kib * 1024.0, &[]);
+        }
+    });
+    let about = (
+        "process.thread.count",
+        "{thread}",
+        "Threads of this process.",
+    );
+    register_gauge(meter, driver, about, |_, emit| {
+        if let Some(threads) = read_process_status("Threads:") {
+            emit(threads, &[]);
         }
     });
     let about = (
@@ -164,6 +171,31 @@ fn register_process(meter: &Meter, driver: &Arc<Driver>) {
     let began = Instant::now();
     register_gauge(meter, driver, about, move |_, emit| {
         emit(began.elapsed().as_secs_f64(), &[]);
+    });
+}
+
+/// Reads a number from the kernel's status of this process. Returns `None` except on Linux.
+fn read_process_status(field: &str) -> Option<f64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let line = status.lines().find_map(|line| line.strip_prefix(field))?;
+    line.split_whitespace().next()?.parse().ok()
+}
+
+/// Registers the number of tasks on the current runtime, and on the one that serves clients.
+pub(super) fn register_tasks(meter: &Meter, driver: &Arc<Driver>, client_runtime: Option<Handle>) {
+    let mut runtimes = vec![("node", Handle::current())];
+    runtimes.extend(client_runtime.map(|runtime| ("clients", runtime)));
+
+    let about = (
+        "meridian.tasks",
+        "{task}",
+        "Asynchronous tasks that have not ended, by runtime. Growth at a steady load is a leak.",
+    );
+    register_gauge(meter, driver, about, move |_, emit| {
+        for (name, runtime) in &runtimes {
+            let tasks = runtime.metrics().num_alive_tasks();
+            emit(tasks as f64, &[KeyValue::new("runtime", *name)]);
+        }
     });
 }
 
