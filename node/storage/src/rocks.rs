@@ -25,6 +25,8 @@ const WAL_BYTES_MAX: u64 = 512 << 20;
 const MEMTABLE_BYTES: usize = 32 << 20;
 /// Tables go to the disk in steps of this size. A whole table at once would delay the log's fsyncs.
 const WRITEBACK_BYTES: u64 = 1 << 20;
+/// Size at which RocksDB rotates its own diagnostic log. By default, only a restart rotates it.
+const INFO_LOG_BYTES_MAX: usize = 1 << 20;
 /// The file that says which files make up the database.
 const CURRENT: &str = "CURRENT";
 /// The property that reports a family's write slowdowns and stops, as text.
@@ -135,6 +137,7 @@ fn options(create: bool) -> Options {
     options.set_max_total_wal_size(WAL_BYTES_MAX);
     options.set_bytes_per_sync(WRITEBACK_BYTES);
     options.set_paranoid_checks(true);
+    options.set_max_log_file_size(INFO_LOG_BYTES_MAX);
     options.set_keep_log_file_num(4);
     options
 }
