@@ -110,6 +110,13 @@ endif
 
 # ---- Releases
 
+SCENES = $(basename $(notdir $(wildcard tests/pages/pictures/*.scene.js)))
+
+pictures: $(BUILT) ## redo the pictures in docs/images; SCENES=trial
+	@$(INSTALL) system pages browser fonts pngquant
+	cd tests/pages && MERIDIAN_BIN=$(PROGRAMS) node --test --test-concurrency=1 --test-reporter=spec \
+	$(patsubst %,pictures/%.scene.js,$(basename $(SCENES)))
+
 release: setup ## build the release binaries
 	@$(INSTALL) clang
 	$(RELEASE) $(SHIPPED_CRATES)

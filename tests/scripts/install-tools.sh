@@ -195,6 +195,11 @@ install_fonts() {
   install_packages "${packages[@]}"
 }
 
+# Installs the compressor of the pictures in docs/images.
+install_pngquant() {
+  has_command pngquant || install_packages pngquant
+}
+
 # Installs Apertium's server with English and Spanish.
 install_apertium() {
   local packages=()
