@@ -8,13 +8,18 @@
 //! Explain the counts in three steps: by the hour of the day, by the weekday, and by the single
 //! hour. Each step keeps only the part of a difference that chance does not explain. This is
 //! empirical Bayes shrinkage, so more weeks and more chats need less smoothing.
+//!
+//! Visitors keep their local time when their region changes to or from daylight saving time.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use jiff::ToSpan as _;
+use jiff::tz::TimeZone;
 use meridian_core::state::State;
 use meridian_time::{Millis, UtcTime};
 
+use super::dates::{find_zone, to_local, to_utc};
 use super::history::{History, PastVisit};
 use crate::forecast::{Forecast, Noise, Request, Stream, WEEK_HOURS, WEEK_MS, Work};
 use crate::measurement::Scope;
@@ -53,10 +58,18 @@ pub(super) fn estimate_forecast(
         weeks[locate_hour(from)] += covered.as_secs_f64() / Millis::HOUR.as_secs_f64();
     }
 
-    let is_open = find_open_hours(&count_hours(&history.visits), &weeks);
+    let regions = current.regions().iter();
+    let zones = BTreeMap::from_iter(regions.map(|(id, region)| (id, find_zone(&region.time_zone))));
+    let repeat_arrival = |visit: &PastVisit| {
+        let zone = visit.chat.region.as_ref().and_then(|id| zones.get(id));
+        repeat_in_week(visit.arrival, zone.unwrap_or(&TimeZone::UTC), start)
+    };
+
+    let all_counts = count_hours(history.visits.iter().map(repeat_arrival));
+    let is_open = find_open_hours(&all_counts, &weeks);
     let typical = thin_work(history.list_typical_work());
     let streams = groups.into_values().map(|visits| {
-        let counts = count_hours(visits.iter().copied());
+        let counts = count_hours(visits.iter().copied().map(repeat_arrival));
         let mut chats = smooth_counts(&counts, &weeks, &is_open, noise);
         chats.rotate_left(locate_hour(start));
 
@@ -70,7 +83,7 @@ pub(super) fn estimate_forecast(
             OWN_WORK_MIN / 10
         };
         let requests = thin(&visits).map(|visit| Request {
-            hour: Some(visit.arrival.period(Millis::HOUR) % 24),
+            hour: Some(repeat_arrival(visit).period(Millis::HOUR) % 24),
             chat: visit.chat.clone(),
         });
 
@@ -100,11 +113,18 @@ fn locate_hour(at: UtcTime) -> usize {
     at.period(Millis::HOUR).rem_euclid(WEEK_HOURS as i64) as usize
 }
 
-/// Counts visits by their hour of the week.
-fn count_hours<'a>(visits: impl IntoIterator<Item = &'a PastVisit>) -> Vec<f64> {
+/// Returns the time with the same local weekday and time of day in the week from `start`.
+fn repeat_in_week(at: UtcTime, zone: &TimeZone, start: UtcTime) -> UtcTime {
+    let weeks = -(at - start).as_millis().div_euclid(WEEK_MS.as_millis());
+    let local = to_local(at, zone).and_then(|it| it.checked_add(weeks.weeks()).ok());
+    local.and_then(|it| to_utc(it, zone)).unwrap_or(at)
+}
+
+/// Counts arrivals by their hour of the week.
+fn count_hours(arrivals: impl Iterator<Item = UtcTime>) -> Vec<f64> {
     let mut counts = vec![0.0; WEEK_HOURS];
-    for visit in visits {
-        counts[locate_hour(visit.arrival)] += 1.0;
+    for arrival in arrivals {
+        counts[locate_hour(arrival)] += 1.0;
     }
     counts
 }
@@ -277,6 +297,28 @@ mod tests {
                 .sum()
         });
         (means, errors[0], errors[1])
+    }
+
+    #[test]
+    fn visitors_keep_their_local_time_across_a_change_of_the_clocks() {
+        let parse = |text: &str| {
+            let time: jiff::Timestamp = format!("2026-{text}:00Z").parse().unwrap();
+            UtcTime::from_millis(time.as_millisecond())
+        };
+
+        for (zone, recorded, start, expected) in [
+            ("Europe/Berlin", "03-16T08", "03-30T00", "03-30T07"),
+            ("Europe/Berlin", "10-12T07", "10-26T00", "10-26T08"),
+            // The clocks change within the week, after Friday and before Monday.
+            ("Europe/Berlin", "03-13T08", "03-26T00", "03-27T08"),
+            ("Europe/Berlin", "03-16T08", "03-26T00", "03-30T07"),
+            // A replay repeats later weeks in its first one.
+            ("America/New_York", "03-16T13", "03-02T00", "03-02T14"),
+            ("Asia/Tokyo", "03-16T08", "03-30T00", "03-30T08"),
+        ] {
+            let repeated = repeat_in_week(parse(recorded), &find_zone(zone), parse(start));
+            assert_eq!(repeated, parse(expected), "{zone} {recorded}");
+        }
     }
 
     #[test]

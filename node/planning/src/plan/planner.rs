@@ -108,7 +108,7 @@ impl Planner {
         match week.or(is_coming.then_some(next_hour)) {
             Some(start) => job.predict_week(start, self.volumes.as_ref(), report),
             None => {
-                job.replay_past(next_hour, report);
+                job.replay_past(report);
                 Ok(())
             }
         }
@@ -201,9 +201,10 @@ impl Job {
         self.base.notes.extend(note);
     }
 
-    fn replay_past(mut self, next_hour: UtcTime, mut report: impl FnMut(api::Plan)) {
+    fn replay_past(mut self, mut report: impl FnMut(api::Plan)) {
         let scope = read_scope(&self.setup);
-        let forecast = estimate_forecast(&self.history, &self.states.current, &scope, next_hour);
+        let start = self.history.period.start.floor(Millis::HOUR);
+        let forecast = estimate_forecast(&self.history, &self.states.current, &scope, start);
         self.add_notes(&forecast, &self.history.period.clone(), BTreeSet::new());
 
         let Self {
