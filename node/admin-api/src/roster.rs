@@ -10,12 +10,13 @@ use meridian_admission::request::{audit_actor, origin_of, principal_of, request_
 use meridian_core::command::Command;
 use meridian_core::state::State;
 use meridian_engine::context::NodeContext;
-use meridian_engine::convert::api::configuration_to_api;
+use meridian_engine::convert::api::{configuration_to_api, schedule_to_api};
 use meridian_engine::driver::Driver;
 use meridian_identity::credentials::AccessRole;
 use meridian_proto::livechat::v1::roster_service_server::{RosterService, RosterServiceServer};
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::{ToMillis as _, to_timestamp};
+use meridian_roster::hours::apply_hours;
 use meridian_roster::teams::list_break_schedules;
 use meridian_roster::warnings::list_warnings;
 use meridian_rpc::status::reject_status;
@@ -211,26 +212,9 @@ fn build_roster(state: &State, principal: &Principal, now: UtcTime) -> GetRoster
 }
 
 fn build_apply_request(state: &State, request: &EditRosterRequest) -> ApplyConfigurationRequest {
-    let schedules = request.schedules.iter().map(|hours| {
-        let mut ids = [&hours.id, &hours.copy_of].into_iter();
-        let stored = ids.find_map(|id| state.schedules().get(&id.as_str().into()));
-        let mut stored = stored
-            .map(meridian_engine::convert::api::schedule_to_api)
-            .unwrap_or_default();
-        if let Some(closures) = &hours.closures {
-            stored.closures.clone_from(&closures.periods);
-        }
-
-        Schedule {
-            id: hours.id.clone(),
-            name: hours.name.clone(),
-            time_zone: hours.time_zone.clone(),
-            week: hours.week.clone(),
-            breaks: hours.breaks.clone(),
-            holidays: hours.holidays.clone(),
-            ..stored
-        }
-    });
+    let find_schedule = |id: &str| state.schedules().get(&id.into()).map(schedule_to_api);
+    let hours = request.schedules.iter();
+    let schedules = hours.map(|hours| apply_hours(hours, find_schedule));
 
     ApplyConfigurationRequest {
         put: Some(Configuration {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use meridian_proto::livechat::v1 as api;
+use meridian_roster::hours::apply_hours;
 
 use crate::config_file::ConfigYaml;
 use crate::error::CliError;
@@ -51,7 +52,8 @@ fn format_proposal(
     let schedules = changes.iter().flat_map(|change| &change.schedules);
     let schedules = BTreeMap::from_iter(schedules.map(|hours| (&hours.id, hours)));
     if !schedules.is_empty() {
-        let copies = schedules.into_values().map(|h| copy_schedule(h, known));
+        let find_schedule = |id: &str| known.iter().find(|it| it.id == id).cloned();
+        let copies = schedules.values().map(|it| apply_hours(it, find_schedule));
         text += &encode_yaml(&ConfigYaml::from(api::Configuration {
             schedules: copies.collect(),
             ..Default::default()
@@ -71,21 +73,6 @@ fn format_proposal(
         text += &format!("- {{id: {id}, schedule: {schedule}}}\n");
     }
     Ok(text)
-}
-
-/// Returns a schedule with new hours, which keeps the other fields of its original.
-fn copy_schedule(hours: &api::ScheduleHours, known: &[api::Schedule]) -> api::Schedule {
-    let original = known.iter().find(|schedule| schedule.id == hours.copy_of);
-
-    api::Schedule {
-        id: hours.id.clone(),
-        name: hours.name.clone(),
-        time_zone: hours.time_zone.clone(),
-        week: hours.week.clone(),
-        breaks: hours.breaks.clone(),
-        holidays: hours.holidays.clone(),
-        ..original.cloned().unwrap_or_default()
-    }
 }
 
 #[cfg(test)]
