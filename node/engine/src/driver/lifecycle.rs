@@ -140,24 +140,12 @@ impl Lifecycle {
 
     /// Waits until this node has been isolated for [`ISOLATED_TIMEOUT`] without interruption.
     pub(super) async fn wait_isolated(&self) {
-        let mut isolated = self.isolated_since.subscribe();
-        while isolated.wait_for(Option::is_some).await.is_ok() {
-            let back = isolated.wait_for(Option::is_none);
-            if timeout(ISOLATED_TIMEOUT, back).await.is_err() {
-                return;
-            }
-        }
+        wait_lasting(self.isolated_since.subscribe(), Option::is_some).await;
     }
 
     /// Waits until this node has been in an outage for [`ISOLATED_TIMEOUT`] without interruption.
     pub(super) async fn wait_outage(&self) {
-        let mut outage = self.outage.subscribe();
-        while outage.wait_for(|lasts| *lasts).await.is_ok() {
-            let over = outage.wait_for(|lasts| !*lasts);
-            if timeout(ISOLATED_TIMEOUT, over).await.is_err() {
-                return;
-            }
-        }
+        wait_lasting(self.outage.subscribe(), |lasts| *lasts).await;
     }
 
     /// Signals all streams and background tasks to end.
@@ -181,6 +169,16 @@ impl Lifecycle {
         tokio::select! {
             () = sleep(duration) => true,
             () = self.stopped() => false,
+        }
+    }
+}
+
+/// Waits until a condition has held for [`ISOLATED_TIMEOUT`] without interruption.
+async fn wait_lasting<T>(mut value: watch::Receiver<T>, holds: fn(&T) -> bool) {
+    while value.wait_for(holds).await.is_ok() {
+        let ended = value.wait_for(|now| !holds(now));
+        if timeout(ISOLATED_TIMEOUT, ended).await.is_err() {
+            return;
         }
     }
 }

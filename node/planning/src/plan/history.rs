@@ -324,7 +324,7 @@ impl HistoryBuilder {
         };
         let arrival = moved_since.unwrap_or(start);
         let waited = waited + (start - arrival);
-        let asked = parse_optional_id(&chat.first_queue);
+        let asked = non_empty(chat.first_queue.as_str());
         let prefix = if std::mem::take(&mut chat.is_new) {
             ""
         } else {
@@ -377,14 +377,14 @@ impl HistoryBuilder {
                 language: tag.into(),
                 weight: 100 * tenths,
             })),
-            region: parse_optional_id(&start.region_id),
+            region: non_empty(start.region_id.as_str()),
             skills: skills_from_api(&start.skills),
             priority: start.priority,
             vip: start.vip,
             channel: non_empty(start.channel.as_str()),
             kind: non_empty(start.kind.as_str()),
             weight: NonZeroU32::new(start.weight),
-            preferred_agent: parse_optional_id(&start.preferred_agent_id),
+            preferred_agent: non_empty(start.preferred_agent_id.as_str()),
             guessed_topic: topic.map(|topic| topic.topic_id.clone()),
             ..NewChat::default()
         }
@@ -485,10 +485,6 @@ fn is_person(agent: &Option<api::EventAgent>) -> bool {
 
 fn get_id(agent: &Option<api::EventAgent>) -> &str {
     agent.as_ref().map_or("", |agent| &agent.agent_id)
-}
-
-fn parse_optional_id<'a, T: From<&'a str>>(id: &'a str) -> Option<T> {
-    (!id.is_empty()).then(|| id.into())
 }
 
 fn to_span(duration: Option<Duration>) -> Millis {
