@@ -72,7 +72,9 @@ def use_known_ids(value, known, field=None):
         return [use_known_ids(item, known, field) for item in value[:1]]
     if isinstance(value, dict):
         return {name: use_known_ids(item, known, name) for name, item in value.items()}
-    return known.get(field, value) if value else value
+    # JSON writes large numbers as text, and a number may have an id's name, such as `queues`.
+    is_number = str(value).isdigit() and not known.get(field, "").isdigit()
+    return known.get(field, value) if value and not is_number else value
 
 
 def list_variants(body, known):
