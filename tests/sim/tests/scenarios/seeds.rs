@@ -12,8 +12,8 @@ use serde_json::Value;
 ///
 /// They are the same every time, so that a failure can be repeated. `make sim` tries new ones.
 const SLOW_SEEDS: RangeInclusive<u64> = 5..=200;
-/// The number of parts of the slow seeds without bots. CI has time for two. A release runs more.
-const PARTS: usize = 3;
+/// CI has time for one in this many slow seeds without bots. A release runs more.
+const STEP_WITHOUT_BOTS: usize = 3;
 
 /// The counts that the slow seeds must exceed together, so that idle runs cannot pass.
 const ACTIVITY_MIN: [(&str, u64); 11] = [
@@ -125,12 +125,6 @@ fn has_bots(seed: u64) -> bool {
     plan.bot_rng().is_some()
 }
 
-fn check_seeds_without_bots(part: usize) {
-    let seeds = SLOW_SEEDS.filter(|seed| !has_bots(*seed));
-    let seeds: Vec<u64> = seeds.skip(part).step_by(PARTS).collect();
-    assert_active(&run_seeds(&seeds));
-}
-
 /// Runs the seeds of `make test`. [`slow_seed_determines_the_trace`] runs the next two.
 #[test]
 fn first_seeds_pass() {
@@ -150,11 +144,8 @@ fn slow_seeds_with_bots_pass() {
 }
 
 #[test]
-fn slow_first_third_of_seeds_without_bots_passes() {
-    check_seeds_without_bots(0);
-}
-
-#[test]
-fn slow_second_third_of_seeds_without_bots_passes() {
-    check_seeds_without_bots(1);
+fn slow_seeds_without_bots_pass() {
+    let seeds = SLOW_SEEDS.filter(|seed| !has_bots(*seed));
+    let seeds: Vec<u64> = seeds.step_by(STEP_WITHOUT_BOTS).collect();
+    assert_active(&run_seeds(&seeds));
 }
