@@ -46,6 +46,9 @@ pub fn main() -> ExitCode {
         true => Ok(()),
         false => settings::resolve_settings(&mut cli.global),
     };
+    // Each simulated visitor takes a connection. If the limit stays low, they report the errors.
+    meridian_runtime::open_files::raise_file_limit();
+
     let global = &cli.global;
     let output = Output::new(global.output, global.color, global.quiet);
     let format = output.format;

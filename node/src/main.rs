@@ -16,9 +16,9 @@ use meridian_maintenance::offline::OfflineCommand;
 use meridian_node::{Node, NodeError, wait_for_rebuild};
 use meridian_planning::{example, plan};
 use meridian_raft::StartError;
+use meridian_runtime::open_files::raise_file_limit;
 use meridian_telemetry::log_writer;
 use meridian_telemetry::traces::Telemetry;
-use rustix::process::{Resource, Rlimit};
 use sd_notify::NotifyState;
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
@@ -62,7 +62,7 @@ fn main() -> ExitCode {
         settings.web.embedded_pages = Some(load_embedded_pages);
         log_writer::start_writer()
             .context("the log's thread did not start")
-            .and_then(|()| raise_file_limit(&mut settings))
+            .and_then(|()| fit_connections(&mut settings))
             .and_then(|()| start_runtime(&settings))
     };
     let code = match done {
@@ -88,26 +88,12 @@ fn main() -> ExitCode {
 
 /// File descriptors reserved for the database and for peers.
 const RESERVED_FILES: usize = 1_024;
-/// `OPEN_MAX` of macOS, which reports an unlimited maximum but may reject more than this.
-const MACOS_FILES_MAX: u64 = 10_240;
 
 /// Raises the open file limit to its maximum, and lowers `max_connections` to fit.
-fn raise_file_limit(settings: &mut NodeSettings) -> anyhow::Result<()> {
-    let limit = rustix::process::getrlimit(Resource::Nofile);
-    let wanted = match limit.maximum {
-        None if cfg!(target_os = "macos") => limit.current.map(|now| now.max(MACOS_FILES_MAX)),
-        maximum => maximum,
+fn fit_connections(settings: &mut NodeSettings) -> anyhow::Result<()> {
+    let Some(files) = raise_file_limit() else {
+        return Ok(());
     };
-    let raised = Rlimit {
-        current: wanted,
-        ..limit
-    };
-    let files = match rustix::process::setrlimit(Resource::Nofile, raised) {
-        Ok(()) => wanted,
-        Err(_) => limit.current,
-    };
-
-    let Some(files) = files else { return Ok(()) };
     let files = usize::try_from(files).unwrap_or(usize::MAX);
     let fit = files.saturating_sub(RESERVED_FILES);
     if fit < 2 {

@@ -1,9 +1,10 @@
-//! Runtime helpers that the server and its Raft layer share.
+//! Runtime helpers that the server, its Raft layer and the command line share.
 
 pub mod blocking;
 pub mod clock;
 pub mod inline_runner;
 pub mod log_throttle;
+pub mod open_files;
 
 use std::pin::Pin;
 

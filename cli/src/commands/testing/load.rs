@@ -14,7 +14,6 @@ use meridian_loadgen::scenario::Scenario;
 use meridian_loadgen::threshold::Percentile;
 use meridian_loadgen::time_scale::TimeScale;
 use meridian_loadgen::{LoadError, scenario};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::commands::{Context, stop_signal};
 use crate::error::CliError;
@@ -112,7 +111,6 @@ impl LoadCommand {
         context: &Context,
         scenario: Scenario,
     ) -> Result<LoadReport, CliError> {
-        raise_file_limit();
         let plan = LoadPlan::new(scenario).map_err(convert_error)?;
         let (load, capacity) = plan.offered_load();
         context.output.print_note(&format!(
@@ -143,18 +141,6 @@ impl LoadCommand {
         live.0.finish_and_clear();
         ended
     }
-}
-
-/// Allows as many connections as the system permits. If that fails, visitors report the errors.
-fn raise_file_limit() {
-    let limit = getrlimit(Resource::Nofile);
-    let _ = setrlimit(
-        Resource::Nofile,
-        Rlimit {
-            current: limit.maximum,
-            ..limit
-        },
-    );
 }
 
 fn merge_reports(paths: &[PathBuf]) -> Result<LoadReport, LoadError> {
