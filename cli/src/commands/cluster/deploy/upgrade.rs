@@ -98,7 +98,8 @@ pub async fn upgrade_servers(
 
     output.print_note(&format!("unpacking Meridian {}", package.version));
     let content = package.read_content()?;
-    let sockets = tempfile::tempdir()?;
+    // A socket's path holds about 100 bytes, which a directory in the TMPDIR of macOS exceeds.
+    let sockets = tempfile::tempdir_in("/tmp")?;
     let holders = states
         .iter()
         .filter(|state| state.has_data && !state.version.is_empty());
