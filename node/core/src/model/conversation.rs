@@ -108,7 +108,7 @@ pub enum EntryKind {
     /// The author no longer owns the chat.
     HandedOver = 5,
     /// The author did not reply in time, and no longer owns the chat.
-    Replaced = 600,
+    Replaced = 211,
     /// The author's shift ended, and no agent could take the chat over in its language.
     ShiftEnded = 90,
     /// The author, a bot, did not answer. The chat goes to people.

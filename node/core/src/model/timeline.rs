@@ -92,5 +92,5 @@ pub enum EventKind {
     /// The visitor wrote during wrap-up, or the agent took a pending chat back.
     Resumed = 29,
     /// The visitor's words matched a topic, or a topic changed its queue.
-    TopicGuessed = 800,
+    TopicGuessed = 91,
 }

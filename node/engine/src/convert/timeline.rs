@@ -107,7 +107,7 @@ pub(super) fn write_reason(reason: &DecisionReason) -> (u32, Vec<u64>, &str) {
         DecisionReason::Occupancy(part) => with(27, *part),
         DecisionReason::Idle => plain(28),
         DecisionReason::Id => plain(29),
-        DecisionReason::Topic(topic) => (800, Vec::new(), topic),
+        DecisionReason::Topic(topic) => (403, Vec::new(), topic),
     }
 }
 pub(super) fn read_reason(number: u32, figures: &[u64], name: String) -> Option<DecisionReason> {
@@ -159,7 +159,7 @@ pub(super) fn read_reason(number: u32, figures: &[u64], name: String) -> Option<
         27 => DecisionReason::Occupancy(first?),
         28 => DecisionReason::Idle,
         29 => DecisionReason::Id,
-        800 => DecisionReason::Topic(name),
+        403 => DecisionReason::Topic(name),
         _ => return None,
     })
 }
@@ -189,7 +189,7 @@ mod tests {
         // The compiler checks that encoding is exhaustive. This checks decoding.
         assert_eq!(
             numbers,
-            (1..=29).chain([50, 110, 400, 401, 402, 800]).collect()
+            (1..=29).chain([50, 110, 400, 401, 402, 403]).collect()
         );
         assert_eq!(read_reason(9, &[1, u64::MAX, 3], String::new()), None);
         assert_eq!(read_reason(2, &[], String::new()), None);

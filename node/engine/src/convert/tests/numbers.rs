@@ -68,7 +68,7 @@ fn stored_numbers_never_change() {
     pin_numbers! {
         EntryKind:
         Message = 1, Removal = 2, Translation = 210, Joined = 3, Left = 4, HandedOver = 5,
-        Replaced = 600,
+        Replaced = 211,
         ShiftEnded = 90, BotFailed = 15, IdleWarning = 6, Pending = 50, Ended = 7, Closed = 8,
     }
     pin_numbers! {
@@ -78,7 +78,7 @@ fn stored_numbers_never_change() {
         Abandoned = 13, Expired = 14, Rated = 15, Overflowed = 16, Asked = 17, Joined = 18,
         AssistLeft = 19, Unassisted = 20, HandedOver = 21, Supervised = 22, Moved = 23,
         ShiftOver = 24, LanguageChanged = 90, VisitorGone = 25, VisitorReturned = 50, Pending = 51,
-        CallBackRequested = 26, Escalated = 27, Overdue = 28, Resumed = 29, TopicGuessed = 800,
+        CallBackRequested = 26, Escalated = 27, Overdue = 28, Resumed = 29, TopicGuessed = 91,
     }
     pin_numbers!(Grade: Yes = 1, Partly = 2, No = 3, NotApplicable = 4);
     pin_numbers! {
@@ -125,7 +125,7 @@ fn stored_numbers_never_change() {
         Declined = 12, Named = 13, Affinity = 14, Step = 15, Bot = 16, Hop = 17, Rank = 18,
         Language = 19, OnlyFreeAgent = 20, Region = 21, MissingSkills = 22, SkillGap = 23, Sun = 24,
         Turn = 25, Share = 26, Occupancy = 27, Idle = 28, Id = 29, LastSlot = 50, OneSource = 110,
-        ShiftLeft = 400, FewestLanguages = 401, TimeZone = 402, Topic = 800,
+        ShiftLeft = 400, FewestLanguages = 401, TimeZone = 402, Topic = 403,
     }
     for number in 0..=3 {
         let reason = read_reason(6, &[number], String::new()).expect("a known number");
