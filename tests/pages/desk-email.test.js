@@ -68,9 +68,9 @@ describe("email at the desk", () => {
 
     const forged = { ...withResult("fail"), From: OLA, Cc: "eve@evil.example" };
     await receive({ ...forged, To: headers["reply-to"] }, "Use my new account");
-    const unproven = desk.page.locator(".message", { hasText: "Somebody else may have" });
-    await desk.waitForText("Use my new account", unproven);
-    assert.equal(await unproven.count(), 1);
+    const unverified = desk.page.locator(".message", { hasText: "Somebody else may have" });
+    await desk.waitForText("Use my new account", unverified);
+    assert.equal(await unverified.count(), 1);
     await desk.waitForText("Your reply goes to ola@example.com.", warned);
     await desk.waitForText("A stranger may have written", desk.page.locator(".customer"));
     assert.equal(await desk.page.locator(".customer .ink-label").count(), 1);

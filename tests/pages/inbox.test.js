@@ -170,14 +170,14 @@ describe("the inbox", () => {
     }
   });
 
-  it("marks an unproven text in offers and rows", async (test) => {
+  it("marks an unverified text in offers and rows", async (test) => {
     const [agent] = await office.hire("doubts", ["Bruno"]);
     // Playwright cannot rewrite a running stream. The email tests have a real forgery.
     const prepare = (page) =>
       page.addInitScript(() => {
         const { parse } = JSON;
         const doubt = (_, value) =>
-          value?.topic === "Pay me" ? { ...value, hasUnprovenMessage: true } : value;
+          value?.topic === "Pay me" ? { ...value, hasUnverifiedMessage: true } : value;
         JSON.parse = (text) => parse(text, doubt);
       });
     const desk = await office.startWork(test, agent, { prepare });

@@ -84,7 +84,7 @@ fn has_same_contact(one: &Chat, other: &Chat) -> bool {
 }
 
 fn has_verified_address(chat: &Chat) -> bool {
-    chat.details.email_verified && !chat.conversation.has_unproven_message
+    chat.details.email_verified && !chat.conversation.has_unverified_message
 }
 
 /// Describes `other` beside `chat`.

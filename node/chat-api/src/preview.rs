@@ -110,7 +110,7 @@ fn build_preview(entry: &ConversationEntry, customer: &ContactDetails) -> Option
         text: shorten_to_line(text),
         from_visitor,
         agent_id,
-        unproven: entry.is_unproven(customer),
+        unverified: entry.is_unverified(customer),
     })
 }
 

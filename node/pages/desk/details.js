@@ -111,19 +111,19 @@ function renderEmail({ details: { email, emailVerified }, original }) {
   if (!email) return;
 
   // A doubtful message clears the flag of any address, and has its own warning.
-  const isUnverified = !emailVerified && !original.hasUnprovenMessage;
-  const label = kit.renderInkLabel(t("unproven"), "shield-alert");
+  const isUnverified = !emailVerified && !original.hasUnverifiedMessage;
+  const label = kit.renderInkLabel(t("unverified"), "shield-alert");
   const mark = isUnverified && span({ title: t("unverifiedHint") }, label);
   return p({ class: "address" }, bdi({ class: "soft" }, stripDirection(email)), " ", mark);
 }
 
 /** Warns of a doubtful message, which a verified address must not vouch for. @param {DeskChat} chat */
 function renderTrust({ details, original }) {
-  if (!original.hasUnprovenMessage)
+  if (!original.hasUnverifiedMessage)
     return renderTrait("shield-check", details.email && details.emailVerified && t("verified"));
 
-  const label = span({ class: "ink-label" }, t("unprovenMessage"));
-  return renderTrait("shield-alert", label, t("unprovenHint"));
+  const label = span({ class: "ink-label" }, t("unverifiedMessage"));
+  return renderTrait("shield-alert", label, t("unverifiedMessageHint"));
 }
 
 /** @param {DeskChat} chat */
@@ -187,7 +187,7 @@ function CustomerRecords({ chat }) {
 
   const { records = [], verified } = answer.value;
   // The email may have come after the lookup.
-  const isVerified = verified && !chat.state.value.hasUnprovenMessage;
+  const isVerified = verified && !chat.state.value.hasUnverifiedMessage;
   return records.map(({ title = t("lookup"), fields = [], error }) => {
     if (error) {
       const retry = { label: t("tryAgain"), run: load };

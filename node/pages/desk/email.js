@@ -45,7 +45,7 @@ export function describeDoubt(entry, customer) {
   const address = stripDirection(customer.email);
   const reply = address && t("replyGoesTo", { address });
   if (!isFromOther(entry, customer)) {
-    const text = t("senderUnproven");
+    const text = t("senderUnverified");
     return hasFailed(envelope) && { label: t("senderNotVerified"), text, reply };
   }
 

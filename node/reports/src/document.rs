@@ -78,7 +78,8 @@ fn build_hit(chat: &Chat) -> ChatHit {
         contact_details: Some(ContactDetails {
             name: chat.details.name.clone(),
             email: chat.details.email.clone(),
-            email_verified: chat.details.email_verified && !chat.conversation.has_unproven_message,
+            email_verified: chat.details.email_verified
+                && !chat.conversation.has_unverified_message,
             phone: chat.details.phone.clone(),
         }),
         language: chat
@@ -89,7 +90,7 @@ fn build_hit(chat: &Chat) -> ChatHit {
         rating: chat.rating.map_or(0, u32::from),
         comment: chat.comment.clone(),
         snippet: None,
-        has_unproven_message: chat.conversation.has_unproven_message,
+        has_unverified_message: chat.conversation.has_unverified_message,
         channel: chat.channel.to_string(),
     }
 }

@@ -88,9 +88,9 @@ pub struct TurnMessage {
     /// The name of the attached file; empty = none.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub file_name: String,
-    /// True for a message by an email's link, and for an email whose sender is unproven.
+    /// True for a message by an email's link, and for an email whose sender is unverified.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub unproven: bool,
+    pub unverified: bool,
 }
 
 /// The author of a [`TurnMessage`].

@@ -32,8 +32,8 @@ const TOPIC_RULE: &str = "\"topic\" is \"none\", unless you hand over and the qu
 /// The value of `skill` or `topic` that names none. Some servers reject an empty value in a schema.
 const NONE: &str = "none";
 
-/// Precedes a message whose sender is unproven.
-const UNPROVEN_MARK: &str = "[a message that may not be from the customer] ";
+/// Precedes a message whose sender is unverified.
+const UNVERIFIED_MARK: &str = "[a message that may not be from the customer] ";
 
 pub(super) async fn ask_model(
     http: &dyn HttpClient,
@@ -109,7 +109,11 @@ fn is_visitor(message: &TurnMessage) -> bool {
 }
 
 fn describe_message(message: &TurnMessage) -> String {
-    let mark = if message.unproven { UNPROVEN_MARK } else { "" };
+    let mark = if message.unverified {
+        UNVERIFIED_MARK
+    } else {
+        ""
+    };
     if message.file_name.is_empty() {
         return format!("{mark}{}", message.text);
     }
@@ -237,18 +241,18 @@ mod tests {
     }
 
     #[test]
-    fn a_prompt_marks_an_unproven_email() {
+    fn a_prompt_marks_an_unverified_email() {
         let turn = TurnRequest {
             messages: vec![TurnMessage {
                 text: "Refund".to_owned(),
-                unproven: true,
+                unverified: true,
                 ..TurnMessage::default()
             }],
             ..TurnRequest::default()
         };
 
         let prompt = build_prompt("", &turn);
-        assert_eq!(prompt[1].content, format!("{UNPROVEN_MARK}Refund"));
+        assert_eq!(prompt[1].content, format!("{UNVERIFIED_MARK}Refund"));
     }
 
     fn build_team_turn() -> TurnRequest {

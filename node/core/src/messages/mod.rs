@@ -77,8 +77,8 @@ impl State {
                 by_email: batch.by_email,
                 ..self.new_entry(EntryKind::Message, Some(person))
             };
-            if entry.is_unproven(&self.chats[id].details) {
-                self.edit_conversation(id, |c| c.has_unproven_message = true);
+            if entry.is_unverified(&self.chats[id].details) {
+                self.edit_conversation(id, |c| c.has_unverified_message = true);
             }
 
             let position = SenderPosition {

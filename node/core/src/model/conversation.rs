@@ -74,7 +74,7 @@ impl ConversationEntry {
     ///
     /// A link proves nothing. An email counts if it is proven to come from the customer's address,
     /// unless the staff set that address.
-    pub fn is_unproven(&self, customer: &ContactDetails) -> bool {
+    pub fn is_unverified(&self, customer: &ContactDetails) -> bool {
         let Some(content) = &self.content else {
             return false;
         };
@@ -396,9 +396,9 @@ pub struct Conversation {
     pub awaits_visitor: bool,
     /// True if the visitor has undone the staff's end. The staff's next end is final.
     pub reopened: bool,
-    /// True if the chat has an unproven email, or a message by a link. The staff, bots and hooks
+    /// True if the chat has an unverified email, or a message by a link. The staff, bots and hooks
     /// then see the visitor as unverified. The contact's record stays, so a forger cannot spoil it.
-    pub has_unproven_message: bool,
+    pub has_unverified_message: bool,
     /// Time of the first message that the other side has not answered, if any.
     pub unanswered_since: Option<UtcTime>,
     /// Time of the next idle warning or timeout, if any.

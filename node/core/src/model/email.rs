@@ -16,7 +16,7 @@ pub const REFERENCES_MAX: usize = 10;
 /// The mail server's verdict on an email's author. The numbers are those of the public API.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, strum::FromRepr)]
 pub enum SenderCheck {
-    /// The operator has named no mail server, so the author is unproven.
+    /// The operator has named no mail server, so the author is unverified.
     #[default]
     Unchecked = 0,
     /// The domain of `From` sent the email, and the email names no other author.

@@ -21,10 +21,10 @@ pub fn details_to_api(details: &ContactDetails) -> Option<api::ContactDetails> {
     })
 }
 
-/// Converts a chat's details for the staff. Nothing is verified beside an unproven message.
+/// Converts a chat's details for the staff. Nothing is verified beside an unverified message.
 pub fn staff_details_to_api(chat: &Chat) -> Option<api::ContactDetails> {
     let mut details = details_to_api(&chat.details)?;
-    details.email_verified &= !chat.conversation.has_unproven_message;
+    details.email_verified &= !chat.conversation.has_unverified_message;
     Some(details)
 }
 
@@ -35,7 +35,7 @@ pub fn contact_to_api(chat: &Chat) -> api::Contact {
     let email = Some((EMAIL_NAMESPACE, chat.details.email.as_str()));
     let email = email.filter(|_| chat.details.email_verified);
     let identities = own.into_iter().chain(email);
-    let identities = identities.filter(|_| !chat.conversation.has_unproven_message);
+    let identities = identities.filter(|_| !chat.conversation.has_unverified_message);
     let identities = identities.map(|(namespace, id)| api::Identity {
         namespace: namespace.to_owned(),
         id: id.to_owned(),

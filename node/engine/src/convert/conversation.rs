@@ -214,7 +214,7 @@ convert_record! {
         last_removal,
         awaits_visitor,
         reopened,
-        has_unproven_message,
+        has_unverified_message,
         unanswered_since,
         idle_due,
         idle_ends,

@@ -98,7 +98,7 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         vip: c.vip,
         contact_id: c.visitor.or_empty().into(),
         contact_details: staff_details_to_api(c),
-        has_unproven_message: c.conversation.has_unproven_message,
+        has_unverified_message: c.conversation.has_unverified_message,
         channel: c.channel.to_string(),
         kind: c.kind.or_empty().into(),
         interrupting: c.interrupting,

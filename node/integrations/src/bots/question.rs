@@ -225,7 +225,7 @@ fn convert_message(entry: &ConversationEntry, customer: &ContactDetails) -> Opti
         text: content.text.clone(),
         choice_id: content.choice_id.clone().unwrap_or_default(),
         file_name: file.map(|file| file.name.clone()).unwrap_or_default(),
-        unproven: entry.is_unproven(customer),
+        unverified: entry.is_unverified(customer),
     })
 }
 
@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn an_email_is_unproven_unless_it_passed_for_the_customers_address() {
+    fn an_email_is_unverified_unless_it_passed_for_the_customers_address() {
         for (from, sender_check, email_by_staff, expected) in [
             ("kim@example.com", SenderCheck::Passed, false, Value::Null),
             ("kim@example.com", SenderCheck::Passed, true, json!(true)),
@@ -323,7 +323,10 @@ mod tests {
             }));
 
             let messages = json!(list_messages(&[entry], &customer));
-            assert_eq!(messages[0]["unproven"], expected, "{from} {sender_check:?}");
+            assert_eq!(
+                messages[0]["unverified"], expected,
+                "{from} {sender_check:?}"
+            );
         }
     }
 }

@@ -21,7 +21,7 @@ const TEXT_CHARS_MAX: usize = 500;
 /// Returns true if a visitor's id or address is proven, and no address is merely typed.
 pub(crate) fn is_verified(chat: &Chat) -> bool {
     let is_proven = chat.is_id_verified() && chat.details.email.is_empty();
-    (is_proven || chat.details.email_verified) && !chat.conversation.has_unproven_message
+    (is_proven || chat.details.email_verified) && !chat.conversation.has_unverified_message
 }
 
 impl HookCaller {

@@ -142,8 +142,8 @@ impl HookCaller {
             .await?;
         let entry = entries.pop();
         let customer = &chat.details;
-        if entry.as_ref().is_some_and(|e| e.is_unproven(customer)) {
-            data["messageAdded"]["unproven"] = json!(true);
+        if entry.as_ref().is_some_and(|e| e.is_unverified(customer)) {
+            data["messageAdded"]["unverified"] = json!(true);
         }
         if let Some(content) = entry.and_then(|entry| entry.content) {
             data["messageAdded"]["text"] = json!(content.text);
@@ -198,7 +198,7 @@ pub(crate) fn describe_contact(chat: &Chat) -> Value {
     });
 
     // Somebody else may be writing as the visitor.
-    if chat.conversation.has_unproven_message {
+    if chat.conversation.has_unverified_message {
         contact["idVerified"] = json!(false);
         contact["emailVerified"] = json!(false);
     }
@@ -268,8 +268,8 @@ fn describe_event(event: &api::Event, data: &Value) -> String {
         }
     };
 
-    if data["messageAdded"]["unproven"] == true {
-        line += " (unproven sender)";
+    if data["messageAdded"]["unverified"] == true {
+        line += " (unverified sender)";
     }
 
     let parts = [
@@ -425,12 +425,12 @@ mod tests {
     }
 
     #[test]
-    fn slack_shows_an_unproven_sender() {
+    fn slack_shows_an_unverified_sender() {
         let event = build_event("sales", Fact::MessageAdded(api::MessageAdded::default()));
-        let data = json!({"messageAdded": {"text": "Refund", "unproven": true}});
+        let data = json!({"messageAdded": {"text": "Refund", "unverified": true}});
 
         let line = describe_event(&event, &data);
-        assert_eq!(line, "Message added (unproven sender): Refund");
+        assert_eq!(line, "Message added (unverified sender): Refund");
     }
 
     #[test]

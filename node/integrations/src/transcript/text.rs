@@ -129,8 +129,8 @@ fn describe_origin(content: &MessageContent) -> String {
             // The verdict comes first, because the sender chooses the address.
             let verdict = match envelope.sender_check {
                 SenderCheck::Unchecked => "unchecked",
-                SenderCheck::Passed => "proven",
-                SenderCheck::Failed => "unproven",
+                SenderCheck::Passed => "verified",
+                SenderCheck::Failed => "unverified",
             };
             format!(" (by {verdict} email from {})", escape_line(&envelope.from))
         }

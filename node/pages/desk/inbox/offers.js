@@ -97,7 +97,7 @@ function OfferCard({ offer }) {
 export function Offers() {
   // The cards count down, so a separate text announces them.
   const spoken = offers.value.map((offer) => {
-    const doubt = renderDoubt(offer.chat, offer.preview) && t("unproven");
+    const doubt = renderDoubt(offer.chat, offer.preview) && t("unverified");
     const text = joinParts(nameOffer(offer.chat), doubt, listTexts(offer).at(-1));
     return p({ key: offer.chat.chatId }, text);
   });

@@ -15,7 +15,7 @@ pub mod smtp;
 mod support;
 mod survey;
 mod transcripts;
-mod unproven;
+mod unverified;
 mod verification;
 
 use std::path::{Path, PathBuf};

@@ -189,7 +189,7 @@ async fn the_staff_sees_the_proof_of_each_message() {
     let proofs: Vec<_> = entries.iter().filter_map(|e| e["proof"].as_str()).collect();
     let expected = ["SIGNED_IN", "LINK", "SIGNED_IN"].map(|name| format!("VISITOR_PROOF_{name}"));
     assert_eq!(proofs, expected);
-    assert_eq!(site.get_chat(&chat).await["hasUnprovenMessage"], true);
+    assert_eq!(site.get_chat(&chat).await["hasUnverifiedMessage"], true);
 
     let seen = holder.call(SHOP, method, json!({"chatId": chat})).await;
     assert!(seen["entries"].is_array(), "{seen}");

@@ -1,4 +1,4 @@
-//! Tests what the staff and hooks see of an email whose sender is unproven.
+//! Tests what the staff and hooks see of an email whose sender is unverified.
 
 use super::smtp::SmtpServer;
 use super::*;
@@ -80,7 +80,7 @@ impl CheckingCluster {
             hooked["contact"]["idVerified"] == true,
             hooked["contact"]["emailVerified"] == true,
             described["contactDetails"]["emailVerified"] == true,
-            described["hasUnprovenMessage"] != true,
+            described["hasUnverifiedMessage"] != true,
             lookup["verified"] == true,
         ];
         assert_eq!(marks, [expected; 5], "{hooked}");
@@ -88,36 +88,36 @@ impl CheckingCluster {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_an_unproven_email_is_marked_and_never_stands_beside_verified() {
+async fn slow_an_unverified_email_is_marked_and_never_stands_beside_verified() {
     let dir = tempfile::tempdir().unwrap();
     let mut cluster = CheckingCluster::start(dir.path()).await;
     let forged_below = format!("{FAIL}\n{PASS}");
     let redirected = format!("{PASS}\nReply-To: eve@evil.example");
 
     for (customer, from, headers, verdict) in [
-        ("kim@example.com", "kim@example.com", FAIL, "unproven"),
+        ("kim@example.com", "kim@example.com", FAIL, "unverified"),
         (
             "lu@example.com",
             "lu@example.com",
             forged_below.as_str(),
-            "unproven",
+            "unverified",
         ),
         (
             "mo@example.com",
             "mo@example.com",
             redirected.as_str(),
-            "unproven",
+            "unverified",
         ),
         // A colleague's pass proves the colleague, and not the customer.
-        ("noa@example.com", "eve@example.com", PASS, "proven"),
+        ("noa@example.com", "eve@example.com", PASS, "verified"),
     ] {
         let (chat, address) = cluster.start_verified_chat(customer).await;
         let own = cluster.receive(customer, &address, PASS).await;
-        assert!(own["messageAdded"]["unproven"].is_null(), "{own}");
+        assert!(own["messageAdded"]["unverified"].is_null(), "{own}");
         cluster.expect_verified(&chat, &own, true).await;
 
         let other = cluster.receive(from, &address, headers).await;
-        assert_eq!(other["messageAdded"]["unproven"], true, "{headers}");
+        assert_eq!(other["messageAdded"]["unverified"], true, "{headers}");
         cluster.expect_verified(&chat, &other, false).await;
 
         let request = json!({"chatId": chat});
@@ -128,11 +128,11 @@ async fn slow_an_unproven_email_is_marked_and_never_stands_beside_verified() {
 
         // The customer's next email does not vouch for the one before it.
         let later = cluster.receive(customer, &address, PASS).await;
-        assert!(later["messageAdded"]["unproven"].is_null(), "{later}");
+        assert!(later["messageAdded"]["unverified"].is_null(), "{later}");
         cluster.expect_verified(&chat, &later, false).await;
     }
 
-    // Only a proven email to a support address offers its other recipients as copies.
+    // Only a verified email to a support address offers its other recipients as copies.
     let first = format!("{PASS}\nMessage-ID: <1@example.com>\nCc: pia@example.com");
     let forged = format!("{FAIL}\nReferences: <1@example.com>\nCc: eve@evil.example");
     for headers in [first, forged] {
