@@ -299,7 +299,7 @@ fn compare_entries(
     let new_order = list_shared_keys(after, before);
     if old_order != new_order && !place.described.kind.is_empty() {
         let mut place = place.clone();
-        place.described.is_reordering = true;
+        place.described.reordered = true;
         changes.push(place.describe(ChangeKind::Changed, &old_order.into(), &new_order.into()));
     }
 }

@@ -255,7 +255,7 @@ fn summarize_queues(mut queues: Vec<(QueueState, Millis)>, now: UtcTime) -> Wall
         Some((since.to_millis(), &queue.queue_id))
     });
     if let Some((_, queue)) = waits.min() {
-        board.longest_wait_queue_id = queue.clone();
+        board.oldest_live_queue_id = queue.clone();
     }
     let backlogs = queues
         .iter()
@@ -299,7 +299,7 @@ fn select_names(board: &Wallboard, state: &State) -> DisplayNames {
     names.queues.retain(|id, _| {
         let mut shown = board.queues.iter().flat_map(|queue| &queue.state);
         *id == board.oldest_queue_id
-            || *id == board.longest_wait_queue_id
+            || *id == board.oldest_live_queue_id
             || shown.any(|queue| queue.queue_id == *id)
     });
     names
@@ -406,7 +406,7 @@ mod tests {
             (12, Some(25), 80)
         );
         assert_eq!(board.oldest_queue_id, "1");
-        assert_eq!(board.longest_wait_queue_id, "2");
+        assert_eq!(board.oldest_live_queue_id, "2");
         assert_eq!(board.customers.unwrap().total, 48);
         assert_eq!(board.backlog, 24);
         assert_eq!(board.oldest_backlog_at.to_millis(), 88);

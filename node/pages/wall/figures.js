@@ -86,7 +86,7 @@ export function drawFigures(board) {
   const { serviceLevelTarget } = board;
   const customers = readCustomers(board);
   const late = countLate(customers);
-  const oldestQueueId = board.longestWaitQueueId ?? board.oldestQueueId;
+  const oldestQueueId = board.oldestLiveQueueId ?? board.oldestQueueId;
   const oldest = board.queues?.find(({ state }) => state?.queueId === oldestQueueId);
   const promise = serviceLevelTarget && t("target", { percent: formatPercent(serviceLevelTarget) });
   const join = (/** @type {unknown[]} */ ...parts) => parts.filter(Boolean).join(" · ");

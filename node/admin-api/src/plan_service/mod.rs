@@ -92,7 +92,7 @@ impl PlanStream {
         RunPlanResponse {
             plan: Some(plan),
             version: self.version,
-            is_waiting,
+            waiting: is_waiting,
         }
     }
 
@@ -114,7 +114,7 @@ impl PlanService for PlanHandler {
         // The first response and the announcement of a wait always fit.
         let (sender, receiver) = mpsc::channel(2);
         let mut stream = PlanStream { sender, version: 0 };
-        if request.reconnects {
+        if request.reconnecting {
             stream.send_plan(report_interruption()).await;
             return Ok(Response::new(unbox_stream(receiver)));
         }

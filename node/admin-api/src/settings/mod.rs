@@ -353,7 +353,7 @@ fn build_settings(state: &State, principal: &Principal, now: UtcTime) -> GetSett
         }),
         read_only,
         supervises_all: scope.is_total,
-        is_operator: scope.is_operator,
+        operator: scope.is_operator,
         queue_ids: scope.queues.into_iter().collect(),
         cluster_time: to_timestamp(now),
     }

@@ -263,7 +263,7 @@ fn build_page(state: &State, scan: &Scan, selection: Selection<'_>, now: UtcTime
 fn count_cases(figures: &mut NowFigures, cases: &[&ChatCase]) {
     let customers = figures.customers.get_or_insert_default();
     for case in cases {
-        figures.needing += u32::from(case.needs_someone);
+        figures.needing_attention += u32::from(case.needs_someone);
         let Some(wait) = case.wait else {
             continue;
         };

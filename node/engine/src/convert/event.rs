@@ -197,7 +197,7 @@ fn ended_handling_to_api(handling: &OpenHandling, end: &HandlingEnd) -> api::Cha
         agent_response_time: to_duration(times.staff_ms),
         visitor_responses: times.visitor_count,
         visitor_response_time: to_duration(times.visitor_ms),
-        next_responses: next_responses.filter_map(to_duration).collect(),
+        next_response_times: next_responses.filter_map(to_duration).collect(),
         left_unanswered: end.left_unanswered,
         ..handling_to_api(handling)
     }

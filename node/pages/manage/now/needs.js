@@ -179,7 +179,7 @@ function moveFocus(event) {
 
 /** @param {{ view: NowView, queueId?: string }} props */
 export function Needs({ view, queueId }) {
-  const { needing = 0, inTime } = view.figures;
+  const { needingAttention = 0, inTime } = view.figures;
   const isExpanded = useSignal(false);
   const rows = isExpanded.value ? view.chats : pickFirstRows(view.chats);
   const waitingList = locatePage("inbox", { list: "waiting", queue: queueId });
@@ -211,12 +211,12 @@ export function Needs({ view, queueId }) {
   const allChats = locatePage("inbox", { list: "all", queue: queueId });
   return section(
     { "aria-labelledby": "now-needs" },
-    renderSectionHead(t("needsSomeone"), { id: "now-needs", count: needing, aside }),
+    renderSectionHead(t("needsSomeone"), { id: "now-needs", count: needingAttention, aside }),
     items.length
       ? ul({ class: "needs", ref: list, onKeyDown: moveFocus }, items)
       : renderEmpty("check", t("allInTime"), { text: t("allInTimeHint") }),
     isExpanded.value &&
-      needing > rows.length &&
+      needingAttention > rows.length &&
       p({ class: "now-more" }, a({ class: "link", href: allChats }, t("restInInbox"))),
   );
 }

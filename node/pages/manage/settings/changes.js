@@ -17,7 +17,7 @@
  * @property {Api.ChangeKind} change
  * @property {any} before
  * @property {any} after
- * @property {boolean} [isReordering]
+ * @property {boolean} [reordered]
  */
 
 /** @typedef {Change & { path: Step[] }} DraftChange */
@@ -133,7 +133,7 @@ function findKeyNames(path, entries) {
     : ENTRY_KEYS[`${path.at(-1)}`];
 }
 
-/** @typedef {{ path: Step[], before: any, after: any, isReordering?: boolean }} Difference */
+/** @typedef {{ path: Step[], before: any, after: any, reordered?: boolean }} Difference */
 
 /** @param {any} before @param {any} after @param {Step[]} path @returns {Difference[]} */
 function compare(before, after, path) {
@@ -171,7 +171,7 @@ function compareLists(before, after, path) {
   const listKeys = (entries) => [...entries.values()].map((entry) => entry.id ?? entry);
   return [
     ...differences,
-    { path, before: listKeys(old), after: listKeys(fresh), isReordering: true },
+    { path, before: listKeys(old), after: listKeys(fresh), reordered: true },
   ];
 }
 

@@ -63,12 +63,12 @@ async function readTotals() {
 }
 
 effect(() => {
-  if (stored.value.isOperator && !totals.peek()) readTotals().catch(checkSignIn);
+  if (stored.value.operator && !totals.peek()) readTotals().catch(checkSignIn);
 });
 
 function isShown() {
   const isNew = totals.value ? !totals.value.answered : !stored.value.settings?.queues;
-  return Boolean(stored.value.isOperator && isNew);
+  return Boolean(stored.value.operator && isNew);
 }
 
 function askOrganisation() {

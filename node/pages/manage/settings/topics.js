@@ -139,7 +139,7 @@ function renderForm(id) {
   const queues = listQueueChoices(queue).filter(
     ([other]) => other === queue.saved || !isRestricted(other),
   );
-  const { isOperator, settings } = stored.value;
+  const { operator, settings } = stored.value;
   return [
     renderRow(
       { label: t("name"), hint: t("topicNameHint"), setting: name },
@@ -162,7 +162,7 @@ function renderForm(id) {
       renderSelect(t("kind_queue"), queue, [["", t("sameQueue")], ...queues]),
     ),
     queue.value && renderEntrances(queue.value),
-    isOperator && settings?.workspace?.topics && h(Trial, { key: "trial" }),
+    operator && settings?.workspace?.topics && h(Trial, { key: "trial" }),
   ];
 }
 

@@ -45,7 +45,7 @@ export function wordChange(change) {
   if (!wording) return { label: t("otherSettings") };
 
   const { label, format = formatPlainly } = wording;
-  if (change.isReordering) return { label: t("orderOf", { label }) };
+  if (change.reordered) return { label: t("orderOf", { label }) };
   return {
     label,
     before: isAdded ? undefined : format(change.before) || t("nothing"),

@@ -109,13 +109,13 @@ function describeNote({ kind, text, values = [] }) {
         length: formatDuration(1000 * first),
         patience: formatDuration(1000 * second),
       });
-    case "PLAN_NOTE_KIND_THIN_RECORD":
+    case "PLAN_NOTE_KIND_THIN_HISTORY":
       return t(kind, { chats: first, days: formatUnit(second, "day") });
     case "PLAN_NOTE_KIND_VOLUMES":
       return t(kind, { chats: first, timeZone: nameZone(values[1]) });
     case "PLAN_NOTE_KIND_OMITTED_DATES":
       return t(kind, { dates: formatList(values.map(formatDay)) });
-    case "PLAN_NOTE_KIND_UNLIKE_RECORD":
+    case "PLAN_NOTE_KIND_UNLIKE_HISTORY":
       return t(kind, { recorded: formatShare(first), predicted: formatShare(second) });
     case "PLAN_NOTE_KIND_NO_SHIFTS":
       return t(kind, { names: formatList(values) });

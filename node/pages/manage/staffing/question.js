@@ -205,7 +205,7 @@ function renderLimits({ regionId, from, to }) {
 }
 
 export function openOptions() {
-  const { weeks, sameHours } = question.value;
+  const { weeks, moveOnly } = question.value;
   const shown = listLimits();
 
   /** @param {Record<string, string>} values */
@@ -217,7 +217,7 @@ export function openOptions() {
         to: values[`to ${regionId}`],
       }))
       .filter(({ from, to }) => from && to);
-    editQuestion({ offices, weeks: Number(values.weeks), sameHours: "sameHours" in values });
+    editQuestion({ offices, weeks: Number(values.weeks), moveOnly: "moveOnly" in values });
     return askQuestion();
   }
 
@@ -229,8 +229,8 @@ export function openOptions() {
     shown.map(renderLimits),
     label(
       { class: "choice" },
-      input({ type: "checkbox", name: "sameHours", defaultChecked: sameHours }),
-      t("sameHours"),
+      input({ type: "checkbox", name: "moveOnly", defaultChecked: moveOnly }),
+      t("moveOnly"),
     ),
     label({ class: "field" }, t("history"), select({ name: "weeks" }, choices)),
     div({}, renderButton({ label: t("example"), icon: "download", run: saveExample })),

@@ -35,7 +35,7 @@ export function startPlan(request) {
   }
 
   /** @param {Api.RunPlanResponse} response */
-  function onMessage({ plan, isWaiting }) {
+  function onMessage({ plan, waiting: isWaiting }) {
     hasStarted = true;
     if (plan?.problem) return update({ phase: "failed", problem: plan.problem });
 
@@ -44,7 +44,7 @@ export function startPlan(request) {
     update({ phase, percent, isWaiting, plan: plan?.runs || phase === "done" ? plan : undefined });
   }
 
-  const buildRequest = () => (hasStarted ? { reconnects: true } : request);
+  const buildRequest = () => (hasStarted ? { reconnecting: true } : request);
   const stream = watch("PlanService/RunPlan", buildRequest, onMessage, {
     onEnd: (error) => update({ phase: "failed", error: checkSignIn(error ?? new ApiError({})) }),
   });

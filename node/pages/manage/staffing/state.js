@@ -29,7 +29,7 @@ export const question = signal({
   /** More chats, or fewer if it is negative. */
   percent: 0,
   offices: /** @type {Api.OfficeLimits[]} */ ([]),
-  sameHours: false,
+  moveOnly: false,
 });
 export const answer = signal(/** @type {Answer | undefined} */ (undefined));
 /** The weekday that the manager has chosen for the grid, from 0 for Monday. */
@@ -44,14 +44,14 @@ export function editQuestion(changes) {
 
 /** @returns {Api.RunPlanRequest} */
 function buildRequest() {
-  const { goal, seconds, anyLanguage, offices, sameHours, ...demand } = question.value;
+  const { goal, seconds, anyLanguage, offices, moveOnly, ...demand } = question.value;
   return {
     queueIds: demand.queueId ? [demand.queueId] : [],
     days: 7 * demand.weeks,
     busier: Math.max(0, demand.percent),
     quieter: Math.max(0, -demand.percent),
     volumesCsv: demand.usesFile ? demand.file?.text : "",
-    staffing: { goal, target: toDuration(1000 * seconds), anyLanguage, offices, sameHours },
+    staffing: { goal, target: toDuration(1000 * seconds), anyLanguage, offices, moveOnly },
   };
 }
 

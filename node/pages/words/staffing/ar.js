@@ -27,12 +27,12 @@ export default {
   mismatch: "تختلف المحاكاة كثيرًا عن محادثاتك المسجلة، لذلك لا تتنبأ بشيء.",
   PLAN_NOTE_KIND_ASSUMED_WORK:
     "المحادثات المسجلة قليلة، لذلك نفترض أن المحادثة تستغرق {length} وأن الزوار ينتظرون نحو {patience}.",
-  PLAN_NOTE_KIND_THIN_RECORD:
+  PLAN_NOTE_KIND_THIN_HISTORY:
     "البيانات قليلة (المحادثات: {chats}، خلال {days})، لذلك الأرقام تقريبية.",
   PLAN_NOTE_KIND_VOLUMES:
     "المحادثات في ملفك: {chats} أسبوعيًا. تُقرأ أوقاته بتوقيت {timeZone}، والساعات غير المذكورة بلا محادثات.",
   PLAN_NOTE_KIND_OMITTED_DATES: "لا تُحتسب التواريخ الواقعة خارج أيام المحاكاة: {dates}.",
-  PLAN_NOTE_KIND_UNLIKE_RECORD:
+  PLAN_NOTE_KIND_UNLIKE_HISTORY:
     "رددتم على {recorded} في الوقت المحدد، لكن الأسبوع القادم يُظهر {predicted} دون أي تغيير. قد يكون السبب عطلة أو مناوبات جديدة.",
   PLAN_NOTE_KIND_NO_SHIFTS: "يُفترض أن من ليست لهم مناوبات يعملون في ساعات مكتبهم: {names}.",
 
@@ -64,7 +64,7 @@ export default {
     "يُبقي الاقتراح كل مناوبة ضمن الساعات المحلية لمكتبها. الحقول الفارغة تسمح ببضع ساعات حول يوم عمل المكتب.",
   earliestStart: "أبكر بداية",
   latestEnd: "آخر نهاية",
-  sameHours: "نقل المناوبات فقط دون إضافة أحد",
+  moveOnly: "نقل المناوبات فقط دون إضافة أحد",
   history: "المحادثات المسجلة المعتمدة",
   calculate: "احسب",
   calculateAgain: "إعادة الحساب",

@@ -30,12 +30,12 @@ export default {
     "Die Simulation weicht zu stark von Ihren erfassten Chats ab und sagt deshalb nichts voraus.",
   PLAN_NOTE_KIND_ASSUMED_WORK:
     "Es sind wenige Chats erfasst. Angenommen wird, dass ein Chat {length} dauert und Besucher etwa {patience} warten.",
-  PLAN_NOTE_KIND_THIN_RECORD:
+  PLAN_NOTE_KIND_THIN_HISTORY:
     "Die Datenlage ist dünn (Chats: {chats}, Zeitraum: {days}). Die Zahlen sind deshalb grob.",
   PLAN_NOTE_KIND_VOLUMES:
     "Chats in Ihrer Datei: {chats} pro Woche. Ihre Zeiten gelten für {timeZone}. Fehlende Stunden haben keine Chats.",
   PLAN_NOTE_KIND_OMITTED_DATES: "Daten außerhalb der durchgespielten Tage zählen nicht: {dates}.",
-  PLAN_NOTE_KIND_UNLIKE_RECORD:
+  PLAN_NOTE_KIND_UNLIKE_HISTORY:
     "Bisher wurden {recorded} rechtzeitig beantwortet, die kommende Woche zeigt ohne Änderung {predicted}. Ein Feiertag oder neue Schichten können die Ursache sein.",
   PLAN_NOTE_KIND_NO_SHIFTS:
     "Für Personen ohne Schichten gelten die Zeiten ihres Standorts: {names}.",
@@ -61,7 +61,7 @@ export default {
     "Ein Vorschlag hält jede Schicht in den Ortszeiten ihres Standorts. Leere Felder erlauben einige Stunden rund um dessen Arbeitstag.",
   earliestStart: "Frühester Beginn",
   latestEnd: "Spätestes Ende",
-  sameHours: "Nur Schichten verschieben, niemanden hinzufügen",
+  moveOnly: "Nur Schichten verschieben, niemanden hinzufügen",
   history: "Erfasste Chats als Grundlage",
   calculate: "Berechnen",
   calculateAgain: "Neu berechnen",

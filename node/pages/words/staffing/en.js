@@ -31,12 +31,12 @@ export default {
   mismatch: "The replay differs too much from your recorded chats, so it predicts nothing.",
   PLAN_NOTE_KIND_ASSUMED_WORK:
     "Few chats are recorded, so this assumes that a chat takes {length} and that visitors wait about {patience}.",
-  PLAN_NOTE_KIND_THIN_RECORD:
+  PLAN_NOTE_KIND_THIN_HISTORY:
     "The record is thin (chats: {chats}, in {days}), so the figures are rough.",
   PLAN_NOTE_KIND_VOLUMES:
     "Chats in your file: {chats} a week. Its times count as {timeZone}, and hours that it omits have no chats.",
   PLAN_NOTE_KIND_OMITTED_DATES: "Dates outside the replayed days do not count: {dates}.",
-  PLAN_NOTE_KIND_UNLIKE_RECORD:
+  PLAN_NOTE_KIND_UNLIKE_HISTORY:
     "You answered {recorded} in time, but the coming week shows {predicted} without any change. A holiday or new shifts can cause that.",
   PLAN_NOTE_KIND_NO_SHIFTS: "People without shifts count as working their office’s hours: {names}.",
 
@@ -62,7 +62,7 @@ export default {
     "A proposal keeps each shift within the local hours of its office. Empty fields allow a few hours around the office’s day.",
   earliestStart: "Earliest start",
   latestEnd: "Latest end",
-  sameHours: "Only move shifts, and add nobody",
+  moveOnly: "Only move shifts, and add nobody",
   history: "Recorded chats to learn from",
   calculate: "Calculate",
   calculateAgain: "Calculate again",

@@ -29,12 +29,12 @@ export default {
   mismatch: "La simulación difiere demasiado de tus chats registrados, así que no predice nada.",
   PLAN_NOTE_KIND_ASSUMED_WORK:
     "Hay pocos chats registrados, así que se supone que un chat dura {length} y que los visitantes esperan unos {patience}.",
-  PLAN_NOTE_KIND_THIN_RECORD:
+  PLAN_NOTE_KIND_THIN_HISTORY:
     "Hay pocos datos (chats: {chats}, en {days}), así que las cifras son aproximadas.",
   PLAN_NOTE_KIND_VOLUMES:
     "Chats en tu archivo: {chats} por semana. Sus horas se leen en {timeZone}, y las que omite no tienen chats.",
   PLAN_NOTE_KIND_OMITTED_DATES: "Las fechas fuera de los días simulados no cuentan: {dates}.",
-  PLAN_NOTE_KIND_UNLIKE_RECORD:
+  PLAN_NOTE_KIND_UNLIKE_HISTORY:
     "Se atendió a tiempo el {recorded}, pero la próxima semana muestra un {predicted} sin ningún cambio. Puede deberse a un festivo o a turnos nuevos.",
   PLAN_NOTE_KIND_NO_SHIFTS:
     "Para quienes no tienen turnos se supone el horario de su oficina: {names}.",
@@ -60,7 +60,7 @@ export default {
     "Una propuesta mantiene cada turno dentro de las horas locales de su oficina. Los campos vacíos permiten unas horas alrededor de su jornada.",
   earliestStart: "Inicio más temprano",
   latestEnd: "Fin más tardío",
-  sameHours: "Solo mover turnos, sin añadir a nadie",
+  moveOnly: "Solo mover turnos, sin añadir a nadie",
   history: "Chats registrados que sirven de base",
   calculate: "Calcular",
   calculateAgain: "Volver a calcular",

@@ -28,11 +28,11 @@ export default {
   mismatch: "再現結果が記録されたチャットと大きく異なるため、予測は行いません。",
   PLAN_NOTE_KIND_ASSUMED_WORK:
     "記録が少ないため、チャット1件に{length}かかり、訪問者は約{patience}待つと仮定しています。",
-  PLAN_NOTE_KIND_THIN_RECORD: "記録が少ないため（{days}で{chats}件）、数値は概算です。",
+  PLAN_NOTE_KIND_THIN_HISTORY: "記録が少ないため（{days}で{chats}件）、数値は概算です。",
   PLAN_NOTE_KIND_VOLUMES:
     "ファイルのチャット数は週{chats}件です。時刻は{timeZone}として読み取り、記載のない時間帯はチャットなしとします。",
   PLAN_NOTE_KIND_OMITTED_DATES: "再現した期間外の日付は反映されません: {dates}。",
-  PLAN_NOTE_KIND_UNLIKE_RECORD:
+  PLAN_NOTE_KIND_UNLIKE_HISTORY:
     "時間内の応答の実績は{recorded}ですが、来週は変更なしでも{predicted}となります。休日や新しいシフトが原因の可能性があります。",
   PLAN_NOTE_KIND_NO_SHIFTS:
     "シフトのないメンバーは、拠点の営業時間に勤務するものとします: {names}。",
@@ -58,7 +58,7 @@ export default {
     "提案では、各シフトを拠点の現地時間の範囲内に収めます。空欄の場合は、営業時間の前後数時間まで許可します。",
   earliestStart: "最も早い開始",
   latestEnd: "最も遅い終了",
-  sameHours: "シフトの移動のみ（増員しない）",
+  moveOnly: "シフトの移動のみ（増員しない）",
   history: "基準にするチャットの記録",
   calculate: "計算する",
   calculateAgain: "再計算",

@@ -29,12 +29,12 @@ export default {
   mismatch: "Simuleringen avviker for mye fra de registrerte chattene, så den forutsier ingenting.",
   PLAN_NOTE_KIND_ASSUMED_WORK:
     "Få chatter er registrert, så vi antar at en chat tar {length}, og at besøkende venter omtrent {patience}.",
-  PLAN_NOTE_KIND_THIN_RECORD:
+  PLAN_NOTE_KIND_THIN_HISTORY:
     "Grunnlaget er tynt (chatter: {chats}, på {days}), så tallene er grove.",
   PLAN_NOTE_KIND_VOLUMES:
     "Chatter i filen: {chats} i uken. Tidene leses som {timeZone}, og timer som mangler, har ingen chatter.",
   PLAN_NOTE_KIND_OMITTED_DATES: "Datoer utenfor de simulerte dagene teller ikke: {dates}.",
-  PLAN_NOTE_KIND_UNLIKE_RECORD:
+  PLAN_NOTE_KIND_UNLIKE_HISTORY:
     "Dere besvarte {recorded} i tide, men kommende uke viser {predicted} uten endringer. En helligdag eller nye vakter kan være årsaken.",
   PLAN_NOTE_KIND_NO_SHIFTS: "Personer uten vakter regnes med kontorets arbeidstid: {names}.",
 
@@ -59,7 +59,7 @@ export default {
     "Et forslag holder hver vakt innenfor kontorets lokale tider. Tomme felt tillater noen timer rundt kontorets arbeidsdag.",
   earliestStart: "Tidligste start",
   latestEnd: "Seneste slutt",
-  sameHours: "Bare flytt vakter, ikke legg til noen",
+  moveOnly: "Bare flytt vakter, ikke legg til noen",
   history: "Registrerte chatter som grunnlag",
   calculate: "Beregn",
   calculateAgain: "Beregn på nytt",

@@ -28,12 +28,12 @@ export default {
   mismatch: "Symulacja zbyt mocno odbiega od zapisanych czatów, więc niczego nie prognozuje.",
   PLAN_NOTE_KIND_ASSUMED_WORK:
     "Zapisano niewiele czatów, więc przyjęto czas czatu: {length}, a cierpliwość odwiedzających: około {patience}.",
-  PLAN_NOTE_KIND_THIN_RECORD:
+  PLAN_NOTE_KIND_THIN_HISTORY:
     "Danych jest mało (czaty: {chats}, okres: {days}), więc liczby są przybliżone.",
   PLAN_NOTE_KIND_VOLUMES:
     "Czaty w pliku: {chats} tygodniowo. Godziny odczytano w strefie {timeZone}, a pominięte godziny nie mają czatów.",
   PLAN_NOTE_KIND_OMITTED_DATES: "Daty spoza symulowanych dni nie są uwzględniane: {dates}.",
-  PLAN_NOTE_KIND_UNLIKE_RECORD:
+  PLAN_NOTE_KIND_UNLIKE_HISTORY:
     "Dotąd na czas odpowiadano w {recorded}, a nadchodzący tydzień bez zmian daje {predicted}. Przyczyną może być święto lub nowy grafik.",
   PLAN_NOTE_KIND_NO_SHIFTS: "Dla osób bez grafiku przyjęto godziny ich biura: {names}.",
 
@@ -63,7 +63,7 @@ export default {
     "Propozycja mieści każdą zmianę w lokalnych godzinach jej biura. Puste pola dopuszczają kilka godzin wokół dnia pracy biura.",
   earliestStart: "Najwcześniejszy początek",
   latestEnd: "Najpóźniejszy koniec",
-  sameHours: "Tylko przesuwaj zmiany, nikogo nie dodawaj",
+  moveOnly: "Tylko przesuwaj zmiany, nikogo nie dodawaj",
   history: "Zapisane czaty jako podstawa",
   calculate: "Oblicz",
   calculateAgain: "Oblicz ponownie",

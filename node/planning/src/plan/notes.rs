@@ -25,7 +25,7 @@ pub(super) fn note_assumed_work(work_ms: f64, patience_ms: f64) -> PlanNote {
     build_note(PlanNoteKind::AssumedWork, text, seconds.into())
 }
 
-pub(super) fn note_thin_record(chats: u32, days: i64) -> PlanNote {
+pub(super) fn note_thin_history(chats: u32, days: i64) -> PlanNote {
     let time = if days == 1 {
         "one day".to_owned()
     } else {
@@ -33,7 +33,7 @@ pub(super) fn note_thin_record(chats: u32, days: i64) -> PlanNote {
     };
     let text = format!("The plan rests on only {chats} chats of {time}, so its figures are rough.");
     let values = vec![chats.to_string(), days.to_string()];
-    build_note(PlanNoteKind::ThinRecord, text, values)
+    build_note(PlanNoteKind::ThinHistory, text, values)
 }
 
 pub(super) fn note_volumes(chats: f64, zone: &str) -> PlanNote {
@@ -52,13 +52,13 @@ pub(super) fn note_omitted_dates(dates: impl IntoIterator<Item = String>) -> Opt
     Some(build_note(PlanNoteKind::OmittedDates, text, dates))
 }
 
-pub(super) fn note_unlike_record(was: f64, predicted: f64) -> PlanNote {
+pub(super) fn note_unlike_history(was: f64, predicted: f64) -> PlanNote {
     let text = format!(
         "Even without changes, this week answers {predicted:.0} % in time, and the record has \
          {was:.0} %. Its shifts, holidays or absences may differ from those of the recorded days."
     );
     let values = vec![format!("{was:.0}"), format!("{predicted:.0}")];
-    build_note(PlanNoteKind::UnlikeRecord, text, values)
+    build_note(PlanNoteKind::UnlikeHistory, text, values)
 }
 
 /// Returns a note if there are any names.

@@ -13,7 +13,7 @@ use super::dates::ChangedDates;
 use super::demand::{estimate_forecast, thin_work};
 use super::history::{History, HistoryBuilder};
 use super::notes::{
-    note_assumed_work, note_longer_wrap_up, note_no_shifts, note_omitted_dates, note_thin_record,
+    note_assumed_work, note_longer_wrap_up, note_no_shifts, note_omitted_dates, note_thin_history,
 };
 use super::summary::{Pair, Run, Summary};
 use super::variant::{States, Variant, measure_own_habits};
@@ -139,7 +139,7 @@ fn describe_history(setup: &api::PlanSetup, history: &History, has_volumes: bool
         chats,
         slowdown: 100.0 * history.behaviour.slowdown,
         patience: to_duration(history.behaviour.patience.median as u64),
-        notes: Vec::from_iter((is_thin && !has_volumes).then(|| note_thin_record(chats, days))),
+        notes: Vec::from_iter((is_thin && !has_volumes).then(|| note_thin_history(chats, days))),
         ..api::Plan::default()
     }
 }

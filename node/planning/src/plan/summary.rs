@@ -11,7 +11,7 @@ use meridian_proto::livechat::v1 as api;
 use meridian_time::{Millis, UtcTime};
 
 use super::history::History;
-use super::notes::note_unlike_record;
+use super::notes::note_unlike_history;
 use crate::forecast::WEEK_MS;
 use crate::measurement::{Figures, VisitorTally};
 use crate::runs::{Average, Spread};
@@ -172,7 +172,7 @@ impl Summary {
 
         let is_far = (was - figure.replayed()).abs() > MISMATCH_MAX;
         (is_far && !(range.low..=range.high).contains(&was))
-            .then(|| note_unlike_record(was, figure.replayed()))
+            .then(|| note_unlike_history(was, figure.replayed()))
     }
 }
 

@@ -117,7 +117,7 @@ pub fn propose(
         let share = judge.measure(&edit.state);
         (edit, share)
     } else {
-        let made = make_proposal(&team, &mut demand, &mut judge, goal, question.same_hours)?;
+        let made = make_proposal(&team, &mut demand, &mut judge, goal, question.move_only)?;
         (apply_changes(&team, &demand, &made.changes)?, made.share)
     };
 

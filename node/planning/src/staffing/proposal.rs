@@ -35,7 +35,7 @@ pub(super) fn make_proposal(
     demand: &mut Demand,
     judge: &mut Judge,
     goal: f64,
-    same_hours: bool,
+    move_only: bool,
 ) -> Result<Checked, StaffingError> {
     let mut best = Checked {
         changes: Vec::new(),
@@ -76,7 +76,7 @@ pub(super) fn make_proposal(
             rota = Rota::new(&demand.model, &staff);
         }
     }
-    if same_hours || best.share >= goal + MET_MARGIN {
+    if move_only || best.share >= goal + MET_MARGIN {
         return Ok(best);
     }
     draft.add_speakers(rota, judge, best, goal + ADDED_MARGIN)

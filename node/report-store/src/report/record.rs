@@ -335,7 +335,7 @@ fn record_handling(
 
     let label = intern_chat_label(batch, event, &handling.language, "", agent)?;
     let by_person = agent.is_some_and(|agent| !agent.bot);
-    let responses = handling.next_responses.iter();
+    let responses = handling.next_response_times.iter();
     let responses: Vec<_> = responses.map(|wait| to_column(Some(*wait))).collect();
     execute(
         batch.tx,

@@ -149,15 +149,15 @@ async fn plans_take_turns_at_the_lowest_priority_and_end_with_their_calls() {
 
     // Another person waits, and chats go on.
     let mut second = fixture.start_plan(SARA).await;
-    assert!(!read_response(&mut second).await.is_waiting);
-    assert!(read_response(&mut second).await.is_waiting);
+    assert!(!read_response(&mut second).await.waiting);
+    assert!(read_response(&mut second).await.waiting);
     let chat = with_token(chat_request("meanwhile"), Some("visitor"));
     let mut visitor = fixture.auth.visitor();
     visitor.start_chat(chat).await.expect("a chat");
 
     // A stream that reconnects neither starts nor replaces a plan.
     let request = RunPlanRequest {
-        reconnects: true,
+        reconnecting: true,
         ..Default::default()
     };
     let mut again = fixture.call_plan("operator", request).await.unwrap();
@@ -173,7 +173,7 @@ async fn plans_take_turns_at_the_lowest_priority_and_end_with_their_calls() {
     wait_killed(&first_id).await;
     let second_id = fixture.wait_process(1).await;
     assert_eq!(fixture.read_setup(&second_id).queue_ids, ["sales"]);
-    assert!(!read_response(&mut second).await.is_waiting);
+    assert!(!read_response(&mut second).await.waiting);
 
     drop(second);
     wait_killed(&second_id).await;

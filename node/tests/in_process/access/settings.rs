@@ -235,7 +235,7 @@ async fn check_review(fixture: &SettingsFixture) {
         change: ChangeKind::Changed.into(),
         before_json: "\"Hello\"".into(),
         after_json: "\"Hi\"".into(),
-        is_reordering: false,
+        reordered: false,
     };
     assert_eq!(
         fixture.save(SARA, edit, true).await.unwrap().changes,

@@ -79,7 +79,7 @@ struct StaffingArgs {
     any_language: bool,
     /// Only move shifts, and add nobody
     #[arg(long)]
-    same_hours: bool,
+    move_only: bool,
     /// Local hours within which a region's shifts may lie, such as lisbon=07:00-20:00; repeatable
     #[arg(long = "office", value_name = "REGION=HOURS", value_parser = parse_office)]
     offices: Vec<api::OfficeLimits>,
@@ -97,7 +97,7 @@ impl StaffingArgs {
             target: target.and_then(to_duration),
             any_language: self.any_language,
             offices: self.offices.clone(),
-            same_hours: self.same_hours,
+            move_only: self.move_only,
             ..Default::default()
         })
     }
@@ -229,7 +229,7 @@ async fn plan_on_node(
 
     let mut progress = PlanProgress::new(&context.output);
     while let Some(response) = answer.value.message().await.map_err(failed)? {
-        if response.is_waiting {
+        if response.waiting {
             let note = "waiting for another person's plan to finish";
             context.output.print_note(note);
         }
@@ -308,11 +308,11 @@ mod tests {
     #[test]
     fn any_option_of_a_proposal_asks_for_one() {
         let moving = StaffingArgs {
-            same_hours: true,
+            move_only: true,
             ..StaffingArgs::default()
         };
 
-        assert!(moving.to_question().is_some_and(|q| q.same_hours));
+        assert!(moving.to_question().is_some_and(|q| q.move_only));
         assert_eq!(StaffingArgs::default().to_question(), None);
     }
 }

@@ -141,9 +141,9 @@ fn ask(state: &State, forecast: &Forecast, question: &api::StaffingQuestion) -> 
     propose(state, forecast, question, &[], &mut |_| ()).unwrap()
 }
 
-fn ask_same_hours() -> api::StaffingQuestion {
+fn ask_for_moves() -> api::StaffingQuestion {
     api::StaffingQuestion {
-        same_hours: true,
+        move_only: true,
         ..Default::default()
     }
 }
@@ -313,7 +313,7 @@ fn no_move_opens_a_gap() {
     config.agents.drain(..2);
     let state = build_state(&config);
     let forecast = build_forecast(vec![build_stream("en", 12..20, 8.0)]);
-    let proposal = ask(&state, &forecast, &ask_same_hours());
+    let proposal = ask(&state, &forecast, &ask_for_moves());
 
     let [before, after] = [&state, &proposal.state].map(|state| {
         let schedules = state.schedules().values();

@@ -78,7 +78,7 @@ fn one_slow_reply_shows_in_the_next_response_time() {
             start_number: number,
             started_at: day.to_time(0),
             agent: Some(build_agent(agent)),
-            next_responses: responses.collect(),
+            next_response_times: responses.collect(),
             ..api::ChatHandling::default()
         };
         day.push(

@@ -118,7 +118,7 @@ async fn now_gives_each_late_chat_its_reason_and_then_sends_only_changes() {
     let mut now = NowReader::open(&fixture, "operator", filter_queue(""))
         .await
         .expect("a stream");
-    assert_eq!((now.figures.in_time, now.figures.needing), (3, 0));
+    assert_eq!((now.figures.in_time, now.figures.needing_attention), (3, 0));
     assert_eq!(now.figures.service_level, Some(100));
 
     pass_time(&fixture, 200).await;
@@ -132,7 +132,7 @@ async fn now_gives_each_late_chat_its_reason_and_then_sends_only_changes() {
     let figures = now.figures;
     let customers = figures.customers.expect("customers");
     assert_eq!((customers.in_line, customers.with_silent_owner), (3, 1));
-    assert_eq!((figures.in_time, figures.needing), (0, 4));
+    assert_eq!((figures.in_time, figures.needing_attention), (0, 4));
     assert_eq!((figures.answered_in_target, figures.judged), (0, 4));
     assert_eq!(figures.service_level, Some(0));
     assert_eq!((figures.agents_at_work, figures.agents_full), (1, 1));
@@ -149,7 +149,7 @@ async fn now_gives_each_late_chat_its_reason_and_then_sends_only_changes() {
     let short = NowReader::open(&fixture, "operator", request).await;
     let short = short.expect("a stream");
     assert_eq!(short.order, [silent.chat_id()]);
-    assert_eq!(short.figures.needing, 4);
+    assert_eq!(short.figures.needing_attention, 4);
 
     let pause = json!({"setPresence": {"presence": "PRESENCE_BREAK"}});
     anna.perform_action(&fixture, pause).await;
