@@ -62,10 +62,10 @@ export function describeWarning({ kind, name = "", value = "", end, suggestion, 
       return t("withoutSkill", { name, skill: value });
     case "WARNING_KIND_TOPIC_WITHOUT_ENTRANCE":
       return t("withoutEntrance", { name, queue: value });
+    case "WARNING_KIND_MISSING_HOLIDAY":
+      return t("lacksHoliday", { name, date: formatDay(value) });
     default:
-      return warning.field === "holidays"
-        ? t("lacksHoliday", { name, date: formatDay(value) })
-        : (warning.text ?? "");
+      return warning.text ?? "";
   }
 }
 

@@ -68,7 +68,7 @@ fn render_figures(plan: &api::Plan, output: &Output) -> String {
         ("in time, in any language", plan.answered_in_time, " %"),
         ("abandoned", plan.abandonment, " %"),
         ("left for later", plan.unanswered, " %"),
-        ("staff hours", plan.staff_hours, ""),
+        ("hours available", plan.staff_hours, ""),
     ]);
     if has_cases(plan.turned_away) {
         figures.push(("chats turned away", plan.turned_away, ""));

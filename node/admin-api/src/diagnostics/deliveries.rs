@@ -158,7 +158,7 @@ pub(super) fn check_deliveries(state: &State, facts: &NodeFacts, found: &mut Vec
         found.push(facts.build_finding(*severity, what, fix));
     }
     if facts.deliveries.lacks_authserv_id {
-        let what = "it receives email without --email-authserv-id, so no sender is proven";
+        let what = "it receives email without --email-authserv-id, so no sender is verified";
         let fix = "give every node your mail server's id; see docs/guides/email.md#check-senders";
         found.push(facts.build_finding(Severity::Notice, what, fix));
     }

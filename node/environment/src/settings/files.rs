@@ -69,7 +69,7 @@ pub struct EmailSettings {
     pub email_reply_to: Option<Address>,
     /// Trust the mail server with this id to check senders, such as mx.google.com. The id is the
     /// first word of its Authentication-Results header. Give microsoft-365 for Microsoft 365, which
-    /// writes none. By default, no sender is proven.
+    /// writes none. By default, no sender is verified.
     #[arg(long, env = "MERIDIAN_EMAIL_AUTHSERV_ID", value_name = "ID", value_parser = parse_authserv_id, requires = "email_reply_to")]
     pub email_authserv_id: Option<String>,
 }

@@ -3,7 +3,7 @@
 //! Anybody can type a stranger's address. A visitor's own words, and their name, therefore go only
 //! to the chat's verified address. So do a bot's messages, which can repeat both.
 //! An answer to an email repeats its subject, because mail programs need that for a thread.
-//! A letter quotes an email only to its proven sender; see [`EmailThread::find_quote`].
+//! A letter quotes an email only to its verified sender; see [`EmailThread::find_quote`].
 
 use std::sync::Arc;
 

@@ -118,6 +118,7 @@ function describeNote({ kind, text, values = [] }) {
     case "PLAN_NOTE_KIND_UNLIKE_HISTORY":
       return t(kind, { recorded: formatShare(first), predicted: formatShare(second) });
     case "PLAN_NOTE_KIND_NO_SHIFTS":
+    case "PLAN_NOTE_KIND_LONGER_WRAP_UP":
       return t(kind, { names: formatList(values) });
     default:
       return bdi({ lang: "en" }, text);

@@ -39,6 +39,8 @@ export default {
     "Bisher wurden {recorded} rechtzeitig beantwortet, die kommende Woche zeigt ohne Änderung {predicted}. Ein Feiertag oder neue Schichten können die Ursache sein.",
   PLAN_NOTE_KIND_NO_SHIFTS:
     "Für Personen ohne Schichten gelten die Zeiten ihres Standorts: {names}.",
+  PLAN_NOTE_KIND_LONGER_WRAP_UP:
+    "Der Plan rechnet mit der bisherigen Nachbearbeitung. Die Kosten einer längeren fehlen für: {names}.",
 
   title: "Wen brauchen Sie?",
   subtitle: "Ihre Chats, mit Ihren Schichten durchgespielt",
@@ -132,8 +134,8 @@ export default {
   stale: "Diese Zahlen enthalten noch die abgewählten Änderungen",
   partial: "Erste Zahlen aus einem unfertigen Plan",
 
-  hoursStay: "Die Arbeitsstunden bleiben bei {to} pro Woche.",
-  hoursGrow: "Die Arbeitsstunden steigen von {from} auf {to} pro Woche.",
+  hoursStay: "Die geplanten Stunden bleiben bei {to} pro Woche.",
+  hoursGrow: "Die geplanten Stunden steigen von {from} auf {to} pro Woche.",
   nothingMoves: "Keine Schicht ändert sich, bevor Sie speichern.",
   updateFigures: "Zahlen aktualisieren",
   outdated: "Ihre Frage hat sich geändert.",

@@ -39,6 +39,8 @@ export default {
   PLAN_NOTE_KIND_UNLIKE_HISTORY:
     "You answered {recorded} in time, but the coming week shows {predicted} without any change. A holiday or new shifts can cause that.",
   PLAN_NOTE_KIND_NO_SHIFTS: "People without shifts count as working their office’s hours: {names}.",
+  PLAN_NOTE_KIND_LONGER_WRAP_UP:
+    "The plan keeps the recorded wrap-ups, so it omits the cost of longer ones in: {names}.",
 
   // The question
   title: "Whom do you need?",
@@ -133,8 +135,8 @@ export default {
   partial: "First figures, from an unfinished plan",
 
   // The bottom bar
-  hoursStay: "Staff hours stay at {to} a week.",
-  hoursGrow: "Staff hours go from {from} to {to} a week.",
+  hoursStay: "Scheduled hours stay at {to} a week.",
+  hoursGrow: "Scheduled hours go from {from} to {to} a week.",
   nothingMoves: "No shift moves until you save.",
   updateFigures: "Update the figures",
   outdated: "Your question has changed.",

@@ -38,6 +38,8 @@ export default {
     "Se atendió a tiempo el {recorded}, pero la próxima semana muestra un {predicted} sin ningún cambio. Puede deberse a un festivo o a turnos nuevos.",
   PLAN_NOTE_KIND_NO_SHIFTS:
     "Para quienes no tienen turnos se supone el horario de su oficina: {names}.",
+  PLAN_NOTE_KIND_LONGER_WRAP_UP:
+    "El plan mantiene el trabajo posterior registrado y omite el coste de uno más largo en: {names}.",
 
   title: "¿A quién necesitas?",
   subtitle: "Tus chats, simulados con tus turnos",
@@ -128,8 +130,8 @@ export default {
   stale: "Estas cifras aún incluyen los cambios desmarcados",
   partial: "Primeras cifras de un plan sin terminar",
 
-  hoursStay: "Las horas del equipo siguen en {to} por semana.",
-  hoursGrow: "Las horas del equipo pasan de {from} a {to} por semana.",
+  hoursStay: "Las horas programadas siguen en {to} por semana.",
+  hoursGrow: "Las horas programadas pasan de {from} a {to} por semana.",
   nothingMoves: "Ningún turno cambia hasta que guardes.",
   updateFigures: "Actualizar las cifras",
   outdated: "Tu pregunta ha cambiado.",

@@ -36,6 +36,8 @@ export default {
     "時間内の応答の実績は{recorded}ですが、来週は変更なしでも{predicted}となります。休日や新しいシフトが原因の可能性があります。",
   PLAN_NOTE_KIND_NO_SHIFTS:
     "シフトのないメンバーは、拠点の営業時間に勤務するものとします: {names}。",
+  PLAN_NOTE_KIND_LONGER_WRAP_UP:
+    "予測には記録済みの後処理時間を使うため、次のキューで後処理が長くなる影響は含まれません: {names}。",
 
   title: "必要な人員は？",
   subtitle: "チャットを現在のシフトで再現します",
@@ -115,8 +117,8 @@ export default {
   stale: "この数値にはチェックを外した変更がまだ含まれています",
   partial: "計算途中の暫定値です",
 
-  hoursStay: "週の勤務時間は{to}時間のままです。",
-  hoursGrow: "週の勤務時間は{from}時間から{to}時間になります。",
+  hoursStay: "週の予定勤務時間は{to}時間のままです。",
+  hoursGrow: "週の予定勤務時間は{from}時間から{to}時間になります。",
   nothingMoves: "保存するまでシフトは変わりません。",
   updateFigures: "数値を更新",
   outdated: "条件が変更されました。",

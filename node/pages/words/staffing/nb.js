@@ -37,6 +37,8 @@ export default {
   PLAN_NOTE_KIND_UNLIKE_HISTORY:
     "Dere besvarte {recorded} i tide, men kommende uke viser {predicted} uten endringer. En helligdag eller nye vakter kan være årsaken.",
   PLAN_NOTE_KIND_NO_SHIFTS: "Personer uten vakter regnes med kontorets arbeidstid: {names}.",
+  PLAN_NOTE_KIND_LONGER_WRAP_UP:
+    "Planen bruker registrert etterarbeid, og utelater kostnaden ved lengre etterarbeid i: {names}.",
 
   title: "Hvem trenger du?",
   subtitle: "Chattene dine, spilt mot vaktene dine",
@@ -119,8 +121,8 @@ export default {
   stale: "Tallene tar fortsatt med endringene du har fjernet",
   partial: "Foreløpige tall fra en uferdig plan",
 
-  hoursStay: "Arbeidstimene forblir {to} i uken.",
-  hoursGrow: "Arbeidstimene går fra {from} til {to} i uken.",
+  hoursStay: "Planlagte timer forblir {to} i uken.",
+  hoursGrow: "Planlagte timer går fra {from} til {to} i uken.",
   nothingMoves: "Ingen vakt flyttes før du lagrer.",
   updateFigures: "Oppdater tallene",
   outdated: "Spørsmålet ditt er endret.",

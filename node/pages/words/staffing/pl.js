@@ -36,6 +36,8 @@ export default {
   PLAN_NOTE_KIND_UNLIKE_HISTORY:
     "Dotąd na czas odpowiadano w {recorded}, a nadchodzący tydzień bez zmian daje {predicted}. Przyczyną może być święto lub nowy grafik.",
   PLAN_NOTE_KIND_NO_SHIFTS: "Dla osób bez grafiku przyjęto godziny ich biura: {names}.",
+  PLAN_NOTE_KIND_LONGER_WRAP_UP:
+    "Plan przyjmuje zapisane czasy zakończenia, więc pomija koszt dłuższych w: {names}.",
 
   title: "Kogo potrzebujesz?",
   subtitle: "Twoje czaty w symulacji z Twoim grafikiem",
@@ -151,8 +153,8 @@ export default {
   stale: "Te liczby nadal obejmują odznaczone zmiany",
   partial: "Wstępne liczby z nieukończonego planu",
 
-  hoursStay: "Liczba godzin pracy w tygodniu pozostaje równa {to}.",
-  hoursGrow: "Liczba godzin pracy w tygodniu rośnie z {from} do {to}.",
+  hoursStay: "Liczba zaplanowanych godzin w tygodniu pozostaje równa {to}.",
+  hoursGrow: "Liczba zaplanowanych godzin w tygodniu rośnie z {from} do {to}.",
   nothingMoves: "Grafik nie zmieni się, dopóki nie zapiszesz.",
   updateFigures: "Odśwież liczby",
   outdated: "Pytanie się zmieniło.",

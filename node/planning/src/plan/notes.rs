@@ -74,7 +74,7 @@ pub(super) fn note_longer_wrap_up(queues: impl IntoIterator<Item = String>) -> O
     let text = format!(
         "The plan keeps the recorded wrap-ups, so it omits the cost of longer ones in: {list}."
     );
-    Some(build_note(PlanNoteKind::Unspecified, text, names))
+    Some(build_note(PlanNoteKind::LongerWrapUp, text, names))
 }
 
 /// Returns the first items, and their list in words; `None` if there are none.

@@ -232,7 +232,9 @@ fn says_that_a_longer_wrap_up_does_not_count() {
 
     let notes = run_plan(setup, 50).unwrap().notes;
 
-    let is_named = |note: &api::PlanNote| note.text.ends_with("longer ones in: q.");
+    let is_named = |note: &api::PlanNote| {
+        note.kind() == api::PlanNoteKind::LongerWrapUp && note.values == ["q"]
+    };
     assert!(notes.iter().any(is_named), "{notes:?}");
 }
 

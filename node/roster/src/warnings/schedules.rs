@@ -117,7 +117,7 @@ pub(super) fn check_shared_holidays(
     );
     let warnings = lacking.map(|other| ConfigurationWarning {
         value: added.clone(),
-        ..describe_schedule(other).warn(WarningKind::Unspecified, "holidays", &problem)
+        ..describe_schedule(other).warn(WarningKind::MissingHoliday, "holidays", &problem)
     });
     warnings.collect()
 }

@@ -145,7 +145,7 @@ impl EmailLimits {
 
 /// Returns the key of an address together with the machine that sent its email.
 ///
-/// All email may come through one relay, so a proven sender also counts apart from a forger.
+/// All email may come through one relay, so a verified sender also counts apart from a forger.
 fn name_origin(email: &IncomingEmail, address: &str) -> String {
     let client = email.headers.received.client;
     format!("{client:?} {:?} {address}", email.sender_check)

@@ -81,7 +81,7 @@ pub struct EmailHandler {
     /// The sender of email; `None` if this node sends none.
     from: Option<Address>,
     reply_to: Option<Address>,
-    /// The id of the mail server whose verdict on a sender counts; `None` = no sender is proven.
+    /// The id of the mail server whose verdict on a sender counts; `None` = no sender is verified.
     authserv_id: Option<String>,
     limits: EmailLimits,
     staff_limits: StaffLimits,
