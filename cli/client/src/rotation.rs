@@ -80,6 +80,12 @@ impl<C: Transport> NodeRotation<C> {
         self
     }
 
+    /// Sends no `authorization` header, so only the connection's certificate counts.
+    pub fn without_authorization(mut self) -> Self {
+        self.authorization = None;
+        self
+    }
+
     /// Sets the time limit for one attempt.
     pub fn with_attempt_timeout(mut self, limit: Duration) -> Self {
         self.attempt_timeout = limit;

@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep_until};
 use super::ClientBehavior;
 use super::connection::{ClientRotation, RunEnd};
 use super::meter::ConversationMeter;
+use super::page::keep_desk_open;
 use super::recorder::{ClientOperation, ClientRecorder, OperationAck, record_task_result};
 use super::talker::Talker;
 use super::workload::AgentWorkload;
@@ -49,6 +50,17 @@ impl<N: ClientRecorder> SimulatedAgent<N> {
                 () = sleep_until(from) => {}
                 () = self.run_end.stopped() => return,
             }
+            // Dropping the set closes the desk at the end of the shift.
+            let mut desk = JoinSet::new();
+            if self.behavior.is_browser {
+                let recorder = self.recorder.clone();
+                desk.spawn(keep_desk_open(
+                    self.nodes.clone(),
+                    self.id.clone(),
+                    recorder,
+                ));
+            }
+
             let mut session = ShiftSession {
                 draw: Draw::new(self.behavior.seed, STREAM | self.number),
                 id: self.id.clone(),

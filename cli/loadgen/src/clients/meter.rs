@@ -9,6 +9,7 @@ use std::time::{Duration, SystemTime};
 use meridian_client::{ConversationFollower, FollowEvent, FollowUpdate};
 use meridian_proto::livechat::v1 as api;
 use parking_lot::Mutex;
+use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::Status;
 
@@ -27,6 +28,8 @@ pub(super) struct ConversationMeter<N: ClientRecorder> {
     opened_at: SystemTime,
     recorder: Arc<N>,
     state: Mutex<MeterState>,
+    /// The number of the other side's newest message.
+    pub(super) unread: watch::Sender<u32>,
 }
 
 #[derive(Default)]
@@ -69,6 +72,7 @@ impl<N: ClientRecorder> ConversationMeter<N> {
             opened_at: SystemTime::now(),
             recorder,
             state: Mutex::default(),
+            unread: watch::Sender::default(),
         })
     }
 
@@ -106,6 +110,9 @@ impl<N: ClientRecorder> ConversationMeter<N> {
         let by_visitor =
             entry.author.as_ref().map(api::Author::role) == Some(api::AuthorRole::Visitor);
 
+        if entry.kind() == api::EntryKind::Message && by_visitor != is_visitor {
+            self.unread.send_replace(entry.number);
+        }
         if let Some(sent_at) = parse_stamp(&entry.text) {
             // Only the visitor counts doubles, because both sides see them.
             if is_visitor && state.shown.values().any(|text| *text == entry.text) {

@@ -4,6 +4,7 @@ pub mod agent;
 pub mod browser;
 pub mod connection;
 mod meter;
+mod page;
 pub mod recorder;
 mod talker;
 pub mod visitor;
@@ -29,7 +30,7 @@ pub struct ClientBehavior {
     pub wrap_up: LogNormal,
     /// Pause between one person's messages, before speedup. `None` disables conversations.
     pub message_pause: Option<LogNormal>,
-    /// True if visitors use the widget, which allows fewer fields.
+    /// True if people make the calls of the widget and the desk. The widget allows fewer fields.
     pub is_browser: bool,
     /// Grace period of a broken session, in ms.
     pub grace_ms: u32,

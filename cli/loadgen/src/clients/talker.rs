@@ -13,6 +13,7 @@ use tonic::Code;
 use super::ClientBehavior;
 use super::connection::ClientChannel;
 use super::meter::{ConversationMeter, stamp_text};
+use super::page::ChatPage;
 use super::recorder::{ClientOperation, ClientRecorder, MessageAck, OperationAck};
 
 const VISITOR_PHRASES: [&str; 4] = [
@@ -28,7 +29,7 @@ const AGENT_PHRASES: [&str; 4] = [
     "Is there anything else that I can do for you?",
 ];
 /// Rejections of a message that raced with the end of its chat or session.
-const RACE_REASONS: [&str; 3] = ["CHAT_CLOSED", "NOT_PARTICIPANT", "SESSION_FENCED"];
+pub(super) const RACE_REASONS: [&str; 3] = ["CHAT_CLOSED", "NOT_PARTICIPANT", "SESSION_FENCED"];
 
 /// One side of a conversation.
 pub(super) struct Talker<N: ClientRecorder> {
@@ -56,10 +57,18 @@ impl<N: ClientRecorder> Talker<N> {
             Some(staff) => (staff.agent_id.clone(), AGENT_PHRASES),
             None => (String::new(), VISITOR_PHRASES),
         };
-        let mut sender = MessageSender::new(self.participant, &self.sender_id);
+        if self.behavior.is_browser {
+            let page = self.open_page(&self.participant);
+            tokio::spawn(page.mark_read(self.meter.unread.subscribe()));
+        }
+
+        let mut sender = MessageSender::new(self.participant.clone(), &self.sender_id);
         let mut count = 0;
         while self.active_epoch.wait_for(Option::is_some).await.is_ok() {
             let scheduled = Instant::now() + self.behavior.sample_duration(&mut self.draw, pause);
+            if self.behavior.is_browser {
+                tokio::spawn(self.open_page(&sender.participant).report_typing(scheduled));
+            }
             tokio::select! {
                 biased;
                 inactive = self.active_epoch.wait_for(Option::is_none) => match inactive {
@@ -101,6 +110,14 @@ impl<N: ClientRecorder> Talker<N> {
                     return self.recorder.on_client_error(problem);
                 }
             }
+        }
+    }
+
+    fn open_page(&self, participant: &ChatParticipant<ClientChannel>) -> ChatPage<N> {
+        ChatPage {
+            participant: participant.clone(),
+            active_epoch: self.active_epoch.clone(),
+            recorder: self.recorder.clone(),
         }
     }
 
