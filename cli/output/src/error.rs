@@ -25,7 +25,7 @@ pub mod exit {
     pub const NOT_FOUND: u8 = 5;
     /// A limit was reached; a later retry may succeed.
     pub const LIMIT: u8 = 6;
-    /// `meridian wait` timed out.
+    /// `meridian wait` timed out, or the machine was too slow for `meridian demo`.
     pub const TIMED_OUT: u8 = 7;
 
     /// The table as `meridian options` shows it.
@@ -38,7 +38,7 @@ Exit codes:
   4  rejected: invalid input, or the state does not allow it
   5  not found
   6  a limit is reached; try again later
-  7  `meridian wait` timed out
+  7  `meridian wait` timed out, or the machine was too slow for `meridian demo`
   129, 130, 143  stopped by SIGHUP, SIGINT or SIGTERM";
 }
 
@@ -118,7 +118,7 @@ pub enum CliError {
     /// The object does not exist.
     #[error("{0}")]
     NotFound(String),
-    /// `meridian wait` timed out.
+    /// `meridian wait` timed out, or the machine was too slow for `meridian demo`.
     #[error("{0}")]
     TimedOut(String),
     /// The signal with this number stopped the command.

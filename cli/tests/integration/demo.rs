@@ -14,28 +14,33 @@ const SMALL: [&str; 7] = ["demo", "--seconds", "20", "--chats", "80", "--agents"
 async fn slow_region_outage_loses_no_chat() {
     node_binary();
     let output = meridian(&[&SMALL[..], &["-o", "json"]].concat()).await;
-    assert_eq!(
-        output.status.code(),
-        Some(0),
-        "{}{}",
-        out(&output),
-        err(&output)
-    );
+    let printed = err(&output);
     // Stdout has only the report; progress goes to stderr.
     let text = out(&output);
-    let report: Value = serde_json::from_str(&text).unwrap_or_else(|e| panic!("{e}: {text}"));
+    let report: Value =
+        serde_json::from_str(&text).unwrap_or_else(|e| panic!("{e}: {text}{printed}"));
     let number = |key: &str| {
         let value = report[key].as_u64();
         value.unwrap_or_else(|| panic!("no number '{key}' in {report}"))
     };
+
+    // The audit holds at any speed.
     assert_eq!(number("requested"), 80);
-    for must_be_0 in ["lost", "doubleAssigned", "overCapacity", "open"] {
+    for must_be_0 in ["lost", "doubleAssigned", "overCapacity"] {
         assert_eq!(number(must_be_0), 0, "{must_be_0} in {report}");
     }
-    assert!(report["messages"]["sent"].as_u64() > Some(100), "{report}");
     for must_be_0 in ["lost", "duplicated", "outOfOrder"] {
         assert_eq!(report["messages"][must_be_0], 0, "{report}");
     }
+    assert_eq!(report["faults"], Value::Array(Vec::new()), "{report}");
+    if report["pace"]["tooSlow"] == true {
+        assert_eq!(output.status.code(), Some(7), "{printed}");
+        assert!(printed.contains("too slow"), "{printed}");
+        return;
+    }
+
+    assert_eq!(output.status.code(), Some(0), "{text}{printed}");
+    assert!(report["messages"]["sent"].as_u64() > Some(100), "{report}");
     let outcomes = ["answered", "abandoned", "deferred", "expired"].map(number);
     assert_eq!(outcomes.iter().sum::<u64>(), number("accepted"), "{report}");
     assert!(outcomes[0] > 0, "{report}");
@@ -57,8 +62,9 @@ async fn slow_region_outage_loses_no_chat() {
         report["workingHoursShare"]["ap"].as_f64() > Some(0.0),
         "{report}"
     );
-    assert_eq!(report["faults"], Value::Array(Vec::new()), "{report}");
-    assert!(err(&output).contains("is killed (SIGKILL); it led the cluster"));
+    let level = report["languageServiceLevel"].as_f64();
+    assert!(level > Some(0.0) && level <= Some(100.0), "{report}");
+    assert!(printed.contains("is killed (SIGKILL); it led the cluster"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

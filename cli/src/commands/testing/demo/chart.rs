@@ -77,6 +77,16 @@ fn write_summary(out: &mut String, r: &DemoReport) {
         r.language_match_share * 100.0,
         r.first_language_share * 100.0,
     );
+    if let Some(level) = r.language_service_level {
+        let _ = writeln!(
+            out,
+            "              language service level {level:.1} %: in time, in the first language"
+        );
+    }
+    if r.pace.too_slow {
+        let late = r.pace.late_share * 100.0;
+        let _ = writeln!(out, "  TOO SLOW    {late:.0} % of the calls were late");
+    }
 }
 
 fn format_waits(p: &Percentiles) -> String {
@@ -153,7 +163,9 @@ mod tests {
         let mut day = DemoReport::default();
         day.by_hour.insert("eu".into(), vec![1; 24]);
         day.working_hours_share.insert("eu".into(), 0.925);
+        day.language_service_level = Some(87.5);
         let clean = report(&day);
+        assert!(clean.contains("language service level 87.5 %"), "{clean}");
         assert!(clean.contains("hours\n  eu    92.5 %"), "{clean}");
         assert!(clean.contains("lost 0, with two owners 0"), "{clean}");
         assert!(clean.contains("  eu   ████"), "{clean}");

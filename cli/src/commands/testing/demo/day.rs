@@ -1,5 +1,6 @@
 //! Runs the demo: simulates agents and visitors, kills a region and audits the result.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +23,7 @@ use super::failover;
 use super::final_state::{self, FinalState};
 use super::history::DemoHistory;
 use super::message_audit::audit_messages;
+use super::pace::DemoPace;
 use super::plan::DemoPlan;
 use super::report::{DemoReport, FAILOVER_TARGET_MS};
 use super::summary::{measure_working_hours, summarize_run};
@@ -33,6 +35,8 @@ use crate::time::now_ms;
 const WIND_DOWN: Duration = Duration::from_secs(8);
 /// Maximum time for the remaining chats to close.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(25);
+/// Time from the kill in which slow calls are expected: the node is down, and then catches up.
+const OUTAGE_MS: i64 = 12_000;
 /// Interval between updates of the progress table.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -50,6 +54,8 @@ pub struct DemoRun<'a> {
     pub kill_region: bool,
     /// True if the round-trip times are the defaults, so the failover target applies.
     pub default_network: bool,
+    /// The longest round trip between two regions.
+    pub round_trip_max: Duration,
 }
 
 impl DemoRun<'_> {
@@ -149,6 +155,10 @@ impl DemoRun<'_> {
                 .filter(|f| f.was_leader)
                 .map(|f| f.failover_ms),
             failover,
+            pace: DemoPace::judge_calls(&entries.calls, self.plan_outage(), self.round_trip_max),
+            language_service_level: final_state::fetch_totals(nodes)
+                .await?
+                .language_service_level,
             working_hours_share: measure_working_hours(
                 &entries,
                 &self.plan.organisation,
@@ -160,6 +170,16 @@ impl DemoRun<'_> {
         audit_run(&mut report, &entries, &state, &capacities);
         audit_messages(&mut report, &entries, &state);
         Ok((report, state))
+    }
+
+    /// Returns the wall-clock times of the region's outage. They are empty without one.
+    fn plan_outage(&self) -> Range<i64> {
+        if !self.kill_region {
+            return 0..0;
+        }
+        let (_, slot) = self.plan.busiest_hour();
+        let killed = self.scale.wall_ms(slot);
+        killed..killed + OUTAGE_MS
     }
 
     /// Converts a wall-clock time to an [`Instant`]. Returns now for a time in the past.

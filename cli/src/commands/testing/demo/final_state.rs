@@ -6,6 +6,7 @@ use std::time::Duration;
 use meridian_client::{ChatParticipant, EntryList, NodeRotation};
 use meridian_local_cluster::{ClusterError, LocalCluster};
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::report_service_client::ReportServiceClient;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use tokio::time::timeout;
 use tonic::{Code, Status};
@@ -14,7 +15,7 @@ use super::history::DemoHistoryEntries;
 use crate::client::ServiceClient as _;
 use crate::error::CliError;
 
-/// Maximum time to fetch one chat.
+/// Maximum time to fetch one chat or the report.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// One chat as reported by the cluster.
@@ -64,6 +65,41 @@ pub async fn fetch_final_state(
         }
     }
     Ok(state)
+}
+
+/// Fetches the totals of the cluster's own report.
+///
+/// # Errors
+/// Fails if the node rejects the call, or does not index the day in time.
+pub async fn fetch_totals(nodes: &LocalCluster) -> Result<api::ReportMetrics, CliError> {
+    let node = NodeRotation::new(vec![nodes.nodes[0].channel(0)]);
+    match timeout(RETRY_TIMEOUT, wait_complete_report(node)).await {
+        Ok(Ok(report)) => Ok(report.totals.unwrap_or_default()),
+        Ok(Err(status)) => Err(CliError::Failed(format!(
+            "the report: {}",
+            status.message()
+        ))),
+        Err(_) => Err(CliError::from_error(ClusterError::Timeout {
+            what: "the report".to_owned(),
+            seconds: RETRY_TIMEOUT.as_secs(),
+            last: "the node has not indexed the day".to_owned(),
+        })),
+    }
+}
+
+/// Asks for the report until it is complete. Each call wakes the indexer and waits for it.
+async fn wait_complete_report(mut node: NodeRotation) -> Result<api::GetReportResponse, Status> {
+    loop {
+        let request = api::GetReportRequest::default();
+        let report = node.call(request, |channel, request| async move {
+            let mut client = ReportServiceClient::from_channel(channel);
+            client.get_report(request).await
+        });
+        let report = report.await?;
+        if report.status.as_ref().is_some_and(|status| status.complete) {
+            return Ok(report);
+        }
+    }
 }
 
 async fn fetch_chat(

@@ -11,6 +11,7 @@ use meridian_traffic::arrivals::Arrival;
 use parking_lot::Mutex;
 use tonic::Status;
 
+use super::pace::TimedCall;
 use crate::time::now_ms;
 
 /// The history shared by all simulated clients.
@@ -38,6 +39,16 @@ pub struct DemoHistoryEntries {
     pub peak_loads: BTreeMap<String, u32>,
     /// Failures of simulated clients.
     pub client_errors: Vec<String>,
+    /// The latencies of the chat requests and of all acknowledged calls.
+    pub calls: Vec<TimedCall>,
+}
+
+impl DemoHistoryEntries {
+    /// Records a call that ends now.
+    fn record_call(&mut self, took: Duration) {
+        let due_ms = now_ms() - took.as_millis() as i64;
+        self.calls.push(TimedCall { due_ms, took });
+    }
 }
 
 /// One chat as observed by its visitor and its agents.
@@ -120,8 +131,10 @@ impl ClientRecorder for DemoHistory {
             .entry(why.message().to_owned())
             .or_default() += 1;
     }
-    fn on_timeout(&self, _visitor: &Arrival, _arrived: ArrivalTime) {
-        self.entries.lock().timed_out += 1;
+    fn on_timeout(&self, _visitor: &Arrival, arrived: ArrivalTime) {
+        let mut entries = self.entries.lock();
+        entries.timed_out += 1;
+        entries.record_call(arrived.at.elapsed());
     }
     fn on_admitted(&self, visitor: &Arrival, arrived: ArrivalTime, chat: &api::Chat) {
         let visit = Visit {
@@ -135,6 +148,7 @@ impl ClientRecorder for DemoHistory {
         };
         let mut entries = self.entries.lock();
         entries.visits.insert(chat.chat_id.clone(), visit);
+        entries.record_call(arrived.at.elapsed());
     }
     fn on_chat_update(&self, chat: &api::Chat) {
         if let Some(visit) = self.entries.lock().visits.get_mut(&chat.chat_id) {
@@ -148,6 +162,7 @@ impl ClientRecorder for DemoHistory {
     }
     fn on_acknowledged(&self, ack: OperationAck, took: Duration) {
         let mut entries = self.entries.lock();
+        entries.record_call(took);
         if ack.operation == ClientOperation::Leave
             && let Some(visit) = entries.visits.get_mut(&ack.chat)
         {

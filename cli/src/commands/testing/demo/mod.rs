@@ -13,12 +13,15 @@ mod final_state;
 mod history;
 mod message_audit;
 mod options;
+mod pace;
 mod plan;
 mod report;
 mod summary;
+mod team;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::time::Instant;
 
 use meridian_local_cluster::{ClusterError, Distance, LocalCluster, NodePlacement};
 use meridian_proto::livechat::v1 as api;
@@ -44,6 +47,7 @@ const SIGN_ON_MS: i64 = 6_000;
 ///
 /// # Errors
 /// Fails on an invalid option, a cluster that does not start, an audit fault or a signal.
+/// [`CliError::TimedOut`] means that the audit found no fault, but the machine was too slow.
 pub async fn run(output: &Output, command: DemoCommand) -> Result<(), CliError> {
     let setup = DemoSetup::new(&command)?;
     for warning in &setup.warnings {
@@ -62,8 +66,11 @@ pub async fn run(output: &Output, command: DemoCommand) -> Result<(), CliError> 
     if let Some(nodes) = nodes {
         nodes.stop().await;
     }
-    // Keep the logs after a failure, but not if the user stopped the demo.
-    if matches!(&ended, Err(f) if !matches!(f, CliError::Stopped(_) | CliError::OutputClosed)) {
+    // Keep the logs after a failure, but not after a run that was stopped or only slow.
+    if !matches!(
+        &ended,
+        Ok(()) | Err(CliError::Stopped(_) | CliError::OutputClosed | CliError::TimedOut(_))
+    ) {
         dir.persist(output);
     }
     ended
@@ -133,7 +140,9 @@ async fn run_demo(
     );
     // Store the nodes before starting them, so that the caller can stop them at any point.
     let nodes = running.insert(laid_out.await.map_err(CliError::from_error)?);
-    nodes.start().await.map_err(CliError::from_error)?;
+    let launched = Instant::now();
+    let started = nodes.start().await.map_err(CliError::from_error);
+    started.inspect_err(|_| warn_if_starved(output, command, nodes, launched))?;
     let endpoints: Vec<&str> = nodes.nodes.iter().map(|n| n.client.as_str()).collect();
     output.print_note(&format!(
         "three nodes are running; their data and logs are in {}\nconnect with:  export MERIDIAN_ENDPOINTS={}\n",
@@ -148,6 +157,7 @@ async fn run_demo(
         seed: command.seed,
         kill_region: !command.no_kill,
         default_network: command.round_trips.is_empty(),
+        round_trip_max: setup.find_longest_round_trip(),
     };
     day.configure(nodes).await?;
     output.print_note(&format!(
@@ -155,19 +165,40 @@ async fn run_demo(
         day.wallboard_url(nodes)
     ));
     let live = DemoDisplay::new(output);
-    let (report, state) = day.run(nodes, &live).await?;
+    let played = day.run(nodes, &live).await;
+    let played = played.inspect_err(|_| warn_if_starved(output, command, nodes, launched));
+    let (mut report, state) = played?;
+    report.pace.waiting_threads = pace::measure_waiting_threads(nodes, launched.elapsed());
     let printed = print_report(output, &report, &state, &setup.regions);
     if command.stay {
         output.print_note("the cluster stays up until Ctrl-C");
         tokio::signal::ctrl_c().await?;
     }
     match report.faults.len() {
+        0 if report.pace.too_slow => Err(CliError::TimedOut(
+            report.pace.describe_slowness(command.chats),
+        )),
         // A closed output pipe is not a fault, but must not hide one.
         0 => printed,
         n => Err(CliError::Failed(format!(
             "the audit found {}",
             pluralize(n, "fault")
         ))),
+    }
+}
+
+/// Names a lack of processor time as a likely cause of a failure that ends the demo early.
+fn warn_if_starved(
+    output: &Output,
+    command: &DemoCommand,
+    nodes: &LocalCluster,
+    launched: Instant,
+) {
+    let waiting_threads = pace::measure_waiting_threads(nodes, launched.elapsed());
+    if waiting_threads.is_some_and(pace::lacks_processors) {
+        let cure = pace::suggest_cure(command.chats);
+        let warning = format!("warning: this machine may be too slow for the demo\n{cure}");
+        output.print_note(&output.paint_err.warn(&warning));
     }
 }
 

@@ -125,6 +125,15 @@ impl DemoSetup {
         })
     }
 
+    /// Returns the longest round trip between two regions.
+    pub fn find_longest_round_trip(&self) -> Duration {
+        let trips = self.regions.iter().flat_map(|one| {
+            let others = self.regions.iter();
+            others.filter_map(move |other| self.geography.round_trip(one, other).ok())
+        });
+        trips.max().unwrap_or_default()
+    }
+
     /// Returns the lines that describe the run before it starts.
     pub fn summary_lines(&self, command: &DemoCommand) -> Vec<String> {
         let mut lines = vec![format!(

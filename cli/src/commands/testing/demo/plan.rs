@@ -17,12 +17,15 @@ use meridian_traffic::arrivals::{Arrival, ArrivalParameters, Arrivals, LogNormal
 use meridian_traffic::generate;
 use meridian_traffic::world::Demographics;
 
+use super::team::fit_languages;
+use crate::time::now_ms;
+
 /// Speed of simulated people relative to real time.
 ///
 /// Slower people's chats last far beyond a shift. Faster people give up during a failover.
 pub const HUMAN_SPEEDUP: u64 = 36;
-/// Number of languages that the team serves.
-const LANGUAGES: u32 = 8;
+/// Number of the team's native languages.
+const LANGUAGES: u32 = 12;
 /// Length of a conversation.
 const TALK: LogNormal = LogNormal {
     median_ms: 300_000,
@@ -84,13 +87,17 @@ impl DemoPlan {
         let years: BTreeSet<i16> = holidays.map(|date| date.year()).collect();
         let holiday_years =
             years.first().copied().unwrap_or(0)..=years.last().copied().unwrap_or(0);
-        Ok(Self {
+        let mut plan = Self {
             organisation,
             arrivals,
             day,
             length_ms,
             holiday_years,
-        })
+        };
+
+        let scale = plan.time_scale(now_ms());
+        fit_languages(&mut plan.organisation, &plan.arrivals, &scale);
+        Ok(plan)
     }
 
     /// Maps the day to the wall clock, starting at `began`.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use super::pace::DemoPace;
 use crate::json;
 
 /// Target time from killing the leader's region to the first new commit, at the default round-trip
@@ -105,6 +106,10 @@ pub struct DemoReport {
     /// Share of answered chats whose agent speaks the visitor's first language at working level or
     /// better.
     pub first_language_share: f64,
+    /// The language service level of the cluster's own report, in percent; `null` without cases.
+    pub language_service_level: Option<f64>,
+    /// Tells whether the machine kept up.
+    pub pace: DemoPace,
     /// Chats answered in each hour of the day by the region of the agent.
     pub by_hour: BTreeMap<String, Vec<u64>>,
     /// Share of each region's agent messages that were written in its working hours.

@@ -1,0 +1,148 @@
+//! Judges whether the machine kept up with the demo.
+//!
+//! The simulated people do not wait for a slow machine. They give up, and the summary then
+//! describes the machine instead of the routing.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use meridian_local_cluster::LocalCluster;
+use serde::Serialize;
+
+use crate::json;
+
+/// Time that a call may take beyond its round trips, in ms.
+const SLACK_MS: u64 = 500;
+/// The largest share of late calls in a run that kept up.
+const LATE_SHARE_MAX: f64 = 0.1;
+/// Processors are short if, on average, this many threads wait for one.
+const WAITING_THREADS_MIN: f64 = 0.5;
+
+/// The latency of one call of a simulated client.
+#[derive(Clone, Copy, Debug)]
+pub struct TimedCall {
+    /// Wall-clock time at which the call was due.
+    pub due_ms: i64,
+    /// Time from then until its response.
+    pub took: Duration,
+}
+
+/// The speed of the calls outside the region's outage.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DemoPace {
+    /// True if so many calls were late that waits and outcomes mean little. The audit still holds.
+    pub too_slow: bool,
+    /// Share of the calls that took longer than the limit.
+    pub late_share: f64,
+    /// The time that the simulated network explains, with some slack.
+    #[serde(rename = "limit", serialize_with = "json::serialize_duration")]
+    pub limit_ms: u64,
+    /// Mean number of the demo's threads that waited for a processor; `null` if it is unknown.
+    pub waiting_threads: Option<f64>,
+}
+
+impl DemoPace {
+    /// Judges the calls. A write takes two round trips at most: to the leader and to its majority.
+    pub fn judge_calls(calls: &[TimedCall], outage: Range<i64>, round_trip_max: Duration) -> Self {
+        let limit = round_trip_max * 2 + Duration::from_millis(SLACK_MS);
+        let judged = calls.iter().filter(|call| {
+            let ended_ms = call.due_ms + call.took.as_millis() as i64;
+            ended_ms < outage.start || call.due_ms >= outage.end
+        });
+        let late = judged.clone().filter(|call| call.took > limit).count();
+        let late_share = late as f64 / judged.count().max(1) as f64;
+
+        Self {
+            too_slow: late_share > LATE_SHARE_MAX,
+            late_share,
+            limit_ms: limit.as_millis() as u64,
+            waiting_threads: None,
+        }
+    }
+
+    /// Explains a run that was too slow, with the cure. `chats` is the size of that run.
+    pub fn describe_slowness(&self, chats: u64) -> String {
+        let late = format!(
+            "{:.0} % of the calls took over {} ms, so the waits and outcomes above mean little",
+            self.late_share * 100.0,
+            self.limit_ms
+        );
+        if self.waiting_threads.is_none_or(lacks_processors) {
+            let cure = suggest_cure(chats);
+            return format!("this machine was too slow for the demo: {late}\n{cure}");
+        }
+        format!(
+            "the nodes were too slow, although processors were free: {late}\n\
+             try a faster disk with --keep DIR; if that does not help, report it with the logs there"
+        )
+    }
+}
+
+/// Returns true if this mean number of waiting threads shows a lack of processor time.
+pub fn lacks_processors(waiting_threads: f64) -> bool {
+    waiting_threads >= WAITING_THREADS_MIN
+}
+
+/// Returns the advice for a machine that lacks processor time for this many chats.
+pub fn suggest_cure(chats: u64) -> String {
+    let fewer = chats.div_ceil(3);
+    format!("close other programs, or play a quieter day: meridian demo --chats {fewer}")
+}
+
+/// Returns the mean number of threads that have waited for a processor in the time `elapsed`.
+///
+/// It covers the nodes and this process. Only Linux tells.
+pub fn measure_waiting_threads(nodes: &LocalCluster, elapsed: Duration) -> Option<f64> {
+    let pids = (0..nodes.nodes.len()).filter_map(|i| nodes.pid(i));
+    let of_nodes: Duration = pids.filter_map(read_processor_wait).sum();
+    let own = read_processor_wait(std::process::id())?;
+    Some((of_nodes + own).div_duration_f64(elapsed))
+}
+
+/// Returns the time for which the living threads of a process were ready to run, but did not.
+fn read_processor_wait(pid: u32) -> Option<Duration> {
+    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).ok()?;
+    let waits = threads.filter_map(|thread| {
+        let times = std::fs::read_to_string(thread.ok()?.path().join("schedstat")).ok()?;
+        times.split(' ').nth(1)?.parse::<u64>().ok()
+    });
+    waits
+        .map(Duration::from_nanos)
+        .reduce(|sum, wait| sum + wait)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Judges one call per second for 100 s. Those in the `slow` seconds take 950 ms.
+    fn is_too_slow(slow: Range<i64>, outage: Range<i64>, round_trip_ms: u64) -> bool {
+        let calls = Vec::from_iter((0..100).map(|second| TimedCall {
+            due_ms: second * 1_000,
+            took: Duration::from_millis(if slow.contains(&second) { 950 } else { 300 }),
+        }));
+        DemoPace::judge_calls(&calls, outage, Duration::from_millis(round_trip_ms)).too_slow
+    }
+
+    #[test]
+    fn late_calls_count_unless_the_outage_or_the_network_explains_them() {
+        assert!(is_too_slow(40..60, 0..0, 220));
+        assert!(!is_too_slow(40..45, 0..0, 220));
+        assert!(!is_too_slow(40..60, 40_500..60_000, 220));
+        assert!(!is_too_slow(40..60, 0..0, 400));
+    }
+
+    #[test]
+    fn the_machine_is_not_blamed_if_processors_were_free() {
+        for (waiting_threads, blamed) in [(Some(3.0), true), (None, true), (Some(0.1), false)] {
+            let pace = DemoPace {
+                waiting_threads,
+                ..Default::default()
+            };
+            let text = pace.describe_slowness(700);
+            assert_eq!(text.contains("machine was too slow"), blamed, "{text}");
+            assert_eq!(text.contains("--chats 234"), blamed, "{text}");
+        }
+    }
+}
