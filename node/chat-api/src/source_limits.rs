@@ -95,7 +95,9 @@ impl SourceLimits {
 
     /// Rejects a client behind an unnamed proxy if too many chats from that proxy are waiting.
     pub(super) fn check_proxy_share(&self, source: u64, state: &State) -> Result<(), Status> {
-        if !has_claim(source) {
+        // The scan of all chats is needless while few wait in total.
+        let limit = self.waiting_max.saturating_mul(PROXY_FACTOR);
+        if !has_claim(source) || count_waiting(state) < limit {
             return Ok(());
         }
 
@@ -113,7 +115,7 @@ impl SourceLimits {
                     Phase::Waiting | Phase::Offered { .. } | Phase::Deferred { .. }
                 )
             });
-        if waiting.count() < self.waiting_max.saturating_mul(PROXY_FACTOR) as usize {
+        if waiting.count() < limit as usize {
             return Ok(());
         }
         Err(reject_waiting(PROXY_RETRY_MS))
@@ -154,6 +156,13 @@ pub(super) fn start_error_to_status(error: WriteError) -> Status {
         }) if field == SOURCE_FIELD => reject_waiting(retry_ms),
         other => other.into(),
     }
+}
+
+/// Counts the chats of all sources that wait, are on offer or are deferred.
+fn count_waiting(state: &State) -> u32 {
+    let counts = state.queues().keys().map(|queue| state.queue_counts(queue));
+    let waiting = counts.map(|c| c.waiting + c.backlog + c.offered + c.deferred + c.handovers);
+    waiting.sum()
 }
 
 fn reject_waiting(retry_ms: Millis) -> Status {

@@ -27,8 +27,8 @@ struct EventBatch<'a> {
     tx: &'a Transaction<'a>,
     /// The ids of labels without an agent, by traits, queue, language and region.
     labels: BTreeMap<(ChatTraits, [String; 3]), i64>,
-    /// The traits of each chat that arrived in this batch.
-    traits: BTreeMap<&'a str, ChatTraits>,
+    /// The traits of each chat that this batch has seen.
+    traits: BTreeMap<String, ChatTraits>,
     /// The starts of open waits, by number. They are written last, unless their ends come first.
     waits: BTreeMap<u64, (&'a api::Event, &'a api::ChatWait)>,
 }
@@ -118,7 +118,7 @@ pub(super) fn intern_label(
 }
 
 /// Returns the traits of an event's chat. They are empty if the arrival has expired.
-fn find_traits(batch: &EventBatch, event: &api::Event) -> rusqlite::Result<ChatTraits> {
+fn find_traits(batch: &mut EventBatch, event: &api::Event) -> rusqlite::Result<ChatTraits> {
     if let Some(traits) = batch.traits.get(event.chat_id.as_str()) {
         return Ok(traits.clone());
     }
@@ -131,7 +131,12 @@ fn find_traits(batch: &EventBatch, event: &api::Event) -> rusqlite::Result<ChatT
             topic: row.get(1)?,
         })
     });
-    Ok(found.optional()?.unwrap_or_default())
+    let Some(traits) = found.optional()? else {
+        return Ok(ChatTraits::default());
+    };
+
+    batch.traits.insert(event.chat_id.clone(), traits.clone());
+    Ok(traits)
 }
 
 /// Returns the label of a fact about a chat.
@@ -177,10 +182,10 @@ fn find_arrival(tx: &Transaction, event: &api::Event) -> rusqlite::Result<(i64, 
     Ok(found.optional()?.unwrap_or(fallback))
 }
 
-fn record_arrival<'a>(
-    batch: &mut EventBatch<'a>,
-    event: &'a api::Event,
-    start: &'a api::ChatStarted,
+fn record_arrival(
+    batch: &mut EventBatch,
+    event: &api::Event,
+    start: &api::ChatStarted,
 ) -> rusqlite::Result<()> {
     let at = event.occurred_at.to_millis();
     let language = start.languages.first().map_or("", String::as_str);
@@ -189,7 +194,7 @@ fn record_arrival<'a>(
         channel: start.channel.clone(),
         topic: guess.map(|it| it.topic_id.clone()).unwrap_or_default(),
     };
-    batch.traits.insert(&event.chat_id, traits);
+    batch.traits.insert(event.chat_id.clone(), traits);
 
     let label = intern_chat_label(batch, event, language, &start.region_id, None)?;
     execute(
