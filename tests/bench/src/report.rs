@@ -44,17 +44,22 @@ impl BenchReport {
             std::fs::write(&path, text).with_context(|| path.display().to_string())
         };
         write("json", serde_json::to_string_pretty(self)?)?;
-        write("md", self.render_goals())?;
+        write("md", self.render_markdown())?;
         write("html", page::render_report(self)?)
     }
 
-    /// Renders each section's goals as a Markdown table, for docs/operate/performance.md.
-    fn render_goals(&self) -> String {
+    /// Renders each section's tables and goals as Markdown, for docs/operate/performance.md.
+    fn render_markdown(&self) -> String {
         let mut text = format!("Measured at {} on {}.\n", self.began, self.machine);
-        for section in self.sections.iter().filter(|s| !s.reaches.is_empty()) {
+        for section in &self.sections {
             text += &format!("\n### {}\n\n", section.title);
             text += &format!("Steal time: {} %.\n\n", section.stolen_percent);
-            text += "| measurement | result | target | met |\n|---|---|---|---|\n";
+            for table in &section.tables {
+                text += &table.render_markdown();
+            }
+            if !section.reaches.is_empty() {
+                text += "| measurement | result | target | met |\n|---|---|---|---|\n";
+            }
 
             for goal in &section.reaches {
                 let met = if goal.reached() { "yes" } else { "no" };
@@ -126,6 +131,19 @@ impl Table {
     /// Adds a row.
     pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
         self.rows.push(cells.into_iter().collect());
+    }
+
+    fn render_markdown(&self) -> String {
+        let mut text = String::new();
+        if !self.title.is_empty() {
+            text += &format!("{}:\n\n", self.title);
+        }
+
+        let rule = vec!["---".to_owned(); self.columns.len()];
+        for row in [&self.columns, &rule].into_iter().chain(&self.rows) {
+            text += &format!("| {} |\n", row.join(" | "));
+        }
+        text + "\n"
     }
 }
 

@@ -44,18 +44,30 @@ const GOAL_KIB: f64 = 64.0;
 #[derive(Clone, Copy, Debug, Args)]
 pub struct BrowserSizes {
     /// Open conversations of the browsers benchmark
-    #[arg(long, default_value_t = 20_000, value_parser = clap::value_parser!(u64).range(100..=250_000))]
+    #[arg(long, default_value_t = 5_000, value_parser = clap::value_parser!(u64).range(100..=250_000))]
     conversations: u64,
     /// Concurrent chats of each agent in that benchmark
-    #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u64).range(1..=100))]
+    #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u64).range(1..=100))]
     agent_capacity: u64,
     /// Most visitors per second who arrive before that benchmark measures
     #[arg(long, default_value_t = 75, value_parser = clap::value_parser!(u64).range(1..))]
     arrival_rate: u64,
 }
 
+impl BrowserSizes {
+    fn count_visitors(self) -> u64 {
+        self.conversations + self.conversations / SURPLUS
+    }
+
+    fn count_agents(self) -> u64 {
+        (self.count_visitors() * STAFFING_PERCENT / 100 / self.agent_capacity).max(AGENTS_MIN)
+    }
+}
+
 /// The results of one round.
 struct Round {
+    /// Agents at their desks.
+    agents: f64,
     /// Answered chats at the end of the measurement.
     talking: f64,
     /// Answered chats once all should be back.
@@ -82,6 +94,7 @@ pub async fn measure_browsers(bench: &BenchContext) -> anyhow::Result<Section> {
         agent_capacity,
         ..
     } = bench.browser_sizes;
+    let agents = bench.browser_sizes.count_agents();
     let rounds = alternate_builds(bench, play_round).await?;
 
     Ok(Section {
@@ -89,9 +102,10 @@ pub async fn measure_browsers(bench: &BenchContext) -> anyhow::Result<Section> {
         how: format!(
             "`meridian load --browser` opens {conversations} conversations on three nodes with \
              default limits. Each visitor has a TLS connection from their own address, with JSON \
-             and server-sent events. Agents use gRPC, with up to {agent_capacity} chats each. \
-             Each conversation has a message every \
-             {MESSAGE_SECONDS} s, timed until the other side sees it. Then the first node is \
+             and server-sent events. {agents} agents use gRPC, with up to {agent_capacity} chats \
+             each. They follow their inbox and refresh their desk. Each conversation has a message \
+             every {MESSAGE_SECONDS} s, timed until the other side sees it. Three typing notices \
+             precede it, and a read mark follows. Then the first node is \
              killed. Nodes and clients share all processors. Memory comes from a second cluster: \
              the growth of a follower with waiting visitors, less that of a follower without."
         ),
@@ -125,6 +139,7 @@ impl Round {
 fn tabulate_rounds(rounds: &[Round]) -> Table {
     let columns = [
         "conversations",
+        "agents",
         "deliveries",
         "p50 ms",
         "p99 ms",
@@ -139,6 +154,7 @@ fn tabulate_rounds(rounds: &[Round]) -> Table {
     for round in rounds {
         let values = [
             round.talking,
+            round.agents,
             round.count_samples(ClientOperation::Deliver),
             round.latency_ms(ClientOperation::Deliver, Percentile::P50),
             round.latency_ms(ClientOperation::Deliver, Percentile::P99),
@@ -196,12 +212,12 @@ fn check_goals(rounds: &[Round], conversations: u64) -> Vec<GoalResult> {
 
 async fn play_round(bench: &BenchContext) -> anyhow::Result<Round> {
     let BrowserSizes {
-        conversations,
         agent_capacity,
         arrival_rate,
+        ..
     } = bench.browser_sizes;
-    let visitors = conversations + conversations / SURPLUS;
-    let agents = (visitors * STAFFING_PERCENT / 100 / agent_capacity).max(AGENTS_MIN);
+    let visitors = bench.browser_sizes.count_visitors();
+    let agents = bench.browser_sizes.count_agents();
     // Each side writes at a fixed interval, so only whole intervals spread the messages evenly.
     let interval = bench.either(1, 2 * MESSAGE_SECONDS);
     let ramp = visitors.div_ceil(arrival_rate).next_multiple_of(interval);
@@ -248,6 +264,7 @@ async fn play_round(bench: &BenchContext) -> anyhow::Result<Round> {
 
     let talking_at = |second: u64| report.seconds.get(second as usize).map_or(0, |s| s.talking);
     Ok(Round {
+        agents: agents as f64,
         talking: talking_at(killed - 2) as f64,
         talking_after: talking_at(ends - 2) as f64,
         cores,

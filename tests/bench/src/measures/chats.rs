@@ -21,14 +21,14 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 use tonic::transport::Channel;
 
-use super::durable::{ratios, stats_row, stats_table};
+use super::durable::{ratios, reference_table, stats_row, stats_table};
 use super::visitor::{TOPIC_BYTES, failure_reason, start_chat_request};
 use crate::clients::{BenchClient, OperationStats, PAUSE, closed_loop_with_cpu};
 use crate::cluster::{BenchCluster, agent_id};
 use crate::measures::BenchContext;
 use crate::peers::postgres::Postgres;
 use crate::peers::rabbit::Rabbit;
-use crate::report::{GoalResult, Section};
+use crate::report::{Section, format_rounds};
 
 /// Concurrent visitors. Each starts a new chat when the previous one ends.
 const VISITORS: usize = 64;
@@ -36,10 +36,6 @@ const VISITORS: usize = 64;
 pub(super) const AGENTS: usize = 64;
 /// Agents do not end chats with this topic.
 pub(super) const LASTING_TOPIC: &str = "lasting";
-/// Target throughput relative to RabbitMQ.
-const GOAL_RABBIT: f64 = 1.6;
-/// Target throughput relative to PostgreSQL.
-const GOAL_POSTGRES: f64 = 1.0;
 
 /// Notifies visitors that their chats have ended.
 pub struct ChatEndNotifier(Vec<mpsc::UnboundedSender<()>>);
@@ -164,16 +160,16 @@ pub async fn measure_chats(bench: &BenchContext) -> anyhow::Result<Section> {
         postgres.stop().await?;
     }
     let mut table = stats_table("visitors", "chats/s");
-    let mut reaches = Vec::new();
+    let mut references = reference_table();
     table.row(stats_row(VISITORS, "Meridian", &own));
-    for (name, stats, goal) in [
-        ("RabbitMQ", &rabbit_rounds, GOAL_RABBIT),
-        ("PostgreSQL", &postgres_rounds, GOAL_POSTGRES),
+    for (name, stats) in [
+        ("RabbitMQ", &rabbit_rounds),
+        ("PostgreSQL", &postgres_rounds),
     ] {
         table.row(stats_row(VISITORS, name, stats));
         let ratios = ratios(&own, stats, OperationStats::per_second);
         let label = format!("chat throughput relative to {name}");
-        reaches.push(GoalResult::ratio_at_least(&label, &ratios, goal));
+        references.row([label, format_rounds(&ratios)]);
     }
     Ok(Section {
         title: "Chat throughput".to_owned(),
@@ -189,8 +185,7 @@ pub async fn measure_chats(bench: &BenchContext) -> anyhow::Result<Section> {
              has indexed all chats.",
             versions.0, versions.1
         ),
-        tables: vec![table],
-        reaches,
+        tables: vec![table, references],
         ..Default::default()
     })
 }

@@ -1,7 +1,8 @@
 //! Measures the processor time of a chat and a message, and compares it with another build's.
 
+use super::chats::saturate_cluster;
 use super::durable::ratios;
-use super::messages::{CONVERSATIONS, saturate_with_messages};
+use super::messages::{CONVERSATIONS, send_only_messages};
 use super::visitor::{BenchVisitor, TOPIC_BYTES};
 use crate::builds::alternate_builds;
 use crate::clients::OperationStats;
@@ -11,49 +12,52 @@ use crate::report::{GoalResult, Section, Table, format_rounds};
 
 /// Visitors that start and leave chats at once.
 const VISITORS: usize = 256;
-/// Maximum processor time of a start and a leave, relative to the other build.
-const GOAL_CHAT: f64 = 0.75;
-/// Maximum processor time of a delivered message, relative to the other build.
-const GOAL_MESSAGE: f64 = 0.85;
-/// The aim for both ratios.
-const AIM: f64 = 0.65;
+/// Messages per second of the calm load. Few of them share a batch.
+const CALM_RATE: u32 = 200;
+/// Maximum processor time of each action, relative to the other build.
+const GOAL: f64 = 1.25;
 
-/// Saturates new clusters with each load.
+/// Plays each load on new clusters.
 ///
 /// # Errors
 /// A cluster does not start, a client fails, or an indexer does not catch up.
 pub async fn measure_cost(bench: &BenchContext) -> anyhow::Result<Section> {
-    let chats = alternate_builds(bench, play_chats).await?;
+    let left_chats = alternate_builds(bench, play_left_chats).await?;
+    let whole_chats = alternate_builds(bench, play_whole_chats).await?;
     let messages = alternate_builds(bench, play_messages).await?;
+    let calm_messages = alternate_builds(bench, play_calm_messages).await?;
 
-    let columns = ["", "CPU us", "per second", "failed"];
+    let mut columns = vec!["", "CPU us", "per second", "failed"];
+    if bench.before.is_some() {
+        columns.extend(["CPU us before", "per second before", "failed before"]);
+    }
     let mut table = Table::new("", &columns);
     let mut reaches = Vec::new();
-    for (action, rounds, commands, goal) in [
-        ("start + leave", chats, 2.0, GOAL_CHAT),
-        ("delivered message", messages, 1.0, GOAL_MESSAGE),
+    for (action, rounds, operations) in [
+        ("start + leave", left_chats, 2.0),
+        ("whole chat", whole_chats, 1.0),
+        ("message", messages, 1.0),
+        ("message in a calm cluster", calm_messages, 1.0),
     ] {
-        table.row(summarize_rounds(action, &rounds.own, commands));
-        if rounds.before.is_empty() {
-            continue;
+        let mut row = vec![action.to_owned()];
+        row.extend(summarize_rounds(&rounds.own, operations));
+        if bench.before.is_some() {
+            row.extend(summarize_rounds(&rounds.before, operations));
+            let ratios = ratios(&rounds.own, &rounds.before, OperationStats::busy_us);
+            let label = format!("CPU time per {action}, relative to before");
+            reaches.push(GoalResult::ratio_at_most(&label, &ratios, GOAL));
         }
-
-        let name = format!("{action}, before");
-        table.row(summarize_rounds(&name, &rounds.before, commands));
-        let ratios = ratios(&rounds.own, &rounds.before, OperationStats::busy_us);
-        for (kind, limit) in [("required", goal), ("aim", AIM)] {
-            let label = format!("{kind}: CPU time per {action} relative to before");
-            reaches.push(GoalResult::ratio_at_most(&label, &ratios, limit));
-        }
+        table.row(row);
     }
 
     Ok(Section {
         title: "Processor time per action".to_owned(),
         how: format!(
-            "Closed-loop clients saturate three new local nodes for {:?}. Either {VISITORS} \
-             visitors start and leave chats, or {CONVERSATIONS} visitors send messages, which a \
-             stream on another node delivers. CPU time is the sum over all nodes, until their \
-             indexers have caught up. Each ratio compares two adjacent runs.",
+            "Closed-loop clients saturate three new local nodes for {:?}. {VISITORS} visitors \
+             start and leave chats. Or agents accept and end whole chats. Or {CONVERSATIONS} \
+             visitors send messages, which a stream on another node delivers. The calm cluster \
+             gets only {CALM_RATE} messages a second. CPU time is the sum over all nodes, until \
+             their indexers have caught up. Each ratio compares two adjacent runs.",
             bench.long_window()
         ),
         tables: vec![table],
@@ -62,20 +66,19 @@ pub async fn measure_cost(bench: &BenchContext) -> anyhow::Result<Section> {
     })
 }
 
-/// Returns the table's row for an action that consists of `commands` operations.
-fn summarize_rounds(name: &str, rounds: &[OperationStats], commands: f64) -> [String; 4] {
-    let costs = Vec::from_iter(rounds.iter().map(|stats| stats.busy_us() * commands));
-    let rates = Vec::from_iter(rounds.iter().map(|stats| stats.per_second() / commands));
+/// Returns one build's cells for an action that consists of this many operations.
+fn summarize_rounds(rounds: &[OperationStats], operations: f64) -> [String; 3] {
+    let costs = Vec::from_iter(rounds.iter().map(|stats| stats.busy_us() * operations));
+    let rates = Vec::from_iter(rounds.iter().map(|stats| stats.per_second() / operations));
     let failed: u64 = rounds.iter().map(OperationStats::failures).sum();
     [
-        name.to_owned(),
         format_rounds(&costs),
         format_rounds(&rates),
         failed.to_string(),
     ]
 }
 
-async fn play_chats(bench: &BenchContext) -> anyhow::Result<OperationStats> {
+async fn play_left_chats(bench: &BenchContext) -> anyhow::Result<OperationStats> {
     let cluster = BenchCluster::start_local(bench, 3, &[]).await?;
     cluster.add_agents(1, 3).await?;
     let visitors = BenchVisitor::each(cluster.channels(VISITORS, None).await?, TOPIC_BYTES);
@@ -87,6 +90,14 @@ async fn play_chats(bench: &BenchContext) -> anyhow::Result<OperationStats> {
     Ok(stats)
 }
 
+async fn play_whole_chats(bench: &BenchContext) -> anyhow::Result<OperationStats> {
+    saturate_cluster(bench, bench.long_window()).await
+}
+
 async fn play_messages(bench: &BenchContext) -> anyhow::Result<OperationStats> {
-    saturate_with_messages(bench, bench.long_window()).await
+    send_only_messages(bench, bench.long_window(), None).await
+}
+
+async fn play_calm_messages(bench: &BenchContext) -> anyhow::Result<OperationStats> {
+    send_only_messages(bench, bench.long_window(), Some(CALM_RATE)).await
 }

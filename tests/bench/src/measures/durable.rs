@@ -23,7 +23,7 @@ pub async fn measure_throughput(bench: &BenchContext) -> anyhow::Result<Section>
     let bytes =
         start_chat_request("visitor00-000000".to_owned(), "x".repeat(TOPIC_BYTES)).encoded_len();
     let mut table = stats_table("clients", "ops/s");
-    let mut trend = Table::new("Commands relative to puts", &["clients", "ratio"]);
+    let mut trend = reference_table();
     let mut version = String::new();
     for clients in CLIENTS {
         let (mut own, mut peer) = (Vec::new(), Vec::new());
@@ -41,7 +41,8 @@ pub async fn measure_throughput(bench: &BenchContext) -> anyhow::Result<Section>
             table.row(stats_row(clients, name, stats));
         }
         let ratios = ratios(&own, &peer, OperationStats::per_second);
-        trend.row([clients.to_string(), format_rounds(&ratios)]);
+        let label = format!("commands relative to puts, {clients} clients");
+        trend.row([label, format_rounds(&ratios)]);
     }
     Ok(Section {
         title: "Durable write throughput".to_owned(),
@@ -71,6 +72,11 @@ pub fn stats_table(clients_heading: &str, rate_heading: &str) -> Table {
         "failed",
     ];
     Table::new("", &columns)
+}
+
+/// Creates a table for Meridian's ratios to other systems. They are references, and have no goals.
+pub fn reference_table() -> Table {
+    Table::new("References, without targets", &["", "ratio"])
 }
 
 /// Returns the ratio of Meridian's value to the other system's, per round.

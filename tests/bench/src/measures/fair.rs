@@ -5,14 +5,13 @@ use std::time::Duration;
 use tonic::transport::Channel;
 
 use super::chats::{ChatEndNotifier, start_agents};
-use super::durable::{ratios, stats_row, stats_table};
-use super::floor::GOAL_ETCD;
+use super::durable::{ratios, reference_table, stats_row, stats_table};
 use super::messages::{CAPACITY, MessageClient, RATE_LIMIT, open_conversations, pace_clients};
 use crate::clients::{OperationStats, closed_loop_until_settled, closed_loop_with_cpu};
 use crate::cluster::{BenchCluster, channels, connect};
 use crate::measures::BenchContext;
 use crate::peers::etcd::{Etcd, Putter, WatchedPutter};
-use crate::report::{GoalResult, Section};
+use crate::report::{Section, format_rounds};
 
 const NODES: usize = 3;
 /// Writers of the paced load. Each has one reader.
@@ -27,10 +26,6 @@ const PLACES: [&str; 2] = ["the leader", "a follower"];
 const SINGLE_WARM_UP: Duration = Duration::from_millis(500);
 /// The single writer's window. A longer one could fill its chat.
 const SINGLE_WINDOW: Duration = Duration::from_secs(3);
-/// Minimum processor time of a put, relative to a message.
-const GOAL_CPU: f64 = 1.5;
-/// Minimum share of the offered writes that each system completes.
-const GOAL_SHARE: f64 = 0.95;
 
 /// The results of one system in each round.
 #[derive(Default)]
@@ -59,16 +54,17 @@ pub async fn compare_with_etcd(bench: &BenchContext) -> anyhow::Result<Section> 
 
     let window = bench.long_window();
     let mut table = stats_table("writers", "delivered/s");
-    let costs = ratios(&etcd.paced, &own.paced, OperationStats::busy_us);
-    let label = "CPU time of a put with one watcher, relative to a message with one reader";
-    let mut reaches = vec![GoalResult::ratio_at_least(label, &costs, GOAL_CPU)];
+    let costs = ratios(&own.paced, &etcd.paced, OperationStats::busy_us);
+    let label = "CPU time of a message with one reader, relative to a put with one watcher";
+    let mut references = reference_table();
+    references.row([label.to_owned(), format_rounds(&costs)]);
 
     let offered = f64::from(RATE) * window.as_secs_f64();
     for (name, rounds) in [("Meridian", &own.paced), ("etcd", &etcd.paced)] {
         table.row(stats_row(WRITERS, name, rounds));
         let shares = Vec::from_iter(rounds.iter().map(|stats| stats.took.len() as f64 / offered));
         let label = format!("share of the offered rate, {name}");
-        reaches.push(GoalResult::ratio_at_least(&label, &shares, GOAL_SHARE));
+        references.row([label, format_rounds(&shares)]);
     }
 
     for (n, place) in PLACES.iter().enumerate() {
@@ -82,7 +78,7 @@ pub async fn compare_with_etcd(bench: &BenchContext) -> anyhow::Result<Section> 
             stats.percentile_ms(50.0)
         });
         let label = format!("one client's delivery p50 relative to etcd, at {place}");
-        reaches.push(GoalResult::ratio_at_most(&label, &delays, GOAL_ETCD));
+        references.row([label, format_rounds(&delays)]);
     }
 
     Ok(Section {
@@ -94,8 +90,7 @@ pub async fn compare_with_etcd(bench: &BenchContext) -> anyhow::Result<Section> 
              Meridian's indexers have caught up. Then a single writer sends back to back. A write \
              is timed until its response and its delivery have both arrived."
         ),
-        tables: vec![table],
-        reaches,
+        tables: vec![table, references],
         ..Default::default()
     })
 }

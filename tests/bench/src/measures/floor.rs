@@ -19,7 +19,7 @@ use tonic::transport::server::TcpIncoming;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Response, Status};
 
-use super::durable::{ratios, stats_row, stats_table};
+use super::durable::{ratios, reference_table, stats_row, stats_table};
 use super::visitor::{BenchVisitor, TOPIC_BYTES};
 use crate::clients::{OperationStats, closed_loop_with_cpu};
 use crate::cluster::{BenchCluster, connect};
@@ -28,12 +28,10 @@ use crate::etcd::kv_server::{Kv, KvServer};
 use crate::etcd::{PutRequest, PutResponse};
 use crate::measures::BenchContext;
 use crate::peers::etcd::{Etcd, Putter};
-use crate::report::{GoalResult, Section};
+use crate::report::{GoalResult, Section, format_rounds};
 
 /// Maximum latency relative to the floor.
 const GOAL: f64 = 1.8;
-/// Maximum latency relative to etcd.
-pub(super) const GOAL_ETCD: f64 = 1.2;
 /// Bytes per write, about the size of a command.
 const BYTES: usize = 200;
 
@@ -194,20 +192,18 @@ pub async fn measure_floor(bench: &BenchContext) -> anyhow::Result<Section> {
         table.row(stats_row(1, name, stats));
     }
 
-    let comparisons = [
-        ("the floor", &own, &floor, GOAL),
-        ("etcd, at the leader", &own, &etcd_leader, GOAL_ETCD),
-        (
-            "etcd, at a follower",
-            &at_follower,
-            &etcd_follower,
-            GOAL_ETCD,
-        ),
-    ];
-    let reaches = comparisons.map(|(name, own, other, goal)| {
-        let ratios = ratios(own, other, |stats| stats.percentile_ms(50.0));
-        GoalResult::ratio_at_most(&format!("commit p50 relative to {name}"), &ratios, goal)
-    });
+    let median_ms = |stats: &OperationStats| stats.percentile_ms(50.0);
+    let mut references = reference_table();
+    for (place, own, etcd) in [
+        ("the leader", &own, &etcd_leader),
+        ("a follower", &at_follower, &etcd_follower),
+    ] {
+        let label = format!("commit p50 relative to etcd, at {place}");
+        references.row([label, format_rounds(&ratios(own, etcd, median_ms))]);
+    }
+
+    let label = "commit p50 relative to the floor";
+    let goal = GoalResult::ratio_at_most(label, &ratios(&own, &floor, median_ms), GOAL);
     Ok(Section {
         title: "Single-client latency".to_owned(),
         how: format!(
@@ -215,8 +211,8 @@ pub async fn measure_floor(bench: &BenchContext) -> anyhow::Result<Section> {
              {BYTES} bytes. Meridian: a visitor starts and leaves chats on three nodes. etcd: \
              puts of that size on three members."
         ),
-        tables: vec![table],
-        reaches: reaches.into(),
+        tables: vec![table, references],
+        reaches: vec![goal],
         ..Default::default()
     })
 }

@@ -10,13 +10,15 @@ use meridian_local_cluster::{Distance, NodePlacement, free_ports};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::conversation_service_client::ConversationServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
-use tokio::time::{Instant, Interval, interval_at};
-use tonic::Status;
+use tokio::time::{Instant, Interval, interval_at, sleep};
 use tonic::transport::Channel;
+use tonic::{Code, Status};
 
 use super::chats::{self, ChatEndNotifier, ChatSource as _, LASTING_TOPIC, MeridianVisitor};
 use super::visitor::{TOPIC_BYTES, failure_reason, start_chat_request};
-use crate::clients::{BenchClient, OperationStats, closed_loop, closed_loop_with_cpu};
+use crate::clients::{
+    BenchClient, OperationStats, PAUSE, RESPONSE_TIMEOUT, closed_loop, closed_loop_with_cpu,
+};
 use crate::cluster::BenchCluster;
 use crate::measures::BenchContext;
 use crate::report::{GoalResult, Section, Table, figure, median};
@@ -78,10 +80,8 @@ impl MessageClient {
         reader: Channel,
     ) -> anyhow::Result<Self> {
         let start = start_chat_request(format!("conversation{n}"), LASTING_TOPIC.to_owned());
-        let started = VisitorServiceClient::new(writer.clone())
-            .start_chat(start)
-            .await?;
-        let chat_id = started.into_inner().chat.context("no chat")?.chat_id;
+        let started = start_patiently(writer.clone(), start).await?;
+        let chat_id = started.chat.context("no chat")?.chat_id;
         let request = api::SendMessagesRequest {
             chat_id: chat_id.clone(),
             sender_id: format!("page{n}"),
@@ -122,6 +122,24 @@ impl MessageClient {
             request,
             batches,
         })
+    }
+}
+
+/// Starts a chat, and retries while the node is overloaded. A new node admits few writes at once.
+async fn start_patiently(
+    node: Channel,
+    request: api::StartChatRequest,
+) -> Result<api::StartChatResponse, Status> {
+    let deadline = Instant::now() + RESPONSE_TIMEOUT;
+    let mut visitors = VisitorServiceClient::new(node);
+
+    loop {
+        match visitors.start_chat(request.clone()).await {
+            Err(status)
+                if status.code() == Code::ResourceExhausted && Instant::now() < deadline => {}
+            started => return started.map(tonic::Response::into_inner),
+        }
+        sleep(PAUSE).await;
     }
 }
 
@@ -220,15 +238,25 @@ pub(super) async fn open_conversations(
     futures::future::try_join_all(talkers).await
 }
 
-/// Sends only messages, as fast as a new cluster delivers them.
-pub(super) async fn saturate_with_messages(
+/// Sends only messages to a new cluster: `rate` per second, or else as fast as it delivers them.
+pub(super) async fn send_only_messages(
     bench: &BenchContext,
     window: Duration,
+    rate: Option<u32>,
 ) -> anyhow::Result<OperationStats> {
     let cluster = BenchCluster::start_local(bench, 3, &[RATE_LIMIT.to_owned()]).await?;
     let mut agents = chats::start_agents(&cluster, CAPACITY, &ChatEndNotifier::new(0).0).await?;
     let talkers = open_conversations(&cluster, CONVERSATIONS).await?;
-    let stats = cluster.run_until_indexed(talkers, window).await?;
+    // Paced clients would catch up on a later wait for the indexers.
+    cluster.wait_indexed().await?;
+    let stats = match rate {
+        Some(rate) => {
+            cluster
+                .run_until_indexed(pace_clients(talkers, rate), window)
+                .await?
+        }
+        None => cluster.run_until_indexed(talkers, window).await?,
+    };
     agents.shutdown().await;
     cluster.stop().await;
     Ok(stats)
@@ -247,7 +275,7 @@ async fn compare_costs(bench: &BenchContext) -> anyhow::Result<(Table, GoalResul
     let mut table = Table::new("Each load alone, saturated", &columns);
     let mut ratios = Vec::new();
     for _ in 0..bench.either(1, 3) {
-        let messages = saturate_with_messages(bench, bench.window()).await?;
+        let messages = send_only_messages(bench, bench.window(), None).await?;
         let chats = chats::saturate_cluster(bench, bench.window()).await?;
         let (writes, write_us) = (
             chats.per_second() * WRITES_PER_CHAT,
