@@ -61,6 +61,9 @@ describe("plans of the example week", () => {
     );
 
     await page.getByLabel("Share of chats").fill("82");
+    const wait = page.getByLabel("Longest wait, in seconds");
+    assert.equal(await wait.getAttribute("placeholder"), "46");
+    await wait.fill("30");
     await desk.click("Calculate");
     await desk.goTo("People");
     await desk.goTo("Staffing");

@@ -107,6 +107,7 @@ fn describe_steady_parts(
         served: served.contains(id),
         decline_reasons: queue.decline_reasons.clone(),
         offer_timeout: to_duration(queue.offer_timeout_ms),
+        service_level_threshold: to_duration(queue.service_level_threshold_ms),
         ..Default::default()
     });
     let skills = state.skills().take(SKILLS_MAX);

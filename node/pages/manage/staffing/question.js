@@ -1,6 +1,7 @@
 // The fields of the manager's question: the goal, the demand, and the freedom of the proposal.
 import { tags } from "../../shared/elements.js";
 import { queueName, regionName } from "../../shared/names.js";
+import { parseDuration } from "../../shared/time.js";
 import { openForm, renderButton, renderField } from "../../desk/controls.js";
 import { saveText } from "../../desk/dialogs.js";
 import { renderIcon } from "../../desk/kit/kit.js";
@@ -50,12 +51,25 @@ export function renderQueueChoice() {
   );
 }
 
-/** @param {"goal" | "seconds"} name @param {string} unit @param {number} max */
-function renderNumber(name, unit, max) {
+/** Returns the targets of the question's queues in seconds, as `30` or `30–60`. */
+function formatQueueTargets() {
+  const chosen = question.value.queueId;
+  const targets = (directory.value.queues ?? [])
+    .filter(({ queueId, supervised }) => (chosen ? queueId === chosen : supervised))
+    .map(({ serviceLevelThreshold }) => Math.ceil(parseDuration(serviceLevelThreshold) / 1000))
+    .filter(Boolean);
+  return targets.length ? [...new Set([Math.min(...targets), Math.max(...targets)])].join("–") : "";
+}
+
+/**
+ * @param {"goal" | "seconds"} name @param {string} unit @param {number} max
+ * @param {string} [placeholder] The value that counts if the field is empty.
+ */
+function renderNumber(name, unit, max, placeholder) {
   /** @param {{ currentTarget: HTMLInputElement }} event */
   function onInput({ currentTarget: field }) {
     field.setCustomValidity("");
-    if (field.validity.valid) editQuestion({ [name]: field.valueAsNumber });
+    if (field.validity.valid) editQuestion({ [name]: field.valueAsNumber || undefined });
     else field.setCustomValidity(t("outOfRange", { max }));
   }
 
@@ -63,11 +77,12 @@ function renderNumber(name, unit, max) {
     { class: "unit-field" },
     input({
       type: "number",
-      required: true,
+      required: placeholder === undefined,
+      placeholder,
       min: 1,
       max,
       "aria-label": t(`${name}Field`),
-      defaultValue: String(question.value[name]),
+      defaultValue: String(question.value[name] ?? ""),
       onInput,
     }),
     span({ class: "soft", "aria-hidden": true }, unit),
@@ -149,7 +164,7 @@ export function renderQuestion() {
 
   const fields = {
     share: renderNumber("goal", "%", 99),
-    time: renderNumber("seconds", t("secondsSign"), 3600),
+    time: renderNumber("seconds", t("secondsSign"), 3600, formatQueueTargets()),
   };
   return form(
     { id: "question", class: "question", onSubmit },

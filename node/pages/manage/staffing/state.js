@@ -20,7 +20,8 @@ const REPLAY_DELAY_MS = 700;
 
 export const question = signal({
   goal: 80,
-  seconds: 30,
+  /** The longest wait. Without it, each queue's own target counts, as in `meridian plan`. */
+  seconds: /** @type {number | undefined} */ (undefined),
   anyLanguage: false,
   queueId: "",
   usesFile: false,
@@ -45,13 +46,14 @@ export function editQuestion(changes) {
 /** @returns {Api.RunPlanRequest} */
 function buildRequest() {
   const { goal, seconds, anyLanguage, offices, moveOnly, ...demand } = question.value;
+  const target = seconds ? toDuration(1000 * seconds) : undefined;
   return {
     queueIds: demand.queueId ? [demand.queueId] : [],
     days: 7 * demand.weeks,
     busier: Math.max(0, demand.percent),
     quieter: Math.max(0, -demand.percent),
     volumesCsv: demand.usesFile ? demand.file?.text : "",
-    staffing: { goal, target: toDuration(1000 * seconds), anyLanguage, offices, moveOnly },
+    staffing: { goal, target, anyLanguage, offices, moveOnly },
   };
 }
 

@@ -198,5 +198,8 @@ fn warns_of_colleagues_who_miss_a_new_holiday() {
             .iter()
             .map(|w| format!("{} {}", w.object_id, w.value));
         assert_eq!(String::from_iter(found), expected);
+        for warning in &warnings {
+            assert_eq!(warning.kind(), WarningKind::MissingHoliday);
+        }
     }
 }
