@@ -1,6 +1,7 @@
 //! `meridian cluster`, and the other commands under "Cluster" in the help.
 
 pub mod backup;
+mod barrier;
 pub mod bots;
 pub mod channels;
 pub mod deliveries;
@@ -9,6 +10,7 @@ pub mod email;
 pub mod hooks;
 pub(super) mod leader_faults;
 pub(super) mod nodes;
+mod replace_pods;
 mod restore;
 mod set_time;
 mod upgrade;
@@ -22,6 +24,7 @@ use meridian_proto::time::{ToMillis as _, to_nonzero_duration};
 use meridian_tls::address::parse_address;
 
 use self::nodes::{DrainArgs, JoinTokenArgs, RebuildArgs};
+use self::replace_pods::ReplacePodsArgs;
 use self::restore::{RecoverArgs, ReinstateArgs};
 use self::set_time::SetTimeArgs;
 use self::upgrade::UpgradeArgs;
@@ -106,12 +109,16 @@ pub enum ClusterCommand {
     SetTime(SetTimeArgs),
     /// Pause writes, so that all nodes can switch to a build with other rules
     ///
-    /// `meridian deploy --package` does this for you. By hand, run this command and then restart
-    /// all nodes together on the next build. Writes resume once a majority of the voters runs it.
+    /// `meridian deploy --package` and `helm upgrade` do this for you. By hand, run this command
+    /// and then restart all nodes together on the next build. Writes resume once a majority of the
+    /// voters runs it.
     ///
     /// To cancel, name the previous rules. A build with the same rules needs no pause, and neither
     /// does a single server.
     Upgrade(UpgradeArgs),
+    /// Replace a Helm release's outdated pods; the chart's hooks run this
+    #[command(hide = true)]
+    ReplacePods(ReplacePodsArgs),
     /// Show or temporarily change the log level
     ///
     /// Applies to every endpoint. To change one node, pass only that node with --endpoint.
@@ -242,6 +249,7 @@ pub async fn run(context: &Context, command: ClusterCommand) -> Result<(), CliEr
         ClusterCommand::Reinstate(command) => restore::reinstate_cluster(context, command).await,
         ClusterCommand::SetTime(command) => set_time::run(context, command).await,
         ClusterCommand::Upgrade(command) => upgrade::run(context, command).await,
+        ClusterCommand::ReplacePods(command) => replace_pods::run(&context.output, &command).await,
         ClusterCommand::LogLevel(command) => run_log_level(context, command).await,
     }
 }

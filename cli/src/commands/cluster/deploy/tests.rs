@@ -13,7 +13,7 @@ use super::record::{DeploymentRecord, ServerRecord};
 use super::rollout::{MemberStep, choose_step};
 use super::ssh::SshTarget;
 use super::team::build_starter_team;
-use super::upgrade::needs_barrier;
+use crate::commands::cluster::barrier::needs_barrier;
 
 const SINGLE: &str = "chat.example.com --website www.example.com --user ana";
 

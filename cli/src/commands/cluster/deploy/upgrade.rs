@@ -7,7 +7,6 @@ use std::path::Path;
 
 use futures::future::{join_all, try_join_all};
 use meridian_proto::livechat::v1 as api;
-use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 
 use super::checks::ServerState;
 use super::error::DeployError;
@@ -16,6 +15,7 @@ use super::record::Deployment;
 use super::ssh::{RemoteScript, SshTarget};
 use super::waits;
 use crate::commands::Context;
+use crate::commands::cluster::barrier::{close_log, flush_nodes, needs_barrier, reopen_log};
 use crate::commands::cluster::fetch_status;
 use crate::error::CliError;
 use crate::output::Output;
@@ -142,11 +142,6 @@ pub async fn upgrade_servers(
     Ok(())
 }
 
-/// Returns true if the nodes must switch together, at a barrier in the log.
-pub fn needs_barrier(status: &api::GetClusterStatusResponse, rules: &str) -> bool {
-    !status.next_rules.is_empty() || (status.rules != rules && status.members.len() > 1)
-}
-
 /// The restarts of one run.
 struct Upgrade<'a> {
     output: &'a Output,
@@ -160,11 +155,7 @@ impl Upgrade<'_> {
         let context = self.connect_running()?;
         let status = fetch_status(&context.cluster).await?.value;
         if status.next_rules.is_empty() {
-            let request = build_request(&rules, true);
-            // This only flushes the nodes. A failure must not keep a repair from being installed.
-            let _ = context
-                .call(request, AdminServiceClient::begin_upgrade)
-                .await;
+            flush_nodes(&context.cluster, &rules).await;
             self.check_data().await?;
         }
 
@@ -215,7 +206,7 @@ impl Upgrade<'_> {
              if this is interrupted, run the command again at once",
         );
         if let Err(error) = self.switch_at_barrier(context, rules, voters).await {
-            if reopen_log(context).await.is_err() {
+            if reopen_log(&context.cluster).await.is_err() {
                 self.output.print_note(
                     "messages may still be paused; run the command with the previous package",
                 );
@@ -231,11 +222,7 @@ impl Upgrade<'_> {
         rules: &str,
         voters: usize,
     ) -> Result<(), CliError> {
-        let request = build_request(rules, false);
-        let call = context
-            .cluster
-            .call(request, AdminServiceClient::begin_upgrade);
-        call.await?;
+        close_log(&context.cluster, rules).await?;
         // Data may have been stored since the first check.
         self.check_data().await?;
 
@@ -269,25 +256,5 @@ impl Upgrade<'_> {
         let running = self.servers.iter().filter(|server| server.is_running);
         let hosts: Vec<_> = running.map(|server| server.ssh.host.clone()).collect();
         self.deployment.connect(self.output, &hosts)
-    }
-}
-
-/// Cancels the upgrade, unless the log has opened meanwhile.
-async fn reopen_log(context: &Context) -> Result<(), CliError> {
-    let cluster = context.cluster.with_connect_retries();
-    let status = fetch_status(&cluster).await?.value;
-    if !status.next_rules.is_empty() {
-        let request = build_request(&status.rules, false);
-        cluster
-            .call(request, AdminServiceClient::begin_upgrade)
-            .await?;
-    }
-    Ok(())
-}
-
-fn build_request(rules: &str, dry_run: bool) -> api::BeginUpgradeRequest {
-    api::BeginUpgradeRequest {
-        rules: rules.to_owned(),
-        dry_run,
     }
 }

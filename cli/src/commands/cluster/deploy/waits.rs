@@ -2,13 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use meridian_proto::livechat::v1::GetClusterStatusResponse;
-
 use super::error::DeployError;
 use super::record::{DeploymentRecord, ServerRecord, format_endpoints};
 use super::ssh::{RemoteScript, SshTarget};
 use crate::client::ClusterClient;
 use crate::commands::Context;
+use crate::commands::cluster::barrier::should_serve;
 use crate::commands::cluster::{
     collect_status, failure_reason, fetch_all_statuses, fetch_status, wait,
 };
@@ -119,16 +118,6 @@ async fn check_rules(context: &Context, rules: &str) -> Result<(), CliError> {
         }
     }
     Ok(())
-}
-
-/// Returns false for a drained or faulty node, which no restart makes ready.
-fn should_serve(status: &GetClusterStatusResponse) -> bool {
-    let id = status.node_id;
-    let own = status.members.iter().find(|member| member.node_id == id);
-    let mut faults = status.replica_faults.iter();
-    let has_fault = faults.any(|fault| fault.id == id.to_string());
-
-    !has_fault && own.is_none_or(|member| member.drain.is_none())
 }
 
 async fn check_health(context: &Context) -> Result<(), CliError> {
