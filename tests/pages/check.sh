@@ -9,7 +9,7 @@ PATH="$PWD/node_modules/.bin:$PATH"
 mode=--check
 [ -z "${REWRITE:-}" ] || mode=--write
 (cd ../.. && prettier "$mode" --cache --cache-location tests/pages/node_modules/.prettier-cache \
-  --log-level warn --print-width 100 '{node,tests}/pages/**/*.{js,css}')
+  --log-level warn --print-width 100 '{node,tests}/pages/**/*.{js,css}' 'cli/loadgen/src/page/*.{js,css}')
 buf build ../../proto --output '-#format=json' | node tools/api-types.js >api.d.ts
 tsc
 node --test-reporter=spec sources.js

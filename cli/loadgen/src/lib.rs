@@ -3,7 +3,8 @@
 //! - [`scenario::Scenario`] describes the traffic and the thresholds.
 //! - [`plan::LoadPlan`] generates agents and visitors from public data and a seed.
 //! - [`run::run`] sends the traffic.
-//! - [`report::LoadReport`] holds the results.
+//! - [`report::LoadReport`] holds the results, and [`page::render_page`] draws them.
+//! - [`ramp::Ramp`] repeats a run with rising load.
 //!
 //! The load is open-loop: visitors arrive on schedule however slow the cluster is. Latency counts
 //! from the scheduled time, which avoids coordinated omission.
@@ -13,7 +14,9 @@ pub mod configure;
 pub mod duration;
 pub mod error;
 pub mod measure;
+pub mod page;
 pub mod plan;
+pub mod ramp;
 pub mod report;
 pub mod run;
 pub mod scenario;

@@ -1,5 +1,8 @@
 //! Collects latencies by operation and region, chat outcomes, and per-second statistics.
 
+mod counts;
+pub mod timeline;
+
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 use std::time::Duration;
@@ -9,10 +12,11 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::ToMillis as _;
 use meridian_traffic::arrivals::Arrival;
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use tonic::Status;
 
+pub use self::counts::{OutcomeCounts, SecondStats};
+use self::timeline::{LatencyTimeline, TimelineRecorder};
 pub use crate::clients::recorder::ClientOperation;
 use crate::clients::recorder::{ArrivalTime, ClientRecorder, MessageFault, OperationAck};
 
@@ -34,100 +38,6 @@ pub fn new_histogram() -> LatencyHistogram {
     Histogram::new_with_bounds(1, LATENCY_US_MAX, DIGITS).unwrap_or_else(|_| unreachable!())
 }
 
-/// Numbers of visitors by outcome.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct OutcomeCounts {
-    /// Visitors that arrived.
-    pub arrived: u64,
-    /// Admitted chats.
-    pub admitted: u64,
-    /// Rejected visitors, by status code and start of the message.
-    pub rejected: BTreeMap<String, u64>,
-    /// Visitors that got no response in time.
-    pub timed_out: u64,
-    /// Chats that an agent answered.
-    pub answered: u64,
-    /// Chats answered within the queue's target, by the cluster's clock.
-    pub on_time: u64,
-    /// Visitors that left before an answer.
-    pub abandoned: u64,
-    /// Chats deferred, or otherwise closed without an answer.
-    pub deferred: u64,
-    /// Sessions that broke.
-    pub sessions_broken: u64,
-    /// Acknowledged messages that their conversation lacks, including the warm-up.
-    pub messages_lost: u64,
-    /// Messages that their conversation holds twice, including the warm-up.
-    pub messages_doubled: u64,
-    /// Unexpected failures of simulated clients.
-    pub client_errors: u64,
-}
-
-impl OutcomeCounts {
-    /// Returns the total number of rejected visitors.
-    pub fn rejected_total(&self) -> u64 {
-        self.rejected.values().sum()
-    }
-
-    /// Returns the number of waits that the service level is a share of, as in the reports.
-    pub fn answered_or_abandoned(&self) -> u64 {
-        self.answered + self.abandoned
-    }
-
-    /// Adds the counts of `other`.
-    pub fn merge(&mut self, other: &Self) {
-        for (own, others) in [
-            (&mut self.arrived, other.arrived),
-            (&mut self.admitted, other.admitted),
-            (&mut self.timed_out, other.timed_out),
-            (&mut self.answered, other.answered),
-            (&mut self.on_time, other.on_time),
-            (&mut self.abandoned, other.abandoned),
-            (&mut self.deferred, other.deferred),
-            (&mut self.sessions_broken, other.sessions_broken),
-            (&mut self.messages_lost, other.messages_lost),
-            (&mut self.messages_doubled, other.messages_doubled),
-            (&mut self.client_errors, other.client_errors),
-        ] {
-            *own += others;
-        }
-        for (why, count) in &other.rejected {
-            *self.rejected.entry(why.clone()).or_default() += count;
-        }
-    }
-}
-
-/// One second of the run.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct SecondStats {
-    /// Visitors that arrived.
-    pub arrived: u64,
-    /// Admitted chats.
-    pub admitted: u64,
-    /// Visitors that were rejected or timed out.
-    pub rejected: u64,
-    /// Chats whose visitors saw an answer.
-    pub answered: u64,
-    /// Visitors that left before an answer.
-    pub abandoned: u64,
-    /// Acknowledged operations of visitors and agents.
-    pub operations: u64,
-    /// Median admission latency, in µs.
-    pub start_p50_us: u64,
-    /// 99th percentile of the admission latency, in µs.
-    pub start_p99_us: u64,
-    /// 99th percentile of the accept latency, in µs.
-    pub accept_p99_us: u64,
-    /// Chats waiting for an answer at the end of the second.
-    pub waiting: u64,
-    /// Chats with an agent.
-    pub talking: u64,
-    /// Agents with a session.
-    pub agents: u64,
-}
-
 /// The progress of a run.
 #[derive(Clone, Debug, Default)]
 pub struct LoadProgress {
@@ -144,6 +54,10 @@ pub struct LoadProgress {
 pub struct LoadMeasurements {
     /// Outcomes of the visitors that arrived after the warm-up.
     pub counts: OutcomeCounts,
+    /// The same outcomes by region, without those of sessions and messages.
+    pub regions: BTreeMap<String, OutcomeCounts>,
+    /// Latency over time.
+    pub timeline: LatencyTimeline,
     /// Latencies by operation and client region.
     pub latencies: BTreeMap<(ClientOperation, String), LatencyHistogram>,
     /// Statistics for each second since the start.
@@ -168,6 +82,8 @@ pub struct LoadRecorder {
 struct LoadRecorderState {
     counts: OutcomeCounts,
     all: OutcomeCounts,
+    regions: BTreeMap<String, OutcomeCounts>,
+    timeline: TimelineRecorder,
     latencies: BTreeMap<(ClientOperation, String), LatencyHistogram>,
     generator_delay: LatencyHistogram,
     seconds: Vec<SecondStats>,
@@ -211,6 +127,8 @@ impl LoadRecorder {
             state: Mutex::new(LoadRecorderState {
                 counts: OutcomeCounts::default(),
                 all: OutcomeCounts::default(),
+                regions: BTreeMap::new(),
+                timeline: TimelineRecorder::new(0),
                 latencies: BTreeMap::new(),
                 generator_delay: new_histogram(),
                 seconds: Vec::new(),
@@ -224,6 +142,12 @@ impl LoadRecorder {
                 client_errors: Vec::new(),
             }),
         }
+    }
+
+    /// Fits the intervals of the timeline to a run of this length.
+    pub(crate) fn with_length(mut self, length_ms: u64) -> Self {
+        self.state.get_mut().timeline = TimelineRecorder::new(length_ms);
+        self
     }
 
     /// Completes the current second. Call it once per second.
@@ -248,6 +172,7 @@ impl LoadRecorder {
         state.start.reset();
         state.accept.reset();
         state.seconds.push(over);
+        state.timeline.complete_second();
         state
             .early
             .retain(|_, seen| seen.elapsed() < EARLY_OFFER_RETENTION);
@@ -271,13 +196,27 @@ impl LoadRecorder {
 
     /// Returns all measurements. Chats that are still unanswered count as deferred.
     pub fn measurements(&self) -> LoadMeasurements {
+        let mut measured = self.snapshot();
+        for live in self.state.lock().chats.values() {
+            if live.answered.is_none() && self.measured.contains(&live.arrived) {
+                measured.counts.deferred += 1;
+                measured
+                    .regions
+                    .entry(live.region.clone())
+                    .or_default()
+                    .deferred += 1;
+            }
+        }
+        measured
+    }
+
+    /// Returns the measurements so far. Chats that still wait have no outcome.
+    pub(crate) fn snapshot(&self) -> LoadMeasurements {
         let state = self.state.lock();
-        let left =
-            |live: &&ChatTimings| live.answered.is_none() && self.measured.contains(&live.arrived);
-        let mut counts = state.counts.clone();
-        counts.deferred += state.chats.values().filter(left).count() as u64;
         LoadMeasurements {
-            counts,
+            counts: state.counts.clone(),
+            regions: state.regions.clone(),
+            timeline: state.timeline.read_timeline(),
             latencies: state.latencies.clone(),
             seconds: state.seconds.clone(),
             generator_delay: state.generator_delay.clone(),
@@ -298,6 +237,20 @@ impl LoadRecorder {
         }
     }
 
+    /// Updates the counts for a visitor's outcome, also those of their region.
+    fn count_outcome(
+        &self,
+        state: &mut LoadRecorderState,
+        visitor: &Arrival,
+        arrived: Instant,
+        count: impl Fn(&mut OutcomeCounts),
+    ) {
+        if self.measured.contains(&arrived) {
+            count(state.regions.entry(visitor.region.to_string()).or_default());
+        }
+        self.update_counts(state, arrived, count);
+    }
+
     fn record_latency(
         &self,
         state: &mut LoadRecorderState,
@@ -306,6 +259,7 @@ impl LoadRecorder {
         scheduled: Instant,
         took: Duration,
     ) {
+        state.timeline.record_latency(operation, region, us(took));
         if !self.measured.contains(&scheduled) {
             return;
         }
@@ -328,9 +282,11 @@ fn rejection_reason(status: &Status) -> String {
 }
 
 impl ClientRecorder for LoadRecorder {
-    fn on_arrival(&self, _visitor: &Arrival, arrived: ArrivalTime) {
+    fn on_arrival(&self, visitor: &Arrival, arrived: ArrivalTime) {
         let mut state = self.state.lock();
-        self.update_counts(&mut state, arrived.at, |counts| counts.arrived += 1);
+        self.count_outcome(&mut state, visitor, arrived.at, |counts| {
+            counts.arrived += 1
+        });
         state.now.arrived += 1;
         if self.measured.contains(&arrived.at) {
             state
@@ -343,7 +299,9 @@ impl ClientRecorder for LoadRecorder {
         let took = arrived.at.elapsed();
         let region = visitor.region.as_str();
         let mut state = self.state.lock();
-        self.update_counts(&mut state, arrived.at, |counts| counts.admitted += 1);
+        self.count_outcome(&mut state, visitor, arrived.at, |counts| {
+            counts.admitted += 1
+        });
         state.now.admitted += 1;
         state.now.operations += 1;
         state.start.saturating_record(us(took));
@@ -366,18 +324,20 @@ impl ClientRecorder for LoadRecorder {
         state.chats.insert(chat.chat_id.clone(), live);
     }
 
-    fn on_rejected(&self, _visitor: &Arrival, arrived: ArrivalTime, why: &Status) {
+    fn on_rejected(&self, visitor: &Arrival, arrived: ArrivalTime, why: &Status) {
         let mut state = self.state.lock();
         let why = rejection_reason(why);
-        self.update_counts(&mut state, arrived.at, |counts| {
+        self.count_outcome(&mut state, visitor, arrived.at, |counts| {
             *counts.rejected.entry(why.clone()).or_default() += 1;
         });
         state.now.rejected += 1;
     }
 
-    fn on_timeout(&self, _visitor: &Arrival, arrived: ArrivalTime) {
+    fn on_timeout(&self, visitor: &Arrival, arrived: ArrivalTime) {
         let mut state = self.state.lock();
-        self.update_counts(&mut state, arrived.at, |counts| counts.timed_out += 1);
+        self.count_outcome(&mut state, visitor, arrived.at, |counts| {
+            counts.timed_out += 1
+        });
         state.now.rejected += 1;
     }
 
@@ -388,7 +348,7 @@ impl ClientRecorder for LoadRecorder {
         let on_time = target.is_none_or(|target| wait_ms <= target.as_millis() as i64);
         let region = visitor.region.as_str();
         let mut state = self.state.lock();
-        self.update_counts(&mut state, arrived.at, |counts| {
+        self.count_outcome(&mut state, visitor, arrived.at, |counts| {
             counts.answered += 1;
             counts.on_time += u64::from(on_time);
         });
@@ -412,7 +372,7 @@ impl ClientRecorder for LoadRecorder {
         }
     }
 
-    fn on_closed(&self, _visitor: &Arrival, arrived: ArrivalTime, chat: &api::Chat) {
+    fn on_closed(&self, visitor: &Arrival, arrived: ArrivalTime, chat: &api::Chat) {
         let mut state = self.state.lock();
         let Some(live) = state.chats.remove(&chat.chat_id) else {
             return;
@@ -422,13 +382,19 @@ impl ClientRecorder for LoadRecorder {
             _ if live.answered.is_some() => {}
             // The chat was answered and ended between two updates of the watch.
             api::CloseReason::Answered => {
-                self.update_counts(&mut state, arrived.at, |counts| counts.answered += 1);
+                self.count_outcome(&mut state, visitor, arrived.at, |counts| {
+                    counts.answered += 1
+                });
             }
             api::CloseReason::Abandoned => {
-                self.update_counts(&mut state, arrived.at, |counts| counts.abandoned += 1);
+                self.count_outcome(&mut state, visitor, arrived.at, |counts| {
+                    counts.abandoned += 1
+                });
                 state.now.abandoned += 1;
             }
-            _ => self.update_counts(&mut state, arrived.at, |counts| counts.deferred += 1),
+            _ => self.count_outcome(&mut state, visitor, arrived.at, |counts| {
+                counts.deferred += 1
+            }),
         }
     }
 
@@ -483,14 +449,12 @@ impl ClientRecorder for LoadRecorder {
     }
 
     fn on_message_fault(&self, fault: MessageFault) {
-        self.update_counts(
-            &mut self.state.lock(),
-            self.measured.start,
-            |counts| match fault {
-                MessageFault::Lost => counts.messages_lost += 1,
-                MessageFault::Doubled => counts.messages_doubled += 1,
-            },
-        );
+        let mut state = self.state.lock();
+        state.now.errors += 1;
+        self.update_counts(&mut state, self.measured.start, |counts| match fault {
+            MessageFault::Lost => counts.messages_lost += 1,
+            MessageFault::Doubled => counts.messages_doubled += 1,
+        });
     }
 
     fn on_offer(&self, chat: &api::Chat) {
@@ -534,6 +498,7 @@ impl ClientRecorder for LoadRecorder {
         let mut state = self.state.lock();
         state.now.agents = state.now.agents.saturating_sub(1);
         if broken {
+            state.now.errors += 1;
             self.update_counts(&mut state, now, |counts| counts.sessions_broken += 1);
         }
     }
@@ -543,6 +508,7 @@ impl ClientRecorder for LoadRecorder {
         self.update_counts(&mut state, self.measured.start, |counts| {
             counts.client_errors += 1
         });
+        state.now.errors += 1;
         if state.client_errors.len() < CLIENT_ERRORS_MAX {
             state.client_errors.push(what);
         }

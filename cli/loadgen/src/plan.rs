@@ -160,6 +160,11 @@ impl LoadPlan {
         self.streams.iter().map(|stream| stream.count).sum()
     }
 
+    /// Returns the mean number of arrivals per real second.
+    pub fn arrival_rate(&self) -> f64 {
+        self.arrival_count() as f64 * 1_000.0 / self.scenario.time.duration.ms as f64
+    }
+
     /// Agents and their numbers.
     pub fn agents(&self) -> impl Iterator<Item = (u64, &api::Agent)> {
         (0..).zip(&self.organisation.agents)

@@ -1,24 +1,32 @@
 //! The report of a run: measurements and threshold results.
 
-use std::collections::BTreeMap;
+mod ramp;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use hdrhistogram::serialization::{Deserializer, Serializer as _, V2Serializer};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+pub use self::ramp::{RampEnd, RampReport, RampStep};
+use crate::clients::calls::{NodeCalls, is_in_region, merge_calls};
 use crate::error::LoadError;
+use crate::measure::timeline::LatencyTimeline;
 use crate::measure::{
     ClientOperation, LatencyHistogram, LoadMeasurements, OutcomeCounts, SecondStats, new_histogram,
 };
 use crate::plan::{LoadPlan, LoadShare};
 use crate::scenario::Scenario;
-use crate::threshold::{OutcomeRate, Percentile, ThresholdMetric};
+use crate::threshold::{OutcomeRate, Percentile, Threshold, ThresholdMetric};
 
-/// The version of the report format. Other versions are rejected.
+/// The version of the report format. Other versions are rejected. A new field with a default keeps
+/// the version.
 const FORMAT: u32 = 4;
 /// The load generator's delay, in ms, above which it distorts the measurements.
-const LATE_MS_MAX: f64 = 20.0;
+pub(crate) const LATE_MS_MAX: f64 = 20.0;
+/// The percentage of throttled calls above which they distort the measurements.
+const THROTTLED_PERCENT_MAX: u64 = 1;
 
 /// Metadata of a run.
 #[derive(Clone, Debug)]
@@ -31,6 +39,10 @@ pub struct RunMetadata {
     pub nodes: Vec<(String, String)>,
     /// The version of the cluster.
     pub version: String,
+    /// The calls that each node answered, by client region.
+    pub calls: Vec<NodeCalls>,
+    /// True if a signal ended the run early.
+    pub interrupted: bool,
 }
 
 /// The results of a load run.
@@ -67,6 +79,21 @@ pub struct LoadReport {
     pub client_errors: Vec<String>,
     /// The result of each threshold.
     pub verdicts: Vec<Verdict>,
+    /// Outcomes of the visitors by region.
+    #[serde(default)]
+    pub regions: BTreeMap<String, OutcomeCounts>,
+    /// The calls that each node answered, by client region.
+    #[serde(default)]
+    pub calls: Vec<NodeCalls>,
+    /// Latency over time, by operation and region.
+    #[serde(default)]
+    pub timeline: LatencyTimeline,
+    /// True if a signal ended the run early.
+    #[serde(default)]
+    pub interrupted: bool,
+    /// The steps of a ramp. All other fields then describe its last step.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ramp: Option<RampReport>,
 }
 
 /// The latency of one operation.
@@ -90,6 +117,8 @@ struct DistributionJson {
     mean_ms: f64,
     p50_ms: f64,
     p90_ms: f64,
+    #[serde(default)]
+    p95_ms: f64,
     p99_ms: f64,
     p999_ms: f64,
     max_ms: f64,
@@ -102,7 +131,8 @@ impl LatencyDistribution {
     pub fn at_ms(&self, percentile: Percentile) -> f64 {
         let us = match percentile {
             Percentile::Max => self.0.max(),
-            rank => self.0.value_at_quantile(rank.quantile()),
+            // Dividing 99.9 by 100 gives more than 0.999, which can select the next sample.
+            Percentile::Rank(rank) => self.0.value_at_quantile((rank * 1e6).round() / 1e8),
         };
         us as f64 / 1_000.0
     }
@@ -118,6 +148,7 @@ impl Serialize for LatencyDistribution {
             mean_ms: self.0.mean() / 1_000.0,
             p50_ms: self.at_ms(Percentile::P50),
             p90_ms: self.at_ms(Percentile::P90),
+            p95_ms: self.at_ms(Percentile::P95),
             p99_ms: self.at_ms(Percentile::P99),
             p999_ms: self.at_ms(Percentile::P999),
             max_ms: self.at_ms(Percentile::Max),
@@ -156,10 +187,13 @@ pub struct Verdict {
 }
 
 impl Verdict {
-    /// Formats the measured value.
+    /// Formats the measured value with its unit.
     pub fn format_measured(&self) -> String {
-        self.measured
-            .map_or("nothing".to_owned(), |m| format!("{m:.2}"))
+        match self.measured {
+            None => "nothing".to_owned(),
+            Some(percent) if self.threshold.ends_with('%') => format!("{percent:.2} %"),
+            Some(ms) => format!("{ms:.1} ms"),
+        }
     }
 }
 
@@ -194,6 +228,11 @@ impl LoadReport {
             seconds: measured.seconds,
             client_errors: measured.client_errors,
             verdicts: Vec::new(),
+            regions: measured.regions,
+            calls: about.calls,
+            timeline: measured.timeline,
+            interrupted: about.interrupted,
+            ramp: None,
         };
         report.evaluate_thresholds();
         report
@@ -246,6 +285,18 @@ impl LoadReport {
         self.shares.extend(other.shares);
         self.shares.sort_unstable();
         self.counts.merge(&other.counts);
+        for (region, counts) in other.regions {
+            self.regions.entry(region).or_default().merge(&counts);
+        }
+        for node in other.nodes {
+            if !self.nodes.contains(&node) {
+                self.nodes.push(node);
+            }
+        }
+        merge_calls(&mut self.calls, other.calls);
+        self.timeline.merge(other.timeline);
+        self.interrupted |= other.interrupted;
+
         for (operation, took) in other.operations {
             let Some(own) = self.operations.get_mut(&operation) else {
                 self.operations.insert(operation, took);
@@ -271,12 +322,24 @@ impl LoadReport {
     }
 
     /// Describes faulty messages, failed thresholds or client errors. Returns `None` if the run
-    /// passed.
+    /// passed. A ramp is meant to fail at last, so it passes if any rate held.
     pub fn failure(&self) -> Option<String> {
         let lost = self.counts.messages_lost;
         let doubled = self.counts.messages_doubled;
         if lost + doubled > 0 {
             return Some(format!("{lost} messages were lost, and {doubled} doubled"));
+        }
+
+        if self.interrupted {
+            return Some("the run was interrupted".to_owned());
+        }
+        if let Some(ramp) = &self.ramp {
+            match ramp.end {
+                RampEnd::SetupFailed => return Some("the ramp could not go on".to_owned()),
+                RampEnd::NotMeasured => {}
+                _ if ramp.held_chats_per_second.is_some() => return None,
+                _ => {}
+            }
         }
 
         let failed: Vec<String> = self
@@ -324,32 +387,87 @@ impl LoadReport {
                 self.offered_load, self.capacity
             ));
         }
+        if self.interrupted {
+            warnings.push(format!(
+                "the run was interrupted: the report covers its first {} s",
+                self.seconds.len()
+            ));
+        }
+        if let Some(calls) = self.find_throttled_calls() {
+            warnings.push(format!(
+                "{} throttled {} calls: {}",
+                calls.endpoint, calls.throttled, calls.throttle_reason
+            ));
+        }
+        warnings.extend(self.describe_distant_clients());
         warnings
     }
 
+    /// Returns the regions whose clients completed an operation, in order.
+    pub fn list_regions(&self) -> Vec<&str> {
+        let regions = self.operations.values().flat_map(|o| o.regions.keys());
+        let regions: BTreeSet<&str> = regions.map(String::as_str).collect();
+        regions.into_iter().collect()
+    }
+
+    /// Returns the calls that were throttled most, if that distorts the measurements.
+    pub(crate) fn find_throttled_calls(&self) -> Option<&NodeCalls> {
+        let served: u64 = self.calls.iter().map(|calls| calls.served).sum();
+        let throttled: u64 = self.calls.iter().map(|calls| calls.throttled).sum();
+        let most = self.calls.iter().max_by_key(|calls| calls.throttled);
+        most.filter(|_| throttled * 100 > served * THROTTLED_PERCENT_MAX)
+    }
+
+    /// Names the regions whose clients had no node of their own.
+    fn describe_distant_clients(&self) -> Option<String> {
+        let mut regions = self.list_regions();
+        regions.retain(|region| !self.nodes.iter().any(|(_, own)| is_in_region(own, region)));
+        (!regions.is_empty()).then(|| {
+            format!(
+                "no node answered in {}, so those clients called other regions; give --endpoint \
+                 a node of each region",
+                regions.join(", ")
+            )
+        })
+    }
+
     fn evaluate_thresholds(&mut self) {
-        let counts = &self.counts;
-        let percent = |part: u64, of: u64| (of > 0).then(|| part as f64 * 100.0 / of as f64);
-        let verdict = |threshold: &crate::threshold::Threshold| {
-            let measured = match threshold.metric {
-                ThresholdMetric::Latency(operation, rank) => self
-                    .operations
-                    .get(&operation)
-                    .map(|took| took.all.at_ms(rank)),
-                ThresholdMetric::Percentage(share) => match share {
-                    OutcomeRate::Rejected => percent(counts.rejected_total(), counts.arrived),
-                    OutcomeRate::TimedOut => percent(counts.timed_out, counts.arrived),
-                    OutcomeRate::Abandoned => percent(counts.abandoned, counts.admitted),
-                    OutcomeRate::OnTime => percent(counts.on_time, counts.answered_or_abandoned()),
-                },
-            };
+        let verdicts = self.scenario.thresholds.iter().map(|threshold| {
+            let measured = self.measure_metric(threshold);
             Verdict {
                 threshold: threshold.to_string(),
                 measured,
                 passed: threshold.is_met(measured),
             }
-        };
-        self.verdicts = self.scenario.thresholds.iter().map(verdict).collect();
+        });
+        self.verdicts = verdicts.collect();
+    }
+
+    /// Returns the value that a threshold limits, or `None` without samples.
+    fn measure_metric(&self, threshold: &Threshold) -> Option<f64> {
+        match threshold.metric {
+            ThresholdMetric::Latency(operation, percentile) => {
+                let took = self.operations.get(&operation)?;
+                let distribution = match threshold.region {
+                    Some(region) => took.regions.get(region.as_str())?,
+                    None => &took.all,
+                };
+                Some(distribution.at_ms(percentile))
+            }
+            ThresholdMetric::Percentage(outcome) => {
+                let counts = match threshold.region {
+                    Some(region) => self.regions.get(region.as_str())?,
+                    None => &self.counts,
+                };
+                let (part, of) = match outcome {
+                    OutcomeRate::Rejected => (counts.rejected_total(), counts.arrived),
+                    OutcomeRate::TimedOut => (counts.timed_out, counts.arrived),
+                    OutcomeRate::Abandoned => (counts.abandoned, counts.admitted),
+                    OutcomeRate::OnTime => (counts.on_time, counts.answered_or_abandoned()),
+                };
+                (of > 0).then(|| part as f64 * 100.0 / of as f64)
+            }
+        }
     }
 }
 
@@ -367,6 +485,7 @@ fn merge_second(own: &mut SecondStats, other: &SecondStats) {
         (&mut own.answered, other.answered),
         (&mut own.abandoned, other.abandoned),
         (&mut own.operations, other.operations),
+        (&mut own.errors, other.errors),
         (&mut own.waiting, other.waiting),
         (&mut own.talking, other.talking),
         (&mut own.agents, other.agents),
@@ -379,160 +498,4 @@ fn merge_second(own: &mut SecondStats, other: &SecondStats) {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
-    use std::collections::HashMap;
-    use std::time::Duration;
-
-    use meridian_proto::livechat::v1::Chat;
-    use meridian_proto::time::to_timestamp;
-    use tokio::time::Instant;
-
-    use super::*;
-    use crate::clients::recorder::{ArrivalTime, ClientRecorder as _};
-    use crate::measure::LoadRecorder;
-
-    /// Builds a sample report of one share.
-    pub(crate) fn sample_report(share: LoadShare, thresholds: &str) -> LoadReport {
-        let text =
-            format!("name = 'a < b'\nthresholds = [{thresholds}]\n[arrivals]\nchats = 100\n");
-        let plan = LoadPlan::new(Scenario::parse(&text).expect("a scenario")).expect("a plan");
-        let mut latencies = new_histogram();
-        for us in [1_000, 2_000, 3_000, 100_000] {
-            latencies
-                .record(us * u64::from(share.number))
-                .expect("within bounds");
-        }
-        let measured = LoadMeasurements {
-            counts: OutcomeCounts {
-                arrived: 10,
-                admitted: 8,
-                rejected: [("Unavailable: no leader".to_owned(), 2)].into(),
-                answered: 6,
-                on_time: 3,
-                abandoned: 2,
-                ..OutcomeCounts::default()
-            },
-            latencies: [
-                ((ClientOperation::Start, "eu".to_owned()), latencies.clone()),
-                ((ClientOperation::Start, "us".to_owned()), latencies),
-            ]
-            .into(),
-            seconds: (0..30)
-                .map(|n| SecondStats {
-                    arrived: n,
-                    admitted: n,
-                    start_p99_us: 1_000 * n,
-                    agents: 7,
-                    ..SecondStats::default()
-                })
-                .collect(),
-            generator_delay: new_histogram(),
-            client_errors: Vec::new(),
-        };
-        let about = RunMetadata {
-            started_ms: 1_795_478_400_000,
-            share,
-            nodes: vec![("http://127.0.0.1:7001".to_owned(), "eu".to_owned())],
-            version: "0".to_owned(),
-        };
-        LoadReport::new(&plan, about, measured)
-    }
-
-    #[test]
-    fn report_round_trips() {
-        let thresholds = "'start.p50 <= 3ms', 'rejected.percent <= 10%', 'on_time.percent >= 37.5%', 'rate.p99 <= 1s'";
-        let report = sample_report(LoadShare::WHOLE, thresholds);
-        let passed: Vec<bool> = report.verdicts.iter().map(|v| v.passed).collect();
-        assert_eq!(passed, [true, false, true, false], "{:?}", report.verdicts);
-        let failure = report.failure().expect("two failed");
-        assert!(
-            failure.contains("rejected.percent <= 10% (measured: 20.00)"),
-            "{failure}"
-        );
-        let dir = std::env::temp_dir().join(format!("meridian-report-{}", std::process::id()));
-        let text = serde_json::to_string(&report).expect("written");
-        std::fs::write(&dir, &text).expect("kept");
-        let read = LoadReport::from_file(&dir);
-        std::fs::remove_file(&dir).expect("there");
-        let read = read.expect("read again");
-        assert_eq!(serde_json::to_string(&read).expect("written again"), text);
-        assert_eq!(read.operations[&ClientOperation::Start].all.0.len(), 8);
-    }
-
-    #[test]
-    fn on_time_is_the_service_level_of_the_reports() {
-        for (on_time, answered, abandoned, deferred, level, passed) in [
-            (62, 76, 24, 0, Some(62.0), false),
-            (80, 100, 0, 0, Some(80.0), true),
-            (9, 9, 1, 40, Some(90.0), true),
-            (0, 0, 5, 0, Some(0.0), false),
-            (0, 0, 0, 5, None, false),
-        ] {
-            let mut report = sample_report(LoadShare::WHOLE, "'on_time.percent >= 80%'");
-            report.counts = OutcomeCounts {
-                on_time,
-                answered,
-                abandoned,
-                deferred,
-                ..OutcomeCounts::default()
-            };
-            report.evaluate_thresholds();
-
-            let verdict = &report.verdicts[0];
-            assert_eq!((verdict.measured, verdict.passed), (level, passed));
-        }
-    }
-
-    #[tokio::test]
-    async fn on_time_follows_the_clock_of_the_cluster() {
-        let scenario = Scenario::parse("name = 'a'\n[arrivals]\nchats = 1\n").expect("a scenario");
-        let plan = LoadPlan::new(scenario).expect("a plan");
-        let (_, visitor) = plan.arrivals().expect("arrivals").next().expect("one");
-        let at = Instant::now();
-
-        // The target is 46 s at a speed of 20.
-        for (wait_ms, on_time) in [(0, 1), (2_300, 1), (2_301, 0), (60_000, 0)] {
-            let measured = at..at + Duration::from_secs(1);
-            let recorder =
-                LoadRecorder::new(measured, plan.service_level_thresholds(), HashMap::new());
-            let chat = Chat {
-                arrived_at: to_timestamp(1_000),
-                answered_at: to_timestamp(1_000 + wait_ms),
-                ..Chat::default()
-            };
-            recorder.on_answered(&visitor, ArrivalTime { at, ms: 0 }, &chat);
-            assert_eq!(recorder.measurements().counts.on_time, on_time, "{wait_ms}");
-        }
-    }
-
-    #[test]
-    fn merges_shares_of_one_run() {
-        let share = |number| sample_report(LoadShare { number, of: 2 }, "'start.max <= 150ms'");
-        let (mut one, two) = (share(1), share(2));
-        assert_eq!(one.failure(), None);
-        let warnings = one.warnings();
-        assert_eq!(warnings, ["the report includes 1 of 2 shares"]);
-        let path = Path::new("two.json");
-        one.merge(path, two.clone()).expect("another share");
-        assert_eq!(
-            (
-                one.counts.arrived,
-                one.operations[&ClientOperation::Start].all.0.len()
-            ),
-            (20, 16)
-        );
-        assert_eq!(
-            (one.seconds[29].arrived, one.seconds[29].start_p99_us),
-            (58, 29_000)
-        );
-        assert!(one.failure().is_some(), "the other's longest is 200 ms");
-        assert!(one.warnings().is_empty());
-        let again = one
-            .merge(path, two)
-            .expect_err("a duplicate share")
-            .to_string();
-        assert!(again.contains("this share is already included"), "{again}");
-        let other = sample_report(LoadShare { number: 2, of: 3 }, "'start.max <= 150ms'");
-        assert!(one.merge(path, other).is_err());
-    }
-}
+pub(crate) mod tests;

@@ -7,8 +7,9 @@ use std::time::Duration;
 use jiff::Timestamp;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::ToMillis as _;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep_until};
+use tokio::time::{Instant, MissedTickBehavior, interval_at};
 use tonic::metadata::AsciiMetadataValue;
 
 use crate::clients::ClientBehavior;
@@ -19,7 +20,7 @@ use crate::clients::recorder::{join_clients, record_task_result};
 use crate::clients::visitor::SimulatedVisitor;
 use crate::configure::find_spans;
 use crate::error::LoadError;
-use crate::measure::{LoadProgress, LoadRecorder};
+use crate::measure::{LoadMeasurements, LoadProgress, LoadRecorder};
 use crate::plan::{LoadPlan, LoadShare};
 use crate::report::{LoadReport, RunMetadata};
 use crate::scenario::Shifts;
@@ -31,6 +32,8 @@ const SIGN_ONS_PER_SECOND: u64 = 500;
 const SIGN_ON_MS_MIN: i64 = 3_000;
 /// Time limit for the remaining chats to finish after the cooldown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(25);
+/// Time limit for the clients to leave after an interrupt.
+const INTERRUPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Length of the measurements if the scenario sets none. It outlasts any run.
 const MEASURE_MAX: Duration = Duration::from_secs(100 * 86_400);
 /// A visitor's task is spawned this long before its arrival.
@@ -50,6 +53,8 @@ pub struct LoadRunOptions {
     pub on_configured: bool,
     /// Connects the visitors, if the scenario gives them browsers.
     pub browser_connector: BrowserConnector,
+    /// Ends the run early once it is true. The report then covers the time until that moment.
+    pub interrupt: watch::Receiver<bool>,
 }
 
 /// Runs the plan and reports progress once per second.
@@ -96,11 +101,13 @@ pub async fn run(
         .agents()
         .map(|(_, a)| (a.id.clone(), a.region.to_string()));
     let regions: HashMap<String, String> = homes.collect();
-    let recorder = Arc::new(LoadRecorder::new(
+    let recorder = LoadRecorder::new(
         warm..warm + measure,
         plan.service_level_thresholds(),
         regions,
-    ));
+    );
+    let length_ms = plan.scenario.time.duration.ms + plan.scenario.time.cooldown.ms;
+    let recorder = Arc::new(recorder.with_length(length_ms));
     // Request ids must be unique across runs.
     let run = uuid::Uuid::now_v7().simple().to_string();
     let play = LoadRun {
@@ -110,19 +117,24 @@ pub async fn run(
         begins,
         cluster: &cluster,
         browser_connector: &options.browser_connector,
+        interrupt: options.interrupt.clone(),
         agent_key,
         behavior: Arc::new(plan.client_behavior(run)),
         recorder: recorder.clone(),
     };
-    play.run_clients(|| on_progress(&time_scale, &recorder.progress()))
+    let partial = play
+        .run_clients(|| on_progress(&time_scale, &recorder.progress()))
         .await?;
     let about = RunMetadata {
         started_ms: began,
         share: options.share,
         nodes: cluster.list_nodes(),
         version: cluster.version.clone(),
+        calls: cluster.list_calls(),
+        interrupted: partial.is_some(),
     };
-    Ok(LoadReport::new(plan, about, recorder.measurements()))
+    let measured = partial.unwrap_or_else(|| recorder.measurements());
+    Ok(LoadReport::new(plan, about, measured))
 }
 
 struct LoadRun<'a> {
@@ -133,6 +145,7 @@ struct LoadRun<'a> {
     begins: Instant,
     cluster: &'a TargetCluster,
     browser_connector: &'a BrowserConnector,
+    interrupt: watch::Receiver<bool>,
     /// The agents' `authorization` header. Without it, they use the operator's certificate.
     agent_key: Option<AsciiMetadataValue>,
     behavior: Arc<ClientBehavior>,
@@ -150,16 +163,26 @@ impl LoadRun<'_> {
     }
 
     /// Runs all agents and visitors to completion.
-    async fn run_clients(&self, mut on_progress: impl FnMut()) -> Result<(), LoadError> {
+    ///
+    /// Returns the measurements at the time of an interrupt. Visitors who leave then have not given
+    /// up, so they must not count.
+    async fn run_clients(
+        &self,
+        mut on_progress: impl FnMut(),
+    ) -> Result<Option<LoadMeasurements>, LoadError> {
         let over = self.instant_at(self.time_scale.end_ms());
         let home = over + Duration::from_millis(self.plan.scenario.time.cooldown.ms);
         let (stop, run_end) = RunEnd::new(home);
+        let run_end = run_end.with_interrupt(self.interrupt.clone());
         let recorder = &*self.recorder;
         let mut agents = self.spawn_agents(&run_end);
         let mut visitors = JoinSet::new();
         let mut clock = interval_at(self.begins, Duration::from_secs(1));
         clock.set_missed_tick_behavior(MissedTickBehavior::Burst);
-        clock.tick().await;
+        tokio::select! {
+            _ = clock.tick() => {}
+            () = run_end.wait_until(self.begins + MEASURE_MAX) => {}
+        }
         let mut second = || {
             self.recorder.tick();
             on_progress();
@@ -185,33 +208,45 @@ impl LoadRun<'_> {
                 tokio::select! {
                     biased;
                     _ = clock.tick() => second(),
-                    () = sleep_until(ready) => break,
+                    () = run_end.wait_until(ready) => break,
                 }
+            }
+            if run_end.is_interrupted() {
+                break;
             }
             visitors.spawn(visitor.run());
             while let Some(ended) = visitors.try_join_next() {
                 record_task_result(recorder, "visitor", ended);
             }
         }
-        // Arrivals have ended. Wait for the open chats, except deferred ones.
-        let settled = home + DRAIN_TIMEOUT;
-        while visitors.len() > self.recorder.deferred_chats() && Instant::now() < settled {
+
+        // Arrivals have ended. Wait for the open chats, except deferred ones. Agents sign off once
+        // their shift is over and they hold no chats.
+        let mut settled = home + DRAIN_TIMEOUT;
+        let mut partial = None;
+        loop {
+            if partial.is_none() && run_end.is_interrupted() {
+                partial = Some(recorder.snapshot());
+                settled = Instant::now() + INTERRUPT_TIMEOUT;
+            }
+            let is_busy = visitors.len() > recorder.deferred_chats() || !agents.is_empty();
+            if !is_busy || Instant::now() >= settled {
+                break;
+            }
+
             tokio::select! {
+                biased;
+                () = run_end.wait_until(settled), if partial.is_none() => {}
                 _ = clock.tick() => second(),
                 Some(ended) = visitors.join_next() => record_task_result(recorder, "visitor", ended),
-            }
-        }
-        // Agents sign off once their shift is over and they hold no chats.
-        while !agents.is_empty() && Instant::now() < settled {
-            tokio::select! {
-                _ = clock.tick() => second(),
                 Some(ended) = agents.join_next() => record_task_result(recorder, "agent", ended),
             }
         }
+
         stop.send_replace(true);
         join_clients(recorder, "visitor", &mut visitors).await;
         join_clients(recorder, "agent", &mut agents).await;
-        Ok(())
+        Ok(partial)
     }
 
     fn spawn_agents(&self, run_end: &RunEnd) -> JoinSet<()> {

@@ -23,10 +23,11 @@ pub fn built_in_scenario(name: &str) -> Option<&'static str> {
 }
 
 /// The built-in scenarios.
-pub const BUILT_IN_SCENARIOS: [(&str, &str); 7] = [
+pub const BUILT_IN_SCENARIOS: [(&str, &str); 8] = [
     ("day", include_str!("../scenarios/day.toml")),
     ("outage", include_str!("../scenarios/outage.toml")),
     ("quick", include_str!("../scenarios/quick.toml")),
+    ("ramp", include_str!("../scenarios/ramp.toml")),
     ("reconnect", include_str!("../scenarios/reconnect.toml")),
     ("sale", include_str!("../scenarios/sale.toml")),
     ("steady", include_str!("../scenarios/steady.toml")),
@@ -74,6 +75,28 @@ pub struct Scenario {
     /// The conversation in answered chats. Default: no messages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub messages: Option<MessagesSection>,
+    /// Repeats the scenario with rising load until a threshold fails. Default: one run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ramp: Option<RampSection>,
+}
+
+/// The steps of a ramp. The first has the scenario's number of chats.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct RampSection {
+    /// The percentage by which each step adds chats, 1 to 1000. Default: 50.
+    pub growth: u32,
+    /// The maximum number of rates, 1 to 100. Default: 20.
+    pub steps: u32,
+}
+
+impl Default for RampSection {
+    fn default() -> Self {
+        Self {
+            growth: 50,
+            steps: 20,
+        }
+    }
 }
 
 /// The messages that visitors and agents exchange.
@@ -454,6 +477,16 @@ impl Scenario {
                 5.0,
             )?;
         }
+        if let Some(ramp) = self.ramp {
+            check_range("ramp.growth", "percent", ramp.growth.into(), 1.0, 1_000.0)?;
+            check_range("ramp.steps", "steps", ramp.steps.into(), 1.0, 100.0)?;
+            if self.thresholds.is_empty() {
+                return Err(LoadError::Field {
+                    field: "thresholds".to_owned(),
+                    rule: "a ramp needs one to end; give one such as 'start.p95 <= 500ms'".into(),
+                });
+            }
+        }
         for (i, disconnect) in self.disconnects.iter().enumerate() {
             let field = format!("disconnects[{i}].after");
             check_range(&field, "ms", ms(disconnect.after), 0.0, ms(time.span))?;
@@ -541,7 +574,7 @@ mod tests {
             unknown.contains("line 4") && unknown.contains("chatz"),
             "{unknown}"
         );
-        let threshold = error_for(&format!("thresholds = ['start.p98 <= 1s']\n{chats}"));
-        assert!(threshold.contains("p98"), "{threshold}");
+        let threshold = error_for(&format!("thresholds = ['start.p101 <= 1s']\n{chats}"));
+        assert!(threshold.contains("p101"), "{threshold}");
     }
 }

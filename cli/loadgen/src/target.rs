@@ -1,5 +1,6 @@
 //! Finds and configures the cluster under test, and chooses each client's nodes.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,12 +11,14 @@ use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::time::to_timestamp;
 use meridian_traffic::generate::WORKSPACE_NAME;
+use meridian_traffic::world::RegionId;
 use tokio::time::timeout;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use crate::clients::browser::{Browser, BrowserConnector, WIDGET};
+use crate::clients::calls::{CallCounter, NodeCalls, is_in_region};
 use crate::clients::connection::Route;
 use crate::configure::{build_configuration, schedules, spans};
 use crate::error::LoadError;
@@ -48,6 +51,34 @@ struct TargetNode {
     endpoint: Arc<str>,
     channels: Vec<Channel>,
     region: String,
+    /// The calls by client region.
+    calls: BTreeMap<&'static str, CallCounter>,
+}
+
+impl TargetNode {
+    fn new(pool: ChannelPool, region: String) -> Self {
+        let mut calls = BTreeMap::new();
+        for client_region in RegionId::ALL {
+            let none = NodeCalls {
+                client_region: client_region.to_string(),
+                endpoint: pool.endpoint.clone(),
+                node_region: region.clone(),
+                ..NodeCalls::default()
+            };
+            calls.insert(client_region.as_str(), CallCounter::new(none));
+        }
+
+        Self {
+            endpoint: pool.endpoint.into(),
+            channels: pool.channels,
+            region,
+            calls,
+        }
+    }
+
+    fn find_counter(&self, client_region: &str) -> CallCounter {
+        self.calls.get(client_region).cloned().unwrap_or_default()
+    }
 }
 
 /// The nodes by region.
@@ -82,11 +113,7 @@ impl TargetCluster {
                     let own = status.members.iter().find(|m| m.node_id == status.node_id);
                     let region = own.map(|m| m.region_id.clone()).unwrap_or_default();
                     version.clone_from(&status.version);
-                    nodes.push(TargetNode {
-                        endpoint: way.endpoint.into(),
-                        channels: way.channels,
-                        region,
-                    });
+                    nodes.push(TargetNode::new(way, region));
                 }
                 Err(why) => silent.push(why),
             }
@@ -112,12 +139,24 @@ impl TargetCluster {
             .collect()
     }
 
+    /// Returns the calls that each node has answered so far, by client region.
+    pub(crate) fn list_calls(&self) -> Vec<NodeCalls> {
+        let counters = self.nodes.iter().flat_map(|node| node.calls.values());
+        let mut calls: Vec<NodeCalls> = counters.map(CallCounter::read_calls).collect();
+        calls.retain(|calls| calls.served + calls.throttled > 0);
+        calls.sort_by(|a, b| a.client_region.cmp(&b.client_region));
+        calls
+    }
+
     /// Returns a gRPC route to each node. `number` spreads clients across the connections.
     pub(crate) fn list_routes(&self, region: &str, number: u64) -> Vec<Route> {
         let turn = number as usize / self.nodes.len();
         let nodes = self.order_nodes(region, number).into_iter();
         nodes
-            .map(|node| Route::Grpc(node.channels[turn % node.channels.len()].clone()))
+            .map(|node| {
+                let channel = node.channels[turn % node.channels.len()].clone();
+                Route::Grpc(channel, node.find_counter(region))
+            })
             .collect()
     }
 
@@ -129,15 +168,19 @@ impl TargetCluster {
         number: u64,
     ) -> Route {
         let nodes = self.order_nodes(region, number).into_iter();
-        let endpoints = nodes.map(|node| node.endpoint.clone()).collect();
+        let endpoints = nodes
+            .map(|node| (node.endpoint.clone(), node.find_counter(region)))
+            .collect();
         Route::Browser(Browser::new(connector.clone(), endpoints, number))
     }
 
     /// Returns all nodes, those in `region` first. `number` spreads clients across them, also after
     /// their first node has failed.
     fn order_nodes(&self, region: &str, number: u64) -> Vec<&TargetNode> {
-        let (mut near, mut far): (Vec<_>, Vec<_>) =
-            self.nodes.iter().partition(|node| node.region == region);
+        let (mut near, mut far): (Vec<_>, Vec<_>) = self
+            .nodes
+            .iter()
+            .partition(|node| is_in_region(&node.region, region));
 
         let mut choice = number as usize;
         for nodes in [&mut near, &mut far] {

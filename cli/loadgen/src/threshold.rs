@@ -1,8 +1,11 @@
 //! Conditions for passing a run, such as `start.p99 <= 250ms` or `rejected.percent <= 1%`.
+//!
+//! A region in front, as in `eu.start.p95 <= 250ms`, limits a condition to its clients.
 
 use std::fmt;
 use std::str::FromStr;
 
+use meridian_traffic::world::RegionId;
 use serde::{Deserialize, Serialize};
 
 use crate::duration::Duration;
@@ -11,6 +14,8 @@ use crate::measure::ClientOperation;
 /// A limit on one metric of the report.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Threshold {
+    /// The region of the clients. `None` means all regions.
+    pub region: Option<RegionId>,
     /// The metric.
     pub metric: ThresholdMetric,
     /// The direction of the comparison.
@@ -37,45 +42,61 @@ pub enum ThresholdMetric {
     Percentage(OutcomeRate),
 }
 
+impl ThresholdMetric {
+    /// Returns true if the metric includes time in the queue.
+    pub fn depends_on_staffing(self) -> bool {
+        matches!(
+            self,
+            Self::Latency(ClientOperation::Offer | ClientOperation::Answer, _)
+                | Self::Percentage(OutcomeRate::Abandoned | OutcomeRate::OnTime)
+        )
+    }
+}
+
 /// A latency percentile.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Percentile {
-    /// The median.
-    P50,
-    /// The 90th percentile.
-    P90,
-    /// The 99th percentile.
-    P99,
-    /// The 99.9th percentile.
-    P999,
+    /// The latency that this percentage of operations does not exceed.
+    Rank(f64),
     /// The maximum.
     Max,
 }
 
 impl Percentile {
-    /// All percentiles with their names.
-    pub const ALL: [(Self, &str); 5] = [
-        (Self::P50, "p50"),
-        (Self::P90, "p90"),
-        (Self::P99, "p99"),
-        (Self::P999, "p99.9"),
-        (Self::Max, "max"),
-    ];
+    /// The median.
+    pub const P50: Self = Self::Rank(50.0);
+    /// The 90th percentile.
+    pub const P90: Self = Self::Rank(90.0);
+    /// The 95th percentile.
+    pub const P95: Self = Self::Rank(95.0);
+    /// The 99th percentile.
+    pub const P99: Self = Self::Rank(99.0);
+    /// The 99.9th percentile.
+    pub const P999: Self = Self::Rank(99.9);
+}
 
-    /// Returns the percentile as a fraction.
-    pub fn quantile(self) -> f64 {
-        match self {
-            Self::P50 => 0.5,
-            Self::P90 => 0.9,
-            Self::P99 => 0.99,
-            Self::P999 => 0.999,
-            Self::Max => 1.0,
+impl FromStr for Percentile {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if text == "max" {
+            return Ok(Self::Max);
         }
-    }
 
-    fn name(self) -> &'static str {
-        let known = Self::ALL.iter().find(|(percentile, _)| *percentile == self);
-        known.map_or("", |(_, name)| name)
+        let rank = text.strip_prefix('p').and_then(|r| r.parse::<f64>().ok());
+        let rank = rank.filter(|rank| *rank > 0.0 && *rank <= 100.0);
+        rank.map(Self::Rank).ok_or_else(|| {
+            format!("there is no percentile '{text}'; give one such as p50, p95, p99.9 or max")
+        })
+    }
+}
+
+impl fmt::Display for Percentile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Rank(rank) => write!(f, "p{rank}"),
+            Self::Max => f.write_str("max"),
+        }
     }
 }
 
@@ -120,18 +141,13 @@ impl FromStr for Threshold {
         let (figure, bound, value) = sides("<=", ThresholdBound::AtMost)
             .or_else(|| sides(">=", ThresholdBound::AtLeast))
             .ok_or_else(form)?;
-        let (name, part) = figure.rsplit_once('.').ok_or_else(form)?;
-        // `p99.9` itself contains a dot.
-        let (name, part) = match name.rsplit_once('.') {
-            Some((name, "p99")) if part == "9" => (name, "p99.9"),
-            _ => (name, part),
-        };
+        let (region, figure) = split_region(figure)?;
+        let (name, part) = figure.split_once('.').ok_or_else(form)?;
         let figure = if part == "percent" {
             ThresholdMetric::Percentage(parse_name("outcome", name, &OutcomeRate::ALL)?)
         } else {
             let operation = parse_name("operation", name, &ClientOperation::ALL)?;
-            let percentile = parse_name("percentile", part, &Percentile::ALL)?;
-            ThresholdMetric::Latency(operation, percentile)
+            ThresholdMetric::Latency(operation, part.parse()?)
         };
         let value = match figure {
             ThresholdMetric::Latency(..) => value.parse::<Duration>().map(|d| d.ms as f64).ok(),
@@ -145,11 +161,27 @@ impl FromStr for Threshold {
             ThresholdMetric::Percentage(_) => format!("'{text}': give 0 to 100 percent"),
         })?;
         Ok(Self {
+            region,
             metric: figure,
             bound,
             value,
         })
     }
+}
+
+/// Splits the region off a figure such as `eu.start.p99.9`.
+fn split_region(figure: &str) -> Result<(Option<RegionId>, &str), String> {
+    let Some((first, rest)) = figure.split_once('.') else {
+        return Ok((None, figure));
+    };
+    // In `start.p99.9`, the last dot belongs to the percentile.
+    let third = rest.split_once('.').map(|(_, third)| third);
+    if third.is_none_or(|third| third.starts_with(|c: char| c.is_ascii_digit())) {
+        return Ok((None, figure));
+    }
+
+    let regions: Vec<_> = RegionId::ALL.iter().map(|r| (*r, r.as_str())).collect();
+    Ok((Some(parse_name("region", first, &regions)?), rest))
 }
 
 /// Returns the value with the given name. The error lists all names.
@@ -169,12 +201,16 @@ impl fmt::Display for Threshold {
             ThresholdBound::AtMost => "<=",
             ThresholdBound::AtLeast => ">=",
         };
+        if let Some(region) = self.region {
+            write!(f, "{region}.")?;
+        }
+
         match self.metric {
             ThresholdMetric::Latency(operation, rank) => {
                 let ms = Duration {
                     ms: self.value as u64,
                 };
-                write!(f, "{}.{} {sign} {ms}", operation.name(), rank.name())
+                write!(f, "{}.{rank} {sign} {ms}", operation.name())
             }
             ThresholdMetric::Percentage(share) => {
                 write!(f, "{}.percent {sign} {}%", share.name(), self.value)
@@ -215,6 +251,11 @@ mod tests {
         for text in [
             "start.p99 <= 250ms",
             "accept.p99.9 <= 1s",
+            "start.p95 <= 250ms",
+            "start.max <= 1s",
+            "eu.deliver.p99.99 <= 1s",
+            "us.start.p75 <= 1s",
+            "ap.timed_out.percent <= 1%",
             "rejected.percent <= 0.5%",
             "on_time.percent >= 80%",
         ] {
@@ -231,7 +272,10 @@ mod tests {
             error_for("strat.p99 <= 1s")
                 .starts_with("there is no operation 'strat'; give one of start")
         );
-        assert!(error_for("start.p98 <= 1s").contains("p99.9"));
+        for percentile in ["p0", "p101", "p999", "pNaN", "95", "mean"] {
+            assert!(error_for(&format!("start.{percentile} <= 1s")).contains("p99.9"));
+        }
+        assert!(error_for("asia.start.p95 <= 1s").ends_with("give one of eu, us, ap"));
         assert!(error_for("rejected.percent <= 101%").contains("0 to 100"));
         assert!(error_for("start.p99 <= 1").contains("250ms"));
     }

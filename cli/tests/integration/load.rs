@@ -89,8 +89,9 @@ async fn slow_runs_a_scenario_and_writes_all_report_formats() {
     let cluster = LoadTestCluster::start().await;
     let scenario = cluster.write_scenario("short.toml", SHORT);
     let json = cluster.temp_path("report.json");
+    let html = cluster.temp_path("report.html");
     let output = cluster
-        .run_load(&["--scenario", &scenario, "--json", &json])
+        .run_load(&["--scenario", &scenario, "--json", &json, "--html", &html])
         .await;
     let (stdout, stderr) = (out(&output), err(&output));
     assert_eq!(output.status.code(), Some(0), "{stdout}{stderr}");
@@ -120,6 +121,24 @@ async fn slow_runs_a_scenario_and_writes_all_report_formats() {
     let seconds = report["seconds"].as_array().unwrap();
     let arrived: u64 = seconds.iter().map(|s| s["arrived"].as_u64().unwrap()).sum();
     assert_eq!(arrived, count("arrived"));
+
+    // Each region's clients call its node, and have their own latencies.
+    for region in ["eu", "us", "ap"] {
+        let calls = report["calls"].as_array().unwrap().iter();
+        let own = calls.filter(|calls| calls["clientRegion"] == region);
+        let most = own.max_by_key(|calls| calls["served"].as_u64()).unwrap();
+        assert_eq!(most["nodeRegion"], region, "{report}");
+        assert!(
+            stdout.contains(most["endpoint"].as_str().unwrap()),
+            "{stdout}"
+        );
+        assert_eq!(
+            report["operations"]["start"]["regions"][region]["count"],
+            report["regions"][region]["admitted"]
+        );
+    }
+    let page = std::fs::read_to_string(&html).unwrap();
+    assert!(page.contains("For a test."));
 
     // No chat is left open.
     for phase in ["waiting", "offered", "active", "wrap_up"] {
@@ -237,6 +256,21 @@ async fn validates_arguments_before_connecting() {
             &["--add", "no-such-report.json"],
             2,
             "no-such-report.json: No such file",
+        ),
+        (
+            &["--scenario=quick", "--html=no-such-folder/a.html"],
+            2,
+            "--html: cannot write",
+        ),
+        (
+            &["--scenario=quick", "--threshold=asia.start.p95<=1s"],
+            2,
+            "no region 'asia'",
+        ),
+        (
+            &["--scenario=ramp", "--start-at=2026-01-01T00:00:00Z"],
+            2,
+            "a ramp runs in one process",
         ),
         (&["--scenario", "quick"], 3, "cannot reach the cluster"),
         (&[], 2, "--scenario"),

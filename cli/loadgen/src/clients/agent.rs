@@ -47,9 +47,13 @@ impl<N: ClientRecorder> SimulatedAgent<N> {
     pub async fn run(mut self) {
         for (from, to) in self.shifts.clone() {
             tokio::select! {
-                () = sleep_until(from) => {}
+                () = self.run_end.wait_until(from) => {}
                 () = self.run_end.stopped() => return,
             }
+            if self.run_end.is_interrupted() {
+                return;
+            }
+
             // Dropping the set closes the desk at the end of the shift.
             let mut desk = JoinSet::new();
             if self.behavior.is_browser {
@@ -175,6 +179,7 @@ impl<N: ClientRecorder> ShiftSession<N> {
                 .map_or(self.shift_end, |(at, _)| *at);
             let next_end = self.workload.find_next_end();
             let (ending, ends_at) = next_end.unwrap_or((String::new(), self.shift_end));
+            let shift_over = self.run_end.wait_until(self.shift_end);
             let mut scheduled = Instant::now();
             let actions = tokio::select! {
                 () = self.run_end.stopped() => return WorkStreamEnd::Stopped,
@@ -187,7 +192,7 @@ impl<N: ClientRecorder> ShiftSession<N> {
                     self.workload.retain_chats(|chat| chat != ending, Instant::now());
                     vec![Action::EndChat(api::EndChat { chat_id: ending })]
                 }
-                () = sleep_until(self.shift_end), if !self.finishing => {
+                () = shift_over, if !self.finishing => {
                     self.finishing = true;
                     let presence = api::Presence::Finishing.into();
                     let mut actions = vec![Action::SetPresence(api::SetPresence { presence, ..Default::default() })];

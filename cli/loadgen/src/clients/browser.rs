@@ -25,6 +25,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
+use super::calls::CallCounter;
 use super::connection::send_request;
 
 /// The id of the load test's widget.
@@ -51,7 +52,7 @@ pub type BrowserConnector = Arc<dyn Fn(&str, Option<IpAddr>) -> Channel + Send +
 pub struct Browser {
     connector: BrowserConnector,
     /// The nodes, nearest first.
-    endpoints: Vec<Arc<str>>,
+    endpoints: Vec<(Arc<str>, CallCounter)>,
     /// Selects the visitor's own network address.
     number: u64,
     state: Mutex<BrowserState>,
@@ -84,7 +85,11 @@ struct EventReader {
 
 impl Browser {
     /// Creates a browser, which connects on first use. `endpoints` must not be empty.
-    pub fn new(connector: BrowserConnector, endpoints: Vec<Arc<str>>, number: u64) -> Arc<Self> {
+    pub fn new(
+        connector: BrowserConnector,
+        endpoints: Vec<(Arc<str>, CallCounter)>,
+        number: u64,
+    ) -> Arc<Self> {
         Arc::new(Self {
             connector,
             endpoints,
@@ -108,6 +113,11 @@ impl Browser {
         self.store_cookie(response.headers());
         let status = response.status();
 
+        let counter = &self.endpoints[guard.turn % self.endpoints.len()].1;
+        if status.is_success() {
+            counter.count_response(None);
+        }
+
         if status.is_success() && method.is_server_streaming() {
             guard.is_armed = false;
             let events = EventReader {
@@ -123,7 +133,9 @@ impl Browser {
         let json = response.into_body().collect().await?.to_bytes();
         guard.is_armed = status.is_server_error();
         if !status.is_success() {
-            return Err(decode_error(&json));
+            let error = decode_error(&json);
+            counter.count_response(Some(&error));
+            return Err(error);
         }
         let message = decode_message(&json, method.output());
         Ok(build_response(stream::iter([message])))
@@ -153,7 +165,7 @@ impl Browser {
     }
 
     fn endpoint_of(&self, turn: usize) -> &str {
-        &self.endpoints[turn % self.endpoints.len()]
+        &self.endpoints[turn % self.endpoints.len()].0
     }
 
     /// Returns this visitor's address in a range. Nodes limit each address.

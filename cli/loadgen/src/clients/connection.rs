@@ -1,6 +1,6 @@
 //! The connections, the retry settings and the stop signal of the simulated clients.
 
-use std::future::poll_fn;
+use std::future::{pending, poll_fn};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use futures::{StreamExt as _, stream};
 use http_body_util::{BodyExt as _, StreamBody};
 use meridian_client::NodeRotation;
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
@@ -17,6 +17,7 @@ use tonic::codegen::{BoxFuture, Service};
 use tonic::transport::Channel;
 
 use super::browser::Browser;
+use super::calls::CallCounter;
 
 /// Time limit for one call. Meanwhile the node itself retries across leader changes.
 const CALL_TIMEOUT: Duration = Duration::from_secs(20);
@@ -38,14 +39,17 @@ pub struct ClientChannel {
 #[derive(Clone)]
 pub enum Route {
     /// gRPC over a connection that other clients share, as behind a gateway.
-    Grpc(Channel),
+    Grpc(Channel, CallCounter),
     /// The widget's protocol, over the visitor's own connection.
     Browser(Arc<Browser>),
 }
 
 /// Returns the rotation of a simulated client over `channels`, nearest first.
 pub fn build_rotation(channels: Vec<Channel>) -> ClientRotation {
-    rotate_routes(channels.into_iter().map(Route::Grpc), &Arc::default())
+    let routes = channels
+        .into_iter()
+        .map(|channel| Route::Grpc(channel, CallCounter::default()));
+    rotate_routes(routes, &Arc::default())
 }
 
 /// Returns the rotation over `routes` of a client that loses its network at the times `cuts`.
@@ -70,7 +74,7 @@ impl ClientChannel {
         let past = self.cuts.partition_point(|at| *at <= now);
         let response = async {
             match self.route {
-                Route::Grpc(channel) => send_request(channel, call).await,
+                Route::Grpc(channel, counter) => send_counted(channel, &counter, call).await,
                 Route::Browser(browser) => browser.send_call(call, past).await,
             }
         };
@@ -97,6 +101,17 @@ impl Service<Request<Body>> for ClientChannel {
     fn call(&mut self, call: Request<Body>) -> Self::Future {
         Box::pin(self.clone().send_call(call))
     }
+}
+
+/// Sends one gRPC call, and counts its response.
+async fn send_counted(
+    channel: Channel,
+    counter: &CallCounter,
+    call: Request<Body>,
+) -> Result<Response<Body>, Status> {
+    let response = send_request(channel, call).await?;
+    counter.count_response(Status::from_header_map(response.headers()).as_ref());
+    Ok(response)
 }
 
 /// Sends one HTTP/2 request.
@@ -134,17 +149,56 @@ pub struct RunEnd {
     /// The time at which visitors leave their chats.
     pub leave_at: Instant,
     stop: watch::Receiver<bool>,
+    interrupt: Option<watch::Receiver<bool>>,
 }
 
 impl RunEnd {
     /// Creates the signal and the sender that stops all clients.
     pub fn new(leave_at: Instant) -> (watch::Sender<bool>, Self) {
         let (sender, stop) = watch::channel(false);
-        (sender, Self { leave_at, stop })
+        let run_end = Self {
+            leave_at,
+            stop,
+            interrupt: None,
+        };
+        (sender, run_end)
     }
+
+    /// Makes visitors leave and agents sign off early, once `interrupt` is true.
+    pub fn with_interrupt(mut self, interrupt: watch::Receiver<bool>) -> Self {
+        self.interrupt = Some(interrupt);
+        self
+    }
+
+    /// Returns true if the run was interrupted.
+    pub fn is_interrupted(&self) -> bool {
+        self.interrupt.as_ref().is_some_and(|flag| *flag.borrow())
+    }
+
+    /// Waits until `at`, or until the run is interrupted.
+    pub fn wait_until(&self, at: Instant) -> impl Future<Output = ()> + Send + use<> {
+        let interrupt = self.interrupt.clone();
+        async move {
+            tokio::select! {
+                () = sleep_until(at) => {}
+                () = wait_interrupt(interrupt) => {}
+            }
+        }
+    }
+
     /// Waits for the stop signal.
     pub async fn stopped(&mut self) {
         // A dropped sender also stops the clients.
         let _ = self.stop.wait_for(|stop| *stop).await;
     }
+}
+
+async fn wait_interrupt(interrupt: Option<watch::Receiver<bool>>) {
+    if let Some(mut interrupt) = interrupt {
+        let is_set = interrupt.wait_for(|is_set| *is_set).await.is_ok();
+        if is_set {
+            return;
+        }
+    }
+    pending::<()>().await;
 }

@@ -2,6 +2,7 @@
 
 pub mod agent;
 pub mod browser;
+pub mod calls;
 pub mod connection;
 mod meter;
 mod page;

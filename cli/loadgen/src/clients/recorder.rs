@@ -67,6 +67,25 @@ impl ClientOperation {
         let known = Self::ALL.iter().find(|(operation, _)| *operation == self);
         known.map_or("", |(_, name)| name)
     }
+
+    /// Returns a short description.
+    pub fn description(self) -> &'static str {
+        match self {
+            Self::Start => "a visitor is admitted",
+            Self::Offer => "until an agent receives an offer",
+            Self::Answer => "until the visitor sees an answer",
+            Self::Accept => "an agent accepts",
+            Self::Notice => "from accept until the visitor sees it",
+            Self::Send => "a message is acknowledged",
+            Self::Deliver => "until the other side sees a message",
+            Self::Reconnect => "until a broken stream works again",
+            Self::End => "an agent ends the chat",
+            Self::WrapUp => "an agent finishes wrap-up",
+            Self::Leave => "a visitor leaves",
+            Self::Rate => "a visitor rates",
+            Self::SignOn => "an agent signs on",
+        }
+    }
 }
 
 /// The time of a visitor's arrival.

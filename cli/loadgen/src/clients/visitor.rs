@@ -206,7 +206,7 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
                 false => self.run_end.leave_at.min(patience),
             };
             let now = tokio::select! {
-                () = sleep_until(leave_at), if !left && !deferred => {
+                () = self.run_end.wait_until(leave_at), if !left && !deferred => {
                     left = true;
                     active.send_replace(None);
                     self.leave_chat(chat).await;

@@ -1,28 +1,38 @@
 //! `meridian load`: runs simulated regional traffic against a cluster and reports latencies.
 
+mod summary;
+
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 
 use clap::Args;
 use indicatif::ProgressBar;
 use jiff::Timestamp;
-use meridian_loadgen::clients::recorder::ClientOperation;
 use meridian_loadgen::measure::LoadProgress;
+use meridian_loadgen::page::render_page;
 use meridian_loadgen::plan::{LoadPlan, LoadShare};
+use meridian_loadgen::ramp::Ramp;
 use meridian_loadgen::report::LoadReport;
 use meridian_loadgen::run::{LoadRunOptions, run as play};
 use meridian_loadgen::scenario::Scenario;
-use meridian_loadgen::threshold::Percentile;
+use meridian_loadgen::threshold::Threshold;
 use meridian_loadgen::time_scale::TimeScale;
 use meridian_loadgen::{LoadError, scenario};
+use tokio::sync::watch;
 
+use self::summary::{describe_step, render_summary};
 use crate::commands::{Context, stop_signal};
 use crate::error::CliError;
-use crate::output::{Output, Painter, TableCell, Tone, render_table};
+use crate::output::Output;
+
+/// Seconds between two progress lines without a terminal.
+const PROGRESS_LINE_SECONDS: u64 = 10;
 
 /// Arguments of `meridian load`.
 #[derive(Clone, Debug, Args)]
 pub struct LoadCommand {
-    /// Scenario file, or a built-in scenario: day, outage, quick, reconnect, sale, steady, surge
+    /// Scenario file, or a built-in scenario: day, outage, quick, ramp, reconnect, sale, steady,
+    /// surge
     #[arg(long, value_name = "FILE|NAME", required_unless_present = "add")]
     scenario: Option<String>,
     /// Merge the JSON reports of a distributed run, instead of running a scenario
@@ -37,6 +47,9 @@ pub struct LoadCommand {
     /// Override the scenario's number of chats
     #[arg(long)]
     chats: Option<u64>,
+    /// Replace the scenario's thresholds, such as 'start.p95 <= 250ms'; repeatable
+    #[arg(long = "threshold", value_name = "CONDITION", conflicts_with = "add")]
+    thresholds: Vec<Threshold>,
     /// Exchange messages in answered chats, even if the scenario has none
     #[arg(long)]
     messages: bool,
@@ -55,6 +68,9 @@ pub struct LoadCommand {
     /// Write a JSON report, which --add can merge
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
+    /// Write the report as one page with charts, which needs no network
+    #[arg(long, value_name = "FILE")]
+    html: Option<PathBuf>,
     /// Add the scenario's queues and agents even if the cluster has another configuration
     #[arg(long)]
     allow_existing_config: bool,
@@ -66,27 +82,34 @@ pub struct LoadCommand {
 /// Fails on invalid input, an unreachable cluster, a missed threshold or a stop signal.
 pub async fn run(context: &Context, command: LoadCommand) -> Result<(), CliError> {
     let output = &context.output;
-    let report = match &command.scenario {
-        None => merge_reports(&command.add).map_err(convert_error)?,
+    check_report_path("--json", command.json.as_deref())?;
+    check_report_path("--html", command.html.as_deref())?;
+
+    let (report, stopped) = match &command.scenario {
+        None => (merge_reports(&command.add).map_err(convert_error)?, None),
         Some(name) => {
             let scenario = command.load_scenario(name).map_err(convert_error)?;
             if command.print {
                 let text = scenario_to_toml(&scenario).map_err(convert_error)?;
                 return output.print_text(text.trim_end());
             }
-            command.execute_scenario(context, scenario).await?
+            command.execute_until_signal(context, scenario).await?
         }
     };
+
     if let Some(path) = &command.json {
         write_report(path, &crate::output::encode_json(&report, false)?)?;
+    }
+    if let Some(path) = &command.html {
+        write_report(path, &render_page(&report))?;
     }
     for warning in report.warnings() {
         output.print_note(&output.paint_err.warn(&format!("note: {warning}")));
     }
     output.print_document(&report, || render_summary(&report, output.paint))?;
-    report
-        .failure()
-        .map_or(Ok(()), |why| Err(CliError::Failed(why)))
+
+    let failure = stopped.or_else(|| report.failure().map(CliError::Failed));
+    failure.map_or(Ok(()), Err)
 }
 
 impl LoadCommand {
@@ -102,45 +125,134 @@ impl LoadCommand {
             scenario.messages.get_or_insert_default();
         }
         scenario.visitors.browser |= self.browser;
+        if !self.thresholds.is_empty() {
+            scenario.thresholds.clone_from(&self.thresholds);
+        }
+
+        if scenario.ramp.is_some() && self.start_at.is_some() {
+            return Err(LoadError::Field {
+                field: "--start-at".to_owned(),
+                rule: "a ramp runs in one process; for several, remove [ramp] from the scenario \
+                       and raise --chats from run to run"
+                    .to_owned(),
+            });
+        }
         scenario.validate()?;
         Ok(scenario)
+    }
+
+    /// Runs a scenario. A signal ends it early, and is returned with the report.
+    async fn execute_until_signal(
+        &self,
+        context: &Context,
+        scenario: Scenario,
+    ) -> Result<(LoadReport, Option<CliError>), CliError> {
+        let (interrupter, interrupt) = watch::channel(false);
+        let options = LoadRunOptions {
+            share: self.share.unwrap_or(LoadShare::WHOLE),
+            start_at_ms: self.start_at.map(Timestamp::as_millisecond),
+            on_configured: self.allow_existing_config,
+            browser_connector: context.cluster.browser_connector(),
+            interrupt,
+        };
+
+        let mut running = pin!(self.execute_scenario(context, scenario, &options));
+        let stopped = tokio::select! {
+            report = &mut running => return Ok((report?, None)),
+            stopped = stop_signal() => stopped,
+        };
+
+        interrupter.send_replace(true);
+        let note = "\nending the open chats for the report; Ctrl-C quits without one";
+        context.output.print_note(note);
+        tokio::select! {
+            report = running => Ok((report?, Some(stopped))),
+            again = stop_signal() => Err(again),
+        }
     }
 
     async fn execute_scenario(
         &self,
         context: &Context,
         scenario: Scenario,
+        options: &LoadRunOptions,
     ) -> Result<LoadReport, CliError> {
-        let plan = LoadPlan::new(scenario).map_err(convert_error)?;
-        let (load, capacity) = plan.offered_load();
-        context.output.print_note(&format!(
-            "{}: {} chats in {}, {load:.0} concurrent on average; {} agents with capacity for \
-             {capacity}, seed {}",
-            plan.scenario.name,
-            plan.arrival_count(),
-            plan.scenario.time.duration,
-            plan.organisation.agents.len(),
-            plan.scenario.seed
-        ));
-        let options = LoadRunOptions {
-            share: self.share.unwrap_or(LoadShare::WHOLE),
-            start_at_ms: self.start_at.map(Timestamp::as_millisecond),
-            on_configured: self.allow_existing_config,
-            browser_connector: context.cluster.browser_connector(),
+        let Some(section) = scenario.ramp else {
+            let plan = LoadPlan::new(scenario).map_err(convert_error)?;
+            context.output.print_note(&describe_plan(&plan));
+            return self.execute_plan(context, &plan, options).await;
         };
+
+        context.output.print_note(&format!(
+            "{}: steps of {}, each with {} % more chats, until a rate fails twice",
+            scenario.name, scenario.time.duration, section.growth
+        ));
+        let mut ramp = Ramp::new(scenario, section);
+        loop {
+            let plan = ramp.plan_step().map_err(convert_error)?;
+            let report = match self.execute_plan(context, &plan, options).await {
+                Ok(report) => report,
+                Err(error) => {
+                    // An overloaded cluster must not cost the results so far.
+                    let Some(report) = ramp.abort_step() else {
+                        return Err(error);
+                    };
+                    context.output.print_note(&error.to_string());
+                    return Ok(report);
+                }
+            };
+            if let Some(report) = ramp.record_step(&plan, report) {
+                return Ok(report);
+            }
+            if let Some(step) = ramp.last_step() {
+                context.output.print_note(&describe_step(step));
+            }
+        }
+    }
+
+    async fn execute_plan(
+        &self,
+        context: &Context,
+        plan: &LoadPlan,
+        options: &LoadRunOptions,
+    ) -> Result<LoadReport, CliError> {
         let cluster = context.cluster.ensure_no_token()?;
         let targets = cluster.channel_pools(self.connections.into());
-        let live = LoadProgressBar::new(&context.output, plan.scenario.time.duration.ms);
-        let played = play(&plan, targets, &options, |stage, standing| {
+        let mut live = LoadProgressBar::new(&context.output, plan);
+
+        let played = play(plan, targets, options, |stage, standing| {
             live.update_progress(stage, standing)
         });
-        let ended = tokio::select! {
-            played = played => played.map_err(convert_error),
-            stopped = stop_signal() => Err(stopped),
-        };
-        live.0.finish_and_clear();
-        ended
+        played.await.map_err(convert_error)
     }
+}
+
+fn describe_plan(plan: &LoadPlan) -> String {
+    let (load, capacity) = plan.offered_load();
+    format!(
+        "{}: {} chats in {}, {load:.0} concurrent on average; {} agents with capacity for \
+         {capacity}, seed {}",
+        plan.scenario.name,
+        plan.arrival_count(),
+        plan.scenario.time.duration,
+        plan.organisation.agents.len(),
+        plan.scenario.seed
+    )
+}
+
+/// Rejects a path before the run, so that a typing error does not cost its results.
+fn check_report_path(flag: &str, path: Option<&Path>) -> Result<(), CliError> {
+    let Some(path) = path else { return Ok(()) };
+    let folder = path
+        .parent()
+        .filter(|parent| !parent.as_os_str().is_empty());
+    if path.is_dir() || folder.is_some_and(|folder| !folder.is_dir()) {
+        return Err(CliError::Usage(format!(
+            "{flag}: cannot write {}; give a file in an existing directory",
+            path.display()
+        )));
+    }
+    Ok(())
 }
 
 fn merge_reports(paths: &[PathBuf]) -> Result<LoadReport, LoadError> {
@@ -174,28 +286,46 @@ fn convert_error(error: LoadError) -> CliError {
     }
 }
 
-/// A progress line on stderr, hidden without a terminal.
-struct LoadProgressBar(ProgressBar);
+/// The progress on stderr: a bar on a terminal, and otherwise a line now and then.
+struct LoadProgressBar<'a> {
+    output: &'a Output,
+    bar: ProgressBar,
+    /// The rate of a ramp's step, which replaces the simulated time.
+    step_rate: Option<f64>,
+    seconds: u64,
+}
 
-impl LoadProgressBar {
-    fn new(output: &Output, length_ms: u64) -> Self {
-        Self(output.progress_bar(length_ms / 1_000, "{prefix} [{bar:30.yellow}] {msg}"))
+impl Drop for LoadProgressBar<'_> {
+    fn drop(&mut self) {
+        self.bar.finish_and_clear();
+    }
+}
+
+impl<'a> LoadProgressBar<'a> {
+    fn new(output: &'a Output, plan: &LoadPlan) -> Self {
+        let length = plan.scenario.time.duration.ms / 1_000;
+        Self {
+            output,
+            bar: output.progress_bar(length, "{prefix} [{bar:30.yellow}] {msg}"),
+            step_rate: plan.scenario.ramp.map(|_| plan.arrival_rate()),
+            seconds: 0,
+        }
     }
 
-    fn update_progress(&self, stage: &TimeScale, standing: &LoadProgress) {
+    fn update_progress(&mut self, stage: &TimeScale, standing: &LoadProgress) {
         let real = Timestamp::now().as_millisecond();
         let simulated = Timestamp::from_millisecond(stage.simulated_ms(real)).unwrap_or_default();
-        let text = if real < stage.end_ms() {
-            simulated.strftime("%a %H:%M UTC").to_string()
-        } else {
-            "finishing    ".to_owned()
+        let text = match self.step_rate {
+            Some(rate) => format!("{rate:.1} chats/s"),
+            None if real < stage.end_ms() => simulated.strftime("%a %H:%M UTC").to_string(),
+            None => "finishing    ".to_owned(),
         };
-        self.0.set_prefix(text);
-        self.0
+        self.bar.set_prefix(text);
+        self.bar
             .set_position(u64::try_from(real - stage.began).unwrap_or(0) / 1_000);
         let (counts, second) = (&standing.counts, &standing.second);
         let ms = |us: u64| us as f64 / 1_000.0;
-        self.0.set_message(format!(
+        let message = format!(
             "{} arrived, {} admitted (p50 {:.0} ms, p99 {:.0} ms), {} rejected, {} answered, {} \
              abandoned\n{} operations/s, {} waiting, {} active, {} agents",
             counts.arrived,
@@ -209,100 +339,15 @@ impl LoadProgressBar {
             second.waiting,
             second.talking,
             second.agents,
-        ));
-    }
-}
-
-/// Returns a short description of an operation.
-fn describe_operation(operation: ClientOperation) -> &'static str {
-    match operation {
-        ClientOperation::Start => "a visitor is admitted",
-        ClientOperation::Offer => "until an agent receives an offer",
-        ClientOperation::Answer => "until the visitor sees an answer",
-        ClientOperation::Accept => "an agent accepts",
-        ClientOperation::Notice => "from accept until the visitor sees it",
-        ClientOperation::Send => "a message is acknowledged",
-        ClientOperation::Deliver => "until the other side sees a message",
-        ClientOperation::Reconnect => "until a broken stream works again",
-        ClientOperation::End => "an agent ends the chat",
-        ClientOperation::WrapUp => "an agent finishes wrap-up",
-        ClientOperation::Leave => "a visitor leaves",
-        ClientOperation::Rate => "a visitor rates",
-        ClientOperation::SignOn => "an agent signs on",
-    }
-}
-
-fn render_summary(report: &LoadReport, paint: Painter) -> String {
-    let counts = &report.counts;
-    let share = |part: u64, of: u64| match of {
-        0 => part.to_string(),
-        of => format!("{part} ({:.1} %)", part as f64 * 100.0 / of as f64),
-    };
-    let figure = |name: &str, value: String| vec![TableCell::from(name), TableCell::from(value)];
-    let outcomes = vec![
-        figure("arrived", counts.arrived.to_string()),
-        figure("admitted", share(counts.admitted, counts.arrived)),
-        figure("rejected", share(counts.rejected_total(), counts.arrived)),
-        figure("timed out", share(counts.timed_out, counts.arrived)),
-        figure("answered", share(counts.answered, counts.admitted)),
-        figure(
-            "answered on time",
-            share(counts.on_time, counts.answered_or_abandoned()),
-        ),
-        figure("abandoned", share(counts.abandoned, counts.admitted)),
-        figure("deferred", share(counts.deferred, counts.admitted)),
-        figure("sessions broken", counts.sessions_broken.to_string()),
-        figure("messages lost", counts.messages_lost.to_string()),
-        figure("messages doubled", counts.messages_doubled.to_string()),
-    ];
-    let mut text = render_table(&["visitors", ""], outcomes, paint);
-    let why = counts.rejected.iter();
-    let why: Vec<Vec<TableCell>> = why
-        .map(|(why, n)| vec![TableCell::from(why), TableCell::from(n)])
-        .collect();
-    if !why.is_empty() {
-        text.push_str(&format!(
-            "\n\n{}",
-            render_table(&["rejected", ""], why, paint)
-        ));
-    }
-    let header: Vec<&str> = ["ms", "times"]
-        .into_iter()
-        .chain(Percentile::ALL.map(|r| r.1))
-        .collect();
-    let rows = report.operations.iter().map(|(operation, took)| {
-        let name = format!("{}: {}", operation.name(), describe_operation(*operation));
-        let mut row = vec![TableCell::from(name), TableCell::from(took.all.0.len())];
-        row.extend(
-            Percentile::ALL
-                .map(|(rank, _)| TableCell::from(format!("{:.1}", took.all.at_ms(rank)))),
         );
-        row
-    });
-    text.push_str(&format!(
-        "\n\n{}",
-        render_table(&header, rows.collect(), paint)
-    ));
-    if !report.verdicts.is_empty() {
-        let rows = report.verdicts.iter().map(|verdict| {
-            let measured = verdict.format_measured();
-            let (word, tone) = if verdict.passed {
-                ("passed", Tone::Good)
-            } else {
-                ("failed", Tone::Bad)
-            };
-            let passed = TableCell(word.to_owned(), tone);
-            vec![
-                TableCell::from(&verdict.threshold),
-                TableCell::from(measured),
-                passed,
-            ]
-        });
-        let header = ["threshold", "measured", ""];
-        text.push_str(&format!(
-            "\n\n{}",
-            render_table(&header, rows.collect(), paint)
-        ));
+
+        self.seconds += 1;
+        let is_due = self.seconds.is_multiple_of(PROGRESS_LINE_SECONDS);
+        // A ramp prints a line for each step instead.
+        if is_due && self.bar.is_hidden() && self.step_rate.is_none() {
+            let line = format!("{} s: {}", self.seconds, message.replace('\n', "; "));
+            self.output.print_note(&line);
+        }
+        self.bar.set_message(message);
     }
-    text
 }

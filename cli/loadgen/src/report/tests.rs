@@ -1,0 +1,204 @@
+//! Tests of reports, and a sample for the tests of other modules.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use meridian_proto::livechat::v1::Chat;
+use meridian_proto::time::to_timestamp;
+use tokio::time::Instant;
+
+use super::*;
+use crate::clients::recorder::{ArrivalTime, ClientRecorder as _};
+use crate::measure::LoadRecorder;
+
+/// Builds a sample report of one share.
+pub(crate) fn sample_report(share: LoadShare, thresholds: &str) -> LoadReport {
+    let text = format!("name = 'a < b'\nthresholds = [{thresholds}]\n[arrivals]\nchats = 100\n");
+    let plan = LoadPlan::new(Scenario::parse(&text).expect("a scenario")).expect("a plan");
+    let mut latencies = new_histogram();
+    for us in [1_000, 2_000, 3_000, 100_000] {
+        latencies
+            .record(us * u64::from(share.number))
+            .expect("within bounds");
+    }
+    let measured = LoadMeasurements {
+        counts: OutcomeCounts {
+            arrived: 10,
+            admitted: 8,
+            rejected: [("Unavailable: no leader".to_owned(), 2)].into(),
+            answered: 6,
+            on_time: 3,
+            abandoned: 2,
+            ..OutcomeCounts::default()
+        },
+        latencies: [
+            ((ClientOperation::Start, "eu".to_owned()), latencies.clone()),
+            ((ClientOperation::Start, "us".to_owned()), latencies),
+        ]
+        .into(),
+        seconds: (0..30)
+            .map(|n| SecondStats {
+                arrived: n,
+                admitted: n,
+                start_p99_us: 1_000 * n,
+                agents: 7,
+                ..SecondStats::default()
+            })
+            .collect(),
+        generator_delay: new_histogram(),
+        client_errors: Vec::new(),
+        regions: BTreeMap::new(),
+        timeline: LatencyTimeline::default(),
+    };
+    let about = RunMetadata {
+        started_ms: 1_795_478_400_000,
+        share,
+        nodes: vec![
+            ("http://127.0.0.1:7001".to_owned(), "eu".to_owned()),
+            ("http://127.0.0.1:7002".to_owned(), "us-east-1".to_owned()),
+        ],
+        calls: Vec::new(),
+        interrupted: false,
+        version: "0".to_owned(),
+    };
+    LoadReport::new(&plan, about, measured)
+}
+
+#[test]
+fn report_round_trips() {
+    let thresholds = "'start.p50 <= 3ms', 'rejected.percent <= 10%', 'on_time.percent >= 37.5%', 'rate.p99 <= 1s'";
+    let report = sample_report(LoadShare::WHOLE, thresholds);
+    let passed: Vec<bool> = report.verdicts.iter().map(|v| v.passed).collect();
+    assert_eq!(passed, [true, false, true, false], "{:?}", report.verdicts);
+    let failure = report.failure().expect("two failed");
+    assert!(
+        failure.contains("rejected.percent <= 10% (measured: 20.00 %)"),
+        "{failure}"
+    );
+    let dir = std::env::temp_dir().join(format!("meridian-report-{}", std::process::id()));
+    let text = serde_json::to_string(&report).expect("written");
+    std::fs::write(&dir, &text).expect("kept");
+    let read = LoadReport::from_file(&dir);
+    std::fs::remove_file(&dir).expect("there");
+    let read = read.expect("read again");
+    assert_eq!(serde_json::to_string(&read).expect("written again"), text);
+    assert_eq!(read.operations[&ClientOperation::Start].all.0.len(), 8);
+}
+
+#[test]
+fn reads_a_report_without_the_newer_fields() {
+    let report = sample_report(LoadShare::WHOLE, "'start.p99 <= 1s'");
+    let mut json = serde_json::to_value(&report).expect("written");
+    for field in ["regions", "calls", "timeline", "interrupted"] {
+        json.as_object_mut().expect("an object").remove(field);
+    }
+    let text = json.to_string();
+    let text = text
+        .replace("p95Ms", "other")
+        .replace("\"errors", "\"other");
+
+    let read: LoadReport = serde_json::from_str(&text).expect("read");
+    assert_eq!(read.list_regions(), ["eu", "us"]);
+}
+
+#[test]
+fn a_regional_threshold_judges_only_its_region() {
+    let thresholds = "'eu.start.max <= 1s', 'us.start.max <= 1s', 'ap.start.max <= 1s', \
+                      'eu.timed_out.percent <= 0%', 'us.timed_out.percent <= 0%'";
+    let mut report = sample_report(LoadShare::WHOLE, thresholds);
+    let start = report.operations.get_mut(&ClientOperation::Start);
+    let us = start.expect("starts").regions.get_mut("us");
+    us.expect("some in us").0.saturating_record(5_000_000);
+    for (region, timed_out) in [("eu", 0), ("us", 1)] {
+        let counts = report.regions.entry(region.to_owned()).or_default();
+        counts.arrived = 5;
+        counts.timed_out = timed_out;
+    }
+    report.evaluate_thresholds();
+
+    let passed: Vec<bool> = report.verdicts.iter().map(|v| v.passed).collect();
+    assert_eq!(passed, [true, false, false, true, false]);
+}
+
+#[test]
+fn warns_of_a_region_without_a_node() {
+    let mut report = sample_report(LoadShare::WHOLE, "");
+    report.nodes.pop();
+    assert!(report.warnings()[0].starts_with("no node answered in us,"));
+}
+
+#[test]
+fn on_time_is_the_service_level_of_the_reports() {
+    for (on_time, answered, abandoned, deferred, level, passed) in [
+        (62, 76, 24, 0, Some(62.0), false),
+        (80, 100, 0, 0, Some(80.0), true),
+        (9, 9, 1, 40, Some(90.0), true),
+        (0, 0, 5, 0, Some(0.0), false),
+        (0, 0, 0, 5, None, false),
+    ] {
+        let mut report = sample_report(LoadShare::WHOLE, "'on_time.percent >= 80%'");
+        report.counts = OutcomeCounts {
+            on_time,
+            answered,
+            abandoned,
+            deferred,
+            ..OutcomeCounts::default()
+        };
+        report.evaluate_thresholds();
+
+        let verdict = &report.verdicts[0];
+        assert_eq!((verdict.measured, verdict.passed), (level, passed));
+    }
+}
+
+#[tokio::test]
+async fn on_time_follows_the_clock_of_the_cluster() {
+    let scenario = Scenario::parse("name = 'a'\n[arrivals]\nchats = 1\n").expect("a scenario");
+    let plan = LoadPlan::new(scenario).expect("a plan");
+    let (_, visitor) = plan.arrivals().expect("arrivals").next().expect("one");
+    let at = Instant::now();
+
+    // The target is 46 s at a speed of 20.
+    for (wait_ms, on_time) in [(0, 1), (2_300, 1), (2_301, 0), (60_000, 0)] {
+        let measured = at..at + Duration::from_secs(1);
+        let recorder = LoadRecorder::new(measured, plan.service_level_thresholds(), HashMap::new());
+        let chat = Chat {
+            arrived_at: to_timestamp(1_000),
+            answered_at: to_timestamp(1_000 + wait_ms),
+            ..Chat::default()
+        };
+        recorder.on_answered(&visitor, ArrivalTime { at, ms: 0 }, &chat);
+        assert_eq!(recorder.measurements().counts.on_time, on_time, "{wait_ms}");
+    }
+}
+
+#[test]
+fn merges_shares_of_one_run() {
+    let share = |number| sample_report(LoadShare { number, of: 2 }, "'start.max <= 150ms'");
+    let (mut one, two) = (share(1), share(2));
+    assert_eq!(one.failure(), None);
+    let warnings = one.warnings();
+    assert_eq!(warnings, ["the report includes 1 of 2 shares"]);
+    let path = Path::new("two.json");
+    one.merge(path, two.clone()).expect("another share");
+    assert_eq!(
+        (
+            one.counts.arrived,
+            one.operations[&ClientOperation::Start].all.0.len()
+        ),
+        (20, 16)
+    );
+    assert_eq!(
+        (one.seconds[29].arrived, one.seconds[29].start_p99_us),
+        (58, 29_000)
+    );
+    assert!(one.failure().is_some(), "the other's longest is 200 ms");
+    assert!(one.warnings().is_empty());
+    let again = one
+        .merge(path, two)
+        .expect_err("a duplicate share")
+        .to_string();
+    assert!(again.contains("this share is already included"), "{again}");
+    let other = sample_report(LoadShare { number: 2, of: 3 }, "'start.max <= 150ms'");
+    assert!(one.merge(path, other).is_err());
+}
