@@ -53,6 +53,10 @@ fn main() -> ExitCode {
     let done = if first_arg == "rules" {
         println!("{RULES}");
         Ok(())
+    } else if first_arg == "check-settings" {
+        // The Helm chart tries new values with this. An invalid variable ends the program.
+        NodeSettings::parse_from(["meridian-node"]);
+        Ok(())
     } else if first_arg == "plan" {
         plan::serve_command().map_err(Into::into)
     } else if OfflineCommand::NAMES.contains(&first_arg.as_str()) {
