@@ -239,6 +239,23 @@ async fn a_lost_attachment_keeps_its_copy_or_makes_the_backup_partial() {
     }
 }
 
+#[tokio::test]
+async fn a_deleted_attachment_that_another_writer_has_just_copied_leaves_no_gap() {
+    for kind in [BackupKind::Scheduled, BackupKind::Manual] {
+        let f = StoreFixture::new().await;
+        let parts = [attachment("c1")];
+        let other = job_at(1_000, &parts);
+        let mut job = job_at(2_000, &parts);
+        job.kind = kind;
+
+        let written = f.store.write_backup(&job, content(), async |_| {
+            f.write(&other).await;
+            Ok(None)
+        });
+        assert_eq!(written.await.unwrap().attachments_problem, None);
+    }
+}
+
 /// Thins `kept` as the newest of them would.
 fn thin(kept: &mut Vec<StoredBackup>) {
     let now_ms = kept.last().unwrap().taken_ms();

@@ -111,6 +111,12 @@ impl BackupStore {
             let copied = self.copy_parts(job, folder, parts, open_part, &mut written);
             absent.extend(copied.await?);
         }
+        if !absent.is_empty() {
+            // Another writer may have copied a file just before its deletion.
+            for file in self.blobs.list_tree(folder).await? {
+                absent.remove(&file.key);
+            }
+        }
         if written.attachments_problem.is_none() {
             written.attachments_problem = self.describe_gap(job, &absent).await?;
         }
