@@ -121,8 +121,8 @@ pub enum MemberError {
         /// The node's actual state and the fix.
         what: &'static str,
     },
-    /// The node lags too far behind.
-    #[error("node {id} lags {lag} entries behind, at most {max} are allowed: wait and retry")]
+    /// The node lags too far behind, or the leader does not know its position yet.
+    #[error("node {id} {}: wait and retry", describe_lag(*lag, *max))]
     Lagging {
         /// The node.
         id: NodeId,
@@ -248,6 +248,13 @@ fn leader_hint(leader: Option<&(NodeId, RaftNode)>) -> String {
         Some((id, node)) => format!("; node {id} at {} is", node.address),
         None => String::new(),
     }
+}
+
+fn describe_lag(lag: u64, max: u64) -> String {
+    if lag <= max {
+        return "has not confirmed the leader's log yet".to_owned();
+    }
+    format!("lags {lag} entries behind, at most {max} are allowed")
 }
 
 fn leader_of(forward: ForwardToLeader<Config>) -> Option<(NodeId, RaftNode)> {
