@@ -8,6 +8,7 @@ use std::time::Duration;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_wan_proxy::{Geography, NodeLocation};
+use rustix::process::Signal;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::{Channel, Endpoint};
 use tonic_health::pb::HealthCheckRequest;
@@ -17,12 +18,14 @@ use tonic_health::pb::health_client::HealthClient;
 use crate::error::ClusterError;
 use crate::network::WanThread;
 use crate::ports::free_ports;
-use crate::process::{NodeChild, NodeFlags, read_log_tail};
+use crate::process::{NodeChild, NodeFlags, read_log_tail, send_signal};
 
 /// Connections kept to each node, so that no one of them carries all streams.
 const CHANNELS: usize = 8;
 /// Longest time for the cluster to come up.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
+/// Longest time for a node to stop by itself.
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Interval between polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Longest time for one node's status.
@@ -279,6 +282,17 @@ impl LocalCluster {
             killed.map_err(ClusterError::io(format!("killing node {}", node.id)))?;
         }
         Ok(before)
+    }
+
+    /// Stops all nodes with SIGTERM, and kills those that take too long. A build with other rules
+    /// can open a single node's data only after such a stop.
+    pub async fn stop_cleanly(mut self) {
+        for child in self.nodes.iter_mut().filter_map(|node| node.child.as_mut()) {
+            if child.exit_status().is_none() && send_signal(child.pid(), Signal::TERM).is_ok() {
+                let _ = timeout(STOP_TIMEOUT, child.wait_exit()).await;
+            }
+        }
+        self.stop().await;
     }
 
     /// Kills all processes and waits until they are gone.

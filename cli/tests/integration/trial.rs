@@ -139,6 +139,9 @@ fn a_restart_keeps_chats_addresses_and_configuration() {
     first.operate(&format!("apply -f {}", change.display()));
     assert_rejected(dir, "--data-dir data", "is in use by another");
     first.stop();
+    // The next release can open the data only after a clean stop.
+    let log = fs::read_to_string(dir.join("data/node.log")).unwrap();
+    assert!(log.contains("meridian_node: stopping"), "{log}");
 
     let website = addresses["website"].as_str().unwrap();
     let squatter = TcpListener::bind(website.replace("http://localhost", "127.0.0.1")).unwrap();

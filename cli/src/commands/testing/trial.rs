@@ -167,7 +167,11 @@ pub async fn run(output: &Output, command: &TryCommand) -> Result<(), CliError> 
         stopped = stop_signal() => Err(stopped),
         result = serve_trial(output, command, file, &mut directory, &mut cluster, &mailbox) => result,
     };
-    cluster.stop().await;
+    if command.data_dir.is_some() {
+        cluster.stop_cleanly().await;
+    } else {
+        cluster.stop().await;
+    }
     result
 }
 
