@@ -204,15 +204,14 @@ def list_parts(is_smallest):
             "reports the CPU time of a message and a chat beside 0.1.0; MERIDIAN_OLD_BIN saves building that",
             # Both nodes must have one profile. Prebuilt programs have the profile of the other parts.
             f"""
-            profile="${{BIN##*/}}" flags="${{CARGO_FLAGS/--workspace}}"
+            profile="${{BIN##*/}}" flags="${{CARGO_FLAGS/--workspace}} --workspace --bin bench --bin meridian-node"
+            if [ -z "${{MERIDIAN_OLD_BIN:-}}" ] && {size("true", "false")}; then
+              profile=trial flags="--locked --profile trial --features jemalloc -p meridian-node -p meridian-cli -p meridian-bench"
+            fi
+            cargo build $flags
             if [ -z "${{MERIDIAN_OLD_BIN:-}}" ]; then
-              {size('profile=trial flags="--locked --profile trial --features jemalloc"', "")}
-              build=(cargo build $flags -p meridian-node -p meridian-cli -p meridian-bench)
-              "${{build[@]}}"
-              REVISION={FIRST_RELEASE} bash tests/upgrade/build.sh "$profile" "${{build[@]}}"
+              REVISION={FIRST_RELEASE} bash tests/upgrade/build.sh "$profile" cargo build $flags
               MERIDIAN_OLD_BIN={OUTPUT}/{FIRST_RELEASE}/"$profile"
-            else
-              cargo build $flags --workspace --bin bench --bin meridian-node
             fi
             {OUTPUT}/"$profile"/bench --out {OUTPUT}/bench --only cost --before "$MERIDIAN_OLD_BIN/meridian-node" {size("--seconds 20", "--quick")}
             """,
