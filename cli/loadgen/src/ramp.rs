@@ -11,7 +11,7 @@ use crate::measure::timeline::LatencySummary;
 use crate::plan::LoadPlan;
 use crate::report::{LATE_MS_MAX, LoadReport, RampEnd, RampReport, RampStep};
 use crate::scenario::{CHATS_MAX, RampSection, Scenario};
-use crate::threshold::Percentile;
+use crate::threshold::{Percentile, ThresholdMetric};
 
 /// The team's capacity as a multiple of the offered load. Languages and skills are spread unevenly.
 const STAFFING_FACTOR: f64 = 2.0;
@@ -172,7 +172,14 @@ fn find_bottleneck(report: &LoadReport) -> RampEnd {
         return RampEnd::Agents;
     }
 
-    if delay_ms > LATE_MS_MAX && delay_ms * WAITS_PER_OPERATION > start_ms {
+    // The generator is at fault if the step might have passed without its delay.
+    let own_ms = delay_ms * WAITS_PER_OPERATION;
+    let is_near_miss = failed.iter().all(|(threshold, verdict)| {
+        matches!(threshold.metric, ThresholdMetric::Latency(..))
+            && threshold.is_met(verdict.measured.map(|ms| ms - own_ms))
+    });
+    let is_explained = own_ms > start_ms || (is_near_miss && !failed.is_empty());
+    if delay_ms > LATE_MS_MAX && is_explained {
         return RampEnd::Generator;
     }
     if report.find_throttled_calls().is_some() {

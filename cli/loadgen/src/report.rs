@@ -399,6 +399,12 @@ impl LoadReport {
                 calls.endpoint, calls.throttled, calls.throttle_reason
             ));
         }
+        if self.ramp.is_some() && self.nodes.iter().any(|(endpoint, _)| is_local(endpoint)) {
+            warnings.push(
+                "the load generator shares its machine with a node, which lowers the limit"
+                    .to_owned(),
+            );
+        }
         warnings.extend(self.describe_distant_clients());
         warnings
     }
@@ -469,6 +475,12 @@ impl LoadReport {
             }
         }
     }
+}
+
+fn is_local(endpoint: &str) -> bool {
+    ["//127.", "//localhost", "//[::1]"]
+        .iter()
+        .any(|host| endpoint.contains(host))
 }
 
 /// Merges two histograms. This cannot fail because their bounds are equal.

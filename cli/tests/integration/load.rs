@@ -3,11 +3,12 @@
 
 use std::path::Path;
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use crate::support;
 use crate::support::real::RealNode;
-use crate::support::{err, meridian, out};
+use crate::support::{err, meridian, out, repeat_until};
 
 /// A few seconds of traffic, with all agents on shift.
 const SHORT: &str = "
@@ -203,6 +204,41 @@ async fn slow_runs_a_scenario_and_writes_all_report_formats() {
         "{}",
         err(&failed)
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_an_interrupted_ramp_still_reports() {
+    let cluster = LoadTestCluster::start().await;
+    let long = format!("{}[ramp]\n", SHORT.replace("'4s'", "'10m'"));
+    let scenario = cluster.write_scenario("long.toml", &long);
+    let json = cluster.temp_path("report.json");
+    let args = [
+        "load",
+        "--scenario",
+        &scenario,
+        "--chats=1200",
+        "--json",
+        &json,
+        &cluster.endpoints,
+    ];
+    let child = support::command(&args).spawn().unwrap();
+
+    let list = ["chats", "list", "--phase=active", "-q", &cluster.endpoints];
+    repeat_until(
+        async || meridian(&list).await,
+        |listed| !listed.stdout.is_empty(),
+    )
+    .await;
+    kill_process(Pid::from_child(&child), Signal::INT).unwrap();
+    let ended = tokio::task::spawn_blocking(move || child.wait_with_output());
+    let output = ended.await.unwrap().unwrap();
+
+    assert_eq!(output.status.code(), Some(130), "{}", err(&output));
+    assert!(out(&output).contains("No rate held."), "{}", out(&output));
+    let report = read_report(&json);
+    assert_eq!(report["ramp"]["end"], "interrupted");
+    assert!(report["counts"]["arrived"].as_u64() > Some(0), "{report}");
+    assert_eq!(report["counts"]["timedOut"], 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]

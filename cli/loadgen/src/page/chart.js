@@ -1,6 +1,6 @@
 // Draws line charts as SVG. This file and report.js form one module in the page.
 
-const MARGIN = { top: 16, right: 16, bottom: 24, left: 56 };
+const MARGIN = { top: 20, right: 16, bottom: 24, left: 56 };
 
 /** Creates an element. Strings become text, so no value of a report is read as markup. */
 function h(tag, attributes = {}, ...children) {
@@ -104,7 +104,7 @@ function drawChart({ title, axis, series, limits = [], format = formatNumber, ..
     const x = xOf(from);
     const size = xOf(Math.min(to, axis.max)) - x;
     const area = { x, y: MARGIN.top, width: size, height: height - MARGIN.top - MARGIN.bottom };
-    const text = size > label.length * 7 && svg("text", { x: x + 4, y: MARGIN.top + 13 }, label);
+    const text = size > label.length * 7 && svg("text", { x, y: MARGIN.top - 5 }, label);
     return size > 0 && svg("g", { class: "band" }, svg("rect", area), text);
   }
 

@@ -257,7 +257,9 @@ function buildTimeCharts() {
       tone,
       values: periods.map((seconds) => sum(seconds.map((s) => s[field])) / seconds.length),
     }));
-    return drawChart({ title, axis, series });
+    const shown = series.filter(({ values }) => values.some((value) => value > 0));
+    const none = [{ ...series[0], name: "None", tone: "plain" }];
+    return drawChart({ title, axis, series: shown.length > 0 ? shown : none });
   }
 
   const charts = [
@@ -336,7 +338,10 @@ function buildRegions() {
   const nodes =
     report.calls.length > 0 ? [["Calls served", "", ...regions.map(describeNodes)]] : [];
 
-  const keys = regions.map((region) => h("span", { class: `key ${region}` }, nameRegion(region)));
+  const keys = regions.map((region) => [
+    h("span", { class: `key ${region}` }, region),
+    h("small", {}, REGION_NAMES[region]),
+  ]);
   const rows = [...nodes, ...outcomes, ...latencies];
   return buildSection(
     "By region",
