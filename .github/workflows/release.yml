@@ -1,4 +1,4 @@
-# Tests and builds a tag such as v0.2.0 for x86-64 and ARM, and drafts its release.
+# Tests and builds a tag such as v0.2.0 for Linux and macOS, and drafts its release.
 # A maintainer publishes the draft. A manual run builds the same files without a release.
 name: release
 
@@ -38,6 +38,8 @@ jobs:
             { echo "::error::Cargo.toml does not have the version of $GITHUB_REF_NAME"; exit 1; }
           test -e "tests/samples/${GITHUB_REF_NAME#v}/protos.binpb" ||
             { echo "::error::$GITHUB_REF_NAME has no sample; run make freeze"; exit 1; }
+          grep -qF "## ${GITHUB_REF_NAME#v} (" CHANGELOG.md ||
+            { echo "::error::CHANGELOG.md has no dated section for $GITHUB_REF_NAME"; exit 1; }
       # The scripts find their own helm only on x86-64.
       - if: runner.arch != 'X64'
         uses: azure/setup-helm@1a275c3b69536ee54be43f2070a358922e12c8d4 # v4.3.1
@@ -53,9 +55,34 @@ jobs:
           path: target/dist
           if-no-files-found: error
 
+  # For trials and workstations. Servers run Linux.
+  build-macos:
+    runs-on: macos-15
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
+        with:
+          persist-credentials: false
+      - run: make release
+      - name: Pack the programs with their licences
+        run: |
+          name="meridian-$(target/release/meridian-node --version | cut -d' ' -f2)-macos-$(uname -m)"
+          mkdir -p "$name/bin" target/dist
+          cp target/release/{meridian,meridian-node} "$name/bin"
+          cp LICENSE README.md CHANGELOG.md "$name"
+          python3 -B deploy/notices.py >"$name/THIRD-PARTY-NOTICES.txt"
+          tar -czf "target/dist/$name.tar.gz" "$name"
+          cd target/dist
+          shasum -a 256 meridian* >SHA256SUMS
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with:
+          name: dist-macOS
+          path: target/dist
+          if-no-files-found: error
+
   draft:
     if: github.ref_type == 'tag'
-    needs: [test, build]
+    needs: [test, build, build-macos]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:
@@ -66,8 +93,8 @@ jobs:
       - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
         with:
           path: builds
-      - name: Check and merge the files of both architectures
-        # Both builds pack the same chart, so one file replaces the other.
+      - name: Check and merge the files of all builds
+        # Both Linux builds pack the same chart, so one file replaces the other.
         run: |
           for build in builds/*; do
             (cd "$build" && sha256sum --check --strict SHA256SUMS)

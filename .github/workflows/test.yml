@@ -1,4 +1,5 @@
-# Runs the lints and tests on x86-64 and ARM: for pull requests, the main branch and releases.
+# Runs the lints and tests on x86-64 and ARM, and some tests on macOS.
+# It runs for pull requests, the main branch and releases.
 name: test
 
 on:
@@ -46,3 +47,21 @@ jobs:
       - run: make test-release ARGS=acme PROFILE=ci
       - if: failure()
         run: tail -n 200 target/test-release/*.log
+
+  # Most tests need Linux. These cover the routing core, the data of earlier releases and a trial.
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
+        with:
+          persist-credentials: false
+      # With a conda client, the build downloads RocksDB.
+      - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
+        with:
+          init-shell: none
+      - run: make build
+      - run: cargo test --locked --test golden
+      - run: |
+          cargo test --locked --test integration -- files::samples:: trial:: --skip slow_
+      - run: make demo

@@ -19,10 +19,11 @@ jobs:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with:
           persist-credentials: false
+      # The part `calendars` needs files from outside.
       - id: list
         shell: bash
         run: |
-          parts="$(make test-release ARGS=--list | jq -Rnc '[inputs | split(" ")[0]]')"
+          parts="$(make test-release ARGS=--list | jq -Rnc '[inputs | split(" ")[0]] - ["calendars"]')"
           echo "parts=$parts" >>"$GITHUB_OUTPUT"
 
   part:
@@ -32,7 +33,7 @@ jobs:
       matrix:
         part: ${{ fromJSON(needs.list.outputs.parts) }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 240
+    timeout-minutes: 360
     container:
       image: rust:1-bookworm
       # The parts create network namespaces, and run containers.
@@ -43,7 +44,9 @@ jobs:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with:
           persist-credentials: false
-      # Kubernetes, SeaweedFS and actionlint come from conda-forge.
+          # Several parts build the commit of an earlier release.
+          fetch-depth: 0
+      # Kubernetes, SeaweedFS, actionlint and Rust's sources come from conda-forge.
       - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
         with:
           init-shell: none
