@@ -18,20 +18,13 @@ PATH="$(bash tests/deploy/tools.sh):$TOOLS/seaweedfs/bin:$PATH"
 # Build the base image once, from the OS release on which the binaries were linked.
 suite="$(. /etc/os-release && echo "$VERSION_CODENAME")"
 clean="$TOOLS/machine-$suite"
-mkdir -p "$TOOLS" "$TARGET/tmp"
-if [ ! -d "$clean" ]; then
-  echo "test-deploy: making a clean $suite in $clean"
-  rm -rf "$clean.new"
-  debootstrap --variant=minbase --include=systemd-sysv,dbus,iproute2,openssh-server,sudo,ca-certificates "$suite" "$clean.new" >"$TARGET/tmp/debootstrap.log" || {
-    tail -n 5 "$TARGET/tmp/debootstrap.log" >&2
-    exit 1
-  }
-  # Allow SSH logins between the machines.
-  mkdir -p -m 700 "$clean.new/root/.ssh"
-  chroot "$clean.new" ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519
-  cp "$clean.new/root/.ssh/id_ed25519.pub" "$clean.new/root/.ssh/authorized_keys"
-  echo 'StrictHostKeyChecking accept-new' >"$clean.new/root/.ssh/config"
-  mv "$clean.new" "$clean"
+make_clean_debian "$suite" "$clean" systemd-sysv,dbus,iproute2,openssh-server,sudo,ca-certificates
+# Allow SSH logins between the machines.
+if [ ! -e "$clean/root/.ssh/config" ]; then
+  rm -rf "$clean/root/.ssh" && mkdir -m 700 "$clean/root/.ssh"
+  chroot "$clean" ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519
+  cp "$clean/root/.ssh/id_ed25519.pub" "$clean/root/.ssh/authorized_keys"
+  echo 'StrictHostKeyChecking accept-new' >"$clean/root/.ssh/config"
 fi
 
 dir="$(mktemp -d -p "$TARGET/tmp" deploy.XXXXXX)"

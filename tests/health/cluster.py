@@ -56,13 +56,14 @@ def enable_loopback():
 
 
 class Cluster(contextlib.ExitStack):
-    """Three voters at 127.0.NETWORK.ID. Leaving the `with` block kills every process."""
+    """Voters at 127.0.NETWORK.ID. Leaving the `with` block kills every process."""
 
-    def __init__(self, programs, directory, network=0):
+    def __init__(self, programs, directory, network=0, nodes=NODES):
         super().__init__()
         self.programs = programs
         self.directory = directory
         self.network = network
+        self.nodes = nodes
         self.processes = {}
 
     def host(self, node):
@@ -76,9 +77,9 @@ class Cluster(contextlib.ExitStack):
         self.callback(process.kill)
         return process
 
-    def launch(self, node, flags, fsync_library=None):
+    def launch(self, node, flags, fsync_library=None, node_command=None):
         host = self.host(node)
-        command = [self.programs / "meridian-node", *flags]
+        command = [*(node_command or [self.programs / "meridian-node"]), *flags]
         command += [f"--node-id={node}", f"--data-dir={self.directory}/{node}"]
         command += [f"--listen={host}:{CLIENT_PORT}", f"--peer-listen={host}:{PEER_PORT}"]
         command += [f"--metrics-listen={host}:{METRICS_PORT}"]
@@ -93,17 +94,17 @@ class Cluster(contextlib.ExitStack):
         shutil.rmtree(self.directory, ignore_errors=True)
         self.directory.mkdir(parents=True)
 
-        for node in NODES:
+        for node in self.nodes:
             self.launch(node, flags, fsync_library)
 
-        members = [f"--member={node}=local@{self.host(node)}:{PEER_PORT}" for node in NODES]
-        wait_for("the nodes listen", lambda: self.probe("/healthz") == [200] * len(NODES))
+        members = [f"--member={node}=local@{self.host(node)}:{PEER_PORT}" for node in self.nodes]
+        wait_for("the nodes listen", lambda: self.probe("/healthz") == [200] * len(self.nodes))
         wait_for("the cluster forms", lambda: self.run("cluster", "init", *members)[0] == 0)
         wait_for("the nodes are ready", self.is_ready)
 
     def run(self, *args, limit_s=PATIENCE_S):
         """Runs `meridian`. Returns its exit code and output. The code is None after `limit_s`."""
-        endpoints = ",".join(f"{self.host(node)}:{CLIENT_PORT}" for node in NODES)
+        endpoints = ",".join(f"{self.host(node)}:{CLIENT_PORT}" for node in self.nodes)
         command = [self.programs / "meridian", "--context=", "--endpoint", endpoints, *args]
         try:
             done = subprocess.run(
@@ -115,10 +116,10 @@ class Cluster(contextlib.ExitStack):
 
     def probe(self, path, port=METRICS_PORT):
         """Returns the HTTP status of a path on each node."""
-        return [fetch(self.host(node), port, path)[0] for node in NODES]
+        return [fetch(self.host(node), port, path)[0] for node in self.nodes]
 
     def is_ready(self):
-        return self.probe("/readyz") == [200] * len(NODES)
+        return self.probe("/readyz") == [200] * len(self.nodes)
 
     def call(self, node, method, request):
         return fetch(self.host(node), CLIENT_PORT, f"/livechat.v1.{method}", request)
@@ -137,7 +138,7 @@ class Cluster(contextlib.ExitStack):
     def list_by_role(self):
         """Returns the leader, and then the followers."""
         leader = wait_for("a node leads", lambda: int(self.read_status().get("leaderId", 0)))
-        return sorted(NODES, key=lambda node: node != leader)
+        return sorted(self.nodes, key=lambda node: node != leader)
 
     def hang_disk(self, node):
         (self.directory / f"{node}.fsync").write_text(str(10**9))

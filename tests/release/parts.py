@@ -44,6 +44,7 @@ NAMESPACES = (
     Need("cannot create network namespaces", "unshare --map-root-user --net true"),
 )
 ROOT_USER = Need("needs root", '[ "$(id -u)" = 0 ]')
+X86_64 = Need("needs an x86-64 machine", '[ "$(uname -m)" = x86_64 ]')
 DEBIAN = Need("needs Debian's package tools", "command -v dpkg-deb")
 # The commit of 0.1.0.
 FIRST_RELEASE = "a218201d"
@@ -345,6 +346,31 @@ def list_parts(is_smallest):
             """,
             (COMPILER, FIRST_RELEASE_SOURCES),
             minutes_max=90,
+        ),
+        Part(
+            "macos",
+            "both programs pass the type check for macOS",
+            "bash tests/platforms/check-macos.sh",
+            (COMPILER, need_tools("rust_src")),
+        ),
+        Part(
+            "arm",
+            "an emulated ARM node joins two x86-64 nodes by a snapshot, and keeps their state hash",
+            PROGRAMS
+            + f"""
+            bash tests/platforms/build-arm.sh
+            {PYTHON_IN_NAMESPACE} tests/platforms/mixed_cluster.py --chats {size(200, 20)} "$MERIDIAN_BIN" {OUTPUT}/arm/cluster \
+              -- qemu-aarch64-static -L /usr/aarch64-linux-gnu {OUTPUT}/arm/aarch64-unknown-linux-gnu/debug/meridian-node
+            """,
+            (X86_64, COMPILER, need_tools("arm rust_src"), *NAMESPACES),
+            minutes_max=120,
+        ),
+        Part(
+            "debian-13",
+            "an ordinary user follows the README on a bare Debian 13; CONDA=1 saves compiling RocksDB",
+            size("bash tests/platforms/debian.sh", PROGRAMS + 'bash tests/platforms/debian.sh "$MERIDIAN_BIN"'),
+            (ROOT_USER, DEBIAN, COMPILER, need_tools("debootstrap")),
+            minutes_max=240,
         ),
         Part(
             "fuzz",

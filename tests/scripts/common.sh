@@ -59,6 +59,23 @@ try_install_from_conda() { # DIRECTORY PACKAGE
   return 1
 }
 
+# Bootstraps a minimal Debian from this machine's mirror, once. Needs root.
+make_clean_debian() { # SUITE DIRECTORY PACKAGE,...
+  mkdir -p "$TOOLS" "$TARGET/tmp"
+  [ ! -d "$2" ] || return 0
+
+  echo "setup: making a clean $1 in $2" >&2
+  local mirror log="$TARGET/tmp/debootstrap.log"
+  # Without one, debootstrap takes its default.
+  mirror="$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)"
+  rm -rf "$2.new"
+  debootstrap --variant=minbase --include="$3" "$1" "$2.new" ${mirror:+"$mirror"} >"$log" || {
+    tail -n 5 "$log" >&2
+    exit 1
+  }
+  mv "$2.new" "$2"
+}
+
 # Installs clang if it can, because rocksdb-c++ is faster with it.
 install_clang() {
   has_command clang++ || try_install_packages clang || true

@@ -7,6 +7,11 @@ set -euo pipefail
 
 # Installs the system packages that the quick Rust tests use.
 install_system() {
+  [ "$(uname)" = Linux ] || {
+    echo "setup: the tests need Linux. CONTRIBUTING.md names those that run elsewhere." >&2
+    exit 1
+  }
+
   local packages=()
   # The docs' commands.
   has_command curl || packages+=(curl)
@@ -322,6 +327,28 @@ install_kubernetes() {
   has_command openssl || install_packages openssl
   install_from_conda kubernetes kubernetes=1.34.3
   install_from_conda etcd etcd=3.4.16
+}
+
+# Installs the tool that makes a bare Debian.
+install_debootstrap() {
+  has_command debootstrap || install_packages debootstrap
+}
+
+# Installs the compilers and the emulator for ARM.
+install_arm() {
+  local packages=()
+  has_command aarch64-linux-gnu-g++ || packages+=(g++-aarch64-linux-gnu)
+  has_command clang++ || packages+=(clang)
+  has_command qemu-aarch64-static || packages+=(qemu-user-static)
+
+  install_packages "${packages[@]}"
+}
+
+# Installs the sources of this toolchain's standard library.
+install_rust_src() {
+  local release
+  release="$(cd "$ROOT" && rustc --version | cut -d' ' -f2)"
+  install_from_conda "rust-src-$release" "rust-src=$release"
 }
 
 # Installs the linter for the forge's workflows.
