@@ -30,7 +30,8 @@ export function describePreview({ text: raw, agentId }, name = "") {
 /** Marks a text that a stranger may have written. @param {Api.Chat} chat @param {Api.MessagePreview} [preview] */
 export function renderDoubt(chat, preview) {
   return (
-    (chat.hasUnverifiedMessage || preview?.unverified) && renderInkLabel(t("unverified"), "shield-alert")
+    (chat.hasUnverifiedMessage || preview?.unverified) &&
+    renderInkLabel(t("unverified"), "shield-alert")
   );
 }
 

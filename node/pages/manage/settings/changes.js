@@ -169,10 +169,7 @@ function compareLists(before, after, path) {
 
   /** @param {Map<string, any>} entries */
   const listKeys = (entries) => [...entries.values()].map((entry) => entry.id ?? entry);
-  return [
-    ...differences,
-    { path, before: listKeys(old), after: listKeys(fresh), reordered: true },
-  ];
+  return [...differences, { path, before: listKeys(old), after: listKeys(fresh), reordered: true }];
 }
 
 /** Splits a path into its object and the way within it. @param {Step[]} path */
