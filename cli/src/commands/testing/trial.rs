@@ -155,7 +155,7 @@ pub async fn run(output: &Output, command: &TryCommand) -> Result<(), CliError> 
 
     let mut directory = TrialDirectory::open(command.data_dir.as_deref())?;
     if directory.is_new() {
-        directory.initialize(team::choose_region(file.as_ref())?)?;
+        directory.initialize(team::choose_region(file.as_ref(), command.empty)?)?;
     }
     directory.check_ports()?;
 

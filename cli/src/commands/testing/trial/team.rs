@@ -15,6 +15,8 @@ use crate::error::CliError;
 const EXAMPLE: &str = include_str!("team.yaml");
 const COLLEAGUES: &str = include_str!("colleagues.yaml");
 const EXAMPLE_REGION: &str = "dublin";
+/// The region of an empty trial. `meridian deploy` gives a single server the same one.
+const EMPTY_REGION: &str = "main";
 const EXAMPLE_SUPERVISOR: &str = "mei";
 /// Names for a file that has no workspace or no widget.
 const WORKSPACE_NAME: &str = "Support";
@@ -48,7 +50,11 @@ impl TeamFile {
 ///
 /// # Errors
 /// Fails if the file is not a valid configuration by itself.
-pub fn choose_region(file: Option<&TeamFile>) -> Result<String, CliError> {
+pub fn choose_region(file: Option<&TeamFile>, is_empty: bool) -> Result<String, CliError> {
+    if is_empty {
+        return Ok(EMPTY_REGION.to_owned());
+    }
+
     let Some(file) = file else {
         return Ok(EXAMPLE_REGION.to_owned());
     };

@@ -1,4 +1,4 @@
-//! The visitor's mailbox in `meridian try`. It stands in for a mail server.
+//! The mailbox of visitors and staff in `meridian try`. It stands in for a mail server.
 //!
 //! The node sends to it by SMTP. Its page shows the emails, and posts replies to the node.
 
