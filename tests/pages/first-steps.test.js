@@ -81,9 +81,13 @@ describe("an empty cluster", () => {
       for (const address of PEOPLE.match(/[\w.]+@[\w.]+/g)) assert.ok(mailbox.includes(address));
     });
     await desk.press("Escape");
+    // The name has the focus, even if the window is so low that the form scrolls.
+    const viewport = page.viewportSize();
+    await page.setViewportSize({ ...viewport, height: 600 });
     await desk.click("Add yourself");
-    await fill("Name", "Kim Berg");
+    await dialog.getByLabel("Name", { exact: true }).and(page.locator(":focus")).fill("Kim Berg");
     await desk.submit();
+    await page.setViewportSize(viewport);
     await desk.waitForText("5 of 8 done");
 
     await desk.click("Go to Widget");
@@ -120,7 +124,11 @@ describe("an empty cluster", () => {
     const newest = page.getByRole("listitem").filter({ hasText: /Kim Berg.*Spring sale!/s });
     await desk.click("Undo", newest);
     await desk.submit();
+    const creation = page.getByRole("listitem").filter({ hasText: /Widget.*New.*Sites/s });
+    assert.doesNotMatch(await creation.innerText(), /invitation/);
     await newcomer.page.reload();
     await (await Visitor.openWidget(newcomer.page)).waitForText(WELCOME);
+
+    assert.match(trial.run(["config", "show"]).stdout, /^regions:\n- id: main$/m);
   });
 });

@@ -89,6 +89,12 @@ export function openDraftForm(title, props) {
   openDialog(title, h(DraftForm, props));
 }
 
+/** The fields scroll in a low window. The dialog would then give the focus to their box. */
+function markFirstField() {
+  const first = document.querySelector("dialog .fields :is(input, select, textarea):enabled");
+  first?.toggleAttribute("autofocus", true);
+}
+
 function revealFirstError() {
   const error = document.querySelector("dialog .fields .error");
   const control = error?.parentElement?.querySelector("input, select, textarea, button");
@@ -106,6 +112,7 @@ function describeFailure({ code, message }) {
 function DraftForm({ renderFields, renderWarning, nameAction, submit, explain, removal }) {
   const renders = useSignal(0);
   const isBusy = useSignal(false);
+  useLayoutEffect(markFirstField, []);
   useLayoutEffect(revealFirstError, [errorCount]);
 
   /** @param {Event} event */

@@ -25,9 +25,12 @@ function listNewFields({ kind, id, after }) {
 
   const listed = /** @type {keyof typeof LISTS} */ (kind);
   const path = locateObject(listed, id);
-  const bare = { [LISTS[listed].key]: id, name: after.name };
+  const bare = { [LISTS[listed].key]: id, name: after.name, title: after.title };
+  // The node fills in the defaults of invitations, which mean nothing without one.
+  const unusedSection = after.invitations ? undefined : "invitations";
   return listChanges(writePath({}, path, bare), writePath({}, path, after))
     .filter((change) => findSection(change)?.describe?.(change))
+    .filter((change) => findSection(change)?.name !== unusedSection)
     .map((change) => ({ ...change, change: "CHANGE_KIND_ADDED" }));
 }
 
