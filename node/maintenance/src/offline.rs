@@ -20,6 +20,7 @@ use meridian_proto::log::v1 as log;
 use meridian_raft::RaftNode;
 use meridian_raft::backup::{RestoreError, SeedNode};
 use meridian_runtime::blocking::spawn_blocking;
+use meridian_runtime::scratch::find_scratch_dir;
 use meridian_storage::archive;
 use meridian_time::UtcTime;
 use meridian_tls::address::parse_address;
@@ -231,7 +232,7 @@ impl OfflineCommand {
 
     async fn run_command(self, env: Environment) -> Result<String, OfflineError> {
         let near = match &self {
-            Self::CheckData { .. } | Self::Verify { .. } => std::env::temp_dir(),
+            Self::CheckData { .. } | Self::Verify { .. } => find_scratch_dir(),
             Self::Recover {
                 accept_loss: false, ..
             } => return Err(OfflineError::LossNotAccepted),
@@ -239,7 +240,7 @@ impl OfflineCommand {
         };
         // The parent of a mounted data directory is often read-only.
         let temp_dir =
-            create_private_dir(near).or_else(|_| create_private_dir(std::env::temp_dir()))?;
+            create_private_dir(near).or_else(|_| create_private_dir(find_scratch_dir()))?;
         let scratch = temp_dir.path().to_owned();
 
         match self {

@@ -5,6 +5,7 @@ pub mod clock;
 pub mod inline_runner;
 pub mod log_throttle;
 pub mod open_files;
+pub mod scratch;
 
 use std::pin::Pin;
 

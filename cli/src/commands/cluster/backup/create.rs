@@ -16,6 +16,7 @@ use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::create_backup_request::AsOf;
 use meridian_proto::livechat::v1::create_backup_response::Part;
 use meridian_proto::time::{ToMillis as _, to_timestamp};
+use meridian_runtime::scratch::find_scratch_dir;
 use meridian_time::Millis;
 use serde::Serialize;
 use tokio::fs::File;
@@ -294,7 +295,7 @@ async fn receive_backup(
         head: api::BackupHead::default(),
         plan: api::BackupPlan::default(),
         parts: Vec::new(),
-        state: File::from_std(tempfile::tempfile()?),
+        state: File::from_std(tempfile::tempfile_in(find_scratch_dir())?),
     };
 
     let mut arrived = 0;

@@ -4,6 +4,7 @@ use std::io::{Read as _, Seek as _};
 use std::path::Path;
 
 use meridian_blob_store::BlobStore;
+use meridian_runtime::scratch::find_scratch_dir;
 
 use super::DeployCommand;
 use super::error::DeployError;
@@ -63,7 +64,7 @@ pub async fn copy_attachments(
     let store = BlobStore::new(Path::new(location));
     let store = store.map_err(|why| to_store_error("--attachments", &why))?;
 
-    let mut spool = tempfile::tempfile()?;
+    let mut spool = tempfile::tempfile_in(find_scratch_dir())?;
     let since = (since_ms / 1_000).to_string();
     let stdout = spool.try_clone()?.into();
     ssh.run_into(&PACK, &[LOCAL_ATTACHMENTS, &since], b"", stdout)
