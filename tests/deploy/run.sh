@@ -4,6 +4,7 @@
 # the binaries in MERIDIAN_BIN, or those from `make release`. Upgrades to those in
 # MERIDIAN_NEXT_BIN, which have tests/upgrade/next.patch, or else to the same ones. Needs root.
 # The scenarios are single, regions, manual and containers. By default all run.
+# SUITE names a newer Debian for the machines, such as trixie.
 set -euo pipefail
 . "$(dirname "$0")/../scripts/common.sh"
 cd "$ROOT"
@@ -16,7 +17,7 @@ bash tests/scripts/install-tools.sh machines podman namespaces pebble seaweedfs 
 PATH="$(bash tests/deploy/tools.sh):$TOOLS/seaweedfs/bin:$PATH"
 
 # Build the base image once, from the OS release on which the binaries were linked.
-suite="$(. /etc/os-release && echo "$VERSION_CODENAME")"
+suite="${SUITE:-$(. /etc/os-release && echo "$VERSION_CODENAME")}"
 clean="$TOOLS/machine-$suite"
 make_clean_debian "$suite" "$clean" systemd-sysv,dbus,iproute2,openssh-server,sudo,ca-certificates
 # Allow SSH logins between the machines.

@@ -360,7 +360,7 @@ def list_parts(is_smallest):
             + f"""
             bash tests/platforms/build-arm.sh
             {PYTHON_IN_NAMESPACE} tests/platforms/mixed_cluster.py --chats {size(200, 20)} "$MERIDIAN_BIN" {OUTPUT}/arm/cluster \
-              -- qemu-aarch64-static -L /usr/aarch64-linux-gnu {OUTPUT}/arm/aarch64-unknown-linux-gnu/debug/meridian-node
+              -- qemu-aarch64 -L /usr/aarch64-linux-gnu {OUTPUT}/arm/aarch64-unknown-linux-gnu/debug/meridian-node
             """,
             (X86_64, COMPILER, need_tools("arm rust_src"), *NAMESPACES),
             minutes_max=120,

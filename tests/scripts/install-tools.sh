@@ -339,7 +339,7 @@ install_arm() {
   local packages=()
   has_command aarch64-linux-gnu-g++ || packages+=(g++-aarch64-linux-gnu)
   has_command clang++ || packages+=(clang)
-  has_command qemu-aarch64-static || packages+=(qemu-user-static)
+  has_command qemu-aarch64 || packages+=(qemu-user)
 
   install_packages "${packages[@]}"
 }
