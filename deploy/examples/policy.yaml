@@ -1,4 +1,6 @@
-# Everything that a world file can say, at least once. docs/reference/settings.md tells what each field means, docs/guides/policy.md what comes of them together. An API key such as model-key needs the file model-key.urls, with the URL that may receive it.
+# Uses every setting at least once. docs/reference/settings.md describes each field, and
+# docs/guides/policy.md how they work together.
+# An API key such as model-key needs the file model-key.urls, with the URL that may receive it.
 workspace:
   name: Acme
   fallbacks: [{language: ca, accept: [es]}]
