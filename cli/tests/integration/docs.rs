@@ -61,8 +61,8 @@ const PAGES_TESTED_ELSEWHERE: &[(&str, &str, &str)] = &[
         "cli/tests/integration/docs/moving.rs",
     ),
 ];
-/// Marks commands that need Kubernetes. They are not run; the chart and its output are only
-/// validated against schemas.
+/// Marks commands that need Kubernetes. They are not run from the page; `make test-kubernetes`
+/// takes the same steps.
 const NOT_RUN: &str = "nowhere";
 /// Commands that other tests cover: command prefix and test.
 const COMMANDS_TESTED_ELSEWHERE: &[(&str, &str)] = &[

@@ -102,9 +102,10 @@ struct Release<'a> {
 impl Release<'_> {
     async fn check_upgrade(&mut self) -> Result<(), CliError> {
         let began = Instant::now();
-        while let Some(reason) = self.try_check().await? {
+        while let Some(why) = self.try_check().await? {
             if began.elapsed() > self.step_timeout {
-                return Err(PodsError::NotChecked(reason).into());
+                let secret = self.args.secret.clone();
+                return Err(PodsError::NotChecked { why, secret }.into());
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }

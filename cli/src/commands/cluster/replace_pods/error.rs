@@ -18,8 +18,8 @@ pub enum PodsError {
     Api { path: String, why: String },
     #[error(
         "the secret {name} must hold an operator's certificate: {why}. Issue one with `meridian \
-         certs client helm --role operator`, and run `kubectl create secret generic {name} \
-         --from-file=tls.crt=certs/helm.pem --from-file=tls.key=certs/helm.key \
+         certs client helm --role operator --days 365`, and run `kubectl create secret generic \
+         {name} --from-file=tls.crt=certs/helm.pem --from-file=tls.key=certs/helm.key \
          --from-file=ca.crt=certs/ca.pem` in the release's namespace. Then upgrade again"
     )]
     Secret { name: String, why: String },
@@ -43,8 +43,11 @@ pub enum PodsError {
          Run `meridian cluster upgrade --rules {rules}`, and then upgrade all releases at once"
     )]
     VotersElsewhere { rules: String },
-    #[error("the nodes could not be checked, so nothing was changed: {0}; see {RUNBOOK}")]
-    NotChecked(String),
+    #[error(
+        "the nodes could not be checked, so nothing was changed: {why}. Check that the \
+         certificate in the secret {secret} has not expired, and that this job may reach the pods"
+    )]
+    NotChecked { why: String, secret: String },
     #[error("{0}. Correct the values and upgrade again, or roll back; see {RUNBOOK}")]
     NotStarted(String),
     #[error("timed out: {0}. Upgrade again to continue, or roll back; see {RUNBOOK}")]
