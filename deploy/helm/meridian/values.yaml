@@ -3,9 +3,17 @@ cluster: meridian
 
 image:
   repository: meridian
-  # Defaults to the chart's appVersion.
+  # Defaults to the chart's appVersion. Give each build a tag of its own.
   tag: ""
   pullPolicy: IfNotPresent
+
+# Secrets for a private registry. Example: [{name: registry}]
+imagePullSecrets: []
+
+# Replaces "meridian" in the label app.kubernetes.io/name. Set it only at the first installation.
+nameOverride: ""
+# Replaces RELEASE in all names. Set it only at the first installation: it also names the volumes.
+fullnameOverride: ""
 
 # Each region is a StatefulSet. Its node IDs start at `first`; they must be unique and never reused.
 # For regions in other Kubernetes clusters, install the chart there instead.
@@ -44,6 +52,9 @@ ingress:
 # Extra environment variables from `meridian-node --help`.
 # Example: MERIDIAN_OTLP: https://collector:4317
 settings: {}
+
+# More variables, as in a container's `env`.
+extraEnv: []
 
 # Sources of secret environment variables, such as the credentials of an S3 store.
 # Example: [{secretRef: {name: meridian-s3}}]
@@ -86,3 +97,52 @@ network:
   peers: []
   # Networks of proxies that report each client's address, such as the ingress controller's pods.
   trustedProxies: []
+
+# The service RELEASE, which routes clients to any ready node.
+service:
+  type: ClusterIP
+  port: 7001
+  annotations: {}
+  loadBalancerSourceRanges: []
+
+# The nodes' service account, for a cloud's workload identity. Nodes never call the Kubernetes API.
+serviceAccount:
+  create: false
+  # Defaults to RELEASE with `create`, and otherwise to the namespace's default account.
+  name: ""
+  annotations: {}
+
+# Labels of all objects.
+commonLabels: {}
+# Labels and annotations of the nodes' pods.
+podLabels: {}
+podAnnotations: {}
+
+# Placement of all pods. A region's nodeSelector adds to this one.
+nodeSelector: {}
+tolerations: []
+affinity: {}
+priorityClassName: ""
+# If empty, the nodes prefer separate machines.
+topologySpreadConstraints: []
+
+# Changes to the security contexts, whose defaults meet the Pod Security level "restricted".
+podSecurityContext: {}
+securityContext: {}
+
+# Jobs that check each upgrade or rollback, and replace the pods (docs/operate/runbooks/upgrade.md).
+upgrade:
+  # If false, you replace the pods yourself.
+  enabled: true
+  # Secret with an operator's tls.crt, tls.key and ca.crt. Defaults to RELEASE-operator, which
+  # cert-manager creates if `certificates.issuer` is set.
+  secretName: ""
+  # Longest time for one step, such as pulling the image or restarting a pod.
+  stepTimeoutSeconds: 240
+  # Tag of the jobs' image. Defaults to `image.tag`, or to the chart's appVersion if that is 0.1.0.
+  imageTag: ""
+  # Annotations of the jobs' pods, for example to keep a service mesh out.
+  podAnnotations: {}
+  resources:
+    requests: {cpu: 50m, memory: 64Mi}
+    limits: {memory: 256Mi}

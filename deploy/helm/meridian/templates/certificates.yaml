@@ -1,3 +1,4 @@
+{{- $name := include "meridian.fullname" . -}}
 {{- if .Values.certificates.issuer }}
 {{- range $region := .Values.regions }}
 {{- range include "meridian.numbers" $region | trim | splitList " " }}
@@ -5,11 +6,11 @@
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
-  name: {{ $.Release.Name }}-node-{{ . }}
+  name: {{ $name }}-node-{{ . }}
   labels:
     {{- include "meridian.labels" $ | nindent 4 }}
 spec:
-  secretName: {{ $.Release.Name }}-node-{{ . }}
+  secretName: {{ $name }}-node-{{ . }}
   issuerRef:
     name: {{ $.Values.certificates.issuer | quote }}
     kind: {{ $.Values.certificates.issuerKind }}
@@ -21,8 +22,8 @@ spec:
     # The node's identity for its peers. It needs no DNS record.
     - node-{{ . }}.{{ $.Values.cluster }}.meridian
     # Names that clients connect to.
-    - {{ $.Release.Name }}
-    - {{ $.Release.Name }}.{{ $.Release.Namespace }}.svc
+    - {{ $name }}
+    - {{ $name }}.{{ $.Release.Namespace }}.svc
     - localhost
 {{- end }}
 {{- end }}

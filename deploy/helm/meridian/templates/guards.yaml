@@ -1,8 +1,9 @@
+{{- $name := include "meridian.fullname" . -}}
 # Allows only one pod eviction at a time, across all regions.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $name }}
   labels:
     {{- include "meridian.labels" . | nindent 4 }}
 spec:
@@ -14,7 +15,7 @@ spec:
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $name }}
   labels:
     {{- include "meridian.labels" . | nindent 4 }}
 spec:

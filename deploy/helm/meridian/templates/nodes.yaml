@@ -1,6 +1,15 @@
+{{- $name := include "meridian.fullname" . -}}
 {{- $owned := dict "MERIDIAN_NODE_ID" "regions" "MERIDIAN_REGION" "regions" "MERIDIAN_CLUSTER" "cluster" "MERIDIAN_ROUND_TRIP_MS" "roundTripMs" "MERIDIAN_PUBLIC_URL" "hosts.public" "MERIDIAN_NODE_URL" "hosts.node" "MERIDIAN_TRUSTED_PROXIES" "network.trustedProxies" }}
-{{- range $name, $value := $owned }}
-{{- if hasKey $.Values.settings $name }}{{ fail (printf "settings.%s: the chart sets this variable; use '%s'" $name $value) }}{{ end }}
+{{- range $variable, $value := $owned }}
+{{- if hasKey $.Values.settings $variable }}{{ fail (printf "settings.%s: the chart sets this variable; use '%s'" $variable $value) }}{{ end }}
+{{- range $.Values.extraEnv }}
+{{- if eq .name $variable }}{{ fail (printf "extraEnv: the chart sets %s; use '%s'" $variable $value) }}{{ end }}
+{{- end }}
+{{- end }}
+{{- range $label := keys (merge (dict) (.Values.commonLabels | default dict) (.Values.podLabels | default dict)) }}
+{{- if has $label (list "app.kubernetes.io/name" "app.kubernetes.io/instance" "app.kubernetes.io/version" "meridian/region") }}
+{{- fail (printf "commonLabels, podLabels: the chart sets %s; choose another label" $label) }}
+{{- end }}
 {{- end }}
 {{- $taken := dict }}
 {{- range $region := .Values.regions }}
@@ -13,17 +22,16 @@
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ $.Release.Name }}-{{ $region.name }}
+  name: {{ $name }}-{{ $region.name }}
   labels:
     {{- include "meridian.labels" $ | nindent 4 }}
 spec:
-  serviceName: {{ $.Release.Name }}-nodes
+  serviceName: {{ $name }}-nodes
   replicas: {{ int64 $region.nodes }}
   ordinals:
     start: {{ int64 $region.first }}
   podManagementPolicy: Parallel
-  # The order of restarts depends on the builds' rules, so the operator deletes the pods; see
-  # docs/operate/runbooks/upgrade.md.
+  # The order of restarts depends on the builds' rules, so the hooks in upgrade.yaml delete the pods.
   updateStrategy:
     type: OnDelete
   selector:
@@ -35,75 +43,52 @@ spec:
       labels:
         {{- include "meridian.labels" $ | nindent 8 }}
         meridian/region: {{ $region.name | quote }}
+        {{- with $.Values.podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+      {{- with $.Values.podAnnotations }}
+      annotations:
+        {{- include "meridian.annotations" . | nindent 8 }}
+      {{- end }}
     spec:
       automountServiceAccountToken: false
       # The node transfers leadership and agents before it stops.
       terminationGracePeriodSeconds: 60
-      securityContext:
-        runAsNonRoot: true
-        {{- if not $.Values.platformAssignsUser }}
-        runAsUser: 10001
-        runAsGroup: 10001
-        fsGroup: 10001
-        {{- end }}
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
-      {{- with $region.nodeSelector }}
+      {{- with include "meridian.serviceAccount" $ }}
+      serviceAccountName: {{ . | quote }}
+      {{- end }}
+      {{- include "meridian.pod" $ | nindent 6 }}
+      {{- with merge (dict) ($region.nodeSelector | default dict) ($.Values.nodeSelector | default dict) }}
       nodeSelector:
         {{- toYaml . | nindent 8 }}
       {{- end }}
+      {{- with $.Values.affinity }}
+      affinity:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
       topologySpreadConstraints:
+        {{- with $.Values.topologySpreadConstraints }}
+        {{- toYaml . | nindent 8 }}
+        {{- else }}
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels:
               {{- include "meridian.selector" $ | nindent 14 }}
+        {{- end }}
       containers:
         - name: node
-          image: "{{ $.Values.image.repository }}:{{ $.Values.image.tag | default $.Chart.AppVersion }}"
-          imagePullPolicy: {{ $.Values.image.pullPolicy }}
-          # Lets `kubectl describe pod` show why a node refuses to start.
-          terminationMessagePolicy: FallbackToLogsOnError
+          image: {{ include "meridian.image" $ | quote }}
+          {{- include "meridian.container" $ | nindent 10 }}
           env:
             - name: MERIDIAN_NODE_ID
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
-            - name: MERIDIAN_CLUSTER
-              value: {{ $.Values.cluster | quote }}
-            - name: MERIDIAN_REGION
-              value: {{ $region.name | quote }}
-            - name: MERIDIAN_ROUND_TRIP_MS
-              value: {{ $.Values.roundTripMs | quote }}
-            - name: MERIDIAN_CA
-              value: /certs/ca.pem
-            - name: MERIDIAN_CERT
-              value: /certs/node-$(MERIDIAN_NODE_ID).pem
-            - name: MERIDIAN_KEY
-              value: /certs/node-$(MERIDIAN_NODE_ID).key
-            {{- if $.Values.certificates.public }}
-            - name: MERIDIAN_LISTEN_CERT
-              value: /public/tls.crt
-            - name: MERIDIAN_LISTEN_KEY
-              value: /public/tls.key
-            {{- end }}
-            {{- with $.Values.hosts.public }}
-            - name: MERIDIAN_PUBLIC_URL
-              value: https://{{ . }}
-            {{- end }}
-            {{- with $.Values.hosts.node }}
-            - name: MERIDIAN_NODE_URL
-              value: https://{{ replace "{id}" "$(MERIDIAN_NODE_ID)" . }}
-            {{- end }}
-            {{- with $.Values.network.trustedProxies }}
-            - name: MERIDIAN_TRUSTED_PROXIES
-              value: {{ join "," . | quote }}
-            {{- end }}
-            {{- range $name, $value := $.Values.settings }}
-            - name: {{ $name }}
-              value: {{ include "meridian.text" $value }}
+            {{- include "meridian.env" (dict "root" $ "region" $region.name) | nindent 12 }}
+            {{- with $.Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
             {{- end }}
           {{- with $.Values.extraEnvFrom }}
           envFrom:
@@ -127,11 +112,6 @@ spec:
             httpGet: {path: /readyz, port: metrics, scheme: HTTPS}
             periodSeconds: 5
             timeoutSeconds: 5
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
           resources:
             {{- toYaml $.Values.resources | nindent 12 }}
           volumeMounts:
@@ -151,7 +131,7 @@ spec:
             sources:
               {{- range $i, $number := $numbers }}
               - secret:
-                  name: {{ $.Release.Name }}-node-{{ $number }}
+                  name: {{ $name }}-node-{{ $number }}
                   items:
                     - {key: tls.crt, path: node-{{ $number }}.pem}
                     - {key: tls.key, path: node-{{ $number }}.key}

@@ -1,21 +1,36 @@
+{{- $name := include "meridian.fullname" . -}}
+{{- $service := .Values.service | default dict -}}
 # Routes clients to any ready node.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $name }}
   labels:
     {{- include "meridian.labels" . | nindent 4 }}
+  {{- with $service.annotations }}
+  annotations:
+    {{- include "meridian.annotations" . | nindent 4 }}
+  {{- end }}
 spec:
+  type: {{ $service.type | default "ClusterIP" }}
+  {{- if has $service.type (list "LoadBalancer" "NodePort") }}
+  # Keeps each visitor's address, to which the limits apply.
+  externalTrafficPolicy: Local
+  {{- end }}
+  {{- with $service.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
   selector:
     {{- include "meridian.selector" . | nindent 4 }}
   ports:
-    - {name: https, port: 7001, targetPort: clients, appProtocol: https}
+    - {name: https, port: {{ int64 ($service.port | default 7001) }}, targetPort: clients, appProtocol: https}
 ---
 # Gives each node a DNS name for its peers, even before it is ready.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-nodes
+  name: {{ $name }}-nodes
   labels:
     {{- include "meridian.labels" . | nindent 4 }}
 spec:
@@ -34,7 +49,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $.Release.Name }}-node-{{ . }}
+  name: {{ $name }}-node-{{ . }}
   labels:
     {{- include "meridian.labels" $ | nindent 4 }}
 spec:
