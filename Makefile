@@ -80,7 +80,12 @@ test-failover: $(BUILT) ## time failovers in a browser; ROUNDS=10 FAULTS="killed
 	cd tests/pages && MERIDIAN_BIN=$(PROGRAMS) ROUNDS="$(ROUNDS)" FAULTS="$(FAULTS)" unshare --map-root-user --net \
 	node --test --test-reporter=spec outage/rounds.js
 
-test-kubernetes: ## install and upgrade the chart on a real API server
+test-kubernetes: test-chart $(BUILT) ## upgrade real pods of 0.1.0 with Helm, as root
+	@$(INSTALL) python
+	@MERIDIAN_BIN=$(PROGRAMS) bash tests/deploy/pods.sh
+
+# Installs and upgrades the chart on a real API server, without running its pods.
+test-chart:
 	@$(INSTALL) kubernetes
 	@bash tests/deploy/kubernetes.sh
 

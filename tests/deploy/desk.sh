@@ -14,9 +14,19 @@ export AWS_ACCESS_KEY_ID=operator AWS_SECRET_ACCESS_KEY=s3-secret AWS_ENDPOINT_U
 
 # Runs an action of tests/pages/tools/deploy-outside.js.
 outside() { # ACTION ARGUMENT...
-  local connection reply
+  call_outside 9000 "$@"
+}
+
+# Runs an action of tests/upgrade/in_regions.py.
+long_chat() { # ACTION
+  call_outside 9001 "$1"
+}
+
+call_outside() { # PORT ACTION ARGUMENT...
+  local connection reply port="$1"
+  shift
   echo "== outside: $1"
-  exec {connection}<>/dev/tcp/$INTERNET/9000
+  exec {connection}<>"/dev/tcp/$INTERNET/$port"
   echo "$*" >&"$connection"
   reply="$(cat <&"$connection")"
   exec {connection}>&-
@@ -329,6 +339,35 @@ test_runbooks() {
   assert_page_covered operate/runbooks/disaster
 }
 
+# Three regions go from the package of 0.1.0 to this one, during a chat.
+test_first_release() {
+  outside setDns eu.chat.example.com 10.0.0.1
+  outside setDns us.chat.example.com 10.0.0.2
+  outside setDns ap.chat.example.com 10.0.0.3
+  run_page start/quickstart Install
+  run_page start/quickstart "Three regions"
+
+  echo 'agents: [{id: bruno, name: Bruno, region: eu, queues: [support], capacity: 1,
+    languages: [{language: en, level: native}]}]' >bruno.yaml
+  meridian apply -f bruno.yaml --yes
+  long_chat start
+
+  cp /new/*.deb .
+  run_upgrade Prepare
+  has_other_rules || fail "the packages must have other rules"
+  assert_package "$old" 1 2 3
+  run_upgrade Upgrade
+  assert_package "$new" 1 2 3
+  long_chat pause
+  run_upgrade "Check the result"
+
+  # The new command line takes over the deployment, and can return to 0.1.0.
+  run_upgrade "Roll back"
+  assert_package "$old" 1 2 3
+  long_chat pause
+  long_chat check
+}
+
 # Three nodes without `meridian deploy`, the unit's sandbox, and the example settings.
 test_manual() {
   local figure example code
@@ -355,4 +394,4 @@ done
 ! type -P cc gcc clang rustc cargo || fail "the machines have a compiler"
 
 cp /old/*.deb .
-"test_$1"
+"test_${1/-/_}"

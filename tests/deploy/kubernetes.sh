@@ -1,16 +1,15 @@
 #!/usr/bin/env bash
 # Installs and upgrades the chart on a real API server, on loopback. Its controllers create the pods
-# under the Pod Security level "restricted". No kubelet runs them.
+# under the Pod Security level "restricted". No kubelet runs them, so any user can run this.
 set -euo pipefail
 . "$(dirname "$0")/../scripts/common.sh"
-PATH="$(bash "$ROOT/tests/deploy/tools.sh"):$TOOLS/kubernetes/bin:$TOOLS/etcd/bin:$PATH"
+. "$ROOT/tests/deploy/control-plane.sh"
 cd "$ROOT/deploy"
 
 main() {
   work="$(mktemp -d)"
   trap stop_servers EXIT
-  export KUBECONFIG="$work/kubeconfig"
-  start_servers
+  start_control_plane 127.0.0.1 statefulset,serviceaccount
 
   create_namespace defaults
   helm template meridian helm/meridian --namespace defaults |
@@ -22,60 +21,12 @@ main() {
   local release=(chat helm/meridian --namespace chat --values helm/five-regions.yaml)
   helm install "${release[@]}" --set ingress.enabled=false,hosts.node= >/dev/null
   wait_for_pods chat 5
-  helm upgrade "${release[@]}" >/dev/null
+  helm upgrade "${release[@]}" --no-hooks >/dev/null
   kubectl delete pods --namespace chat --all >/dev/null
   wait_for_pods chat 5
 
   check_ingress
   echo "kubernetes: the API server accepts the chart, and each host reaches its node"
-}
-
-fail() { # MESSAGE
-  echo "kubernetes: $1" >&2
-  tail -n 5 "$work"/*.log >&2
-  exit 1
-}
-
-# Repeats a command until it succeeds, for at most three minutes.
-wait_until() { # COMMAND...
-  local deadline=$((SECONDS + 180))
-  until "$@" &>/dev/null; do
-    [ $SECONDS -lt $deadline ] || fail "timed out waiting for: $*"
-    sleep 0.5
-  done
-}
-
-find_free_port() {
-  python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])'
-}
-
-start_servers() {
-  local store peers port token
-  store="http://127.0.0.1:$(find_free_port)"
-  peers="http://127.0.0.1:$(find_free_port)"
-  etcd --data-dir "$work/etcd" --listen-client-urls "$store" --advertise-client-urls "$store" \
-    --listen-peer-urls "$peers" &>"$work/etcd.log" &
-
-  port="$(find_free_port)"
-  token="$(openssl rand -hex 16)"
-  echo "$token,admin,admin,system:masters" >"$work/tokens.csv"
-  openssl genrsa -out "$work/accounts.key" 2048 2>/dev/null
-  kube-apiserver --etcd-servers "$store" --bind-address 127.0.0.1 --secure-port "$port" --cert-dir "$work" \
-    --advertise-address 127.0.0.1 --endpoint-reconciler-type none --service-cluster-ip-range 10.96.0.0/24 \
-    --token-auth-file "$work/tokens.csv" --authorization-mode RBAC --service-account-issuer test \
-    --service-account-key-file "$work/accounts.key" --service-account-signing-key-file "$work/accounts.key" \
-    &>"$work/apiserver.log" &
-
-  {
-    kubectl config set-cluster test --server "https://127.0.0.1:$port" --certificate-authority "$work/apiserver.crt"
-    kubectl config set-credentials admin --token "$token"
-    kubectl config set-context test --cluster test --user admin
-    kubectl config use-context test
-  } >/dev/null
-  wait_until kubectl get --raw /readyz
-
-  kube-controller-manager --kubeconfig "$KUBECONFIG" --controllers statefulset,serviceaccount \
-    --leader-elect=false --secure-port 0 &>"$work/controllers.log" &
 }
 
 stop_servers() {

@@ -27,6 +27,13 @@ ip link set lan up
 . tests/deploy/internet.sh
 start_internet
 
+old="$packages/old"
+if [ "$scenario" = first-release ]; then
+  old="$packages/released"
+  python3 -B -u tests/upgrade/in_regions.py "$INTERNET" \
+    "$dir/desk/root/root/.config/meridian/deployments/production/certs/operator.pem" &
+fi
+
 machine() { # NAME ADDRESS OPTION...
   local at="$dir/$1"
   mkdir -p "$at"/{changes,work,root} "$branch/$1"
@@ -35,6 +42,8 @@ machine() { # NAME ADDRESS OPTION...
   printf '[Match]\nName=host0\n[Network]\nAddress=%s/24\n' "$2" >"$at/root/etc/systemd/network/10-lan.network"
   echo "nameserver $INTERNET" >"$at/root/etc/resolv.conf"
   cat "$dir/trusted.pem" >>"$at/root/etc/ssl/certs/ca-certificates.crt"
+  cp -r "$packages/libraries/." "$at/root/usr/local/lib"
+  ldconfig -r "$at/root"
   ln -s /usr/lib/systemd/system/systemd-networkd.service "$at/root/etc/systemd/system/multi-user.target.wants/"
   echo "$BASHPID" >"$branch/$1/cgroup.procs"
   exec systemd-nspawn --quiet --register=no --keep-unit --resolv-conf=off --machine="$1" --directory="$at/root" --network-bridge=lan "${@:3}"
@@ -43,5 +52,5 @@ for n in 1 2 3 4; do
   machine "node$n" "10.0.0.$n" --boot </dev/null >"$dir/node$n.log" 2>&1 &
 done
 # The workstation only runs commands, so it does not need systemd.
-(machine desk 10.0.0.100 --as-pid2 --pipe --bind-ro="$PWD:/meridian" --bind-ro="$packages/old:/old" --bind-ro="$packages/new:/new" \
+(machine desk 10.0.0.100 --as-pid2 --pipe --bind-ro="$PWD:/meridian" --bind-ro="$old:/old" --bind-ro="$packages/new:/new" \
   bash /meridian/tests/deploy/desk.sh "$scenario" </dev/null)

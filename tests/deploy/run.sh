@@ -3,8 +3,9 @@
 # Runs the quick start and the runbooks verbatim, on clean machines with the Debian package. Uses
 # the binaries in MERIDIAN_BIN, or those from `make release`. Upgrades to those in
 # MERIDIAN_NEXT_BIN, which have tests/upgrade/next.patch, or else to the same ones. Needs root.
-# The scenarios are single, regions, manual and containers. By default all run.
 # SUITE names a newer Debian for the machines, such as trixie.
+# The scenarios are single, regions, manual and containers. By default all run. One more runs only
+# by name: first-release starts with the package of 0.1.0, from MERIDIAN_OLD_BIN or a new build.
 set -euo pipefail
 . "$(dirname "$0")/../scripts/common.sh"
 cd "$ROOT"
@@ -30,7 +31,29 @@ fi
 
 dir="$(mktemp -d -p "$TARGET/tmp" deploy.XXXXXX)"
 trap 'rm -rf --one-file-system "$dir"' EXIT
-mkdir -p "$dir/new/first" "$dir/old"
+mkdir -p "$dir"/{new/first,old,released,libraries,bin}
+
+# Development builds use a shared RocksDB, which no package provides. The machines get a copy.
+share_libraries() { # PROGRAMS
+  local libraries
+  libraries="$(ldd "$1/meridian-node" | awk '$3 ~ "^/" && $3 !~ "^(/usr)?/lib" { print $3 }')"
+  [ -n "$libraries" ] || return 0
+
+  xargs -d '\n' cp -L -t "$dir/libraries" <<<"$libraries"
+  printf '#!/bin/sh\nexec /usr/bin/dpkg-shlibdeps --ignore-missing-info "$@"\n' |
+    install /dev/stdin "$dir/bin/dpkg-shlibdeps"
+}
+PATH="$dir/bin:$PATH"
+share_libraries "${MERIDIAN_BIN:-$TARGET/release}"
+
+if [[ " $* " == *" first-release "* ]]; then
+  . tests/upgrade/first-release.sh
+  find_old_programs
+  share_libraries "$MERIDIAN_OLD_BIN"
+  git archive --prefix sources/ $FIRST_RELEASE | tar --extract --directory "$dir"
+  MERIDIAN_BIN="$MERIDIAN_OLD_BIN" bash "$dir/sources/deploy/deb/build.sh" "$dir/released"
+fi
+
 bash deploy/deb/build.sh "$dir/new/first"
 if [ -n "${MERIDIAN_NEXT_BIN:-}" ]; then
   MERIDIAN_BIN="$MERIDIAN_NEXT_BIN" bash deploy/deb/build.sh "$dir/new"

@@ -48,6 +48,7 @@ X86_64 = Need("needs an x86-64 machine", '[ "$(uname -m)" = x86_64 ]')
 DEBIAN = Need("needs Debian's package tools", "command -v dpkg-deb")
 # The commit of 0.1.0.
 FIRST_RELEASE = "a218201d"
+FIRST_RELEASE_FILES = Need("the clone lacks the commit of 0.1.0", f"git cat-file -e {FIRST_RELEASE}")
 FIRST_RELEASE_SOURCES = Need(
     "the clone lacks the commit of 0.1.0",
     f'[ -n "${{MERIDIAN_OLD_BIN:-}}" ] || git cat-file -e {FIRST_RELEASE}',
@@ -86,9 +87,9 @@ def list_parts(is_smallest):
             (need_tools("actionlint"),),
         ),
         Part(
-            "kubernetes",
+            "chart",
             "the chart installs and upgrades on a real API server",
-            "make test-kubernetes",
+            "make test-chart",
             (need_tools("kubernetes"),),
         ),
         Part(
@@ -190,158 +191,8 @@ def list_parts(is_smallest):
             "idle",
             "an idle cluster sends little more than 0.1.0; MERIDIAN_OLD_BIN saves building that",
             PROGRAMS
-            + f"""
-            if [ -z "${{MERIDIAN_OLD_BIN:-}}" ]; then
-              REVISION={FIRST_RELEASE} bash tests/upgrade/build.sh "${{BIN##*/}}" cargo build $CARGO_FLAGS --bin meridian --bin meridian-node
-              MERIDIAN_OLD_BIN={OUTPUT}/{FIRST_RELEASE}/"${{BIN##*/}}"
-            fi
-            {PYTHON_IN_NAMESPACE} tests/health/idle.py "$MERIDIAN_OLD_BIN" "$MERIDIAN_BIN" {OUTPUT}/idle --seconds {size(120, 60)}
-            """,
-            (COMPILER, FIRST_RELEASE_SOURCES, *NAMESPACES),
-            minutes_max=90,
-        ),
-        Part(
-            "cost",
-            "reports the CPU time of a message and a chat beside 0.1.0; MERIDIAN_OLD_BIN saves building that",
-            # Both nodes must have one profile. Prebuilt programs have the profile of the other parts.
-            f"""
-            profile="${{BIN##*/}}" flags="${{CARGO_FLAGS/--workspace}} --workspace --bin bench --bin meridian-node"
-            if [ -z "${{MERIDIAN_OLD_BIN:-}}" ] && {size("true", "false")}; then
-              profile=trial flags="--locked --profile trial --features jemalloc -p meridian-node -p meridian-cli -p meridian-bench"
-            fi
-            cargo build $flags
-            if [ -z "${{MERIDIAN_OLD_BIN:-}}" ]; then
-              REVISION={FIRST_RELEASE} bash tests/upgrade/build.sh "$profile" cargo build $flags
-              MERIDIAN_OLD_BIN={OUTPUT}/{FIRST_RELEASE}/"$profile"
-            fi
-            {OUTPUT}/"$profile"/bench --out {OUTPUT}/bench --only cost --before "$MERIDIAN_OLD_BIN/meridian-node" {size("--seconds 20", "--quick")}
-            """,
-            (COMPILER, FIRST_RELEASE_SOURCES),
-            minutes_max=180,
-        ),
-        Part(
-            "plan",
-            "a plan delays no chat, has honest ranges, and predicts a real smaller team",
-            PROGRAMS
-            + "cargo test ${CARGO_FLAGS/--workspace} --workspace --lib plan::truth_tests -- --ignored\n"
-            + f"python3 -B tests/plan/latency.py {OUTPUT}/plan/latency\n"
-            + f"python3 tests/plan/truth.py {OUTPUT}/plan"
-            + size("", " --seeds 1 --hours 1"),
-            (COMPILER,),
-        ),
-        Part(
-            "staffing",
-            "proposed shifts gain in 20 simulated organisations, in weeks that the proposal did not see",
-            size(
-                "cargo test --locked --profile trial -p meridian-planning --bench staffing",
-                "cargo test $CARGO_FLAGS --bench staffing -- 1 0 25",
-            ),
-            (COMPILER,),
-            minutes_max=180,
-        ),
-        Part(
-            "acme",
-            "nodes obtain and renew certificates from a real CA",
-            "make build && " + format_ignored_tests("integration", "tls::acme::"),
-            (*RUST_TESTS, need_tools("pebble")),
-        ),
-        Part(
-            "backup-s3",
-            "a real S3 server brings back a destroyed cluster",
-            "bash tests/scripts/with-s3.sh " + format_ignored_tests("integration", "files::disaster::"),
-            (*RUST_TESTS, need_tools("seaweedfs")),
-        ),
-        Part(
-            "books",
-            "the reports of a long day equal the test's own books",
-            f"BOOKS_CHATS={size(3000, 88)} " + format_ignored_tests("integration", "books::"),
-            RUST_TESTS,
-        ),
-        Part(
-            "flood",
-            "an honest chat goes on during all attacks, in bounded memory and disk",
-            f"FLOOD_SECONDS={size(300, 90)} " + format_ignored_tests("integration", "hostile::flood::"),
-            RUST_TESTS,
-        ),
-        Part(
-            "dead-bot",
-            "the benchmark of a dead bot still runs",
-            # Only the whole workspace includes the benchmarks.
-            "make build && cargo test ${CARGO_FLAGS/--workspace} --workspace --test smoke -- --ignored",
-            (COMPILER,),
-        ),
-        Part(
-            "million",
-            "the invariants hold after each of a million random commands",
-            size(
-                "PROPTEST_CASES=5000 cargo test --locked --profile ci --workspace --test random",
-                "PROPTEST_CASES=5 cargo test $CARGO_FLAGS --test random",
-            ),
-            (COMPILER,),
-            minutes_max=120,
-        ),
-        Part(
-            "sim",
-            "simulated clusters survive faults",
-            size('make sim SIM="--seeds 1000"', f"{DEV_SIM} --seeds 2"),
-            (COMPILER,),
-            minutes_max=120,
-            builds_release=not is_smallest,
-        ),
-        Part(
-            "mutants",
-            "the simulation catches each deliberate bug",
-            size(
-                'make sim SIM="--seed 1 --mutants 1000"',
-                f"{DEV_SIM} --seed 1 --mutants 10 --mutant Uncounted",
-            ),
-            (COMPILER,),
-            minutes_max=120,
-            builds_release=not is_smallest,
-        ),
-        Part(
-            "leaks",
-            "random sequences of staff, visitors and email leak no secret",
-            # With more threads, the test runner spins on the simulator's clock.
-            f"LEAK_SEEDS={size(2000, 16)} cargo test $CARGO_FLAGS --test leaks -- --test-threads=1",
-            (COMPILER,),
-        ),
-        Part(
-            "chaos",
-            "real nodes survive faults",
-            size(
-                'make chaos CHAOS="--rounds 50"',
-                'make build && cargo build $CARGO_FLAGS --bin chaos && "$BIN/chaos" --rounds 1',
-            ),
-            (*RUST_TESTS, *NAMESPACES),
-            minutes_max=180,
-            builds_release=not is_smallest,
-        ),
-        Part(
-            "upgrade",
-            "a chat goes on during upgrades; MERIDIAN_NEXT_BIN saves the second build",
-            PROGRAMS
-            + f"""
-            if [ -z "${{MERIDIAN_NEXT_BIN:-}}" ]; then
-              bash tests/upgrade/build.sh "${{BIN##*/}}" cargo build $CARGO_FLAGS --bin meridian --bin meridian-node
-              MERIDIAN_NEXT_BIN={OUTPUT}/next/"${{BIN##*/}}"
-            fi
-            export MERIDIAN_NEXT_BIN="$(realpath "$MERIDIAN_NEXT_BIN")" ROUNDS={size(5, 1)}
-            cd tests/pages
-            unshare --map-root-user --net node --test --test-reporter=spec outage/upgrades.js
-            """,
-            (*BROWSER, *NAMESPACES),
-            minutes_max=90,
-        ),
-        Part(
-            "first-release",
-            "three nodes of 0.1.0 move to this build; MERIDIAN_OLD_BIN saves building 0.1.0",
-            PROGRAMS
-            + f"""
-            if [ -z "${{MERIDIAN_OLD_BIN:-}}" ]; then
-              REVISION={FIRST_RELEASE} bash tests/upgrade/build.sh debug cargo build --locked --bin meridian --bin meridian-node
-              MERIDIAN_OLD_BIN={OUTPUT}/{FIRST_RELEASE}/debug
-            fi
+            + """
+            . tests/scripts/common.sh && . tests/upgrade/first-release.sh && find_old_programs
             python3 tests/upgrade/from_release.py "$MERIDIAN_OLD_BIN" "$MERIDIAN_BIN"
             """,
             (COMPILER, FIRST_RELEASE_SOURCES),
@@ -371,6 +222,28 @@ def list_parts(is_smallest):
             size("bash tests/platforms/debian.sh", PROGRAMS + 'bash tests/platforms/debian.sh "$MERIDIAN_BIN"'),
             (ROOT_USER, DEBIAN, COMPILER, need_tools("debootstrap")),
             minutes_max=240,
+        ),
+        Part(
+            "kubernetes",
+            "real pods of 0.1.0 move to this build by `helm upgrade`, during a chat",
+            "make test-kubernetes",
+            (
+                ROOT_USER,
+                DEBIAN,
+                Need("cannot run a kubelet; `make test-kubernetes` says why", "bash tests/deploy/kubelet.sh --check"),
+                COMPILER,
+                FIRST_RELEASE_FILES,
+                need_tools("kubernetes kubelet podman"),
+            ),
+            minutes_max=120,
+        ),
+        Part(
+            "first-package",
+            "three regions move from the Debian package of 0.1.0 to this one, during a chat",
+            "make test-deploy DEPLOY=first-release",
+            (ROOT_USER, DEBIAN, *BROWSER, FIRST_RELEASE_FILES, need_tools("machines podman pebble seaweedfs")),
+            minutes_max=180,
+            builds_release=ships_own_build,
         ),
         Part(
             "fuzz",

@@ -351,6 +351,19 @@ install_rust_src() {
   install_from_conda "rust-src-$release" "rust-src=$release"
 }
 
+# Installs what a kubelet needs to run pods.
+install_kubelet() {
+  local packages=()
+  has_command containerd || packages+=(containerd)
+  has_command runc || packages+=(runc)
+  has_command ip || packages+=(iproute2)
+  has_command iptables || packages+=(iptables)
+  [ -x /usr/lib/cni/bridge ] || packages+=(containernetworking-plugins)
+
+  install_packages "${packages[@]}"
+  install_from_conda coredns coredns=1.8.4
+}
+
 # Installs the linter for the forge's workflows.
 install_actionlint() {
   install_from_conda actionlint actionlint=1.7.12

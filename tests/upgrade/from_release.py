@@ -9,6 +9,7 @@ API, which both builds share.
 import http.client
 import json
 import socket
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -70,7 +71,40 @@ def find_free_ports(count):
     return ports
 
 
-class Node:
+class JsonClient:
+    """Calls the JSON API over the connections that a subclass makes with `connect`."""
+
+    def post(self, method, body):
+        connection = self.connect()
+        headers = {"content-type": "application/json"}
+        connection.request("POST", f"/livechat.v1.{method}", json.dumps(body), headers)
+        response = connection.getresponse()
+        assert response.status == 200, f"{method}: {response.read().decode()}"
+        return response
+
+    def call(self, method, body):
+        return json.load(self.post(method, body))
+
+
+class TlsEndpoint(JsonClient):
+    """A node or a service, for a client whose key and ca.pem are next to its certificate."""
+
+    def __init__(self, address, certificate, number):
+        self.address = address
+        self.number = number
+        self.tls = ssl.create_default_context(cafile=certificate.with_name("ca.pem"))
+        self.tls.check_hostname = False
+        self.tls.load_cert_chain(certificate, certificate.with_suffix(".key"))
+
+    def connect(self):
+        # The address of a deleted pod is silent, which must not count as the cluster's pause.
+        connection = http.client.HTTPSConnection(*self.address, timeout=2, context=self.tls)
+        connection.connect()
+        connection.sock.settimeout(30)
+        return connection
+
+
+class Node(JsonClient):
     def __init__(self, number, directory, port, peer_port):
         self.number = number
         self.data = directory / f"data-{number}"
@@ -95,16 +129,8 @@ class Node:
             self.process.kill()
             self.process.wait()
 
-    def post(self, method, body):
-        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=30)
-        headers = {"content-type": "application/json"}
-        connection.request("POST", f"/livechat.v1.{method}", json.dumps(body), headers)
-        response = connection.getresponse()
-        assert response.status == 200, f"{method}: {response.read().decode()}"
-        return response
-
-    def call(self, method, body):
-        return json.load(self.post(method, body))
+    def connect(self):
+        return http.client.HTTPConnection("127.0.0.1", self.port, timeout=30)
 
 
 def run_cli(programs, nodes, *words):
@@ -120,6 +146,7 @@ class Chat:
         self.epoch = None
         self.offer = None
         self.sent = []
+        self.pause_seconds = 0
         self.is_talking = True
         threading.Thread(target=self.hold_session, daemon=True).start()
 
@@ -160,7 +187,9 @@ class Chat:
                 body["staff"] = {"agentId": "bruno", "epoch": self.epoch}
             return self.node.call("ConversationService/SendMessages", {**body, "messages": [{"text": text}]})
 
+        began = time.monotonic()
         eventually(f"'{text}' is sent", attempt)
+        self.pause_seconds = max(self.pause_seconds, time.monotonic() - began)
         self.sent.append(text)
 
     def talk(self):
@@ -173,6 +202,13 @@ class Chat:
     def wait_exchange(self):
         goal = len(self.sent) + 4
         eventually("messages flow", lambda: len(self.sent) >= goal)
+
+    def take_pause(self):
+        """Returns the longest time that a message took since the last call, as text."""
+        self.wait_exchange()
+        seconds = self.pause_seconds
+        self.pause_seconds = 0
+        return f"{seconds:.1f} s"
 
     def list_stored(self, node):
         texts = []
