@@ -128,6 +128,13 @@ def find_broken_links():
     return findings
 
 
+def find_unused_pictures():
+    """Finds files of docs/images that no Markdown page shows."""
+    shown = run_git("grep", "-ohE", r"images/[a-z0-9.-]+\)", "--", "*.md").decode()
+    pictures = (ROOT / "docs/images").iterdir()
+    return [path.name for path in pictures if f"images/{path.name})" not in shown]
+
+
 def find_unknown_targets():
     """Finds commands such as `make test` whose target the Makefile lacks."""
     targets = re.findall(r"^([a-z][a-z0-9-]*):", (ROOT / "Makefile").read_text(), re.M)
@@ -164,6 +171,7 @@ def measure(sources):
     ]
     counted = [
         ("broken links in Markdown", 0, find_broken_links()),
+        ("pictures that no page shows", 0, find_unused_pictures()),
         ("mentions of make targets that do not exist", 0, find_unknown_targets()),
         ("actions that are not pinned by hash", 0, find_unpinned_actions()),
         ("comment lines over 100 columns", 0, wide),

@@ -3,9 +3,10 @@ import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { eventually } from "./wait.js";
 
-/** An agent that works through the API. Its session lasts until the cluster stops. */
+/** An agent that works through the API. Its session lasts until it signs off or the cluster stops. */
 export class ScriptedAgent {
   #offers = [];
+  #isWorking = true;
 
   static async signOn(cluster, agentId) {
     const agent = Object.assign(new ScriptedAgent(), { cluster, staff: { agentId } });
@@ -15,8 +16,13 @@ export class ScriptedAgent {
     return agent;
   }
 
+  signOff() {
+    this.#isWorking = false;
+    return this.act({ signOff: {} });
+  }
+
   async #keepSession() {
-    for (; this.cluster.nodes.length; await sleep(200)) {
+    for (; this.#isWorking && this.cluster.nodes.length; await sleep(200)) {
       const hello = {
         agentId: this.staff.agentId,
         resumeEpoch: this.staff.epoch,

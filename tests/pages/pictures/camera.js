@@ -1,4 +1,4 @@
-// Writes the pictures of docs/images. `make pictures` runs each NAME.scene.js here.
+// Writes the pictures of docs/images. `make pictures` runs each NAME.scene.js of this folder.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
@@ -9,16 +9,53 @@ const IMAGES = new URL("../../../docs/images/", import.meta.url);
 /** The options of `openPage` for a laptop with a sharp screen. */
 export const LAPTOP = { viewport: { width: 1366, height: 768 }, deviceScaleFactor: 1.5 };
 
-/** Saves a PNG as docs/images/NAME.png. A palette makes it about a third of the size. */
+/** Saves a PNG as docs/images/NAME.png, with a palette to keep it small. */
 export function savePicture(name, png) {
-  const small = execFileSync("pngquant", ["--nofs", "--strip", "--speed=1", "-"], { input: png });
-  writeFileSync(new URL(`${name}.png`, IMAGES), small);
+  // Compressing takes seconds, and would disconnect the pages if it ran during the scene.
+  process.once("exit", () => {
+    const small = execFileSync("pngquant", ["--nofs", "--strip", "--speed=1", "-"], { input: png });
+    writeFileSync(new URL(`${name}.png`, IMAGES), small);
+  });
 }
 
-/** Saves the picture of a page, and fails if text overlaps or is cut off. Playwright gets `options`. */
+/** Saves and returns the picture of a page. Fails on a warning bar, or on text that is cut off. */
 export async function takePicture(page, name, options) {
   await page.mouse.move(0, 0);
-  await page.evaluate(() => (document.activeElement?.blur(), document.fonts.ready));
-  savePicture(name, await page.screenshot(options));
+  await page.evaluate(async () => {
+    document.activeElement?.blur();
+    const toast = document.querySelector(".toast p");
+    for (const animation of toast?.getAnimations() ?? []) animation.finish();
+    await document.fonts.ready;
+  });
+  const png = await page.screenshot(options);
   assert.deepEqual(await page.evaluate(findLayoutFaults), [], name);
+  assert.deepEqual(await page.locator(".notices > *").allTextContents(), [], name);
+  savePicture(name, png);
+  return png;
+}
+
+/** Returns the picture of a visitor's panel. Fails if text overlaps or is cut off. */
+export async function capturePanel({ page, frame }) {
+  await page.mouse.move(0, 0);
+  await frame.evaluate(() => document.activeElement?.blur());
+  assert.deepEqual(await frame.evaluate(findLayoutFaults), []);
+  return page.screenshot({ clip: await page.locator("meridian-chat iframe").boundingBox() });
+}
+
+/** Saves rows of PNGs as one picture. Each row fills the width, and its parts have one height. */
+export async function saveSheet(browser, name, width, rows) {
+  function drawPart(png) {
+    const ratio = png.readUInt32BE(16) / png.readUInt32BE(20);
+    const source = `data:image/png;base64,${png.toString("base64")}`;
+    return `<img style="flex: ${ratio * 100} 0 0" src="${source}">`;
+  }
+
+  const page = await browser.newPage({ ...LAPTOP, viewport: { width, height: 1 } });
+  await page.setContent(`<style>
+      body { display: flex; flex-direction: column; gap: 16px; margin: 0 }
+      div { display: flex; align-items: start; gap: 16px }
+      img { width: 0; border-radius: 17px; outline: 1px solid #c9c6be; outline-offset: -1px }
+    </style>${rows.map((row) => `<div>${row.map(drawPart).join("")}</div>`).join("")}`);
+  savePicture(name, await page.screenshot({ fullPage: true, omitBackground: true }));
+  await page.close();
 }

@@ -28,7 +28,7 @@ describe("the example team", () => {
   });
 
   it("people", async (test) => {
-    const desk = await openDesk(test, trial, "operator", 640);
+    const desk = await openDesk(test, trial, "operator", 600);
     await desk.goTo("People");
     await desk.page.getByRole("row", { name: "Yuki Mori" }).waitFor();
     await takePicture(desk.page, "people");
@@ -50,7 +50,7 @@ describe("the example team", () => {
   });
 
   it("staffing", async (test) => {
-    const desk = await openDesk(test, trial, "supervisor");
+    const desk = await openDesk(test, trial, "supervisor", 800);
     await desk.goTo("Staffing");
     await desk.page.getByLabel("Share of chats").fill("82");
     await desk.click("Calculate");
