@@ -5,7 +5,7 @@ set -euo pipefail
 . "$(dirname "$0")/../scripts/common.sh"
 cd "$ROOT"
 
-sysroot="$(bash tests/platforms/rust-std.sh aarch64-unknown-linux-gnu)"
+sysroot="$(bash tests/platforms/rust-std.sh aarch64-unknown-linux-gnu build)"
 
 # These replace the prebuilt RocksDB and its library path, which are for this machine.
 export ROCKSDB_COMPILE=1 RUSTFLAGS="--sysroot=$sysroot"

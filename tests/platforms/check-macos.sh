@@ -5,7 +5,7 @@ set -euo pipefail
 . "$(dirname "$0")/../scripts/common.sh"
 cd "$ROOT"
 
-sysroot="$(bash tests/platforms/rust-std.sh aarch64-apple-darwin)"
+sysroot="$(bash tests/platforms/rust-std.sh aarch64-apple-darwin check)"
 
 export RUSTFLAGS="--sysroot=$sysroot"
 export {CC,CXX,AR}_aarch64_apple_darwin="$ROOT/tests/platforms/no-compiler"

@@ -36,6 +36,8 @@ measure() { # NAME COMMAND...
 # Starts a trial, opens the first page that it names, and presses Ctrl-C.
 run_trial() { # COMMAND...
   local output="$HOME/trial.log" trial
+  : >"$output"
+
   # With job control, the trial gets a process group of its own, as in a terminal.
   set -m
   "$@" >"$output" 2>&1 &
