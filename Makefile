@@ -192,6 +192,7 @@ lint-quick: setup style schema pages
 	@bash tests/scripts/pure.sh
 	@bash tests/scripts/deny.sh --advisories-optional
 	python3 -B -m unittest discover -s tests/release
+	python3 -B -m unittest discover -s tests/soak
 
 # Checks the format of the Rust sources, and the rules of CONTRIBUTING.md.
 style:

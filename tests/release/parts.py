@@ -62,6 +62,11 @@ PROGRAMS = """
     export MERIDIAN_BIN="$(realpath "${MERIDIAN_BIN:-$BIN}")"
     PATH="$MERIDIAN_BIN:$PATH"
 """
+# Builds the programs as a release ships them, unless MERIDIAN_BIN has them.
+SHIPPED_PROGRAMS = """
+    [ -n "${MERIDIAN_BIN:-}" ] || make release
+    export MERIDIAN_BIN="$(realpath "${MERIDIAN_BIN:-${CARGO_TARGET_DIR:-$PWD/target}/release}")"
+"""
 PYTHON_IN_NAMESPACE = "unshare --map-root-user --net python3 -B"
 DEV_SIM = 'cargo build $CARGO_FLAGS --bin sim && "$BIN/sim"'
 
@@ -190,6 +195,163 @@ def list_parts(is_smallest):
         Part(
             "idle",
             "an idle cluster sends little more than 0.1.0; MERIDIAN_OLD_BIN saves building that",
+            PROGRAMS
+            + f"""
+            if [ -z "${{MERIDIAN_OLD_BIN:-}}" ]; then
+              REVISION={FIRST_RELEASE} bash tests/upgrade/build.sh "${{BIN##*/}}" cargo build $CARGO_FLAGS --bin meridian --bin meridian-node
+              MERIDIAN_OLD_BIN={OUTPUT}/{FIRST_RELEASE}/"${{BIN##*/}}"
+            fi
+            {PYTHON_IN_NAMESPACE} tests/health/idle.py "$MERIDIAN_OLD_BIN" "$MERIDIAN_BIN" {OUTPUT}/idle --seconds {size(120, 60)}
+            """,
+            (COMPILER, FIRST_RELEASE_SOURCES, *NAMESPACES),
+            minutes_max=90,
+        ),
+        Part(
+            "cost",
+            "reports the CPU time of a message and a chat beside 0.1.0; MERIDIAN_OLD_BIN saves building that",
+            # Both nodes must have one profile. Prebuilt programs have the profile of the other parts.
+            f"""
+            profile="${{BIN##*/}}" flags="${{CARGO_FLAGS/--workspace}} --workspace --bin bench --bin meridian-node"
+            if [ -z "${{MERIDIAN_OLD_BIN:-}}" ] && {size("true", "false")}; then
+              profile=trial flags="--locked --profile trial --features jemalloc -p meridian-node -p meridian-cli -p meridian-bench"
+            fi
+            cargo build $flags
+            if [ -z "${{MERIDIAN_OLD_BIN:-}}" ]; then
+              REVISION={FIRST_RELEASE} bash tests/upgrade/build.sh "$profile" cargo build $flags
+              MERIDIAN_OLD_BIN={OUTPUT}/{FIRST_RELEASE}/"$profile"
+            fi
+            {OUTPUT}/"$profile"/bench --out {OUTPUT}/bench --only cost --before "$MERIDIAN_OLD_BIN/meridian-node" {size("--seconds 20", "--quick")}
+            """,
+            (COMPILER, FIRST_RELEASE_SOURCES),
+            minutes_max=180,
+        ),
+        Part(
+            "soak",
+            "memory, descriptors and tasks stay level through 60 days in an hour, and nothing is lost",
+            size(SHIPPED_PROGRAMS, PROGRAMS)
+            + f'{PYTHON_IN_NAMESPACE} tests/soak/run.py "$MERIDIAN_BIN" {OUTPUT}/soak'
+            + size("", " --minutes 4 --visits 14"),
+            (*RUST_TESTS, *NAMESPACES),
+            minutes_max=180,
+            builds_release=ships_own_build and not is_smallest,
+        ),
+        Part(
+            "plan",
+            "a plan delays no chat, has honest ranges, and predicts a real smaller team",
+            PROGRAMS
+            + "cargo test ${CARGO_FLAGS/--workspace} --workspace --lib plan::truth_tests -- --ignored\n"
+            + f"python3 -B tests/plan/latency.py {OUTPUT}/plan/latency\n"
+            + f"python3 tests/plan/truth.py {OUTPUT}/plan"
+            + size("", " --seeds 1 --hours 1"),
+            (COMPILER,),
+        ),
+        Part(
+            "staffing",
+            "proposed shifts gain in 20 simulated organisations, in weeks that the proposal did not see",
+            size(
+                "cargo test --locked --profile trial -p meridian-planning --bench staffing",
+                "cargo test $CARGO_FLAGS --bench staffing -- 1 0 25",
+            ),
+            (COMPILER,),
+            minutes_max=180,
+        ),
+        Part(
+            "acme",
+            "nodes obtain and renew certificates from a real CA",
+            "make build && " + format_ignored_tests("integration", "tls::acme::"),
+            (*RUST_TESTS, need_tools("pebble")),
+        ),
+        Part(
+            "backup-s3",
+            "a real S3 server brings back a destroyed cluster",
+            "bash tests/scripts/with-s3.sh " + format_ignored_tests("integration", "files::disaster::"),
+            (*RUST_TESTS, need_tools("seaweedfs")),
+        ),
+        Part(
+            "books",
+            "the reports of a long day equal the test's own books",
+            f"BOOKS_CHATS={size(3000, 88)} " + format_ignored_tests("integration", "books::"),
+            RUST_TESTS,
+        ),
+        Part(
+            "flood",
+            "an honest chat goes on during all attacks, in bounded memory and disk",
+            f"FLOOD_SECONDS={size(300, 90)} " + format_ignored_tests("integration", "hostile::flood::"),
+            RUST_TESTS,
+        ),
+        Part(
+            "dead-bot",
+            "the benchmark of a dead bot still runs",
+            # Only the whole workspace includes the benchmarks.
+            "make build && cargo test ${CARGO_FLAGS/--workspace} --workspace --test smoke -- --ignored",
+            (COMPILER,),
+        ),
+        Part(
+            "million",
+            "the invariants hold after each of a million random commands",
+            size(
+                "PROPTEST_CASES=5000 cargo test --locked --profile ci --workspace --test random",
+                "PROPTEST_CASES=5 cargo test $CARGO_FLAGS --test random",
+            ),
+            (COMPILER,),
+            minutes_max=120,
+        ),
+        Part(
+            "sim",
+            "simulated clusters survive faults",
+            size('make sim SIM="--seeds 1000"', f"{DEV_SIM} --seeds 2"),
+            (COMPILER,),
+            minutes_max=120,
+            builds_release=not is_smallest,
+        ),
+        Part(
+            "mutants",
+            "the simulation catches each deliberate bug",
+            size(
+                'make sim SIM="--seed 1 --mutants 1000"',
+                f"{DEV_SIM} --seed 1 --mutants 10 --mutant Uncounted",
+            ),
+            (COMPILER,),
+            minutes_max=120,
+            builds_release=not is_smallest,
+        ),
+        Part(
+            "leaks",
+            "random sequences of staff, visitors and email leak no secret",
+            # With more threads, the test runner spins on the simulator's clock.
+            f"LEAK_SEEDS={size(2000, 16)} cargo test $CARGO_FLAGS --test leaks -- --test-threads=1",
+            (COMPILER,),
+        ),
+        Part(
+            "chaos",
+            "real nodes survive faults",
+            size(
+                'make chaos CHAOS="--rounds 50"',
+                'make build && cargo build $CARGO_FLAGS --bin chaos && "$BIN/chaos" --rounds 1',
+            ),
+            (*RUST_TESTS, *NAMESPACES),
+            minutes_max=180,
+            builds_release=not is_smallest,
+        ),
+        Part(
+            "upgrade",
+            "a chat goes on during upgrades; MERIDIAN_NEXT_BIN saves the second build",
+            PROGRAMS
+            + f"""
+            if [ -z "${{MERIDIAN_NEXT_BIN:-}}" ]; then
+              bash tests/upgrade/build.sh "${{BIN##*/}}" cargo build $CARGO_FLAGS --bin meridian --bin meridian-node
+              MERIDIAN_NEXT_BIN={OUTPUT}/next/"${{BIN##*/}}"
+            fi
+            export MERIDIAN_NEXT_BIN="$(realpath "$MERIDIAN_NEXT_BIN")" ROUNDS={size(5, 1)}
+            cd tests/pages
+            unshare --map-root-user --net node --test --test-reporter=spec outage/upgrades.js
+            """,
+            (*BROWSER, *NAMESPACES),
+            minutes_max=90,
+        ),
+        Part(
+            "first-release",
+            "three nodes of 0.1.0 move to this build; MERIDIAN_OLD_BIN saves building 0.1.0",
             PROGRAMS
             + """
             . tests/scripts/common.sh && . tests/upgrade/first-release.sh && find_old_programs
