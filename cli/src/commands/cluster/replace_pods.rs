@@ -152,6 +152,11 @@ impl Release<'_> {
                 UpgradeStep::Fail(reason) => return Err(PodsError::NotStarted(reason).into()),
                 UpgradeStep::Wait(reason) => Some(reason),
                 UpgradeStep::CloseLog { rules } => self.commit_barrier(&nodes, &rules).await,
+                UpgradeStep::Switch(ids) => {
+                    self.switch_nodes(&nodes, &ids).await?;
+                    step_began = Instant::now();
+                    None
+                }
                 UpgradeStep::Replace(ids) => {
                     self.replace_nodes(&nodes, &ids).await?;
                     step_began = Instant::now();
@@ -188,10 +193,9 @@ impl Release<'_> {
         Some(format!("the barrier is not committed: {error}"))
     }
 
-    async fn replace_nodes(&self, nodes: &[NodeState], ids: &[u64]) -> Result<(), CliError> {
+    async fn switch_nodes(&self, nodes: &[NodeState], ids: &[u64]) -> Result<(), CliError> {
         // Data may have been stored between the first check and the barrier.
-        let is_closed = find_newest_status(nodes).is_some_and(|s| !s.next_rules.is_empty());
-        if is_closed && let Err(error) = self.check_data(nodes).await {
+        if let Err(error) = self.check_data(nodes).await {
             // The failed check may have outlasted the pod that committed the barrier.
             let nodes = self.observe_nodes().await?;
             if reopen_log(&self.connect_newest(&nodes)?).await.is_err() {
@@ -200,6 +204,16 @@ impl Release<'_> {
             return Err(error.into());
         }
 
+        let image = self.args.image.as_str();
+        for node in nodes.iter().filter(|node| ids.contains(&node.name.node_id)) {
+            let note = format!("{}: restarting on {image}", node.name);
+            self.output.print_note(&note);
+            self.kubernetes.switch_image(&node.name, image).await?;
+        }
+        Ok(())
+    }
+
+    async fn replace_nodes(&self, nodes: &[NodeState], ids: &[u64]) -> Result<(), CliError> {
         for node in nodes.iter().filter(|node| ids.contains(&node.name.node_id)) {
             if let Some(pod) = &node.pod {
                 self.output.print_note(&format!("{}: replacing", node.name));
@@ -214,7 +228,7 @@ impl Release<'_> {
         let image = self.args.image.as_str();
         let checks = nodes.iter().filter_map(|node| {
             let pod = node.pod.as_ref()?;
-            let is_needed = node.status.is_ok() && pod.image != image;
+            let is_needed = node.status.is_ok() && !node.has_image;
             is_needed.then_some(async move {
                 let note = format!("{}: checking its data with {image}", node.name);
                 self.output.print_note(&note);
@@ -235,7 +249,9 @@ impl Release<'_> {
             .iter()
             .filter_map(|node| Some((&node.name, node.pod.as_ref()?, node.status.as_ref().ok()?)));
 
-        if let Some((_, _, status)) = up.clone().find(|(_, pod, _)| pod.image == image) {
+        // A switched pod may still run its previous image.
+        let mut unswitched = up.clone().filter(|(_, pod, _)| !pod.is_switched);
+        if let Some((_, _, status)) = unswitched.find(|(_, pod, _)| pod.image == image) {
             self.rules = Some(status.node_rules.clone());
         } else if self.rules.is_none()
             && let Some((name, pod, _)) = up.next()
@@ -265,10 +281,13 @@ impl Release<'_> {
     }
 
     async fn observe_node(&self, name: &PodName) -> Result<NodeState, CliError> {
+        let revision = self.kubernetes.fetch_revision(name).await?;
+        let pod = self.kubernetes.fetch_pod(name).await?;
         let mut node = NodeState {
             name: name.clone(),
-            revision: self.kubernetes.fetch_revision(name).await?,
-            pod: self.kubernetes.fetch_pod(name).await?,
+            revision,
+            has_image: pod.as_ref().is_some_and(|pod| pod.image == self.args.image),
+            pod,
             status: Err("its node does not run".to_owned()),
         };
         if !node.pod.as_ref().is_some_and(|pod| pod.is_running) {

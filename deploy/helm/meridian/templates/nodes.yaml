@@ -101,8 +101,8 @@ spec:
           # The node replays its log at startup, which can be slow after a crash.
           startupProbe:
             httpGet: {path: /healthz, port: metrics, scheme: HTTPS}
-            periodSeconds: 5
-            failureThreshold: 120
+            periodSeconds: 2
+            failureThreshold: 300
           livenessProbe:
             httpGet: {path: /healthz, port: metrics, scheme: HTTPS}
             periodSeconds: 10

@@ -20,7 +20,7 @@ rules:
       {{- end }}
   - apiGroups: [""]
     resources: [pods]
-    verbs: [get, delete]
+    verbs: [get, patch, delete]
     resourceNames: {{ include "meridian.pods" . }}
   # The new image checks the data in an ephemeral container, and prints the result.
   - apiGroups: [""]

@@ -15,6 +15,8 @@ use super::error::{InvalidPodName, PodsError};
 const ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 /// The container of a pod that runs the node.
 const NODE_CONTAINER: &str = "node";
+/// Annotation of a pod whose image was switched. An admission webhook may rewrite the image itself.
+const SWITCHED_TO: &str = "meridian/switched-to";
 /// The image's value of `MERIDIAN_DATA_DIR`.
 const DEFAULT_DATA_DIR: &str = "/data/node";
 /// A node exits once for a rebuild, so one restart is no failure.
@@ -53,11 +55,13 @@ pub struct Pod {
     pub uid: String,
     pub revision: String,
     pub image: String,
+    /// True if the image was changed after the pod's creation.
+    pub is_switched: bool,
     pub data_dir: String,
     pub address: Option<IpAddr>,
     pub is_running: bool,
     pub is_ready: bool,
-    /// True if the node has exited repeatedly, and does not run now.
+    /// True if the node has failed repeatedly, and does not run now.
     pub is_crashing: bool,
     /// The reason that the node does not run, if Kubernetes has one.
     pub problem: String,
@@ -76,6 +80,11 @@ impl Pod {
         let address: Option<IpAddr> = read_text(&pod["status"]["podIP"]).parse().ok();
         let is_running = address.is_some() && !status["state"]["running"].is_null();
         let restarts = status["restartCount"].as_u64().unwrap_or_default();
+        let exits = [&status["state"], &status["lastState"]];
+        let exit_code = exits
+            .into_iter()
+            .find_map(|state| state["terminated"]["exitCode"].as_i64());
+        let switched_to = pod["metadata"]["annotations"].get(SWITCHED_TO);
 
         let conditions = &pod["status"]["conditions"];
         let causes = [
@@ -89,12 +98,13 @@ impl Pod {
         Some(Self {
             uid: read_text(&pod["metadata"]["uid"]),
             revision: read_text(&pod["metadata"]["labels"]["controller-revision-hash"]),
-            image: read_text(&container["image"]),
+            image: read_text(switched_to.unwrap_or(&container["image"])),
+            is_switched: switched_to.is_some(),
             data_dir: data_dir.unwrap_or(DEFAULT_DATA_DIR).to_owned(),
             address,
             is_running,
             is_ready: find_entry(conditions, "type", "Ready")["status"] == "True",
-            is_crashing: !is_running && restarts >= CRASHES_MIN,
+            is_crashing: !is_running && restarts >= CRASHES_MIN && exit_code != Some(0),
             problem: problem.unwrap_or_default().trim().to_owned(),
         })
     }
@@ -162,6 +172,17 @@ impl Kubernetes {
         let options = json!({"preconditions": {"uid": pod.uid}});
         let path = self.format_path(name);
         self.send(Method::DELETE, &path, Some(&options)).await?;
+        Ok(())
+    }
+
+    /// Restarts the node on another image. The pod keeps its machine, volume and address.
+    pub async fn switch_image(&self, name: &PodName, image: &str) -> Result<(), PodsError> {
+        let patch = json!({
+            "metadata": {"annotations": {SWITCHED_TO: image}},
+            "spec": {"containers": [{"name": NODE_CONTAINER, "image": image}]},
+        });
+        let path = self.format_path(name);
+        self.send(Method::PATCH, &path, Some(&patch)).await?;
         Ok(())
     }
 

@@ -12,6 +12,8 @@ pub struct NodeState {
     /// The revision that a new pod gets. `None` until the StatefulSet has seen its last change.
     pub revision: Option<String>,
     pub pod: Option<Pod>,
+    /// True if the pod names the new image.
+    pub has_image: bool,
     /// The node's answer, or the reason for its silence.
     pub status: Result<GetClusterStatusResponse, String>,
 }
@@ -28,6 +30,8 @@ pub enum UpgradeStep {
     CloseLog {
         rules: String,
     },
+    /// Restarts these nodes together on the new image, within their pods.
+    Switch(Vec<u64>),
     /// Deletes the pods of these nodes together.
     Replace(Vec<u64>),
 }
@@ -60,8 +64,14 @@ impl NodeState {
     }
 
     fn is_outdated(&self) -> bool {
-        let revision = self.pod.as_ref().map(|pod| &pod.revision);
-        revision.is_some() && revision != self.revision.as_ref()
+        let pod = self.pod.as_ref();
+        pod.is_some_and(|pod| pod.is_switched || Some(&pod.revision) != self.revision.as_ref())
+    }
+
+    /// Returns true if the node has been switched to the new image, and has not failed there.
+    fn is_switching(&self) -> bool {
+        let is_switched = self.pod.as_ref().is_some_and(|pod| pod.is_switched);
+        is_switched && self.has_image && !self.is_crashing()
     }
 
     fn is_crashing(&self) -> bool {
@@ -126,9 +136,9 @@ pub fn has_majority<'a>(
 
 /// No member is up, or the cluster is not formed yet. So a restart interrupts nothing.
 fn choose_without_cluster(nodes: &[NodeState]) -> UpgradeStep {
+    let idle = nodes.iter().filter(|node| !node.is_switching());
     let down = nodes.iter().find(|node| node.status.is_err());
-    replace_outdated(nodes.iter())
-        .unwrap_or_else(|| down.map_or(UpgradeStep::Finish, wait_for_node))
+    replace_outdated(idle).unwrap_or_else(|| down.map_or(UpgradeStep::Finish, wait_for_node))
 }
 
 fn choose_at_barrier(
@@ -144,7 +154,7 @@ fn choose_at_barrier(
 
     // Any build starts on a closed log. On an open one, the new build would stay out.
     let is_closed = !status.next_rules.is_empty();
-    if is_closed && let Some(step) = replace_outdated(nodes.iter()) {
+    if is_closed && let Some(step) = restart_behind_barrier(nodes) {
         return step;
     }
 
@@ -165,6 +175,23 @@ fn choose_at_barrier(
     }
 }
 
+/// Restarts the nodes that are up within their pods, and replaces the pods of the others.
+///
+/// A new pod has a new address, which its peers' DNS caches hide for half a minute. So the switched
+/// pods are replaced later, one at a time.
+fn restart_behind_barrier(nodes: &[NodeState]) -> Option<UpgradeStep> {
+    let pending = nodes
+        .iter()
+        .filter(|node| node.status.is_ok() && node.is_outdated() && !node.has_image);
+    let ids: Vec<u64> = pending.map(|node| node.name.node_id).collect();
+    if !ids.is_empty() {
+        return Some(UpgradeStep::Switch(ids));
+    }
+
+    let down = nodes.iter().filter(|node| node.status.is_err());
+    replace_outdated(down.filter(|node| !node.is_switching()))
+}
+
 fn choose_one_at_a_time(nodes: &[NodeState], status: &GetClusterStatusResponse) -> UpgradeStep {
     let is_member = |node: &&NodeState| {
         let mut members = status.members.iter();
@@ -174,7 +201,7 @@ fn choose_one_at_a_time(nodes: &[NodeState], status: &GetClusterStatusResponse) 
     // These restarts cost nothing, and the new values may be the repair.
     let idle = nodes
         .iter()
-        .filter(|node| !node.can_apply(status) || !is_member(node));
+        .filter(|node| !is_member(node) || !(node.can_apply(status) || node.is_switching()));
     if let Some(step) = replace_outdated(idle) {
         return step;
     }
@@ -191,8 +218,10 @@ fn choose_one_at_a_time(nodes: &[NodeState], status: &GetClusterStatusResponse) 
         return UpgradeStep::Finish;
     };
 
-    // The member may belong to another release, which is restarting it.
-    match status.unreachable_members.first() {
+    // A peer may still have a replaced pod's old address, or another release restarts the member.
+    let statuses = nodes.iter().filter_map(|node| node.status.as_ref().ok());
+    let mut unreachable = statuses.flat_map(|status| &status.unreachable_members);
+    match unreachable.next() {
         Some(member) => UpgradeStep::Wait(format!("node {} does not answer its peers", member.id)),
         None => UpgradeStep::Replace(vec![next]),
     }

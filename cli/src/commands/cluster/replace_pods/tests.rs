@@ -7,8 +7,8 @@ use super::step::{NodeState, UpgradeStep, choose_step};
 
 /// Builds three voters, led by node 1, under the rules `a`.
 ///
-/// Each word of `pods` is `old` or `new`, with an optional `-down`, `-crashing` or `-silent`. A
-/// missing pod is `gone`.
+/// Each word of `pods` is `old`, `switched` or `new`, with an optional `-down`, `-crashing` or
+/// `-silent`. A missing pod is `gone`.
 fn build_nodes(pods: &str, next_rules: &str) -> Vec<NodeState> {
     let words = (1..).zip(pods.split(' '));
     words
@@ -20,6 +20,7 @@ fn build_node(node_id: u64, word: &str, next_rules: &str) -> NodeState {
     let (revision, fault) = word.split_once('-').unwrap_or((word, ""));
     let pod = Pod {
         revision: revision.to_owned(),
+        is_switched: revision == "switched",
         is_ready: next_rules.is_empty() && matches!(fault, "" | "silent"),
         is_crashing: fault == "crashing",
         ..Pod::default()
@@ -43,6 +44,7 @@ fn build_node(node_id: u64, word: &str, next_rules: &str) -> NodeState {
     NodeState {
         name: format!("chat-eu-{node_id}").parse().unwrap(),
         revision: Some("new".to_owned()),
+        has_image: exists && revision != "old",
         pod: exists.then_some(pod),
         status: if exists && fault.is_empty() {
             Ok(status)
@@ -58,6 +60,7 @@ fn describe_step(nodes: &[NodeState], rules: &str) -> String {
         UpgradeStep::Wait(_) => "wait".to_owned(),
         UpgradeStep::Fail(_) => "fail".to_owned(),
         UpgradeStep::CloseLog { rules } => format!("close for {rules}"),
+        UpgradeStep::Switch(ids) => format!("switch {ids:?}"),
         UpgradeStep::Replace(ids) => format!("replace {ids:?}"),
     }
 }
@@ -70,6 +73,8 @@ fn equal_rules_replace_one_pod_at_a_time_and_the_leader_last() {
         ("old new-down old", "wait"),
         ("old new-crashing old", "fail"),
         ("old new new", "replace [1]"),
+        ("switched switched switched-down", "wait"),
+        ("switched switched switched", "replace [2]"),
         ("new new new", "finish"),
         ("old old old-crashing", "replace [3]"),
         ("old-down old-down old-down", "replace [1, 2, 3]"),
@@ -81,15 +86,17 @@ fn equal_rules_replace_one_pod_at_a_time_and_the_leader_last() {
 }
 
 #[test]
-fn other_rules_replace_all_pods_behind_the_barrier() {
+fn other_rules_restart_all_nodes_behind_the_barrier() {
     for (pods, next_rules, expected) in [
         ("old old old", "", "close for b"),
         // An evicted pod returns on the new image, and waits.
         ("old old new-down", "", "close for b"),
         ("old new-down new-down", "", "wait"),
         ("old old-down old-down", "", "wait"),
-        ("old old new-down", "b", "replace [1, 2]"),
-        ("new gone gone", "b", "wait"),
+        ("old old new-down", "b", "switch [1, 2]"),
+        ("switched switched-down old-down", "b", "replace [3]"),
+        ("switched-down switched-down switched-down", "b", "wait"),
+        ("switched switched-crashing gone", "b", "replace [2]"),
         ("new new-crashing new-crashing", "b", "fail"),
     ] {
         let nodes = build_nodes(pods, next_rules);
@@ -111,7 +118,7 @@ fn rollback_cancels_an_interrupted_upgrade() {
 #[test]
 fn release_without_a_majority_never_closes_the_log() {
     assert_eq!(describe_step(&build_nodes("old", ""), "b"), "wait");
-    assert_eq!(describe_step(&build_nodes("old", "b"), "b"), "replace [1]");
+    assert_eq!(describe_step(&build_nodes("old", "b"), "b"), "switch [1]");
 }
 
 #[test]
