@@ -23,7 +23,7 @@ use super::failover;
 use super::final_state::{self, FinalState};
 use super::history::DemoHistory;
 use super::message_audit::audit_messages;
-use super::pace::DemoPace;
+use super::pace::{DemoPace, convert_cluster_error};
 use super::plan::DemoPlan;
 use super::report::{DemoReport, FAILOVER_TARGET_MS};
 use super::summary::{measure_working_hours, summarize_run};
@@ -122,7 +122,7 @@ impl DemoRun<'_> {
             }
         };
         let (failover, ()) = tokio::join!(lost, progress);
-        let failover = failover.map_err(CliError::from_error)?;
+        let failover = failover.map_err(convert_cluster_error)?;
         nodes.check_running().map_err(CliError::from_error)?;
 
         // Chats continue past midnight, but no new visitors arrive. Do not wait for deferred chats.

@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use tonic::{Code, Status};
 
 use super::history::DemoHistoryEntries;
+use super::pace::convert_cluster_error;
 use crate::client::ServiceClient as _;
 use crate::error::CliError;
 
@@ -56,7 +57,7 @@ pub async fn fetch_final_state(
                 return Err(CliError::Failed(format!("{what}: {}", status.message())));
             }
             Err(_) => {
-                return Err(CliError::from_error(ClusterError::Timeout {
+                return Err(convert_cluster_error(ClusterError::Timeout {
                     what,
                     seconds: RETRY_TIMEOUT.as_secs(),
                     last: "the node is unavailable".to_owned(),
@@ -79,7 +80,7 @@ pub async fn fetch_totals(nodes: &LocalCluster) -> Result<api::ReportMetrics, Cl
             "the report: {}",
             status.message()
         ))),
-        Err(_) => Err(CliError::from_error(ClusterError::Timeout {
+        Err(_) => Err(convert_cluster_error(ClusterError::Timeout {
             what: "the report".to_owned(),
             seconds: RETRY_TIMEOUT.as_secs(),
             last: "the node has not indexed the day".to_owned(),

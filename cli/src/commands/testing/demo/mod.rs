@@ -38,6 +38,7 @@ use display::DemoDisplay;
 use final_state::FinalState;
 pub use options::DemoCommand;
 use options::DemoSetup;
+use pace::{blame_timeout, convert_cluster_error};
 use report::DemoReport;
 
 /// Time for agents to sign on before the first visitor arrives.
@@ -47,7 +48,7 @@ const SIGN_ON_MS: i64 = 6_000;
 ///
 /// # Errors
 /// Fails on an invalid option, a cluster that does not start, an audit fault or a signal.
-/// [`CliError::TimedOut`] means that the audit found no fault, but the machine was too slow.
+/// [`CliError::TimedOut`] means that the machine was too slow, and that no fault was found.
 pub async fn run(output: &Output, command: DemoCommand) -> Result<(), CliError> {
     let setup = DemoSetup::new(&command)?;
     for warning in &setup.warnings {
@@ -141,8 +142,8 @@ async fn run_demo(
     // Store the nodes before starting them, so that the caller can stop them at any point.
     let nodes = running.insert(laid_out.await.map_err(CliError::from_error)?);
     let launched = Instant::now();
-    let started = nodes.start().await.map_err(CliError::from_error);
-    started.inspect_err(|_| warn_if_starved(output, command, nodes, launched))?;
+    let started = nodes.start().await.map_err(convert_cluster_error);
+    started.map_err(|error| blame_timeout(error, command.chats, nodes, launched))?;
     let endpoints: Vec<&str> = nodes.nodes.iter().map(|n| n.client.as_str()).collect();
     output.print_note(&format!(
         "three nodes are running; their data and logs are in {}\nconnect with:  export MERIDIAN_ENDPOINTS={}\n",
@@ -166,7 +167,7 @@ async fn run_demo(
     ));
     let live = DemoDisplay::new(output);
     let played = day.run(nodes, &live).await;
-    let played = played.inspect_err(|_| warn_if_starved(output, command, nodes, launched));
+    let played = played.map_err(|error| blame_timeout(error, command.chats, nodes, launched));
     let (mut report, state) = played?;
     report.pace.waiting_threads = pace::measure_waiting_threads(nodes, launched.elapsed());
     let printed = print_report(output, &report, &state, &setup.regions);
@@ -184,21 +185,6 @@ async fn run_demo(
             "the audit found {}",
             pluralize(n, "fault")
         ))),
-    }
-}
-
-/// Names a lack of processor time as a likely cause of a failure that ends the demo early.
-fn warn_if_starved(
-    output: &Output,
-    command: &DemoCommand,
-    nodes: &LocalCluster,
-    launched: Instant,
-) {
-    let waiting_threads = pace::measure_waiting_threads(nodes, launched.elapsed());
-    if waiting_threads.is_some_and(pace::lacks_processors) {
-        let cure = pace::suggest_cure(command.chats);
-        let warning = format!("warning: this machine may be too slow for the demo\n{cure}");
-        output.print_note(&output.paint_err.warn(&warning));
     }
 }
 

@@ -4,11 +4,12 @@
 //! describes the machine instead of the routing.
 
 use std::ops::Range;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use meridian_local_cluster::LocalCluster;
+use meridian_local_cluster::{ClusterError, LocalCluster};
 use serde::Serialize;
 
+use crate::error::CliError;
 use crate::json;
 
 /// Time that a call may take beyond its round trips, in ms.
@@ -69,8 +70,7 @@ impl DemoPace {
             self.limit_ms
         );
         if self.waiting_threads.is_none_or(lacks_processors) {
-            let cure = suggest_cure(chats);
-            return format!("this machine was too slow for the demo: {late}\n{cure}");
+            return describe_slow_machine(&late, chats);
         }
         format!(
             "the nodes were too slow, although processors were free: {late}\n\
@@ -79,15 +79,45 @@ impl DemoPace {
     }
 }
 
+/// Converts an error of the cluster. A timeout stays one, for [`blame_timeout`].
+pub fn convert_cluster_error(error: ClusterError) -> CliError {
+    match error {
+        ClusterError::Timeout { .. } => CliError::TimedOut(error.to_string()),
+        _ => CliError::from_error(error),
+    }
+}
+
+/// Blames the machine for a timeout if it lacked processor time. Any other timeout is a failure.
+pub fn blame_timeout(
+    error: CliError,
+    chats: u64,
+    nodes: &LocalCluster,
+    launched: Instant,
+) -> CliError {
+    let CliError::TimedOut(problem) = error else {
+        return error;
+    };
+    let waiting_threads = measure_waiting_threads(nodes, launched.elapsed());
+    if !waiting_threads.is_some_and(lacks_processors) {
+        return CliError::Failed(problem);
+    }
+
+    let problem = format!("it ended without an audit, and {problem}");
+    CliError::TimedOut(describe_slow_machine(&problem, chats))
+}
+
 /// Returns true if this mean number of waiting threads shows a lack of processor time.
-pub fn lacks_processors(waiting_threads: f64) -> bool {
+fn lacks_processors(waiting_threads: f64) -> bool {
     waiting_threads >= WAITING_THREADS_MIN
 }
 
-/// Returns the advice for a machine that lacks processor time for this many chats.
-pub fn suggest_cure(chats: u64) -> String {
-    let fewer = chats.div_ceil(3);
-    format!("close other programs, or play a quieter day: meridian demo --chats {fewer}")
+/// Says that the machine lacked processor time for this many chats, with the effect and the cure.
+fn describe_slow_machine(effect: &str, chats: u64) -> String {
+    format!(
+        "this machine was too slow for the demo: {effect}\n\
+         close other programs, or play a quieter day: meridian demo --chats {}",
+        chats.div_ceil(3)
+    )
 }
 
 /// Returns the mean number of threads that have waited for a processor in the time `elapsed`.
