@@ -159,6 +159,7 @@ fn find_bottleneck(report: &LoadReport) -> RampEnd {
     // Without any admission, the cluster is at fault.
     let start_ms = read_p99(report, ClientOperation::Start).unwrap_or(f64::INFINITY);
     let offer_ms = read_p99(report, ClientOperation::Offer).unwrap_or(f64::INFINITY);
+    let answer_ms = read_p99(report, ClientOperation::Answer).unwrap_or(f64::INFINITY);
     let delay_ms = report.generator_delay.at_ms(Percentile::P99);
 
     let lacks_samples = failed.iter().all(|(_, verdict)| verdict.measured.is_none());
@@ -166,9 +167,10 @@ fn find_bottleneck(report: &LoadReport) -> RampEnd {
         return RampEnd::NotMeasured;
     }
 
-    // The wait for an offer, beyond the admission, is time in the queue.
+    // An offer takes one write and an answer two. Much more is time spent waiting for agents.
+    let is_waiting = offer_ms > 2.0 * start_ms || answer_ms > 4.0 * start_ms;
     let is_staffing = failed.iter().all(|(t, _)| t.metric.depends_on_staffing());
-    if !failed.is_empty() && is_staffing && offer_ms > 2.0 * start_ms {
+    if !failed.is_empty() && is_staffing && is_waiting {
         return RampEnd::Agents;
     }
 

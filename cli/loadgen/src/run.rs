@@ -33,7 +33,7 @@ const SIGN_ON_MS_MIN: i64 = 3_000;
 /// Time limit for the remaining chats to finish after the cooldown.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(25);
 /// Time limit for the clients to leave after an interrupt.
-const INTERRUPT_TIMEOUT: Duration = Duration::from_secs(5);
+const INTERRUPT_TIMEOUT: Duration = Duration::from_secs(15);
 /// Length of the measurements if the scenario sets none. It outlasts any run.
 const MEASURE_MAX: Duration = Duration::from_secs(100 * 86_400);
 /// A visitor's task is spawned this long before its arrival.

@@ -111,11 +111,8 @@ function drawChart({ title, axis, series, limits = [], format = formatNumber, ..
   function drawRule(value, kind, text) {
     const y = yAt(value);
     const line = svg("line", { x1: xOf(0), x2: xOf(axis.max), y1: y, y2: y });
-    const at =
-      kind === "limit"
-        ? { x: xOf(axis.max / 2), y: y - 5, "text-anchor": "middle" }
-        : { x: MARGIN.left - 8, y: y + 4, "text-anchor": "end" };
-    return svg("g", { class: kind }, line, svg("text", at, text));
+    const at = { x: MARGIN.left - 8, y: y + 4, "text-anchor": "end" };
+    return svg("g", { class: kind }, line, text && svg("text", at, text));
   }
 
   function drawSeries({ tone, values }) {
@@ -141,7 +138,7 @@ function drawChart({ title, axis, series, limits = [], format = formatNumber, ..
         scale.ticks.map((value) => drawRule(value, "grid", format(value))),
         labels,
         series.map(drawSeries),
-        limits.map(({ value, label }) => drawRule(value, "limit", label)),
+        limits.map(({ value }) => drawRule(value, "limit")),
         cursor,
       ),
     );
@@ -158,6 +155,7 @@ function drawChart({ title, axis, series, limits = [], format = formatNumber, ..
     );
     readout.replaceChildren(
       ...keys,
+      ...limits.map(({ label }) => h("span", { class: "key threshold" }, label)),
       index == null ? "" : h("span", {}, axis.format(axis.xs[index])),
     );
   }
