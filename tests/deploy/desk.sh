@@ -361,10 +361,9 @@ test_first_release() {
   long_chat pause
   run_upgrade "Check the result"
 
-  # The new command line takes over the deployment, and can return to 0.1.0.
-  run_upgrade "Roll back"
-  assert_package "$old" 1 2 3
-  long_chat pause
+  # The chat's record now has fields that 0.1.0 does not know.
+  assert_rejected "no node was stopped" meridian deploy --package "$old"
+  assert_package "$new" 1 2 3
   long_chat check
 }
 

@@ -245,12 +245,6 @@ def roll_back_bad_setting(chat):
     print(f"a node that does not start, and a rollback: the longest pause was {chat.take_pause()}")
 
 
-def switch_image(chat, version):
-    start_upgrade("--reuse-values", f"--set=image.tag={version}").finish()
-    assert_version(version)
-    print(f"the image of {version}: the longest pause was {chat.take_pause()}")
-
-
 def upgrade_release(programs, directory):
     install_release(programs, directory)
     service = connect(fetch_object("service", "meridian")["spec"]["clusterIP"])
@@ -260,8 +254,8 @@ def upgrade_release(programs, directory):
 
     check_refusals(programs)
     upgrade_with_eviction(chat)
-    switch_image(chat, "0.1.0")
-    switch_image(chat, read_version())
+    # The chat's record now has fields that 0.1.0 does not know.
+    assert_refused("image.tag=0.1.0", "cannot use its data")
     change_setting(chat)
     roll_back_bad_setting(chat)
 

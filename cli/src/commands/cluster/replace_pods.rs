@@ -110,7 +110,7 @@ impl Release<'_> {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
 
-        self.output.print_note("the upgrade can start");
+        self.output.print_note("the check of the pods has passed");
         Ok(())
     }
 
