@@ -36,9 +36,10 @@ for file in docs/README.md docs/{start,guides,operate,operate/runbooks,reference
   docs/guides/clients/python/*.{py,txt} docs/guides/clients/typescript/*.{ts,json,yaml}; do
   put 644 "$doc/$(dirname "$file")" "$file"
 done
-# The package has no sources or contributor guides. Turn links to them into plain text, then check the rest.
+# The package has no sources or contributor guides, and its changelog is compressed. Turn links to
+# them into plain text, then check the rest.
 find "$root/$doc" -name '*.md' -exec sed -i -E \
-  's#\[([^]]+)\]\((\.\./|docs/)*(CONTRIBUTING\.md|(internals|proto|node|cli|tests|scripts)(/[^)]*)?)\)#\1#g' {} +
+  's#\[([^]]+)\]\((\.\./|docs/)*(CONTRIBUTING\.md|CHANGELOG\.md[^)]*|(internals|proto|node|cli|tests|scripts|deploy)(/[^)]*)?)\)#\1#g' {} +
 (cd "$root/$doc" && grep -Ero '\]\([^):#]+[)#]' --include='*.md' . | while IFS=: read -r page link; do
   link="${link#](}"
   [ -e "$(dirname "$page")/${link%?}" ] || {
