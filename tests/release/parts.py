@@ -220,7 +220,7 @@ def list_parts(is_smallest):
               REVISION={FIRST_RELEASE} bash tests/upgrade/build.sh "$profile" cargo build $flags
               MERIDIAN_OLD_BIN={OUTPUT}/{FIRST_RELEASE}/"$profile"
             fi
-            {OUTPUT}/"$profile"/bench --out {OUTPUT}/bench --only cost --before "$MERIDIAN_OLD_BIN/meridian-node" {size("--seconds 20", "--quick")}
+            {OUTPUT}/"$profile"/bench --out {OUTPUT}/bench --only cost --before "$MERIDIAN_OLD_BIN/meridian-node" {size("--seconds 20", "--quick --seconds 10")}
             """,
             (COMPILER, FIRST_RELEASE_SOURCES),
             minutes_max=180,
