@@ -223,6 +223,7 @@ class Traffic:
         yield Writer(desk, chat, desk.staff), feed
 
         desk.perform({"endChat": {"chatId": chat.id}})
+        chat.last_day = self.cluster.day
         feed.close()
 
     def record_chat(self, chat_id, word, first_day, **fields):
@@ -313,6 +314,7 @@ class Traffic:
                 browser.call(
                     "VisitorService/LeaveChat", {"requestId": create_id(), "chatId": chat.id}
                 )
+                chat.last_day = self.cluster.day
             else:
                 chat.first_day += UNANSWERED_DAYS
                 chat.last_day += UNANSWERED_DAYS + 1
@@ -350,7 +352,9 @@ class Traffic:
             due = (headers["From"], agent.write("Here is the invoice")[0])
         self.due_emails.append(due)
         letter = wait_for(f"a letter reaches {due[0]}", lambda: self.cluster.mail.find_email(*due))
-        self.former_letters.append(letter)
+        # A thread without end would reach the limit on one mailbox's replies.
+        if number % 2 == 0:
+            self.former_letters.append(letter)
 
     def visit(self, number):
         """Plays one customer. The number of kinds is a prime, so that all variants occur."""
