@@ -11,7 +11,7 @@ import { LAPTOP } from "./camera.js";
 export const [TOKYO, LISBON, DENVER] = ["Asia/Tokyo", "Europe/Lisbon", "America/Denver"];
 export const SUPPORT_ADDRESS = "help@acme.example";
 /** Each move of the clock changes the leader, which open pages may notice. */
-export const NO_LEADER = /status of 503/;
+const NO_LEADER = /status of 503/;
 const WEBSITE = "https://acme.example";
 const DAYS = ["Fri", "Sat", "Sun", "Mon", "Tue"];
 

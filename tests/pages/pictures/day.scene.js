@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { describe, it } from "node:test";
 import { openPage } from "../harness/browser.js";
 import { Visitor } from "../harness/shop.js";
-import { Acme, SUPPORT_ADDRESS, DENVER, LISBON, NO_LEADER, listAgents } from "./acme.js";
+import { Acme, SUPPORT_ADDRESS, DENVER, LISBON, listAgents } from "./acme.js";
 import { LAPTOP, capturePanel, saveSheet, takePicture } from "./camera.js";
 import { drawCustomer } from "./customers.js";
 
@@ -222,19 +222,18 @@ describe("a day at Acme", () => {
     await hana.waitForText("keeps blinking");
     const askedAt = acme.clock.now();
     await addChat("support", "Priya Nair", "en", "I cannot sign in");
+    await addChat("support", "Noah Becker", "de", "Wann kommt mein Paket?");
     await acme.advanceTo(askedAt + 65_000);
     await addChat("support", "Mateo Ibarra", "es", "¿Dónde está mi pedido?");
     await addChat("support", "Grace Okafor", "en", "I was charged twice");
+    await addChat("support", "Manon Leroy", "fr", "Le variateur ne répond plus");
     await giveMegan("sales", "Erik Solberg", "en", "Do you ship to Norway?");
     await staff.megan.say("Yes, within four days.");
     await acme.advanceTo(askedAt + 135_000);
     await giveMegan("sales", "Camila Rocha", "pt", "Posso trocar a cor do candeeiro?");
     await addChat("support", "Liam Doyle", "en", "The lamp arrived broken");
 
-    const desk = await acme.signIn(test, "megan", {
-      timezoneId: DENVER,
-      expectedErrors: NO_LEADER,
-    });
+    const desk = await acme.signIn(test, "megan", { timezoneId: DENVER });
     await desk.startWork();
     await desk.rows.filter({ hasText: HANA.name }).click();
     await desk.waitForText("faulty batch", desk.page.getByRole("log"));
@@ -253,10 +252,19 @@ describe("a day at Acme", () => {
     await desk.field.fill("Dear Marta,\n\nYou are right. The corrected invoice comes to €238.00.");
     await takePicture(desk.page, "desk-email");
 
-    await acme.passSeconds(70);
+    // Megan catches up. The moves of the clock have restarted the reminders of her chats.
+    for (const [name, answer] of [
+      ["Lukas Brandt", "Ich schicke sie Ihnen sofort."],
+      [HANA.name, "Then I will send you a new one today."],
+    ]) {
+      await desk.rows.filter({ hasText: name }).click();
+      await desk.waitForText(name, desk.page.locator(".chat-head"));
+      await desk.say(answer);
+      await desk.waitForText(answer, desk.page.getByRole("log"));
+    }
+
     const now = await acme.signIn(test, "Maria Torres", { role: "supervisor" });
-    await addChat("support", "Noah Becker", "de", "Wann kommt mein Paket?");
-    await now.waitForText("Lukas Brandt");
+    await now.waitForText("Haruto Mori");
     await takePicture(now.page, "now");
     await saveSheet(office.browser, "overview", 1366, [[inbox, panel], [map]]);
   });
