@@ -232,11 +232,11 @@ def change_setting(chat):
 
 
 def roll_back_bad_setting(chat):
-    """Sets a directory that does not exist, which only a starting node notices."""
+    """Sets a directory that cannot be created, which only a starting node notices."""
     revision = json.loads(run("helm", "status", "meridian", "--output=json"))["version"]
     before = fetch_starts()
-    helm = start_upgrade("--reuse-values", "--set=settings.MERIDIAN_CA=/missing.pem")
-    assert helm.process.wait() != 0 and "/missing.pem" in helm.log.read_text(), helm.log.read_text()
+    helm = start_upgrade("--reuse-values", "--set=settings.MERIDIAN_DATA_DIR=/missing")
+    assert helm.process.wait() != 0 and "/missing" in helm.log.read_text(), helm.log.read_text()
     print(indent(helm.log.read_text()))
     assert len(before & fetch_starts()) == len(PODS) - 1, "the bad setting reached a second pod"
 
