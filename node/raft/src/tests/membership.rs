@@ -104,10 +104,12 @@ async fn learner_is_confirmed_after_commit() {
 #[tokio::test]
 async fn change_succeeds_only_after_commit() {
     let mut cluster = RaftTestCluster::new(2).await;
+    // A leader accepts a change only once it has committed, and while its lease lasts.
+    cluster.propose(&add_command("a", 1)).await;
     let leader = cluster.wait_leader().await;
     let group = cluster.group(leader).clone();
-    cluster.kill(3 - leader).await;
     cluster.start(3).await;
+    cluster.kill(3 - leader).await;
     // Simulate an earlier leader that failed before replicating the change.
     let learner = ChangeMembers::AddNodes(BTreeMap::from([(3, cluster.node(3))]));
     {
