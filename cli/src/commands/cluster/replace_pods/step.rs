@@ -1,6 +1,6 @@
 //! Chooses the next step of an upgrade from the present state of the pods.
 
-use meridian_proto::livechat::v1::GetClusterStatusResponse;
+use meridian_proto::livechat::v1::{Finding, GetClusterStatusResponse, Severity};
 
 use super::kubernetes::{Pod, PodName};
 use crate::commands::cluster::barrier::{needs_barrier, should_serve};
@@ -218,6 +218,10 @@ fn choose_one_at_a_time(nodes: &[NodeState], status: &GetClusterStatusResponse) 
         return UpgradeStep::Finish;
     };
 
+    if let Some(fault) = find_lagging_peer(nodes, next) {
+        return UpgradeStep::Wait(format!("node {}: {}", fault.id, fault.problem));
+    }
+
     // A peer may still have a replaced pod's old address, or another release restarts the member.
     let statuses = nodes.iter().filter_map(|node| node.status.as_ref().ok());
     let mut unreachable = statuses.flat_map(|status| &status.unreachable_members);
@@ -225,6 +229,16 @@ fn choose_one_at_a_time(nodes: &[NodeState], status: &GetClusterStatusResponse) 
         Some(member) => UpgradeStep::Wait(format!("node {} does not answer its peers", member.id)),
         None => UpgradeStep::Replace(vec![next]),
     }
+}
+
+/// Returns the fault of another member that rebuilds or lags, and so is missing from the majority.
+///
+/// Critical faults are ignored. They do not end by themselves, and the upgrade may be their repair.
+fn find_lagging_peer(nodes: &[NodeState], node_id: u64) -> Option<&Finding> {
+    let own_id = node_id.to_string();
+    let statuses = nodes.iter().filter_map(|node| node.status.as_ref().ok());
+    let mut faults = statuses.flat_map(|status| &status.replica_faults);
+    faults.find(|fault| fault.id != own_id && fault.severity == i32::from(Severity::Warning))
 }
 
 /// Returns the step that replaces the outdated ones among `nodes`, if there are any.

@@ -86,6 +86,24 @@ fn equal_rules_replace_one_pod_at_a_time_and_the_leader_last() {
 }
 
 #[test]
+fn no_pod_is_replaced_while_a_peer_rebuilds() {
+    for (severity, expected) in [
+        (api::Severity::Warning, "wait"),
+        (api::Severity::Critical, "replace [2]"),
+    ] {
+        let mut nodes = build_nodes("switched switched new", "");
+        let status = nodes[2].status.as_mut().unwrap();
+        status.not_ready = "it has a fault".to_owned();
+        status.replica_faults.push(api::Finding {
+            id: "3".to_owned(),
+            severity: severity.into(),
+            ..Default::default()
+        });
+        assert_eq!(describe_step(&nodes, "a"), expected);
+    }
+}
+
+#[test]
 fn other_rules_restart_all_nodes_behind_the_barrier() {
     for (pods, next_rules, expected) in [
         ("old old old", "", "close for b"),
