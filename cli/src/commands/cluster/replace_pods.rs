@@ -142,6 +142,7 @@ impl Release<'_> {
     async fn replace_outdated(&mut self) -> Result<(), CliError> {
         let mut step_began = Instant::now();
         let mut printed = String::new();
+        let mut has_committed = false;
         loop {
             let nodes = self.observe_nodes().await?;
             self.check_revisions(&nodes)?;
@@ -151,7 +152,15 @@ impl Release<'_> {
                 UpgradeStep::Finish => break,
                 UpgradeStep::Fail(reason) => return Err(PodsError::NotStarted(reason).into()),
                 UpgradeStep::Wait(reason) => Some(reason),
-                UpgradeStep::CloseLog { rules } => self.commit_barrier(&nodes, &rules).await,
+                UpgradeStep::CloseLog { rules } => {
+                    let failure = self.commit_barrier(&nodes, &rules).await;
+                    // Earlier waits must not end the job between the barrier and the restarts.
+                    if failure.is_none() && !has_committed {
+                        has_committed = true;
+                        step_began = Instant::now();
+                    }
+                    failure
+                }
                 UpgradeStep::Switch(ids) => {
                     self.switch_nodes(&nodes, &ids).await?;
                     step_began = Instant::now();
@@ -196,21 +205,40 @@ impl Release<'_> {
     async fn switch_nodes(&self, nodes: &[NodeState], ids: &[u64]) -> Result<(), CliError> {
         // Data may have been stored between the first check and the barrier.
         if let Err(error) = self.check_data(nodes).await {
-            // The failed check may have outlasted the pod that committed the barrier.
-            let nodes = self.observe_nodes().await?;
-            if reopen_log(&self.connect_newest(&nodes)?).await.is_err() {
-                self.output.print_note("messages may still be paused");
-            }
+            self.cancel_upgrade().await;
             return Err(error.into());
         }
 
         let image = self.args.image.as_str();
+        let mut pods = nodes.iter().filter_map(|node| node.pod.as_ref());
+        let mut has_switched = pods.any(|pod| pod.is_switched);
         for node in nodes.iter().filter(|node| ids.contains(&node.name.node_id)) {
             let note = format!("{}: restarting on {image}", node.name);
             self.output.print_note(&note);
-            self.kubernetes.switch_image(&node.name, image).await?;
+
+            // An admission policy may accept the image for the check, but not for the node.
+            if let Err(error) = self.kubernetes.switch_image(&node.name, image).await {
+                if !has_switched {
+                    self.cancel_upgrade().await;
+                }
+                return Err(error.into());
+            }
+            has_switched = true;
         }
         Ok(())
+    }
+
+    /// Reopens the log for the previous build. Prints a note if that fails.
+    async fn cancel_upgrade(&self) {
+        if self.reopen_through_newest().await.is_err() {
+            self.output.print_note("messages may still be paused");
+        }
+    }
+
+    async fn reopen_through_newest(&self) -> Result<(), CliError> {
+        // The failed step may have outlasted the pod that committed the barrier.
+        let nodes = self.observe_nodes().await?;
+        reopen_log(&self.connect_newest(&nodes)?).await
     }
 
     async fn replace_nodes(&self, nodes: &[NodeState], ids: &[u64]) -> Result<(), CliError> {
