@@ -58,6 +58,8 @@ pub struct Pod {
     /// True if the image was changed after the pod's creation.
     pub is_switched: bool,
     pub data_dir: String,
+    /// The user of the node's container, if it overrides that of the pod.
+    pub user: Option<u64>,
     pub address: Option<IpAddr>,
     pub is_running: bool,
     pub is_ready: bool,
@@ -101,6 +103,7 @@ impl Pod {
             image: read_text(switched_to.unwrap_or(&container["image"])),
             is_switched: switched_to.is_some(),
             data_dir: data_dir.unwrap_or(DEFAULT_DATA_DIR).to_owned(),
+            user: container["securityContext"]["runAsUser"].as_u64(),
             address,
             is_running,
             is_ready: find_entry(conditions, "type", "Ready")["status"] == "True",
@@ -197,6 +200,13 @@ impl Kubernetes {
         image: &str,
         args: &[&str],
     ) -> Result<Option<String>, PodsError> {
+        let mut security =
+            json!({"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}});
+        // Only the node's user can enter the data directory.
+        if let Some(user) = pod.user {
+            security["runAsUser"] = Value::from(user);
+        }
+
         let container = format!("upgrade-{:08x}", rand::random::<u32>());
         let patch = json!({"spec": {"ephemeralContainers": [{
             "name": container,
@@ -204,7 +214,7 @@ impl Kubernetes {
             "imagePullPolicy": "IfNotPresent",
             "args": args,
             "volumeMounts": [{"name": "data", "mountPath": "/data", "readOnly": true}],
-            "securityContext": {"allowPrivilegeEscalation": false, "capabilities": {"drop": ["ALL"]}},
+            "securityContext": security,
         }]}});
         let path = self.format_path(name);
         let subresource = format!("{path}/ephemeralcontainers");
