@@ -3,6 +3,7 @@
 import unittest
 
 from levels import Tolerance, measure_trend
+from run import AUDIT_RECORD_BYTES, KIB, judge_figure
 
 DAYS = range(1, 61)
 
@@ -33,6 +34,17 @@ class LevelTest(unittest.TestCase):
         tolerance = Tolerance(5, share=0.1)
         self.assertTrue(is_level([1000 + day for day in DAYS], tolerance))
         self.assertFalse(is_level([100 + day for day in DAYS], tolerance))
+
+    def test_the_data_directory_may_hold_the_audit_log_twice(self):
+        def is_level_with(copies):
+            figure = "data directory KiB"
+            rows = [{"audit records": 300 * day} for day in DAYS]
+            for row in rows:
+                row[figure] = copies * row["audit records"] * AUDIT_RECORD_BYTES / KIB
+            return judge_figure(rows, figure).is_level()
+
+        self.assertTrue(is_level_with(2))
+        self.assertFalse(is_level_with(3))
 
     def test_a_short_run_has_no_verdict(self):
         with self.assertRaises(ValueError):
