@@ -59,7 +59,8 @@ impl Ramp {
 
     /// Records the result of a step. Returns the final report if the ramp has ended.
     pub fn record_step(&mut self, plan: &LoadPlan, report: LoadReport) -> Option<LoadReport> {
-        if report.interrupted {
+        // An incomplete step says nothing about its rate, but its faulty messages count.
+        if report.interrupted && !has_message_faults(&report) {
             let report = self.last.take().unwrap_or(report);
             return Some(self.finish_report(report, RampEnd::Interrupted));
         }
@@ -90,7 +91,7 @@ impl Ramp {
     }
 
     fn find_end(&self, report: &LoadReport) -> Option<RampEnd> {
-        if report.counts.messages_lost + report.counts.messages_doubled > 0 {
+        if has_message_faults(report) {
             return Some(RampEnd::MessageFault);
         }
         // Unanswered chats cost the cluster little, so higher rates would hold too easily.
@@ -121,6 +122,10 @@ impl Ramp {
         });
         report
     }
+}
+
+fn has_message_faults(report: &LoadReport) -> bool {
+    report.counts.messages_lost + report.counts.messages_doubled > 0
 }
 
 fn summarize_step(plan: &LoadPlan, report: &LoadReport) -> RampStep {
@@ -261,6 +266,22 @@ mod tests {
             report.ramp.expect("a ramp").held_chats_per_second,
             Some(10.0)
         );
+    }
+
+    #[test]
+    fn an_interrupt_hides_no_lost_message() {
+        for (lost, end) in [(0, RampEnd::Interrupted), (1, RampEnd::MessageFault)] {
+            let mut ramp = build_ramp();
+            let plan = ramp.plan_step().expect("a plan");
+            ramp.record_step(&plan, sample_report(LoadShare::WHOLE, HOLDS));
+
+            let mut partial = sample_report(LoadShare::WHOLE, HOLDS);
+            partial.interrupted = true;
+            partial.counts.messages_lost = lost;
+            let report = ramp.record_step(&plan, partial).expect("a report");
+            assert_eq!(report.counts.messages_lost, lost);
+            assert_eq!(report.ramp.expect("a ramp").end, end);
+        }
     }
 
     #[test]

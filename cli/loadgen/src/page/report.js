@@ -70,6 +70,7 @@ function judgeRun() {
   const failed = report.verdicts.filter(({ passed }) => !passed).length;
   const total = report.verdicts.length;
 
+  if (counts.messagesLost + counts.messagesDoubled > 0) return ["bad", "Failed", data.failure];
   if (ramp) {
     const held = ramp.heldChatsPerSecond;
     const lead = ramp.end === "cluster" ? "The cluster held" : "The cluster held at least";
