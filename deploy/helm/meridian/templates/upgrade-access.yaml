@@ -5,7 +5,7 @@ kind: ServiceAccount
 metadata:
   {{- include "meridian.upgradeMetadata" . | nindent 2 }}
 ---
-# Covers only this release's pods. It cannot create a pod or read a secret.
+# Covers only this release's pods. A container that it adds there can read the namespace's secrets.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

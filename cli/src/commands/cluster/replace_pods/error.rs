@@ -48,7 +48,7 @@ pub enum PodsError {
          certificate in the secret {secret} has not expired, and that this job may reach the pods"
     )]
     NotChecked { why: String, secret: String },
-    #[error("{0}. Correct the values and upgrade again, or roll back; see {RUNBOOK}")]
+    #[error("{0}. Roll back, or upgrade with corrected values; see {RUNBOOK}")]
     NotStarted(String),
     #[error("timed out: {0}. Upgrade again to continue, or roll back; see {RUNBOOK}")]
     TimedOut(String),
