@@ -60,7 +60,7 @@ impl Ramp {
     /// Records the result of a step. Returns the final report if the ramp has ended.
     pub fn record_step(&mut self, plan: &LoadPlan, report: LoadReport) -> Option<LoadReport> {
         // An incomplete step says nothing about its rate, but its faulty messages count.
-        if report.interrupted && !has_message_faults(&report) {
+        if report.interrupted && !report.counts.has_message_faults() {
             let report = self.last.take().unwrap_or(report);
             return Some(self.finish_report(report, RampEnd::Interrupted));
         }
@@ -91,7 +91,7 @@ impl Ramp {
     }
 
     fn find_end(&self, report: &LoadReport) -> Option<RampEnd> {
-        if has_message_faults(report) {
+        if report.counts.has_message_faults() {
             return Some(RampEnd::MessageFault);
         }
         // Unanswered chats cost the cluster little, so higher rates would hold too easily.
@@ -122,10 +122,6 @@ impl Ramp {
         });
         report
     }
-}
-
-fn has_message_faults(report: &LoadReport) -> bool {
-    report.counts.messages_lost + report.counts.messages_doubled > 0
 }
 
 fn summarize_step(plan: &LoadPlan, report: &LoadReport) -> RampStep {

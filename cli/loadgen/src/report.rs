@@ -324,9 +324,9 @@ impl LoadReport {
     /// Describes faulty messages, failed thresholds or client errors. Returns `None` if the run
     /// passed. A ramp is meant to fail at last, so it passes if any rate held.
     pub fn failure(&self) -> Option<String> {
-        let lost = self.counts.messages_lost;
-        let doubled = self.counts.messages_doubled;
-        if lost + doubled > 0 {
+        if self.counts.has_message_faults() {
+            let lost = self.counts.messages_lost;
+            let doubled = self.counts.messages_doubled;
             return Some(format!("{lost} messages were lost, and {doubled} doubled"));
         }
 

@@ -45,6 +45,11 @@ impl OutcomeCounts {
         self.answered + self.abandoned
     }
 
+    /// Returns true if a message was lost or doubled.
+    pub fn has_message_faults(&self) -> bool {
+        self.messages_lost + self.messages_doubled > 0
+    }
+
     /// Adds the counts of `other`.
     pub fn merge(&mut self, other: &Self) {
         for (own, others) in [
