@@ -46,12 +46,12 @@ NAMESPACES = (
 ROOT_USER = Need("needs root", '[ "$(id -u)" = 0 ]')
 X86_64 = Need("needs an x86-64 machine", '[ "$(uname -m)" = x86_64 ]')
 DEBIAN = Need("needs Debian's package tools", "command -v dpkg-deb")
-# The commit of 0.1.0.
-FIRST_RELEASE = "a218201d"
-FIRST_RELEASE_FILES = Need("the clone lacks the commit of 0.1.0", f"git cat-file -e {FIRST_RELEASE}")
+# Defines FIRST_RELEASE, the commit of 0.1.0, and find_old_programs.
+FIRST_RELEASE = ". tests/scripts/common.sh && . tests/upgrade/first-release.sh\n"
+FIRST_RELEASE_FILES = Need("the clone lacks the commit of 0.1.0", FIRST_RELEASE + "git cat-file -e $FIRST_RELEASE")
 FIRST_RELEASE_SOURCES = Need(
-    "the clone lacks the commit of 0.1.0",
-    f'[ -n "${{MERIDIAN_OLD_BIN:-}}" ] || git cat-file -e {FIRST_RELEASE}',
+    FIRST_RELEASE_FILES.reason,
+    '[ -z "${MERIDIAN_OLD_BIN:-}" ] || exit 0\n' + FIRST_RELEASE_FILES.probe,
 )
 
 TOOLS = '"${CARGO_TARGET_DIR:-$PWD/target}"/tools'
@@ -196,11 +196,9 @@ def list_parts(is_smallest):
             "idle",
             "an idle cluster sends little more than 0.1.0; MERIDIAN_OLD_BIN saves building that",
             PROGRAMS
+            + FIRST_RELEASE
             + f"""
-            if [ -z "${{MERIDIAN_OLD_BIN:-}}" ]; then
-              REVISION={FIRST_RELEASE} bash tests/upgrade/build.sh "${{BIN##*/}}" cargo build $CARGO_FLAGS --bin meridian --bin meridian-node
-              MERIDIAN_OLD_BIN={OUTPUT}/{FIRST_RELEASE}/"${{BIN##*/}}"
-            fi
+            find_old_programs
             {PYTHON_IN_NAMESPACE} tests/health/idle.py "$MERIDIAN_OLD_BIN" "$MERIDIAN_BIN" {OUTPUT}/idle --seconds {size(120, 60)}
             """,
             (COMPILER, FIRST_RELEASE_SOURCES, *NAMESPACES),
@@ -210,16 +208,14 @@ def list_parts(is_smallest):
             "cost",
             "reports the CPU time of a message and a chat beside 0.1.0; MERIDIAN_OLD_BIN saves building that",
             # Both nodes must have one profile. Prebuilt programs have the profile of the other parts.
-            f"""
+            FIRST_RELEASE
+            + f"""
             profile="${{BIN##*/}}" flags="${{CARGO_FLAGS/--workspace}} --workspace --bin bench --bin meridian-node"
             if [ -z "${{MERIDIAN_OLD_BIN:-}}" ] && {size("true", "false")}; then
               profile=trial flags="--locked --profile trial --features jemalloc -p meridian-node -p meridian-cli -p meridian-bench"
             fi
             cargo build $flags
-            if [ -z "${{MERIDIAN_OLD_BIN:-}}" ]; then
-              REVISION={FIRST_RELEASE} bash tests/upgrade/build.sh "$profile" cargo build $flags
-              MERIDIAN_OLD_BIN={OUTPUT}/{FIRST_RELEASE}/"$profile"
-            fi
+            find_old_programs "$profile" $flags
             {OUTPUT}/"$profile"/bench --out {OUTPUT}/bench --only cost --before "$MERIDIAN_OLD_BIN/meridian-node" {size("--seconds 20", "--quick --seconds 10")}
             """,
             (COMPILER, FIRST_RELEASE_SOURCES),
@@ -353,8 +349,9 @@ def list_parts(is_smallest):
             "first-release",
             "three nodes of 0.1.0 move to this build; MERIDIAN_OLD_BIN saves building 0.1.0",
             PROGRAMS
+            + FIRST_RELEASE
             + """
-            . tests/scripts/common.sh && . tests/upgrade/first-release.sh && find_old_programs
+            find_old_programs
             python3 tests/upgrade/from_release.py "$MERIDIAN_OLD_BIN" "$MERIDIAN_BIN"
             """,
             (COMPILER, FIRST_RELEASE_SOURCES),
