@@ -26,7 +26,11 @@ REASONS = {
         r"chat_id: has no contact|phone: is missing|previous_chat_id: is not a chat of",
     ],
     "caller": [r"^(unauthenticated|permission_denied): ", r"(supervisor_id|actor): has 0 bytes"],
-    "issued value": [r"page_token: ", r"attachment_receipt: ", r": (rules|ticket): "],
+    "issued value": [
+        r"page_token: |attachment_receipt: |: (rules|ticket): ",
+        # A real digest may have 20 digits, so its pattern also allows numbers beyond 64 bits.
+        r"known\.\w+: number too large",
+    ],
     "time bounds": [
         r"(_at|_time): .*(is in the past|is before the chat arrived|ahead of|behind)",
         r"is too (short|long); give \w+ to \w+$",
@@ -35,6 +39,7 @@ REASONS = {
     "external syntax": [
         r": filter: |\b(address|email|phone): is not valid",
         r": calendar: ",
+        r": query: has (no letter or digit|an unclosed quote|\d+ words)",
         r"name: (is not the name of a client|names a node, whose certificate)",
         r"is not (an IANA time zone|a known language|a language tag|a date|a local time)",
         r"is not (an address|an origin|a P-256 public key|an https: or data: URL|an HTTP URL)",

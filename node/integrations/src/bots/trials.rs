@@ -19,11 +19,14 @@ impl BotTestService for BotCaller {
         request: Request<TestBotRequest>,
     ) -> Result<Response<TestBotResponse>, Status> {
         let request = request.into_inner();
-        if !(1..=TEXT_BYTES_MAX).contains(&request.text.len()) {
-            return Err(invalid("text", "must have 1 to 1024 bytes"));
-        }
-        if request.language.len() > LANGUAGE_BYTES_MAX {
-            return Err(invalid("language", "is too long; give a tag such as pt-BR"));
+        for (field, bytes, min, max) in [
+            ("text", request.text.len(), 1, TEXT_BYTES_MAX),
+            ("language", request.language.len(), 0, LANGUAGE_BYTES_MAX),
+        ] {
+            if !(min..=max).contains(&bytes) {
+                let problem = format!("has {bytes} bytes; give {min} to {max}");
+                return Err(invalid(field, &problem));
+            }
         }
 
         self.driver.wait_linearizable().await?;

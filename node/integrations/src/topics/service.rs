@@ -20,7 +20,8 @@ impl TopicService for TopicGuesser {
     ) -> Result<Response<TestTopicResponse>, Status> {
         let TestTopicRequest { text, queue_id } = request.into_inner();
         if !(1..=TEXT_BYTES_MAX).contains(&text.len()) {
-            return Err(invalid("text", "must have 1 to 4096 bytes"));
+            let problem = format!("has {} bytes; give 1 to {TEXT_BYTES_MAX}", text.len());
+            return Err(invalid("text", &problem));
         }
 
         self.driver.wait_linearizable().await?;

@@ -184,3 +184,30 @@ async fn meaning_finds_topics_and_replies_outside_restricted_queues() {
     assert_eq!(texts.iter().filter(|text| *text == EXAMPLE).count(), 1);
     fixture.node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_oversized_sample_is_rejected_with_its_size_in_bytes() {
+    let fixture = AuthFixture::new(&[]).await;
+    let mut bots = BotTestServiceClient::new(fixture.channel.clone());
+    let mut topics = TopicServiceClient::new(fixture.channel.clone());
+
+    for (text, language, expected) in [
+        (513, 0, "text: has 1026 bytes; give 1 to 1024"),
+        (1, 18, "language: has 36 bytes; give 0 to 35"),
+    ] {
+        let request = TestBotRequest {
+            agent_id: "robin".into(),
+            text: "ü".repeat(text),
+            language: "ü".repeat(language),
+        };
+        let status = bots.test_bot(as_operator(request)).await.unwrap_err();
+        assert_eq!(status.message(), expected);
+    }
+
+    let request = TestTopicRequest {
+        text: "ü".repeat(2049),
+        ..Default::default()
+    };
+    let status = topics.test_topic(as_operator(request)).await.unwrap_err();
+    assert_eq!(status.message(), "text: has 4098 bytes; give 1 to 4096");
+}
