@@ -26,10 +26,10 @@ async fn run_as(certs: &Certs, stem: &str, node: &TlsTestNode, line: &str) -> Ou
     ]);
 
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    // A node that has just started may not listen yet.
+    // A node that has just started may not listen yet, or be too busy for the handshake.
     repeat_until(
         async || meridian(&arguments).await,
-        |output| !err(output).contains("Connection refused"),
+        |output| !err(output).contains("cannot reach the cluster"),
     )
     .await
 }
