@@ -71,6 +71,14 @@ def find_newest_name(directory, pattern):
     return max(file.name for file in directory.glob(pattern))
 
 
+def read_private_mib(process):
+    """Leaves out the program's own pages. A busy kernel drops them, which would hide a leak."""
+    status = pathlib.Path(f"/proc/{process.pid}/status").read_text()
+    sizes = re.findall(r"^(?:RssAnon|VmSwap):\s+(\d+) kB", status, re.MULTILINE)
+    require(len(sizes) == 2, "the kernel does not report RssAnon and VmSwap")
+    return round(sum(map(int, sizes)) * KIB / MIB, 1)
+
+
 def sample_node(cluster, node):
     metrics = cluster.scrape_metrics(node)
     tasks = [value for series, value in metrics.items() if series.startswith("meridian_tasks{")]
@@ -85,7 +93,7 @@ def sample_node(cluster, node):
         "node": node,
         "seconds": round(values["process_uptime_seconds"]),
         "CPU seconds": round(values["process_cpu_time_seconds_total"], 1),
-        "memory MiB": round(values["process_memory_usage_bytes"] / MIB, 1),
+        "memory MiB": read_private_mib(cluster.processes[node]),
         "descriptors": int(values["process_unix_file_descriptor_count"]),
         "tasks": int(sum(tasks)),
         "threads": int(values["process_thread_count"]),
@@ -156,10 +164,13 @@ def check_emails(cluster, traffic):
 def check_attachments(cluster, traffic):
     folders = cluster.directory / "attachments/chats"
     deleted = {chat.id for chat in traffic.chats if chat.must_be_deleted(cluster.day)}
-    wait_for(
-        "the sweep deletes the files of expired chats",
-        lambda: not any(file.parent.name in deleted for file in folders.glob("*/*")),
-    )
+
+    def is_swept():
+        # Unlike a glob, a walk skips a folder that the sweep deletes meanwhile.
+        walk = os.walk(folders)
+        return not any(names and os.path.basename(folder) in deleted for folder, _, names in walk)
+
+    wait_for("the sweep deletes the files of expired chats", is_swept)
 
 
 def check_books(cluster, traffic, node):
