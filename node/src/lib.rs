@@ -3,6 +3,7 @@
 //! ARCHITECTURE.md shows the crates. Each adds its services and tasks to one `Registry`.
 
 mod outdated;
+mod runtime;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -39,6 +40,7 @@ use tokio::task::JoinHandle;
 use tokio_util::task::TaskTracker;
 
 pub use self::outdated::wait_for_rebuild;
+pub use self::runtime::build_runtime;
 
 /// Time allowed to write the counts of invitations before a stop.
 const LAST_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);

@@ -13,7 +13,7 @@ use meridian_environment::otlp;
 use meridian_environment::settings::NodeSettings;
 use meridian_environment::settings::web::PageFiles;
 use meridian_maintenance::offline::OfflineCommand;
-use meridian_node::{Node, NodeError, wait_for_rebuild};
+use meridian_node::{Node, NodeError, build_runtime, wait_for_rebuild};
 use meridian_planning::{example, plan};
 use meridian_raft::StartError;
 use meridian_runtime::open_files::raise_file_limit;
@@ -158,8 +158,8 @@ async fn start_node(settings: &NodeSettings, environment: Environment) -> Result
 }
 
 fn start_runtime(settings: &NodeSettings) -> anyhow::Result<()> {
-    let runtime = build_runtime("node")?;
-    let client_runtime = build_runtime("clients")?;
+    let runtime = build_runtime("node").context("the runtime did not start")?;
+    let client_runtime = build_runtime("clients").context("the runtime did not start")?;
     let environment = Environment {
         client_runtime: Some(client_runtime.handle().clone()),
         own_program: find_own_program(),
@@ -183,17 +183,6 @@ fn find_own_program() -> Option<PathBuf> {
         return Some(link);
     }
     std::env::current_exe().ok()
-}
-
-fn build_runtime(name: &str) -> anyhow::Result<Runtime> {
-    let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    tokio::runtime::Builder::new_multi_thread()
-        // Use at least two threads, so that a slow command does not stall the network.
-        .worker_threads(processors.max(2))
-        .thread_name(name)
-        .enable_all()
-        .build()
-        .context("the runtime did not start")
 }
 
 async fn run_node(mut settings: NodeSettings, mut environment: Environment) -> anyhow::Result<()> {

@@ -44,8 +44,7 @@ TOLERANCES = {
     "memory MiB": Tolerance(8, share=0.05),
     "descriptors": Tolerance(5),
     "tasks": Tolerance(10),
-    # A stall enlarges the pools for blocking work, and steady work keeps their threads alive.
-    "threads": Tolerance(16),
+    "threads": Tolerance(8),
     "metric series": Tolerance(0, share=0.05),
     "state KiB": Tolerance(4, share=0.05),
     "snapshot KiB": Tolerance(16, share=0.1),

@@ -1,17 +1,20 @@
 //! Tests that neither clients nor background work take the threads or the time of Raft.
 
+use std::cell::OnceCell;
 use std::future::poll_fn;
 use std::path::Path;
+use std::sync::{Arc, Barrier};
 use std::time::Duration;
 
 use clap::Parser as _;
 use meridian_core::command::Command;
 use meridian_environment::env::Environment;
 use meridian_environment::settings::NodeSettings;
-use meridian_node::Node;
+use meridian_node::{Node, build_runtime};
 use meridian_raft::RaftNode;
 use tokio::runtime::{Builder, Handle};
-use tokio::time::timeout;
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::{sleep, timeout};
 
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -81,6 +84,35 @@ fn writes_commit_while_no_client_task_gets_a_turn() {
         let client_servers = clients.metrics().num_alive_tasks();
         assert_eq!(client_servers, nodes.len());
         nodes.into_iter().for_each(Node::abandon);
+    });
+}
+
+#[test]
+fn threads_from_a_stall_end_despite_steady_work() {
+    const THREADS: usize = 40;
+    const CALL_INTERVAL: Duration = Duration::from_millis(25);
+    thread_local! {
+        /// Each thread of the stall holds its barrier until the thread ends.
+        static HELD: OnceCell<Arc<Barrier>> = const { OnceCell::new() };
+    }
+
+    build_runtime("test").expect("a runtime").block_on(async {
+        let barrier = Arc::new(Barrier::new(THREADS));
+        let mut stalled = JoinSet::new();
+        for _ in 0..THREADS {
+            let barrier = barrier.clone();
+            stalled.spawn_blocking(move || HELD.with(|held| held.get_or_init(|| barrier).wait()));
+        }
+        stalled.join_all().await;
+
+        let steady_work = async {
+            while Arc::strong_count(&barrier) > THREADS / 4 {
+                spawn_blocking(|| ()).await.expect("a thread");
+                sleep(CALL_INTERVAL).await;
+            }
+        };
+        let ended = timeout(TIMEOUT, steady_work).await;
+        ended.expect("most threads end");
     });
 }
 
