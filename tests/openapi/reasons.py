@@ -25,7 +25,11 @@ REASONS = {
         r"after: is \d+, but the newest event",
         r"chat_id: has no contact|phone: is missing|previous_chat_id: is not a chat of",
     ],
-    "caller": [r"^(unauthenticated|permission_denied): ", r"(supervisor_id|actor): has 0 bytes"],
+    "caller": [
+        r"^(unauthenticated|permission_denied): ",
+        r"(supervisor_id|actor): has 0 bytes",
+        r"keep_own: needs a certificate",
+    ],
     "issued value": [
         r"page_token: |attachment_receipt: |: (rules|ticket): ",
         # A real digest may have 20 digits, so its pattern also allows numbers beyond 64 bits.
