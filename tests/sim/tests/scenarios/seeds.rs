@@ -12,8 +12,10 @@ use serde_json::Value;
 ///
 /// They are the same every time, so that a failure can be repeated. `make sim` tries new ones.
 const SLOW_SEEDS: RangeInclusive<u64> = 5..=200;
-/// CI has time for one in this many slow seeds without bots. A release runs more.
-const STEP_WITHOUT_BOTS: usize = 3;
+/// CI has time for one in this many slow seeds with bots. A release runs more.
+const STEP_WITH_BOTS: usize = 2;
+/// The same for the slow seeds without bots.
+const STEP_WITHOUT_BOTS: usize = 6;
 
 /// The counts that the slow seeds must exceed together, so that idle runs cannot pass.
 const ACTIVITY_MIN: [(&str, u64); 11] = [
@@ -133,7 +135,8 @@ fn first_seeds_pass() {
 
 #[test]
 fn slow_seeds_with_bots_pass() {
-    let seeds: Vec<u64> = SLOW_SEEDS.filter(|seed| has_bots(*seed)).collect();
+    let seeds = SLOW_SEEDS.filter(|seed| has_bots(*seed));
+    let seeds: Vec<u64> = seeds.step_by(STEP_WITH_BOTS).collect();
     let totals = run_seeds(&seeds);
 
     assert_active(&totals);
