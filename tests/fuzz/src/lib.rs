@@ -6,7 +6,7 @@
 //! - round-trip the values it accepts
 //!
 //! A target takes bytes and panics on a violation. `libfuzzer/` builds a coverage-guided fuzzer for
-//! each (`make fuzz`). This package's tests run the targets on the saved corpus and random
+//! them (`make fuzz`). This package's tests run the targets on the saved corpus and random
 //! mutations, with only cargo.
 
 mod access;
@@ -80,6 +80,12 @@ pub const TARGETS: [FuzzTarget; 29] = [
     ("transfer", transfer),
     ("words", words),
 ];
+
+/// Returns the function of the target with this name.
+pub fn find_target(name: &str) -> Option<fn(&[u8])> {
+    let found = TARGETS.iter().find(|(known, _)| *known == name);
+    found.map(|(_, run)| *run)
+}
 
 /// Asserts that an error names a field.
 fn assert_names_field(field: &str, error: &impl std::fmt::Display) {

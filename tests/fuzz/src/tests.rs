@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
-use crate::TARGETS;
+use crate::{TARGETS, find_target};
 
 /// Limits on the number of mutated inputs per target and the time spent on them.
 const MUTATIONS_MAX: usize = 20_000;
@@ -66,8 +66,7 @@ fn mutate_input(rng: &mut ChaCha8Rng, saved: &[Vec<u8>]) -> Vec<u8> {
 
 /// Runs one target on a separate thread to detect hangs. Saves the input that fails.
 fn hold(name: &'static str) {
-    let run = TARGETS.iter().find(|(known, _)| *known == name);
-    let run = run.map(|(_, run)| *run).expect("a target of that name");
+    let run = find_target(name).expect("a target of that name");
     let seed: u64 = rand::random();
     let (give, given) = sync_channel::<Vec<u8>>(0);
     let (done, finished) = sync_channel::<()>(0);
@@ -116,17 +115,12 @@ macro_rules! targets {
             })*
         }
 
-        /// Every target has a test here, a libFuzzer program and a corpus.
+        /// Every target has a test here, and a corpus by which `make fuzz` finds it.
         #[test]
         fn none_is_forgotten() {
             let names = [$(stringify!($name)),*];
             assert_eq!(TARGETS.map(|(name, _)| name), names);
-            let here = Path::new(env!("CARGO_MANIFEST_DIR"));
-            let manifest = std::fs::read_to_string(here.join("libfuzzer/Cargo.toml"));
-            let manifest = manifest.expect("the manifest of libfuzzer");
             for name in names {
-                assert!(manifest.contains(&format!("name = \"{name}\"")), "{name}");
-                assert!(here.join(format!("libfuzzer/targets/{name}.rs")).is_file(), "{name}");
                 assert!(!saved(name).is_empty(), "{name} has no corpus");
             }
         }
