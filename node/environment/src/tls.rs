@@ -286,14 +286,28 @@ impl Tls {
             async move {
                 let dialled = dialled.await;
                 if let Err(error) = &dialled
-                    && let Some(HandshakeError(reason)) = error.downcast_ref()
-                    && tls.log_throttle.should_log(format!("{peer} {reason}"))
+                    && let Some(error) = error.downcast_ref()
                 {
-                    tracing::warn!(node = %peer, reason, "a node is not trusted");
+                    tls.log_failed_handshake(&peer, error);
                 }
                 dialled
             }
         }))
+    }
+
+    fn log_failed_handshake(&self, peer: &str, error: &HandshakeError) {
+        if !self.log_throttle.should_log(format!("{peer} {error}")) {
+            return;
+        }
+
+        match error {
+            HandshakeError::Rejected(reason) => {
+                tracing::warn!(node = %peer, reason, "a node is not trusted");
+            }
+            HandshakeError::Interrupted(reason) => {
+                tracing::warn!(node = %peer, reason, "lost the connection to a node during the TLS handshake");
+            }
+        }
     }
 
     /// Reloads the certificates periodically and on SIGHUP, and warns before they expire. Open

@@ -24,8 +24,24 @@ use crate::error::describe_tls_error;
 
 /// A failed TLS handshake, with its cause and fix.
 #[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct HandshakeError(pub String);
+pub enum HandshakeError {
+    /// One side rejected the other's certificate or protocol.
+    #[error("{0}")]
+    Rejected(String),
+    /// The connection ended first, as when the server restarts. This says nothing about trust.
+    #[error("{0}")]
+    Interrupted(String),
+}
+
+impl From<io::Error> for HandshakeError {
+    fn from(error: io::Error) -> Self {
+        let reason = describe_handshake_error(&error);
+        match as_tls_error(&error) {
+            Some(_) => Self::Rejected(reason),
+            None => Self::Interrupted(reason),
+        }
+    }
+}
 
 type DialError = Box<dyn Error + Send + Sync>;
 
@@ -104,7 +120,7 @@ impl Service<Uri> for Dialler {
         Box::pin(async move {
             let stream = connected.await?.into_inner();
             let handshake = TlsConnector::from(config).connect(name?, stream).await;
-            let tls = handshake.map_err(|e| HandshakeError(describe_handshake_error(&e)))?;
+            let tls = handshake.map_err(HandshakeError::from)?;
             Ok(TokioIo::new(TlsConnection(tls, rejection)))
         })
     }
@@ -195,5 +211,66 @@ pub fn describe_handshake_error(error: &io::Error) -> String {
             "it ended the connection before TLS began: does it speak TLS?".to_owned()
         }
         None => error.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rustls::RootCertStore;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::config::client_config;
+
+    /// Dials a server that runs `serve` once the client's hello has arrived.
+    async fn dial_server(serve: impl AsyncFnOnce(TcpStream)) -> HandshakeError {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let uri = format!("https://{}", listener.local_addr().unwrap());
+        let root = rcgen::generate_simple_self_signed([]).unwrap();
+        let mut roots = RootCertStore::empty();
+        roots.add(root.cert.into()).unwrap();
+        let config = client_config(None, roots.into()).unwrap();
+
+        let client = Dialler::new(move || config.clone(), None).call(uri.parse().unwrap());
+        let server = async {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            stream.read_u8().await.unwrap();
+            serve(stream).await;
+        };
+
+        let (dialled, ()) = tokio::join!(client, server);
+        *dialled.err().unwrap().downcast().unwrap()
+    }
+
+    async fn dial_server_that_sends(bytes: &[u8]) -> HandshakeError {
+        dial_server(async |mut stream| {
+            stream.write_all(bytes).await.unwrap();
+            stream.shutdown().await.unwrap();
+            let _ = stream.read_to_end(&mut Vec::new()).await;
+        })
+        .await
+    }
+
+    #[tokio::test]
+    async fn a_lost_connection_is_no_rejection() {
+        // Closing a socket with unread data resets it.
+        let reset = dial_server(async |stream| drop(stream)).await;
+        let closed = dial_server_that_sends(b"").await;
+        let half_a_record = dial_server_that_sends(b"\x16\x03\x03\x00\x40\x02").await;
+
+        for error in [reset, closed, half_a_record] {
+            assert!(matches!(error, HandshakeError::Interrupted(_)), "{error:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn an_alert_or_another_protocol_is_a_rejection() {
+        let alert = dial_server_that_sends(b"\x15\x03\x03\x00\x02\x02\x28").await;
+        let plaintext = dial_server_that_sends(b"HTTP/1.1 400 Bad Request\r\n\r\n").await;
+
+        for error in [alert, plaintext] {
+            assert!(matches!(error, HandshakeError::Rejected(_)), "{error:?}");
+        }
     }
 }
