@@ -10,7 +10,7 @@ use meridian_core::command::*;
 use meridian_core::ids::*;
 use meridian_core::invariants;
 use meridian_core::model::{Phase, Presence};
-use meridian_core::state::{EntityKey, State};
+use meridian_core::state::{Entity, State};
 use meridian_time::{Millis, UtcTime};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -347,13 +347,10 @@ fn check_fencing(before: &State, line: &str, output: &[String]) -> Result<(), St
     ))
 }
 
-/// Formats every entity, in order.
-fn dump_entities(state: &State) -> String {
-    state
-        .keys()
-        .iter()
-        .map(|k| format!("{k:?}={:?}\n", state.entity(k)))
-        .collect()
+/// Returns every entity, in order.
+fn list_entities(state: &State) -> Vec<Entity> {
+    let keys = state.keys();
+    keys.iter().filter_map(|key| state.entity(key)).collect()
 }
 
 /// Formats what visitors are told about their waits. Readers share the scans behind it.
@@ -464,11 +461,11 @@ proptest! {
                 if told.iter().any(|l| l.starts_with("  refused")) && before.meta().now == one.state.meta().now {
                     assert_invariant(check_unchanged_by_rejection(&before, &one.state), &line);
                 }
-                prop_assert_eq!(dump_entities(&one.state), dump_entities(&two.state), "replicas differ after {}", line);
+                prop_assert_eq!(list_entities(&one.state), list_entities(&two.state), "replicas differ after {}", line);
             }
             // Periodically restart the second replica from its entities.
             if n % 16 == 15 {
-                two.state = State::restore(two.state.keys().iter().filter_map(|k| two.state.entity(k)));
+                two.state = State::restore(list_entities(&two.state));
             }
         }
     }
@@ -511,16 +508,6 @@ proptest! {
 /// The clock error in the time correction test.
 const CLOCK_ERROR_MS: Millis = Millis::from_hours(8);
 
-/// Formats every entity except the metadata.
-fn dump_without_meta(state: &State) -> Vec<String> {
-    let keys = state
-        .keys()
-        .into_iter()
-        .filter(|key| *key != EntityKey::Meta);
-    keys.map(|key| format!("{:?}", state.entity(&key)))
-        .collect()
-}
-
 proptest! {
     #![proptest_config(choose_cases())]
     /// Two clusters apply the same commands, one with a clock 8 hours ahead. After the time is
@@ -556,19 +543,19 @@ proptest! {
                 wrong.apply("", Command::SetTime { to });
             }
             if n >= corrected {
-                prop_assert_eq!(dump_shifted(&right.state), dump_shifted(&wrong.state), "after {:?}", step);
+                prop_assert_eq!(list_shifted(&right.state), list_shifted(&wrong.state), "after {:?}", step);
             }
         }
-        prop_assert_eq!(dump_shifted(&right.state), dump_shifted(&wrong.state));
+        prop_assert_eq!(list_shifted(&right.state), list_shifted(&wrong.state));
     }
 }
 
 /// Returns the entities whose times follow a correction of the clock.
 ///
 /// A revocation keeps its times, because it must outlast tokens whose signed expiry cannot move.
-fn dump_shifted(state: &State) -> Vec<String> {
-    let mut entities = dump_without_meta(state);
-    entities.retain(|entity| !entity.starts_with("Some(RevokedSessions("));
+fn list_shifted(state: &State) -> Vec<Entity> {
+    let mut entities = list_entities(state);
+    entities.retain(|entity| !matches!(entity, Entity::Meta(_) | Entity::RevokedSessions(..)));
     entities
 }
 
@@ -602,15 +589,15 @@ fn restarted_replica_records_the_same_candidates() {
         ));
     }
     let mut two = Play::default();
-    two.state = State::restore(one.state.keys().iter().filter_map(|k| one.state.entity(k)));
+    two.state = State::restore(list_entities(&one.state));
     (two.now, two.index) = (one.now, one.index);
     for n in 0..80 {
         let line = format!("chat c{n} a langs=en");
         one.line(&line);
         two.line(&line);
         assert_eq!(
-            dump_entities(&one.state),
-            dump_entities(&two.state),
+            list_entities(&one.state),
+            list_entities(&two.state),
             "after {line}"
         );
     }

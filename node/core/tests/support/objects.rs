@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::num::{NonZeroU32, NonZeroU64};
+use std::sync::Mutex;
 
 use meridian_core::command::*;
 use meridian_core::ids::*;
@@ -63,7 +64,17 @@ fn parse_level(text: &str) -> Level {
 
 /// Resolves a tag's locale data, as a node does before proposing.
 pub fn resolve_language(text: &str) -> Option<ResolvedLanguage> {
+    // Resolving is slow, and each random case configures the same few tags.
+    static RESOLVED: Mutex<BTreeMap<String, Option<ResolvedLanguage>>> =
+        Mutex::new(BTreeMap::new());
+
     let tag = text.split_once(':').map_or(text, |(tag, _)| tag);
+    let mut resolved = RESOLVED.lock().expect("no lookup panics");
+    let entry = resolved.entry(tag.to_owned());
+    entry.or_insert_with(|| look_up_language(tag)).clone()
+}
+
+fn look_up_language(tag: &str) -> Option<ResolvedLanguage> {
     let wanted = meridian_language::resolve_desired(tag).ok()?;
     let near = wanted.near.into_iter().map(|(key, d)| (key, d.into()));
     let regions = wanted.regions.into_iter();
