@@ -16,6 +16,7 @@ pub mod mail;
 pub mod message_faults;
 pub mod mutation;
 pub mod net;
+mod old_stamp;
 pub mod plan;
 pub mod run;
 pub mod runtime;

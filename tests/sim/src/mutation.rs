@@ -12,6 +12,7 @@ use crate::batch::BatchConfig;
 use crate::divergence::{DivergenceLoad, check_divergence};
 use crate::forgotten::check_forgotten;
 use crate::half_failure::{FaultTarget, HalfFailure, LinkDirection, check_half_failure};
+use crate::old_stamp::check_old_stamp;
 use crate::runtime::run_deterministic;
 use crate::small_cluster::SmallCluster;
 use crate::succession::check_succession;
@@ -27,6 +28,7 @@ enum MutantScenario {
     ClosedBarrier,
     Succession,
     Forgotten,
+    OldStamp,
 }
 
 /// Parses the name of a mutant.
@@ -107,6 +109,7 @@ impl MutantScenario {
             Mutant::OutageIsGreen => Some(Self::ClosedBarrier),
             Mutant::TwinKeepsServing => Some(Self::Succession),
             Mutant::GreetingEndsGuard => Some(Self::Forgotten),
+            Mutant::TimeRunsBack => Some(Self::OldStamp),
             _ => None,
         }
     }
@@ -121,6 +124,7 @@ impl MutantScenario {
             Self::Divergence => check_divergence(dir, DivergenceLoad::Idle).await,
             Self::Succession => check_succession(dir).await,
             Self::Forgotten => check_forgotten(dir, seed).await.map(drop),
+            Self::OldStamp => check_old_stamp(dir).await,
             Self::StuckLeader => {
                 let cluster = SmallCluster::start(dir).await?;
                 let failure = HalfFailure::LargePacketsDropped(LinkDirection::Outbound);
