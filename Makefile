@@ -94,8 +94,8 @@ test-deploy: $(SHIPPED) ## follow the runbooks on clean machines, as root; DEPLO
 
 # The simulator uses simulated disks, so it does not need RocksDB.
 sim: setup ## simulate faults; SIM="--seeds 200" or "--seed 7 --trace"
-	$(RELEASE) -p meridian-sim --bin sim
-	$(TARGET)/release/sim $(or $(SIM),--seeds 10000)
+	cargo build --locked --profile sim -p meridian-sim --bin sim
+	$(TARGET)/sim/sim $(or $(SIM),--seeds 10000)
 
 chaos: release-tools ## inject faults into real nodes; CHAOS="--rounds 20 --trace"
 	$(TARGET)/release/chaos --out $(TARGET)/chaos $(CHAOS)

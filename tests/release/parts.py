@@ -68,6 +68,8 @@ SHIPPED_PROGRAMS = """
     export MERIDIAN_BIN="$(realpath "${MERIDIAN_BIN:-${CARGO_TARGET_DIR:-$PWD/target}/release}")"
 """
 PYTHON_IN_NAMESPACE = "unshare --map-root-user --net python3 -B"
+# These packages share the build of `make sim`.
+SIM_FLAGS = "--locked --profile sim -p meridian-sim -p meridian-core"
 DEV_SIM = 'cargo build $CARGO_FLAGS --bin sim && "$BIN/sim"'
 
 
@@ -286,7 +288,7 @@ def list_parts(is_smallest):
             "million",
             "the invariants hold after each of a million random commands",
             size(
-                "PROPTEST_CASES=5000 cargo test --locked --profile ci --workspace --test random",
+                f"PROPTEST_CASES=5000 cargo test {SIM_FLAGS} --test random",
                 "PROPTEST_CASES=5 cargo test $CARGO_FLAGS --test random",
             ),
             (COMPILER,),
@@ -298,7 +300,6 @@ def list_parts(is_smallest):
             size('make sim SIM="--seeds 1000"', f"{DEV_SIM} --seeds 2"),
             (COMPILER,),
             minutes_max=120,
-            builds_release=not is_smallest,
         ),
         Part(
             "mutants",
@@ -309,14 +310,14 @@ def list_parts(is_smallest):
             ),
             (COMPILER,),
             minutes_max=120,
-            builds_release=not is_smallest,
         ),
         Part(
             "leaks",
             "random sequences of staff, visitors and email leak no secret",
             # With more threads, the test runner spins on the simulator's clock.
-            f"LEAK_SEEDS={size(2000, 16)} cargo test $CARGO_FLAGS --test leaks -- --test-threads=1",
+            f"LEAK_SEEDS={size(2000, 16)} cargo test {size(SIM_FLAGS, '$CARGO_FLAGS')} --test leaks -- --test-threads=1",
             (COMPILER,),
+            minutes_max=120,
         ),
         Part(
             "chaos",

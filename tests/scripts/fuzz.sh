@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Usage: fuzz.sh SECONDS [TARGET...]
-# Builds the fuzzer, and runs the targets, by default all, one on each core. Fails at the end if any failed.
+# Builds the fuzzer, and runs the targets, by default all, one on each core.
+# Fails at the end if any failed.
 # Logs and findings go to the target directory's `fuzzed`. Copy inputs worth keeping to tests/fuzz/corpus.
 set -euo pipefail
 . "$(dirname "$0")/common.sh"
