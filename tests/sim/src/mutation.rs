@@ -15,6 +15,7 @@ use crate::half_failure::{FaultTarget, HalfFailure, LinkDirection, check_half_fa
 use crate::old_stamp::check_old_stamp;
 use crate::runtime::run_deterministic;
 use crate::small_cluster::SmallCluster;
+use crate::snapshot_crash::check_snapshot_crashes;
 use crate::succession::check_succession;
 
 /// Maximum number of characters printed for a failure.
@@ -29,6 +30,7 @@ enum MutantScenario {
     Succession,
     Forgotten,
     OldStamp,
+    SnapshotCrashes,
 }
 
 /// Parses the name of a mutant.
@@ -110,6 +112,7 @@ impl MutantScenario {
             Mutant::TwinKeepsServing => Some(Self::Succession),
             Mutant::GreetingEndsGuard => Some(Self::Forgotten),
             Mutant::TimeRunsBack => Some(Self::OldStamp),
+            Mutant::InstalledInPieces => Some(Self::SnapshotCrashes),
             _ => None,
         }
     }
@@ -125,6 +128,7 @@ impl MutantScenario {
             Self::Succession => check_succession(dir).await,
             Self::Forgotten => check_forgotten(dir, seed).await.map(drop),
             Self::OldStamp => check_old_stamp(dir).await,
+            Self::SnapshotCrashes => check_snapshot_crashes(dir).await,
             Self::StuckLeader => {
                 let cluster = SmallCluster::start(dir).await?;
                 let failure = HalfFailure::LargePacketsDropped(LinkDirection::Outbound);
