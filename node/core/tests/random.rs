@@ -451,6 +451,8 @@ proptest! {
                 if !line.starts_with("outage") {
                     tick(&mut one);
                     tick(&mut two);
+                    // The tick may evict a chat whose id the line then gives to a new one.
+                    assert_invariant(seen.check_next(&one.state), "a tick");
                 }
                 let before = one.state.clone();
                 let told = one.line(&line);
