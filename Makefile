@@ -82,15 +82,15 @@ test-failover: $(BUILT) ## time failovers in a browser; ROUNDS=10 FAULTS="killed
 
 test-kubernetes: test-chart $(BUILT) ## upgrade real pods of 0.1.0 with Helm, as root
 	@$(INSTALL) python
-	@MERIDIAN_BIN=$(PROGRAMS) bash tests/deploy/pods.sh
+	@MERIDIAN_BIN=$(PROGRAMS) bash tests/release/deploy/pods.sh
 
 # Installs and upgrades the chart on a real API server, without running its pods.
 test-chart:
 	@$(INSTALL) kubernetes
-	@bash tests/deploy/kubernetes.sh
+	@bash tests/release/deploy/kubernetes.sh
 
 test-deploy: $(SHIPPED) ## follow the runbooks on clean machines, as root; DEPLOY=single
-	@bash tests/deploy/run.sh $(DEPLOY)
+	@bash tests/release/deploy/run.sh $(DEPLOY)
 
 # The simulator uses simulated disks, so it does not need RocksDB.
 sim: setup ## simulate faults; SIM="--seeds 200" or "--seed 7 --trace"
@@ -158,9 +158,9 @@ release-tools: release
 	@$(INSTALL) system namespaces
 	$(RELEASE) -p meridian-bench -p meridian-chaos -p meridian-sim --bin bench --bin chaos --bin sun
 
-# Builds release binaries with the other rules of tests/upgrade/next.patch, in target/next/release.
+# Builds release binaries with the other rules of tests/release/upgrade/next.patch, in target/next/release.
 next-release: setup
-	bash tests/upgrade/build.sh release $(RELEASE) $(SHIPPED_CRATES)
+	bash tests/release/upgrade/build.sh release $(RELEASE) $(SHIPPED_CRATES)
 
 # ---- Steps of the targets above
 
@@ -180,7 +180,7 @@ setup-slow: setup-tests
 test-slow: setup-slow build
 	$(RUST_TESTS) slow $(CARGO_FLAGS)
 	$(BROWSER_TESTS) $(PAGES_SLOW)
-	MERIDIAN_BIN=$(PROGRAMS) bash tests/openapi/run.sh --examples 5 --seed 31889
+	MERIDIAN_BIN=$(PROGRAMS) bash tests/release/openapi/run.sh --examples 5 --seed 31889
 
 # Runs clippy with warnings as errors.
 lint: setup
@@ -188,16 +188,16 @@ lint: setup
 
 # Runs all other lints. They pass offline; `make test-release` insists on the advisories.
 lint-quick: setup style schema pages
-	@bash tests/deploy/chart.sh
+	@bash tests/scripts/chart.sh
 	@bash tests/scripts/pure.sh
 	@bash tests/scripts/deny.sh --advisories-optional
 	python3 -B -m unittest discover -s tests/release
-	python3 -B -m unittest discover -s tests/soak
+	python3 -B -m unittest discover -s tests/release/soak
 
 # Checks the format of the Rust sources, and the rules of CONTRIBUTING.md.
 style:
 	cargo fmt --all --check
-	@python3 tests/style.py
+	@python3 tests/scripts/style.py
 
 # Lints the protos, and checks that they have only grown since each release.
 schema:

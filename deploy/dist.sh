@@ -12,7 +12,7 @@ main() {
   version="$("$bin/meridian-node" --version | cut -d' ' -f2)"
   architecture="$(dpkg --print-architecture)"
   check_chart_version
-  PATH="$(bash "$ROOT/tests/deploy/tools.sh"):$PATH"
+  PATH="$(bash "$ROOT/tests/scripts/deploy-tools.sh"):$PATH"
 
   # The files appear together, so that a failed run leaves no partial release.
   mkdir -p "$TARGET"

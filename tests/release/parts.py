@@ -47,7 +47,7 @@ ROOT_USER = Need("needs root", '[ "$(id -u)" = 0 ]')
 X86_64 = Need("needs an x86-64 machine", '[ "$(uname -m)" = x86_64 ]')
 DEBIAN = Need("needs Debian's package tools", "command -v dpkg-deb")
 # Defines FIRST_RELEASE, the commit of 0.1.0, and find_old_programs.
-FIRST_RELEASE = ". tests/scripts/common.sh && . tests/upgrade/first-release.sh\n"
+FIRST_RELEASE = ". tests/scripts/common.sh && . tests/release/upgrade/first-release.sh\n"
 FIRST_RELEASE_FILES = Need("the clone lacks the commit of 0.1.0", FIRST_RELEASE + "git cat-file -e $FIRST_RELEASE")
 FIRST_RELEASE_SOURCES = Need(
     FIRST_RELEASE_FILES.reason,
@@ -102,14 +102,14 @@ def list_parts(is_smallest):
         Part(
             "openapi",
             "a node accepts the requests that its schema allows",
-            PROGRAMS + "bash tests/openapi/run.sh " + size("--seed $RANDOM", "--only StartChat"),
+            PROGRAMS + "bash tests/release/openapi/run.sh " + size("--seed $RANDOM", "--only StartChat"),
             (COMPILER, need_tools("schemathesis")),
             minutes_max=180,
         ),
         Part(
             "calendars",
             "every date of the calendars in the folder CALENDARS is offered, as another parser reads it",
-            PROGRAMS + f'{TOOLS}/calendars/bin/python -B tests/calendars/compare.py "$MERIDIAN_BIN" "$CALENDARS"',
+            PROGRAMS + f'{TOOLS}/calendars/bin/python -B tests/release/calendars/compare.py "$MERIDIAN_BIN" "$CALENDARS"',
             (
                 Need("CALENDARS names no folder, such as Thunderbird's media/caldata", '[ -d "${CALENDARS:-}" ]'),
                 COMPILER,
@@ -119,13 +119,13 @@ def list_parts(is_smallest):
         Part(
             "mailbox",
             "the mailbox guide works with a Dovecot that takes only OAuth",
-            PROGRAMS + f"{TOOLS}/mailbox/bin/python -m unittest discover -v -s tests/mailbox",
+            PROGRAMS + f"{TOOLS}/mailbox/bin/python -m unittest discover -v -s tests/release/mailbox",
             (COMPILER, need_tools("mailbox")),
         ),
         Part(
             "postfix",
             "hostile email makes the guide's Postfix send no email, and a customer's arrives",
-            PROGRAMS + f'unshare --net python3 -B tests/mailbox/postfix.py "$MERIDIAN_BIN" --count {size(200, 20)}',
+            PROGRAMS + f'unshare --net python3 -B tests/release/mailbox/postfix.py "$MERIDIAN_BIN" --count {size(200, 20)}',
             (ROOT_USER, DEBIAN, COMPILER, need_tools("postfix"), *NAMESPACES),
         ),
         Part(
@@ -137,7 +137,7 @@ def list_parts(is_smallest):
         Part(
             "meaning",
             "English examples route questions in five other languages, with a real embedding model",
-            PROGRAMS + f'python3 -B tests/meaning/measure.py "$MERIDIAN_BIN" {TOOLS}',
+            PROGRAMS + f'python3 -B tests/release/meaning/measure.py "$MERIDIAN_BIN" {TOOLS}',
             (COMPILER, need_tools("embeddings")),
         ),
         Part(
@@ -174,7 +174,7 @@ def list_parts(is_smallest):
             "alerts",
             "no signal stays green during an outage, and a real Prometheus pages",
             PROGRAMS
-            + f'{PYTHON_IN_NAMESPACE} tests/health/alerts.py "$MERIDIAN_BIN" '
+            + f'{PYTHON_IN_NAMESPACE} tests/release/health/alerts.py "$MERIDIAN_BIN" '
             + f"{TOOLS}/prometheus/usr/bin/prometheus {OUTPUT}/alerts"
             + size("", " --only upgrade"),
             (COMPILER, need_tools("prometheus"), *NAMESPACES),
@@ -182,7 +182,7 @@ def list_parts(is_smallest):
         Part(
             "slow-snapshot",
             "a new node's snapshot over the slowest link causes no election",
-            PROGRAMS + f'{PYTHON_IN_NAMESPACE} tests/health/snapshot.py "$MERIDIAN_BIN" {OUTPUT}/slow-snapshot',
+            PROGRAMS + f'{PYTHON_IN_NAMESPACE} tests/release/health/snapshot.py "$MERIDIAN_BIN" {OUTPUT}/slow-snapshot',
             (COMPILER, *NAMESPACES),
         ),
         Part(
@@ -201,7 +201,7 @@ def list_parts(is_smallest):
             + FIRST_RELEASE
             + f"""
             find_old_programs
-            {PYTHON_IN_NAMESPACE} tests/health/idle.py "$MERIDIAN_OLD_BIN" "$MERIDIAN_BIN" {OUTPUT}/idle --seconds {size(120, 60)}
+            {PYTHON_IN_NAMESPACE} tests/release/health/idle.py "$MERIDIAN_OLD_BIN" "$MERIDIAN_BIN" {OUTPUT}/idle --seconds {size(120, 60)}
             """,
             (COMPILER, FIRST_RELEASE_SOURCES, *NAMESPACES),
             minutes_max=90,
@@ -227,7 +227,7 @@ def list_parts(is_smallest):
             "soak",
             "memory, descriptors and tasks stay level through 60 days in an hour, and nothing is lost",
             size(SHIPPED_PROGRAMS, PROGRAMS)
-            + f'{PYTHON_IN_NAMESPACE} tests/soak/run.py "$MERIDIAN_BIN" {OUTPUT}/soak'
+            + f'{PYTHON_IN_NAMESPACE} tests/release/soak/run.py "$MERIDIAN_BIN" {OUTPUT}/soak'
             + size("", " --minutes 4 --visits 14"),
             (*RUST_TESTS, *NAMESPACES),
             minutes_max=180,
@@ -238,8 +238,8 @@ def list_parts(is_smallest):
             "a plan delays no chat, has honest ranges, and predicts a real smaller team",
             PROGRAMS
             + "cargo test ${CARGO_FLAGS/--workspace} --workspace --lib plan::truth_tests -- --ignored\n"
-            + f"python3 -B tests/plan/latency.py {OUTPUT}/plan/latency\n"
-            + f"python3 tests/plan/truth.py {OUTPUT}/plan"
+            + f"python3 -B tests/release/plan/latency.py {OUTPUT}/plan/latency\n"
+            + f"python3 tests/release/plan/truth.py {OUTPUT}/plan"
             + size("", " --seeds 1 --hours 1"),
             (COMPILER,),
         ),
@@ -336,7 +336,7 @@ def list_parts(is_smallest):
             PROGRAMS
             + f"""
             if [ -z "${{MERIDIAN_NEXT_BIN:-}}" ]; then
-              bash tests/upgrade/build.sh "${{BIN##*/}}" cargo build $CARGO_FLAGS --bin meridian --bin meridian-node
+              bash tests/release/upgrade/build.sh "${{BIN##*/}}" cargo build $CARGO_FLAGS --bin meridian --bin meridian-node
               MERIDIAN_NEXT_BIN={OUTPUT}/next/"${{BIN##*/}}"
             fi
             export MERIDIAN_NEXT_BIN="$(realpath "$MERIDIAN_NEXT_BIN")" ROUNDS={size(5, 1)}
@@ -353,7 +353,7 @@ def list_parts(is_smallest):
             + FIRST_RELEASE
             + """
             find_old_programs
-            python3 tests/upgrade/from_release.py "$MERIDIAN_OLD_BIN" "$MERIDIAN_BIN"
+            python3 tests/release/upgrade/from_release.py "$MERIDIAN_OLD_BIN" "$MERIDIAN_BIN"
             """,
             (COMPILER, FIRST_RELEASE_SOURCES),
             minutes_max=90,
@@ -361,7 +361,7 @@ def list_parts(is_smallest):
         Part(
             "macos",
             "both programs pass the type check for macOS",
-            "bash tests/platforms/check-macos.sh",
+            "bash tests/release/platforms/check-macos.sh",
             (COMPILER, need_tools("rust_src")),
         ),
         Part(
@@ -369,8 +369,8 @@ def list_parts(is_smallest):
             "an emulated ARM node joins two x86-64 nodes by a snapshot, and keeps their state hash",
             PROGRAMS
             + f"""
-            bash tests/platforms/build-arm.sh
-            {PYTHON_IN_NAMESPACE} tests/platforms/mixed_cluster.py --chats {size(200, 20)} "$MERIDIAN_BIN" {OUTPUT}/arm/cluster \
+            bash tests/release/platforms/build-arm.sh
+            {PYTHON_IN_NAMESPACE} tests/release/platforms/mixed_cluster.py --chats {size(200, 20)} "$MERIDIAN_BIN" {OUTPUT}/arm/cluster \
               -- qemu-aarch64 -L /usr/aarch64-linux-gnu {OUTPUT}/arm/aarch64-unknown-linux-gnu/debug/meridian-node
             """,
             (X86_64, COMPILER, need_tools("arm rust_src"), *NAMESPACES),
@@ -379,7 +379,7 @@ def list_parts(is_smallest):
         Part(
             "debian-13",
             "an ordinary user follows the README on a bare Debian 13; CONDA=1 saves compiling RocksDB",
-            size("bash tests/platforms/debian.sh", PROGRAMS + 'bash tests/platforms/debian.sh "$MERIDIAN_BIN"'),
+            size("bash tests/release/platforms/debian.sh", PROGRAMS + 'bash tests/release/platforms/debian.sh "$MERIDIAN_BIN"'),
             (ROOT_USER, DEBIAN, COMPILER, need_tools("debootstrap")),
             minutes_max=240,
         ),
@@ -390,7 +390,7 @@ def list_parts(is_smallest):
             (
                 ROOT_USER,
                 DEBIAN,
-                Need("cannot run a kubelet; `make test-kubernetes` says why", "bash tests/deploy/kubelet.sh --check"),
+                Need("cannot run a kubelet; `make test-kubernetes` says why", "bash tests/release/deploy/kubelet.sh --check"),
                 COMPILER,
                 FIRST_RELEASE_FILES,
                 need_tools("kubernetes kubelet podman"),
@@ -416,7 +416,7 @@ def list_parts(is_smallest):
         Part(
             "dist",
             "the files of a release are complete, and their programs run",
-            "make dist && bash tests/deploy/dist.sh",
+            "make dist && bash tests/release/deploy/dist.sh",
             (COMPILER, DEBIAN, need_tools("podman cyclonedx")),
             minutes_max=120,
             builds_release=ships_own_build,

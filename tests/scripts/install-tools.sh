@@ -225,7 +225,7 @@ install_embeddings() {
   python3 -m venv --clear "$tools"
   "$tools/bin/pip" install --quiet --disable-pip-version-check --only-binary :all: \
     gguf==0.19.0 huggingface_hub==2.8.0 safetensors==0.8.0
-  "$tools/bin/python" "$ROOT/tests/meaning/convert.py" "$tools/model.gguf"
+  "$tools/bin/python" "$ROOT/tests/release/meaning/convert.py" "$tools/model.gguf"
 }
 
 # Installs pebble, an ACME CA for tests, and its DNS server.

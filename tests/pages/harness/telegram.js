@@ -1,4 +1,5 @@
-// A stub of Telegram's Bot API. tests/telegram_schema.py checks its traffic against the schema.
+// A stub of Telegram's Bot API.
+// tests/release/by-hand/telegram_schema.py checks its traffic against the schema.
 import { once } from "node:events";
 import { appendFileSync } from "node:fs";
 import { createServer } from "node:http";
@@ -7,7 +8,7 @@ import { buffer } from "node:stream/consumers";
 const SECRET_HEADER = "x-telegram-bot-api-secret-token";
 const BOT = { id: 7, is_bot: true, first_name: "Acme", username: "acme_bot" };
 
-/** Appends an exchange to the file that tests/telegram_schema.py reads. */
+/** Appends an exchange to the file that tests/release/by-hand/telegram_schema.py reads. */
 function record(exchange) {
   const file = process.env.TELEGRAM_RECORD;
   if (file) appendFileSync(file, `${JSON.stringify(exchange)}\n`);

@@ -1,4 +1,5 @@
-// A stub of the WhatsApp Cloud API. tests/whatsapp_schema.py checks its traffic against the schema.
+// A stub of the WhatsApp Cloud API.
+// tests/release/by-hand/whatsapp_schema.py checks its traffic against the schema.
 import assert from "node:assert/strict";
 import { createHash, createHmac } from "node:crypto";
 import { once } from "node:events";
@@ -13,7 +14,7 @@ const METADATA = { display_phone_number: DISPLAY_NUMBER, phone_number_id: NUMBER
 /** Returns true for a message that Meta documents, but that version 23 of its schema lacks. */
 const isNewer = ({ type, context }) => ["edit", "revoke"].includes(type) || context?.forwarded;
 
-/** Appends an exchange to the file that tests/whatsapp_schema.py reads. */
+/** Appends an exchange to the file that tests/release/by-hand/whatsapp_schema.py reads. */
 function record(exchange) {
   const file = process.env.WHATSAPP_RECORD;
   if (file) appendFileSync(file, `${JSON.stringify(exchange)}\n`);

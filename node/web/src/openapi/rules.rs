@@ -1,6 +1,6 @@
 //! Rules of requests that the options of a single field cannot express.
 //!
-//! The handlers enforce them. `tests/openapi/run.sh` finds those that are missing here.
+//! The handlers enforce them. `tests/release/openapi/run.sh` finds those that are missing here.
 
 use meridian_core::model::bot::{CHOICE_PERSON, CHOICE_SOLVED};
 use meridian_identity::credentials::AccessRole;

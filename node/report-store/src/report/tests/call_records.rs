@@ -1,6 +1,6 @@
 //! Compares the reports of real calls with an independent calculation.
 //!
-//! `tests/call_records.py` says where the file comes from.
+//! `tests/release/by-hand/call_records.py` says where the file comes from.
 //!
 //! ```sh
 //! CALLS=$PWD/calls.txt cargo test --lib report::tests::call_records -- --ignored --nocapture
@@ -72,7 +72,10 @@ fn call_records_equal_an_independent_calculation() {
     figures += &format_figures("total", report.totals.unwrap());
     println!("{figures}");
 
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/call_records.py");
+    let script = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../tests/release/by-hand/call_records.py"
+    );
     let python = Command::new("python3")
         .args([script, &path, &TARGET.to_string()])
         .output()

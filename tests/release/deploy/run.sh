@@ -1,0 +1,87 @@
+#!/usr/bin/env bash
+# Usage: run.sh [SCENARIO...]
+# Runs the quick start and the runbooks verbatim, on clean machines with the Debian package. Uses
+# the binaries in MERIDIAN_BIN, or those from `make release`. Upgrades to those in
+# MERIDIAN_NEXT_BIN, which have tests/release/upgrade/next.patch, or else to the same ones. Needs root.
+# SUITE names a newer Debian for the machines, such as trixie.
+# The scenarios are single, regions, manual and containers. By default all run. One more runs only
+# by name: first-release starts with the package of 0.1.0, from MERIDIAN_OLD_BIN or a new build.
+set -euo pipefail
+. "$(dirname "$0")/../../scripts/common.sh"
+cd "$ROOT"
+
+[ "$(id -u)" = 0 ] || {
+  echo "test-deploy: only root can boot machines" >&2
+  exit 1
+}
+bash tests/scripts/install-tools.sh machines podman namespaces pebble seaweedfs pages browser
+PATH="$(bash tests/scripts/deploy-tools.sh):$TOOLS/seaweedfs/bin:$PATH"
+
+# Build the base image once, from the OS release on which the binaries were linked.
+suite="${SUITE:-$(. /etc/os-release && echo "$VERSION_CODENAME")}"
+clean="$TOOLS/machine-$suite"
+make_clean_debian "$suite" "$clean" systemd-sysv,dbus,iproute2,openssh-server,sudo,ca-certificates
+# Allow SSH logins between the machines.
+if [ ! -e "$clean/root/.ssh/config" ]; then
+  rm -rf "$clean/root/.ssh" && mkdir -m 700 "$clean/root/.ssh"
+  chroot "$clean" ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519
+  cp "$clean/root/.ssh/id_ed25519.pub" "$clean/root/.ssh/authorized_keys"
+  echo 'StrictHostKeyChecking accept-new' >"$clean/root/.ssh/config"
+fi
+
+dir="$(mktemp -d -p "$TARGET/tmp" deploy.XXXXXX)"
+trap 'rm -rf --one-file-system "$dir"' EXIT
+mkdir -p "$dir"/{new/first,old,released,libraries,bin}
+
+# Development builds use a shared RocksDB, which no package provides. The machines get a copy.
+share_libraries() { # PROGRAMS
+  local libraries
+  libraries="$(ldd "$1/meridian-node" | awk '$3 ~ "^/" && $3 !~ "^(/usr)?/lib" { print $3 }')"
+  [ -n "$libraries" ] || return 0
+
+  xargs -d '\n' cp -L -t "$dir/libraries" <<<"$libraries"
+  printf '#!/bin/sh\nexec /usr/bin/dpkg-shlibdeps --ignore-missing-info "$@"\n' |
+    install /dev/stdin "$dir/bin/dpkg-shlibdeps"
+}
+PATH="$dir/bin:$PATH"
+share_libraries "${MERIDIAN_BIN:-$TARGET/release}"
+
+if [[ " $* " == *" first-release "* ]]; then
+  . tests/release/upgrade/first-release.sh
+  find_old_programs
+  share_libraries "$MERIDIAN_OLD_BIN"
+  git archive --prefix sources/ $FIRST_RELEASE | tar --extract --directory "$dir"
+  MERIDIAN_BIN="$MERIDIAN_OLD_BIN" bash "$dir/sources/deploy/deb/build.sh" "$dir/released"
+fi
+
+bash deploy/deb/build.sh "$dir/new/first"
+if [ -n "${MERIDIAN_NEXT_BIN:-}" ]; then
+  MERIDIAN_BIN="$MERIDIAN_NEXT_BIN" bash deploy/deb/build.sh "$dir/new"
+else
+  cp "$dir"/new/first/*.deb "$dir/new"
+fi
+# Repackage the first build with an older version number.
+dpkg-deb --raw-extract "$dir"/new/first/*.deb "$dir/older"
+# Identical binaries would need no restart.
+printf '\0' >>"$dir/older/usr/bin/meridian-node"
+sed -i 's/^Version: .*/&~older/' "$dir/older/DEBIAN/control"
+dpkg-deb --root-owner-group -Zzstd --build "$dir/older" "$dir/old"
+
+# Runs a script in new namespaces. All processes in them exit with this one.
+run_isolated() { # COMMAND...
+  unshare --net --mount --pid --fork --kill-child --mount-proc bash "$@" || {
+    trap - EXIT
+    echo "test-deploy: failed; the machine logs are in $dir" >&2
+    exit 1
+  }
+}
+for scenario in ${*:-single regions manual containers}; do
+  mkdir "$dir/$scenario"
+  if [ "$scenario" = containers ]; then
+    run_isolated tests/release/deploy/containers.sh "$dir/containers"
+  else
+    run_isolated tests/release/deploy/machines.sh "$clean" "$dir" "$scenario"
+  fi
+  rm -rf --one-file-system "${dir:?}/$scenario"
+  echo "test-deploy: $scenario passed"
+done

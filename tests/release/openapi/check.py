@@ -1,0 +1,174 @@
+"""Sends requests that /openapi.json allows to a real node, using schemathesis.
+
+Fails on a server error, on a response that breaks its schema, and on a rejection that is not in
+reasons.py.
+"""
+
+import argparse
+import collections
+import contextlib
+import json
+import pathlib
+import re
+import socket
+import subprocess
+import sys
+import tempfile
+import uuid
+
+import hypothesis
+import requests
+import schemathesis
+from schemathesis.core.failures import Failure, FailureGroup
+
+from reasons import REASONS, classify_rejection
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+TIMEOUT_S = 60
+# Values that exist on the node, by field.
+KNOWN = {
+    **dict.fromkeys(["queue", "queueId", "queues", "queueIds"], "support"),
+    **dict.fromkeys(["region", "regionId", "regions", "neighbors", "preferRegions"], "eu"),
+    **dict.fromkeys(["language", "languages", "accept"], "en"),
+    "agentId": "bruno",
+    "clusterId": "meridian",
+    "nodeId": "1",
+    "origins": "https://shop.example",
+    "schedule": "eu-day",
+    "timeZone": "Asia/Tokyo",
+}
+
+
+def find_free_addresses():
+    with socket.create_server(("127.0.0.1", 0)) as one, socket.create_server(("127.0.0.1", 0)) as two:
+        return [f"127.0.0.1:{server.getsockname()[1]}" for server in (one, two)]
+
+
+@contextlib.contextmanager
+def run_node():
+    """Runs a new node with the example configuration, and yields its URL."""
+    client, peer = find_free_addresses()
+    with tempfile.TemporaryDirectory() as data:
+        flags = f"--node-id 1 --region eu --listen {client} --peer-listen {peer} --calls-per-second 10000"
+        quiet = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
+        node = subprocess.Popen(["meridian-node", "--data-dir", data, *flags.split()], **quiet)
+        try:
+            cli = ["meridian", "--quiet", "--endpoint", client, "--timeout", f"{TIMEOUT_S}s"]
+            for command in (
+                ["cluster", "init", "--member", f"1=eu@{peer}"],
+                ["apply", "-f", ROOT / "deploy/examples/config.yaml"],
+            ):
+                subprocess.run(cli + command, check=True, stdout=subprocess.DEVNULL)
+            yield f"http://{client}"
+        finally:
+            node.kill()
+            node.wait()
+
+
+def use_known_ids(value, known, field=None):
+    """Replaces random ids with those of real objects, so that NOT_FOUND hides no other rejection."""
+    if isinstance(value, list):
+        # Longer lists would mostly be rejected for duplicates.
+        return [use_known_ids(item, known, field) for item in value[:1]]
+    if isinstance(value, dict):
+        return {name: use_known_ids(item, known, name) for name, item in value.items()}
+    # JSON writes large numbers as text, and a number may have an id's name, such as `queues`.
+    is_number = str(value).isdigit() and not known.get(field, "").isdigit()
+    return known.get(field, value) if value and not is_number else value
+
+
+def list_variants(body, known):
+    yield body
+    yield use_known_ids(body, known)
+    # ApplyConfiguration reports only its first error, so it also gets each object alone.
+    for kind, objects in body.get("put", {}).items():
+        for part in [[one] for one in objects] if isinstance(objects, list) else [objects]:
+            yield {"requestId": uuid.uuid4().hex, "dryRun": True, "put": {kind: use_known_ids(part, known)}}
+
+
+def generate_bodies(operation, options):
+    bodies = []
+
+    @hypothesis.seed(options.seed)
+    @hypothesis.settings(
+        max_examples=options.examples,
+        database=None,
+        deadline=None,
+        phases=[hypothesis.Phase.generate],
+        suppress_health_check=list(hypothesis.HealthCheck),
+    )
+    @hypothesis.given(operation.as_strategy())
+    def collect_body(case):
+        bodies.append(case.body)
+
+    collect_body()
+    return bodies
+
+
+def send_request(url, operation, body):
+    """Returns the outcome of one request, and its error message if any."""
+    with requests.post(url, json=body, stream=True, timeout=TIMEOUT_S) as response:
+        if response.headers["content-type"].startswith("text/event-stream"):
+            return "accepted", None
+        try:
+            operation.validate_response(response, case=operation.Case(body=body))
+        except (Failure, FailureGroup) as failure:
+            return "failed", f"the response breaks its schema: {failure!r}"
+        if response.ok:
+            return "accepted", None
+        reason = response.status_code < 500 and classify_rejection(body, response.json())
+        return reason or "failed", f"{response.status_code} {response.json()['message']!a}"
+
+
+def check_operation(operation, options):
+    """Counts the outcomes of one call. It gets its own node, because a call may drain or empty it."""
+    outcomes, problems = collections.Counter(), {}
+    with run_node() as node:
+        url = node + operation.path
+        if requests.put(url, timeout=TIMEOUT_S).status_code != 405:
+            outcomes["failed"] += 1
+            print("  PUT is not rejected with 405")
+        for body in generate_bodies(operation, options):
+            known = KNOWN | {"requestId": uuid.uuid4().hex}
+            if '"chatId"' in json.dumps(body):
+                chat = {"requestId": uuid.uuid4().hex, "queueId": "support", "languages": ["en"]}
+                start = f"{node}/livechat.v1.VisitorService/StartChat"
+                known["chatId"] = requests.post(start, json=chat, timeout=TIMEOUT_S).json()["chat"]["chatId"]
+            for variant in list_variants(body, known):
+                outcome, problem = send_request(url, operation, variant)
+                outcomes[outcome] += 1
+                if outcome == "failed" or problem and options.verbose:
+                    problems.setdefault(re.sub(r"\d+| '.*'", "", problem[5:]), (outcome, problem, variant))
+    for outcome, problem, body in problems.values():
+        print(f"  {outcome}: {problem:.300}\n    request: {json.dumps(body):.300}")
+    return outcomes
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--examples", type=int, default=100, help="generated requests per call")
+    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--only", default="", help="regular expression that selects calls")
+    parser.add_argument("--verbose", action="store_true", help="also print allowed rejections")
+    options = parser.parse_args()
+    documented = (ROOT / "docs/guides/web.md").read_text()
+    if len(REASONS) > 10 or any(f"| {reason} |" not in documented for reason in REASONS):
+        sys.exit("openapi: at most ten reasons are allowed, and docs/guides/web.md must list each")
+    with run_node() as node:
+        document = requests.get(f"{node}/openapi.json", timeout=TIMEOUT_S).json()
+    schema = schemathesis.openapi.from_dict(document)
+    paths = [path for path in document["paths"] if re.search(options.only, path)]
+    total = collections.Counter()
+    for path in paths:
+        print(path, flush=True)
+        total += check_operation(schema[path]["POST"], options)
+    print(f"\n{total.total()} requests to {len(paths)} calls, seed {options.seed}")
+    for outcome in ("accepted", *REASONS, "failed"):
+        print(f"{total[outcome]:7} {outcome}")
+    sys.exit(1 if total["failed"] or not paths else 0)
+
+
+if __name__ == "__main__":
+    with tempfile.TemporaryDirectory() as cache:
+        hypothesis.configuration.set_hypothesis_home_dir(cache)
+        main()

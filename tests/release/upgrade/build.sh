@@ -1,0 +1,31 @@
+#!/usr/bin/env bash
+# Usage: build.sh DIRECTORY COMMAND...
+# Runs a cargo build on a copy of the sources with next.patch. DIRECTORY is the profile's directory,
+# such as debug. The programs end up in next/DIRECTORY of the target directory.
+# With REVISION, it builds that commit unpatched instead, in REVISION/DIRECTORY.
+set -euo pipefail
+. "$(dirname "$0")/../../scripts/common.sh"
+cd "$ROOT"
+
+next="$TARGET/${REVISION:-next}"
+rm -rf "$next/sources"
+mkdir -p "$next/sources"
+if [ -n "${REVISION:-}" ]; then
+  git archive "$REVISION" | tar --extract --touch --directory "$next/sources"
+else
+  git ls-files -z --cached --others --exclude-standard | tar --create --null --ignore-failed-read --files-from - |
+    tar --extract --touch --directory "$next/sources"
+  patch --strip 1 --no-backup-if-mismatch --directory "$next/sources" <tests/release/upgrade/next.patch
+fi
+# `make setup` names the prebuilt RocksDB there. A copy inside the checkout inherits that file, and a
+# second one would double its flags.
+[ ! -d .cargo ] || [[ $next == "$ROOT"/* ]] || cp -r .cargo "$next/sources"
+
+# Start with the first build's dependencies. The copied sources are newer, so cargo compiles them.
+if [ -d "$TARGET/$1/deps" ] && [ ! -d "$next/$1" ]; then
+  (cd "$TARGET" && find "$1/.fingerprint" "$1/build" "$1"/deps/*.{d,rlib,rmeta,so} -maxdepth 0 \
+    -exec cp -a --reflink=auto --parents --target-directory "$next" {} +)
+fi
+
+cd "$next/sources"
+CARGO_TARGET_DIR="$next" env "${@:2}"

@@ -1,0 +1,206 @@
+#!/usr/bin/env python3
+"""Measures the rules of CONTRIBUTING.md that a program can check.
+
+    tests/scripts/style.py            measure the working tree; fail if a figure exceeds its limit
+    tests/scripts/style.py --list     also list every finding
+"""
+
+import argparse
+import re
+import subprocess
+import sys
+from collections import defaultdict
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+SUFFIXES = (".rs", ".proto")
+
+
+def run_git(*args):
+    return subprocess.check_output(["git", "-C", ROOT, *args])
+
+
+def read_working_tree():
+    paths = (p for top in ("proto", "node", "cli", "tests") for p in (ROOT / top).rglob("*"))
+    paths = (p.relative_to(ROOT) for p in paths if p.suffix in SUFFIXES)
+    return {str(p): (ROOT / p).read_text("utf-8") for p in paths if "target" not in p.parts}
+
+
+def select_product(sources):
+    """Returns the code that ships, without its tests and comments."""
+    return {
+        path: re.sub(r"^\s*//.*", "", text.split("#[cfg(test)]\nmod tests {")[0], flags=re.M)
+        for path, text in sources.items()
+        if not re.search(r"(^|/)(tests|benches|examples)/|tests\.rs$", path)
+    }
+
+
+def list_doc_comments(rust):
+    """Yields the file and first line of each doc comment."""
+    for path, text in rust.items():
+        for block in re.finditer(r"^ *//[/!] ?(.*)\n(?: *//[/!].*\n)*", text, re.M):
+            yield path, block[1]
+
+
+def find_repeated_types(rust):
+    """Finds type names that three or more files define."""
+    files = defaultdict(set)
+    definition = r"^(?:pub(?:\(\w+\))? )?(?:struct|enum|trait|type) (\w+)"
+    for path, text in rust.items():
+        for name in re.findall(definition, text, re.M):
+            files[name].add(path)
+    return [f"{name}: {' '.join(sorted(paths))}" for name, paths in files.items() if len(paths) > 2]
+
+
+def expand_use_tree(tree):
+    """Returns the paths of a tree such as `a::{b, c::d}`, each as a list of names."""
+    paths, prefixes, path = [], [[]], []
+    for token in re.findall(r"\w+|[{},]", re.sub(r" as \w+", "", tree)) + [","]:
+        if token == "{":
+            prefixes.append(prefixes[-1] + path)
+            path = []
+        elif token in ",}":
+            if path:
+                paths.append(prefixes[-1] + path)
+            path = []
+            if token == "}":
+                prefixes.pop()
+        else:
+            path.append(token)
+    return paths
+
+
+def list_imports(product):
+    """Yields a crate, one of its modules, and a path in that crate that the module names."""
+    pattern = r"(?<![:\w])(crate::|(?:super::)+)((?:\w+::)*(?:\w+|{[^;]*))"
+    for path, text in product.items():
+        crate, in_src, name = path.removesuffix(".rs").removesuffix("/mod").partition("/src/")
+        module = name.split("/")
+        for root, tree in re.findall(pattern, text) if in_src else []:
+            parent = [] if root == "crate::" else module[: -root.count("super")]
+            for target in expand_use_tree(tree):
+                yield crate, module, parent + target
+
+
+def find_import_cycles(product):
+    """Finds the modules at the top of a crate that import themselves through others."""
+    imports = defaultdict(set)
+    for crate, module, target in list_imports(product):
+        if module[:1] != target[:1]:
+            imports[crate, "".join(module[:1])].add((crate, "".join(target[:1])))
+
+    def find_reachable(start):
+        reached, pending = set(), [start]
+        while pending:
+            new = imports.get(pending.pop(), set()) - reached
+            reached |= new
+            pending += new
+        return reached
+
+    findings = []
+    for module, targets in imports.items():
+        if back := sorted(target[1] for target in targets if module in find_reachable(target)):
+            findings.append(f"{'/src/'.join(module)} imports {', '.join(back)}")
+    return findings
+
+
+def read_prose(page):
+    """Returns a Markdown page without its code blocks."""
+    return re.sub(r"^ *```.*?^ *```", "", page.read_text("utf-8"), flags=re.M | re.S)
+
+
+def list_anchors(page):
+    headings = re.findall(r"^#+ (.*)", read_prose(page), re.M)
+    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+def find_broken_links():
+    """Finds relative links in Markdown pages whose file or heading does not exist."""
+    findings = []
+    for page in [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")]:
+        if "node_modules" in page.parts:
+            continue
+        for link in set(re.findall(r"\]\(([^):\s]+)\)", read_prose(page))):
+            path, _, anchor = link.partition("#")
+            target = page.parent / path if path else page
+            if not target.exists() or (anchor and anchor not in list_anchors(target)):
+                findings.append(f"{page.relative_to(ROOT)}: {link}")
+    return findings
+
+
+def find_unused_pictures():
+    """Finds files of docs/images that no Markdown page shows."""
+    shown = run_git("grep", "-ohE", r"images/[a-z0-9.-]+\)", "--", "*.md").decode()
+    pictures = (ROOT / "docs/images").iterdir()
+    return [path.name for path in pictures if f"images/{path.name})" not in shown]
+
+
+def find_unknown_targets():
+    """Finds commands such as `make test` whose target the Makefile lacks."""
+    targets = re.findall(r"^([a-z][a-z0-9-]*):", (ROOT / "Makefile").read_text(), re.M)
+    # The changelog speaks of earlier releases.
+    search = ["grep", "-IoE", "(`|run: )make [a-z][a-z0-9-]*", "--", ".", ":!CHANGELOG.md"]
+    mentions = run_git(*search).decode().splitlines()
+    return [mention for mention in mentions if mention.split()[-1] not in targets]
+
+
+def find_unpinned_actions():
+    """Finds actions of other repositories without a full commit hash and a version comment."""
+    pinned = r"\./\S+|[\w./-]+@[0-9a-f]{40} # v\d\S*"
+    return [
+        f"{path.relative_to(ROOT)}: {action}"
+        for path in ROOT.glob(".github/**/*.y*ml")
+        for action in re.findall(r"^[^#\n]*\buses[\"']? *:\s*(.*)", path.read_text("utf-8"), re.M)
+        if not re.fullmatch(pinned, action)
+    ]
+
+
+def measure(sources):
+    """Returns rows of title, figure, limit and findings."""
+    rust = {path: text for path, text in sources.items() if path.endswith(".rs")}
+    product = select_product(sources)
+    docs = list(list_doc_comments(rust))
+    opening = r"(What(ever)?|Who(ever|m|se)?|Where|How|Whether|So many|That)\b"
+    questions = [f"{path}: {line}" for path, line in docs if re.match(opening, line)]
+    wide = [
+        f"{path}: {line.strip()}"
+        for path, text in sources.items()
+        for line in text.splitlines()
+        # Tables and links cannot be wrapped.
+        if len(line) > 100 and re.match(r" *//(?![/!]? \||.*://)", line)
+    ]
+    counted = [
+        ("broken links in Markdown", 0, find_broken_links()),
+        ("pictures that no page shows", 0, find_unused_pictures()),
+        ("mentions of make targets that do not exist", 0, find_unknown_targets()),
+        ("actions that are not pinned by hash", 0, find_unpinned_actions()),
+        ("comment lines over 100 columns", 0, wide),
+        ("type names in three or more files", 0, find_repeated_types(rust)),
+        ("product modules in import cycles", 0, find_import_cycles(product)),
+    ]
+    percent = round(100 * len(questions) / len(docs), 1)
+    return [
+        ("doc comments that begin with What, Who, Where, How (%)", percent, 1, questions),
+        *((title, len(findings), limit, findings) for title, limit, findings in counted),
+    ]
+
+
+def main():
+    parser = argparse.ArgumentParser(usage=__doc__)
+    parser.add_argument("--list", action="store_true")
+    args = parser.parse_args()
+    failed = False
+    print(f"{'':56}{'now':>8}{'limit':>8}")
+    for title, figure, limit, findings in measure(read_working_tree()):
+        print(f"{title:56}{figure:>8}{limit:>8}")
+        exceeded = figure > limit
+        failed |= exceeded
+        if exceeded or args.list:
+            for finding in sorted(findings):
+                print(f"    {finding}")
+    if failed:
+        sys.exit("style: a figure exceeds its limit; see CONTRIBUTING.md")
+
+
+if __name__ == "__main__":
+    main()
