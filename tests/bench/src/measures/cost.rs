@@ -14,7 +14,7 @@ use crate::report::{GoalResult, Section, Table, format_rounds};
 const VISITORS: usize = 256;
 /// Messages per second of the calm load. Few of them share a batch.
 const CALM_RATE: u32 = 200;
-/// Maximum processor time of each action, relative to the other build.
+/// Maximum processor time of each action, relative to the other build. More fails the run.
 const GOAL: f64 = 1.25;
 
 /// Plays each load on new clusters.
@@ -50,6 +50,13 @@ pub async fn measure_cost(bench: &BenchContext) -> anyhow::Result<Section> {
         table.row(row);
     }
 
+    // One short round is too noisy to judge.
+    let failed = if bench.quick {
+        Vec::new()
+    } else {
+        list_excesses(&reaches)
+    };
+
     Ok(Section {
         title: "Processor time per action".to_owned(),
         how: format!(
@@ -61,9 +68,19 @@ pub async fn measure_cost(bench: &BenchContext) -> anyhow::Result<Section> {
             bench.long_window()
         ),
         tables: vec![table],
+        failed,
         reaches,
         ..Default::default()
     })
+}
+
+/// Returns an error for each ratio that is above its goal, or that could not be measured.
+fn list_excesses(ratios: &[GoalResult]) -> Vec<String> {
+    ratios
+        .iter()
+        .filter(|ratio| !ratio.reached() || ratio.measured <= 0.0)
+        .map(|ratio| format!("{} is {}", ratio.what, ratio.format_result()))
+        .collect()
 }
 
 /// Returns one build's cells for an action that consists of this many operations.
@@ -100,4 +117,20 @@ async fn play_messages(bench: &BenchContext) -> anyhow::Result<OperationStats> {
 
 async fn play_calm_messages(bench: &BenchContext) -> anyhow::Result<OperationStats> {
     send_only_messages(bench, bench.long_window(), Some(CALM_RATE)).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_median_above_the_goal_or_a_missing_one_fails() {
+        let count_errors =
+            |rounds: &[f64]| list_excesses(&[GoalResult::ratio_at_most("", rounds, GOAL)]).len();
+
+        assert_eq!(count_errors(&[0.9, GOAL, 2.0]), 0);
+        assert_eq!(count_errors(&[0.9, 1.3, 1.3]), 1);
+        assert_eq!(count_errors(&[f64::NAN]), 1);
+        assert_eq!(count_errors(&[]), 1);
+    }
 }
