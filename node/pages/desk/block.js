@@ -36,8 +36,7 @@ async function blockVisitor(chat, { days, reason, address }) {
   );
 
   announce(t("blockDone"));
-  if (!isSupervised) return;
-  chat.remove();
+  if (isSupervised) chat.finish();
 }
 
 /** @param {DeskChat} chat */

@@ -16,7 +16,6 @@ import {
   nameVisitor,
   selected,
   selectedId,
-  sortedChats,
 } from "./chats.js";
 import { findDraft, releaseDraft } from "./drafts.js";
 import { agentFeed, readTranscript, supervisorFeed } from "./feed.js";
@@ -56,6 +55,8 @@ export class DeskChat {
   earlierLines = signal(/** @type {Record<string, Api.TranscriptLine[]>} */ ({}));
   /** True while this person's own action takes the chat off the desk. */
   leaving = false;
+  /** True once that action has succeeded. The chat then stays only while it is selected. */
+  #isFinished = false;
   #readNumber = signal(0);
   #readNoteNumber = signal(0);
   #isHeld = signal(false);
@@ -281,7 +282,7 @@ export class DeskChat {
   hold(state) {
     if (!this.isHeld) this.statedPermissions.value = this.transcript.value = undefined;
     this.#isHeld.value = true;
-    this.#hasStreamEnded = false;
+    this.#hasStreamEnded = this.#isFinished = false;
     this.gone.value = this.isUnreadable.value = this.#isAfterwordOver.value = false;
 
     // Either stream may be ahead, but only the conversation's reports every change.
@@ -414,7 +415,7 @@ export class DeskChat {
     this.gone.value = true;
     if (this.#streamed.value) this.#follow(this.#streamed.value);
     this.#notification?.close();
-    if (this.leaving && !this.hasUnsentWords) return this.remove();
+    if (this.leaving || this.#isFinished) this.finish();
     setTimeout(() => {
       if (this.gone.value && selected.value !== this && !this.hasUnsentWords) this.remove();
     }, LINGER_MS);
@@ -442,11 +443,19 @@ export class DeskChat {
     }, TYPING_PAUSE_MS);
   }
 
-  /** Removes an opened chat once its messages are stored. A failed one waits for its writer. */
+  /** Lets the chat leave the desk as soon as this person has selected something else. */
+  finish() {
+    this.#isFinished = true;
+    this.dismiss();
+  }
+
+  /** Removes an opened or finished chat, unless it is selected or a message has failed. */
   async dismiss() {
     if (this.hasUnsentMessages) await this.conversation.flush();
-    const isUnused = this.group === "opened" && selectedId.value !== this.id;
-    if (isUnused && !this.hasUnsentMessages) this.remove();
+    if (selectedId.value === this.id || this.hasUnsentMessages) return;
+
+    const isDone = this.#isFinished && this.gone.value && this.draft.isEmpty;
+    if (isDone || this.group === "opened") this.remove();
   }
 
   remove() {
@@ -454,7 +463,7 @@ export class DeskChat {
 
     const wasSelected = selected.value === this;
     chats.value = chats.value.filter((chat) => chat !== this);
-    if (wasSelected) selectedId.value = sortedChats.value[0]?.id ?? "";
+    if (wasSelected) selectedId.value = "";
     releaseDraft(this.id);
     this.feed.open();
   }

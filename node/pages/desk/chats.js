@@ -13,6 +13,10 @@ import { formatNickname, t, translateName } from "./text.js";
 /** @typedef {import("./chat.js").DeskChat} DeskChat */
 
 export const chats = signal(/** @type {DeskChat[]} */ ([]));
+/**
+ * The chat that gets the typed text. Only the person's own click, key or address may choose it,
+ * because a choice by the desk would send the rest of a sentence to another customer.
+ */
 export const selectedId = signal("");
 export const selected = computed(() => findChat(selectedId.value));
 

@@ -12,15 +12,15 @@ import {
   renderMessageField,
 } from "../shared/composer.js";
 import { tags } from "../shared/elements.js";
-import { hasAgent } from "./chats.js";
-import { openPicker, renderButton, renderTool } from "./controls.js";
+import { hasAgent, selectedId } from "./chats.js";
+import { currentDialog, openPicker, renderButton, renderTool } from "./controls.js";
 import { renderRecipients, renderSignature } from "./email.js";
 import { renderInkLabel, renderKeys, renderTabs } from "./kit/kit.js";
 import { listFormatCommands } from "./markdown.js";
 import { pasteLinks } from "./paste.js";
-import { attempt, directory, fileOptions, me, setNoteMode, settings } from "./state.js";
+import { attempt, directory, fileOptions, isInField, me, setNoteMode, settings } from "./state.js";
 import { describeTranslation, formatLanguage, joinParts, t } from "./text.js";
-import { offers, resumeChat } from "./work.js";
+import { isAnswering, offers, resumeChat } from "./work.js";
 
 /** @import { DeskChat } from "./chats.js" */
 /** @import { Command } from "./controls.js" */
@@ -56,7 +56,8 @@ export function beginWithHash(/** @type {DeskChat} */ chat) {
 /** @param {DeskChat} chat @param {string} text */
 export function insertText(chat, text) {
   chat.draft.text.value += text;
-  focusComposer();
+  // A saved reply may arrive after the agent has opened another chat.
+  if (selectedId.value === chat.id) focusComposer();
 }
 
 /** @param {DeskChat} chat */
@@ -223,22 +224,54 @@ function renderToolbar(chat) {
 
 /**
  * Keeps a field that has asked for a note in that mode. Otherwise a visitor who returns during the
- * wrap-up would turn it into a reply, just as the agent starts to type.
+ * wrap-up, or a transfer that comes back, would turn it into a reply as the agent starts to type.
  * @param {DeskChat} chat
  */
 function useLastingNoteMode(chat) {
   const { text, files, isEmpty } = chat.draft;
   const needsNote = chat.mayWriteNotes && !chat.mayReply;
+  const isMine = chat.state.value.agentId === me.value.agentId && hasAgent(chat.state.value);
   const before = useRef({ text: text.value, files: files.value });
   useLayoutEffect(() => {
     const isEdited = before.current.text !== text.value || before.current.files !== files.value;
     before.current = { text: text.value, files: files.value };
 
     // A lost chat may return with the next session. A reply that is left untouched stays one.
-    const isMine = chat.state.value.agentId === me.value.agentId && hasAgent(chat.state.value);
-    const mayReturn = !chat.isHeld && !chat.isClosed && (chat.gone.value || isMine || !isEmpty);
+    const isExpected = isMine || isAnswering(chat.id);
+    const mayReturn = !chat.isHeld && !chat.isClosed && (isExpected || !isEmpty);
     if (needsNote && (isEdited || !mayReturn)) setNoteMode(chat.id, true);
-  }, [needsNote, text.value, files.value]);
+  }, [needsNote, isMine, text.value, files.value]);
+}
+
+/** Focuses the field of a chat that this person opens or gets. @param {DeskChat} chat */
+function useFocusAtStart(chat) {
+  // A reader keeps the single keys, and a phone keeps its screen free of the keyboard.
+  const wantsFocus = chat.mayWriteNotes && (chat.isHeld || chat.isOwnPause);
+  const wasOpen = useRef(false);
+  useLayoutEffect(() => {
+    // An open chat that returns must not take the rest of a word from another field.
+    const isTyping = wasOpen.current && isInField();
+    wasOpen.current = true;
+    if (wantsFocus && !isPhone.value && !isTyping) focusComposer();
+  }, [wantsFocus]);
+}
+
+/**
+ * Moves the focus from a button to the field when a chat ends or moves on. The button is gone or
+ * has a new meaning by then, and a last note would press it or run commands.
+ * @param {DeskChat} chat
+ */
+function useFocusAtEnd({ group }) {
+  const before = useRef(group);
+  const hasDialog = Boolean(currentDialog.value);
+  useLayoutEffect(() => {
+    if (hasDialog) return;
+
+    const hasEnded = before.current !== group && ["yours", "wrapUp"].includes(before.current);
+    before.current = group;
+    const isAdrift = document.activeElement?.matches("body, .chat button");
+    if (hasEnded && isAdrift && !isPhone.value) focusComposer();
+  }, [group, hasDialog]);
 }
 
 /**
@@ -248,11 +281,8 @@ function useLastingNoteMode(chat) {
 export function Composer({ chat }) {
   const { draft, mayWriteNotes: mayWrite } = chat;
   const isNote = mayWrite && chat.writesNote;
-  // A reader keeps the single keys, and a phone keeps its screen free of the keyboard.
-  const wantsFocus = mayWrite && (chat.isHeld || chat.isOwnPause);
-  useLayoutEffect(() => {
-    if (wantsFocus && !isPhone.value) focusComposer();
-  }, [wantsFocus]);
+  useFocusAtStart(chat);
+  useFocusAtEnd(chat);
   useLastingNoteMode(chat);
 
   const hasSlashKey =

@@ -63,7 +63,7 @@ export async function closeChat(chat, reason) {
   await chat.conversation.flush();
   const request = { supervisorId: me.value.name, chatId: chat.id, reason };
   await sendCommand((requestId) => call("SupervisorService/CloseChat", { requestId, ...request }));
-  chat.remove();
+  chat.finish();
 }
 
 /** @param {Api.SetEmergencyCloseRequest} request */

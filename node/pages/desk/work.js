@@ -18,8 +18,6 @@ import {
   announce,
   attempt,
   directory,
-  isInField,
-  isSupervisor,
   me,
   problem,
   refreshDirectory,
@@ -69,6 +67,10 @@ const answered = new WeakSet();
 /** @param {DeskOffer} offer */
 export const isAnswered = (offer) => answered.has(offer);
 
+/** True while the agent's answer to a chat's offer is in flight. @param {string} chatId */
+export const isAnswering = (chatId) =>
+  offers.value.some((offer) => isAnswered(offer) && getConversationId(offer.chat) === chatId);
+
 // A new session withdraws the offers.
 if (nodes) nodes.page.isBusy = () => offers.value.length > 0;
 
@@ -103,6 +105,7 @@ export async function stopWork() {
   const held = agentFeed.heldChats;
   await perform({ signOff: {} });
   closeSession("idle");
+  selectedId.value = "";
   for (const chat of held) chat.remove();
 }
 
@@ -265,13 +268,9 @@ function handleChat(state) {
   if (hasAgent(state) && state.agentId === me.value.agentId) {
     const isNew = known?.feed !== agentFeed || !known.isHeld;
     // The queue has accepted the chat for the agent.
-    const isUnasked = isNew && !offer && selectedId.value !== id;
+    const isUnasked = isNew && !offer && (selectedId.value !== id || !document.hasFocus());
     if (isUnasked && agent.value.presence) notify(t("newChat"), queueName(state.queueId));
     agentFeed.put(state);
-    const isEmpty = !findChat(selectedId.value) && !offers.value.some(isAnswered);
-    // The new field would take the focus, and with it the rest of a word.
-    const isBusy = isInField() || document.querySelector("dialog[open]");
-    if (isNew && isEmpty && !isBusy && !isSupervisor.value) selectedId.value = id;
   } else if (known?.feed === agentFeed && known.state.value.chatId === state.chatId) {
     handleLoss(known, state);
   }
@@ -282,9 +281,7 @@ function handleLoss(chat, /** @type {Api.Chat} */ state) {
   if (state.phase === "CHAT_PHASE_CLOSED") return chat.close(state);
   if (!isPaused(state) || state.answeredBy !== me.value.agentId) return chat.release();
 
-  const isDone = chat.leaving && !chat.hasUnsentWords;
   chat.letGo(state);
-  if (isDone) chat.remove();
   refreshDirectory();
 }
 
@@ -349,11 +346,8 @@ export async function releaseChat(chat, run) {
     // A goodbye must arrive before the chat ends.
     await chat.conversation.flush();
     await run();
-    if (!wasPending) return;
-
     // The session's stream reports only the chats that the agent holds.
-    if (!chat.hasUnsentWords) chat.remove();
-    await refreshDirectory();
+    if (wasPending) await refreshDirectory();
   } catch (error) {
     chat.leaving = false;
     throw error;
@@ -380,10 +374,18 @@ async function answerOffer(offer, /** @type {Api.AgentAction} */ answer) {
 /** Accepts an offer, and opens its chat unless the agent `stays`. @param {DeskOffer} offer */
 export async function acceptOffer(offer, { stays = false } = {}) {
   const { chat, assignment } = offer;
+  const id = getConversationId(chat);
   // Selects first, so that the next keystrokes cannot reach another visitor.
-  if (!stays) selectedId.value = getConversationId(chat);
-  prepareReply(getConversationId(chat));
-  await answerOffer(offer, { acceptOffer: { chatId: chat.chatId, assignment } });
+  if (!stays) selectedId.value = id;
+  prepareReply(id);
+
+  try {
+    await answerOffer(offer, { acceptOffer: { chatId: chat.chatId, assignment } });
+  } catch (error) {
+    // Otherwise the chat would open by itself if it came to this agent later.
+    if (selectedId.value === id && !findChat(id)) selectedId.value = "";
+    throw error;
+  }
 }
 
 /** @param {DeskOffer} offer @param {string} [reason] */
