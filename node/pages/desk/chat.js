@@ -60,7 +60,7 @@ export class DeskChat {
   #readNumber = signal(0);
   #readNoteNumber = signal(0);
   #isHeld = signal(false);
-  /** The chat as the conversation's stream has it. A node of release 0.1 sends none. */
+  /** The chat as the conversation's stream has it. */
   #streamed = signal(/** @type {Api.Chat | undefined} */ (undefined));
   #hasStreamEnded = false;
   #isAfterwordOver = signal(false);
@@ -388,10 +388,6 @@ export class DeskChat {
     if (this.isHeld && this.unread > unread) this.#alert(last > 0);
 
     if (update.chat) this.#follow((this.#streamed.value = update.chat));
-    // On a node of release 0.1, only an entry hints at a change of the chat.
-    const hasNews = update.last || (last && update.messages?.entries);
-    const hasSession = this.isHeld && this.feed === agentFeed;
-    if (hasNews && !this.#streamed.value && !hasSession) this.refreshContext();
     if (update.last) this.endStream();
   }
 
@@ -470,8 +466,8 @@ export class DeskChat {
 }
 
 /**
- * Stands in for the permissions before a stream's first update, and on a node of release 0.1, which
- * states none. It gives the field the right mode, and leaves it to the node to reject the rest.
+ * Stands in for the permissions before a stream's first update. It gives the field the right mode,
+ * and leaves it to the node to reject the rest.
  * @param {DeskChat} chat
  * @returns {Api.ChatPermissions}
  */

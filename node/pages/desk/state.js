@@ -109,15 +109,10 @@ export async function refreshDesk() {
  * @param {Api.GetDeskRequest} request
  * @returns {Promise<Api.GetDeskResponse>}
  */
-async function readDesk({ live, ...request }) {
+async function readDesk(request) {
   const base = directory.peek();
   const known = base.digests;
-  const desk = await call("PageService/GetDesk", known ? { ...request, known, live } : request)
-    // A node of release 0.1 rejects the digests.
-    .catch((error) => {
-      if (!known || error.code !== "invalid_argument") throw error;
-      return call("PageService/GetDesk", request);
-    });
+  const desk = await call("PageService/GetDesk", { ...request, known });
 
   if (desk.colleagues) {
     const names = new Map(colleagueNames.peek());

@@ -96,8 +96,7 @@ export async function findSession() {
 export function startWork() {
   requestNotifications();
   wantedPresence = { presence: "PRESENCE_AVAILABLE" };
-  // A node of release 0.1 sends no digests, and needs a second write for the presence.
-  opensAvailable = Boolean(directory.value.digests);
+  opensAvailable = true;
   openSession("0");
 }
 
@@ -175,11 +174,6 @@ function subscribe() {
 /** @param {ApiError} [error] */
 function handleEnd(error) {
   if (error?.reason === "SESSION_FENCED") return closeSession("fenced");
-  // The desk has moved to a node of release 0.1 meanwhile.
-  if (error?.code === "invalid_argument" && opensAvailable) {
-    opensAvailable = false;
-    return subscribe();
-  }
   closeSession("idle");
   if (error) attempt(() => Promise.reject(error));
 }

@@ -53,8 +53,6 @@ const calls = new EventTarget();
 
 /** @type {ErrorCode[]} */
 const TRANSIENT_CODES = ["unavailable", "deadline_exceeded", "canceled", "internal", "unknown"];
-/** Fields that a call can do without. A node of release 0.1 rejects them. */
-const EXTRAS = ["format", "pageUrl", "queueChosen"];
 /** @type {ErrorBody} */
 const TOO_LARGE = { code: "out_of_range", details: [{ debug: { reason: "FILE_TOO_LARGE" } }] };
 
@@ -172,16 +170,8 @@ export async function call(method, request) {
     const response = await post(method, request, AbortSignal.timeout(10_000));
     calls.dispatchEvent(new Event("success"));
     return await response.json();
-  } catch (cause) {
-    const error = ApiError.from(cause);
-    const unknown = error.message.match(/unrecognized field name '(\w+)'/)?.[1] ?? "";
-    const json = JSON.stringify(request);
-    if (!EXTRAS.includes(unknown) || !json.includes(`"${unknown}":`)) throw error;
-
-    return call(
-      method,
-      JSON.parse(json, (key, value) => (key === unknown ? undefined : value)),
-    );
+  } catch (error) {
+    throw ApiError.from(error);
   }
 }
 

@@ -25,25 +25,15 @@ function measureWait({ clusterTime }, arrivedAt = clusterTime) {
   return Math.max(0, parseTimestamp(clusterTime) - parseTimestamp(arrivedAt));
 }
 
-/**
- * A node of release 0.1 reports only the customers in line.
- * @param {Api.Wallboard | Api.QueueState} figures
- * @returns {Api.WaitingCustomers}
- */
-function readCustomers({ customers, waiting = 0, backlog = 0, oldestArrivedAt, oldestBacklogAt }) {
-  const total = waiting + backlog;
-  return customers ?? { total, backlog, oldestLiveAt: oldestArrivedAt, oldestBacklogAt };
-}
-
 const countLate = (/** @type {Api.WaitingCustomers} */ { lateLive = 0, lateBacklog = 0 }) =>
   lateLive + lateBacklog;
 
 /** @param {Api.Wallboard} board @param {Api.WallboardQueue} [queue] @returns {Urgency} */
 function rateWait(board, { state = {}, serviceLevelThreshold } = {}) {
-  const { lateLive, oldestLiveAt } = readCustomers(state);
+  const { lateLive, oldestLiveAt } = state.customers ?? {};
   const target = parseDuration(serviceLevelThreshold) || Infinity;
   const share = measureWait(board, oldestLiveAt) / target;
-  if (state.customers ? lateLive : share > 1) return "now";
+  if (lateLive) return "now";
   return share > 0.75 ? "soon" : "";
 }
 
@@ -72,7 +62,7 @@ export function drawWait(ms) {
 
 /** Shows email, messengers and absent visitors. @param {Api.Wallboard} board */
 export function drawBacklog(board) {
-  const { backlog, lateBacklog, oldestBacklogAt } = readCustomers(board);
+  const { backlog, lateBacklog, oldestBacklogAt } = board.customers ?? {};
   return dl(
     { class: "backlog" },
     drawFigure(formatCount(backlog), t("backlog"), lateBacklog ? "now" : ""),
@@ -84,10 +74,9 @@ export function drawBacklog(board) {
 /** @param {Api.Wallboard} board */
 export function drawFigures(board) {
   const { serviceLevelTarget } = board;
-  const customers = readCustomers(board);
+  const customers = board.customers ?? {};
   const late = countLate(customers);
-  const oldestQueueId = board.oldestLiveQueueId ?? board.oldestQueueId;
-  const oldest = board.queues?.find(({ state }) => state?.queueId === oldestQueueId);
+  const oldest = board.queues?.find(({ state }) => state?.queueId === board.oldestLiveQueueId);
   const promise = serviceLevelTarget && t("target", { percent: formatPercent(serviceLevelTarget) });
   const join = (/** @type {unknown[]} */ ...parts) => parts.filter(Boolean).join(" · ");
   return dl(
@@ -126,10 +115,16 @@ function drawTable(name, columns, rows) {
 /** @param {Api.Wallboard} board */
 export function drawQueues(board) {
   const { queues = [] } = board;
-  const most = Math.max(10, ...queues.map(({ state = {} }) => readCustomers(state).total ?? 0));
+  const most = Math.max(10, ...queues.map(({ state = {} }) => state.customers?.total ?? 0));
   const rows = queues.map((queue) => {
     const { state = {} } = queue;
-    const { total = 0, backlog, lateBacklog, oldestLiveAt, oldestBacklogAt } = readCustomers(state);
+    const {
+      total = 0,
+      backlog,
+      lateBacklog,
+      oldestLiveAt,
+      oldestBacklogAt,
+    } = state.customers ?? {};
     const urgency = lateBacklog ? "now" : rateWait(board, queue) || rateServiceLevel(state);
     const bar = span({ class: "bar", style: { "--share": total / most } });
     const opening = state.opensAt ? formatOpening(board, state.opensAt) : t("closed");

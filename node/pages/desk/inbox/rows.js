@@ -10,7 +10,7 @@ import * as desk from "../chats.js";
 import { now } from "../clock.js";
 import { focusComposer } from "../composer.js";
 import { Avatar, Wait, renderCount, renderInkLabel, renderSectionHead } from "../kit/kit.js";
-import { directory, findAgentName, isNarrow, me } from "../state.js";
+import { findAgentName, isNarrow, me } from "../state.js";
 import { formatLanguage, formatMoment, joinParts, t } from "../text.js";
 import { describeDelivery } from "../thread.js";
 
@@ -125,24 +125,16 @@ function findPreview(chat) {
   return { text, agentId: desk.isMe(last.author) ? me.value.agentId : undefined };
 }
 
-/** Stands in for the wait on a node of release 0.1, which sends no digests. @param {DeskChat} chat */
-function guessWait(chat) {
-  const last = chat.messages.at(-1);
-  const isUnanswered = !directory.value.digests && last && desk.isFromVisitor(last);
-  return isUnanswered ? { startedAt: last.createdAt } : undefined;
-}
-
 /** A chat that this person holds, or has just lost. @param {{ chat: DeskChat }} props */
 export function DeskRow({ chat }) {
   const state = chat.original;
-  const wait = state.customerWait ?? guessWait(chat);
   const endsAt = chat.group === "wrapUp" && chat.context.value.wrapUpEndsAt;
   const messenger = chat.channel && desk.messenger.value?.nameMessenger(chat.channel);
   return renderRow({
     chatId: chat.id,
     name: chat.name,
     channel: state.channel ?? "chat",
-    time: endsAt ? h(TimeLeft, { endsAt }) : !chat.gone.value && h(Wait, { chat: state, wait }),
+    time: endsAt ? h(TimeLeft, { endsAt }) : !chat.gone.value && h(Wait, { chat: state }),
     doubt: renderDoubt(state),
     ...renderNews(state, findPreview(chat)),
     facts: joinParts(describeChat(state), messenger || nameOtherChannel(state)),

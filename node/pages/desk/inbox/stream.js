@@ -8,7 +8,7 @@ import { restoreSupervised } from "../supervision.js";
 
 /** @import { ApiError } from "../../shared/api.js" */
 
-/** A node of release 0.1 lacks the stream. The desk asks again, because the node may be upgraded. */
+/** A refused stream is retried after this time, because the right to read it may return. */
 const RETRY_MS = 30_000;
 
 export const counts = signal(/** @type {Api.InboxCounts | undefined} */ (undefined));

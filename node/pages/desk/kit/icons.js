@@ -1,5 +1,5 @@
 // Icons of Lucide, each as one path. Their licence is in `vendor/lucide-license.txt`.
-// To add one, run `node tools/icons.js NAME` in `tests/pages`.
+// To add one, run `npm run icons -- NAME`.
 
 // prettier-ignore
 export const ICONS = {

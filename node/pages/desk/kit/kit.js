@@ -123,7 +123,7 @@ export function Wait({ chat, wait = chat?.customerWait, isLong }) {
   }
 
   if (chat?.quietSince) return span({ class: "wait badge" }, renderIcon("moon"), t("wentQuiet"));
-  // Without a reply, the node may be of release 0.1, which states no wait.
+  // A chat can lack both a wait and an answer, for example after it was abandoned.
   return chat?.responseTimes ? span({ class: "wait" }, renderIcon("check"), t("answered")) : null;
 }
 

@@ -86,7 +86,7 @@ function renderFailure(error, params, retry) {
     return renderEmpty("lock", t("badFilter"), { action, isFailure: true });
   }
 
-  const text = error.code === "unimplemented" ? t("oldNode") : describeError(error);
+  const text = describeError(error);
   const action = renderButton({ label: desk("tryAgain"), run: retry });
   return renderEmpty("cloud-off", t("failed"), { text, action, isFailure: true });
 }

@@ -18,7 +18,7 @@ import { isNowStale } from "../../desk/supervision.js";
  * @property {Api.NowAgent[]} agents
  */
 
-/** A node of release 0.1 lacks the stream, and rights may return. The page therefore asks again. */
+/** A refused stream is retried after this time, because the right to read it may return. */
 const RETRY_MS = 15_000;
 
 /** @type {NowView} */

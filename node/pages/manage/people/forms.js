@@ -303,7 +303,7 @@ export function editSchedule(view, schedule) {
     renderFields: () => [renderName(draft), renderTimeZone(draft), renderHours(draft)],
     buildEdit() {
       const periods = draft.closures ?? [];
-      // A node of release 0.1 knows no closures here.
+      // The node keeps the stored closures if the edit omits them.
       const isChanged = JSON.stringify(periods) !== JSON.stringify(stored.closures ?? []);
       const dates = [...new Set(draft.holidays)].sort();
       const lists = { holidays: dates, closures: isChanged ? { periods } : undefined };

@@ -74,8 +74,7 @@ export function describePlanFailure({ problem, error }) {
   if (!error) return problem ? describeProblem(problem) : "";
 
   const { code, message } = error;
-  if (code === "unavailable") return desk("unreachable");
-  return code === "unimplemented" ? t("oldServer") : desk("failed", { message });
+  return code === "unavailable" ? desk("unreachable") : desk("failed", { message });
 }
 
 /** Shows the progress of a running plan, with a button that cancels it. @param {PlanRun} run */

@@ -8,7 +8,6 @@ export default {
   more: "Mehr",
 
   failed: "Die Zahlen konnten nicht geladen werden",
-  oldNode: "Diese Seite braucht einen neueren Server. Nach dem Upgrade lädt sie von selbst.",
   badFilter: "Auf diese Warteschlange oder Region haben Sie keinen Zugriff",
   removeFilters: "Filter entfernen",
   noQueues: "Sie betreuen noch keine Warteschlange",

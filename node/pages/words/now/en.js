@@ -10,7 +10,6 @@ export default {
 
   // Empty and failed states
   failed: "The figures could not be loaded",
-  oldNode: "This page needs a newer server. It loads by itself after the upgrade.",
   badFilter: "This queue or region is not available to you",
   removeFilters: "Remove the filters",
   noQueues: "You supervise no queue yet",

@@ -8,7 +8,6 @@ export default {
   more: "Más",
 
   failed: "No se pudieron cargar las cifras",
-  oldNode: "Esta página necesita un servidor más reciente. Se cargará sola tras la actualización.",
   badFilter: "No tienes acceso a esta cola o región",
   removeFilters: "Quitar los filtros",
   noQueues: "Aún no supervisas ninguna cola",

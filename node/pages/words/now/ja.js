@@ -8,7 +8,6 @@ export default {
   more: "その他",
 
   failed: "数値を読み込めませんでした",
-  oldNode: "このページには新しいサーバーが必要です。更新後に自動で読み込まれます。",
   badFilter: "このキューまたは地域は表示できません",
   removeFilters: "絞り込みを解除",
   noQueues: "担当するキューがまだありません",

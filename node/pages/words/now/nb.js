@@ -8,7 +8,6 @@ export default {
   more: "Mer",
 
   failed: "Kunne ikke laste tallene",
-  oldNode: "Denne siden trenger en nyere server. Den lastes av seg selv etter oppgraderingen.",
   badFilter: "Du har ikke tilgang til denne køen eller regionen",
   removeFilters: "Fjern filtrene",
   noQueues: "Du leder ingen kø ennå",

@@ -8,7 +8,6 @@ export default {
   more: "Więcej",
 
   failed: "Nie udało się wczytać danych",
-  oldNode: "Ta strona wymaga nowszego serwera. Wczyta się sama po aktualizacji.",
   badFilter: "Nie masz dostępu do tej kolejki lub regionu",
   removeFilters: "Usuń filtry",
   noQueues: "Nie nadzorujesz jeszcze żadnej kolejki",

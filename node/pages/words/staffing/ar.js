@@ -7,7 +7,6 @@ export default {
   PLAN_PROBLEM_KIND_INTERRUPTED: "انقطع الاتصال فتوقفت الخطة.",
   PLAN_PROBLEM_KIND_REPLACED: "بدأت خطة أخرى فتوقفت هذه الخطة.",
   PLAN_PROBLEM_KIND_TOO_LARGE: "هذه الخطة أكبر من طاقة الخادم. جرّب أسابيع أو محادثات أقل.",
-  oldServer: "لا يستطيع هذا الخادم التخطيط قبل ترقيته.",
 
   wouldBring: "ما ستحققه التغييرات",
   expected: "ما يمكن توقعه",

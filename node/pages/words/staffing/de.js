@@ -9,7 +9,6 @@ export default {
   PLAN_PROBLEM_KIND_REPLACED: "Sie haben einen anderen Plan gestartet. Das hat diesen beendet.",
   PLAN_PROBLEM_KIND_TOO_LARGE:
     "Dieser Plan ist zu groß für den Server. Versuchen Sie weniger Wochen oder weniger Chats.",
-  oldServer: "Dieser Server kann erst nach seinem Upgrade planen.",
 
   wouldBring: "Was die Änderungen bringen",
   expected: "Was zu erwarten ist",

@@ -10,7 +10,6 @@ export default {
   PLAN_PROBLEM_KIND_REPLACED: "You have started another plan, and that ended this one.",
   PLAN_PROBLEM_KIND_TOO_LARGE:
     "This plan is too large for the server. Try fewer weeks or fewer chats.",
-  oldServer: "This server cannot plan until it is upgraded.",
 
   // The figures
   wouldBring: "What the changes would bring",

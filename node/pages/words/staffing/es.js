@@ -9,7 +9,6 @@ export default {
   PLAN_PROBLEM_KIND_REPLACED: "Has iniciado otro plan, y este se ha detenido.",
   PLAN_PROBLEM_KIND_TOO_LARGE:
     "Este plan es demasiado grande para el servidor. Prueba con menos semanas o menos chats.",
-  oldServer: "Este servidor no podrá planificar hasta que se actualice.",
 
   wouldBring: "Qué aportarían los cambios",
   expected: "Qué cabe esperar",

@@ -8,7 +8,6 @@ export default {
   PLAN_PROBLEM_KIND_REPLACED: "別の計画を開始したため、この計画は終了しました。",
   PLAN_PROBLEM_KIND_TOO_LARGE:
     "この計画はサーバーには大きすぎます。週数かチャット数を減らしてください。",
-  oldServer: "このサーバーはアップグレードするまで計画を作成できません。",
 
   wouldBring: "変更による効果",
   expected: "見込み",

@@ -9,7 +9,6 @@ export default {
   PLAN_PROBLEM_KIND_REPLACED: "Du har startet en annen plan, og det stoppet denne.",
   PLAN_PROBLEM_KIND_TOO_LARGE:
     "Denne planen er for stor for serveren. Prøv færre uker eller færre chatter.",
-  oldServer: "Denne serveren kan ikke planlegge før den er oppgradert.",
 
   wouldBring: "Hva endringene gir",
   expected: "Hva du kan vente",

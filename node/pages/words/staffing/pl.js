@@ -8,7 +8,6 @@ export default {
   PLAN_PROBLEM_KIND_REPLACED: "Uruchomiono inny plan, co zatrzymało ten.",
   PLAN_PROBLEM_KIND_TOO_LARGE:
     "Ten plan jest za duży dla serwera. Wybierz mniej tygodni lub mniej czatów.",
-  oldServer: "Ten serwer nie może planować, dopóki nie zostanie zaktualizowany.",
 
   wouldBring: "Co dadzą zmiany",
   expected: "Czego się spodziewać",
