@@ -88,7 +88,7 @@ export function drawFigures(board) {
     ),
     drawFigure(
       drawWait(measureWait(board, customers.oldestLiveAt)),
-      join(t("longest"), formatQueue(oldestQueueId)),
+      join(t("longest"), formatQueue(board.oldestLiveQueueId)),
       rateWait(board, oldest),
     ),
     drawFigure(
