@@ -2,18 +2,14 @@
 import { stripDirection } from "../shared/content.js";
 import { tags } from "../shared/elements.js";
 import { parseTimestamp } from "../shared/time.js";
-import { loadWords } from "../shared/words.js";
 import { now } from "./clock.js";
 import { openPicker, renderButton } from "./controls.js";
-import { formatDate, formatMoment, joinParts } from "./text.js";
+import { formatDate, formatMoment, joinParts, t } from "./text.js";
 import { resumeChat } from "./work.js";
 
 /** @import { DeskChat } from "./chats.js" */
 
 const { bdi, div, em, p, span } = tags;
-
-/** @type {import("../shared/words.js").Translate<typeof import("../words/channel/en.js").default>} */
-const t = await loadWords("channel");
 
 /** @type {Record<string, string>} */
 const PROVIDERS = { CHANNEL_PROVIDER_TELEGRAM: "Telegram", CHANNEL_PROVIDER_WHATSAPP: "WhatsApp" };

@@ -1,7 +1,7 @@
 // The desk's texts and formats.
 import { formatTime, loadWords, locale } from "../shared/words.js";
 
-/** @typedef {typeof import("../words/desk/en.js").default} Words */
+/** @typedef {typeof import("../words/desk/en.json")} Words */
 
 /** @type {import("../shared/words.js").Translate<Words>} */
 export const t = await loadWords("desk");

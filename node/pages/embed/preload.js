@@ -14,7 +14,7 @@
     )
     .find((tag) => /^(en|de|es|ja|ar|nb|pl|fr|pt|sv|zh)$/.test(tag));
 
-  for (const name of [`words/embed/${language ?? "en"}`, ...(nodes ? ["shared/nodes"] : [])]) {
+  for (const name of [`words/embed/${language ?? "en"}.json`, ...(nodes ? ["shared/nodes"] : [])]) {
     const link = { rel: "modulepreload", href: `${assets}/${name}.js` };
     document.head.append(Object.assign(document.createElement("link"), link));
   }

@@ -29,8 +29,8 @@ const textLanguages = [
 const findReplacement = (key) =>
   pickText(panel.value?.texts?.filter((text) => text.key === key) ?? [], textLanguages);
 
-/** @type {import("../shared/words.js").Translate<typeof import("../words/embed/en.js").default>} */
-export const t = await loadWords("embed", findReplacement);
+/** @type {import("../shared/words.js").Translate<typeof import("../words/embed/en.json")>} */
+export const t = await loadWords("embed", { findReplacement });
 
 /** Returns true if the website has its own text for a key. @param {Parameters<typeof t>[0]} key */
 export const isReplaced = (key) => findReplacement(key) !== undefined;

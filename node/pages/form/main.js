@@ -1,7 +1,7 @@
 // The form that replaces the widget in older browsers. It leaves a message with an email address.
 // Its syntax must suit iOS 12, so it imports none of the shared modules.
 
-/** @typedef {typeof import("../words/embed/en.js").default} Words */
+/** @typedef {typeof import("../words/embed/en.json")} Words */
 
 /** The limit of `StartChatRequest.topic`. */
 const TOPIC_BYTES_MAX = 4096;
@@ -27,7 +27,7 @@ async function loadWords() {
       .split(/[-_]/)[0]
       .replace(/^n[no]$/, "nb");
     if (!/^[a-z]+$/.test(language)) continue;
-    const module = await import(`../words/embed/${language}.js`).catch(() => {});
+    const module = await import(`../words/embed/${language}.json.js`).catch(() => {});
     if (!module) continue;
 
     document.documentElement.lang = language;

@@ -6,8 +6,8 @@ import { loadWords, locale } from "../shared/words.js";
 import { me } from "../desk/state.js";
 import { formatDate } from "../desk/text.js";
 
-/** @type {import("../shared/words.js").Translate<typeof import("../words/manage/en.js").default>} */
-export const t = await loadWords("manage");
+/** @type {import("../shared/words.js").Translate<typeof import("../words/manage/en.json")["common"]>} */
+export const t = await loadWords("manage", { section: "common" });
 
 const REBUILD_POLL_MS = 2000;
 

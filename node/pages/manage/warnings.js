@@ -4,8 +4,8 @@ import { parseDuration } from "../shared/time.js";
 import { formatDuration, loadWords, locale } from "../shared/words.js";
 import { formatDay, nameZone } from "./people/text.js";
 
-/** @type {import("../shared/words.js").Translate<typeof import("../words/warnings/en.js").default>} */
-const t = await loadWords("warnings");
+/** @type {import("../shared/words.js").Translate<typeof import("../words/manage/en.json")["warnings"]>} */
+const t = await loadWords("manage", { section: "warnings" });
 
 /** Formats `09:00-17:00` so that its start comes first in the reader's direction. @param {string} hours */
 function formatHours(hours) {

@@ -40,27 +40,38 @@ export const locale =
     LANGUAGES[location.pathname.split("/")[1]].includes(findLanguage(tag)),
   ) ?? "en";
 
+/** Drops the suffix of a key's plural form. */
+/** @template Key @typedef {Key extends `${infer Base}_${"one" | "other"}` ? Base : Key} BaseKey */
+
 /**
  * Returns a text with its `{placeholders}` filled. `count` selects the plural form.
  * @template Words
- * @typedef {(key: keyof Words, values?: Record<string, string | number>) => string} Translate
+ * @typedef {(key: BaseKey<keyof Words>, values?: Record<string, string | number>) => string} Translate
  */
+
+/** Loads a file of texts. The node serves JSON as a module. @param {string} page */
+export async function importWords(page, language = findLanguage(locale)) {
+  return (await import(`../words/${page}/${language}.json.js`)).default;
+}
 
 /**
  * @param {string} page
- * @param {(key: string) => string | undefined} [findReplacement] Returns a configured text.
+ * @param {{ section?: string, findReplacement?: (key: string) => string | undefined }} [options]
  * @returns {Promise<Translate<any>>}
  */
-export async function loadWords(page, findReplacement) {
+export async function loadWords(page, { section, findReplacement } = {}) {
   const language = findLanguage(locale);
-  const words = (await import(`../words/${page}/${language}.js`)).default;
+  const file = await importWords(page);
+  const words = section ? file[section] : file;
   const plurals = new Intl.PluralRules(language);
   document.documentElement.lang = language;
   document.dir = language === "ar" ? "rtl" : "ltr";
   return (key, values = {}) => {
-    const forms = findReplacement?.(String(key)) ?? words[key];
     /** @type {string} */
-    const text = forms[plurals.select(Number(values.count))] ?? forms.other ?? forms;
+    const text =
+      findReplacement?.(String(key)) ??
+      words[key] ??
+      words[`${String(key)}_${plurals.select(Number(values.count))}`];
     return text.replace(/\{(\w+)\}/g, (placeholder, name) => {
       const written = values[name]?.toLocaleString(locale) ?? placeholder;
       // A direction mark in a value must not reorder the text after it.

@@ -3,7 +3,7 @@ import { findName } from "../shared/names.js";
 import { parseTimestamp } from "../shared/time.js";
 import { formatTime, loadWords, locale } from "../shared/words.js";
 
-/** @type {import("../shared/words.js").Translate<typeof import("../words/wall/en.js").default>} */
+/** @type {import("../shared/words.js").Translate<typeof import("../words/wall/en.json")>} */
 export const t = await loadWords("wall");
 
 const query = new URLSearchParams(location.search);

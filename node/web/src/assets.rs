@@ -20,11 +20,10 @@ use sha2::{Digest as _, Sha256};
 use crate::failover::NodeOrigins;
 
 /// Content types by extension. HTML is absent, because it must never be served without its policy.
-const CONTENT_TYPES: [(&str, &str); 9] = [
+const CONTENT_TYPES: [(&str, &str); 8] = [
     (".js", "text/javascript; charset=utf-8"),
     (".mjs", "text/javascript; charset=utf-8"),
     (".css", "text/css; charset=utf-8"),
-    (".json", "application/json"),
     (".svg", "image/svg+xml"),
     (".png", "image/png"),
     (".woff2", "font/woff2"),
@@ -131,10 +130,7 @@ impl Assets {
             documents: documents.collect(),
             files: files
                 .into_iter()
-                .map(|(name, content)| {
-                    let asset = Asset::new(drop_comment_lines(&name, content));
-                    (name, asset)
-                })
+                .map(|(name, content)| prepare_file(name, content))
                 .collect(),
             version,
         }
@@ -232,6 +228,20 @@ impl Assets {
             Asset::new(html).to_response(request, "text/html; charset=utf-8", "no-cache");
         Some((headers, response).into_response())
     }
+}
+
+/// Returns the name and the content with which a file is served.
+///
+/// `NAME.json` becomes the module `NAME.json.js`, because the widget's oldest browser cannot import
+/// JSON, and the policy of its preview forbids `fetch`.
+fn prepare_file(name: String, content: Vec<u8>) -> (String, Asset) {
+    if name.ends_with(".json") {
+        let module = [b"export default ".as_slice(), content.as_slice()].concat();
+        return (format!("{name}.js"), Asset::new(module));
+    }
+
+    let asset = Asset::new(drop_comment_lines(&name, content));
+    (name, asset)
 }
 
 /// Empties the lines of a script that hold only a comment. The other lines keep their numbers.
@@ -396,6 +406,13 @@ mod tests {
         assert!(serve(&old.version, "a.js").is_none());
         assert!(serve(&new.version, "a/index.html").is_none());
         assert!(serve(&new.version, "a/../a.js").is_none());
+    }
+
+    #[test]
+    fn json_is_served_as_a_module() {
+        let assets = Assets::new(build_files(&[("en.json", r#"{"a": "b"}"#)]));
+        let module = &assets.files["en.json.js"].plain;
+        assert_eq!(module, r#"export default {"a": "b"}"#);
     }
 
     #[test]

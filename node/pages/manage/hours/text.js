@@ -1,8 +1,8 @@
 // The texts and formats of the editor of working hours.
 import { loadWords, locale } from "../../shared/words.js";
 
-/** @type {import("../../shared/words.js").Translate<typeof import("../../words/hours/en.js").default>} */
-export const t = await loadWords("hours");
+/** @type {import("../../shared/words.js").Translate<typeof import("../../words/manage/en.json")["hours"]>} */
+export const t = await loadWords("manage", { section: "hours" });
 
 export const DAY_MINUTES = 24 * 60;
 

@@ -2,8 +2,8 @@
 import { formatCity, parseTimestamp } from "../../shared/time.js";
 import { loadWords, locale } from "../../shared/words.js";
 
-/** @type {import("../../shared/words.js").Translate<typeof import("../../words/people/en.js").default>} */
-export const t = await loadWords("people");
+/** @type {import("../../shared/words.js").Translate<typeof import("../../words/manage/en.json")["people"]>} */
+export const t = await loadWords("manage", { section: "people" });
 
 /** The names of the weekdays, by their ids in the API. 1 January 2024 was a Monday. */
 export const DAYS = Object.fromEntries(

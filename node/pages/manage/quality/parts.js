@@ -10,12 +10,12 @@ import { readLowRatings } from "../../desk/quality.js";
 import { checkSignIn, me, sendCommand } from "../../desk/state.js";
 import { formatDate, joinParts } from "../../desk/text.js";
 
-/** @typedef {typeof import("../../words/quality/en.js").default} Words */
+/** @typedef {typeof import("../../words/manage/en.json")["quality"]} Words */
 
 const { bdi, dd, div, dl, dt, p, span, strong } = tags;
 
 /** @type {import("../../shared/words.js").Translate<Words>} */
-export const t = await loadWords("quality");
+export const t = await loadWords("manage", { section: "quality" });
 await loadStyle("quality/review.css");
 
 /** The highest score of each survey. @type {Record<string, number>} */

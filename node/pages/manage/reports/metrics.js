@@ -6,7 +6,7 @@ import { loadWords, locale } from "../../shared/words.js";
 import { formatNumber, joinParts } from "../../desk/text.js";
 import { formatPercent } from "../text.js";
 
-/** @typedef {typeof import("../../words/reports/en.js").default} Words */
+/** @typedef {typeof import("../../words/manage/en.json")["reports"]} Words */
 /** @typedef {"mean" | "median" | "p90"} Statistic */
 /** @typedef {keyof typeof METRICS} MetricName */
 /**
@@ -25,7 +25,7 @@ import { formatPercent } from "../text.js";
  */
 
 /** @type {import("../../shared/words.js").Translate<Words>} */
-export const t = await loadWords("reports");
+export const t = await loadWords("manage", { section: "reports" });
 
 /** @param {number} value */
 export const formatDecimal = (value) => value.toLocaleString(locale, { maximumFractionDigits: 1 });

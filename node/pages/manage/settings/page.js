@@ -1,7 +1,7 @@
 // The settings page: a list of sections, one draft for all of them, and the bar that saves it.
 //
 // A section is a module that exports `section`, and has a row in `SECTIONS`. Its own texts are in
-// `words/settings-NAME/`, and `loadStyle` adds its own styles. Its address is
+// `settings-NAME` of `words/manage/`, and `loadStyle` adds its own styles. Its address is
 // `#/settings?section=NAME&id=OBJECT`. `draft.js` has the values, `rows.js` the layout, and
 // `controls.js` the fields:
 //

@@ -39,8 +39,8 @@ import { Snippet } from "./widget/snippet.js";
 
 const { a, div, h2, li, ol, p, span } = tags;
 
-/** @type {import("../../shared/words.js").Translate<typeof import("../../words/settings-start/en.js").default>} */
-const t = await loadWords("settings-start");
+/** @type {import("../../shared/words.js").Translate<typeof import("../../words/manage/en.json")["settings-start"]>} */
+const t = await loadWords("manage", { section: "settings-start" });
 await loadStyle("settings/start.css");
 
 const POLL_MS = 3000;

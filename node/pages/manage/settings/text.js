@@ -2,8 +2,8 @@
 import { parseDuration } from "../../shared/time.js";
 import { formatUnit, loadWords, locale } from "../../shared/words.js";
 
-/** @type {import("../../shared/words.js").Translate<typeof import("../../words/settings/en.js").default>} */
-export const t = await loadWords("settings");
+/** @type {import("../../shared/words.js").Translate<typeof import("../../words/manage/en.json")["settings"]>} */
+export const t = await loadWords("manage", { section: "settings" });
 
 export const UNIT_MS = { second: 1000, minute: 60_000, hour: 3_600_000, day: 86_400_000 };
 

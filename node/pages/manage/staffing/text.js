@@ -1,8 +1,8 @@
 // The texts and formats of plans.
 import { loadWords, locale } from "../../shared/words.js";
 
-/** @type {import("../../shared/words.js").Translate<typeof import("../../words/staffing/en.js").default>} */
-export const t = await loadWords("staffing");
+/** @type {import("../../shared/words.js").Translate<typeof import("../../words/manage/en.json")["staffing"]>} */
+export const t = await loadWords("manage", { section: "staffing" });
 
 /** Formats a share without decimals, which a prediction cannot support. @param {number} percent */
 export function formatShare(percent) {

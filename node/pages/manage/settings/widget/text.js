@@ -1,11 +1,11 @@
 // The texts and styles of the sections Widget and Invitations.
 import { signal } from "@preact/signals";
-import { LANGUAGES, findLanguage, loadWords, locale } from "../../../shared/words.js";
+import { LANGUAGES, findLanguage, importWords, loadWords, locale } from "../../../shared/words.js";
 import { loadStyle } from "../../../desk/pages.js";
 import { draft } from "../draft.js";
 
-/** @type {import("../../../shared/words.js").Translate<typeof import("../../../words/settings-widget/en.js").default>} */
-export const t = await loadWords("settings-widget");
+/** @type {import("../../../shared/words.js").Translate<typeof import("../../../words/manage/en.json")["settings-widget"]>} */
+export const t = await loadWords("manage", { section: "settings-widget" });
 
 await loadStyle("settings/widget/widget.css");
 
@@ -17,8 +17,8 @@ export function readWidgetText(tag, key) {
   const words = widgetWords.value[language];
   if (words) return words[key];
 
-  import(`../../../words/embed/${language}.js`).then((module) => {
-    widgetWords.value = { ...widgetWords.value, [language]: module.default };
+  importWords("embed", language).then((loaded) => {
+    widgetWords.value = { ...widgetWords.value, [language]: loaded };
   }, console.warn);
   return "";
 }
