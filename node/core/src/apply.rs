@@ -32,7 +32,7 @@ use meridian_mutants::{self as mutants, Mutant};
 use meridian_time::{Millis, UtcTime};
 
 use crate::chats::assist::AssistParams;
-use crate::command::describe::{describe_command, find_audited_actor};
+use crate::command::describe::find_audited_actor;
 use crate::command::version::ConfigVersion;
 use crate::command::{Command, StampedCommand};
 use crate::ids::name::Name;
@@ -531,7 +531,7 @@ impl State {
 
     /// Appends an audit record for an executed command, if its kind is audited.
     fn append_audit_entry(&mut self, stamped: &StampedCommand) {
-        let Some(what) = describe_command(&stamped.command, self.work.version.as_ref()) else {
+        let Some(what) = stamped.command.describe(self.work.version.as_ref()) else {
             return;
         };
 

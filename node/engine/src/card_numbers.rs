@@ -6,10 +6,8 @@ mod page_url;
 
 use std::ops::{Deref, Range};
 
-use meridian_core::command::Command;
-use meridian_core::ids::{ChatId, QueueId};
+use meridian_core::command::{Command, FreeText, TextOwner};
 use meridian_core::model::access::Digest;
-use meridian_core::model::conversation::MessageContent;
 use meridian_core::state::State;
 use sha2::{Digest as _, Sha256};
 
@@ -39,181 +37,19 @@ enum TextKind {
     PageUrl,
 }
 
-/// The object that leads to a text's queue.
-enum TextOwner<'a> {
-    Queue(&'a QueueId),
-    Chat(&'a ChatId),
-    /// No queue can keep this text's card numbers.
-    Workspace,
-}
-
 /// Masks the card numbers in a command's free text, unless its queue keeps them.
 ///
 /// Returns a digest of the masked text if there is a card number. It locks the state only then.
-#[deny(
-    clippy::wildcard_enum_match_arm,
-    clippy::match_wildcard_for_single_variants
-)]
 pub fn mask_command<S: Deref<Target = State>>(
     command: &mut Command,
     lock_state: impl FnOnce() -> S,
 ) -> Option<Digest> {
     let name = command.name();
-    let mut page_url = None;
-    let (owner, texts) = match command {
-        Command::StartChat(new) => {
-            let visit = &mut *new.visit;
-            page_url = Some(&mut visit.page_url);
-            let mut texts = vec![&mut new.topic, &mut new.details.name];
-            texts.push(&mut new.details.phone);
-            texts.extend([&mut visit.email_subject, &mut new.excerpt]);
-            texts.extend(new.profile.attributes.values_mut());
-            (TextOwner::Queue(&new.queue), texts)
-        }
-        Command::FollowUpChat(follow_up) => {
-            let follow_up = &mut **follow_up;
-            // The page of the earlier chat may have been stored unmasked.
-            page_url = Some(&mut follow_up.new.visit.page_url);
-            let mut texts = vec![&mut follow_up.text];
-            texts.extend(follow_up.files.iter_mut().map(|file| &mut file.name));
-            (TextOwner::Queue(&follow_up.new.queue), texts)
-        }
-        Command::ReceiveMessage(received) => {
-            let received = &mut **received;
-            let texts = received.content.iter_mut().flat_map(list_message_texts);
-            let texts = texts.chain([&mut received.new.details.name]);
-            (TextOwner::Queue(&received.new.queue), texts.collect())
-        }
-        Command::UpdateContact { chat, change, .. } => {
-            let change = &mut **change;
-            let texts = change.name.iter_mut().chain(&mut change.phone);
-            let texts = texts.chain(change.set_attributes.values_mut());
-            (TextOwner::Chat(chat), texts.collect())
-        }
-        Command::AdoptChat(adoption) => {
-            let adoption = &mut **adoption;
-            let mut texts = vec![&mut adoption.details.name, &mut adoption.details.phone];
-            texts.extend(adoption.profile.attributes.values_mut());
-            (TextOwner::Chat(&adoption.chat), texts)
-        }
-        Command::SendMessages(batch) => {
-            page_url = Some(&mut batch.page_url);
-            let texts = batch.messages.iter_mut().flat_map(list_message_texts);
-            (TextOwner::Chat(&batch.chat), texts.collect())
-        }
-        Command::RecordTranslations(batch) => {
-            let messages = batch.entries.iter_mut().flat_map(|e| &mut e.content);
-            let texts = messages.flat_map(list_message_texts);
-            (TextOwner::Chat(&batch.chat), texts.collect())
-        }
-        Command::Escalate {
-            chat, escalation, ..
-        } => (
-            TextOwner::Chat(chat),
-            vec![&mut escalation.note, &mut escalation.reference],
-        ),
-        Command::AnswerTurn(answer) => {
-            let answer = &mut **answer;
-            let mut texts = vec![&mut answer.say, &mut answer.note];
-            texts.extend(
-                answer
-                    .choices
-                    .iter_mut()
-                    .flat_map(|c| [&mut c.id, &mut c.text]),
-            );
-            (TextOwner::Chat(&answer.chat), texts)
-        }
-        Command::RecordFeedback(new) => {
-            let new = &mut **new;
-            (TextOwner::Chat(&new.chat), new.feedback.texts_mut())
-        }
-        Command::BlockVisitor(new) => (TextOwner::Workspace, vec![&mut new.reason]),
-        Command::EmergencyClose { why, .. } | Command::DeleteJoinToken { why, .. } => {
-            (TextOwner::Workspace, vec![why])
-        }
-        Command::SetTags { chat, tags, .. } => (TextOwner::Chat(chat), tags.iter_mut().collect()),
-        Command::CloseChat { chat, reason: text }
-        | Command::DeclineOffer {
-            chat, reason: text, ..
-        }
-        | Command::FailTurn {
-            chat, reason: text, ..
-        }
-        | Command::TransferChat {
-            chat, note: text, ..
-        }
-        | Command::RequestAssist {
-            chat, note: text, ..
-        }
-        | Command::MoveChat {
-            chat, note: text, ..
-        }
-        | Command::ResolveEscalation {
-            chat,
-            outcome: text,
-            ..
-        } => (TextOwner::Chat(chat), vec![text]),
-        Command::SetIgnoredEmail { email, .. } => {
-            (TextOwner::Workspace, vec![&mut email.as_mut()?.subject])
-        }
-        // Masked settings would differ from their file. The others carry no text that people type.
-        Command::Configure(_)
-        | Command::RecordChannelReceipt(_)
-        | Command::LeaveChat { .. }
-        | Command::ChooseLanguage { .. }
-        | Command::OpenSession { .. }
-        | Command::LoseSession { .. }
-        | Command::CloseSession { .. }
-        | Command::NodeLost { .. }
-        | Command::SetPresence { .. }
-        | Command::AcceptOffer { .. }
-        | Command::EndChat { .. }
-        | Command::PostponeHandover { .. }
-        | Command::FinishWrapUp { .. }
-        | Command::VisitorSeen { .. }
-        | Command::VisitorGone { .. }
-        | Command::RequestCallBack { .. }
-        | Command::SetPending { .. }
-        | Command::TakeChat { .. }
-        | Command::Supervise { .. }
-        | Command::RemoveMessage { .. }
-        | Command::RedactChat(_)
-        | Command::EmailTranscript { .. }
-        | Command::ClaimDeliveries(_)
-        | Command::ReportAttempts(_)
-        | Command::ClaimHook { .. }
-        | Command::ReportHookRound(_)
-        | Command::ReplayHook { .. }
-        | Command::PauseDeliveries { .. }
-        | Command::SetEmailNode { .. }
-        | Command::MarkRead(_)
-        | Command::ArchiveChats { .. }
-        | Command::EraseChats { .. }
-        | Command::SendVerificationCode { .. }
-        | Command::VerifyEmail { .. }
-        | Command::BounceEmail { .. }
-        | Command::RequestPerson { .. }
-        | Command::RestoreBot { .. }
-        | Command::UnblockVisitor { .. }
-        | Command::RevokeBrowser { .. }
-        | Command::RewriteClosedChat { .. }
-        | Command::EndOutage
-        | Command::Tick
-        | Command::PinLeader { .. }
-        | Command::PutApiKey(_)
-        | Command::RemoveApiKey { .. }
-        | Command::RevokeCertificates { .. }
-        | Command::SignTokens { .. }
-        | Command::RevokeSessions { .. }
-        | Command::ChangeAccount { .. }
-        | Command::CountInvitations(_)
-        | Command::MarkExample { .. }
-        | Command::Record { .. }
-        | Command::DrainNodes { .. }
-        | Command::SetNodeUrl { .. }
-        | Command::CreateJoinToken { .. }
-        | Command::SetTime { .. } => return None,
-    };
+    let FreeText {
+        owner,
+        texts,
+        page_url,
+    } = command.list_free_text()?;
     let changes: Vec<_> = texts
         .into_iter()
         .filter_map(|text| Some((mask_text(text)?, text)))
@@ -240,17 +76,6 @@ pub fn mask_command<S: Deref<Target = State>>(
         }
     }
     Some(digest.finalize().into())
-}
-
-fn list_message_texts(message: &mut MessageContent) -> impl Iterator<Item = &mut String> {
-    let file_name = message.attachment.as_mut().map(|file| &mut file.name);
-    let translation = message.translation.as_mut().and_then(|t| t.text.as_mut());
-
-    [&mut message.text, &mut message.quoted_text]
-        .into_iter()
-        .chain(&mut message.choice_id)
-        .chain(file_name)
-        .chain(translation)
 }
 
 /// Replaces all but the last four digits of each card number by `*`. Returns `None` if there is

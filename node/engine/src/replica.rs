@@ -26,9 +26,8 @@ use std::borrow::Borrow;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use meridian_core::command::{Command, StampedCommand};
+use meridian_core::command::{Command, StampedCommand, Wake};
 use meridian_core::ids::OrEmpty;
-use meridian_core::model::account::AccountChange;
 use meridian_core::model::effect::Effect;
 use meridian_core::state::{EntityKey, State};
 use meridian_environment::env::{ApplyEvent, ApplyObserver};
@@ -274,97 +273,11 @@ fn open_apply_span(stamped: &StampedCommand, traceparent: &str) -> Span {
 }
 
 /// Wakes the tasks that a command concerns, although it has no [`Effect`] for them.
-///
-/// Open streams check their credentials again when woken.
-#[deny(
-    clippy::wildcard_enum_match_arm,
-    clippy::match_wildcard_for_single_variants
-)]
 fn notify_command(subscriptions: &Subscriptions, command: &Command) {
-    match command {
-        // The use of a session ends no credential, and must not wake every stream.
-        Command::ChangeAccount {
-            change: AccountChange::UseSession(_),
-            ..
-        } => {}
-        Command::PutApiKey(_)
-        | Command::RemoveApiKey { .. }
-        | Command::RevokeCertificates { .. }
-        | Command::SignTokens { .. }
-        | Command::RevokeSessions { .. }
-        | Command::ChangeAccount { .. } => subscriptions.notify_credentials(),
-        Command::PauseDeliveries { .. } => subscriptions.notify_outbox(),
-        Command::Configure(_)
-        | Command::StartChat(_)
-        | Command::FollowUpChat(_)
-        | Command::ReceiveMessage(_)
-        | Command::RecordChannelReceipt(_)
-        | Command::LeaveChat { .. }
-        | Command::RecordFeedback(_)
-        | Command::ChooseLanguage { .. }
-        | Command::OpenSession { .. }
-        | Command::LoseSession { .. }
-        | Command::CloseSession { .. }
-        | Command::NodeLost { .. }
-        | Command::SetPresence { .. }
-        | Command::AcceptOffer { .. }
-        | Command::DeclineOffer { .. }
-        | Command::EndChat { .. }
-        | Command::PostponeHandover { .. }
-        | Command::FinishWrapUp { .. }
-        | Command::TransferChat { .. }
-        | Command::RequestAssist { .. }
-        | Command::VisitorSeen { .. }
-        | Command::VisitorGone { .. }
-        | Command::RequestCallBack { .. }
-        | Command::SetPending { .. }
-        | Command::TakeChat { .. }
-        | Command::SetTags { .. }
-        | Command::CloseChat { .. }
-        | Command::Escalate { .. }
-        | Command::ResolveEscalation { .. }
-        | Command::EmergencyClose { .. }
-        | Command::Supervise { .. }
-        | Command::MoveChat { .. }
-        | Command::SendMessages(_)
-        | Command::RecordTranslations(_)
-        | Command::RemoveMessage { .. }
-        | Command::RedactChat(_)
-        | Command::EmailTranscript { .. }
-        | Command::ClaimDeliveries(_)
-        | Command::ReportAttempts(_)
-        | Command::ClaimHook { .. }
-        | Command::ReportHookRound(_)
-        | Command::ReplayHook { .. }
-        | Command::SetEmailNode { .. }
-        | Command::MarkRead(_)
-        | Command::ArchiveChats { .. }
-        | Command::EraseChats { .. }
-        | Command::SendVerificationCode { .. }
-        | Command::VerifyEmail { .. }
-        | Command::BounceEmail { .. }
-        | Command::SetIgnoredEmail { .. }
-        | Command::AnswerTurn(_)
-        | Command::FailTurn { .. }
-        | Command::RequestPerson { .. }
-        | Command::RestoreBot { .. }
-        | Command::UpdateContact { .. }
-        | Command::BlockVisitor(_)
-        | Command::UnblockVisitor { .. }
-        | Command::AdoptChat(_)
-        | Command::RevokeBrowser { .. }
-        | Command::RewriteClosedChat { .. }
-        | Command::EndOutage
-        | Command::Tick
-        | Command::PinLeader { .. }
-        | Command::CountInvitations(..)
-        | Command::MarkExample { .. }
-        | Command::Record { .. }
-        | Command::DrainNodes { .. }
-        | Command::SetNodeUrl { .. }
-        | Command::CreateJoinToken { .. }
-        | Command::DeleteJoinToken { .. }
-        | Command::SetTime { .. } => {}
+    match command.find_tasks_to_wake() {
+        Some(Wake::Credentials) => subscriptions.notify_credentials(),
+        Some(Wake::Outbox) => subscriptions.notify_outbox(),
+        None => {}
     }
 }
 

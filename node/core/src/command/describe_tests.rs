@@ -2,7 +2,7 @@
 
 use meridian_time::UtcTime;
 
-use super::describe::{describe_command, find_audited_actor};
+use super::describe::find_audited_actor;
 use super::{Command, StampedCommand};
 use crate::model::conversation::{ConversationEntry, EntryList, EntryRow, Participant, Person};
 
@@ -30,7 +30,7 @@ fn a_removal_is_audited_under_its_supervisor() {
         (EntryList::Internal, "removed note 3 of chat 'c1'"),
     ] {
         let command = build_removal(Person::Supervisor("sara".into()), list);
-        assert_eq!(describe_command(&command, None).as_deref(), Some(what));
+        assert_eq!(command.describe(None).as_deref(), Some(what));
 
         let stamped = StampedCommand::new(1, UtcTime::EPOCH, "removal:c1", command);
         assert_eq!(find_audited_actor(&stamped).as_str(), "sara");
@@ -38,7 +38,7 @@ fn a_removal_is_audited_under_its_supervisor() {
 
     for person in [Person::Visitor, Person::Agent("ana".into())] {
         let command = build_removal(person, EntryList::Public);
-        assert_eq!(describe_command(&command, None), None);
+        assert_eq!(command.describe(None), None);
     }
 }
 
@@ -50,7 +50,7 @@ fn a_supervisors_resolution_is_audited_without_its_text() {
         outcome: "Kim got her refund".into(),
     };
 
-    let what = describe_command(&command, None);
+    let what = command.describe(None);
     assert_eq!(
         what.as_deref(),
         Some("resolved the escalation of chat 'c1'")

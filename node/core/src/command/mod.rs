@@ -1,9 +1,12 @@
 //! The commands that change the state, and their stateless validation.
 
+mod columns;
 pub(crate) mod describe;
 #[cfg(test)]
 mod describe_tests;
+mod free_text;
 mod received;
+mod table;
 mod validate;
 mod validate_messages;
 pub mod version;
@@ -13,6 +16,8 @@ use std::num::{NonZeroU32, NonZeroU64};
 use meridian_markup::TextSpan;
 use meridian_time::{Millis, UtcTime};
 
+pub use self::columns::{StoredText, Wake};
+pub use self::free_text::{FreeText, TextOwner};
 pub use self::received::ReceivedMessage;
 use crate::ids::*;
 use crate::model::access::{ApiKey, Digest, Secret};
@@ -589,92 +594,6 @@ impl Command {
     /// Returns the command's name for logs and metrics.
     pub fn name(&self) -> &'static str {
         self.into()
-    }
-
-    /// Returns true if the command can create a visitor's chat.
-    #[deny(
-        clippy::wildcard_enum_match_arm,
-        clippy::match_wildcard_for_single_variants
-    )]
-    pub(crate) fn may_start_chat(&self) -> bool {
-        match self {
-            Self::StartChat(_) | Self::FollowUpChat(_) | Self::ReceiveMessage(_) => true,
-            Self::Configure(_)
-            | Self::RecordChannelReceipt(_)
-            | Self::LeaveChat { .. }
-            | Self::RecordFeedback(_)
-            | Self::ChooseLanguage { .. }
-            | Self::OpenSession { .. }
-            | Self::LoseSession { .. }
-            | Self::CloseSession { .. }
-            | Self::NodeLost { .. }
-            | Self::SetPresence { .. }
-            | Self::AcceptOffer { .. }
-            | Self::DeclineOffer { .. }
-            | Self::EndChat { .. }
-            | Self::PostponeHandover { .. }
-            | Self::FinishWrapUp { .. }
-            | Self::TransferChat { .. }
-            | Self::RequestAssist { .. }
-            | Self::VisitorSeen { .. }
-            | Self::VisitorGone { .. }
-            | Self::RequestCallBack { .. }
-            | Self::SetPending { .. }
-            | Self::TakeChat { .. }
-            | Self::SetTags { .. }
-            | Self::CloseChat { .. }
-            | Self::Escalate { .. }
-            | Self::ResolveEscalation { .. }
-            | Self::EmergencyClose { .. }
-            | Self::Supervise { .. }
-            | Self::MoveChat { .. }
-            | Self::SendMessages(_)
-            | Self::RecordTranslations(_)
-            | Self::RemoveMessage { .. }
-            | Self::RedactChat(_)
-            | Self::EmailTranscript { .. }
-            | Self::ClaimDeliveries(_)
-            | Self::ReportAttempts(_)
-            | Self::ClaimHook { .. }
-            | Self::ReportHookRound(_)
-            | Self::ReplayHook { .. }
-            | Self::PauseDeliveries { .. }
-            | Self::SetEmailNode { .. }
-            | Self::MarkRead(_)
-            | Self::ArchiveChats { .. }
-            | Self::EraseChats { .. }
-            | Self::SendVerificationCode { .. }
-            | Self::VerifyEmail { .. }
-            | Self::BounceEmail { .. }
-            | Self::SetIgnoredEmail { .. }
-            | Self::AnswerTurn(_)
-            | Self::FailTurn { .. }
-            | Self::RequestPerson { .. }
-            | Self::RestoreBot { .. }
-            | Self::UpdateContact { .. }
-            | Self::BlockVisitor(_)
-            | Self::UnblockVisitor { .. }
-            | Self::AdoptChat(_)
-            | Self::RevokeBrowser { .. }
-            | Self::RewriteClosedChat { .. }
-            | Self::EndOutage
-            | Self::Tick
-            | Self::PinLeader { .. }
-            | Self::PutApiKey(_)
-            | Self::RemoveApiKey { .. }
-            | Self::RevokeCertificates { .. }
-            | Self::SignTokens { .. }
-            | Self::RevokeSessions { .. }
-            | Self::ChangeAccount { .. }
-            | Self::CountInvitations(..)
-            | Self::MarkExample { .. }
-            | Self::Record { .. }
-            | Self::DrainNodes { .. }
-            | Self::SetNodeUrl { .. }
-            | Self::CreateJoinToken { .. }
-            | Self::DeleteJoinToken { .. }
-            | Self::SetTime { .. } => false,
-        }
     }
 }
 

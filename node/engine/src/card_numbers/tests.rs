@@ -3,7 +3,9 @@
 use meridian_core::command::{NewChat, TransferTo};
 use meridian_core::model::bot::{Choice, TurnAnswer};
 use meridian_core::model::contact::{Adoption, ContactChange, ContactDetails, ContactProfile};
-use meridian_core::model::conversation::{Attachment, EntryList, MessageBatch, Participant};
+use meridian_core::model::conversation::{
+    Attachment, EntryList, MessageBatch, MessageContent, Participant,
+};
 use meridian_core::model::quality::ChatFeedback;
 use meridian_core::model::{AssistPurpose, CloseTarget, Escalation};
 use meridian_time::{Millis, UtcTime};

@@ -20,10 +20,6 @@ pub(super) const CHANGE_INTERVAL: Duration = Duration::from_mins(2);
 
 impl Driver {
     /// Counts a visitor's change to a chat. Retries are free.
-    #[deny(
-        clippy::wildcard_enum_match_arm,
-        clippy::match_wildcard_for_single_variants
-    )]
     pub(super) fn admit_change(
         &self,
         request: &RequestKey,
@@ -31,86 +27,8 @@ impl Driver {
         origin: &WriteOrigin,
         command: &Command,
     ) -> Result<(), WriteError> {
-        let chat = match command {
-            Command::ChooseLanguage { chat, .. } | Command::RequestCallBack { chat, .. } => chat,
-            Command::RecordFeedback(new) => &new.chat,
-            // The website's claims are not the visitor's choice.
-            Command::UpdateContact { chat, change, .. } if change.claims_digest.is_none() => chat,
-            Command::Configure(_)
-            | Command::StartChat(_)
-            | Command::FollowUpChat(_)
-            | Command::ReceiveMessage(_)
-            | Command::RecordChannelReceipt(_)
-            | Command::LeaveChat { .. }
-            | Command::OpenSession { .. }
-            | Command::LoseSession { .. }
-            | Command::CloseSession { .. }
-            | Command::NodeLost { .. }
-            | Command::SetPresence { .. }
-            | Command::AcceptOffer { .. }
-            | Command::DeclineOffer { .. }
-            | Command::EndChat { .. }
-            | Command::PostponeHandover { .. }
-            | Command::FinishWrapUp { .. }
-            | Command::TransferChat { .. }
-            | Command::RequestAssist { .. }
-            | Command::VisitorSeen { .. }
-            | Command::VisitorGone { .. }
-            | Command::SetPending { .. }
-            | Command::TakeChat { .. }
-            | Command::SetTags { .. }
-            | Command::CloseChat { .. }
-            | Command::Escalate { .. }
-            | Command::ResolveEscalation { .. }
-            | Command::EmergencyClose { .. }
-            | Command::Supervise { .. }
-            | Command::MoveChat { .. }
-            | Command::SendMessages(_)
-            | Command::RecordTranslations(_)
-            | Command::RemoveMessage { .. }
-            | Command::RedactChat(_)
-            | Command::EmailTranscript { .. }
-            | Command::ClaimDeliveries(_)
-            | Command::ReportAttempts(_)
-            | Command::ClaimHook { .. }
-            | Command::ReportHookRound(_)
-            | Command::ReplayHook { .. }
-            | Command::PauseDeliveries { .. }
-            | Command::SetEmailNode { .. }
-            | Command::MarkRead(_)
-            | Command::ArchiveChats { .. }
-            | Command::EraseChats { .. }
-            | Command::SendVerificationCode { .. }
-            | Command::VerifyEmail { .. }
-            | Command::BounceEmail { .. }
-            | Command::SetIgnoredEmail { .. }
-            | Command::AnswerTurn(_)
-            | Command::FailTurn { .. }
-            | Command::RequestPerson { .. }
-            | Command::RestoreBot { .. }
-            | Command::UpdateContact { .. }
-            | Command::BlockVisitor(_)
-            | Command::UnblockVisitor { .. }
-            | Command::AdoptChat(_)
-            | Command::RevokeBrowser { .. }
-            | Command::RewriteClosedChat { .. }
-            | Command::EndOutage
-            | Command::Tick
-            | Command::PinLeader { .. }
-            | Command::PutApiKey(_)
-            | Command::RemoveApiKey { .. }
-            | Command::RevokeCertificates { .. }
-            | Command::SignTokens { .. }
-            | Command::RevokeSessions { .. }
-            | Command::ChangeAccount { .. }
-            | Command::CountInvitations(..)
-            | Command::MarkExample { .. }
-            | Command::Record { .. }
-            | Command::DrainNodes { .. }
-            | Command::SetNodeUrl { .. }
-            | Command::CreateJoinToken { .. }
-            | Command::DeleteJoinToken { .. }
-            | Command::SetTime { .. } => return Ok(()),
+        let Some(chat) = command.find_limited_chat() else {
+            return Ok(());
         };
         if origin.budget_scope == BudgetScope::Exempt || self.is_retry(request, actor) {
             return Ok(());

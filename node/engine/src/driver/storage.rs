@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_core::command::Command;
+use meridian_core::command::{Command, StoredText};
 use meridian_core::ids::{Actor, ChatId, OrEmpty};
 use meridian_telemetry::metrics;
 use meridian_time::UtcTime;
@@ -143,10 +143,6 @@ impl Driver {
     }
 
     /// Charges a visitor's command that stores text. Other commands and retries are free.
-    #[deny(
-        clippy::wildcard_enum_match_arm,
-        clippy::match_wildcard_for_single_variants
-    )]
     pub(super) fn admit_text(
         &self,
         request: &RequestKey,
@@ -155,9 +151,8 @@ impl Driver {
         command: &Command,
     ) -> Result<StorageCharge, WriteError> {
         let open;
-        let (chat, contact, overhead) = match command {
-            Command::ReceiveMessage(received) => {
-                let new = &received.new;
+        let (chat, contact, overhead) = match command.find_stored_text() {
+            Some(StoredText::Received(new)) => {
                 open = self
                     .state()
                     .find_channel_chat(new.visitor.as_ref())
@@ -167,91 +162,15 @@ impl Driver {
                     None => (&new.chat, new.visitor.or_empty(), CHAT_OVERHEAD_BYTES),
                 }
             }
-            Command::SendMessages(batch) if !batch.by.person.is_staff() => {
+            Some(StoredText::Messages(batch)) => {
                 (&batch.chat, "", batch.messages.len() * ENTRY_OVERHEAD_BYTES)
             }
             _ if !origin.visitor => return Ok(StorageCharge::default()),
-            Command::StartChat(new) => (&new.chat, new.visitor.or_empty(), CHAT_OVERHEAD_BYTES),
-            Command::RecordFeedback(new) => (&new.chat, "", 0),
-            // The website's claims are not the visitor's text.
-            Command::UpdateContact { chat, change, .. } if change.claims_digest.is_none() => {
-                (chat, "", 0)
+            Some(StoredText::NewChat(new)) => {
+                (&new.chat, new.visitor.or_empty(), CHAT_OVERHEAD_BYTES)
             }
-            Command::Configure(_)
-            | Command::FollowUpChat(_)
-            | Command::RecordChannelReceipt(_)
-            | Command::LeaveChat { .. }
-            | Command::ChooseLanguage { .. }
-            | Command::OpenSession { .. }
-            | Command::LoseSession { .. }
-            | Command::CloseSession { .. }
-            | Command::NodeLost { .. }
-            | Command::SetPresence { .. }
-            | Command::AcceptOffer { .. }
-            | Command::DeclineOffer { .. }
-            | Command::EndChat { .. }
-            | Command::PostponeHandover { .. }
-            | Command::FinishWrapUp { .. }
-            | Command::TransferChat { .. }
-            | Command::RequestAssist { .. }
-            | Command::VisitorSeen { .. }
-            | Command::VisitorGone { .. }
-            | Command::RequestCallBack { .. }
-            | Command::SetPending { .. }
-            | Command::TakeChat { .. }
-            | Command::SetTags { .. }
-            | Command::CloseChat { .. }
-            | Command::Escalate { .. }
-            | Command::ResolveEscalation { .. }
-            | Command::EmergencyClose { .. }
-            | Command::Supervise { .. }
-            | Command::MoveChat { .. }
-            | Command::SendMessages(_)
-            | Command::RecordTranslations(_)
-            | Command::RemoveMessage { .. }
-            | Command::RedactChat(_)
-            | Command::EmailTranscript { .. }
-            | Command::ClaimDeliveries(_)
-            | Command::ReportAttempts(_)
-            | Command::ClaimHook { .. }
-            | Command::ReportHookRound(_)
-            | Command::ReplayHook { .. }
-            | Command::PauseDeliveries { .. }
-            | Command::SetEmailNode { .. }
-            | Command::MarkRead(_)
-            | Command::ArchiveChats { .. }
-            | Command::EraseChats { .. }
-            | Command::SendVerificationCode { .. }
-            | Command::VerifyEmail { .. }
-            | Command::BounceEmail { .. }
-            | Command::SetIgnoredEmail { .. }
-            | Command::AnswerTurn(_)
-            | Command::FailTurn { .. }
-            | Command::RequestPerson { .. }
-            | Command::RestoreBot { .. }
-            | Command::UpdateContact { .. }
-            | Command::BlockVisitor(_)
-            | Command::UnblockVisitor { .. }
-            | Command::AdoptChat(_)
-            | Command::RevokeBrowser { .. }
-            | Command::RewriteClosedChat { .. }
-            | Command::EndOutage
-            | Command::Tick
-            | Command::PinLeader { .. }
-            | Command::PutApiKey(_)
-            | Command::RemoveApiKey { .. }
-            | Command::RevokeCertificates { .. }
-            | Command::SignTokens { .. }
-            | Command::RevokeSessions { .. }
-            | Command::ChangeAccount { .. }
-            | Command::CountInvitations(..)
-            | Command::MarkExample { .. }
-            | Command::Record { .. }
-            | Command::DrainNodes { .. }
-            | Command::SetNodeUrl { .. }
-            | Command::CreateJoinToken { .. }
-            | Command::DeleteJoinToken { .. }
-            | Command::SetTime { .. } => return Ok(StorageCharge::default()),
+            Some(StoredText::Change(chat)) => (chat, "", 0),
+            None => return Ok(StorageCharge::default()),
         };
         if self.is_retry(request, actor) {
             return Ok(StorageCharge::default());

@@ -1,0 +1,113 @@
+//! Turns each column of the [table of commands](super::table) into a method of `Command`.
+
+use super::NewChat;
+use crate::ids::ChatId;
+use crate::model::conversation::MessageBatch;
+
+/// Text that counts against a visitor's storage budget.
+pub enum StoredText<'a> {
+    /// A message from a messenger, with the chat that it starts if its sender has no open one.
+    Received(&'a NewChat),
+    /// A visitor's messages.
+    Messages(&'a MessageBatch),
+    /// A new chat. It counts only if the caller is a visitor.
+    NewChat(&'a NewChat),
+    /// A change to a chat's record. It counts only if the caller is a visitor.
+    Change(&'a ChatId),
+}
+
+/// The tasks that a command concerns, although it has no effect for them.
+pub enum Wake {
+    /// Open streams, which then check their credentials again.
+    Credentials,
+    /// The senders of the outbox and the hooks.
+    Outbox,
+}
+
+/// Defines one exhaustive `match` for each column. A row must name a variant, so the table cannot
+/// have a wildcard.
+macro_rules! define_columns {
+    (
+        let $version:ident;
+        $(
+            Command::$variant:ident $fields:tt
+            [$audit:tt $mask:tt $limit:tt $store:tt $start:tt $wake:tt]
+            $(audit: $action:expr;)?
+            $(mask: $free_text:expr;)?
+            $(limit: $chat:expr;)?
+            $(store: $stored:expr;)?
+            $(wake: $tasks:expr;)?
+        )*
+    ) => {
+        #[allow(unused_variables, reason = "a row binds the fields of all its columns")]
+        impl Command {
+            /// Describes the command for the audit log, or returns `None` if it is not audited.
+            pub(crate) fn describe(&self, $version: Option<&ConfigVersion>) -> Option<String> {
+                match self {
+                    $(Self::$variant $fields => read_cell!($variant audit $audit $($action)?),)*
+                }
+            }
+
+            /// Returns the command's texts that may hold a card number.
+            pub fn list_free_text(&mut self) -> Option<FreeText<'_>> {
+                match self {
+                    $(Self::$variant $fields => read_cell!($variant mask $mask $($free_text)?),)*
+                }
+            }
+
+            /// Returns the command's chat if a visitor may repeat the command only a few times.
+            pub fn find_limited_chat(&self) -> Option<&ChatId> {
+                match self {
+                    $(Self::$variant $fields => read_cell!($variant limit $limit $($chat)?),)*
+                }
+            }
+
+            /// Returns the text that a visitor can store with the command.
+            pub fn find_stored_text(&self) -> Option<StoredText<'_>> {
+                match self {
+                    $(Self::$variant $fields => read_cell!($variant store $store $($stored)?),)*
+                }
+            }
+
+            /// Returns true if the command can create a visitor's chat.
+            pub(crate) fn may_start_chat(&self) -> bool {
+                match self {
+                    $(Self::$variant $fields => read_cell!($variant start $start),)*
+                }
+            }
+
+            /// Returns the tasks to wake once the command is applied.
+            pub fn find_tasks_to_wake(&self) -> Option<Wake> {
+                match self {
+                    $(Self::$variant $fields => read_cell!($variant wake $wake $($tasks)?),)*
+                }
+            }
+        }
+    };
+}
+
+/// Returns the value of one cell. Rejects a `yes` without a value, and a value without a `yes`.
+macro_rules! read_cell {
+    ($variant:ident start yes) => {
+        true
+    };
+    ($variant:ident start -) => {
+        false
+    };
+    ($variant:ident $column:ident yes $value:expr) => {
+        $value.into()
+    };
+    ($variant:ident $column:ident -) => {
+        None
+    };
+    ($variant:ident $column:ident $($mistake:tt)*) => {
+        compile_error!(concat!(
+            stringify!($variant),
+            ": answer `",
+            stringify!($column),
+            "` with `yes` and a value below the row, or with `-` and no value"
+        ))
+    };
+}
+
+pub(super) use {define_columns, read_cell};
