@@ -8,27 +8,21 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
-use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
 use meridian_storage::{Batch, Storage as _, keys};
-use meridian_workload::fixture::{AGENTS, test_configuration};
 use meridian_workload::harness::ClusterChannels as _;
 use meridian_workload::operator::OPERATOR;
 use tokio::time::{Instant, sleep, timeout};
-use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use crate::cluster::SimNode;
 use crate::net::SimNetwork;
-use crate::small_cluster::SmallCluster;
+use crate::small_cluster::{POLL_INTERVAL, SPARE_AGENT, start_chat, start_cluster, wait_until};
 
 /// The last of the three nodes, which loses a record of its state.
 const FAULTY: u64 = 3;
-/// The id of the agent whose record is lost.
-const LOST_AGENT: &str = "forgotten";
 /// The promised time in which a node notices its divergence.
 const NOTICE_MAX: Duration = Duration::from_secs(120);
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The writes that arrive while the faulty node leads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,31 +105,7 @@ async fn check_aftermath(net: &SimNetwork, nodes: &mut [SimNode]) -> anyhow::Res
     Ok(())
 }
 
-/// Starts three configured nodes. The last has written the lost agent's record to its disk.
-pub(crate) async fn start_cluster(dir: PathBuf) -> anyhow::Result<(SimNetwork, Vec<SimNode>)> {
-    let SmallCluster {
-        net,
-        nodes,
-        calendar,
-    } = SmallCluster::start(dir).await?;
-    wait_until("all are ready", || nodes.iter().all(SimNode::is_ready)).await?;
-
-    let mut configuration = test_configuration(&calendar, AGENTS, false);
-    let mut agent = configuration.agents[0].clone();
-    agent.id = LOST_AGENT.to_owned();
-    configuration.agents.push(agent);
-    let request = ApplyConfigurationRequest {
-        request_id: "world".to_owned(),
-        put: Some(configuration),
-        ..Default::default()
-    };
-    let mut admin = AdminServiceClient::new(net.channel(OPERATOR, FAULTY));
-    admin.apply_configuration(request).await?;
-    admin.create_snapshot(CreateSnapshotRequest {}).await?;
-    Ok((net, nodes))
-}
-
-/// Deletes the lost agent from a stopped node's state, in a way that no checksum reveals.
+/// Deletes the spare agent from a stopped node's state, in a way that no checksum reveals.
 fn delete_agent_record(node: &SimNode) -> anyhow::Result<()> {
     let (disk, dir) = node.database();
     let engine = disk.open(&dir, false)?;
@@ -143,7 +113,7 @@ fn delete_agent_record(node: &SimNode) -> anyhow::Result<()> {
     let mut batch = Batch::default();
     for record in engine.range(keys::STATE, &[], &keys::log_end(u32::MAX)) {
         let (key, _) = record?;
-        if key.ends_with(LOST_AGENT.as_bytes()) {
+        if key.ends_with(SPARE_AGENT.as_bytes()) {
             batch.delete(keys::STATE, key);
         }
     }
@@ -153,39 +123,11 @@ fn delete_agent_record(node: &SimNode) -> anyhow::Result<()> {
     Ok(engine.sync()?)
 }
 
-pub(crate) async fn start_chat(channel: &Channel, visitor: String) -> Result<(), Status> {
-    let request = StartChatRequest {
-        request_id: visitor.clone(),
-        visitor_id: visitor,
-        queue_id: "q".to_owned(),
-        languages: vec!["en".to_owned()],
-        ..Default::default()
-    };
-    let mut client = VisitorServiceClient::new(channel.clone());
-    let chat = client.start_chat(request).await?.into_inner().chat;
-
-    let chat_id = chat.unwrap_or_default().chat_id;
-    let request = LeaveChatRequest {
-        request_id: format!("leave {chat_id}"),
-        chat_id,
-    };
-    client.leave_chat(request).await.map(drop)
-}
-
 fn ensure_refused<T>(what: &str, result: Result<T, Status>) -> anyhow::Result<()> {
     let status = result.err();
     let is_refused = status.as_ref().is_some_and(|status| {
         status.code() == Code::Unavailable && status.message().contains("differs")
     });
     ensure!(is_refused, "a diverged node gives {what}: {status:?}");
-    Ok(())
-}
-
-pub(crate) async fn wait_until(what: &str, condition: impl Fn() -> bool) -> anyhow::Result<()> {
-    let began = Instant::now();
-    while !condition() {
-        ensure!(began.elapsed() < NOTICE_MAX, "timed out until {what}");
-        sleep(POLL_INTERVAL).await;
-    }
     Ok(())
 }

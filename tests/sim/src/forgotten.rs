@@ -11,8 +11,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
 use crate::cluster::SimNode;
-use crate::divergence::wait_until;
-use crate::small_cluster::SmallCluster;
+use crate::small_cluster::{SmallCluster, wait_until};
 
 /// The longest way to the guard's last stage: a late greeting, a question, and five thirds.
 const ALL_STAGES: Duration = REPLY_TIMEOUT.saturating_mul(7).checked_div(2).unwrap();

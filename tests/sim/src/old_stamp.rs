@@ -12,7 +12,7 @@ use meridian_engine::convert::command::{self, RequestKey};
 use meridian_time::Millis;
 
 use crate::cluster::SimNode;
-use crate::divergence::start_cluster;
+use crate::small_cluster::start_cluster;
 
 /// Commits a tick that is stamped a minute before its predecessor, and reads each replica's time.
 ///

@@ -3,12 +3,24 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use meridian_workload::fixture::RunCalendar;
-use meridian_workload::operator::form_cluster;
-use tokio::time::Instant;
+use anyhow::ensure;
+use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
+use meridian_proto::livechat::v1::*;
+use meridian_workload::fixture::{AGENTS, RunCalendar, test_configuration};
+use meridian_workload::harness::ClusterChannels as _;
+use meridian_workload::operator::{OPERATOR, form_cluster};
+use tokio::time::{Instant, sleep};
+use tonic::Status;
+use tonic::transport::Channel;
 
 use crate::cluster::{ORIGIN_MS, SimEnvironment, SimNode, sim_settings};
 use crate::net::SimNetwork;
+
+/// The id of an agent to whom nothing refers, so that a scenario may delete their record.
+pub(crate) const SPARE_AGENT: &str = "forgotten";
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const WAIT_MAX: Duration = Duration::from_secs(120);
 
 /// The nodes 1 to 3, in three regions that are close to each other.
 pub(crate) struct SmallCluster {
@@ -57,4 +69,57 @@ impl SmallCluster {
             calendar,
         })
     }
+}
+
+/// Starts three configured nodes. The last has written the configuration to its disk.
+pub(crate) async fn start_cluster(dir: PathBuf) -> anyhow::Result<(SimNetwork, Vec<SimNode>)> {
+    let SmallCluster {
+        net,
+        nodes,
+        calendar,
+    } = SmallCluster::start(dir).await?;
+    wait_until("all are ready", || nodes.iter().all(SimNode::is_ready)).await?;
+
+    let mut configuration = test_configuration(&calendar, AGENTS, false);
+    let mut agent = configuration.agents[0].clone();
+    agent.id = SPARE_AGENT.to_owned();
+    configuration.agents.push(agent);
+    let request = ApplyConfigurationRequest {
+        request_id: "world".to_owned(),
+        put: Some(configuration),
+        ..Default::default()
+    };
+    let mut admin = AdminServiceClient::new(net.channel(OPERATOR, nodes[2].id));
+    admin.apply_configuration(request).await?;
+    admin.create_snapshot(CreateSnapshotRequest {}).await?;
+    Ok((net, nodes))
+}
+
+/// Starts a chat and leaves it.
+pub(crate) async fn start_chat(channel: &Channel, visitor: String) -> Result<(), Status> {
+    let request = StartChatRequest {
+        request_id: visitor.clone(),
+        visitor_id: visitor,
+        queue_id: "q".to_owned(),
+        languages: vec!["en".to_owned()],
+        ..Default::default()
+    };
+    let mut client = VisitorServiceClient::new(channel.clone());
+    let chat = client.start_chat(request).await?.into_inner().chat;
+
+    let chat_id = chat.unwrap_or_default().chat_id;
+    let request = LeaveChatRequest {
+        request_id: format!("leave {chat_id}"),
+        chat_id,
+    };
+    client.leave_chat(request).await.map(drop)
+}
+
+pub(crate) async fn wait_until(what: &str, condition: impl Fn() -> bool) -> anyhow::Result<()> {
+    let began = Instant::now();
+    while !condition() {
+        ensure!(began.elapsed() < WAIT_MAX, "timed out until {what}");
+        sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
 }

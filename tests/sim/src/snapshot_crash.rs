@@ -6,15 +6,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
-use meridian_proto::livechat::v1::CreateSnapshotRequest;
-use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_workload::harness::ClusterChannels as _;
 use meridian_workload::operator::OPERATOR;
 use tokio::time::timeout;
 
 use crate::cluster::SimNode;
-use crate::divergence::{start_chat, start_cluster, wait_until};
 use crate::net::SimNetwork;
+use crate::small_cluster::{start_chat, start_cluster, wait_until};
 
 /// An installation must end within this many writes and fsyncs.
 const STEPS_MAX: u64 = 50;
@@ -67,9 +65,14 @@ async fn write_and_purge(
     start_chat(&channel, visitor).await?;
     let (index, _) = group.state_hash();
 
-    let mut admin = AdminServiceClient::new(channel);
-    admin.create_snapshot(CreateSnapshotRequest {}).await?;
-    let purged = timeout(PURGE_TIMEOUT, group.expire_log(index)).await;
+    let purge = async {
+        // The snapshot covers only what the status shows, and the status lags behind the state.
+        let mut status = group.watch_status();
+        drop(status.wait_for(|now| now.applied >= index).await);
+        group.take_snapshot().await?;
+        group.expire_log(index).await
+    };
+    let purged = timeout(PURGE_TIMEOUT, purge).await;
     purged.context("the leader keeps its log")??;
     Ok(index)
 }

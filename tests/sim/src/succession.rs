@@ -14,8 +14,8 @@ use tokio::time::sleep;
 use tonic::Code;
 
 use crate::cluster::SimNode;
-use crate::divergence::{start_chat, start_cluster, wait_until};
 use crate::net::SimNetwork;
+use crate::small_cluster::{start_chat, start_cluster, wait_until};
 
 /// The node on which the operator recovers.
 const SURVIVOR: u64 = 3;
