@@ -1,4 +1,5 @@
-//! Tests that an isolated node serves reads with their staleness and rejects writes quickly.
+//! Tests that an isolated node serves reads with their staleness, rejects writes quickly, and sends
+//! its visitors and agents to other nodes.
 
 use std::time::{Duration, Instant};
 
@@ -6,7 +7,9 @@ use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceCl
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
 use tonic::{Code, Response, Status};
+use tonic_types::StatusExt as _;
 
+use crate::cluster::desktop::Desktop;
 use crate::cluster::world::{always_open, apply_config, support_agent};
 use crate::cluster::{Process, retry_on_nodes, start_cluster, wait_until};
 
@@ -36,6 +39,17 @@ async fn start_chat(node: &Process, request_id: &str) -> Result<StartChatRespons
     Ok(client.start_chat(request).await?.into_inner())
 }
 
+async fn assert_agent_is_sent_away(node: &Process, desktop: &mut Desktop) {
+    let ended = desktop.next_event(|_| None::<()>).await;
+    let ended = ended.expect_err("redirected");
+    assert_eq!(ended.code(), Code::Unavailable, "{ended}");
+    assert_eq!(meridian_client::error_reason(&ended), "STREAM_ENDED");
+    assert!(ended.get_details_retry_info().is_some(), "{ended:?}");
+
+    let rejected = Desktop::open(node, desktop.epoch).await;
+    assert!(rejected.is_err(), "an isolated node rejects sessions");
+}
+
 #[tokio::test]
 async fn isolated_node_reports_staleness_and_rejects_writes() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -49,8 +63,10 @@ async fn isolated_node_reports_staleness_and_rejects_writes() {
 
     let chat_id = first.chat.expect("a chat").chat_id;
     let mut client = VisitorServiceClient::new(nodes[0].channel.clone());
-    let page = client.watch_chat(WatchChatRequest { chat_id }).await;
+    let watch = WatchChatRequest { chat_id };
+    let page = client.watch_chat(watch.clone()).await;
     let mut page = page.expect("the page follows its chat").into_inner();
+    let mut desktop = Desktop::open_on_any(&nodes[..1], 0).await;
 
     nodes[1].kill();
     nodes[2].kill();
@@ -96,6 +112,9 @@ async fn isolated_node_reports_staleness_and_rejects_writes() {
         ended.message().contains("watch the chat on another"),
         "{ended:?}"
     );
+    let rejected = client.watch_chat(watch).await.expect_err("not here");
+    assert_eq!(rejected.code(), Code::Unavailable);
+    assert_agent_is_sent_away(&nodes[0], &mut desktop).await;
 
     nodes[1].restart();
     wait_until("writes commit again", async || {
@@ -106,4 +125,5 @@ async fn isolated_node_reports_staleness_and_rejects_writes() {
         stale_ms(&list_local_chats(&nodes[0]).await).is_none()
     })
     .await;
+    Desktop::open_on_any(&nodes[..1], desktop.epoch).await;
 }

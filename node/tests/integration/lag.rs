@@ -96,6 +96,7 @@ async fn list_local_chats(node: &Process) -> tonic::Response<ListChatsResponse> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn slow_lagging_node_sends_clients_away_and_still_gets_entries() {
     let cluster = LinkedCluster::start(0).await;
     let (leader, follower) = cluster.find_roles().await;
@@ -169,6 +170,7 @@ async fn check_prompt_isolation(cluster: &LinkedCluster, node: &Process) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn slow_default_timing_replaces_a_frozen_leader_across_continents() {
     let cluster = LinkedCluster::start(110).await;
     let (leader, follower) = cluster.find_roles().await;
@@ -183,28 +185,6 @@ async fn slow_default_timing_replaces_a_frozen_leader_across_continents() {
     assert_eq!(list_local_chats(follower).await.get_ref().chats.len(), 2);
 }
 
-/// A new leader commits a blank entry. In an idle cluster, only probes follow it.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn slow_idle_nodes_do_not_lag_after_an_election() {
-    let cluster = LinkedCluster::start(0).await;
-    let (leader, follower) = cluster.find_roles().await;
-    leader.signal(Signal::KILL);
-    wait_until("another node leads", async || {
-        let status = follower.status().await;
-        status.is_some_and(|status| ![0, leader.id].contains(&status.leader_id))
-    })
-    .await;
-
-    // A node counts as lagging after about three seconds.
-    let elected_at = Instant::now();
-    while elected_at.elapsed() < Duration::from_secs(6) {
-        for node in cluster.nodes.iter().filter(|node| node.id != leader.id) {
-            assert!(!fetch_not_ready_reason(node).await.contains("lags behind"));
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-}
-
 async fn start_in_widget(browser: &mut Browser, details: Value) -> Value {
     let id = uuid::Uuid::now_v7().to_string();
     let request = json!({"requestId": id, "queueId": "support", "contactDetails": details});
@@ -215,6 +195,7 @@ async fn start_in_widget(browser: &mut Browser, details: Value) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn slow_lagging_node_shows_a_signed_out_browser_nothing() {
     let cluster = LinkedCluster::start(0).await;
     let (leader, follower) = cluster.find_roles().await;

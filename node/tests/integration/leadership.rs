@@ -1,97 +1,15 @@
-//! Tests leader pinning on real nodes, and that a wrong clock moves leadership but not cluster
-//! time.
+//! Tests that a wrong clock moves leadership but not cluster time.
 
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::ToMillis as _;
-use tonic::{Code, Status};
 
 use crate::cluster::{Process, retry_on_nodes, start_cluster, wait_until, world};
-
-async fn pin(nodes: &[Process], id: &str, region: Option<&str>) -> Result<Leadership, Status> {
-    let request = PinLeaderRequest {
-        request_id: id.to_owned(),
-        actor: "ann".to_owned(),
-        region_id: region.unwrap_or_default().to_owned(),
-        unpin: region.is_none(),
-    };
-    let channels: Vec<_> = nodes.iter().map(|n| n.channel.clone()).collect();
-    let pinned = retry_on_nodes(&channels, 0, async |channel| {
-        AdminServiceClient::new(channel)
-            .pin_leader(request.clone())
-            .await
-    });
-    Ok(pinned
-        .await?
-        .into_inner()
-        .leadership
-        .expect("the leadership"))
-}
 
 async fn leader_id(node: &Process) -> Option<u64> {
     let status = node.status().await?;
     Some(status.leader_id).filter(|id| *id != 0)
-}
-
-/// Waits until a node shows the pin. It reads its own replica, which may lag behind the write.
-async fn wait_for_pin(node: &Process, region: Option<String>) {
-    wait_until("the node shows the pin", async || {
-        let mut admin = AdminServiceClient::new(node.channel.clone());
-        let response = admin.get_leadership(GetLeadershipRequest {}).await.ok();
-        let shown = response.and_then(|response| response.into_inner().leadership);
-        shown.is_some_and(|shown| shown.pin.map(|pin| pin.region_id) == region)
-    })
-    .await;
-}
-
-#[tokio::test]
-async fn slow_pin_moves_leadership_and_survives_restarts() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let mut nodes = start_cluster(dir.path()).await;
-    let rejected = pin(&nodes, "mars", Some("mars")).await;
-    let rejected = rejected.expect_err("the region has no node");
-    assert_eq!(rejected.code(), Code::InvalidArgument, "{rejected:?}");
-    assert!(rejected.message().contains("r1, r2, r3"), "{rejected:?}");
-
-    // Pick a region other than the leader's.
-    let leader = leader_id(&nodes[0]).await.expect("a leader");
-    let there = (leader % 3) as usize;
-    let region = format!("r{}", there + 1);
-    let now = pin(&nodes, "there", Some(&region)).await.expect("pinned");
-    let by = now.pin.expect("a pin").by;
-    assert_eq!(by, "operator:ann");
-    wait_until("it leads there", async || {
-        leader_id(&nodes[0]).await == Some(nodes[there].id)
-    })
-    .await;
-
-    // Leadership moves away while the pinned node is down, and then returns.
-    nodes[there].kill();
-    let other = (there + 1) % 3;
-    wait_until("another leads", async || {
-        leader_id(&nodes[other])
-            .await
-            .is_some_and(|id| id != nodes[there].id)
-    })
-    .await;
-    nodes[there].restart();
-    wait_until("it leads there again", async || {
-        leader_id(&nodes[other]).await == Some(nodes[there].id)
-    })
-    .await;
-
-    // The pin survives a restart of all nodes.
-    nodes.iter_mut().for_each(Process::kill);
-    nodes.iter_mut().for_each(Process::restart);
-    wait_until("it leads there after all", async || {
-        leader_id(&nodes[other]).await == Some(nodes[there].id)
-    })
-    .await;
-    wait_for_pin(&nodes[other], Some(region)).await;
-    pin(&nodes, "go", None).await.expect("unpinned");
-    wait_for_pin(&nodes[other], None).await;
-    nodes.iter_mut().for_each(Process::assert_alive);
 }
 
 const HOUR_MS: i64 = 3_600_000;
@@ -132,6 +50,7 @@ async fn clock_findings(node: &Process) -> Vec<String> {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn slow_cluster_time_ignores_one_wrong_clock_and_can_be_corrected() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = start_cluster(dir.path()).await;

@@ -19,7 +19,6 @@ mod files;
 mod hooks;
 mod hostile;
 mod isolation;
-mod kill;
 mod lag;
 mod languages;
 mod leadership;

@@ -11,13 +11,10 @@ use meridian_client::EntryList::{Internal, Public};
 use meridian_client::{
     ConversationFollower, FollowEvent, FollowOptions, NodeRotation, error_reason,
 };
-use meridian_proto::livechat::v1::EntryKind::{
-    Closed, HandedOver, IdleWarning, Joined, Message, Pending,
-};
+use meridian_proto::livechat::v1::EntryKind::{HandedOver, Joined, Message};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::bot_service_client::BotServiceClient;
 use meridian_proto::livechat::v1::file_service_client::FileServiceClient;
-use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::{ToMillis as _, to_duration};
 use meridian_wan_proxy::Cut;
@@ -47,6 +44,7 @@ fn assert_within(began: Instant, seconds: u64) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn slow_half_open_stream_catches_up_after_the_network_returns() {
     let mut chat = ChatScenario::start().await;
     // The network returns on new links, so the old connections stay dead without closing.
@@ -199,52 +197,6 @@ async fn order_is_the_same_everywhere_although_clocks_differ() {
 }
 
 #[tokio::test]
-async fn late_bot_is_rejected_after_a_person_took_over() {
-    let mut chat = ChatScenario::start().await;
-    let mut session = Desktop::open_as("robo", &chat.nodes[1].channel, 0, 0)
-        .await
-        .unwrap();
-    session.set_available().await;
-    start_chat(&chat.nodes[0], "second").await;
-    chat.chat_id = session.accept_next().await;
-    let (wan, links) = chat.open_links().await;
-    let mut bot = chat
-        .open_staff_page(connect_through(&links[1..]), "robo", &session)
-        .await;
-    let mut visitor = chat.open_visitor_page(chat.connect_directly(2)).await;
-    bot.say("one moment").await;
-
-    wan.cut_where(Cut::HoldForward, |_| true);
-    let take_over = async {
-        let to = Some(destination::To::AgentId("anna".into()));
-        let request = MoveChatRequest {
-            request_id: "move".into(),
-            supervisor_id: "sam".into(),
-            chat_id: chat.chat_id.clone(),
-            to: Some(Destination { to }),
-            ..Default::default()
-        };
-        chat.supervisor_client().move_chat(request).await.unwrap();
-        chat.anna.accept_next().await;
-        wan.heal_all();
-    };
-    let (late, ()) = tokio::join!(expect_soon(bot.sender.send_text(Public, "late")), take_over);
-    assert_eq!(error_reason(&late.unwrap_err()), "NOT_PARTICIPANT");
-    chat.open_agent_page(chat.connect_directly(0))
-        .await
-        .say("I can help")
-        .await;
-    assert_eq!(
-        visitor.screen.read_texts(2).await,
-        ["one moment", "I can help"]
-    );
-    assert_eq!(
-        visitor.screen.list_kinds(),
-        [Joined, Message, HandedOver, Joined, Message]
-    );
-}
-
-#[tokio::test]
 async fn stream_bot_answers_one_turn_and_misses_the_next() {
     let mut chat = ChatScenario::start().await;
     let mut robo = Desktop::open_as("robo", &chat.nodes[1].channel, 0, 0)
@@ -307,47 +259,7 @@ async fn stream_bot_answers_one_turn_and_misses_the_next() {
 }
 
 #[tokio::test]
-async fn double_click_at_two_nodes_starts_one_chat() {
-    let mut chat = ChatScenario::start().await;
-    let (_wan, links) = chat.open_links().await;
-    let request = StartChatRequest {
-        request_id: "5d1c0b7e-93af-4c62-8e04-a7b31f6d29c8".into(),
-        queue_id: "support".into(),
-        languages: vec!["en".into()],
-        topic: "hello".into(),
-        ..Default::default()
-    };
-    let click = async |node: usize| {
-        let mut tab = VisitorServiceClient::new(links[node].connect_lazy());
-        tab.start_chat(request.clone())
-            .await
-            .unwrap()
-            .into_inner()
-            .chat
-            .unwrap()
-            .chat_id
-    };
-    let ids = expect_soon(join_all([1, 1, 2, 2].map(click))).await;
-    assert!(ids.iter().all(|id| *id == ids[0]), "{ids:?}");
-    let all = ListChatsRequest {
-        consistency: Consistency::Linearizable.into(),
-        ..Default::default()
-    };
-    let mut listed = chat
-        .supervisor_client()
-        .list_chats(all)
-        .await
-        .unwrap()
-        .into_inner()
-        .chats;
-    listed.retain(|other| other.chat_id != chat.chat_id);
-    assert_eq!(listed.len(), 1);
-    chat.chat_id.clone_from(&ids[0]);
-    let page = chat.open_visitor_page(chat.connect_directly(0)).await;
-    assert_eq!(list_texts(&page.screen.entries), ["hello"]);
-}
-
-#[tokio::test]
+#[ignore = "slow"]
 async fn slow_sleeping_page_gets_the_newest_at_once_and_the_rest_without_a_gap() {
     let queue = Queue {
         idle_warning: to_duration(0),
@@ -431,38 +343,4 @@ async fn typing_ends_without_a_connection_and_never_reveals_a_note() {
             !update.messages.entries.is_empty()
         })
         .await;
-}
-
-#[tokio::test]
-async fn slow_idle_chat_becomes_pending_only_if_the_visitor_owes_the_answer() {
-    // Time must really pass: a jump looks like an outage, which restarts the visitor's time.
-    let queue = Queue {
-        idle_warning: to_duration(500),
-        idle_timeout: to_duration(5_000),
-        pending_timeout: to_duration(1_000),
-        ..Default::default()
-    };
-    let chat = ChatScenario::start_with(queue, &[]).await;
-    let mut agent = chat.open_agent_page(chat.connect_directly(1)).await;
-    let mut visitor = chat.open_visitor_page(chat.connect_directly(2)).await;
-    agent.say("which order?").await;
-    visitor.screen.read_kind(IdleWarning).await;
-    visitor.say("number 7").await;
-    let pending = timeout(Duration::from_secs(6), visitor.screen.read_kind(Pending));
-    assert!(pending.await.is_err(), "the agent owes the answer");
-    agent.say("anything else?").await;
-    visitor.screen.read_kind(Closed).await;
-    let expected = [
-        Joined,
-        Message,
-        IdleWarning,
-        Message,
-        Message,
-        IdleWarning,
-        Pending,
-        Closed,
-    ];
-    assert_eq!(visitor.screen.list_kinds(), expected);
-    let late = expect_soon(visitor.sender.send_text(Public, "wait")).await;
-    assert_eq!(error_reason(&late.unwrap_err()), "CHAT_CLOSED");
 }

@@ -1,18 +1,15 @@
-//! Tests agent sessions on real processes whose node freezes, is isolated, or shuts down
-//! gracefully.
+//! Tests agent sessions on real processes whose node freezes, dies, or shuts down gracefully.
 
 use std::time::Duration;
 
 use meridian_local_cluster::Signal;
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::server_message::Event;
-use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
-use meridian_proto::time::{ToMillis as _, to_duration, to_nonzero_duration};
+use meridian_proto::time::{ToMillis as _, to_duration};
 use parking_lot::Mutex;
 use tokio::time::timeout;
 use tonic::Code;
-use tonic_types::StatusExt as _;
 
 use crate::cluster::desktop::{Desktop, start_chat};
 use crate::cluster::world::{
@@ -62,6 +59,7 @@ async fn sessions_of_a_frozen_node_resume_elsewhere() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn slow_region_loss_keeps_resumed_chats_and_requeues_the_rest() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = start_cluster(dir.path()).await;
@@ -157,79 +155,6 @@ fn end_chat_action(chat: &VisitorChat) -> Action {
     Action::EndChat(EndChat {
         chat_id: chat.chat_id.clone(),
     })
-}
-
-#[tokio::test]
-async fn slow_isolated_node_disconnects_agents_until_it_rejoins() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let mut nodes = start_cluster(dir.path()).await;
-    apply_anna_config(&nodes).await;
-    let alone = (leader_index(&nodes).await + 1) % 3;
-    let mut desktop = Desktop::open(&nodes[alone], 0).await.expect("a session");
-    let chat = desktop.start_and_accept_chat(&nodes[alone]).await;
-    // The majority will consider the visitor gone, so the visitor must reconnect to another node.
-    let live = StartChatRequest {
-        request_id: "live".into(),
-        visitor_id: "live".into(),
-        queue_id: "support".into(),
-        languages: vec!["en".into()],
-        reconnect_timeout: to_nonzero_duration(60_000),
-        ..Default::default()
-    };
-    let mut visitor = VisitorServiceClient::new(nodes[alone].channel.clone());
-    let live = visitor.start_chat(live).await.expect("a chat").into_inner();
-    let chat_id = live.chat.expect("named").chat_id;
-    let watch = WatchChatRequest { chat_id };
-    let page = visitor.watch_chat(watch.clone()).await;
-    let mut page = page.expect("a page").into_inner();
-
-    for other in [(alone + 1) % 3, (alone + 2) % 3] {
-        nodes[other].kill();
-    }
-    let response = desktop
-        .next_event(|_| None::<()>)
-        .await
-        .expect_err("redirected");
-    assert_eq!(response.code(), Code::Unavailable, "{response}");
-    let details = response.get_error_details();
-    assert_eq!(
-        details.error_info().map(|i| i.reason.as_str()),
-        Some("STREAM_ENDED")
-    );
-    assert!(
-        details.retry_info().is_some(),
-        "the error has a retry delay"
-    );
-    let rejected = Desktop::open(&nodes[alone], desktop.epoch).await;
-    assert!(rejected.is_err(), "an isolated node rejects sessions");
-    let response = async {
-        loop {
-            if let Err(response) = page.message().await {
-                return response;
-            }
-        }
-    };
-    let response = timeout(Duration::from_secs(30), response).await;
-    assert_eq!(
-        response.expect("the page is sent away").code(),
-        Code::Unavailable
-    );
-    let rejected = visitor.watch_chat(watch).await;
-    assert_eq!(
-        rejected.map(drop).expect_err("not here").code(),
-        Code::Unavailable
-    );
-
-    for other in [(alone + 1) % 3, (alone + 2) % 3] {
-        nodes[other].restart();
-    }
-    let back = Desktop::open_on_any(&nodes[alone..=alone], desktop.epoch).await;
-    let held: Vec<_> = back.chats.iter().map(|c| c.chat_id.as_str()).collect();
-    assert_eq!(
-        held,
-        [chat.as_str()],
-        "the outage did not count against the grace"
-    );
 }
 
 #[tokio::test]

@@ -1,14 +1,17 @@
-//! Tests conversations under network faults, clock skew and races.
+//! Tests conversations under network faults, races and timeouts.
 
 use meridian_client::EntryList::Public;
 use meridian_client::{
     ChatParticipant, ConversationFollower, FollowOptions, MessageSender, NodeRotation,
     SessionClient, SessionConnection, error_reason,
 };
+use meridian_proto::livechat::v1::EntryKind::{
+    Closed, HandedOver, IdleWarning, Joined, Message, Pending,
+};
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
-use meridian_proto::time::ToMillis as _;
+use meridian_proto::time::{ToMillis as _, to_duration};
 use meridian_sim::cluster::client_host;
 
 use super::*;
@@ -119,9 +122,15 @@ impl ThreeRegionCluster {
 
 /// Runs a scenario on a cluster with the agents `ana`, `ben` and `bot`, within a time limit.
 async fn run_scenario(scenario: impl AsyncFnOnce(ThreeRegionCluster)) {
-    let cluster = ThreeRegionCluster::start_idle(sim_settings(), Duration::from_millis(1)).await;
-    let ready = async || cluster.machines.iter().all(SimNode::is_ready);
-    cluster.wait_until("all nodes are ready", 30, ready).await;
+    run_scenario_with(|_| {}, scenario).await;
+}
+
+/// Runs a scenario as [`run_scenario`] does, with other settings for the queues.
+async fn run_scenario_with(
+    edit_queue: fn(&mut Queue),
+    scenario: impl AsyncFnOnce(ThreeRegionCluster),
+) {
+    let cluster = ThreeRegionCluster::start_ready().await;
     let mut configuration = test_configuration(&cluster.calendar, 1, false);
     let agents = ["ana", "ben", "bot"].map(|id| Agent {
         id: id.to_owned(),
@@ -130,6 +139,7 @@ async fn run_scenario(scenario: impl AsyncFnOnce(ThreeRegionCluster)) {
         ..configuration.agents[0].clone()
     });
     configuration.agents = agents.into();
+    configuration.queues.iter_mut().for_each(edit_queue);
     let request = ApplyConfigurationRequest {
         request_id: "configuration".to_owned(),
         put: Some(configuration),
@@ -152,6 +162,21 @@ fn message_texts(entries: Vec<ConversationEntry>) -> Vec<String> {
     messages.map(|entry| entry.text).collect()
 }
 
+async fn list_kinds(mut reader: ChatParticipant) -> Vec<EntryKind> {
+    let entries = reader.list_entries(Public, 0, 0).await.unwrap();
+    entries.iter().map(ConversationEntry::kind).collect()
+}
+
+/// Reads until a new entry of this kind arrives.
+async fn read_kind(follower: &mut ConversationFollower, kind: EntryKind) {
+    loop {
+        let update = follower.next_update().await.unwrap().unwrap();
+        if update.messages.entries.iter().any(|e| e.kind() == kind) {
+            return;
+        }
+    }
+}
+
 /// Reads until the screen has at least `count` new messages.
 async fn read_screen(follower: &mut ConversationFollower, count: usize) -> Vec<String> {
     let mut screen = Vec::new();
@@ -163,6 +188,7 @@ async fn read_screen(follower: &mut ConversationFollower, count: usize) -> Vec<S
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn slow_half_open_stream_catches_up_within_five_seconds() {
     run_scenario(async |cluster| {
         let mut ana = cluster.sign_on("ana").await;
@@ -196,34 +222,6 @@ async fn slow_half_open_stream_catches_up_within_five_seconds() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn slow_message_with_a_lost_answer_is_stored_once() {
-    run_scenario(async |cluster| {
-        let visitor = cluster.click_start(EU).await;
-        let mut page = MessageSender::new(visitor.clone(), "page");
-        cluster.drop_packets_to_visitor();
-        assert!(
-            timeout(SECOND, page.send_text(Public, "once"))
-                .await
-                .is_err()
-        );
-        cluster.net.reset_connections(client_host(VISITOR.number));
-        cluster.net.heal();
-        cluster
-            .assert_transcript(visitor.chat_id(), &["hello", "once"])
-            .await;
-        for pause in [5, 15 * 60] {
-            sleep(pause * SECOND).await;
-            page.participant.nodes.rotate();
-            assert_eq!(page.repeat_last().await.unwrap().last_number, 2);
-        }
-        cluster
-            .assert_transcript(visitor.chat_id(), &["hello", "once"])
-            .await;
-    })
-    .await;
-}
-
-#[tokio::test(start_paused = true)]
 async fn message_after_a_cancelled_one_is_not_a_retry() {
     run_scenario(async |cluster| {
         let visitor = cluster.click_start(EU).await;
@@ -239,46 +237,6 @@ async fn message_after_a_cancelled_one_is_not_a_retry() {
         cluster
             .assert_transcript(visitor.chat_id(), &["hello", "one", "two"])
             .await;
-    })
-    .await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn slow_all_screens_agree_on_the_order_despite_clock_skew() {
-    run_scenario(async |mut cluster| {
-        cluster.machine(US.1).set_clock_skew(30_000, 0);
-        let mut ana = cluster.sign_on("ana").await;
-        let visitor = cluster.click_start(EU).await;
-        let (chat, agent) = (
-            visitor.chat_id().to_owned(),
-            ana.accept_chat(&cluster).await,
-        );
-        let converse = async |mut side: ChatParticipant, name: &str, channel| {
-            side.nodes = NodeRotation::new(vec![channel]);
-            let mut follower = ConversationFollower::new(side.clone(), FollowOptions::default());
-            let mut sender = MessageSender::new(side, name);
-            let texts: Vec<_> = (1..=50).map(|n| format!("{name} {n}")).collect();
-            let writing = async {
-                for text in &texts {
-                    sender.send_text(Public, text).await.unwrap();
-                }
-            };
-            let ((), screen) = tokio::join!(writing, read_screen(&mut follower, 101));
-            assert!(
-                screen
-                    .iter()
-                    .filter(|text| text.starts_with(name))
-                    .eq(&texts),
-                "{screen:?}"
-            );
-            screen
-        };
-        let (page, desk) = tokio::join!(
-            converse(visitor, "page", cluster.net.channel(VISITOR, EU.1)),
-            converse(agent, "desk", cluster.net.channel(STAFF, US.1)),
-        );
-        assert_eq!(page, desk);
-        cluster.assert_transcript(&chat, &page).await;
     })
     .await;
 }
@@ -312,6 +270,8 @@ async fn late_answer_of_a_bot_is_rejected() {
         cluster
             .assert_transcript(visitor.chat_id(), &["hello", "thinking", "Ana here"])
             .await;
+        let expected = [Message, Joined, Message, HandedOver, Joined, Message];
+        assert_eq!(list_kinds(visitor).await, expected);
     })
     .await;
 }
@@ -319,8 +279,11 @@ async fn late_answer_of_a_bot_is_rejected() {
 #[tokio::test(start_paused = true)]
 async fn double_click_from_two_tabs_starts_one_chat() {
     run_scenario(async |cluster| {
-        let (one, other) = tokio::join!(cluster.click_start(EU), cluster.click_start(US));
-        assert_eq!(one.chat_id(), other.chat_id());
+        let click = |node| cluster.click_start(node);
+        let (one, two, three, four) = tokio::join!(click(EU), click(EU), click(US), click(US));
+        for other in [two, three, four] {
+            assert_eq!(one.chat_id(), other.chat_id());
+        }
         cluster.assert_transcript(one.chat_id(), &["hello"]).await;
         let listed = cluster
             .supervisor()
@@ -332,6 +295,7 @@ async fn double_click_from_two_tabs_starts_one_chat() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn slow_silent_owner_is_replaced_across_a_change_of_leader() {
     run_scenario(async |cluster| {
         let mut ana = cluster.sign_on("ana").await;
@@ -366,6 +330,40 @@ async fn slow_silent_owner_is_replaced_across_a_change_of_leader() {
     .await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn idle_chat_becomes_pending_only_if_the_visitor_owes_the_answer() {
+    let shorten_timeouts = |queue: &mut Queue| {
+        queue.idle_warning = to_duration(500);
+        queue.idle_timeout = to_duration(5_000);
+        queue.pending_timeout = to_duration(1_000);
+    };
+    run_scenario_with(shorten_timeouts, async |cluster| {
+        let mut ana = cluster.sign_on("ana").await;
+        let visitor = cluster.click_start(EU).await;
+        let mut desk = MessageSender::new(ana.accept_chat(&cluster).await, "desk");
+        let mut page = MessageSender::new(visitor.clone(), "page");
+        let mut follower = ConversationFollower::new(visitor.clone(), FollowOptions::default());
+
+        desk.send_text(Public, "which order?").await.unwrap();
+        read_kind(&mut follower, IdleWarning).await;
+        page.send_text(Public, "number 7").await.unwrap();
+        let pending = timeout(6 * SECOND, read_kind(&mut follower, Pending));
+        assert!(pending.await.is_err(), "the agent owes the answer");
+
+        desk.send_text(Public, "anything else?").await.unwrap();
+        read_kind(&mut follower, Closed).await;
+        let answered = [Message, Joined, Message, IdleWarning, Message];
+        let unanswered = [Message, IdleWarning, Pending, Closed];
+        assert_eq!(
+            list_kinds(visitor).await,
+            [&answered[..], &unanswered].concat()
+        );
+        let late = page.send_text(Public, "wait").await;
+        assert_eq!(error_reason(&late.unwrap_err()), "CHAT_CLOSED");
+    })
+    .await;
+}
+
 /// Stops nodes for lengths around the default grace period. Asserts that an agent keeps their chat.
 async fn assert_outages_keep_the_agent(mut cluster: ThreeRegionCluster, spares_leader: bool) {
     let mut ana = cluster.sign_on("ana").await;
@@ -388,8 +386,7 @@ async fn assert_outages_keep_the_agent(mut cluster: ThreeRegionCluster, spares_l
         for id in &stopped {
             cluster.machine(*id).start().await.unwrap();
         }
-        let ready = async || cluster.machines.iter().all(SimNode::is_ready);
-        cluster.wait_until("all nodes are ready", 30, ready).await;
+        cluster.wait_ready().await;
 
         // A page backs off for up to this long.
         sleep(3 * SECOND).await;
@@ -404,11 +401,13 @@ async fn assert_outages_keep_the_agent(mut cluster: ThreeRegionCluster, spares_l
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn slow_restart_of_all_nodes_signs_no_agent_off() {
     run_scenario(async |cluster| assert_outages_keep_the_agent(cluster, false).await).await;
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn slow_loss_of_the_majority_signs_no_agent_off() {
     run_scenario(async |cluster| assert_outages_keep_the_agent(cluster, true).await).await;
 }

@@ -7,6 +7,7 @@ use meridian_raft::Timing;
 use super::*;
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn slow_leadership_follows_writes_without_flapping() {
     let cluster = ThreeRegionCluster::start().await;
     cluster.wait_leader_in(EU, 240).await;
@@ -71,6 +72,7 @@ async fn slow_leadership_follows_writes_without_flapping() {
 
 /// Regression test: a campaign rejected at the very end of the lease led to split votes.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn slow_the_first_campaign_wins_however_slow_the_disks() {
     let planet = sim_settings().worst_round_trip_ms();
     let slow = [1, 100, 200, 300, 400, 450, 490].map(|ms| (planet, 500, ms));
@@ -86,8 +88,7 @@ async fn slow_the_first_campaign_wins_however_slow_the_disks() {
         let mut cluster =
             ThreeRegionCluster::start_idle(node_settings, Duration::from_millis(ms)).await;
         // A voter of a new cluster cannot vote again before its first entry arrives.
-        let are_ready = async || cluster.machines.iter().all(SimNode::is_ready);
-        cluster.wait_until("all are ready", 30, are_ready).await;
+        cluster.wait_ready().await;
         let (_, old) = cluster.leader().expect("one leads");
         cluster.machine(old).lose_power(0);
         let began = Instant::now();
@@ -103,6 +104,7 @@ async fn slow_the_first_campaign_wins_however_slow_the_disks() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn slow_leadership_returns_to_the_pinned_region() {
     let mut cluster = ThreeRegionCluster::start().await;
     cluster.wait_leader_in(EU, 240).await;
@@ -145,4 +147,40 @@ async fn slow_leadership_returns_to_the_pinned_region() {
     cluster.wait_leader_in(EU, 240).await;
     cluster.assert_stable_for(60).await;
     cluster.assert_no_chat_lost().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pin_survives_a_restart_of_all_nodes() {
+    let mut cluster = ThreeRegionCluster::start_ready().await;
+    // With equal logs the highest node id campaigns first, so us would not lead by itself.
+    let pinned = cluster.pin(EU, Some("us")).await.expect("pinned");
+    cluster.wait_leader_in(US, 30).await;
+
+    cluster.machines.iter_mut().for_each(SimNode::kill);
+    for machine in &mut cluster.machines {
+        machine.start().await.expect("it comes back");
+    }
+
+    cluster.wait_ready().await;
+    cluster.wait_leader_in(US, 60).await;
+    assert_eq!(cluster.leadership(AP).await.pin, pinned.pin);
+}
+
+/// A new leader commits a blank entry. In an idle cluster, only probes follow it.
+#[tokio::test(start_paused = true)]
+async fn idle_nodes_do_not_lag_after_an_election() {
+    let mut cluster = ThreeRegionCluster::start_ready().await;
+    let (_, old) = cluster.leader().expect("one leads");
+    cluster.machine(old).kill();
+    let is_led = async || cluster.leader().is_some();
+    cluster.wait_until("another leads", 30, is_led).await;
+
+    // A node counts as lagging after about three seconds.
+    let elected_at = Instant::now();
+    while elected_at.elapsed() < Duration::from_secs(10) {
+        for driver in cluster.machines.iter().filter_map(SimNode::driver) {
+            assert!(!driver.lifecycle().is_lagging());
+        }
+        sleep(POLL_INTERVAL).await;
+    }
 }

@@ -25,9 +25,7 @@ use meridian_sim::cluster::{ORIGIN_MS, SimEnvironment, SimNode, sim_settings};
 use meridian_sim::net::SimNetwork;
 use meridian_workload::fixture::{AGENTS, RunCalendar, region_name, test_configuration};
 use meridian_workload::harness::{ClientHost, ClusterChannels as _};
-use meridian_workload::history_checker::HistoryChecker;
 use meridian_workload::operator::{OPERATOR, form_cluster};
-use meridian_workload::trace::Trace;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::task::{JoinHandle, JoinSet};
@@ -83,7 +81,8 @@ impl ThreeRegionCluster {
             dir: dir.path().to_owned(),
             settings: node_settings,
             mail_server: None,
-            checker: Some(Arc::new(HistoryChecker::new(Trace::new(false)))),
+            // The seeds check the invariants, which costs a pass over the state for each command.
+            checker: None,
             builds: Default::default(),
         };
         let mut machines = Vec::new();
@@ -105,18 +104,23 @@ impl ThreeRegionCluster {
         }
     }
 
+    /// Starts a cluster without traffic, and waits until it accepts clients.
+    async fn start_ready() -> Self {
+        let cluster = Self::start_idle(sim_settings(), Duration::from_millis(1)).await;
+        cluster.wait_ready().await;
+        cluster
+    }
+
     /// Starts a cluster with fast disks. Two visitors per second arrive and leave at once.
     async fn start() -> Self {
         let node_settings = NodeSettings {
             fsync_p999_ms: 30,
+            // These runs are long, and the place of the leader does not depend on the archive.
+            archive_interval_ms: 86_400_000,
             ..sim_settings()
         };
         let mut cluster = Self::start_idle(node_settings, Duration::from_millis(1)).await;
-        cluster
-            .wait_until("all nodes are ready", 30, async || {
-                cluster.machines.iter().all(SimNode::is_ready)
-            })
-            .await;
+        cluster.wait_ready().await;
         let world = ApplyConfigurationRequest {
             request_id: "world".to_owned(),
             put: Some(test_configuration(&cluster.calendar, AGENTS, false)),
@@ -168,6 +172,11 @@ impl ThreeRegionCluster {
             .iter()
             .filter_map(|m| Some((m.leader_term()?, m.id)))
             .max()
+    }
+
+    async fn wait_ready(&self) {
+        let are_ready = async || self.machines.iter().all(SimNode::is_ready);
+        self.wait_until("all nodes are ready", 30, are_ready).await;
     }
 
     /// Waits until a region leads. Returns the elapsed seconds.
