@@ -12,6 +12,7 @@ import { startClock } from "./clock.js";
 import { handleKey } from "./commands.js";
 import { closeDialog, currentDialog } from "./controls.js";
 import { hasUnsavedDrafts } from "./drafts.js";
+import { confineFailure } from "./failure.js";
 import { Notices, Rail, Toast } from "./header.js";
 import { Home } from "./inbox/home.js";
 import { Offers } from "./inbox/offers.js";
@@ -45,7 +46,7 @@ const signInLink = signal({ token: "", isSignedIn: false });
 
 function renderChat() {
   const chat = selected.value;
-  if (chat) return h(ChatView, { key: chat.id, chat });
+  if (chat) return confineFailure(chat.id, h(ChatView, { chat }));
 
   // The empty pane would flash up between two chats.
   const isOpening = offers.value.some(({ chat }) => getConversationId(chat) === selectedId.value);
@@ -56,7 +57,7 @@ function renderChat() {
 function renderPage() {
   const name = shownPage.value;
   if (name === "inbox") return tags.div({ class: "panes" }, h(ListPane, {}), renderChat());
-  return h(LazyPage, { key: name, ...currentPage.value });
+  return confineFailure(name, h(LazyPage, currentPage.value));
 }
 
 function Desk() {
@@ -155,7 +156,7 @@ function watchActivity() {
   }, 60_000);
 }
 
-render(h(Page, {}), document.body);
+render(confineFailure("desk", h(Page, {})), document.body);
 setInterval(refresh, REFRESH_MS);
 watchActivity();
 startTooltips();

@@ -15,7 +15,7 @@ import { phase, startWork } from "./work.js";
 
 const { button, div, form, h1, main, p } = tags;
 
-/** @param {string} title @param {string} [text] @param {ComponentChildren[]} children */
+/** @param {string} title @param {ComponentChildren} [text] @param {ComponentChildren[]} children */
 export function renderScreen(title, text, ...children) {
   return main(
     { class: "screen" },

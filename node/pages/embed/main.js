@@ -9,7 +9,7 @@ import {
   renderDraftStatus,
   renderMessageField,
 } from "../shared/composer.js";
-import { tags } from "../shared/elements.js";
+import { ErrorBoundary, tags } from "../shared/elements.js";
 import { applyBrand } from "./brand.js";
 import { drawView } from "./cards.js";
 import { drawFace, drawIcon, drawPicture } from "./parts.js";
@@ -165,6 +165,30 @@ function Widget() {
   );
 }
 
+/**
+ * Replaces a widget that has failed to render. The visitor can still copy their draft.
+ * @param {import("../shared/elements.js").FailureProps} props
+ */
+function Failure({ retry }) {
+  function onClick() {
+    goBack();
+    if (isReloadUnsafe()) retry();
+    else startAgain();
+  }
+
+  const field = renderMessageField(draft, {}, { "aria-label": t("message"), readOnly: true });
+  return div(
+    { class: isFramed ? "widget" : "widget alone" },
+    header({}, div({}, h1({}, t("chat"))), isFramed && drawTool("close", "chevron-down", close)),
+    main(
+      { class: "failure" },
+      p({ role: "alert" }, t("failed")),
+      button({ class: "primary", onClick }, t("resend")),
+    ),
+    !draft.isEmpty && footer({}, renderDraftStatus(draft), div({ class: "composer" }, field)),
+  );
+}
+
 function checkSettings() {
   if (context.queue || panel.value?.texts)
     import("./settings-check.js").then((module) => module.checkSettings());
@@ -194,7 +218,7 @@ effect(() => {
   document.title = unread.value ? `(${unread.value}) ${title}` : title;
   postToSite({ type: "unread", count: unread.value });
 });
-render(h(Widget, {}), document.body);
+render(h(ErrorBoundary, { failure: Failure }, h(Widget, {})), document.body);
 
 const loaded = refresh().then(checkSettings, (error) => {
   console.warn(`Meridian chat: ${error.message}`);

@@ -1,5 +1,6 @@
-// Typed element functions, such as `tags.p`, icons and the chime.
+// Typed element functions, such as `tags.p`, icons, the error boundary and the chime.
 import { h } from "preact";
+import { useErrorBoundary } from "preact/hooks";
 
 /** @import { ComponentChildren, JSX, VNode } from "preact" */
 /** @typedef {{ [name: `data-${string}`]: unknown }} DataProps */
@@ -29,6 +30,17 @@ export const tags =
 /** Draws a decorative icon from a path on a grid of 24. @param {string} d */
 export function icon(d) {
   return tags.svg({ class: "icon", viewBox: "0 0 24 24", "aria-hidden": true }, tags.path({ d }));
+}
+
+/** @typedef {{ retry: () => void }} FailureProps */
+
+/**
+ * Replaces its children with `failure` if one of them throws while it renders.
+ * @param {{ failure: (props: FailureProps) => ComponentChildren, children?: ComponentChildren }} props
+ */
+export function ErrorBoundary({ failure, children }) {
+  const [error, retry] = useErrorBoundary((cause) => console.error(cause));
+  return error ? h(failure, { retry }) : children;
 }
 
 /** @type {AudioContext | undefined} */

@@ -1,8 +1,9 @@
 // The wallboard: sign-in, the stream of figures, and the layout.
 import { signal } from "@preact/signals";
 import { h, render } from "preact";
-import { ApiError, locate, watch } from "../shared/api.js";
-import { tags } from "../shared/elements.js";
+import { useEffect } from "preact/hooks";
+import { ApiError, locate, reloadPage, watch } from "../shared/api.js";
+import { ErrorBoundary, tags } from "../shared/elements.js";
 import { displayNames } from "../shared/names.js";
 import { reloadOnNewVersion, resumeSession, signIn } from "../shared/session.js";
 import { parseDuration, parseTimestamp, toTimestamp } from "../shared/time.js";
@@ -120,6 +121,23 @@ function Wallboard() {
   ];
 }
 
+/**
+ * Replaces a board that has failed to render. It retries by itself, because nobody is at its keys.
+ * @param {import("../shared/elements.js").FailureProps} props
+ */
+function Failure({ retry }) {
+  useEffect(() => {
+    const timer = setInterval(retry, STALE_MS);
+    return () => clearInterval(timer);
+  }, [retry]);
+  return main(
+    { class: "entrance" },
+    h1({}, t("title")),
+    p({ role: "alert", class: "now" }, t("renderFailed")),
+    button({ class: "primary", onClick: reloadPage }, t("reloadPage")),
+  );
+}
+
 /** Browsers release the lock when the page is hidden, and may deny it to save power. */
 function keepScreenAwake() {
   navigator.wakeLock?.request().catch(() => {});
@@ -129,7 +147,7 @@ document.title = `${t("title")} · Meridian`;
 const session = await resumeSession();
 if (session.signedIn) followBoard();
 if (session.error) signInError.value = t(session.error === "cookie" ? "noCookie" : "rejected");
-render(h(Wallboard, {}), document.body);
+render(h(ErrorBoundary, { failure: Failure }, h(Wallboard, {})), document.body);
 document.addEventListener("visibilitychange", keepScreenAwake);
 addEventListener("keydown", (event) => {
   if (event.altKey && event.code === "KeyT") asTable.value = !asTable.value;
