@@ -40,8 +40,11 @@ export const locale =
     LANGUAGES[location.pathname.split("/")[1]].includes(findLanguage(tag)),
   ) ?? "en";
 
-/** Drops the suffix of a key's plural form. */
-/** @template Key @typedef {Key extends `${infer Base}_${"one" | "other"}` ? Base : Key} BaseKey */
+/**
+ * Drops the suffix of a key's plural form.
+ * @template Key
+ * @typedef {Key extends `${infer Base}_${"one" | "other"}` ? Base : Key} BaseKey
+ */
 
 /**
  * Returns a text with its `{placeholders}` filled. `count` selects the plural form.
@@ -71,7 +74,8 @@ export async function loadWords(page, { section, findReplacement } = {}) {
     const text =
       findReplacement?.(String(key)) ??
       words[key] ??
-      words[`${String(key)}_${plurals.select(Number(values.count))}`];
+      words[`${String(key)}_${plurals.select(Number(values.count))}`] ??
+      words[`${String(key)}_other`];
     return text.replace(/\{(\w+)\}/g, (placeholder, name) => {
       const written = values[name]?.toLocaleString(locale) ?? placeholder;
       // A direction mark in a value must not reorder the text after it.
