@@ -12,7 +12,7 @@ import {
   open,
   postToSite,
   remember,
-  useChatToken,
+  adoptChatToken,
 } from "./site.js";
 import {
   addChat,
@@ -89,7 +89,7 @@ async function requestChat() {
   const queueChosen = fields.queueId === context.queue || undefined;
   const request = { ...fields, queueChosen, requestId: createId(), topic, contactDetails };
   const { chat = {}, token, resumed } = await callPatiently("VisitorService/StartChat", request);
-  if (isLinked) useChatToken(chat.chatId, token);
+  if (isLinked) adoptChatToken(chat.chatId, token);
 
   if (!resumed) postToSite({ type: "chatStarted" });
 

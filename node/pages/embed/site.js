@@ -185,7 +185,7 @@ export async function forgetVisitor() {
 }
 
 /** Uses a link's token for one chat, and for the chats after it. @param {string} token */
-export function useChatToken(chatId = "", token = chatToken) {
+export function adoptChatToken(chatId = "", token = chatToken) {
   if (!token) return;
   chatTokens.set(chatId, token);
   chatToken = token;

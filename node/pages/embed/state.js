@@ -15,7 +15,7 @@ import {
   open,
   readPerson,
   siteLanguage,
-  useChatToken,
+  adoptChatToken,
   wakeUps,
 } from "./site.js";
 import { panel, t } from "./words.js";
@@ -244,7 +244,7 @@ export async function identify() {
     const listed = chats.map(updateChat);
     // A chat's token lists that chat alone.
     const kept = chatToken ? thread.value.filter((item) => !listed.includes(item)) : [];
-    for (const { id } of listed) useChatToken(id);
+    for (const { id } of listed) adoptChatToken(id);
     thread.value = [...kept, ...listed];
     panel.value = found;
     if (notice.value === t("unverified")) notice.value = "";
