@@ -139,7 +139,7 @@ def describe_bundled_library(crate):
 
 def describe_vendored_packages():
     """Returns the scripts and fonts of the pages. `make pages` compares them with these files."""
-    versions = json.loads((ROOT / "tests/pages/package.json").read_text())["devDependencies"]
+    versions = json.loads((ROOT / "package.json").read_text())["devDependencies"]
     packages = json.loads((ROOT / "tests/pages/vendored.json").read_text())
     return [
         describe_component("npm", name, versions[name], package["license"])

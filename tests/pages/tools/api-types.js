@@ -61,7 +61,7 @@ function* declareMethods(name, services, streaming) {
 const files = (await json(process.stdin)).file.filter((file) => file.package === PACKAGE);
 const services = files.flatMap((file) => file.service ?? []);
 const lines = [
-  "// Generated from the protos by check.sh.",
+  "// Generated from the protos by `npm run prepare`.",
   "declare namespace Api {",
   ...Object.entries(TIME_TYPES).map(([name, type]) => `type ${name} = ${type};`),
   ...files.flatMap((file) => [...declareTypes(file.messageType, file.enumType)]),

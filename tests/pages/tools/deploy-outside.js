@@ -10,8 +10,8 @@ import https from "node:https";
 import net from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { chromium } from "playwright-core";
-import { findBrowser } from "../harness/browser.js";
+import { chromium } from "@playwright/test";
+import { findBrowser } from "../harness/chromium.js";
 import { Visitor } from "../harness/shop.js";
 import { TIMEOUT_MS } from "../harness/wait.js";
 

@@ -1,4 +1,4 @@
-// Adds Lucide icons to the desk's table, or the widget's: `node tools/icons.js [--widget] NAME...`.
+// Adds Lucide icons to the desk's table, or the widget's: `npm run icons -- [--widget] NAME...`.
 import { readFileSync, writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 
@@ -8,7 +8,7 @@ const { values, positionals } = parseArgs({
 });
 const FOLDER = values.widget ? "embed" : "desk/kit";
 const TABLE = new URL(`../../../node/pages/${FOLDER}/icons.js`, import.meta.url);
-const SOURCE = new URL("../node_modules/lucide-static/icons/", import.meta.url);
+const SOURCE = new URL("../../../node_modules/lucide-static/icons/", import.meta.url);
 
 function traceEllipse({ cx, cy, r, rx = r, ry = r }) {
   const half = `a${rx} ${ry} 0 1 0`;

@@ -8,7 +8,7 @@ import css from "@eslint/css";
 import browserslist from "browserslist";
 import baseline from "eslint-plugin-baseline-js";
 
-const manifest = JSON.parse(readFileSync(new URL("../package.json", import.meta.url)));
+const manifest = JSON.parse(readFileSync(new URL("../../../package.json", import.meta.url)));
 const [browser, version] = manifest.browserslist.split(" ");
 const released = new Date(browserslist.data[browser].releaseDate[version] * 1000);
 const available = released.getUTCFullYear() - 1;
@@ -72,9 +72,12 @@ const embeddedStyles = {
   postprocess: (messages) => messages.flat(),
 };
 
-export default [
+/** The folders whose files the widget loads. */
+const FOLDERS = "{embed,form,invitation,shared,vendor}";
+
+const configs = [
   {
-    files: ["**/*.{js,mjs}"],
+    files: ["widget.js", `${FOLDERS}/**/*.{js,mjs}`],
     plugins: { baseline },
     processor: embeddedStyles,
     // The syntax of 2023 is the last that Safari 16.4 has in full.
@@ -104,7 +107,7 @@ export default [
   },
   {
     // These files offer the form to older browsers, back to iOS 12, which must be able to parse them.
-    files: ["widget.js", "form/*.js", "words/embed/*.js"],
+    files: ["widget.js", "form/*.js"],
     languageOptions: { ecmaVersion: 2020 },
     rules: {
       "no-restricted-syntax": [
@@ -117,7 +120,7 @@ export default [
     },
   },
   {
-    files: ["**/*.css"],
+    files: ["widget.js/*.css", `${FOLDERS}/**/*.css`],
     plugins: { css },
     language: "css/css",
     rules: {
@@ -133,3 +136,5 @@ export default [
     },
   },
 ];
+
+export default configs.map((config) => ({ basePath: "node/pages", ...config }));

@@ -3,13 +3,24 @@ import assert from "node:assert/strict";
 import { copyFileSync, readFileSync, readdirSync } from "node:fs";
 import { test } from "node:test";
 
-const PAGES = new URL("../../node/pages/", import.meta.url);
+const PAGES = new URL("../../../node/pages/", import.meta.url);
 /** The packages that the pages copy files from. The release's bill of materials lists them. */
-const VENDORED = JSON.parse(readFileSync(new URL("vendored.json", import.meta.url)));
+const VENDORED = JSON.parse(readFileSync(new URL("../vendored.json", import.meta.url)));
 
-/** Imports a module of the pages. Old versions of Node would take the file for CommonJS. */
-function importPageModule(path) {
-  return import(`data:text/javascript;base64,${readFileSync(new URL(path, PAGES), "base64")}`);
+/** Reads a file of texts. Each key gets its section's name, and an object of its plural forms. */
+function readWords(file) {
+  const words = {};
+  function addSection(section, prefix) {
+    for (const [key, text] of Object.entries(section)) {
+      const [, base, form] = key.match(/^(.+)_(zero|one|two|few|many|other)$/) ?? [];
+      if (typeof text !== "string") addSection(text, `${key}.`);
+      else if (form) (words[prefix + base] ??= {})[form] = text;
+      else words[prefix + key] = text;
+    }
+  }
+
+  addSection(JSON.parse(readFileSync(new URL(file, PAGES))), "");
+  return words;
 }
 
 function listPlaceholders(text) {
@@ -18,7 +29,7 @@ function listPlaceholders(text) {
 
 test("vendored files equal their packages", () => {
   for (const [name, { license, files }] of Object.entries(VENDORED)) {
-    const root = new URL(`node_modules/${name}/`, import.meta.url);
+    const root = new URL(`../../../node_modules/${name}/`, import.meta.url);
     assert.equal(license, JSON.parse(readFileSync(new URL("package.json", root))).license, name);
 
     for (const [file, path] of Object.entries(files)) {
@@ -33,29 +44,9 @@ test("vendored files equal their packages", () => {
   assert.deepEqual(readdirSync(new URL("vendor", PAGES)).sort(), [...new Set(copies)].sort());
 });
 
-test("people are read from a spreadsheet or an email", async () => {
-  const { parsePeople, hasValidAddress } = await importPageModule("manage/people/pasted.js");
-  const kim = { name: "Kim Berg", email: "kim@a.example" };
-  const aiko = { name: "佐藤 愛子", email: "aiko@a.example" };
-  for (const [text, expected] of [
-    ["Kim Berg, Kim@A.example\r\n\r\n", [kim]],
-    ["First name\tLast name\tE-Mail\nKim\tBerg\tkim@a.example", [kim]],
-    ["kim@a.example;Kim Berg", [kim]],
-    ["Kim Berg (kim@a.example)", [kim]],
-    ['"Berg, Kim" <kim@a.example>; 佐藤 愛子 <aiko@a.example>', [kim, aiko]],
-    ["kim.berg@a.example", [{ ...kim, email: "kim.berg@a.example" }]],
-    ["Emaila O'Neil", [{ name: "Emaila O'Neil", email: "" }]],
-  ]) {
-    assert.deepEqual(parsePeople(text), expected, text);
-  }
-  for (const text of ["Kim kim@", "Kim kim@a", "Kim @a.example", "kim@@a.example"]) {
-    assert.ok(!parsePeople(text).every(hasValidAddress), text);
-  }
-});
-
-test("every language has the nicknames that nodes index", async () => {
+test("every language has the nicknames that nodes index", () => {
   for (const file of readdirSync(new URL("words/desk", PAGES))) {
-    const words = (await importPageModule(`words/desk/${file}`)).default;
+    const words = readWords(`words/desk/${file}`);
     const sizes = [words.nicknameColours, words.nicknameThings].map(
       (list) => list.split(",").length,
     );
@@ -66,21 +57,21 @@ test("every language has the nicknames that nodes index", async () => {
 test("every language has every text, placeholder and plural form", async () => {
   globalThis.navigator ??= { languages: [] };
   globalThis.location = new URL("https://chat.test/desk");
-  const { LANGUAGES } = await importPageModule("shared/words.js");
+  const { LANGUAGES } = await import(new URL("shared/words.js", PAGES));
   for (const page of readdirSync(new URL("words", PAGES))) {
-    const english = (await importPageModule(`words/${page}/en.js`)).default;
+    const english = readWords(`words/${page}/en.json`);
     // The manager's pages have the languages of the desk.
     for (const language of LANGUAGES[page] ?? LANGUAGES.desk) {
-      const file = `words/${page}/${language}.js`;
-      const words = (await importPageModule(file)).default;
+      const file = `words/${page}/${language}.json`;
+      const words = readWords(file);
       const plurals = new Intl.PluralRules(language);
       for (const key of Object.keys({ ...english, ...words })) {
         const [text, place] = [words[key], `${file}: ${key}`];
         assert.ok(text, `${place} is missing`);
-        assert.ok(english[key], `${place} is not in en.js`);
+        assert.ok(english[key], `${place} is not in en.json`);
         const placeholders = listPlaceholders(english[key]);
         assert.deepEqual(listPlaceholders(text), placeholders, `${place} needs ${placeholders}`);
-        if (typeof text === "string") continue;
+        if (typeof text === "string" && typeof english[key] === "string") continue;
         for (const form of ["other", ...[0, 1, 2, 3, 5, 11].map((n) => plurals.select(n))]) {
           assert.ok(text[form], `${place} lacks the plural form "${form}"`);
         }

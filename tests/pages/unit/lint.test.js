@@ -1,11 +1,8 @@
-// Lints the files that the widget loads, and proves that the linter finds newer features.
+// Checks that the linter finds what it is meant to find.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { ESLint } from "eslint";
-import config from "./config.js";
-
-const FILES = ["widget.js", "embed", "form", "invitation", "shared", "vendor", "words/embed"];
 
 /** Each text uses a feature that is too new for its file. */
 const TOO_NEW = {
@@ -43,22 +40,19 @@ const TOO_NEW = {
   "widget.js": ["a?.b;", "a ?? b;", "a ||= b;", "30_000;", "class A { b = 1; }", "/(?<=a)b/;"],
 };
 
-const linter = new ESLint({
-  cwd: fileURLToPath(new URL("../../../node/pages", import.meta.url)),
-  overrideConfigFile: true,
-  overrideConfig: config,
-});
+const linter = new ESLint({ cwd: fileURLToPath(new URL("../../..", import.meta.url)) });
 
-test("the widget uses only features of its oldest browser", async () => {
-  const formatter = await linter.loadFormatter();
-  const findings = await formatter.format(await linter.lintFiles(FILES));
-  assert.ok(!findings, findings);
+async function countErrors(text, file) {
+  const [result] = await linter.lintText(text, { filePath: `node/pages/${file}` });
+  return result.errorCount;
+}
+
+test("the linter rejects a hook that some renders skip", async () => {
+  assert.equal(await countErrors("function Row(a) { useSignal(a); }", "desk/new.js"), 0);
+  assert.equal(await countErrors("function Row(a) { if (a) useSignal(a); }", "desk/new.js"), 1);
 });
 
 test("the linter rejects newer features, and accepts older ones", async () => {
-  const countErrors = async (text, filePath) =>
-    (await linter.lintText(text, { filePath }))[0].errorCount;
-
   for (const [file, texts] of Object.entries(TOO_NEW)) {
     for (const text of texts) assert.ok(await countErrors(text, file), `${file}: ${text}`);
     const older = file.endsWith(".css") ? "a:has(b) { top: 1dvh; }" : "new URL(a).href;";
