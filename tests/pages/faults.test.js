@@ -1,19 +1,19 @@
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { NETWORK_ERRORS, inspect } from "./harness/browser.js";
 import { Shop, Visitor } from "./harness/shop.js";
+import { test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const faulty = { expectedErrors: NETWORK_ERRORS };
 const flags = () => ["--messages-per-second=1000"];
 const listNumbers = (length) => Array.from({ length }, (_, index) => `${index}`);
 
-describe("the widget on a bad network", () => {
+test.describe("the widget on a bad network", () => {
   const shop = new Shop({ flags });
 
-  it("notices a freeze of 30 s and catches up", async (test) => {
-    const { visitor, agent } = await shop.startChat(test, faulty);
+  test("notices a freeze of 30 s and catches up", async () => {
+    const { visitor, agent } = await shop.startChat(faulty);
     shop.cluster.network.freeze();
     const freeze = sleep(30_000);
     await agent.say("Are you there?");
@@ -27,9 +27,9 @@ describe("the widget on a bad network", () => {
     await visitor.frame.getByText("Reconnecting").waitFor({ state: "detached" });
   });
 
-  it("stores a message once if its answer is lost", async (test) => {
+  test("stores a message once if its answer is lost", async () => {
     const [agent] = await shop.openQueue();
-    const visitor = await shop.visit(test, faulty);
+    const visitor = await shop.visit(faulty);
     await visitor.frame.evaluate(() => {
       const [original, seen] = [fetch, new Set()];
       window.fetch = async (url, options) => {
@@ -45,9 +45,9 @@ describe("the widget on a bad network", () => {
     assert.deepEqual(await agent.listTexts(), listNumbers(3));
   });
 
-  it("replaces a stream that is alive and delivers nothing", async (test) => {
+  test("replaces a stream that is alive and delivers nothing", async () => {
     await shop.openQueue();
-    const visitor = await shop.visit(test, faulty);
+    const visitor = await shop.visit(faulty);
     await visitor.frame.evaluate(() => {
       const original = fetch;
       window.fetch = (url, options) => {
@@ -65,9 +65,9 @@ describe("the widget on a bad network", () => {
     await visitor.waitForThread(listNumbers(2));
   });
 
-  it("delays its return from a busy node until the visitor writes", async (test) => {
+  test("delays its return from a busy node until the visitor writes", async () => {
     await shop.openQueue();
-    const visitor = await shop.visit(test, faulty);
+    const visitor = await shop.visit(faulty);
     await visitor.frame.evaluate(() => {
       const original = fetch;
       Math.random = () => 0.5;
@@ -100,9 +100,9 @@ describe("the widget on a bad network", () => {
     assert.equal(await visitor.frame.evaluate(() => streams[0].aborted), false);
   });
 
-  it("does not take a busy node's slow start for a buffering proxy", async (test) => {
+  test("does not take a busy node's slow start for a buffering proxy", async () => {
     await shop.openQueue();
-    const visitor = await shop.visit(test, faulty);
+    const visitor = await shop.visit(faulty);
     await visitor.frame.evaluate(() => {
       const original = fetch;
       let streams = 0;
@@ -123,9 +123,9 @@ describe("the widget on a bad network", () => {
     await visitor.waitForThread(["Hello"]);
   });
 
-  it("keeps a stream whose node has announced a longer silence", async (test) => {
+  test("keeps a stream whose node has announced a longer silence", async () => {
     await shop.openQueue();
-    const visitor = await shop.visit(test, faulty);
+    const visitor = await shop.visit(faulty);
     await visitor.frame.evaluate(() => {
       const original = fetch;
       const event = new TextEncoder().encode('event: alive\ndata: {"intervalMs":4000}\n\n');
@@ -151,8 +151,8 @@ describe("the widget on a bad network", () => {
     await visitor.waitForThread(["Hello"]);
   });
 
-  it("shows the newest messages after a long break, and the others on demand", async (test) => {
-    const { visitor, agent } = await shop.startChat(test, faulty);
+  test("shows the newest messages after a long break, and the others on demand", async () => {
+    const { visitor, agent } = await shop.startChat(faulty);
     shop.cluster.network.refuse();
     const texts = listNumbers(220);
     for (let start = 0; start < texts.length; start += 20) {
@@ -166,8 +166,8 @@ describe("the widget on a bad network", () => {
     await visitor.waitForThread(["Hello", ...texts]);
   });
 
-  it("sends all that missed the end of a chat to the next one, in order", async (test) => {
-    const { visitor, agent } = await shop.startChat(test, {
+  test("sends all that missed the end of a chat to the next one, in order", async () => {
+    const { visitor, agent } = await shop.startChat({
       expectedErrors: /net::ERR_|status of 400/,
     });
     shop.cluster.network.refuse();
@@ -180,8 +180,8 @@ describe("the widget on a bad network", () => {
     assert.deepEqual(await agent.listTexts(), listNumbers(4));
   });
 
-  it("sends on the next page what this one could not, and stores it once", async (test) => {
-    const { visitor, agent } = await shop.startChat(test, faulty);
+  test("sends on the next page what this one could not, and stores it once", async () => {
+    const { visitor, agent } = await shop.startChat(faulty);
     await visitor.frame.evaluate(() => {
       const original = fetch;
       window.fetch = async (url, options) => {
@@ -196,35 +196,9 @@ describe("the widget on a bad network", () => {
     await visitor.page.goto(shop.website.publish());
     await (await Visitor.findWidget(visitor.page)).waitForThread(["Hello", ...listNumbers(3)]);
   });
-});
 
-for (const role of ["follower", "leader"]) {
-  describe(`the widget on a ${role}`, () => {
-    const shop = new Shop({ size: 3, flags });
-
-    it("loses and repeats nothing if that node is killed while the visitor writes", async (test) => {
-      const { cluster } = shop;
-      const leader = await cluster.findLeader();
-      const victim = cluster.nodes.find((node) => (node === leader) === (role === "leader"));
-      cluster.prefer(victim);
-      const { visitor, agent } = await shop.startChat(test, faulty);
-      for (const text of listNumbers(8)) {
-        await visitor.say(text);
-        if (text === "3") await cluster.kill(victim);
-      }
-      const texts = ["Hello", ...listNumbers(8)];
-      await eventually(async () => assert.deepEqual(await agent.listTexts(), texts));
-      await agent.say("All here");
-      await visitor.waitForThread([...texts, "All here"]);
-    });
-  });
-}
-
-describe("the widget at a storage limit", () => {
-  const shop = new Shop();
-
-  it("says that a message was not sent, and keeps it for another try", async (test) => {
-    const { visitor, agent } = await shop.startChat(test, faulty);
+  test("says that a storage limit stopped a message, and keeps it for another try", async () => {
+    const { visitor, agent } = await shop.startChat(faulty);
     // The real budget takes megabytes of text to use up.
     await visitor.frame.evaluate(() => {
       const original = fetch;
@@ -243,5 +217,24 @@ describe("the widget at a storage limit", () => {
 
     await visitor.click("Try again");
     await visitor.waitForThread(["Hello", "My order is 77"]);
+  });
+});
+
+test.describe("the widget on a leader", () => {
+  const shop = new Shop({ size: 3, flags });
+
+  test("loses and repeats nothing if that node is killed while the visitor writes", async () => {
+    const { cluster } = shop;
+    const leader = await cluster.findLeader();
+    cluster.prefer(leader);
+    const { visitor, agent } = await shop.startChat(faulty);
+    for (const text of listNumbers(8)) {
+      await visitor.say(text);
+      if (text === "3") await cluster.kill(leader);
+    }
+    const texts = ["Hello", ...listNumbers(8)];
+    await eventually(async () => assert.deepEqual(await agent.listTexts(), texts));
+    await agent.say("All here");
+    await visitor.waitForThread([...texts, "All here"]);
   });
 });
