@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
-import { inspect } from "./harness/browser.js";
+import { inspect, savePictures } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
+import { expect, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const REPLIES = [
@@ -21,7 +21,7 @@ const REPLIES = [
   { id: "elsewhere", public: true, title: "My order", text: "No.", queues: ["sales"] },
 ];
 
-describe("the answer bot", () => {
+test.describe.serial("the answer bot", () => {
   const office = new Office();
 
   /** Hires a person and a bot, and returns the person's id. */
@@ -39,15 +39,15 @@ describe("the answer bot", () => {
       assert.deepEqual(await buttons.allTextContents(), texts);
     });
 
-  it("offers public replies, and hands over to a desk that suggests all", async (test) => {
+  test("offers public replies, and hands over to a desk that suggests all", async () => {
     const person = await hireWithBot("help", { kind: "answers" });
     await office.cluster.apply({ queues: [{ id: "sales" }], saved_replies: REPLIES });
-    const desk = await office.startWork(test, person);
+    const desk = await office.startWork(person);
     const { queues } = await office.cluster.call("SupervisorService/ListQueues");
     const { agentsReady, agentsStaffed } = queues.find(({ queueId }) => queueId === "help");
     assert.deepEqual([agentsReady, agentsStaffed], [1, 1], "the bot counts as neither");
 
-    const visitor = await office.visit(test);
+    const visitor = await office.visit();
     await visitor.waitForText("A bot answers first");
 
     await visitor.say("Hello");
@@ -71,12 +71,12 @@ describe("the answer bot", () => {
     await desk.click("Voucher", desk.page.getByRole("group", { name: "Suggested replies" }));
     const voucher = "Sorry about that! Bruno Costa sends you a voucher.";
     assert.equal(await desk.field.inputValue(), voucher);
-    await inspect(desk.page, "answers-desk");
+    await inspect(desk.page, "answers-desk", "main.chat");
 
     await desk.field.fill("");
     await desk.field.press("/");
     await desk.pick("voucher");
-    await eventually(async () => assert.equal(await desk.field.inputValue(), voucher));
+    await expect(desk.field).toHaveValue(voucher);
 
     const stranger = await office.addChat("Do you sell hats?");
     await desk.accept("Do you sell hats?");
@@ -90,8 +90,8 @@ describe("the answer bot", () => {
     await assert.rejects(called, /elsewhere/);
   });
 
-  it("uses a supervisor's translation at once, and ends a solved chat", async (test) => {
-    const editor = await office.signIn(test, "lead", { role: "supervisor" });
+  test("uses a supervisor's translation at once, and ends a solved chat", async () => {
+    const editor = await office.signIn("lead", { role: "supervisor" });
     await editor.click("Answers");
     await editor.click("Delivery times");
     await editor.click("Add a translation");
@@ -100,10 +100,10 @@ describe("the answer bot", () => {
     await fields.getByLabel("Language").selectOption({ label: "German" });
     await fields.getByRole("textbox", { name: "Text" }).fill("In drei Tagen.");
     await fields.getByLabel("Questions").fill("Wo bleibt mein Paket?\n\nWann liefern Sie?\n");
-    await inspect(editor.page, "answers-editor");
+    await inspect(editor.page, "answers-editor", "dialog");
     await editor.submit();
 
-    const visitor = await office.visit(test, { locale: "de-AT" });
+    const visitor = await office.visit({ locale: "de-AT" });
     await visitor.say("Das Paket fehlt");
     await visitor.click("Lieferzeiten");
     await visitor.waitForText("In drei Tagen.");
@@ -112,23 +112,23 @@ describe("the answer bot", () => {
     await waitForChoices(visitor, []);
   });
 
-  it("rejects a reply that visitors could not read", async () => {
+  test("rejects a reply that visitors could not read", async () => {
     const apply = (reply) => office.cluster.apply({ saved_replies: [{ id: "bad", ...reply }] });
     await assert.rejects(apply({ text: "Hi {{name}}" }), /unknown variable 'name'/);
     await assert.rejects(apply({ text: "Hi", public: true }), /title/);
   });
 
-  it("fetches a person on request, and tells of a bot's failure", async (test) => {
-    const asking = await office.visit(test);
+  test("fetches a person on request, and tells of a bot's failure", async () => {
+    const asking = await office.visit();
     await asking.say("Hi");
     await asking.waitForText("What is your question?");
     await asking.click("A person, please");
     await asking.waitForText("The bot is passing you to a person");
 
     await hireWithBot("broken", { kind: "openai", url: "https://127.0.0.1:9/v1", model: "none" });
-    const stranded = await office.visit(test);
+    const stranded = await office.visit();
     await stranded.say("Hello");
     await stranded.waitForText("The bot could not answer. A person will help you.");
-    await inspect(stranded.page, "answers-failed");
+    await savePictures(stranded.page, "answers-failed");
   });
 });

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import { describe, it } from "node:test";
-import { inspect } from "./harness/browser.js";
+import { inspect, savePictures } from "./harness/browser.js";
 import { findLayoutFaults } from "./harness/layout.js";
 import { Shop, Visitor } from "./harness/shop.js";
+import { test } from "./harness/test.js";
 
 function drawSvg(shapes) {
   const svg = `<svg xmlns="http://www.w3.org/2000/svg" width="40" height="40">${shapes}</svg>`;
@@ -63,10 +63,10 @@ async function findFaintPairs() {
   });
 }
 
-describe("a brand's widget", () => {
+test.describe("a brand's widget", () => {
   const shop = new Shop();
 
-  it("shows its colour, logo, greeting, texts and agents' pictures", async (test) => {
+  test("shows its colour, logo, greeting, texts and agents' pictures", async () => {
     const widget = {
       color: "#7a1f5c",
       logo,
@@ -77,7 +77,7 @@ describe("a brand's widget", () => {
       ],
     };
     const [agent] = await shop.openQueue({ widget, agent: { picture } });
-    const page = await shop.browse(test);
+    const page = await shop.browse();
     const launcher = page.getByRole("button", { name: "Ask us" });
     assert.equal(await readBackground(launcher), "rgb(122, 31, 92)");
 
@@ -89,10 +89,10 @@ describe("a brand's widget", () => {
     assert.equal(await readBackground(frame.locator("header")), "rgb(122, 31, 92)");
     await inspect(frame, "widget-brand");
 
-    const portuguese = await shop.visit(test, { locale: "pt-BR" });
+    const portuguese = await shop.visit({ locale: "pt-BR" });
     await portuguese.waitForText("Bem-vindo à Acme!");
     assert.match(await portuguese.launcher.textContent(), /Conversar/);
-    await inspect(portuguese.frame, "widget-pt");
+    await savePictures(portuguese.frame, "widget-pt");
 
     await visitor.say("My invoice shows two charges for May");
     await agent.accept();
@@ -107,15 +107,15 @@ describe("a brand's widget", () => {
     await inspect(frame, "widget-brand-active");
   });
 
-  it("shows the people at work if the team wants that", async (test) => {
+  test("shows the people at work if the team wants that", async () => {
     await shop.openQueue({ names: ["Lena Vogel"], widget: { show_team: true } });
-    const visitor = await shop.visit(test);
+    const visitor = await shop.visit();
     await visitor.frame.locator(".team", { hasText: "Lena Vogel" }).waitFor();
     assert.equal(await visitor.frame.locator(".face").getAttribute("data-initials"), "LV");
     await inspect(visitor.frame, "widget-team");
   });
 
-  it("keeps the texts that a website wrote for release 0.1", async (test) => {
+  test("keeps the texts that a website wrote for release 0.1", async () => {
     const texts = [
       { key: "welcome", text: "Howdy!" },
       { key: "place", text: "is your number" },
@@ -125,15 +125,15 @@ describe("a brand's widget", () => {
       requestId: randomUUID(),
       queueId: shop.queueId,
     });
-    const visitor = await shop.visit(test);
+    const visitor = await shop.visit();
     await visitor.frame.getByRole("heading", { name: "Howdy!", exact: true }).waitFor();
     await visitor.say("Hello");
     await visitor.waitForText("1 is your number");
   });
 
-  it("derives readable text and visible controls from any colour", async (test) => {
+  test("derives readable text and visible controls from any colour", async () => {
     await shop.openQueue();
-    const { page, frame } = await shop.visit(test);
+    const { page, frame } = await shop.visit();
     for (const colorScheme of ["light", "dark"]) {
       await page.emulateMedia({ colorScheme });
       await frame.waitForFunction(
@@ -149,9 +149,9 @@ describe("a brand's widget", () => {
     ["#ffffff", { locale: "zh-CN" }],
     ["#111111", { locale: "sv-SE", ...PHONE }],
   ]) {
-    it(`stays readable in ${color} and ${options.locale}`, async (test) => {
+    test(`stays readable in ${color} and ${options.locale}`, async () => {
       const [agent] = await shop.openQueue({ widget: { color } });
-      const page = await shop.browse(test, options);
+      const page = await shop.browse(options);
       await page.getByRole("button").waitFor();
       await inspect(page, `widget-button-${color.slice(1)}`);
 

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
 import { ScriptedAgent } from "./harness/agent.js";
 import { inspect } from "./harness/browser.js";
 import { EXAMPLES, HOSTILE } from "./harness/corpus.js";
 import { MessengerOffice } from "./harness/messengers.js";
 import { TelegramStub } from "./harness/telegram.js";
+import { test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 import { WhatsAppStub } from "./harness/whatsapp.js";
 
@@ -17,8 +17,8 @@ const BATCH_SIZE = 20;
 /** The number of batches in one chat. */
 const CHAT_BATCHES = 8;
 
-const whatsapp = await WhatsAppStub.start();
-const telegram = await TelegramStub.start();
+const whatsapp = new WhatsAppStub();
+const telegram = new TelegramStub();
 
 const listWords = (text) => text.match(/[\p{L}\p{N}]+/gu) ?? [];
 
@@ -27,7 +27,7 @@ function readSent({ text, entities = [] }) {
   return [text.body ?? text, ...entities.map(({ url }) => url)].join(" ");
 }
 
-describe("the content of messengers' chats", () => {
+test.describe("the content of messengers' chats", () => {
   const flags = ["--messages-per-second=1000"];
   const office = new MessengerOffice([whatsapp, telegram], { size: 1, flags });
   let senders = 0;
@@ -53,8 +53,8 @@ describe("the content of messengers' chats", () => {
     return agent.say("", { messages: texts.map((text) => ({ text, format: MARKDOWN })) });
   }
 
-  it("shows orders, forwards and long file names at the desk and in the transcript", async (test) => {
-    const desk = await office.startWork(test, await hire("orders"));
+  test("shows orders, forwards and long file names at the desk and in the transcript", async () => {
+    const desk = await office.startWork(await hire("orders"));
     const log = desk.page.getByRole("log");
     const sender = ++senders;
     await office.deliver(whatsapp, whatsapp.buildWebhook({ sender, text: "Hello" }));
@@ -87,7 +87,7 @@ describe("the content of messengers' chats", () => {
     await desk.waitForText("Asks about a product: tea-3", log);
     await log.getByRole("link", { name: /^Счёт .*….* 2\.pdf$/ }).waitFor();
     assert.doesNotMatch(await log.textContent(), /\[(order|forwarded|product)/);
-    await inspect(desk.page, "desk-whatsapp-order");
+    await inspect(desk.page, "desk-whatsapp-order", "#thread");
 
     const [{ chatId }] = await office.listChats();
     const { text } = await office.cluster.call("FileService/GetTranscript", { chatId });
@@ -95,7 +95,7 @@ describe("the content of messengers' chats", () => {
     assert.match(text, /\[forwarded\]\s+Cancel it all/);
   });
 
-  it("names the author of a Telegram forward, and ignores its language", async () => {
+  test("names the author of a Telegram forward, and ignores its language", async () => {
     await hire("forwards");
     const sender = ++senders;
     const text = "Meine Bestellung ist noch nicht angekommen, wo ist sie?";
@@ -110,7 +110,7 @@ describe("the content of messengers' chats", () => {
     assert.deepEqual(languages, ["en"]);
   });
 
-  it("gives each messenger its own form of a formatted answer", async () => {
+  test("gives each messenger its own form of a formatted answer", async () => {
     const agent = await ScriptedAgent.signOn(office.cluster, await hire("forms"));
     const answer = "😀 **Paid**, see [the bill](https://shop.example/b)\n- `RF-1`";
 
@@ -135,8 +135,8 @@ describe("the content of messengers' chats", () => {
     assert.equal(plain.entities, undefined);
   });
 
-  it("formats a caption", async (test) => {
-    const desk = await office.startWork(test, await hire("captions"));
+  test("formats a caption", async () => {
+    const desk = await office.startWork(await hire("captions"));
     const sender = ++senders;
     await office.deliver(telegram, telegram.buildWebhook({ sender, text: "Hello" }));
     await desk.accept("Hello");
@@ -148,10 +148,8 @@ describe("the content of messengers' chats", () => {
     assert.deepEqual(sent.caption_entities, [{ type: "bold", offset: 5, length: 5 }]);
   });
 
-  for (const messenger of [whatsapp, telegram]) {
-    const { id } = messenger.channel;
-
-    it(`loses no word of the CommonMark examples and hostile strings on ${id}`, async (test) => {
+  for (const [id, messenger] of Object.entries({ whatsapp, telegram })) {
+    test(`loses no word of the CommonMark examples and hostile strings on ${id}`, async () => {
       const agent = await ScriptedAgent.signOn(office.cluster, await hire(`corpus-${id}`));
       const remaining = [...CORPUS];
       const faults = [];
@@ -177,7 +175,7 @@ describe("the content of messengers' chats", () => {
       assert.deepEqual(faults, []);
       // The node would hide such a rejection by sending plain text.
       assert.deepEqual(telegram.entityProblems, []);
-      test.diagnostic(`${CORPUS.length} texts`);
+      console.log(`${CORPUS.length} texts`);
     });
   }
 });

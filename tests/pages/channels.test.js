@@ -2,11 +2,11 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { readFileSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { describe, it } from "node:test";
 import { ScriptedAgent } from "./harness/agent.js";
-import { inspect } from "./harness/browser.js";
+import { inspect, savePictures } from "./harness/browser.js";
 import { MessengerOffice } from "./harness/messengers.js";
 import { TelegramStub } from "./harness/telegram.js";
+import { test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 import { WhatsAppStub } from "./harness/whatsapp.js";
 
@@ -16,8 +16,8 @@ const MESSAGES = 6;
 const COPIES = 3;
 const IN_FLIGHT = 12;
 
-const whatsapp = await WhatsAppStub.start();
-const telegram = await TelegramStub.start();
+const whatsapp = new WhatsAppStub();
+const telegram = new TelegramStub();
 const MESSENGERS = [whatsapp, telegram];
 
 const range = (length) => Array.from({ length }, (_, index) => index);
@@ -37,7 +37,7 @@ function runAll(items, task) {
   return Promise.all(range(IN_FLIGHT).map(work));
 }
 
-describe("messengers", () => {
+test.describe.serial("messengers", () => {
   const office = new MessengerOffice(MESSENGERS);
   const deliver = (webhook) => office.deliver(whatsapp, webhook);
   const waitForSent = (sender, index) =>
@@ -56,7 +56,7 @@ describe("messengers", () => {
     return lines.flatMap(({ entry, reaction }) => (reaction ? `${entry.text} ${reaction}` : []));
   }
 
-  it("connects WhatsApp, and answers only its challenge", async () => {
+  test("connects WhatsApp, and answers only its challenge", async () => {
     await office.hire("connect", []);
     const request = { channelId: "whatsapp", publicUrl: "https://chat.example" };
     const { channel } = await office.cluster.call("ChannelService/ConnectChannel", request);
@@ -71,7 +71,7 @@ describe("messengers", () => {
     assert.match(`${(await office.post(whatsapp, challenge("guess"))).status}`, /^40[13]$/);
   });
 
-  it("connects Telegram from the command line", async () => {
+  test("connects Telegram from the command line", async () => {
     const { cluster } = office;
     await assert.rejects(
       cluster.run("channels", "list"),
@@ -88,7 +88,7 @@ describe("messengers", () => {
     assert.match(await cluster.run("channels", "list"), /chat.example\/channels\/telegram/);
   });
 
-  it("refuses forged webhooks", async () => {
+  test("refuses forged webhooks", async () => {
     await office.hire("forgery", []);
     for (const messenger of MESSENGERS) {
       const genuine = messenger.buildWebhook({ sender: 1, id: 1, text: "Forged" });
@@ -100,7 +100,7 @@ describe("messengers", () => {
     assert.deepEqual(await office.listChats(), []);
   });
 
-  it("stores each kind of WhatsApp message in a batch", async () => {
+  test("stores each kind of WhatsApp message in a batch", async () => {
     await office.hire("kinds", []);
     const voice = { ...whatsapp.addMedia("audio/ogg; codecs=opus", "OggS voice"), voice: true };
     const bill = { ...whatsapp.addMedia("application/pdf", "%PDF-bill"), filename: "bill.pdf" };
@@ -146,7 +146,7 @@ describe("messengers", () => {
     assert.match(entries[4].text, /Shop\nMain Street 1\n52.5, 13.4$/);
   });
 
-  it("offers a bot's choices to a WhatsApp visitor without a phone number", async () => {
+  test("offers a bot's choices to a WhatsApp visitor without a phone number", async () => {
     const [agentId] = await office.hire("choices", ["Robo"], { agent: { bot: true } });
     const bot = await ScriptedAgent.signOn(office.cluster, agentId);
     const sender = "US.13491208655302741918";
@@ -170,10 +170,10 @@ describe("messengers", () => {
     }
   });
 
-  it("shows WhatsApp's deliveries, placeholders and templates at the desk", async (test) => {
+  test("shows WhatsApp's deliveries, placeholders and templates at the desk", async () => {
     const [agent] = await office.hire("desk", ["Bruno Costa"]);
     const expectedErrors = /status of 400.*SendMessages/;
-    const desk = await office.startWork(test, agent, { expectedErrors });
+    const desk = await office.startWork(agent, { expectedErrors });
     const findMessage = (text) => desk.page.locator(".message").filter({ hasText: text });
     const sender = 4;
 
@@ -185,7 +185,7 @@ describe("messengers", () => {
     await desk.waitForText("WhatsApp", desk.page.locator(".chat-head"));
     await desk.say("Too late");
     await desk.waitForText("Only a template can be sent now.");
-    await inspect(desk.page, "desk-whatsapp-window");
+    await inspect(desk.page, "desk-whatsapp-window", "main.chat");
     await desk.click("Remove", findMessage("Too late"));
     await desk.click("Send a template");
     await desk.pick("We have news");
@@ -220,7 +220,7 @@ describe("messengers", () => {
     await inspect(desk.page, "desk-whatsapp");
   });
 
-  it("follows up by template once WhatsApp's window has closed", async (test) => {
+  test("follows up by template once WhatsApp's window has closed", async () => {
     await office.hire("late", ["Ines Prado"]);
     const sender = 71;
     const sentAt = Date.now() - 25 * 3_600_000;
@@ -228,16 +228,16 @@ describe("messengers", () => {
     const { chatId } = (await office.listChats()).find(({ queueId }) => queueId === "late");
     await closeChat(chatId);
 
-    const sam = await office.signIn(test, "sam", { role: "supervisor" });
+    const sam = await office.signIn("sam", { role: "supervisor" });
     await sam.openAddress(`transcript?chat=${chatId}`);
     await sam.click("Follow up");
     await sam.waitForText("Choose a template", sam.dialog);
-    await inspect(sam.page, "desk-whatsapp-follow-up");
+    await inspect(sam.page, "desk-whatsapp-follow-up", "dialog");
     await sam.submit();
     assert.equal((await waitForSent(sender, 0)).template.name, "follow_up");
   });
 
-  it("follows the language of the text, unless the staff has set one", async () => {
+  test("follows the language of the text, unless the staff has set one", async () => {
     const languages = ["en", "es", "de", "pt-BR"].map((language) => ({
       language,
       level: "native",
@@ -276,7 +276,7 @@ describe("messengers", () => {
   const waitForTelegram = (sender, index) =>
     eventually(() => telegram.listSent(sender)[index] ?? assert.fail(`no message ${index}`));
 
-  it("stores each kind of Telegram message in one chat, and erases it", async () => {
+  test("stores each kind of Telegram message in one chat, and erases it", async () => {
     await office.hire("telegram-kinds", []);
     const sender = 2;
     await tell({ sender, text: "/start", language: "de" });
@@ -323,7 +323,7 @@ describe("messengers", () => {
     assert.deepEqual(await office.listChats(), []);
   });
 
-  it("marks a bot on Telegram, and lets the visitor ask for a person", async () => {
+  test("marks a bot on Telegram, and lets the visitor ask for a person", async () => {
     const [agentId] = await office.hire("telegram-bot", ["Robo"], { agent: { bot: true } });
     const bot = await ScriptedAgent.signOn(office.cluster, agentId);
     const sender = 3;
@@ -360,9 +360,9 @@ describe("messengers", () => {
     assert.deepEqual(open, []);
   });
 
-  it("sends the desk's answers to Telegram in order, and shows a failure", async (test) => {
+  test("sends the desk's answers to Telegram in order, and shows a failure", async () => {
     const [agent] = await office.hire("telegram-desk", ["Ana Lima"]);
-    const desk = await office.startWork(test, agent);
+    const desk = await office.startWork(agent);
     const sender = 4;
     await tell({ sender, text: "Where is my order?" });
     await desk.accept("Where is my order?");
@@ -383,12 +383,12 @@ describe("messengers", () => {
     telegram.failures.push([403, "Forbidden: bot was blocked by the user"]);
     await desk.say("Anything else?");
     await desk.waitForText(/Not delivered: .*blocked by the user/);
-    await inspect(desk.page, "desk-telegram");
+    await savePictures(desk.page, "desk-telegram");
   });
 
-  it("shows edits, quotes and reactions at their messages", async (test) => {
+  test("shows edits, quotes and reactions at their messages", async () => {
     const [agent] = await office.hire("replies", ["Eva Lund"]);
-    const desk = await office.startWork(test, agent);
+    const desk = await office.startWork(agent);
     const findMessage = (text) => desk.page.locator(".message").filter({ hasText: text });
     const sender = "DE.5";
     const send = (type, body, rest) =>
@@ -412,7 +412,7 @@ describe("messengers", () => {
     await send("text", { body: "And that" }, { context: { from: "15550783881", id: "unknown" } });
     await send("reaction", { message_id: red.id, emoji: "🤔" });
     await desk.waitForText("🤔", desk.page.getByRole("log"));
-    await inspect(desk.page, "desk-whatsapp-replies");
+    await inspect(desk.page, "desk-whatsapp-replies", "#thread");
 
     const [{ chatId }] = await office.listChats();
     const quotes = (await office.listVisitorMessages(chatId)).map((entry) => entry.quotedText);
@@ -429,7 +429,7 @@ describe("messengers", () => {
     assert.deepEqual(await listOtherChats(chatId), []);
   });
 
-  it("marks a Telegram message with a reaction after the close", async () => {
+  test("marks a Telegram message with a reaction after the close", async () => {
     const [agentId] = await office.hire("telegram-replies", ["Ola Dahl"]);
     const agent = await ScriptedAgent.signOn(office.cluster, agentId);
     const sender = 5;
@@ -449,7 +449,7 @@ describe("messengers", () => {
     assert.deepEqual(await listOtherChats(chatId), []);
   });
 
-  it("stores every message once despite duplicates, reordering and a killed leader", async (test) => {
+  test("stores every message once despite duplicates, reordering and a killed leader", async () => {
     const { cluster } = office;
     const [agentId] = await office.hire("faults", ["Ida Berg"]);
     const conversations = MESSENGERS.flatMap((messenger) =>
@@ -504,13 +504,13 @@ describe("messengers", () => {
         ["telegram", "whatsapp"].map((id) => [id, SENDERS, SENDERS]),
       );
     });
-    test.diagnostic(
+    console.log(
       `${posts.length + originals.length} webhooks and ${retries} retries: ` +
         `${stored.flat().length} of ${originals.length} messages in ${stored.length} chats`,
     );
   });
 
-  it("keeps secrets out of errors, logs and the nodes' data", async () => {
+  test("keeps secrets out of errors, logs and the nodes' data", async () => {
     const { cluster } = office;
     const wrongToken = "EAAwrongButStillSecret";
     office.writeSecrets({ "whatsapp-token": wrongToken });

@@ -1,11 +1,11 @@
 // Counts the waits for the leader that each action costs, and the bytes of an idle desk.
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { ScriptedAgent } from "./harness/agent.js";
-import { METRICS_FLAG, readCounts, startCounting } from "./harness/counts.js";
+import { readCounts, startCounting, useMetricsPort } from "./harness/counts.js";
 import { Forwarder } from "./harness/forwarder.js";
 import { Office } from "./harness/office.js";
+import { onTestEnd, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 /** The bytes that an idle page may cause in ten seconds, with all headers and encryption. */
@@ -44,13 +44,14 @@ function refreshDesk({ page }) {
   });
 }
 
-describe("the cost of the desk", () => {
-  const office = new Office({ flags: () => [METRICS_FLAG] });
+test.describe("the cost of the desk", () => {
+  const formatMetricsFlag = useMetricsPort();
+  const office = new Office({ flags: () => [formatMetricsFlag()] });
 
-  it("waits once to start work, accept and search, and never for a preview", async (test) => {
+  test("waits once to start work, accept and search, and never for a preview", async () => {
     const [bruno] = await office.hire("waits", ["Bruno"]);
     const expectedErrors = /status of 401/;
-    const desk = await office.signIn(test, bruno, { prepare: stubSideReads, expectedErrors });
+    const desk = await office.signIn(bruno, { prepare: stubSideReads, expectedErrors });
     const chat = await office.addChat("My lamp", { contactDetails: { phone: "+493023125123" } });
     await chat.say("It is the XL model");
     await desk.waitForText("Hello, Bruno");
@@ -89,10 +90,10 @@ describe("the cost of the desk", () => {
     assert.equal(await callAsDesk(desk, "PageService/GetChatContext", request), 401);
   });
 
-  it("writes one read mark for each message, and none for one's own", async (test) => {
+  test("writes one read mark for each message, and none for one's own", async () => {
     const [bruno] = await office.hire("marks", ["Bruno"]);
-    const desk = await office.startWork(test, bruno);
-    const visitor = await office.visit(test);
+    const desk = await office.startWork(bruno);
+    const visitor = await office.visit();
     const marks = [];
     for (const [name, page] of Object.entries({ agent: desk.page, visitor: visitor.page })) {
       page.on("request", (request) => request.url().endsWith("MarkRead") && marks.push(name));
@@ -114,7 +115,7 @@ describe("the cost of the desk", () => {
     await expectMarks(["agent", "visitor", "agent"]);
   });
 
-  it("keeps an idle desk and Now quiet, with 200 saved replies and 100 agents", async (test) => {
+  test("keeps an idle desk and Now quiet, with 200 saved replies and 100 agents", async () => {
     const { cluster } = office;
     const names = Array.from({ length: 101 }, (_, index) => `Colleague ${index}`);
     const [bruno, ...colleagues] = await office.hire("idle", names);
@@ -126,8 +127,8 @@ describe("the cost of the desk", () => {
     /** Signs a person in behind a forwarder that counts only their bytes. */
     async function signIn(name, role) {
       const network = await Forwarder.start(() => cluster.nodes[0].port);
-      const desk = await office.createDesk(test);
-      test.after(() => network.stop());
+      const desk = await office.createDesk();
+      onTestEnd(() => network.stop());
       const key = await office.createKey(name, role);
       await desk.page.goto(`https://chat.test:${network.port}/desk#key=${key}`);
       return Object.assign(desk, { network, name });
@@ -149,7 +150,7 @@ describe("the cost of the desk", () => {
         await sleep(IDLE_MS);
         const streamRate = (network.bytes - refreshBytes) / (performance.now() - began);
         const bytes = Math.round(refreshBytes / 3 + streamRate * 10_000);
-        test.diagnostic(`${name}: ${bytes} bytes in ten seconds`);
+        console.log(`${name}: ${bytes} bytes in ten seconds`);
         assert.ok(bytes < IDLE_BYTES_MAX, `${name}: ${bytes} bytes`);
       });
     await Promise.all([agent, supervisor].map(measure));

@@ -1,27 +1,27 @@
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
 import { ScriptedAgent } from "./harness/agent.js";
 import { inspect } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
+import { expect, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 /** @returns {Promise<string>} Everything that the browser keeps for the desk. */
 const readStorage = ({ page }) =>
   page.evaluate(() => JSON.stringify([{ ...localStorage }, { ...sessionStorage }]));
 
-describe("the open chat", () => {
+test.describe("the open chat", () => {
   const office = new Office();
 
-  async function startChat(test, queueId, { queue, ...options } = {}) {
+  async function startChat(queueId, { queue, ...options } = {}) {
     const [agent, colleague] = await office.hire(queueId, ["Bruno", "Mei"], { queue });
-    const desk = await office.startWork(test, agent, options);
+    const desk = await office.startWork(agent, options);
     const visitor = await office.addChat("Hello");
     await desk.accept("Hello");
     return { desk, visitor, agent, colleague };
   }
 
-  it("keeps a draft and its mode until its writer signs out", async (test) => {
-    const { desk, colleague } = await startChat(test, "drafts", {
+  test("keeps a draft and its mode until its writer signs out", async () => {
+    const { desk, colleague } = await startChat("drafts", {
       expectedErrors: /status of 40[13]/,
     });
     const { page } = desk;
@@ -60,8 +60,8 @@ describe("the open chat", () => {
     assert.doesNotMatch(await readStorage(desk), /A secret/);
   });
 
-  it("removes the drafts when their writer ends this browser's session", async (test) => {
-    const { desk } = await startChat(test, "sessions", { expectedErrors: /status of 40[13]/ });
+  test("removes the drafts when their writer ends this browser's session", async () => {
+    const { desk } = await startChat("sessions", { expectedErrors: /status of 40[13]/ });
     await desk.field.fill("A secret");
     assert.match(await readStorage(desk), /A secret/);
 
@@ -73,9 +73,9 @@ describe("the open chat", () => {
     assert.doesNotMatch(await eventually(() => readStorage(desk)), /A secret/);
   });
 
-  it("keeps the addresses of pasted links, and lets a phone make new lines", async (test) => {
+  test("keeps the addresses of pasted links, and lets a phone make new lines", async () => {
     const permissions = ["clipboard-read", "clipboard-write"];
-    const { desk, visitor } = await startChat(test, "paste", { permissions });
+    const { desk, visitor } = await startChat("paste", { permissions });
     const link = (words, href = "https://a.example/x") =>
       `<a title="Go" href="${href}">${words}</a>`;
     for (const [html, text, pasted] of [
@@ -105,7 +105,7 @@ describe("the open chat", () => {
       );
       await desk.field.clear();
       await desk.press("Control+v");
-      await eventually(async () => assert.equal(await desk.field.inputValue(), pasted));
+      await expect(desk.field).toHaveValue(pasted);
     }
 
     await desk.page.setViewportSize({ width: 390, height: 844 });
@@ -115,7 +115,7 @@ describe("the open chat", () => {
     await visitor.waitForThread(["Hello", "One\nTwo"]);
   });
 
-  it("lets a colleague read a chat, add a note, and take it once it is free", async (test) => {
+  test("lets a colleague read a chat, add a note, and take it once it is free", async () => {
     const [owner, reader] = await office.hire("taking", ["Bruno", "Mei"]);
     const bruno = await ScriptedAgent.signOn(office.cluster, owner);
     const contactDetails = { name: "Ana Lima", email: "ana@shop.example" };
@@ -124,7 +124,7 @@ describe("the open chat", () => {
     const other = await office.addChat("And my voucher?", { contactDetails });
     await bruno.accept();
 
-    const desk = await office.startWork(test, reader);
+    const desk = await office.startWork(reader);
     const { page } = desk;
     const marks = [];
     page.on("request", (request) => /MarkRead/.test(request.url()) && marks.push(request));
@@ -156,9 +156,9 @@ describe("the open chat", () => {
     assert.equal(await desk.field.inputValue(), "A draft that waits");
   });
 
-  it("says why a full agent cannot take a chat", async (test) => {
+  test("says why a full agent cannot take a chat", async () => {
     const [agent] = await office.hire("full", ["Bruno"], { agent: { capacity: 1 } });
-    const desk = await office.startWork(test, agent);
+    const desk = await office.startWork(agent);
     await office.addChat("The first");
     await desk.accept("The first");
     const { chatId } = await office.addChat("The second");
@@ -167,16 +167,16 @@ describe("the open chat", () => {
     assert.equal(await desk.page.getByRole("button", { name: "Take chat" }).count(), 0);
   });
 
-  it("gives a silent owner more time with one click", async (test) => {
-    const { desk, visitor } = await startChat(test, "silent", { queue: { reply_timeout: "1s" } });
+  test("gives a silent owner more time with one click", async () => {
+    const { desk, visitor } = await startChat("silent", { queue: { reply_timeout: "1s" } });
     await desk.click("I need 10 more minutes");
     await desk.waitForText("You have more time");
     assert.ok((await visitor.read()).customerWait.postponed);
-    await inspect(desk.page, "desk-postponed");
+    await inspect(desk.page, "desk-postponed", "main.chat");
   });
 
-  it("says that a silent owner was replaced, and by whom", async (test) => {
-    const { desk, colleague } = await startChat(test, "replaced", {
+  test("says that a silent owner was replaced, and by whom", async () => {
+    const { desk, colleague } = await startChat("replaced", {
       queue: { reply_timeout: "3s" },
     });
     await desk.field.fill("Sorry for the wait");
@@ -186,12 +186,12 @@ describe("the open chat", () => {
     assert.equal(await desk.field.inputValue(), "Sorry for the wait");
   });
 
-  it("offers the choices for a chat that went quiet", async (test) => {
-    const { desk, visitor } = await startChat(test, "quiet", { queue: { reply_timeout: "1s" } });
+  test("offers the choices for a chat that went quiet", async () => {
+    const { desk, visitor } = await startChat("quiet", { queue: { reply_timeout: "1s" } });
     await desk.say("One moment");
     const bar = desk.page.locator(".situation", { hasText: "Nobody has written since" });
     await bar.waitFor();
-    await inspect(desk.page, "desk-quiet");
+    await inspect(desk.page, "desk-quiet", "main.chat");
     await desk.click("Wait for customer", bar);
     await eventually(async () => assert.equal((await visitor.read()).phase, "CHAT_PHASE_PENDING"));
   });

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import { describe, it } from "node:test";
 import { inspect } from "./harness/browser.js";
 import { MailServer } from "./harness/mail.js";
 import { Office } from "./harness/office.js";
+import { test } from "./harness/test.js";
 
 const HELP = "help@acme.example";
 const OLA = "Ola Nordmann <ola@example.com>";
@@ -13,7 +13,7 @@ const withResult = (result) => ({
   "Authentication-Results": `mx.acme.example; dmarc=${result} header.from=example.com`,
 });
 
-describe("email at the desk", () => {
+test.describe("email at the desk", () => {
   const mail = new MailServer();
   const office = new Office({
     flags: (origin) => [
@@ -24,10 +24,10 @@ describe("email at the desk", () => {
     ],
   });
 
-  async function openDesk(test, queue) {
+  async function openDesk(queue) {
     const workspace = { email_unread_after: "1s", support_addresses: [{ address: HELP, queue }] };
     const [agent] = await office.hire(queue, ["Bruno"], { workspace });
-    return office.startWork(test, agent, { viewport: { width: 1280, height: 900 } });
+    return office.startWork(agent, { viewport: { width: 1280, height: 900 } });
   }
 
   function receive(headers, ...body) {
@@ -41,8 +41,8 @@ describe("email at the desk", () => {
     return office.cluster.runWithInput([...head, "", ...body].join("\r\n"), "email", "receive");
   }
 
-  it("shows who wrote each email, and copies a colleague", async (test) => {
-    const desk = await openDesk(test, "mail");
+  test("shows who wrote each email, and copies a colleague", async () => {
+    const desk = await openDesk("mail");
     const first = { From: OLA, Cc: "pia@example.com", "Message-ID": "<1@example.com>" };
     await receive({ ...first, Subject: "Broken lamp" }, "It is in pieces.");
     await desk.waitForText(/Broken lamp\s*It is in pieces/, desk.offer);
@@ -86,8 +86,8 @@ describe("email at the desk", () => {
     assert.ok(await copy.isChecked());
   });
 
-  it("shows the subject and a table, and loads no remote picture", async (test) => {
-    const desk = await openDesk(test, "tables");
+  test("shows the subject and a table, and loads no remote picture", async () => {
+    const desk = await openDesk("tables");
     const requested = [];
     desk.page.on("request", (request) => requested.push(request.url()));
     await receive(
@@ -123,8 +123,8 @@ describe("email at the desk", () => {
     await inspect(desk.page, "desk-email-table");
   });
 
-  it("makes a new line of Enter, and folds the answered emails", async (test) => {
-    const desk = await openDesk(test, "letters");
+  test("makes a new line of Enter, and folds the answered emails", async () => {
+    const desk = await openDesk("letters");
     const From = "Marta <marta@example.com>";
     await receive(
       { From, Subject: "Lamps", "Message-ID": "<2@example.com>" },
@@ -149,8 +149,8 @@ describe("email at the desk", () => {
     await desk.waitForText("Are they in stock?", desk.page.getByRole("log"));
   });
 
-  it("sends one signed letter with all its files, and a follow-up with another", async (test) => {
-    const desk = await openDesk(test, "files");
+  test("sends one signed letter with all its files, and a follow-up with another", async () => {
+    const desk = await openDesk("files");
     await receive({ From: "ida@example.com", Subject: "Sizes" }, "Which are there?");
     await desk.accept("Sizes");
     const composer = desk.page.locator(".composer");
@@ -182,14 +182,14 @@ describe("email at the desk", () => {
     await desk.waitForText("It is emailed to ida@example.com at once.", desk.dialog);
     await desk.dialog.getByLabel("Message").fill("There is a fourth.");
     await attach(["huge.txt"], desk.dialog);
-    await inspect(desk.page, "desk-email-follow-up");
+    await inspect(desk.page, "desk-email-follow-up", "dialog");
     await desk.submit();
     const followUp = await mail.waitForEmail("ida@example.com", /^There is a fourth/);
     assert.deepEqual(followUp.files, ["huge.txt"]);
   });
 
-  it("offers the address in a forwarded email", async (test) => {
-    const desk = await openDesk(test, "forwards");
+  test("offers the address in a forwarded email", async () => {
+    const desk = await openDesk("forwards");
     await receive(
       { From: "Carl <carl@acme.example>", Subject: "Fwd: Late again" },
       "Can you take this?",
@@ -204,7 +204,7 @@ describe("email at the desk", () => {
     );
     await desk.accept("Late again");
     await desk.waitForText("My parcel is late again.", desk.page.getByRole("log"));
-    await inspect(desk.page, "desk-email-forward");
+    await inspect(desk.page, "desk-email-forward", "#thread");
 
     await desk.click("Answer nora@example.com");
     await desk.submit();
@@ -214,8 +214,8 @@ describe("email at the desk", () => {
     assert.doesNotMatch(text, /#link=/);
   });
 
-  it("routes an email by the language of its own text", async (test) => {
-    await openDesk(test, "languages");
+  test("routes an email by the language of its own text", async () => {
+    await openDesk("languages");
     const quote = "> My order has not arrived and I want to know where it is";
     for (const [text, language] of [
       ["Meine Bestellung ist noch nicht angekommen, wo ist sie?", "de"],
@@ -234,16 +234,16 @@ describe("email at the desk", () => {
     }
   });
 
-  it("lists ignored email for a supervisor", async (test) => {
-    await openDesk(test, "ignored");
+  test("lists ignored email for a supervisor", async () => {
+    await openDesk("ignored");
     const news = { From: "news@shop.example", "List-Unsubscribe": "<https://shop.example/stop>" };
     await receive({ ...news, Subject: "Winter sale" }, "Buy");
 
-    const desk = await office.signIn(test, "sam", { role: "supervisor" });
+    const desk = await office.signIn("sam", { role: "supervisor" });
     await desk.click("More");
     await desk.pick("Ignored email");
     await desk.waitForText("news@shop.example · Winter sale", desk.dialog);
     await desk.waitForText("Newsletter or mailing list", desk.dialog);
-    await inspect(desk.page, "desk-email-ignored");
+    await inspect(desk.page, "desk-email-ignored", "dialog");
   });
 });

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
-import { NETWORK_ERRORS, inspect } from "./harness/browser.js";
+import { NETWORK_ERRORS, inspect, savePictures } from "./harness/browser.js";
 import { Desk, Office } from "./harness/office.js";
+import { onTestEnd, test } from "./harness/test.js";
 
 /** Writes are fenced between the loss of a session and its resumption. */
 const expectedErrors = [NETWORK_ERRORS, /status of 409/];
@@ -11,19 +11,19 @@ function setComputerTime(page, ms) {
   return page.evaluate((ms) => void (Date.now = () => ms), ms);
 }
 
-describe("the desk under faults", () => {
+test.describe("the desk under faults", () => {
   const office = new Office({ size: 3 });
 
-  async function startChat(test, queueId) {
+  async function startChat(queueId) {
     const [agent] = await office.hire(queueId, ["Bruno"]);
-    const desk = await office.startWork(test, agent, { expectedErrors });
+    const desk = await office.startWork(agent, { expectedErrors });
     const visitor = await office.addChat("Hello");
     await desk.accept("Hello");
     return { agent, desk, visitor };
   }
 
-  it("keeps a chat through a reload, a second tab and a second desk", async (test) => {
-    const { agent, desk, visitor } = await startChat(test, "tabs");
+  test("keeps a chat through a reload, a second tab and a second desk", async () => {
+    const { agent, desk, visitor } = await startChat("tabs");
     await desk.page.reload();
     await desk.waitForPresence("AVAILABLE");
     await desk.field.fill("A draft");
@@ -38,9 +38,10 @@ describe("the desk under faults", () => {
     await tab.say("From the tab");
     await tab.waitForThread(["Hello", "From the tab"]);
 
-    const laptop = await office.startWork(test, agent, { expectedErrors });
+    const laptop = await office.startWork(agent, { expectedErrors });
     await tab.waitForText("moved to another desk");
-    await inspect(tab.page, "desk-fenced");
+    await savePictures(tab.page, "desk-fenced");
+    await laptop.rows.click();
     await laptop.waitForThread(["Hello", "From the tab"]);
     await desk.startWork();
     await laptop.waitForText("moved to another desk");
@@ -48,10 +49,10 @@ describe("the desk under faults", () => {
     await visitor.waitForThread(["Hello", "From the tab", "A draft"]);
   });
 
-  it("sends a rejected message again, and signs out once its key is deleted", async (test) => {
+  test("sends a rejected message again, and signs out once its key is deleted", async () => {
     const [agent] = await office.hire("keys", ["Bruno"]);
     const key = await office.cluster.createKey("laptop", "agent", `--for=${agent}`);
-    const desk = await office.createDesk(test, { expectedErrors: /status of 40[13]/ });
+    const desk = await office.createDesk({ expectedErrors: /status of 40[13]/ });
     await desk.page.goto(`${office.cluster.origin}/desk#key=${key}`);
     await desk.startWork();
     const visitor = await office.addChat("Hello");
@@ -75,10 +76,10 @@ describe("the desk under faults", () => {
     assert.equal(await desk.page.getByRole("log").count(), 0);
   });
 
-  it("counts down the grace period, and notices sleep and a wrong clock", async (test) => {
-    const { desk } = await startChat(test, "grace");
+  test("counts down the grace period, and notices sleep and a wrong clock", async () => {
+    const { desk } = await startChat("grace");
     const { network } = office.cluster;
-    test.after(() => network.restore());
+    onTestEnd(() => network.restore());
     const start = Date.now();
     await setComputerTime(desk.page, start);
     network.refuse();
@@ -89,7 +90,7 @@ describe("the desk under faults", () => {
     await setComputerTime(desk.page, start + 45_000);
     await desk.waitForText("will soon go to colleagues");
     await desk.waitForText("15s left");
-    await inspect(desk.page, "desk-grace-ending");
+    await inspect(desk.page, "desk-grace-ending", ".notices");
     await setComputerTime(desk.page, start + 60_000);
     await desk.waitForText("have probably gone");
 
@@ -101,14 +102,14 @@ describe("the desk under faults", () => {
     await desk.waitForPresence("AVAILABLE");
     await office.addChat("On time?");
     await desk.page.getByRole("timer", { name: /^[1-5]m \d\ds left/ }).waitFor();
-    await inspect(desk.page, "desk-slept");
+    await inspect(desk.page, "desk-slept", ".notices");
   });
 
-  it("loses no message if the network freezes or the leader dies", async (test) => {
+  test("loses no message if the network freezes or the leader dies", async () => {
     const { cluster } = office;
     const leader = await cluster.findLeader();
     cluster.prefer(leader);
-    const { desk, visitor } = await startChat(test, "failover");
+    const { desk, visitor } = await startChat("failover");
     cluster.network.freeze();
     await visitor.say("one");
     await desk.say("two");

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
 import { ScriptedAgent } from "./harness/agent.js";
 import { inspect } from "./harness/browser.js";
 import { findNoonZone } from "./harness/clock.js";
 import { Office, planShift } from "./harness/office.js";
+import { test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const HOUR_MS = 3_600_000;
@@ -11,7 +11,7 @@ const HOUR_MS = 3_600_000;
 /** Each test sends some bad input on purpose. */
 const expectedErrors = /status of 400/;
 
-describe("conversations that go on for days", () => {
+test.describe("conversations that go on for days", () => {
   const office = new Office({
     flags: (origin) => [
       // No server listens there, so email stays in the outbox.
@@ -21,10 +21,10 @@ describe("conversations that go on for days", () => {
     ],
   });
 
-  it("shows the customer first, edits them, and continues their thread", async (test) => {
+  test("shows the customer first, edits them, and continues their thread", async () => {
     const workspace = { tags: ["refund", "voucher"] };
     const [agent] = await office.hire("customers", ["Bruno Costa"], { workspace });
-    const desk = await office.startWork(test, agent, {
+    const desk = await office.startWork(agent, {
       expectedErrors,
       timezoneId: findNoonZone(),
     });
@@ -46,7 +46,7 @@ describe("conversations that go on for days", () => {
     await desk.click("Save");
     await desk.waitForText("Enter a complete address");
     assert.equal(await desk.dialog.getByLabel("Email").inputValue(), "ana@example");
-    await inspect(desk.page, "desk-edit-customer");
+    await inspect(desk.page, "desk-edit-customer", "dialog");
     await desk.dialog.getByLabel("Email").fill("ana@example.com");
     await desk.submit();
     await desk.waitForText("Gold", details);
@@ -63,7 +63,7 @@ describe("conversations that go on for days", () => {
     await desk.say("Use SPRING10");
     await desk.click("End chat");
     await desk.submit();
-    await desk.waitForText("No chat is open");
+    await desk.waitForText("This chat has closed or moved on");
     await office.addChat("That code does not work", { ...ana, previousChatId: first.chatId });
     await desk.accept("That code does not work");
     await desk.waitForText("Use SPRING10", desk.page.locator("#thread .earlier"));
@@ -76,9 +76,9 @@ describe("conversations that go on for days", () => {
     await inspect(desk.page, "desk-customer");
   });
 
-  it("waits for the customer, snoozes and resumes", async (test) => {
+  test("waits for the customer, snoozes and resumes", async () => {
     const [agent] = await office.hire("pending", ["Bruno Costa"]);
-    const desk = await office.startWork(test, agent, { expectedErrors });
+    const desk = await office.startWork(agent, { expectedErrors });
     const visitor = await office.addChat("Where is my order?");
     await desk.accept("my order");
     await desk.say("What is its number?");
@@ -95,7 +95,7 @@ describe("conversations that go on for days", () => {
     await visitor.waitForThread(["Where is my order?", "What is its number?", "It starts with AC"]);
 
     await desk.press("Escape", "s");
-    await inspect(desk.page, "desk-snooze");
+    await inspect(desk.page, "desk-snooze", "dialog");
     await desk.pick("Choose a time");
     await desk.dialog.getByLabel("Until").fill("2020-01-01T09:00");
     await desk.click("Snooze", desk.dialog);
@@ -118,12 +118,12 @@ describe("conversations that go on for days", () => {
     await desk.page.getByRole("heading", { name: "Pending" }).waitFor({ state: "detached" });
   });
 
-  it("marks the backlog, and says whether an answer arrived", async (test) => {
+  test("marks the backlog, and says whether an answer arrived", async () => {
     const [agent] = await office.hire("backlog", ["Bruno Costa"]);
     const contactDetails = { name: "Ana Lima", email: "ana@shop.example" };
     const ana = await office.addBacklogChat("Can I get an invoice?", { contactDetails });
     await office.addBacklogChat("Do you ship to Peru?");
-    const desk = await office.startWork(test, agent);
+    const desk = await office.startWork(agent);
     await desk.page.getByRole("article", { name: "Backlog" }).first().waitFor();
     await desk.waitForText(/waits \d+[sm]/, desk.offer);
 
@@ -139,7 +139,7 @@ describe("conversations that go on for days", () => {
     await desk.accept("to Peru");
     await desk.say("We do.");
     await desk.waitForText("no address to email");
-    await inspect(desk.page, "desk-no-address");
+    await inspect(desk.page, "desk-no-address", "main.chat");
     await desk.click("Wait for customer");
     await desk.click(/to Peru\? Waiting for customer .* no address to email/);
     await desk.click("Add tag");
@@ -151,17 +151,17 @@ describe("conversations that go on for days", () => {
     await desk.page.getByRole("heading", { name: "luis@shop.example" }).waitFor();
   });
 
-  it("escalates, resolves, and transfers by skill", async (test) => {
+  test("escalates, resolves, and transfers by skill", async () => {
     const each = [{}, { skills: [{ skill: "tax", level: 3 }] }];
     const agents = await office.hire("skills", ["Bruno Costa", "Mei"], { each });
-    const desk = await office.startWork(test, agents[0]);
+    const desk = await office.startWork(agents[0]);
     const broken = await office.addChat("The app crashes");
     await desk.accept("crashes");
     await desk.click("More");
     await desk.pick("Escalate");
     await desk.dialog.getByLabel("Reference").fill("T-7");
     await desk.dialog.getByLabel("Ticket", { exact: true }).check();
-    await inspect(desk.page, "desk-escalate");
+    await inspect(desk.page, "desk-escalate", "dialog");
     await desk.submit();
     await desk.click(/The app crashes Escalated/);
     await desk.waitForText("ticket · T-7");
@@ -172,7 +172,7 @@ describe("conversations that go on for days", () => {
     await desk.click("Resolve");
     await desk.dialog.getByLabel("Outcome").fill("Fixed in 2.1");
     await desk.submit();
-    await desk.waitForText("No chat is open");
+    await desk.waitForText("closed", desk.page.locator(".chat-head"));
     assert.equal((await broken.read()).phase, "CHAT_PHASE_CLOSED");
 
     const { chatId } = await office.addChat("Why is there VAT?");
@@ -185,9 +185,9 @@ describe("conversations that go on for days", () => {
     assert.equal((await mei.accept()).chatId, chatId);
   });
 
-  it("tells the served language, and that nobody can take over", async (test) => {
+  test("tells the served language, and that nobody can take over", async () => {
     const [agent] = await office.hire("shifts", ["Ines"], planShift("long", -6, 1));
-    const desk = await office.startWork(test, agent);
+    const desk = await office.startWork(agent);
     await office.addChat("Bonjour", { languages: ["fr"] });
     await desk.accept("Bonjour");
     await desk.waitForText("write in English");
@@ -204,7 +204,7 @@ describe("conversations that go on for days", () => {
     await inspect(desk.page, "desk-shift-ended");
   });
 
-  it("does not take lunch for the end of the shift", async (test) => {
+  test("does not take lunch for the end of the shift", async () => {
     const timezoneId = findNoonZone();
     const days = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
     function planLunch(from, to) {
@@ -217,7 +217,7 @@ describe("conversations that go on for days", () => {
     }
 
     const [agent] = await planLunch("14:00", "15:00");
-    const desk = await office.startWork(test, agent, { timezoneId });
+    const desk = await office.startWork(agent, { timezoneId });
     const shift = desk.page.getByRole("group", { name: "Shift 08:00 – 18:00" });
     assert.match(await shift.textContent(), / leftbreak at 14:00$/);
 

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import { describe, it } from "node:test";
 import { ScriptedAgent } from "./harness/agent.js";
 import { inspect } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
+import { test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 /** Waits until a chat has exactly these notes, and checks that its visitor reads none of them. */
@@ -19,13 +19,7 @@ async function expectNotes(desk, visitor, notes) {
   );
 }
 
-/** Makes a page see the updates of release 0.1. Playwright cannot rewrite a running stream. */
-function hidePermissions() {
-  const { parse } = JSON;
-  JSON.parse = (text) => parse(text, (key, value) => (key === "permissions" ? undefined : value));
-}
-
-describe("notes at the desk", () => {
+test.describe("notes at the desk", () => {
   const office = new Office({
     flags: () => ["--attachments=attachments", "--messages-per-second=100"],
   });
@@ -34,16 +28,16 @@ describe("notes at the desk", () => {
     return { ...(await office.addChat(topic)), said: [topic] };
   }
 
-  async function startChat(test, queueId, { queue, ...options } = {}) {
+  async function startChat(queueId, { queue, ...options } = {}) {
     const [agent] = await office.hire(queueId, ["Bruno"], { queue });
-    const desk = await office.startWork(test, agent, options);
+    const desk = await office.startWork(agent, options);
     const visitor = await addChat("Hello");
     await desk.accept("Hello");
     return { desk, visitor, type: (text) => desk.page.keyboard.type(text) };
   }
 
-  it("keeps a note that starts with #", async (test) => {
-    const { desk, visitor, type } = await startChat(test, "hash");
+  test("keeps a note that starts with #", async () => {
+    const { desk, visitor, type } = await startChat("hash");
     await desk.chooseMode("Note");
     await type("#4411 looks like fraud\n");
     await expectNotes(desk, visitor, ["#4411 looks like fraud"]);
@@ -51,24 +45,24 @@ describe("notes at the desk", () => {
     // An agent who expects a reply learns that it is none.
     await type("#Thanks");
     await desk.waitForText("This stays a note");
-    await inspect(desk.page, "desk-hash-note");
+    await inspect(desk.page, "desk-hash-note", "main.chat");
   });
 
-  it("keeps a note that starts with # outside the field", async (test) => {
-    const { desk, visitor, type } = await startChat(test, "outside");
+  test("keeps a note that starts with # outside the field", async () => {
+    const { desk, visitor, type } = await startChat("outside");
     await desk.chooseMode("Note");
     await desk.press("Escape");
     await type("#4411 was a chargeback\n");
     await expectNotes(desk, visitor, ["#4411 was a chargeback"]);
   });
 
-  it("holds back a reply that starts with #", async (test) => {
-    const { desk, visitor, type } = await startChat(test, "habit");
+  test("holds back a reply that starts with #", async () => {
+    const { desk, visitor, type } = await startChat("habit");
     await type("#rude\n\n");
     assert.ok(await desk.page.getByRole("button", { name: "Send", exact: true }).isDisabled());
     assert.equal(await desk.field.inputValue(), "#rude");
     await desk.waitForText("# does not make a note");
-    await inspect(desk.page, "desk-hash-reply");
+    await inspect(desk.page, "desk-hash-reply", "main.chat");
     await desk.press("Control+m", "Enter");
     await expectNotes(desk, visitor, ["#rude"]);
 
@@ -78,16 +72,16 @@ describe("notes at the desk", () => {
     await visitor.waitForThread(["Hello", "#4411 has shipped"]);
   });
 
-  it("holds back a reply with blanks before its #", async (test) => {
-    const { desk, visitor, type } = await startChat(test, "blanks");
+  test("holds back a reply with blanks before its #", async () => {
+    const { desk, visitor, type } = await startChat("blanks");
     await type(" #rude\n");
     assert.equal(await desk.field.inputValue(), " #rude");
     await desk.press("Control+m", "Enter");
     await expectNotes(desk, visitor, ["#rude"]);
   });
 
-  it("keeps a note with a stray Tab", async (test) => {
-    const { desk, visitor, type } = await startChat(test, "tab");
+  test("keeps a note with a stray Tab", async () => {
+    const { desk, visitor, type } = await startChat("tab");
     await desk.chooseMode("Note");
     await type("Looks like fraud");
     await desk.press("Tab", "Space");
@@ -97,8 +91,8 @@ describe("notes at the desk", () => {
     await expectNotes(desk, visitor, ["Looks like fraud"]);
   });
 
-  it("switches by Ctrl M on any layout, but not by a key that types", async (test) => {
-    const { desk } = await startChat(test, "layouts");
+  test("switches by Ctrl M on any layout, but not by a key that types", async () => {
+    const { desk } = await startChat("layouts");
     const pressM = (fields) => desk.field.dispatchEvent("keydown", { code: "KeyM", ...fields });
     const readMode = () => desk.field.getAttribute("aria-label");
     await pressM({ key: "ь", ctrlKey: true });
@@ -120,8 +114,8 @@ describe("notes at the desk", () => {
     assert.equal(await readMode(), "Message");
   });
 
-  it("does not offer a way out of notes under the name Note", async (test) => {
-    const { desk } = await startChat(test, "palette");
+  test("does not offer a way out of notes under the name Note", async () => {
+    const { desk } = await startChat("palette");
     await desk.chooseMode("Note");
     await desk.press("Control+k");
     const options = await desk.dialog.getByRole("option").allTextContents();
@@ -130,8 +124,8 @@ describe("notes at the desk", () => {
     await desk.page.getByRole("textbox", { name: "Message" }).waitFor();
   });
 
-  it("keeps inserted text, files and a failed note internal", async (test) => {
-    const { desk, visitor, type } = await startChat(test, "inserted", {
+  test("keeps inserted text, files and a failed note internal", async () => {
+    const { desk, visitor, type } = await startChat("inserted", {
       expectedErrors: /status of 403/,
     });
     const lists = [];
@@ -157,8 +151,8 @@ describe("notes at the desk", () => {
     assert.deepEqual(new Set(lists), new Set([true]));
   });
 
-  it("stays in note mode if the visitor returns before the first key", async (test) => {
-    const { desk, visitor } = await startChat(test, "return", { queue: { wrap_up: "10m" } });
+  test("stays in note mode if the visitor returns before the first key", async () => {
+    const { desk, visitor } = await startChat("return", { queue: { wrap_up: "10m" } });
     await desk.click("End chat");
     await desk.submit();
     await desk.page.getByRole("textbox", { name: "Note" }).waitFor();
@@ -169,16 +163,16 @@ describe("notes at the desk", () => {
     await expectNotes(desk, visitor, ["A difficult customer"]);
   });
 
-  it("stays in note mode through a reload", async (test) => {
-    const { desk, visitor } = await startChat(test, "reload");
+  test("stays in note mode through a reload", async () => {
+    const { desk, visitor } = await startChat("reload");
     await desk.chooseMode("Note");
     await desk.page.reload();
     await desk.say("After the reload");
     await expectNotes(desk, visitor, ["After the reload"]);
   });
 
-  it("stays in note mode while a pending chat is out of sight", async (test) => {
-    const { desk, visitor } = await startChat(test, "pending");
+  test("stays in note mode while a pending chat is out of sight", async () => {
+    const { desk, visitor } = await startChat("pending");
     const open = () => desk.click(/Hello Waiting for customer/);
     await desk.click("Wait for customer");
     await open();
@@ -190,12 +184,12 @@ describe("notes at the desk", () => {
     await expectNotes(desk, visitor, ["Check the warehouse"]);
   });
 
-  it("stays in note mode if a supervisor presses Join again", async (test) => {
+  test("stays in note mode if a supervisor presses Join again", async () => {
     const [agent] = await office.hire("joined", ["Bruno"]);
     const bruno = await ScriptedAgent.signOn(office.cluster, agent);
     const visitor = await addChat("Join me");
     await bruno.accept();
-    const desk = await office.signIn(test, "sara", { role: "supervisor" });
+    const desk = await office.signIn("sara", { role: "supervisor" });
     await desk.openChat("Join me");
 
     // The supervisor aims at "Note" while the join is in flight, and clicks after it.
@@ -216,37 +210,13 @@ describe("notes at the desk", () => {
     await expectNotes(desk, visitor, ["Offer a refund"]);
   });
 
-  it("works with a node that states no permissions", async (test) => {
-    const [agent] = await office.hire("old-node", ["Bruno"], { queue: { wrap_up: "10m" } });
-    const prepare = (page) => page.addInitScript(hidePermissions);
-    const desk = await office.startWork(test, agent, { prepare });
-    const visitor = await addChat("An old node");
-    await desk.accept("An old node");
-    await desk.say("Hi");
-    visitor.said.push("Hi");
-
-    const supervisor = await office.signIn(test, "sam", { role: "supervisor", prepare });
-    await supervisor.openAddress(`inbox?chat=${visitor.chatId}`);
-    await supervisor.waitForThread(visitor.said);
-    assert.equal(await supervisor.field.isEditable(), false);
-    await supervisor.click("Whisper");
-    await supervisor.say("Be brief");
-    await desk.waitForText("Be brief");
-
-    await desk.click("End chat");
-    await desk.submit();
-    await desk.waitForText("Note down the result");
-    await desk.say("Solved");
-    await expectNotes(desk, visitor, ["Be brief", "Solved"]);
-  });
-
-  it("keeps the note of a team lead who gets the chat in mid-sentence", async (test) => {
+  test("keeps the note of a team lead who gets the chat in mid-sentence", async () => {
     const queue = { auto_accept: true };
     const [agent, lead] = await office.hire("lead", ["Bruno", "Lea"], { queue });
     await ScriptedAgent.signOn(office.cluster, agent);
     const visitor = await addChat("Your manager, please");
     await eventually(async () => assert.equal((await visitor.read()).agentId, agent));
-    const desk = await office.signIn(test, lead, { role: "supervisor" });
+    const desk = await office.signIn(lead, { role: "supervisor" });
     await desk.click("Start work", desk.page.locator(".now-page"));
     await desk.waitForPresence("AVAILABLE");
     await desk.openChat("Your manager, please");

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
 import { NETWORK_ERRORS, inspect } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
+import { expect, onTestEnd, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 /** Pastes or drops a picture into the field. `texts` are further formats, by media type. */
@@ -39,22 +39,22 @@ function locateWords(locator, words) {
   }, words);
 }
 
-describe("text at the desk", () => {
+test.describe("text at the desk", () => {
   const office = new Office({
     flags: () => ["--attachments=attachments", "--messages-per-second=100"],
   });
 
-  async function startChat(test, queueId, { queue, chat, ...options } = {}) {
+  async function startChat(queueId, { queue, chat, ...options } = {}) {
     const [agent] = await office.hire(queueId, ["Bruno"], { queue });
-    const desk = await office.startWork(test, agent, options);
+    const desk = await office.startWork(agent, options);
     const visitor = await office.addChat("Hello", chat);
     await desk.accept("Hello");
     return { desk, visitor };
   }
 
-  it("shows where links lead, and keeps directions apart", async (test) => {
+  test("shows where links lead, and keeps directions apart", async () => {
     const chat = { contactDetails: { name: "Ana\u2069\u202e Lima" } };
-    const { desk, visitor } = await startChat(test, "links", { chat });
+    const { desk, visitor } = await startChat("links", { chat });
     const log = desk.page.getByRole("log");
     const disguised = "https://evil.example/#/elpmaxe.pohs//:sptth";
     await visitor.say(`\u202e${disguised}`);
@@ -82,7 +82,7 @@ describe("text at the desk", () => {
     const [order, number, hebrew, mark] = await locateWords(log, ["Order", "77", "איפה", "?"]);
     assert.ok(order < number && mark < hebrew, "each line has its own direction");
     assert.doesNotMatch(await desk.page.locator("body").textContent(), /[\u202a-\u202e]/);
-    await inspect(desk.page, "desk-links");
+    await inspect(desk.page, "desk-links", "#thread");
 
     await desk.say(`שלום ${"ההזמנה בדרך ".repeat(10)}`);
     await desk.waitForText("שלום", desk.rows);
@@ -91,11 +91,11 @@ describe("text at the desk", () => {
     assert.ok(row.x < start && start < row.x + row.width, "the row shows the reply's start");
   });
 
-  it("folds long messages, and stays quick", async (test) => {
-    const { desk, visitor } = await startChat(test, "flood");
+  test("folds long messages, and stays quick", async () => {
+    const { desk, visitor } = await startChat("flood");
     const log = desk.page.getByRole("log");
     for (let count = 0; count < 60; count++) await visitor.say("http://a ".repeat(1800));
-    await eventually(async () => assert.equal(await log.locator(".unfold").count(), 60));
+    await expect(log.locator(".unfold")).toHaveCount(60);
     await log.locator("a").first().waitFor();
     // Time depends on the machine, but the number of elements is its cause.
     assert.ok((await log.locator("*").count()) < 3000);
@@ -109,8 +109,8 @@ describe("text at the desk", () => {
     await desk.waitForText("The end", last);
   });
 
-  it("sends long text whole or not at all, and respects input methods", async (test) => {
-    const { desk, visitor } = await startChat(test, "writing");
+  test("sends long text whole or not at all, and respects input methods", async () => {
+    const { desk, visitor } = await startChat("writing");
     await desk.field.fill("確認");
     await desk.field.dispatchEvent("keydown", { key: "Enter", keyCode: 229 });
     await desk.field.dispatchEvent("keydown", { key: "Enter", isComposing: true });
@@ -124,13 +124,13 @@ describe("text at the desk", () => {
     await desk.say(tooLong);
     await desk.waitForText("Characters to remove: 39.");
     assert.equal(await desk.field.inputValue(), tooLong);
-    await inspect(desk.page, "desk-too-long");
+    await inspect(desk.page, "desk-too-long", "main.chat");
     await desk.say("Bye");
     await visitor.waitForThread(["Hello", long, "Bye"]);
   });
 
-  it("attaches screenshots but not cells, and explains refusals", async (test) => {
-    const { desk } = await startChat(test, "files", { expectedErrors: NETWORK_ERRORS });
+  test("attaches screenshots but not cells, and explains refusals", async () => {
+    const { desk } = await startChat("files", { expectedErrors: NETWORK_ERRORS });
     const attached = desk.page.locator(".draft-file");
     const cells = { "text/plain": "Ana\t40", "text/html": "<table><td>Ana<td>40</table>" };
     assert.ok(await offerPicture(desk, "paste", "image.png", cells), "the browser pastes the text");
@@ -143,10 +143,10 @@ describe("text at the desk", () => {
     await desk.waitForText(/film\.mov is larger than [\d.]+ MB/);
     await desk.attach("setup.exe");
     await desk.waitForText(/The type of setup\.exe is not allowed\. Allowed: .*\.pdf/);
-    await inspect(desk.page, "desk-file-rejected");
+    await inspect(desk.page, "desk-file-rejected", "main.chat");
 
     const { network } = office.cluster;
-    test.after(() => network.restore());
+    onTestEnd(() => network.restore());
     await desk.click("Remove dropped.png");
     network.freeze();
     await desk.click("Send");
@@ -160,11 +160,11 @@ describe("text at the desk", () => {
     );
     const picture = log.locator("img");
     await eventually(async () => assert.equal(await picture.evaluate((i) => i.naturalWidth), 240));
-    await inspect(desk.page, "desk-picture");
+    await inspect(desk.page, "desk-picture", "#thread");
   });
 
-  it("saves an unfinished note when the wrap-up ends", async (test) => {
-    const { desk, visitor } = await startChat(test, "notes", { queue: { wrap_up: "3s" } });
+  test("saves an unfinished note when the wrap-up ends", async () => {
+    const { desk, visitor } = await startChat("notes", { queue: { wrap_up: "3s" } });
     async function listNotes(chat) {
       const { entries = [] } = await chat.call("ConversationService/ListNotes", { staff: {} });
       return entries.map(({ text }) => text);
@@ -177,7 +177,7 @@ describe("text at the desk", () => {
     await desk.say("40 euros");
     await desk.waitForThread(["Hello", "Promised a refund of", "40 euros"]);
     assert.deepEqual(await listNotes(visitor), ["Promised a refund of", "40 euros"]);
-    await inspect(desk.page, "desk-note-saved");
+    await inspect(desk.page, "desk-note-saved", "main.chat");
 
     await office.hire("notes", ["Bruno"], { queue: { wrap_up: "10m" } });
     const second = await office.addChat("Hello again");
@@ -189,8 +189,8 @@ describe("text at the desk", () => {
     await eventually(async () => assert.deepEqual(await listNotes(second), ["Nothing to do"]));
   });
 
-  it("notifies of messages while it is in the background", async (test) => {
-    const { desk, visitor } = await startChat(test, "hidden");
+  test("notifies of messages while it is in the background", async () => {
+    const { desk, visitor } = await startChat("hidden");
     const listNotifications = await desk.recordNotifications("granted");
     await visitor.say("Are you there?");
     await eventually(async () => assert.deepEqual(await listNotifications(), ["New message"]));

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { describe, it } from "node:test";
 import { ScriptedAgent } from "./harness/agent.js";
-import { inspect, recordDownloads } from "./harness/browser.js";
+import { inspect, recordDownloads, savePictures } from "./harness/browser.js";
 import { Office, planShift } from "./harness/office.js";
+import { test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 async function download(page, start) {
@@ -12,7 +12,7 @@ async function download(page, start) {
   return readFileSync(await file.path(), "utf8");
 }
 
-describe("the desk", () => {
+test.describe("the desk", () => {
   const office = new Office({
     flags: (origin) => [
       "--attachments=attachments",
@@ -24,19 +24,19 @@ describe("the desk", () => {
     ],
   });
 
-  it("talks with a visitor in the widget, within its size budget", async (test) => {
+  test("talks with a visitor in the widget, within its size budget", async () => {
     const [bruno] = await office.hire("support", ["Bruno Costa"], { queue: { wrap_up: "10m" } });
     let checkBudget;
     const prepare = (page) => (checkBudget = recordDownloads(page));
-    const desk = await office.signIn(test, bruno, { prepare });
+    const desk = await office.signIn(bruno, { prepare });
     const { page } = desk;
     await desk.waitForText("Hello, Bruno Costa");
     await inspect(page, "desk-start");
     await desk.startWork();
     await inspect(page, "desk-empty");
-    await checkBudget(test, { kilobytes: 190, requests: 70 });
+    await checkBudget({ kilobytes: 190, requests: 70 });
 
-    const visitor = await office.visit(test);
+    const visitor = await office.visit();
     const [question, answer, note] = ["Is <b>this</b> on?", "It is.", "A regular customer"];
     await visitor.say(question);
     await desk.accept(question);
@@ -85,7 +85,7 @@ describe("the desk", () => {
     await desk.waitForText("Sent the receipt", page.locator("[role=log] .internal"));
   });
 
-  it("shows an idle agent their queues, recent chats and colleagues", async (test) => {
+  test("shows an idle agent their queues, recent chats and colleagues", async () => {
     const [stranger] = await office.hire("elsewhere", ["Zoe Adler"]);
     const zoe = await ScriptedAgent.signOn(office.cluster, stranger);
     const foreign = await office.addChat("A chat of Zoe");
@@ -101,7 +101,7 @@ describe("the desk", () => {
     const { colleagues } = await office.cluster.call("PageService/GetDesk", { agentId: bruno });
     assert.equal(colleagues[0].agentId, teammate);
 
-    const desk = await office.startWork(test, bruno);
+    const desk = await office.startWork(bruno);
     const { page } = desk;
     const findCard = (name) => page.getByRole("region", { name });
     const nicknames = [];
@@ -115,6 +115,7 @@ describe("the desk", () => {
       nicknames.push(await page.locator(".chat-head h1").textContent());
       await desk.click("End chat");
       await desk.submit();
+      await desk.click("Close");
       await desk.waitForText(topic, findCard("Recent chats"));
     }
     assert.notEqual(nicknames[0], nicknames[1]);
@@ -148,7 +149,7 @@ describe("the desk", () => {
     await page.getByRole("heading", { name: "My reviews" }).waitFor();
   });
 
-  it("loads older messages", async (test) => {
+  test("loads older messages", async () => {
     const [bruno] = await office.hire("long", ["Bruno Costa"]);
     const visitor = await office.addChat("Hello");
     const texts = Array.from({ length: 220 }, (_, index) => `Line ${index}`);
@@ -159,7 +160,7 @@ describe("the desk", () => {
         messages: texts.slice(sent, sent + 20).map((text) => ({ text })),
       });
     }
-    const desk = await office.startWork(test, bruno);
+    const desk = await office.startWork(bruno);
     await desk.offer.locator(".primary").click();
     // One of the newest 50 entries says that the agent has joined.
     await desk.waitForThread(texts.slice(-49));
@@ -167,10 +168,10 @@ describe("the desk", () => {
     await desk.waitForThread(texts.slice(-99));
   });
 
-  it("orders the chats, and shows the visitor and the reasons", async (test) => {
+  test("orders the chats, and shows the visitor and the reasons", async () => {
     const settings = { queue: { name: "Billing", sticky: "1h" }, ...planShift("day", -5.5, 2.5) };
     const [bruno] = await office.hire("billing", ["Bruno Costa"], settings);
-    const desk = await office.startWork(test, bruno);
+    const desk = await office.startWork(bruno);
     const { page } = desk;
     const known = {
       visitorId: "4711",
@@ -223,7 +224,7 @@ describe("the desk", () => {
 
     await desk.click(/^Show the earlier chat/);
     await desk.waitForText("How do I change my card?", page.locator("#thread .earlier"));
-    await inspect(page, "desk-earlier-chat");
+    await savePictures(page, "desk-earlier-chat");
     await desk.field.fill("A draft for Ana");
     await desk.press("Alt+ArrowUp");
     await desk.waitForThread(["Guten Tag", "Wo finde ich die Rechnung?"]);
@@ -250,7 +251,7 @@ describe("the desk", () => {
     await inspect(page, "desk-phone");
     await desk.click("Ana Lima");
     await desk.waitForText("ana@shop.example", desk.dialog);
-    await inspect(page, "desk-phone-customer");
+    await inspect(page, "desk-phone-customer", "dialog");
     await desk.click("Close", desk.dialog);
     await desk.click(/^Chats/);
     await inspect(page, "desk-phone-list");
@@ -262,14 +263,14 @@ describe("the desk", () => {
     assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 320);
   });
 
-  it("works by keyboard alone", async (test) => {
+  test("works by keyboard alone", async () => {
     const queue = {
       wrap_up: "10m",
       reoffer_after: "1h",
       decline_reasons: ["Too busy", "Wrong topic"],
     };
     const [agent] = await office.hire("keys", ["Kim"], { queue });
-    const desk = await office.signIn(test, agent);
+    const desk = await office.signIn(agent);
     const { page } = desk;
     const type = (text) => page.keyboard.type(text);
     // The page's stopwatch moves only on demand, so the age of an offer is exact.
@@ -287,7 +288,7 @@ describe("the desk", () => {
     await desk.press("d");
     await desk.dialog.waitFor();
     await desk.press("ArrowDown");
-    await inspect(page, "desk-decline");
+    await inspect(page, "desk-decline", "dialog");
     await desk.press("Enter");
     await desk.offer.waitFor({ state: "detached" });
     const { events } = await declined.call("SupervisorService/ExplainChat");
@@ -317,12 +318,15 @@ describe("the desk", () => {
     await desk.waitForText("Wrap-up");
     await desk.dialog.waitFor({ state: "detached" });
     await desk.press("?");
-    await inspect(page, "desk-keys");
+    await inspect(page, "desk-keys", "dialog");
     await desk.press("Space", "Escape", "?");
     assert.equal(await desk.dialog.count(), 0, "single keys are off");
     await desk.press("Control+k");
     await inspect(page, "desk-palette");
     await type("done\n");
+    await desk.waitForText("This chat has closed or moved on");
+    await desk.press("Control+k");
+    await type("close\n");
     await desk.waitForText("You get no new chats");
     await inspect(page, "desk-break");
     await desk.press("Control+k");
@@ -330,18 +334,18 @@ describe("the desk", () => {
     await desk.waitForText("Hello, Kim");
   });
 
-  it("asks a colleague, and hands a chat over and back", async (test) => {
+  test("asks a colleague, and hands a chat over and back", async () => {
     const agents = await office.hire("returns", ["Ines", "Mei"]);
-    const ines = await office.startWork(test, agents[0]);
+    const ines = await office.startWork(agents[0]);
     const visitor = await office.addChat("It broke");
     await ines.accept("It broke");
-    const mei = await office.startWork(test, agents[1]);
+    const mei = await office.startWork(agents[1]);
 
     await ines.click("More");
     await ines.pick("Ask a colleague");
     await ines.pick("Mei");
     await ines.dialog.getByRole("textbox").fill("Under warranty?");
-    await inspect(ines.page, "desk-ask");
+    await inspect(ines.page, "desk-ask", "dialog");
     await ines.submit();
     await mei.waitForText("Under warranty?", mei.offer);
     await mei.accept("It broke");
@@ -349,7 +353,7 @@ describe("the desk", () => {
     await ines.waitForThread(["It broke", "Two years"]);
     await inspect(mei.page, "desk-adviser");
     await mei.click("Leave");
-    await mei.waitForText("No chat is open");
+    await mei.waitForText("This chat has closed or moved on");
 
     await ines.press("Escape", "c");
     await ines.pick("Mei");
@@ -358,7 +362,7 @@ describe("the desk", () => {
     await mei.accept("It broke");
     await mei.say("Mei here");
     await mei.click("Leave");
-    await mei.waitForText("No chat is open");
+    await mei.waitForText("This chat has closed or moved on");
 
     await ines.press("Escape", "h");
     await ines.pick("Mei");
@@ -388,10 +392,10 @@ describe("the desk", () => {
     await visitor.waitForThread(["It broke", "Mei here", "Mei will help", "Replaced", "Bye"]);
   });
 
-  it("rings for an offer, and explains that it ran out", async (test) => {
+  test("rings for an offer, and explains that it ran out", async () => {
     const queue = { offer_timeout: "5s", max_missed_offers: 1, reoffer_after: "1h" };
     const [agent] = await office.hire("missed", ["Otto"], { queue });
-    const desk = await office.signIn(test, agent);
+    const desk = await office.signIn(agent);
     const listNotifications = await desk.recordNotifications("default");
     await desk.startWork();
     await office.addChat("Anybody?");
@@ -404,10 +408,10 @@ describe("the desk", () => {
     await desk.waitForPresence("AVAILABLE");
   });
 
-  it("offers overtime off shift, and reminds of a break", async (test) => {
+  test("offers overtime off shift, and reminds of a break", async () => {
     const settings = { workspace: { break_after: "1s" }, ...planShift("late", 5, 9) };
     const [agent] = await office.hire("night", ["Noor"], settings);
-    const desk = await office.startWork(test, agent);
+    const desk = await office.startWork(agent);
     await office.addChat("Still there?");
     await desk.waitForText("You are off shift");
     await inspect(desk.page, "desk-off-shift");
@@ -423,9 +427,9 @@ describe("the desk", () => {
     ["de-DE", "ltr", "Annehmen", "Wo bleibt meine Bestellung?"],
     ["ja-JP", "ltr", "対応する", "注文した商品が届きません"],
   ]) {
-    it(`speaks ${locale}`, async (test) => {
+    test(`speaks ${locale}`, async () => {
       const [agent] = await office.hire(locale.toLowerCase(), ["Sam"], planShift("mid", -2, 6));
-      const desk = await office.startWork(test, agent, { locale });
+      const desk = await office.startWork(agent, { locale });
       await office.addChat(question, { time_zone: "Africa/Cairo" });
       await desk.accept(question);
       await desk.say("It ships today!");
@@ -433,7 +437,7 @@ describe("the desk", () => {
       await desk.waitForText(accept, desk.offer);
       await desk.waitForThread([question, "It ships today!"]);
       assert.equal(await desk.page.locator("html").getAttribute("dir"), direction);
-      await inspect(desk.page, `desk-${locale}`);
+      await (direction === "rtl" ? inspect : savePictures)(desk.page, `desk-${locale}`);
     });
   }
 });

@@ -1,19 +1,19 @@
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { describe, it } from "node:test";
 import { ALL_COOKIES, NO_COOKIES, inspect, openPage, useProfile } from "./harness/browser.js";
 import { findNoonZone } from "./harness/clock.js";
 import { Shop, Visitor } from "./harness/shop.js";
+import { expect, test } from "./harness/test.js";
 import { SIGNING_WIDGET as widget, signVisitor } from "./harness/tokens.js";
 import { eventually } from "./harness/wait.js";
 
-describe("the widget on a website", () => {
+test.describe("the widget on a website", () => {
   const shop = new Shop();
 
-  it("stores nothing before the first message", async (test) => {
+  test("stores nothing before the first message", async () => {
     await shop.openQueue();
-    const page = await openPage(test, shop.browser);
+    const page = await openPage(shop.browser);
     await page.goto(shop.website.publish());
     assert.equal(page.frames().length, 1);
     await inspect(page, "widget-button");
@@ -48,9 +48,9 @@ describe("the widget on a website", () => {
   });
 
   for (const kind of ["normal", "private"]) {
-    it(`follows to another subdomain with chat, panel and draft in a ${kind} window`, async (test) => {
+    test(`follows to another subdomain with chat, panel and draft in a ${kind} window`, async () => {
       const browser = kind === "normal" ? useProfile(shop.cluster, ALL_COOKIES) : shop.browser;
-      const { visitor } = await shop.startChat(test, { browser, site: { host: "www.shop.test" } });
+      const { visitor } = await shop.startChat({ browser, site: { host: "www.shop.test" } });
       const { page } = visitor;
       await visitor.field.fill("Half a sen");
       await page.goto(shop.website.publish({ host: "pay.shop.test" }));
@@ -66,17 +66,17 @@ describe("the widget on a website", () => {
     });
   }
 
-  it("keeps a draft from before the first message", async (test) => {
+  test("keeps a draft from before the first message", async () => {
     await shop.openQueue();
-    const { page, field } = await shop.visit(test);
+    const { page, field } = await shop.visit();
     await field.fill("Half a sen");
     await page.waitForFunction(() => document.cookie);
     await page.goto(shop.website.publish());
     assert.equal(await (await Visitor.findWidget(page)).field.inputValue(), "Half a sen");
   });
 
-  it("counts unread messages on the button and in the tab's title", async (test) => {
-    const { visitor, agent } = await shop.startChat(test);
+  test("counts unread messages on the button and in the tab's title", async () => {
+    const { visitor, agent } = await shop.startChat();
     const { page, launcher } = visitor;
     await visitor.click("Minimise");
     await launcher.waitFor();
@@ -90,7 +90,7 @@ describe("the widget on a website", () => {
     assert.equal(await page.title(), "Shop");
   });
 
-  it("counts a message that arrives while a busy website minimises the panel", async (test) => {
+  test("counts a message that arrives while a busy website minimises the panel", async () => {
     // This listener precedes the loader's, which therefore never confirms the click.
     const prepare = (page) =>
       page.addInitScript(() =>
@@ -98,16 +98,16 @@ describe("the widget on a website", () => {
           if (event.data.type === "close") event.stopImmediatePropagation();
         }),
       );
-    const { visitor, agent } = await shop.startChat(test, { prepare });
+    const { visitor, agent } = await shop.startChat({ prepare });
 
     await visitor.click("Minimise");
     await agent.say("Still there?");
     await visitor.waitForThread(["Hello", "Still there?"]);
-    await visitor.page.waitForFunction(() => document.title === "(1) Shop");
+    await expect(visitor.page).toHaveTitle("(1) Shop");
   });
 
-  it("shows a badge for an answer in a chat that closed while the visitor was away", async (test) => {
-    const { visitor, agent } = await shop.startChat(test, { timezoneId: findNoonZone() });
+  test("shows a badge for an answer in a chat that closed while the visitor was away", async () => {
+    const { visitor, agent } = await shop.startChat({ timezoneId: findNoonZone() });
     const context = visitor.page.context();
     await visitor.page.close();
     await agent.say("It is refunded");
@@ -121,12 +121,12 @@ describe("the widget on a website", () => {
     await returned.waitForThread(["Hello", "It is refunded"]);
     await returned.waitForText("Today");
     assert.ok((await marked).ok());
-    await page.waitForFunction(() => document.title === "Shop");
+    await expect(page).toHaveTitle("Shop");
   });
 
-  it("keeps one chat for the life of the page if all cookies are blocked", async (test) => {
+  test("keeps one chat for the life of the page if all cookies are blocked", async () => {
     const [agent] = await shop.openQueue();
-    const visitor = await shop.visit(test, { browser: useProfile(shop.cluster, NO_COOKIES) });
+    const visitor = await shop.visit({ browser: useProfile(shop.cluster, NO_COOKIES) });
     for (const text of ["One", "Two", "Three"]) await visitor.say(text);
     await visitor.waitForText("Please keep this page open");
     await agent.accept();
@@ -141,10 +141,10 @@ describe("the widget on a website", () => {
     assert.deepEqual(await visitor.page.context().cookies(), []);
   });
 
-  it("leaves a page unharmed that React hydrates as a whole", async (test) => {
+  test("leaves a page unharmed that React hydrates as a whole", async () => {
     await shop.openQueue();
     const { origin } = shop.cluster;
-    const page = await openPage(test, shop.browser);
+    const page = await openPage(shop.browser);
     const body = `<main>Shop</main><script async="" src="${origin}/widget.js?widget=shop"></script>`;
     await page.goto(
       shop.website.serve(
@@ -153,7 +153,10 @@ describe("the widget on a website", () => {
     );
     await page.locator("meridian-chat button").waitFor();
     for (const name of ["react", "react-dom"]) {
-      const file = new URL(`node_modules/${name}/umd/${name}.production.min.js`, import.meta.url);
+      const file = new URL(
+        `../../node_modules/${name}/umd/${name}.production.min.js`,
+        import.meta.url,
+      );
       await page.evaluate(readFileSync(file, "utf8"));
     }
 
@@ -173,17 +176,17 @@ describe("the widget on a website", () => {
     await (await Visitor.openWidget(page)).waitForText("How can we help?");
   });
 
-  it("reads its options from the script's address", async (test) => {
+  test("reads its options from the script's address", async () => {
     await shop.openQueue();
     const site = { data: { widget: "" }, query: "?widget=shop&language=sv" };
-    const visitor = await shop.visit(test, { site });
+    const visitor = await shop.visit({ site });
     await visitor.waitForText("Hur kan vi hjälpa till?");
     assert.match(await visitor.launcher.textContent(), /Chatta/);
   });
 
-  it("says in the console why it shows no button", async (test) => {
+  test("says in the console why it shows no button", async () => {
     await shop.openQueue();
-    const page = await openPage(test, shop.browser, { expectedErrors: /^Meridian chat: / });
+    const page = await openPage(shop.browser, { expectedErrors: /^Meridian chat: / });
     for (const [site, reason] of [
       [{ data: { widget: "" } }, /needs data-widget/],
       [{ data: { widget: "shpo" } }, /shpo/],
@@ -198,9 +201,9 @@ describe("the widget on a website", () => {
     }
   });
 
-  it("starts one chat from two tabs", async (test) => {
+  test("starts one chat from two tabs", async () => {
     await shop.openQueue();
-    const first = await shop.visit(test);
+    const first = await shop.visit();
     const tab = await first.page.context().newPage();
     await tab.goto(first.page.url());
     const both = [first, await Visitor.openWidget(tab)];
@@ -209,14 +212,14 @@ describe("the widget on a website", () => {
     assert.equal((await shop.listChats()).length, 1);
   });
 
-  it("survives hostile styles and a swapped body", async (test) => {
+  test("survives hostile styles and a swapped body", async () => {
     const head = `<style>
       * { font-size: 3px !important; transform: scale(0.5) !important; }
       html { transform: none !important; }
       html > *, iframe, button { visibility: hidden !important; }
       iframe, button, dialog, :not(:defined) { display: none !important; }
     </style>`;
-    const { visitor } = await shop.startChat(test, { site: { head } });
+    const { visitor } = await shop.startChat({ site: { head } });
     await visitor.page.evaluate(() => (document.body = document.createElement("body")));
     await visitor.page.addStyleTag({ content: "html > * { display: none !important }" });
     await visitor.say("Still here");
@@ -224,8 +227,8 @@ describe("the widget on a website", () => {
     assert.equal((await visitor.page.locator("iframe").boundingBox()).width, 380);
   });
 
-  it("returns with its draft if the site replaces the body", async (test) => {
-    const { visitor } = await shop.startChat(test);
+  test("returns with its draft if the site replaces the body", async () => {
+    const { visitor } = await shop.startChat();
     await visitor.field.fill("Half a sen");
     await visitor.page.evaluate(() => (document.body = document.createElement("body")));
     const returned = await Visitor.findWidget(visitor.page);
@@ -233,32 +236,32 @@ describe("the widget on a website", () => {
     assert.equal(await returned.field.inputValue(), "Half a sen");
   });
 
-  it("works on an isolated page with a strict content security policy", async (test) => {
+  test("works on an isolated page with a strict content security policy", async () => {
     const { origin } = shop.cluster;
     const headers = {
       "content-security-policy": `default-src 'none'; script-src ${origin}; frame-src ${origin}; require-trusted-types-for 'script'`,
       "cross-origin-embedder-policy": "require-corp",
       "cross-origin-opener-policy": "same-origin",
     };
-    const { visitor } = await shop.startChat(test, { site: { headers } });
+    const { visitor } = await shop.startChat({ site: { headers } });
     assert.ok(await visitor.page.evaluate(() => crossOriginIsolated));
   });
 
-  it("keeps its field on a phone's screen if the website is too wide", async (test) => {
+  test("keeps its field on a phone's screen if the website is too wide", async () => {
     await shop.openQueue();
     const head = `<meta name="viewport" content="width=device-width, initial-scale=1">
       <style>main { width: 900px }</style>`;
     const viewport = { width: 390, height: 720 };
-    const page = await shop.browse(test, { site: { head }, viewport, isMobile: true });
+    const page = await shop.browse({ site: { head }, viewport, isMobile: true });
     const visitor = await Visitor.openWidget(page, (button) => button.dispatchEvent("click"));
 
     const size = await visitor.frame.evaluate(() => ({ width: innerWidth, height: innerHeight }));
     assert.deepEqual(size, viewport);
   });
 
-  it("cannot be framed by another website", async (test) => {
+  test("cannot be framed by another website", async () => {
     await shop.openQueue({ widget: { origins: ["https://other.test"] } });
-    const page = await openPage(test, shop.browser, { expectedErrors: /frame-ancestors/ });
+    const page = await openPage(shop.browser, { expectedErrors: /frame-ancestors/ });
     const [request] = await Promise.all([
       page.waitForEvent("requestfailed"),
       page.goto(shop.website.serve(`<iframe src="${shop.cluster.origin}/embed/shop"></iframe>`)),
@@ -266,15 +269,15 @@ describe("the widget on a website", () => {
     assert.match(request.failure().errorText, /BLOCKED/);
   });
 
-  it("rejects a forged or expired identity", async (test) => {
+  test("rejects a forged or expired identity", async () => {
     await shop.openQueue({ widget });
     const otherKeys = generateKeyPairSync("ec", { namedCurve: "P-256" });
     for (const flaw of [{ key: otherKeys.privateKey }, { seconds: -3600 }]) {
       const site = { data: { visitor: signVisitor("ana", flaw) } };
-      const visitor = await shop.visit(test, { site, expectedErrors: /status of 401/ });
+      const visitor = await shop.visit({ site, expectedErrors: /status of 401/ });
       await visitor.waitForText("We cannot confirm who you are");
       await visitor.say("Hello");
-      await eventually(async () => assert.equal(await visitor.field.inputValue(), "Hello"));
+      await expect(visitor.field).toHaveValue("Hello");
       if (flaw.key) await inspect(visitor.frame, "widget-refused");
     }
     assert.deepEqual(await shop.listChats(), []);

@@ -1,10 +1,10 @@
 // Tests the pages on nodes that have addresses of their own, without a proxy.
 import assert from "node:assert/strict";
-import { after, afterEach, before, describe, it } from "node:test";
 import { NETWORK_ERRORS, openPage } from "./harness/browser.js";
 import { IdentityProvider } from "./harness/identity-provider.js";
 import { Office } from "./harness/office.js";
 import { Visitor } from "./harness/shop.js";
+import { onTestEnd, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const faulty = { expectedErrors: NETWORK_ERRORS };
@@ -36,27 +36,27 @@ const hosts = ["eu.chat.test", "us.chat.test", "ap.other.test"];
 const waitForCookies = (page, name, expected = hosts) =>
   eventually(async () => assert.deepEqual(await listHosts(page, name), [...expected].sort()));
 
-describe("pages that change their node", () => {
+test.describe("pages that change their node", () => {
   const office = new Office({ size: 3, nodeUrls: hosts, flags: () => ["--attachments=files"] });
   let eu, us, ap;
-  before(async () => {
+  test.beforeAll(async () => {
     [eu, us, ap] = office.cluster.nodes;
     us.network.delayMs = 60;
     ap.network.delayMs = 110;
   });
-  afterEach(() => [eu, us, ap].forEach(({ network }) => network.restore()));
+  test.afterEach(() => [eu, us, ap].forEach(({ network }) => network.restore()));
 
   /** Opens the website. Its `load` event waits for the tag of a silent node. */
-  async function browse(test, site) {
-    const page = await openPage(test, office.browser, faulty);
+  async function browse(site) {
+    const page = await openPage(office.browser, faulty);
     await page.goto(office.website.publish(site), { waitUntil: "domcontentloaded" });
     return page;
   }
 
-  async function startChat(test, queueId, options) {
+  async function startChat(queueId, options) {
     const [agentId] = await office.hire(queueId, ["Bruno"], options);
-    const desk = await office.startWork(test, agentId, resuming);
-    const visitor = await Visitor.openWidget(await browse(test, { origins: [eu.origin] }));
+    const desk = await office.startWork(agentId, resuming);
+    const visitor = await Visitor.openWidget(await browse({ origins: [eu.origin] }));
     await visitor.say("Hello");
     await desk.accept("Hello");
     await waitForCookies(desk.page, "__Host-desk");
@@ -64,10 +64,10 @@ describe("pages that change their node", () => {
     return { desk, visitor };
   }
 
-  it("gives a new visitor a chat while the first node is silent, and keeps it", async (test) => {
+  test("gives a new visitor a chat while the first node is silent, and keeps it", async () => {
     await office.hire("dark", ["Bruno"]);
     eu.network.freeze();
-    const page = await browse(test);
+    const page = await browse();
     const visitor = await Visitor.openWidget(page);
     await visitor.say("Hello");
     await visitor.waitForThread(["Hello"]);
@@ -89,9 +89,9 @@ describe("pages that change their node", () => {
     await waitForCookies(page, "__Host-chat-shop", []);
   });
 
-  it("opens the chat if the button's node fell silent before the click", async (test) => {
+  test("opens the chat if the button's node fell silent before the click", async () => {
     await office.hire("click", ["Bruno"]);
-    const page = await browse(test, { origins: [eu.origin] });
+    const page = await browse({ origins: [eu.origin] });
     await page.locator("meridian-chat button").waitFor();
     eu.network.freeze();
 
@@ -106,8 +106,8 @@ describe("pages that change their node", () => {
     assert.equal(await (await Visitor.findWidget(page)).field.inputValue(), "A draft");
   });
 
-  it("carries a chat with files, pictures and links past silent nodes", async (test) => {
-    const { desk, visitor } = await startChat(test, "silent", { agent: { picture: PICTURE } });
+  test("carries a chat with files, pictures and links past silent nodes", async () => {
+    const { desk, visitor } = await startChat("silent", { agent: { picture: PICTURE } });
     const findStream = recordStreams(visitor.page);
     eu.network.freeze();
     us.network.freeze();
@@ -135,10 +135,10 @@ describe("pages that change their node", () => {
     });
   });
 
-  it("lets no sibling subdomain use a session, and takes a ticket once", async (test) => {
+  test("lets no sibling subdomain use a session, and takes a ticket once", async () => {
     const [agentId] = await office.hire("sibling", ["Bruno"]);
     const expectedErrors = /CORS policy|net::ERR_|status of 40[13]/;
-    const desk = await office.signIn(test, agentId, { expectedErrors });
+    const desk = await office.signIn(agentId, { expectedErrors });
     const { page } = desk;
     await waitForCookies(page, "__Host-desk");
 
@@ -195,13 +195,13 @@ describe("pages that change their node", () => {
     assert.equal((await post(page, `${us.origin}/desk/redeem`, ticket)).status, 401);
   });
 
-  it("moves a wallboard to the nearest node, and on when that fails", async (test) => {
+  test("moves a wallboard to the nearest node, and on when that fails", async () => {
     const key = await office.cluster.createKey("wall", "wallboard");
-    const page = await openPage(test, office.browser, faulty);
+    const page = await openPage(office.browser, faulty);
     // The page compares the nodes only once. A busy machine must not make a far one look nearest.
     for (const { network } of [us, ap]) {
       network.delayMs += 150;
-      test.after(() => (network.delayMs -= 150));
+      onTestEnd(() => (network.delayMs -= 150));
     }
 
     const findStream = recordStreams(page);
@@ -213,9 +213,9 @@ describe("pages that change their node", () => {
     await page.locator("main.board:not(.stale)").waitFor();
   });
 
-  it("loses and repeats nothing if the node that leads and serves is killed", async (test) => {
+  test("loses and repeats nothing if the node that leads and serves is killed", async () => {
     await office.cluster.moveLeader(eu);
-    const { desk, visitor } = await startChat(test, "killed");
+    const { desk, visitor } = await startChat("killed");
     const texts = ["Hello", "0", "1", "2", "3", "4"];
     for (const text of texts.slice(1)) {
       await visitor.say(text);
@@ -229,11 +229,11 @@ describe("pages that change their node", () => {
     await (await Visitor.openWidget(visitor.page)).waitForThread([...texts, "All here"]);
   });
 
-  it("forgets the origin of a removed node", async (test) => {
+  test("forgets the origin of a removed node", async () => {
     if (office.cluster.nodes.includes(eu)) await office.cluster.kill(eu);
     await office.cluster.run("cluster", "members", "delete", `${eu.id}`, "--yes");
     // A page that loads before the list changes still probes the dead node.
-    const page = await openPage(test, office.browser, faulty);
+    const page = await openPage(office.browser, faulty);
 
     await eventually(async () => {
       await page.goto(`${us.origin}/wall`);
@@ -243,10 +243,10 @@ describe("pages that change their node", () => {
   });
 });
 
-describe("a desk that changes its node, with an identity provider", () => {
+test.describe("a desk that changes its node, with an identity provider", () => {
   const provider = new IdentityProvider({ "company-0@acme.example": ["agent"] });
-  before(() => provider.start());
-  after(() => provider.stop());
+  test.beforeAll(() => provider.start());
+  test.afterAll(() => provider.stop());
   let oidcFlags;
   const office = new Office({
     size: 3,
@@ -254,10 +254,10 @@ describe("a desk that changes its node, with an identity provider", () => {
     flags: (shared) => [...(oidcFlags ??= provider.register(shared)), "--oidc-domain=acme.example"],
   });
 
-  it("signs in by OIDC from any node, and out on all, even a dark one", async (test) => {
+  test("signs in by OIDC from any node, and out on all, even a dark one", async () => {
     const [eu, us] = office.cluster.nodes;
     await office.hire("company", ["Bruno"]);
-    const desk = await office.createDesk(test, {
+    const desk = await office.createDesk({
       expectedErrors: [NETWORK_ERRORS, /status of 401/],
     });
     const { page } = desk;

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { describe, it } from "node:test";
 import { NETWORK_ERRORS, inspect } from "./harness/browser.js";
 import { Shop } from "./harness/shop.js";
+import { test } from "./harness/test.js";
 
 /** Picks a file, given by its path or by its name and content. */
 async function choose(visitor, name, content) {
@@ -27,13 +27,13 @@ async function download({ page, frame }, text) {
   return readFileSync(await file.path(), "utf8");
 }
 
-describe("files in the widget", () => {
+test.describe("files in the widget", () => {
   const shop = new Shop({
     flags: () => ["--attachments=attachments", "--attachment-scanner=grep -av virus"],
   });
 
-  it("sends a file, and reports one that is blocked", async (test) => {
-    const { visitor } = await shop.startChat(test);
+  test("sends a file, and reports one that is blocked", async () => {
+    const { visitor } = await shop.startChat();
     await attach(visitor, "invoice.txt", "Two charges");
     await visitor.frame.getByRole("link", { name: "invoice.txt" }).waitFor();
     assert.equal(await download(visitor, "invoice.txt"), "Two charges");
@@ -43,9 +43,9 @@ describe("files in the widget", () => {
   });
 
   for (const isEnded of [false, true]) {
-    it(`keeps a file's place in the queue${isEnded ? " while the chat ends" : ""}`, async (test) => {
+    test(`keeps a file's place in the queue${isEnded ? " while the chat ends" : ""}`, async () => {
       const expectedErrors = /net::ERR_|status of 400/;
-      const { visitor, agent } = await shop.startChat(test, { expectedErrors });
+      const { visitor, agent } = await shop.startChat({ expectedErrors });
       shop.cluster.network.refuse();
       await visitor.say("Before");
       await attach(visitor, "receipt.txt", "Paid");
@@ -58,9 +58,9 @@ describe("files in the widget", () => {
     });
   }
 
-  it("starts a chat with a pasted screenshot, and shows its preview", async (test) => {
+  test("starts a chat with a pasted screenshot, and shows its preview", async () => {
     await shop.openQueue();
-    const visitor = await shop.visit(test, { permissions: ["clipboard-read", "clipboard-write"] });
+    const visitor = await shop.visit({ permissions: ["clipboard-read", "clipboard-write"] });
     const { page, frame } = visitor;
     await frame.getByRole("button", { name: "Attach a file" }).waitFor();
     const screenshot = [...(await page.screenshot())];
@@ -80,8 +80,8 @@ describe("files in the widget", () => {
     await inspect(frame, "widget-picture");
   });
 
-  it("takes a phone's photo, and names the reason and limit of a refusal", async (test) => {
-    const { visitor } = await shop.startChat(test);
+  test("takes a phone's photo, and names the reason and limit of a refusal", async () => {
+    const { visitor } = await shop.startChat();
     await attach(visitor, "photo.heif", "A photo");
     await visitor.frame.getByRole("link", { name: "photo.heif" }).waitFor();
     await choose(visitor, "setup.exe", "A program");
@@ -97,15 +97,15 @@ describe("files in the widget", () => {
     await inspect(visitor.frame, "widget-file-refused");
   });
 
-  it("sends a file with a very long name", async (test) => {
-    const { visitor } = await shop.startChat(test);
+  test("sends a file with a very long name", async () => {
+    const { visitor } = await shop.startChat();
     await attach(visitor, `${"請求書".repeat(60)}.txt`, "Two charges");
     await visitor.frame.getByRole("link", { name: /^請求書.*….*請求書\.txt$/ }).waitFor();
     await inspect(visitor.frame, "widget-long-file-name");
   });
 
-  it("offers to try again if uploads keep breaking, and sends what follows", async (test) => {
-    const { visitor } = await shop.startChat(test, { expectedErrors: NETWORK_ERRORS });
+  test("offers to try again if uploads keep breaking, and sends what follows", async () => {
+    const { visitor } = await shop.startChat({ expectedErrors: NETWORK_ERRORS });
     await visitor.page.route(/attachments/, (route) => route.abort());
     await attach(visitor, "one.txt", "1");
     await attach(visitor, "two.txt", "2");
@@ -118,8 +118,8 @@ describe("files in the widget", () => {
     await visitor.waitForThread(["Hello", "Did you get them?", "one.txt · 1 kB", "two.txt · 1 kB"]);
   });
 
-  it("saves the transcript", async (test) => {
-    const { visitor, agent } = await shop.startChat(test);
+  test("saves the transcript", async () => {
+    const { visitor, agent } = await shop.startChat();
     await agent.say("It is refunded");
     await visitor.click("Menu");
     assert.match(await download(visitor, "Save the transcript"), /Hello.*It is refunded/s);

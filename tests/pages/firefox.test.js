@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { describe, it } from "node:test";
 import puppeteer from "puppeteer-core";
 import { PICTURES, findProgram } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
+import { onTestEnd, test } from "./harness/test.js";
 import { TIMEOUT_MS, eventually } from "./harness/wait.js";
 
 /** Starts Firefox with an empty profile until the test ends. Every host name is the loopback. */
-async function launchFirefox(test) {
+async function launchFirefox() {
   const browser = await puppeteer.launch({
     browser: "firefox",
     executablePath: findProgram("firefox-esr", "firefox"),
@@ -22,17 +22,17 @@ async function launchFirefox(test) {
       "network.cookie.cookieBehavior": 5,
     },
   });
-  test.after(() => browser.close());
+  onTestEnd(() => browser.close());
   return browser;
 }
 
 /** Opens a window. An uncaught exception in it fails the test. */
-async function openWindow(test, browser, url, viewport) {
+async function openWindow(browser, url, viewport) {
   const context = await browser.createBrowserContext();
   const page = await context.newPage();
   const errors = [];
   page.on("pageerror", (error) => errors.push(error.message));
-  test.after(() => assert.deepEqual(errors, []));
+  onTestEnd(() => assert.deepEqual(errors, []));
   page.setDefaultTimeout(TIMEOUT_MS);
 
   await page.setViewport(viewport);
@@ -64,23 +64,25 @@ async function say(page, frame, text) {
 }
 
 function savePicture(page, name) {
+  if (!process.env.PAGES_PICTURES) return;
+
   mkdirSync(PICTURES, { recursive: true });
   return page.screenshot({ path: join(PICTURES, `${name}.png`) });
 }
 
-describe("Firefox", () => {
+test.describe("Firefox", () => {
   const office = new Office({ size: 2, nodeUrls: true });
 
-  it("carries a chat between widget and desk, across a silent node, a page load and a close", async (test) => {
+  test("carries a chat between widget and desk, across a silent node, a page load and a close", async () => {
     const [agentId] = await office.hire("firefox", ["Ana"]);
-    const browser = await launchFirefox(test);
+    const browser = await launchFirefox();
     const deskUrl = `${office.cluster.origin}/desk#key=${await office.createKey(agentId)}`;
-    const desk = await openWindow(test, browser, deskUrl, { width: 1280, height: 720 });
+    const desk = await openWindow(browser, deskUrl, { width: 1280, height: 720 });
     await desk.locator("body > main .primary").click();
     await desk.waitForSelector(".rail .PRESENCE_AVAILABLE");
 
     const address = office.website.publish({ origins: [office.cluster.origin] });
-    const shop = await openWindow(test, browser, address, { width: 640, height: 680 });
+    const shop = await openWindow(browser, address, { width: 640, height: 680 });
     await shop.locator("meridian-chat >>> button").click();
     let widget = await findWidget(shop);
     await say(shop, widget, "Where is my parcel?");

@@ -1,10 +1,10 @@
 // Follows docs/start/your-team.md: from an empty cluster and one link to an answered chat.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { describe, it } from "node:test";
 import { inspect, openPage } from "./harness/browser.js";
 import { Desk, LATE_CALLS } from "./harness/office.js";
 import { Visitor } from "./harness/shop.js";
+import { test } from "./harness/test.js";
 import { Trial } from "./harness/trial.js";
 import { eventually } from "./harness/wait.js";
 
@@ -12,20 +12,20 @@ const TUTORIAL = readFileSync(new URL("../../docs/start/your-team.md", import.me
 const [, PEOPLE] = TUTORIAL.match(/```text\n(.*?)```/s);
 const WELCOME = "Welcome to the Bike Shop!";
 
-describe("an empty cluster", () => {
+test.describe("an empty cluster", () => {
   const trial = new Trial("--empty");
 
   /** Puts the snippet on the trial's website, in a browser profile of its own. */
-  async function visit(test, snippet) {
-    const page = await openPage(test, trial.browser);
+  async function visit(snippet) {
+    const page = await openPage(trial.browser);
     await page.goto(trial.findAddress("website"));
     await page.getByLabel("Its snippet").fill(snippet);
     await page.getByRole("button", { name: "Put it on this page" }).click();
     return Visitor.openWidget(page);
   }
 
-  it("leads its operator to a first chat, without a terminal", async (test) => {
-    const page = await openPage(test, trial.browser, {
+  test("leads its operator to a first chat, without a terminal", async () => {
+    const page = await openPage(trial.browser, {
       viewport: { width: 1280, height: 800 },
       permissions: ["clipboard-read", "clipboard-write"],
       expectedErrors: LATE_CALLS,
@@ -106,7 +106,7 @@ describe("an empty cluster", () => {
       assert.match(await readClipboard(), /widget\.js/);
       return readClipboard();
     });
-    const visitor = await visit(test, snippet);
+    const visitor = await visit(snippet);
     await visitor.say("Do you repair e-bikes?");
     await desk.accept("Do you repair e-bikes?");
     await desk.say("We do.");
@@ -117,7 +117,7 @@ describe("an empty cluster", () => {
     await openSection("Widget");
     await greeting.fill("Spring sale!");
     await save();
-    const newcomer = await visit(test, snippet);
+    const newcomer = await visit(snippet);
     await newcomer.waitForText("Spring sale!");
 
     await openSection("History");

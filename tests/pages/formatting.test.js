@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import { describe, it } from "node:test";
 import { ScriptedAgent } from "./harness/agent.js";
 import { inspect } from "./harness/browser.js";
 import { EXAMPLES, HOSTILE } from "./harness/corpus.js";
 import { Office } from "./harness/office.js";
+import { test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const MARKDOWN = "TEXT_FORMAT_MARKDOWN";
@@ -67,20 +67,20 @@ async function expectHarmless(target, typed) {
   assert.deepEqual(faults, []);
 }
 
-describe("formatted messages", () => {
+test.describe("formatted messages", () => {
   const office = new Office({ flags: () => ["--messages-per-second=1000"] });
 
-  async function startChat(test, queueId, options) {
+  async function startChat(queueId, options) {
     const [agent] = await office.hire(queueId, ["Bruno"]);
-    const desk = await office.startWork(test, agent, options);
-    const visitor = await office.visit(test);
+    const desk = await office.startWork(agent, options);
+    const visitor = await office.visit();
     await visitor.say("Hello");
     await desk.accept("Hello");
     return { desk, visitor };
   }
 
-  it("carries an agent's formatting to the visitor, but not a visitor's", async (test) => {
-    const { desk, visitor } = await startChat(test, "main");
+  test("carries an agent's formatting to the visitor, but not a visitor's", async () => {
+    const { desk, visitor } = await startChat("main");
     await desk.say(
       "I **refunded** it.\n- Your bank shows `RF-4471`.\n- See [billing](https://shop.test/b).\n\n" +
         "3. Keep snake_case_names, 2*3*4 and C:\\Users\\_me\\*.",
@@ -103,11 +103,11 @@ describe("formatted messages", () => {
       assert.equal(await link.getAttribute("href"), "https://shop.test/b");
     }
     await inspect(visitor.frame, "widget-formatted");
-    await inspect(desk.page, "desk-formatted");
+    await inspect(desk.page, "desk-formatted", "#thread");
   });
 
-  it("writes the signs by buttons and keys", async (test) => {
-    const { desk, visitor } = await startChat(test, "buttons");
+  test("writes the signs by buttons and keys", async () => {
+    const { desk, visitor } = await startChat("buttons");
     const rows = [
       { text: "so sorry now", from: 3, to: 9, keys: ["Control+b"], right: "so **sorry** now" },
       { text: "so sorry", from: 5, to: 5, keys: ["Control+i"], right: "so _sorry_" },
@@ -132,21 +132,8 @@ describe("formatted messages", () => {
     assert.equal(await link.getAttribute("href"), "https://shop.test/it");
   });
 
-  it("sends plain text through a node that knows no formats", async (test) => {
-    const expectedErrors = /status of 400.*SendMessages$/;
-    const { desk, visitor } = await startChat(test, "old-node", { expectedErrors });
-    const message = "message: unrecognized field name 'format'";
-    await desk.page.route(/SendMessages$/, (route) =>
-      route.request().postData().includes('"format"')
-        ? route.fulfill({ status: 400, json: { code: "invalid_argument", message } })
-        : route.fallback(),
-    );
-    await desk.say("**Hi**");
-    await visitor.waitForThread(["Hello", "**Hi**"]);
-  });
-
   for (const author of ["agent", "bot", "visitor"]) {
-    it(`shows hostile texts from the ${author} whole and harmless`, async (test) => {
+    test(`shows hostile texts from the ${author} whole and harmless`, async () => {
       const [agentId] = await office.hire(`hostile-${author}`, ["Bruno"], {
         agent: { capacity: 20, ...(author === "bot" && { bot: true }) },
       });
@@ -162,10 +149,10 @@ describe("formatted messages", () => {
           if (!isOwn && origin !== office.website.origin) surprises.push(request.url());
         });
       }
-      const desk = await office.signIn(test, `sara-${author}`, { role: "supervisor", prepare });
+      const desk = await office.signIn(`sara-${author}`, { role: "supervisor", prepare });
 
       for (let first = 0; first < CORPUS.length; first += CHAT_SIZE) {
-        const visitor = await office.visit(test, { prepare });
+        const visitor = await office.visit({ prepare });
         await visitor.say(`Hello ${first}`);
         const { chatId } = await agent.accept();
         await desk.openAddress(`inbox?chat=${chatId}`);
@@ -187,7 +174,7 @@ describe("formatted messages", () => {
         await visitor.page.close();
       }
       assert.deepEqual(surprises, []);
-      test.diagnostic(`${CORPUS.length} texts`);
+      console.log(`${CORPUS.length} texts`);
     });
   }
 });

@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { describe, it } from "node:test";
 import { fileURLToPath } from "node:url";
 import { openPage } from "./harness/browser.js";
 import {
@@ -14,6 +13,7 @@ import {
   publishReact,
 } from "./harness/guide.js";
 import { Shop, Visitor } from "./harness/shop.js";
+import { test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 /** The files that print the snippet. A website's policy allows the stub by its hash. */
@@ -25,11 +25,11 @@ const SNIPPET_FILES = [
   "node/pages/manage/settings/widget/snippet.js",
 ];
 
-describe("the widget's guide", () => {
+test.describe("the widget's guide", () => {
   const shop = new Shop();
 
-  async function browse(test, body, options) {
-    const page = await openPage(test, shop.browser, { viewport: { width: 800, height: 680 } });
+  async function browse(body, options) {
+    const page = await openPage(shop.browser, { viewport: { width: 800, height: 680 } });
     await gotoBeforeLoader(page, publishExample(shop, body, options));
     return page;
   }
@@ -44,13 +44,13 @@ describe("the widget's guide", () => {
 
   /** Each check gets the blocks of its section. */
   const checks = {
-    async "Add it to a website"(test, _yaml, snippet) {
+    async "Add it to a website"(_yaml, snippet) {
       await applyWidget();
-      const page = await browse(test, "<script>meridianChat.open()</script>", { snippet });
+      const page = await browse("<script>meridianChat.open()</script>", { snippet });
       await (await Visitor.findWidget(page)).waitForText("Acme Support");
     },
 
-    async Branding(test, fields) {
+    async Branding(fields) {
       const headers = {
         "content-type": "image/svg+xml",
         "cross-origin-resource-policy": "cross-origin",
@@ -58,7 +58,7 @@ describe("the widget's guide", () => {
       const logo = '<svg xmlns="http://www.w3.org/2000/svg" width="9" height="9"/>';
       shop.website.serve(logo, headers, "/logo.svg");
       await applyWidget(fields);
-      const page = await browse(test, "");
+      const page = await browse("");
       await page.getByRole("button", { name: "Ask us" }).click();
 
       const visitor = await Visitor.findWidget(page);
@@ -68,9 +68,9 @@ describe("the widget's guide", () => {
       assert.equal(color, "rgb(122, 31, 92)");
     },
 
-    async "Use your own button"(test, html, css) {
+    async "Use your own button"(html, css) {
       await shop.openQueue();
-      const page = await browse(test, html, { head: `<style>${css}</style>` });
+      const page = await browse(html, { head: `<style>${css}</style>` });
       const launcher = page.locator("meridian-chat button");
       async function openAndMinimise() {
         await launcher.waitFor({ state: "attached" });
@@ -89,9 +89,9 @@ describe("the widget's guide", () => {
       await openAndMinimise();
     },
 
-    async "Open it from a dialog"(test, html) {
+    async "Open it from a dialog"(html) {
       await shop.openQueue();
-      const page = await browse(test, html);
+      const page = await browse(html);
       await page.getByText("Find your size").click();
       await page.getByText("Chat with us").click();
       const visitor = await Visitor.findWidget(page);
@@ -103,9 +103,9 @@ describe("the widget's guide", () => {
       await page.waitForSelector("#sizes:modal button:focus");
     },
 
-    async "Follow its events"(test, html) {
+    async "Follow its events"(html) {
       const [agent] = await shop.openQueue();
-      const page = await browse(test, html);
+      const page = await browse(html);
       const visitor = await Visitor.openWidget(page);
       for (const text of ["Hello", "Anybody?"]) await visitor.say(text);
       await visitor.waitForThread(["Hello", "Anybody?"]);
@@ -132,13 +132,13 @@ describe("the widget's guide", () => {
       await page.waitForSelector("#answers:empty", { state: "attached" });
     },
 
-    async "Known visitors"(test, server, signIn, signOut) {
+    async "Known visitors"(server, signIn, signOut) {
       const keys = generateKeyPairSync("ec", {
         namedCurve: "P-256",
         publicKeyEncoding: { type: "spki", format: "pem" },
         privateKeyEncoding: { type: "pkcs8", format: "pem" },
       });
-      const jose = new URL("node_modules/jose/dist/node/esm/index.js", import.meta.url);
+      const jose = new URL("../../node_modules/jose/dist/node/esm/index.js", import.meta.url);
       const code = server.replace('"jose"', `"${jose}"`);
       const { signVisitor } = await import(`data:text/javascript,${encodeURIComponent(code)}`);
       const user = { id: "42", name: "Ana Lima", email: "ana@shop.example" };
@@ -146,7 +146,7 @@ describe("the widget's guide", () => {
       const [agent] = await shop.openQueue({ widget: { public_keys: [keys.publicKey] } });
 
       // In the opposite order, these calls would leave an unknown visitor.
-      const page = await browse(test, signOut + html);
+      const page = await browse(signOut + html);
       await (await Visitor.openWidget(page)).say("Hello");
       assert.equal((await agent.accept()).contactDetails.name, user.name);
 
@@ -158,9 +158,9 @@ describe("the widget's guide", () => {
     },
 
     // frameworks/websites.js tries the real Turbo.
-    async "Use it with Turbo"(test, tag) {
+    async "Use it with Turbo"(tag) {
       const [agent] = await shop.openQueue();
-      const page = await browse(test, "", { snippet: tag.replace('"de"', '"en"') });
+      const page = await browse("", { snippet: tag.replace('"de"', '"en"') });
       const english = await Visitor.openWidget(page);
       await page.evaluate(
         (html) => {
@@ -178,15 +178,18 @@ describe("the widget's guide", () => {
       assert.equal(await page.locator("meridian-chat").count(), 1);
     },
 
-    async "Use it with React"(test, _hook) {
+    async "Use it with React"(_hook) {
       const [agent] = await shop.openQueue();
-      const head = publishReact(shop, fileURLToPath(new URL("node_modules", import.meta.url)));
+      const head = publishReact(
+        shop,
+        fileURLToPath(new URL("../../node_modules", import.meta.url)),
+      );
       const app = `<div id="root"></div><script type="module">
         import { useChat } from "chat";
         const App = () => "Unread: " + useChat("de");
         ReactDOM.createRoot(root).render(React.createElement(App));
       </script>`;
-      const page = await browse(test, app, { head });
+      const page = await browse(app, { head });
       await page.getByText("Unread: 0").waitFor();
       await (await Visitor.openWidget(page)).say("Hallo");
       assert.equal((await agent.accept()).languages[0], "de");
@@ -196,25 +199,25 @@ describe("the widget's guide", () => {
       await page.getByText("Unread: 1").waitFor();
     },
 
-    async "Allow it in a content security policy"(test, policy) {
+    async "Allow it in a content security policy"(policy) {
       await shop.openQueue();
       const own = shop.website.serve("meridianChat.open()", { "content-type": "text/javascript" });
       const strict = `default-src 'none'; require-trusted-types-for 'script'; ${policy}`;
       const sources = localize(shop, strict).replace("script-src", `script-src ${own}`);
       const headers = { "content-security-policy": sources };
-      const page = await browse(test, `<script src="${own}"></script>`, { headers });
+      const page = await browse(`<script src="${own}"></script>`, { headers });
       await (await Visitor.findWidget(page)).waitForText("How can we help?");
     },
   };
 
-  it("has a check for each example", () => {
+  test("has a check for each example", () => {
     assert.deepEqual(
       Object.fromEntries([...EXAMPLES].map(([heading, blocks]) => [heading, blocks.length])),
-      Object.fromEntries(Object.entries(checks).map(([name, check]) => [name, check.length - 1])),
+      Object.fromEntries(Object.entries(checks).map(([name, check]) => [name, check.length])),
     );
   });
 
-  it("has the stub that the programs and the other pages print", () => {
+  test("has the stub that the programs and the other pages print", () => {
     for (const path of SNIPPET_FILES) {
       const text = readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
       const stubs = text.replaceAll("&lt;", "<").match(/<script>window\.meridianChat.*<\/script>/g);
@@ -223,5 +226,5 @@ describe("the widget's guide", () => {
   });
 
   for (const [heading, check] of Object.entries(checks))
-    it(heading, (test) => check(test, ...EXAMPLES.get(heading)));
+    test(heading, () => check(...EXAMPLES.get(heading)));
 });

@@ -1,8 +1,8 @@
 // Opening hours at the desk: warnings of likely mistakes, and the choice among a calendar's days.
 import assert from "node:assert/strict";
-import { before, describe, it } from "node:test";
 import { inspect } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
+import { test } from "./harness/test.js";
 
 const FILE = {
   schedules: [
@@ -38,18 +38,18 @@ async function importCalendar(desk, text) {
   await (await chooser).setFiles(file);
 }
 
-describe("opening hours", () => {
+test.describe("opening hours", () => {
   const office = new Office();
-  before(() => office.cluster.apply(FILE));
+  test.beforeAll(() => office.cluster.apply(FILE));
 
   async function readSchedule() {
     const { configuration } = await office.cluster.call("AdminService/GetConfiguration");
     return configuration.schedules.find(({ id }) => id === "berlin");
   }
 
-  it("warns of a slip, and closes on the days that a person chooses", async (test) => {
+  test("warns of a slip, and closes on the days that a person chooses", async () => {
     const expectedErrors = /status of 400.*(ListCalendarDays|EditSettings)/;
-    const desk = await office.signIn(test, "olga", { role: "operator", expectedErrors });
+    const desk = await office.signIn("olga", { role: "operator", expectedErrors });
     const { page, dialog } = desk;
     const findDay = (name) => page.getByRole("checkbox", { name });
     await desk.openAddress("settings?section=hours&id=berlin");
@@ -97,7 +97,7 @@ describe("opening hours", () => {
     await dialog.getByRole("group", { name: "Shifts" }).getByLabel("Until").fill("06:00");
     await desk.click("Save");
     await desk.waitForText("Did you mean 09:00–18:00?", dialog);
-    await inspect(page, "people-hours");
+    await inspect(page, "people-hours", "dialog");
     assert.equal((await readSchedule()).week[0].to, "18:00");
 
     await desk.submit();

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
 import { Shop, Visitor } from "./harness/shop.js";
+import { test } from "./harness/test.js";
 import { SIGNING_WIDGET as widget, signVisitor } from "./harness/tokens.js";
 import { eventually } from "./harness/wait.js";
 
@@ -28,22 +28,22 @@ async function expectEmptyWidget(page) {
   return visitor;
 }
 
-describe("the visitor's identity", () => {
+test.describe("the visitor's identity", () => {
   const shop = new Shop();
 
   /** Returns a visitor with a message and a draft. */
-  async function writeAs(test, token, options) {
+  async function writeAs(token, options) {
     await shop.openQueue({ widget });
     const site = { data: token && { visitor: token } };
-    const visitor = await shop.visit(test, { site, ...options });
+    const visitor = await shop.visit({ site, ...options });
     await visitor.say("Private words");
     await visitor.waitForThread(["Private words"]);
     await visitor.field.fill("A private draft");
     return visitor;
   }
 
-  it("shows the next user of a single-page shop nothing after reset()", async (test) => {
-    const { page } = await writeAs(test, signVisitor("alice-1"));
+  test("shows the next user of a single-page shop nothing after reset()", async () => {
+    const { page } = await writeAs(signVisitor("alice-1"));
     await swapPage(page, { token: signVisitor("bob-1"), reset: true });
     const cookies = await page.context().cookies();
     assert.deepEqual(cookies, []);
@@ -57,16 +57,16 @@ describe("the visitor's identity", () => {
     assert.equal((await shop.listChats()).length, 2);
   });
 
-  it("empties the widget if the page has another token, even without reset()", async (test) => {
-    const { page, frame } = await writeAs(test, signVisitor("alice-2"));
+  test("empties the widget if the page has another token, even without reset()", async () => {
+    const { page, frame } = await writeAs(signVisitor("alice-2"));
     await page.evaluate((token) => meridianChat.identify(token), signVisitor("bob-2"));
     await eventually(() => assert.ok(frame.isDetached()));
     await expectEmptyWidget(page);
   });
 
-  it("does not sign in again from a tag that outlives the sign-out", async (test) => {
+  test("does not sign in again from a tag that outlives the sign-out", async () => {
     const token = signVisitor("alice-3");
-    const { page } = await writeAs(test, token);
+    const { page } = await writeAs(token);
     await page.evaluate(() => meridianChat.reset());
     await expectEmptyWidget(page);
 
@@ -79,8 +79,8 @@ describe("the visitor's identity", () => {
     "on the next page": (page, visitor) => page.goto(shop.website.publish({ data: { visitor } })),
     "by identify()": (page, token) => page.evaluate((token) => meridianChat.identify(token), token),
   })) {
-    it(`continues the chat after a sign-in ${way}`, async (test) => {
-      const { page } = await writeAs(test, undefined, { expectedErrors: /status of 40[13]/ });
+    test(`continues the chat after a sign-in ${way}`, async () => {
+      const { page } = await writeAs(undefined, { expectedErrors: /status of 40[13]/ });
       const token = signVisitor(way, { name: "Ana Lima" });
       await signIn(page, token);
       await eventually(async () =>
@@ -93,16 +93,16 @@ describe("the visitor's identity", () => {
       await visitor.waitForThread(["Private words", "A private draft"]);
       assert.equal((await shop.listChats()).length, 1);
 
-      const elsewhere = await shop.visit(test, { site: { data: { visitor: token } } });
+      const elsewhere = await shop.visit({ site: { data: { visitor: token } } });
       await elsewhere.waitForThread(["Private words", "A private draft"]);
     });
   }
 
-  it("asks the website for a new token when one is rejected", async (test) => {
+  test("asks the website for a new token when one is rejected", async () => {
     await shop.openQueue({ widget });
     const head = `<script>tokens = []; fetchToken = async () => tokens.pop() ?? "${signVisitor("cleo")}"</script>`;
     const site = { head, data: { "visitor-function": "fetchToken" } };
-    const visitor = await shop.visit(test, { site, expectedErrors: /status of 401/ });
+    const visitor = await shop.visit({ site, expectedErrors: /status of 401/ });
     await visitor.say("Hello");
     await visitor.waitForThread(["Hello"]);
 
@@ -119,11 +119,11 @@ describe("the visitor's identity", () => {
     await visitor.waitForThread(["Hello", "Still me"]);
   });
 
-  it("asks only a few times if the website's function returns another token each time", async (test) => {
+  test("asks only a few times if the website's function returns another token each time", async () => {
     await shop.openQueue({ widget });
     const tokens = Array.from({ length: 8 }, () => signVisitor("dan"));
     const head = `<script>tokens = ${JSON.stringify(tokens)}; fetchToken = () => tokens.pop()</script>`;
-    const visitor = await shop.visit(test, {
+    const visitor = await shop.visit({
       site: { head, data: { "visitor-function": "fetchToken" } },
     });
     await visitor.say("Hello");
@@ -131,8 +131,8 @@ describe("the visitor's identity", () => {
     assert.ok(await visitor.page.evaluate(() => tokens.length >= 4));
   });
 
-  it("completes a sign-out on the next page if the site leaves at once", async (test) => {
-    const { page } = await writeAs(test, undefined, { expectedErrors: /net::ERR_/ });
+  test("completes a sign-out on the next page if the site leaves at once", async () => {
+    const { page } = await writeAs(undefined, { expectedErrors: /net::ERR_/ });
     shop.cluster.network.refuse();
     await page.evaluate(() => void meridianChat.reset());
     await page.goto("about:blank");

@@ -1,9 +1,9 @@
 // The inbox's lists, addresses and search, and the offers and keys around them.
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
 import { ScriptedAgent } from "./harness/agent.js";
 import { inspect } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
+import { test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 /** Counts a page's tones. Playwright's own scripts activate a page, so only a click does here. */
@@ -39,12 +39,12 @@ async function stopTimers(page) {
   await page.clock.pauseAt(Date.now() + 2000);
 }
 
-describe("the inbox", () => {
+test.describe("the inbox", () => {
   const office = new Office({ flags: () => ["--messages-per-second=100"] });
   const addChat = (name, topic, fields) =>
     office.addChat(topic, { contactDetails: { name }, ...fields });
 
-  it("lets a colleague find a pending chat, note, take and answer it by keyboard", async (test) => {
+  test("lets a colleague find a pending chat, note, take and answer it by keyboard", async () => {
     const [owner, colleague] = await office.hire("rings", ["Carla", "Diogo"]);
     const carla = await ScriptedAgent.signOn(office.cluster, owner);
     const pat = await addChat("Pat Doe", "Order AB-7731 has not come");
@@ -52,7 +52,7 @@ describe("the inbox", () => {
     await carla.say("I will ask the warehouse.");
     await carla.act({ setPending: { chatId: pat.chatId } });
 
-    const desk = await office.signIn(test, colleague);
+    const desk = await office.signIn(colleague);
     const { page } = desk;
     await desk.waitForText("Hello, Diogo");
     await desk.press("Tab", "Enter");
@@ -79,7 +79,7 @@ describe("the inbox", () => {
     assert.equal((await pat.read()).agentId, colleague);
   });
 
-  it("keeps its lists live over one stream, and gives them addresses", async (test) => {
+  test("keeps its lists live over one stream, and gives them addresses", async () => {
     const [owner, reader] = await office.hire("lists", ["Yui Sato", "Bruno"], {
       queue: { name: "Lamps" },
       agent: { capacity: 2 },
@@ -92,7 +92,7 @@ describe("the inbox", () => {
     await yui.act({ setPresence: { presence: "PRESENCE_BREAK" } });
 
     const prepare = (page) => page.addInitScript(recordStreams);
-    const desk = await office.startWork(test, reader, { prepare });
+    const desk = await office.startWork(reader, { prepare });
     const { page } = desk;
     const waitForStreams = (lists) =>
       eventually(async () => {
@@ -138,8 +138,8 @@ describe("the inbox", () => {
     });
     await waitForStreams([]);
 
-    await test.test("brings a supervisor's chats back after a reload", async (test) => {
-      const sara = await office.signIn(test, "sara", { role: "supervisor" });
+    await test.step("brings a supervisor's chats back after a reload", async () => {
+      const sara = await office.signIn("sara", { role: "supervisor" });
       await sara.openAddress(`inbox?chat=${ben.chatId}`);
       await sara.click("Whisper");
       await sara.page.getByRole("tab", { name: "Mine 1" }).waitFor();
@@ -151,12 +151,12 @@ describe("the inbox", () => {
     });
   });
 
-  it("finds a chat by its id and by its nickname, in the reader's language", async (test) => {
+  test("finds a chat by its id and by its nickname, in the reader's language", async () => {
     await office.hire("nicknames", []);
     const { chatId } = await office.addChat("Anonymous");
     await office.addChat("Another");
     for (const locale of ["de-DE", "ar-EG"]) {
-      const desk = await office.signIn(test, "sara", { role: "supervisor", locale });
+      const desk = await office.signIn("sara", { role: "supervisor", locale });
       await desk.openAddress(`history?words=${chatId}`);
       await desk.waitForText("Anonymous", desk.rows);
       // A wait has an icon, which the time of arrival lacks.
@@ -170,7 +170,7 @@ describe("the inbox", () => {
     }
   });
 
-  it("marks an unverified text in offers and rows", async (test) => {
+  test("marks an unverified text in offers and rows", async () => {
     const [agent] = await office.hire("doubts", ["Bruno"]);
     // Playwright cannot rewrite a running stream. The email tests have a real forgery.
     const prepare = (page) =>
@@ -180,7 +180,7 @@ describe("the inbox", () => {
           value?.topic === "Pay me" ? { ...value, hasUnverifiedMessage: true } : value;
         JSON.parse = (text) => parse(text, doubt);
       });
-    const desk = await office.startWork(test, agent, { prepare });
+    const desk = await office.startWork(agent, { prepare });
     await addChat("Ana", "Hello");
     await desk.accept("Hello");
     await addChat("Eve", "Pay me");
@@ -194,10 +194,10 @@ describe("the inbox", () => {
     assert.equal(await desk.rows.filter({ hasText: "Unverified" }).count(), 1);
   });
 
-  it("says that it is muted, and rings until the agent answers", async (test) => {
+  test("says that it is muted, and rings until the agent answers", async () => {
     const [agent] = await office.hire("sounds", ["Bruno"]);
     const prepare = (page) => page.addInitScript(recordTones);
-    const desk = await office.startWork(test, agent, { prepare });
+    const desk = await office.startWork(agent, { prepare });
     const { page } = desk;
     const countTones = () => page.evaluate(() => window.tones);
     await page.reload();
@@ -225,7 +225,7 @@ describe("the inbox", () => {
     await desk.click("Turn sound on");
     assert.equal(await countTones(), tones + 1);
 
-    await test.test("offers a cure for each lack of notifications", async () => {
+    await test.step("offers a cure for each lack of notifications", async () => {
       const setPermission = (permission) =>
         page.evaluate((permission) => {
           const requestPermission = () => (Notification.permission = "granted");
@@ -249,9 +249,9 @@ describe("the inbox", () => {
     });
   });
 
-  it("accepts by a key while the agent types, and moves no words", async (test) => {
+  test("accepts by a key while the agent types, and moves no words", async () => {
     const [agent] = await office.hire("typing", ["Bruno"]);
-    const desk = await office.startWork(test, agent);
+    const desk = await office.startWork(agent);
     const { page } = desk;
     async function acceptByKey(name) {
       const chat = await addChat(name, `I am ${name}`);
@@ -282,9 +282,9 @@ describe("the inbox", () => {
     assert.equal(await desk.searchField.inputValue(), "4411");
   });
 
-  it("takes no word outside the field for commands", async (test) => {
+  test("takes no word outside the field for commands", async () => {
     const [agent] = await office.hire("words", ["Bruno"]);
-    const desk = await office.startWork(test, agent);
+    const desk = await office.startWork(agent);
     const { page } = desk;
     const next = await addChat("Ben", "I am next");
     await desk.accept("I am next");
@@ -313,14 +313,15 @@ describe("the inbox", () => {
     assert.equal((await ana.read()).phase, "CHAT_PHASE_ACTIVE");
     assert.equal((await offered.read()).phase, "CHAT_PHASE_OFFERED");
 
-    // A slow typist's first letter acts, but the next customer gets none of the rest.
+    // A slow typist's first letter acts, but the rest runs no commands and reaches nobody.
     await desk.press("Escape", "w");
     await page.clock.runFor(400);
-    await page.getByRole("heading", { name: "Ben" }).waitFor();
+    await desk.waitForText("Waiting for the customer");
     await page.keyboard.type("as a fraud\n");
     await desk.waitForText("those words went nowhere");
     await page.clock.resume();
-    await desk.field.press("Escape");
+    await desk.press("Alt+ArrowDown");
+    await desk.waitForThread(["I am next"]);
     await desk.say("Hello Ben");
     await next.waitForThread(["I am next", "Hello Ben"]);
   });

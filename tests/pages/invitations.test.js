@@ -1,9 +1,8 @@
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
-import { describe, it } from "node:test";
 import { inspect } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
 import { Visitor } from "./harness/shop.js";
+import { test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const DAY_S = 86_400;
@@ -24,10 +23,10 @@ class Shopper {
   /** The actions that the page has sent to the nodes. */
   actions = [];
 
-  static async arrive(office, test, { data, ...options } = {}) {
+  static async arrive(office, { data, ...options } = {}) {
     const policy = `default-src 'none'; script-src ${office.cluster.origin}; frame-src *`;
     const headers = { "content-security-policy": `${policy}; require-trusted-types-for 'script'` };
-    const { page } = await office.createDesk(test, options);
+    const { page } = await office.createDesk(options);
     const card = page.getByRole("complementary");
     const shopper = Object.assign(new Shopper(), { page, card });
 
@@ -82,7 +81,7 @@ class Shopper {
   }
 }
 
-describe("invitations to chat", () => {
+test.describe("invitations to chat", () => {
   const office = new Office();
   const full = { "cart-value": "150" };
 
@@ -93,37 +92,12 @@ describe("invitations to chat", () => {
     return office.hire("sales", ["Ana"], { workspace: { widgets: [widget] }, agent });
   }
 
-  it("matches addresses as the guide says", async () => {
-    const source = readFileSync(new URL("../../node/pages/invitation/rules.js", import.meta.url));
-    const { matchesPage } = await import(
-      `data:text/javascript;base64,${source.toString("base64")}`
-    );
-
-    for (const [pattern, address, expected] of [
-      ["/pricing", "/Pricing/?from=ad#top", true],
-      ["/pricing", "/#/pricing?plan=2", true],
-      ["/pricing", "/pricing/old", false],
-      ["/products/*", "/products/lamp", true],
-      ["/products/*", "/old/products/lamp", false],
-      ["/größe*", "/gr%C3%B6%C3%9Fen", true],
-      ["*step=3*", "/100%?step=3", true],
-      ["*/pay", "/paypal", false],
-      ["/a*a", "/a", false],
-      ["help.shop.example/*", "/", true],
-      ["help.shop.example/*", "//shop.example/help", false],
-      ["*shop*", "/", false],
-    ]) {
-      const url = new URL(address, "https://help.shop.example");
-      assert.equal(matchesPage([pattern], url), expected, `${pattern} ${address}`);
-    }
-  });
-
-  it("invites at the right moment, and reports the conversions", async (test) => {
+  test("invites at the right moment, and reports the conversions", async () => {
     const [ana] = await hire("0%");
-    const buyer = await Shopper.arrive(office, test);
+    const buyer = await Shopper.arrive(office);
     let desk;
 
-    await test.test("waits for the page, the cart, the time and a free person", async () => {
+    await test.step("waits for the page, the cart, the time and a free person", async () => {
       await buyer.go("/cart");
       await buyer.call("setCartValue", 99);
       await buyer.stayQuietly(10_000);
@@ -137,7 +111,7 @@ describe("invitations to chat", () => {
       assert.equal(await buyer.stayUntilCall(2000), "later");
       await buyer.waitForCookies({});
 
-      desk = await office.startWork(test, ana);
+      desk = await office.startWork(ana);
       await buyer.page.getByLabel("Search").focus();
       assert.equal(await buyer.stayUntilCall(11_000), "invited");
       await buyer.card.getByText(TEXT).waitFor();
@@ -145,7 +119,7 @@ describe("invitations to chat", () => {
       assert.equal(buyer.page.frames().length, 1);
     });
 
-    await test.test("leaves at the checkout, and does not return within a week", async () => {
+    await test.step("leaves at the checkout, and does not return within a week", async () => {
       await buyer.go("/cart#/checkout");
       await buyer.card.waitFor({ state: "detached" });
       await buyer.waitForCookies({ "meridian-invited-shop": 7, "meridian-draw-shop": 1 });
@@ -158,10 +132,10 @@ describe("invitations to chat", () => {
       await buyer.waitForCookies({ "meridian-invited-shop": 7 });
     });
 
-    await test.test("waits for consent, fits a phone, and remembers a no for longer", async () => {
+    await test.step("waits for consent, fits a phone, and remembers a no for longer", async () => {
       const viewport = { width: 320, height: 568 };
       const data = { ...full, invitations: "off" };
-      const phone = await Shopper.arrive(office, test, { data, viewport, hasTouch: true });
+      const phone = await Shopper.arrive(office, { data, viewport, hasTouch: true });
       await phone.go("/cart");
       await phone.stayQuietly(10_000);
       await phone.call("allowInvitations", true);
@@ -174,9 +148,9 @@ describe("invitations to chat", () => {
       await phone.waitForCookies({ "meridian-invited-shop": 30, "meridian-draw-shop": 1 });
     });
 
-    await test.test("shows nothing to the uninvited share", async () => {
+    await test.step("shows nothing to the uninvited share", async () => {
       await hire("100%");
-      const other = await Shopper.arrive(office, test, { data: full });
+      const other = await Shopper.arrive(office, { data: full });
       await other.go("/cart");
       assert.equal(await other.stayUntilCall(6000), "uninvited");
       await other.waitForCookies({ "meridian-invited-shop": 7, "meridian-draw-shop": 1 });
@@ -187,9 +161,9 @@ describe("invitations to chat", () => {
       await hire("0%");
     });
 
-    await test.test("opens the chat with its text, and leaves other pages then", async () => {
+    await test.step("opens the chat with its text, and leaves other pages then", async () => {
       const [talker, slow] = await Promise.all(
-        [1, 2].map(() => Shopper.arrive(office, test, { data: full })),
+        [1, 2].map(() => Shopper.arrive(office, { data: full })),
       );
       for (const shopper of [talker, slow]) {
         await shopper.go("/cart");
@@ -210,8 +184,8 @@ describe("invitations to chat", () => {
       await slow.card.waitFor({ state: "detached" });
     });
 
-    await test.test("compares both groups on the Reports page", async () => {
-      const { page } = await office.signIn(test, "mei", { role: "supervisor" });
+    await test.step("compares both groups on the Reports page", async () => {
+      const { page } = await office.signIn("mei", { role: "supervisor" });
       await page.getByRole("button", { name: "Reports" }).click();
       const report = page.getByRole("region", { name: "Invitations to chat" });
       await report.waitFor();

@@ -1,8 +1,8 @@
 // The desk's shell and its shared components.
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
 import { inspect } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
+import { test } from "./harness/test.js";
 
 /** Draws `Wait` for waits of these ages with a target of two minutes. It runs in the page. */
 async function drawWaits(ages) {
@@ -21,11 +21,11 @@ async function drawWaits(ages) {
   });
 }
 
-describe("the desk's kit", () => {
+test.describe("the desk's kit", () => {
   const office = new Office();
 
-  it("shows a wait with units, and its urgency by shape and in words", async (test) => {
-    const { page } = await office.createDesk(test);
+  test("shows a wait with units, and its urgency by shape and in words", async () => {
+    const { page } = await office.createDesk();
     await page.goto(`${office.cluster.origin}/desk`);
     const ages = [[-5], [89], [90], [120], [1085, true], [3900], [162_000]];
     assert.deepEqual(await page.evaluate(drawWaits, ages), [
@@ -42,7 +42,7 @@ describe("the desk's kit", () => {
     assert.deepEqual(await page.evaluate(drawWaits, [[65]]), ["icon-clock 1分 05秒"]);
   });
 
-  it("names keys as the reader's keyboard does", async (test) => {
+  test("names keys as the reader's keyboard does", async () => {
     for (const [platform, keys] of [
       ["Win32", "Strg K"],
       ["MacIntel", "⌘ K"],
@@ -52,7 +52,7 @@ describe("the desk's kit", () => {
           (value) => Object.defineProperty(navigator, "platform", { value }),
           platform,
         );
-      const { page } = await office.signIn(test, "sam", {
+      const { page } = await office.signIn("sam", {
         role: "supervisor",
         locale: "de",
         prepare,
@@ -62,9 +62,9 @@ describe("the desk's kit", () => {
     }
   });
 
-  it("keeps offers and the account's menu at hand on another page", async (test) => {
+  test("keeps offers and the account's menu at hand on another page", async () => {
     const [agentId] = await office.hire("orders", ["Ines Prado"]);
-    const desk = await office.startWork(test, agentId);
+    const desk = await office.startWork(agentId);
     const { page } = desk;
     await desk.goTo("My reviews");
     await desk.waitForText("No reviews yet");

@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { join } from "node:path";
-import { describe, it } from "node:test";
 import { PICTURES, listViolations, openPage } from "./harness/browser.js";
 import { findLayoutFaults } from "./harness/layout.js";
 import { Desk, LATE_CALLS } from "./harness/office.js";
 import { Visitor } from "./harness/shop.js";
+import { test } from "./harness/test.js";
 import { Trial } from "./harness/trial.js";
 import { eventually } from "./harness/wait.js";
 
@@ -54,13 +54,13 @@ class LayoutTour {
   faults = [];
   #requests = new Set();
 
-  constructor(test, browser, locale) {
-    Object.assign(this, { test, browser, locale });
+  constructor(browser, locale) {
+    Object.assign(this, { browser, locale });
   }
 
   async open(address) {
     const options = { locale: this.locale, viewport: SCREENS[1], expectedErrors: LATE_CALLS };
-    const page = await openPage(this.test, this.browser, options);
+    const page = await openPage(this.browser, options);
     page.on("request", (request) => STREAMS.test(request.url()) || this.#requests.add(request));
     page.on("requestfinished", (request) => this.#requests.delete(request));
     page.on("requestfailed", (request) => this.#requests.delete(request));
@@ -111,7 +111,7 @@ class LayoutTour {
   }
 }
 
-describe("the layout", () => {
+test.describe("the layout", () => {
   const trial = new Trial();
 
   /** Adds an agent who speaks one language, and returns the address of their desk. */
@@ -221,8 +221,8 @@ describe("the layout", () => {
     await tour.check(page, "transcript");
   }
 
-  it("reports overlapping and cut-off text, and allows what a reader can reach", async (test) => {
-    const page = await openPage(test, trial.browser, { viewport: SCREENS[0] });
+  test("reports overlapping and cut-off text, and allows what a reader can reach", async () => {
+    const page = await openPage(trial.browser, { viewport: SCREENS[0] });
     await page.setContent(`<!doctype html>
       <style>
         .narrow { display: block; width: 40px; overflow: hidden; white-space: nowrap }
@@ -256,8 +256,8 @@ describe("the layout", () => {
   });
 
   for (const [language, texts] of Object.entries(LANGUAGES)) {
-    it(`fits every main page on every screen in ${texts.locale}`, async (test) => {
-      const tour = new LayoutTour(test, trial.browser, texts.locale);
+    test(`fits every main page on every screen in ${texts.locale}`, async () => {
+      const tour = new LayoutTour(trial.browser, texts.locale);
       const entrance = await tour.open(`${trial.endpoint}/desk`);
       await entrance.locator("input[name=key]").waitFor();
       assert.equal(await entrance.locator("html").getAttribute("lang"), language);

@@ -4,25 +4,23 @@ import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { it } from "node:test";
 import { fileURLToPath } from "node:url";
-import { launchBrowser, listViolations, openPage } from "./harness/browser.js";
+import { listViolations, openPage } from "./harness/browser.js";
 import { BINARIES } from "./harness/cluster.js";
+import { onTestEnd, test } from "./harness/test.js";
 
 const REPORT = fileURLToPath(new URL("../../cli/testdata/load-0.1.0.json", import.meta.url));
 
-it("draws a saved load report on a phone, without a network", async (test) => {
+test("draws a saved load report on a phone, without a network", async ({ browser }) => {
   const directory = mkdtempSync(join(tmpdir(), "meridian-load-"));
-  test.after(() => rmSync(directory, { recursive: true }));
+  onTestEnd(() => rmSync(directory, { recursive: true }));
   const file = join(directory, "report.html");
   const words = ["load", "--add", REPORT, "--html", file];
   const { stderr } = spawnSync(join(BINARIES, "meridian"), words, { env: {}, encoding: "utf8" });
   assert.match(stderr, /thresholds failed/);
 
-  const browser = await launchBrowser();
   const viewport = { width: 390, height: 800 };
-  const page = await openPage(test, browser, { viewport, offline: true });
-  test.after(() => browser.close());
+  const page = await openPage(browser, { viewport, offline: true });
   await page.goto(`file://${file}`);
   await page.getByText("3 of 5 thresholds failed.").waitFor();
   await page.getByRole("row", { name: "start.p95 1.45 s" }).waitFor();

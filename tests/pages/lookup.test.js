@@ -1,14 +1,13 @@
 import assert from "node:assert/strict";
 import { createHmac } from "node:crypto";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { createServer } from "node:http";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import { after, describe, it } from "node:test";
 import { inspect } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
+import { onTestEnd, test, useDirectory } from "./harness/test.js";
 
 const KEY = Buffer.alloc(32, 7);
 
@@ -19,7 +18,7 @@ const FIELDS = [
 ];
 
 /** Starts a CRM that records each correctly signed lookup. It never answers at `/slow`. */
-async function startCrm(test, lookups) {
+async function startCrm(lookups) {
   const server = createServer(async (request, response) => {
     const body = await text(request);
     const { "webhook-id": id, "webhook-timestamp": time } = request.headers;
@@ -32,28 +31,27 @@ async function startCrm(test, lookups) {
     response.end(JSON.stringify({ fields: contact.id || contact.email ? FIELDS : [] }));
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
-  test.after(() => server.close().closeAllConnections());
+  onTestEnd(() => server.close().closeAllConnections());
   return `http://127.0.0.1:${server.address().port}`;
 }
 
-describe("customer lookups", () => {
-  const secrets = mkdtempSync(join(tmpdir(), "secrets-"));
-  writeFileSync(join(secrets, "key"), `whsec_${KEY.toString("base64")}`);
-  after(() => rmSync(secrets, { recursive: true }));
+test.describe("customer lookups", () => {
+  const secrets = useDirectory();
+  test.beforeAll(() => writeFileSync(join(secrets, "key"), `whsec_${KEY.toString("base64")}`));
   const office = new Office({
     flags: () => [`--secrets=${secrets}`, "--allow-private-destinations=127.0.0.1"],
   });
 
-  it("shows a CRM's data as text and safe links, only to the chat's readers", async (test) => {
+  test("shows a CRM's data as text and safe links, only to the chat's readers", async () => {
     const asked = [];
-    const origin = await startCrm(test, asked);
+    const origin = await startCrm(asked);
     const lookups = [
       { id: "crm", title: "Acme CRM", url: origin, signing_secrets: ["key"] },
       { id: "billing", title: "Billing", url: `${origin}/slow`, signing_secrets: ["key"] },
     ];
     const [outsider] = await office.hire("elsewhere", ["Ida Berg"]);
     const [agent] = await office.hire("lookups", ["Bruno Costa"], { workspace: { lookups } });
-    const desk = await office.startWork(test, agent, { expectedErrors: /status of 403/ });
+    const desk = await office.startWork(agent, { expectedErrors: /status of 403/ });
     const details = desk.page.getByRole("complementary");
     const warning = details.getByText("This identity is not verified");
 
@@ -66,7 +64,7 @@ describe("customer lookups", () => {
     const links = await details.getByRole("link").evaluateAll((all) => all.map((a) => a.href));
     assert.deepEqual(links, ["https://crm.example/orders/1042"]);
     assert.equal(asked[0].emailVerified, false);
-    await inspect(desk.page, "desk-lookup");
+    await inspect(desk.page, "desk-lookup", "aside");
 
     const count = asked.length;
     const request = {

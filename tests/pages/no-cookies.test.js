@@ -4,13 +4,13 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer, request } from "node:https";
 import { pipeline } from "node:stream";
-import { describe, it } from "node:test";
 import { ALL_COOKIES, NETWORK_ERRORS, useProfile } from "./harness/browser.js";
 import { Shop, Visitor } from "./harness/shop.js";
+import { onTestEnd, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 /** Removes the cookies from a node's responses until the test ends. */
-async function dropCookies(test, cluster, node) {
+async function dropCookies(cluster, node) {
   const [ca, cert, key] = ["ca.pem", `node-${node.id}.pem`, `node-${node.id}.key`].map((name) =>
     cluster.readCertificateFile(name),
   );
@@ -30,7 +30,7 @@ async function dropCookies(test, cluster, node) {
   const { network } = node;
   const { pickPort } = network;
   network.pickPort = () => proxy.address().port;
-  test.after(() => {
+  onTestEnd(() => {
     network.pickPort = pickPort;
     network.restore();
     proxy.close();
@@ -40,16 +40,16 @@ async function dropCookies(test, cluster, node) {
 
 const readToken = (frame) => frame.evaluate(() => localStorage.getItem("/embed/shop"));
 
-describe("the widget's token", () => {
+test.describe("the widget's token", () => {
   const shop = new Shop({ size: 2, nodeUrls: true, flags: () => ["--attachments=files"] });
 
-  it("keeps the chat without cookies: on other pages, tabs and nodes", async (test) => {
+  test("keeps the chat without cookies: on other pages, tabs and nodes", async () => {
     const { cluster, website } = shop;
     const [eu, us] = cluster.nodes;
-    for (const node of cluster.nodes) await dropCookies(test, cluster, node);
+    for (const node of cluster.nodes) await dropCookies(cluster, node);
     const site = { origins: [eu.origin] };
     const browser = useProfile(cluster, ALL_COOKIES);
-    const started = await shop.startChat(test, { browser, site, expectedErrors: NETWORK_ERRORS });
+    const started = await shop.startChat({ browser, site, expectedErrors: NETWORK_ERRORS });
     const { agent } = started;
     let { visitor } = started;
     const { page } = visitor;

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
 import { ScriptedAgent } from "./harness/agent.js";
 import { inspect } from "./harness/browser.js";
 import { findLayoutFaults } from "./harness/layout.js";
 import { Office } from "./harness/office.js";
+import { test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const AGENTS = 60;
@@ -15,10 +15,10 @@ const viewport = { width: 1366, height: 768 };
 
 const count = (length) => Array.from({ length }, (_, index) => index);
 
-describe("the page Now", () => {
+test.describe("the page Now", () => {
   const office = new Office();
 
-  it(`leads with the worst case in a rush on ${AGENTS} agents`, async (test) => {
+  test(`leads with the worst case in a rush on ${AGENTS} agents`, async () => {
     const { cluster } = office;
     // Overdue email has waited longer than any visitor, and would fill the first screen.
     await office.hire("mail", [], { queue: { backlog_target: "1s" } });
@@ -40,14 +40,14 @@ describe("the page Now", () => {
     const first = await office.addChat("ランプが点灯しません", { languages: ["ja"] });
     const others = await Promise.all(count(RUSH - 1).map((n) => office.addChat(`Order ${n}`)));
 
-    const desk = await office.signIn(test, "sara", { role: "supervisor", viewport });
+    const desk = await office.signIn("sara", { role: "supervisor", viewport });
     const { page } = desk;
     const rows = page.getByRole("region", { name: "Needs someone" }).getByRole("listitem");
     const worst = rows.filter({ hasText: "ランプが点灯しません" });
     const findFigure = (name) => page.locator(".now-figures > div").filter({ hasText: name });
     await desk.waitForText(`${RUSH + EMAILS} late`, findFigure("Waiting"));
 
-    await test.test("shows the longest-waiting visitor on the first screen", async (test) => {
+    await test.step("shows the longest-waiting visitor on the first screen", async () => {
       // A busy machine gets twice the time that it takes to start the desk, and more attempts.
       await eventually(async () => {
         const began = performance.now();
@@ -56,7 +56,7 @@ describe("the page Now", () => {
         const deskMs = Math.round(performance.now() - began);
         await worst.waitFor();
         const ms = Math.round(performance.now() - began);
-        test.diagnostic(`the visitor shows ${ms} ms after a reload, and the rail after ${deskMs}`);
+        console.log(`the visitor shows ${ms} ms after a reload, and the rail after ${deskMs}`);
         assert.ok(ms < Math.max(FIRST_SCREEN_MS, 2 * deskMs));
       });
 
@@ -72,13 +72,13 @@ describe("the page Now", () => {
       await inspect(page, "now-rush");
     });
 
-    await test.test("fits a phone", async () => {
+    await test.step("fits a phone", async () => {
       await page.setViewportSize({ width: 390, height: 844 });
       await eventually(async () => assert.deepEqual(await page.evaluate(findLayoutFaults), []));
       await page.setViewportSize(viewport);
     });
 
-    await test.test("counts each late wait once in the service level", async () => {
+    await test.step("counts each late wait once in the service level", async () => {
       await page.getByRole("combobox", { name: "Queue" }).selectOption("rush");
       // Five late visitors get an agent now. They stay misses, and must not count again.
       for (const chat of served.slice(0, 5)) {
@@ -100,7 +100,7 @@ describe("the page Now", () => {
       await desk.waitForText("Below the 80% goal", figure);
     });
 
-    await test.test("assigns by keyboard, with a speaker of the language first", async () => {
+    await test.step("assigns by keyboard, with a speaker of the language first", async () => {
       const each = ["fr", "ja"].map((language) => ({ languages: [{ language, level: "native" }] }));
       const helpers = await office.hire("sales", ["Amélie", "Yui"], { each });
       await Promise.all(helpers.map((id) => ScriptedAgent.signOn(cluster, id)));

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
 import { inspect } from "./harness/browser.js";
 import { Shop } from "./harness/shop.js";
+import { test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
-/** Deletes the functions that iOS 16.4 lacks. floor/check.js covers syntax and styles. */
+/** Deletes the functions that iOS 16.4 lacks. The linter covers syntax and styles. */
 function imitateFloor() {
   for (const [owner, ...names] of [
     [AbortSignal, "any"],
@@ -53,16 +53,16 @@ function imitateOldBrowser() {
   delete HTMLDialogElement.prototype.close;
 }
 
-describe("older browsers", () => {
+test.describe("older browsers", () => {
   // With a second address, the widget also loads its code for failover.
   const shop = new Shop({ nodeUrls: true, flags: (origin) => [`--public-url=${origin}`] });
 
-  it("chat, show links, grow the field and chime with the functions of iOS 16.4", async (test) => {
+  test("chat, show links, grow the field and chime with the functions of iOS 16.4", async () => {
     async function prepare(page) {
       await page.addInitScript(imitateFloor);
       await page.addInitScript(recordAudibleTones);
     }
-    const { visitor, agent } = await shop.startChat(test, { prepare });
+    const { visitor, agent } = await shop.startChat({ prepare });
 
     await agent.say("See https://example.com/parcel");
     await visitor.frame.getByRole("link", { name: "https://example.com/parcel" }).waitFor();
@@ -78,9 +78,9 @@ describe("older browsers", () => {
     await visitor.waitForThread(["Hello", "See https://example.com/parcel", "One\nTwo\nThree"]);
   });
 
-  it("leave a message in a form", async (test) => {
+  test("leave a message in a form", async () => {
     await shop.openQueue({ names: [], absent: [{ id: "ana", name: "Ana" }] });
-    const page = await shop.browse(test, {
+    const page = await shop.browse({
       site: { data: { language: "de" } },
       prepare: (page) => page.context().addInitScript(imitateOldBrowser),
       expectedErrors: /status of 400/,

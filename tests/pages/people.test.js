@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { before, describe, it } from "node:test";
 import { inspect } from "./harness/browser.js";
 import { MailServer } from "./harness/mail.js";
 import { Office } from "./harness/office.js";
+import { test } from "./harness/test.js";
 
 const TEAM = new URL("../../deploy/examples/team.yaml", import.meta.url);
 
@@ -48,14 +48,14 @@ const FILE = {
   ],
 };
 
-describe("the team editor", () => {
+test.describe("the team editor", () => {
   const office = new Office();
 
-  it("changes people, hours and replies, and a file does not undo that", async (test) => {
+  test("changes people, hours and replies, and a file does not undo that", async () => {
     const { cluster } = office;
     await cluster.apply(FILE);
     const read = async () => (await cluster.call("AdminService/GetConfiguration")).configuration;
-    const desk = await office.signIn(test, "sara", { role: "supervisor" });
+    const desk = await office.signIn("sara", { role: "supervisor" });
     const { page, dialog } = desk;
     const fill = (label, value) => dialog.getByLabel(label, { exact: true }).last().fill(value);
     const openTab = (name) => page.getByRole("link", { name }).click();
@@ -81,7 +81,7 @@ describe("the team editor", () => {
     await fill("Until", `${day}T18:00`);
     await desk.click("Save");
     await desk.waitForText(/Sales · Korean .*09:00.12:00/, dialog);
-    await inspect(page, "people-gap");
+    await inspect(page, "people-gap", "dialog");
     assert.equal((await read()).absences, undefined);
     await desk.submit();
     assert.equal(Date.parse((await read()).absences[0].startsAt), Date.parse(`${day}T00:00Z`));
@@ -99,7 +99,7 @@ describe("the team editor", () => {
     await openTab("Teams");
     await desk.click("Tokyo");
     await fill("Chats at once", "4");
-    await inspect(page, "people-team");
+    await inspect(page, "people-team", "dialog");
     await desk.submit();
     assert.ok((await read()).agents.every(({ capacity }) => capacity === 4));
 
@@ -132,9 +132,9 @@ describe("the team editor", () => {
     assert.deepEqual([agents[0].capacity, absences.length], [2, 1]);
   });
 
-  it("adds many people, skips the known ones, and renews their links", async (test) => {
+  test("adds many people, skips the known ones, and renews their links", async () => {
     await office.cluster.apply(FILE);
-    const desk = await office.signIn(test, "sara", { role: "supervisor" });
+    const desk = await office.signIn("sara", { role: "supervisor" });
     const { page, dialog } = desk;
     const pasted = dialog.getByLabel("Names and email addresses");
     const lines = ["Ren Ito", "Aiko, aiko@a.example", "佐藤 愛子", "A. Iko <AIKO@a.example>"];
@@ -146,10 +146,10 @@ describe("the team editor", () => {
     await desk.click("Save");
     await dialog.getByRole("alert").getByText("kim@a").waitFor();
     await pasted.fill(lines.join("\n"));
-    await inspect(page, "people-many");
+    await inspect(page, "people-many", "dialog");
     await desk.click("Save");
     await desk.waitForText("Done: 2 of 2", dialog);
-    await inspect(page, "people-links");
+    await inspect(page, "people-links", "dialog");
     await desk.press("Escape");
 
     const { configuration } = await office.cluster.call("AdminService/GetConfiguration");
@@ -169,10 +169,10 @@ describe("the team editor", () => {
   });
 });
 
-describe("the example team", () => {
+test.describe("the example team", () => {
   const mail = new MailServer();
   const office = new Office({ flags: (origin) => mail.listFlags(origin) });
-  before(() => office.cluster.apply(readFileSync(TEAM, "utf8")));
+  test.beforeAll(() => office.cluster.apply(readFileSync(TEAM, "utf8")));
 
   const expectedErrors = /status of (40[039]|412)/;
   const findRow = ({ page }, name) => page.getByRole("row", { name: new RegExp(`^${name} `) });
@@ -194,8 +194,8 @@ describe("the example team", () => {
     return link;
   }
 
-  it("gets access from an operator, and shows a supervisor only what works", async (test) => {
-    const operator = await office.signIn(test, "kim", { role: "operator", expectedErrors });
+  test("gets access from an operator, and shows a supervisor only what works", async () => {
+    const operator = await office.signIn("kim", { role: "operator", expectedErrors });
     await operator.click("People");
     await operator.click("Sign-in link", findRow(operator, "Ana"));
     const address = operator.dialog.getByLabel("Email");
@@ -203,7 +203,7 @@ describe("the example team", () => {
     await expectError(operator, address, "Enter a complete address");
     await address.fill("ana@acme.example");
     await findList(operator, "Role").selectOption("Supervisor");
-    await inspect(operator.page, "people-access");
+    await inspect(operator.page, "people-access", "dialog");
     await operator.click("Create link");
     await takeLink(operator);
     await mail.waitForEmail("ana@acme.example", /#link=/);
@@ -218,7 +218,7 @@ describe("the example team", () => {
     await name.fill("maria");
     await operator.click("Create link");
 
-    const maria = await office.createDesk(test, { expectedErrors });
+    const maria = await office.createDesk({ expectedErrors });
     await maria.page.goto(await takeLink(operator));
     await maria.click("Sign in as maria");
     await maria.click("People");
@@ -243,8 +243,8 @@ describe("the example team", () => {
     assert.equal(own.length, 3, JSON.stringify(own));
   });
 
-  it("shows names and lists, keeps what is a person's own, and places errors", async (test) => {
-    const desk = await office.signIn(test, "sara", { role: "supervisor", expectedErrors });
+  test("shows names and lists, keeps what is a person's own, and places errors", async () => {
+    const desk = await office.signIn("sara", { role: "supervisor", expectedErrors });
     const { page, dialog } = desk;
     await desk.click("Filter by presence");
     await desk.pick("Offline");
@@ -258,7 +258,7 @@ describe("the example team", () => {
     const language = findList(desk, "Language").last();
     await language.selectOption({ label: "English" });
     await expectError(desk, language, "listed twice");
-    await inspect(page, "people-error");
+    await inspect(page, "people-error", "dialog");
     await language.selectOption({ label: "Norwegian" });
 
     // The node knows every language on offer.
@@ -308,7 +308,7 @@ describe("the example team", () => {
     await dialog.locator(".entry").last().getByLabel("Fri").check();
     await desk.click("Save");
     await desk.waitForText("overlaps another", dialog.locator(".entry").last());
-    await inspect(page, "people-schedule");
+    await inspect(page, "people-schedule", "dialog");
     await desk.click("Remove this entry", dialog.locator(".entry").last());
     await desk.submit();
     await page.getByRole("row", { name: /^Late shift Mon–Fri .* Oslo \(Central/ }).waitFor();

@@ -1,18 +1,18 @@
 // Plans run at the lowest priority, so a busy machine starves them. These are no quick tests.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { describe, it } from "node:test";
 import { inspect, listViolations, openPage } from "./harness/browser.js";
 import { findLayoutFaults } from "./harness/layout.js";
 import { Desk } from "./harness/office.js";
+import { test } from "./harness/test.js";
 import { Trial } from "./harness/trial.js";
 import { TIMEOUT_MS } from "./harness/wait.js";
 
 const PLAN_WAIT = { timeout: 4 * TIMEOUT_MS };
 const WIDE = { width: 1366, height: 768 };
 
-async function openStaffing(test, trial) {
-  const desk = new Desk(await openPage(test, trial.browser, { viewport: WIDE }));
+async function openStaffing(trial) {
+  const desk = new Desk(await openPage(trial.browser, { viewport: WIDE }));
   await desk.page.goto(trial.findAddress("supervisor"));
   await desk.goTo("Staffing");
   return desk;
@@ -35,10 +35,10 @@ async function upload(desk, text) {
   await (await opened).setFiles(file);
 }
 
-describe("plans of the example week", () => {
+test.describe("plans of the example week", () => {
   const trial = new Trial();
 
-  it("predicts the week without one of its offices, and with twice the chats", () => {
+  test("predicts the week without one of its offices, and with twice the chats", () => {
     const plan = (...options) => trial.run(["plan", ...options]);
 
     const { stdout, stderr } = plan("--without", "region=dublin", "-o", "json");
@@ -51,8 +51,8 @@ describe("plans of the example week", () => {
     assert.ok(sale.answeredInTime.change < -4, JSON.stringify(sale));
   });
 
-  it("proposes shifts at the desk, replays a part of them, and saves it", async (test) => {
-    const desk = await openStaffing(test, trial);
+  test("proposes shifts at the desk, replays a part of them, and saves it", async () => {
+    const desk = await openStaffing(trial);
     const { page } = desk;
     const requests = [];
     page.on(
@@ -122,11 +122,11 @@ describe("plans of the example week", () => {
   });
 });
 
-describe("plans without a history", () => {
+test.describe("plans without a history", () => {
   const trial = new Trial("--no-example");
 
-  it("asks for a forecast, names its faulty line, and plans the example", async (test) => {
-    const desk = await openStaffing(test, trial);
+  test("asks for a forecast, names its faulty line, and plans the example", async () => {
+    const desk = await openStaffing(trial);
     const { page } = desk;
     await desk.click("Calculate");
     await page.getByText("Too few chats are recorded").waitFor(PLAN_WAIT);

@@ -4,11 +4,11 @@ import { randomInt } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { describe, it } from "node:test";
 import { NETWORK_ERRORS } from "./harness/browser.js";
 import { formatDefaultSite, startNginx, waitForProxy } from "./harness/nginx.js";
 import { Office } from "./harness/office.js";
 import { Shop } from "./harness/shop.js";
+import { onTestEnd, test } from "./harness/test.js";
 
 const EXAMPLES = new URL("../../deploy/examples/", import.meta.url);
 /** HAProxy's port. Those of nginx follow it. Other tests use higher ports. */
@@ -16,7 +16,7 @@ const PORT = randomInt(10_000, 11_990);
 const NGINX_PORTS = [PORT + 1, PORT + 2];
 
 /** Runs the example with the cluster's addresses and files. Responses name their node. */
-async function startHaproxy(test, cluster) {
+async function startHaproxy(cluster) {
   const folder = join(cluster.directory, "certs");
   const identity = ["node-1.pem", "node-1.key"].map((name) => cluster.readCertificateFile(name));
   writeFileSync(join(folder, "chat.pem"), identity.join(""));
@@ -31,7 +31,7 @@ async function startHaproxy(test, cluster) {
   writeFileSync(file, `${text}    http-response set-header node %[srv_id]\n`);
   const proxy = spawn("haproxy", ["-n", "100", "-f", file]);
   const exited = once(proxy, "exit");
-  test.after(() => {
+  onTestEnd(() => {
     proxy.kill();
     return exited;
   });
@@ -40,7 +40,7 @@ async function startHaproxy(test, cluster) {
 }
 
 /** Runs the example with the cluster's addresses and files. Responses name their node's address. */
-function startNginxExample(test, cluster) {
+function startNginxExample(cluster) {
   const folder = join(cluster.directory, "certs");
   let text = readFileSync(new URL("nginx.conf", EXAMPLES), "utf8")
     .replaceAll("/etc/nginx/chat.", `${folder}/node-1.`)
@@ -51,7 +51,7 @@ function startNginxExample(test, cluster) {
     text = text.replaceAll(`10.0.0.${id}:7001`, `127.0.0.1:${port}`);
   }
   assert.doesNotMatch(text, /10\.0\.0\./);
-  return startNginx(test, cluster, NGINX_PORTS[0], text);
+  return startNginx(cluster, NGINX_PORTS[0], text);
 }
 
 /** The longest time from a node's freeze until messages flow again. */
@@ -69,17 +69,17 @@ async function findNode(cluster, visitor) {
 /** Tests that a chat goes on after each fault of its node. A killed node does not return. */
 function testFaults(shop, startProxy) {
   /** Starts a chat whose agent uses another node than its visitor. */
-  async function startChat(test) {
+  async function startChat() {
     const { cluster } = shop;
-    await startProxy(test, cluster);
+    await startProxy(cluster);
     await shop.openQueue({ names: [] });
-    const probe = await shop.visit(test, { expectedErrors });
+    const probe = await shop.visit({ expectedErrors });
     const node = await findNode(cluster, probe);
     // The chat gets a new queue. An open widget would still ask for the old one.
     await probe.page.close();
 
     cluster.prefer(cluster.nodes.find((other) => other !== node));
-    return { node, ...(await shop.startChat(test, { expectedErrors })) };
+    return { node, ...(await shop.startChat({ expectedErrors })) };
   }
 
   async function talk(visitor, agent) {
@@ -90,11 +90,11 @@ function testFaults(shop, startProxy) {
     await visitor.waitForThread(["Hello", "Still there?", "Yes"]);
   }
 
-  it("leaves a frozen node within seconds", async (test) => {
-    const { node, visitor, agent } = await startChat(test);
+  test("leaves a frozen node within seconds", async () => {
+    const { node, visitor, agent } = await startChat();
     // The time of an election is not the proxy's.
     await shop.cluster.moveLeader(shop.cluster.nodes[0]);
-    test.after(async () => {
+    onTestEnd(async () => {
       node.child.kill("SIGCONT");
       await shop.cluster.run("wait", "cluster", "--for", "ready");
     });
@@ -104,13 +104,13 @@ function testFaults(shop, startProxy) {
     await talk(visitor, agent);
 
     const outageMs = Math.round(performance.now() - began);
-    test.diagnostic(`${outageMs} ms`);
+    console.log(`${outageMs} ms`);
     assert.ok(outageMs < FREEZE_MAX_MS, `${outageMs} ms`);
   });
 
-  it("leaves a drained node", async (test) => {
-    const { node, visitor, agent } = await startChat(test);
-    test.after(() => shop.cluster.run("cluster", "drain", `${node.id}`, "--undo"));
+  test("leaves a drained node", async () => {
+    const { node, visitor, agent } = await startChat();
+    onTestEnd(() => shop.cluster.run("cluster", "drain", `${node.id}`, "--undo"));
 
     const moved = visitor.page.waitForResponse(
       (response) => response.url().endsWith("/WatchConversation") && response.ok(),
@@ -120,8 +120,8 @@ function testFaults(shop, startProxy) {
     await talk(visitor, agent);
   });
 
-  it("leaves a killed node", async (test) => {
-    const { node, visitor, agent } = await startChat(test);
+  test("leaves a killed node", async () => {
+    const { node, visitor, agent } = await startChat();
 
     await shop.cluster.kill(node);
     await talk(visitor, agent);
@@ -129,20 +129,20 @@ function testFaults(shop, startProxy) {
 }
 
 // The nodes have no metrics port, as the package's is out of a proxy's reach.
-describe("the example for HAProxy", () => {
+test.describe("the example for HAProxy", () => {
   const flags = () => ["--trusted-proxies=127.0.0.1"];
   const shop = new Shop({ size: 3, flags });
 
   testFaults(shop, startHaproxy);
 });
 
-describe("the example for nginx", () => {
+test.describe("the example for nginx", () => {
   const flags = () => ["--trusted-proxies=127.0.0.1", "--attachments=files"];
   const shop = new Shop({ size: 3, flags });
 
-  it("takes a large file", async (test) => {
-    await startNginxExample(test, shop.cluster);
-    const { visitor, agent } = await shop.startChat(test, { expectedErrors });
+  test("takes a large file", async () => {
+    await startNginxExample(shop.cluster);
+    const { visitor, agent } = await shop.startChat({ expectedErrors });
     const status = await visitor.frame.evaluate(async (chatId) => {
       const url = `${location.pathname}/api/attachments?chat_id=${chatId}&name=a.mov`;
       return (await fetch(url, { method: "POST", body: new Uint8Array(20_000_000) })).status;
@@ -153,11 +153,11 @@ describe("the example for nginx", () => {
   testFaults(shop, startNginxExample);
 });
 
-describe("nginx with its defaults", () => {
+test.describe("nginx with its defaults", () => {
   const office = new Office();
 
   /** Lets a visitor and an agent talk. Returns the number of their polls. */
-  async function talk(test, queueId) {
+  async function talk(queueId) {
     const [agentId] = await office.hire(queueId, ["Bruno"]);
     const counts = { polls: 0, sessions: 0 };
     function countRequest(request) {
@@ -168,9 +168,9 @@ describe("nginx with its defaults", () => {
     const prepare = (page) => page.on("request", countRequest);
     // nginx stops before the pages close.
     const expectedErrors = /ERR_CONNECTION_(CLOSED|RESET)/;
-    const desk = await office.startWork(test, agentId, { prepare, expectedErrors });
+    const desk = await office.startWork(agentId, { prepare, expectedErrors });
     const sessions = counts.sessions;
-    const visitor = await office.visit(test, { expectedErrors });
+    const visitor = await office.visit({ expectedErrors });
     prepare(visitor.page);
 
     await visitor.say("Hello");
@@ -183,23 +183,23 @@ describe("nginx with its defaults", () => {
     return counts.polls;
   }
 
-  it("streams through one", async (test) => {
+  test("streams through one", async () => {
     const { cluster } = office;
     const [port] = NGINX_PORTS;
-    await startNginx(test, cluster, port, formatDefaultSite(cluster, port, cluster.nodes[0].port));
+    await startNginx(cluster, port, formatDefaultSite(cluster, port, cluster.nodes[0].port));
 
-    assert.equal(await talk(test, "one"), 0);
+    assert.equal(await talk("one"), 0);
   });
 
   // The inner one removes the header that keeps the outer one from buffering.
-  it("polls through two in a row", async (test) => {
+  test("polls through two in a row", async () => {
     const { cluster } = office;
     const [outer, inner] = NGINX_PORTS;
     const sites =
       formatDefaultSite(cluster, outer, inner) +
       formatDefaultSite(cluster, inner, cluster.nodes[0].port);
-    await startNginx(test, cluster, outer, sites);
+    await startNginx(cluster, outer, sites);
 
-    assert.ok((await talk(test, "two")) > 0);
+    assert.ok((await talk("two")) > 0);
   });
 });

@@ -1,20 +1,20 @@
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
 import { ScriptedAgent } from "./harness/agent.js";
 import { inspect, openPage } from "./harness/browser.js";
 import { MailServer } from "./harness/mail.js";
 import { Office } from "./harness/office.js";
+import { test } from "./harness/test.js";
 
-describe("surveys and reviews", () => {
+test.describe("surveys and reviews", () => {
   const mail = new MailServer();
   const office = new Office({ flags: (origin) => mail.listFlags(origin) });
 
-  it("carries low ratings to a supervisor, and a review to the agent", async (test) => {
+  test("carries low ratings to a supervisor, and a review to the agent", async () => {
     const [brunoId] = await office.hire("support", ["Bruno Costa"], { queue: { survey: "nps" } });
     const bruno = await ScriptedAgent.signOn(office.cluster, brunoId);
 
     // One visitor answers in the widget.
-    const visitor = await office.visit(test);
+    const visitor = await office.visit();
     await visitor.say("My parcel is late");
     await bruno.accept();
     await bruno.say("Not my problem");
@@ -36,7 +36,7 @@ describe("surveys and reviews", () => {
     await bruno.act({ endChat: { chatId: chat.chatId } });
     await chat.call("FileService/EmailTranscript", { requestId: "mail", address });
     const pattern = /https:\S+\/survey\?\S+/;
-    const page = await openPage(test, office.browser, { viewport: { width: 360, height: 640 } });
+    const page = await openPage(office.browser, { viewport: { width: 360, height: 640 } });
     await page.goto((await mail.waitForEmail(address, pattern)).text.match(pattern)[0]);
     await page.getByRole("radio", { name: "2" }).check();
     await inspect(page, "quality-link");
@@ -44,7 +44,7 @@ describe("surveys and reviews", () => {
     await page.getByText("Vielen Dank!").waitFor();
 
     // The supervisor signs in afterwards.
-    const sam = await office.signIn(test, "sam", { role: "supervisor" });
+    const sam = await office.signIn("sam", { role: "supervisor" });
     await sam.page.getByRole("img", { name: "Low ratings to follow up: 2" }).waitFor();
     await sam.goTo("Quality");
     await sam.click("Mark as resolved", sam.page.getByRole("row", { name: "CSAT · 2 of 5" }));
@@ -71,7 +71,7 @@ describe("surveys and reviews", () => {
     await sam.page.getByRole("img", { name: "Low ratings" }).waitFor({ state: "detached" });
 
     // The agent reads the review, with the comment at its message.
-    const desk = await office.startWork(test, brunoId);
+    const desk = await office.startWork(brunoId);
     const news = desk.page.getByRole("img", { name: "One of your chats has a new review" });
     await news.waitFor();
     await desk.goTo("My reviews");
@@ -85,12 +85,12 @@ describe("surveys and reviews", () => {
     await inspect(desk.page, "quality-transcript");
   });
 
-  it("lets an agent follow up a closed chat, and offers them the reply", async (test) => {
+  test("lets an agent follow up a closed chat, and offers them the reply", async () => {
     const [agentId] = await office.hire("returns", ["Ines Prado"]);
-    const desk = await office.startWork(test, agentId, {
+    const desk = await office.startWork(agentId, {
       expectedErrors: /status of 40[09].*FollowUpChat/,
     });
-    const visitor = await office.visit(test);
+    const visitor = await office.visit();
     await visitor.say("Is the lamp in stock?");
     await desk.accept("Is the lamp in stock?");
     await desk.say("Not yet");
@@ -107,7 +107,7 @@ describe("surveys and reviews", () => {
     await desk.dialog.getByRole("button", { name: "Send" }).click();
     await desk.dialog.locator("textarea:invalid").waitFor();
     await desk.dialog.getByLabel("Message").fill("The lamp is back");
-    await inspect(desk.page, "quality-follow-up");
+    await inspect(desk.page, "quality-follow-up", "dialog");
     await desk.submit();
 
     await desk.click("Follow up");

@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { before, describe, it } from "node:test";
 import { ScriptedAgent } from "./harness/agent.js";
 import { inspect, openPage } from "./harness/browser.js";
 import { findNoonZone } from "./harness/clock.js";
 import { Office } from "./harness/office.js";
+import { test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const timezoneId = findNoonZone();
@@ -14,7 +14,7 @@ const timezoneId = findNoonZone();
 const ABANDONED = 24;
 const COMPLAINT = "My <b>parcel</b> is late again";
 
-describe("the manager's pages", () => {
+test.describe("the manager's pages", () => {
   const office = new Office();
 
   /** Plays a chat that an agent answers, tags and closes, and that the visitor rates. */
@@ -29,7 +29,7 @@ describe("the manager's pages", () => {
     await call("VisitorService/RateChat", { requestId: randomUUID(), rating });
   }
 
-  before(async () => {
+  test.beforeAll(async () => {
     const [agentId] = await office.hire("billing", ["Bruno Costa"], { queue: { wrap_up: "5m" } });
     const abandon = async (_, number) => {
       const chat = await office.addChat(`荷物が届きません ${number}`, { languages: ["ja"] });
@@ -48,8 +48,8 @@ describe("the manager's pages", () => {
     });
   });
 
-  async function openAt(test, address, options) {
-    const desk = await office.signIn(test, "sara", { role: "supervisor", timezoneId, ...options });
+  async function openAt(address, options) {
+    const desk = await office.signIn("sara", { role: "supervisor", timezoneId, ...options });
     await desk.openAddress(address);
     return desk;
   }
@@ -66,8 +66,8 @@ describe("the manager's pages", () => {
     assert.match(await description.textContent(), text);
   }
 
-  it("pages, filters and searches closed chats, and opens one", async (test) => {
-    const desk = await openAt(test, "history", { expectedErrors: /status of 400.*SearchChats/ });
+  test("pages, filters and searches closed chats, and opens one", async () => {
+    const desk = await openAt("history", { expectedErrors: /status of 400.*SearchChats/ });
     const { page } = desk;
     await desk.waitForText("Chats: 25, and older ones");
     await desk.click("Show more");
@@ -101,8 +101,8 @@ describe("the manager's pages", () => {
     assert.equal(await desk.searchField.inputValue(), "ab-1234");
   });
 
-  it("reports the day, opens the chats of each figure, and exports", async (test) => {
-    const desk = await openAt(test, "reports", {
+  test("reports the day, opens the chats of each figure, and exports", async () => {
+    const desk = await openAt("reports", {
       expectedErrors: /status of 400.*(Report|Invitation)Service/,
     });
     const { page } = desk;
@@ -159,14 +159,14 @@ describe("the manager's pages", () => {
     await expectFieldError(page, "Time zone", /does not know/);
   });
 
-  it("shows no figures during a rebuild, and fits a phone in Arabic", async (test) => {
+  test("shows no figures during a rebuild, and fits a phone in Arabic", async () => {
     let isRebuilding = true;
     const prepare = (page) =>
       page.route("**/*ReportService/GetDemand", (route) =>
         isRebuilding ? route.fulfill({ json: { status: { percent: 40 } } }) : route.continue(),
       );
     const viewport = { width: 360, height: 2400 };
-    const { page } = await openAt(test, "reports", { locale: "ar", viewport, prepare });
+    const { page } = await openAt("reports", { locale: "ar", viewport, prepare });
     await page.locator(".banner", { hasText: /40|٤٠/ }).waitFor();
     assert.equal(await page.locator(".headlines").count(), 0);
 
@@ -176,8 +176,8 @@ describe("the manager's pages", () => {
     await inspect(page, "reports-ar-phone");
   });
 
-  it("puts today's totals on the wallboard", async (test) => {
-    const page = await openPage(test, office.browser, { timezoneId });
+  test("puts today's totals on the wallboard", async () => {
+    const page = await openPage(office.browser, { timezoneId });
     const key = await office.cluster.createKey("wall", "wallboard");
     await page.goto(`${office.cluster.origin}/wall#key=${key}`);
     await eventually(async () => {

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { cpSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { describe, it } from "node:test";
 import { NETWORK_ERRORS } from "./harness/browser.js";
 import { BINARIES } from "./harness/cluster.js";
 import { Office } from "./harness/office.js";
+import { test } from "./harness/test.js";
 
 const faulty = { expectedErrors: new RegExp(`${NETWORK_ERRORS.source}|status of 4`) };
 const LOST = ["Lost 1", "Lost 2", "Lost 3", "Lost 4"];
@@ -31,13 +31,13 @@ function write(cluster, chatId, texts) {
   return cluster.call("ConversationService/SendMessages", request);
 }
 
-describe("open pages after their cluster was replaced", () => {
+test.describe("open pages after their cluster was replaced", () => {
   const office = new Office();
 
-  it("load a restored conversation that is shorter, and go on sending", async (test) => {
+  test("load a restored conversation that is shorter, and go on sending", async () => {
     const { cluster } = office;
     await office.hire("restored", ["Bruno"]);
-    const visitor = await office.visit(test, faulty);
+    const visitor = await office.visit(faulty);
     await visitor.say("Hello");
     await visitor.waitForThread(["Hello"]);
     await cluster.run("backup", "create", "backups");
@@ -50,11 +50,11 @@ describe("open pages after their cluster was replaced", () => {
     await visitor.waitForThread(["Hello", "Again"]);
   });
 
-  it("load a recovered conversation that has grown past their position", async (test) => {
+  test("load a recovered conversation that has grown past their position", async () => {
     const { cluster } = office;
     const [agent] = await office.hire("recovered", ["Bruno"]);
-    const desk = await office.startWork(test, agent, faulty);
-    const visitor = await office.visit(test, faulty);
+    const desk = await office.startWork(agent, faulty);
+    const visitor = await office.visit(faulty);
     await visitor.say("Hello");
     await desk.accept("Hello");
     const [{ chatId }] = await office.listChats();

@@ -4,17 +4,17 @@ import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { request } from "node:https";
 import { buffer } from "node:stream/consumers";
-import { describe, it } from "node:test";
 import { connect } from "node:tls";
 import { openPage } from "./harness/browser.js";
 import { Forwarder } from "./harness/forwarder.js";
 import { Office } from "./harness/office.js";
+import { onTestEnd, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const SVG = '<svg xmlns="http://www.w3.org/2000/svg" width="7" height="7"><script/></svg>';
 const IMAGE = `data:image/svg+xml;base64,${btoa(SVG)}`;
 
-describe("a node's web server", () => {
+test.describe("a node's web server", () => {
   const office = new Office({ flags: () => ["--attachments=files"] });
 
   /** Sends a request as an operator. Returns the whole response. */
@@ -49,7 +49,7 @@ describe("a node's web server", () => {
     return (await import(`data:text/javascript,${encodeURIComponent(text)}`)).default;
   }
 
-  it("rejects branding and origins that cannot work, and names the cure", async () => {
+  test("rejects branding and origins that cannot work, and names the cure", async () => {
     for (const [widget, error] of [
       [{ color: "teal" }, /color: 'teal' is not a colour; give "#rrggbb"/],
       [{ color: "#12345" }, /color: '#12345' is not a colour/],
@@ -67,7 +67,7 @@ describe("a node's web server", () => {
     await assert.rejects(configure("invalid", {}, { agent }), /agents\[0\].picture: is not/);
   });
 
-  it("tells a website its button, or why it has none", async () => {
+  test("tells a website its button, or why it has none", async () => {
     const texts = [{ language: "pt-br", key: "chat", text: "Fale </script>" }];
     await configure("launcher", { color: "#F0a", texts, origins: ["https://*.shop.example"] });
 
@@ -84,14 +84,14 @@ describe("a node's web server", () => {
     }
   });
 
-  it("does not ask a browser for a certificate, which would make it reconnect", async (test) => {
+  test("does not ask a browser for a certificate, which would make it reconnect", async () => {
     let connections = 0;
     const network = await Forwarder.start(() => {
       connections++;
       return office.cluster.nodes[0].port;
     });
-    test.after(() => network.stop());
-    const page = await openPage(test, office.browser);
+    onTestEnd(() => network.stop());
+    const page = await openPage(office.browser);
     await page.goto(office.website.serve("<title>Shop</title>"));
 
     const options = { mode: "no-cors", credentials: "include" };
@@ -101,11 +101,11 @@ describe("a node's web server", () => {
     assert.equal(connections, 1);
   });
 
-  it("lets exactly those websites frame the widget that get its button", async (test) => {
+  test("lets exactly those websites frame the widget that get its button", async () => {
     const { port } = new URL(office.website.origin);
     await configure("patterns", { origins: [`https://*.shop.test:${port}`] });
     const expectedErrors = /frame-ancestors|does not allow/;
-    const page = await openPage(test, office.browser, { expectedErrors });
+    const page = await openPage(office.browser, { expectedErrors });
     const embed = `${office.cluster.origin}/embed/shop`;
     const address = office.website.publish({ head: `<iframe src="${embed}"></iframe>` });
 
@@ -125,9 +125,9 @@ describe("a node's web server", () => {
     }
   });
 
-  it("serves logos and pictures as images, and never as documents", async (test) => {
+  test("serves logos and pictures as images, and never as documents", async () => {
     const [agentId] = await configure("images", { logo: IMAGE }, { agent: { picture: IMAGE } });
-    const desk = await office.startWork(test, agentId);
+    const desk = await office.startWork(agentId);
     const visitor = await office.addChat("Hello");
     await desk.accept("Hello");
     await desk.say("Hi");
@@ -152,9 +152,9 @@ describe("a node's web server", () => {
     assert.equal((await send("/images/unknown")).statusCode, 404);
   });
 
-  it("allows images of other servers only if the configuration has some", async (test) => {
+  test("allows images of other servers only if the configuration has some", async () => {
     const logo = "https://cdn.test/logo.svg";
-    const page = await openPage(test, office.browser, { expectedErrors: /img-src/ });
+    const page = await openPage(office.browser, { expectedErrors: /img-src/ });
     await page.route(logo, (route) => route.fulfill({ contentType: "image/svg+xml", body: SVG }));
 
     for (const [widget, width] of [
@@ -167,7 +167,7 @@ describe("a node's web server", () => {
     }
   });
 
-  it("accepts a phone's media, and names the reason and limit of a refusal", async () => {
+  test("accepts a phone's media, and names the reason and limit of a refusal", async () => {
     await configure("files");
     const { chatId } = await office.addChat("Hello");
     async function upload(name, body, headers) {
@@ -196,7 +196,7 @@ describe("a node's web server", () => {
     assert.match(vector.metadata.types, /\.png .*\.heif/);
   });
 
-  it("keeps one session through an agent's polls", async () => {
+  test("keeps one session through an agent's polls", async () => {
     const [agentId] = await configure("polls");
     let ticket = "1";
     const events = [];
@@ -222,7 +222,7 @@ describe("a node's web server", () => {
     assert.equal(events.filter((event) => event.welcome).length, 1);
   });
 
-  it("counts a visitor without a region on the wallboard", async () => {
+  test("counts a visitor without a region on the wallboard", async () => {
     await configure("rings");
     const { chatId } = await office.addChat("Hello", { timeZone: "Europe/Madrid" });
 
@@ -234,7 +234,7 @@ describe("a node's web server", () => {
     assert.equal(chat.regionId, undefined, "routing is unchanged");
   });
 
-  it("accepts TLS 1.2 from clients, but not from peers", async () => {
+  test("accepts TLS 1.2 from clients, but not from peers", async () => {
     const [{ port, member }] = office.cluster.nodes;
     const ca = office.cluster.readCertificateFile("ca.pem");
     async function shakeHands(port) {

@@ -1,11 +1,11 @@
 // The sections Widget and Invitations of the desk's settings, up to what a visitor sees.
 import assert from "node:assert/strict";
-import { before, describe, it } from "node:test";
 import { ScriptedAgent } from "./harness/agent.js";
 import { inspect } from "./harness/browser.js";
 import { STUB, TAG, localize, publishExample } from "./harness/guide.js";
 import { Office } from "./harness/office.js";
 import { Visitor } from "./harness/shop.js";
+import { test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const VIOLET = "rgb(76, 47, 168)";
@@ -14,30 +14,6 @@ const INVITATION = "Shall we compare plans?";
 
 const SVG_LOGO = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 20 10" onload="alert(1)">
   <script>alert(2)</script><rect width="20" height="10" fill="#fff"/></svg>`;
-
-/** Each text, and the site that it means. */
-const SITES = [
-  ["acme.example", "https://acme.example"],
-  ["HTTPS://Shop.Acme.example:443/cart?step=2#top", "https://shop.acme.example"],
-  ["www.acme.example/de/", "https://www.acme.example"],
-  ["acme.example.:8443", "https://acme.example:8443"],
-  ["*.acme.example", "https://*.acme.example"],
-  ["bücher.example", "https://xn--bcher-kva.example"],
-  ["localhost:3000/index.html", "http://localhost:3000"],
-  ["https://intranet/", "https://intranet"],
-  ...["Acme", "Acme Ltd.", "maria@acme.example", "http://acme.example"].map((text) => [text, ""]),
-  ...["*.com", "*", "my_shop.example", "file:///shop.html"].map((text) => [text, ""]),
-];
-
-/** Each text, and the pattern of pages that it means. */
-const PAGES = [
-  ["pricing", "/pricing"],
-  ["pricing.html", "/pricing.html"],
-  ["*step=3*", "*step=3*"],
-  ["help.acme.example/*", "help.acme.example/*"],
-  ["https://acme.example/pricing?utm_source=mail#plans", "acme.example/pricing"],
-  ["http://localhost:3000/#/cart?step=2", "/cart"],
-];
 
 const readBackground = (locator) => locator.evaluate((e) => getComputedStyle(e).backgroundColor);
 const measureLogo = (frame) =>
@@ -55,17 +31,17 @@ async function takePhoto(page) {
   return Buffer.from(url.split(",")[1], "base64");
 }
 
-describe("the settings of widgets", () => {
+test.describe("the settings of widgets", () => {
   const office = new Office();
-  before(async () => {
+  test.beforeAll(async () => {
     const [agentId] = await office.hire("support", ["Bruno"]);
     await ScriptedAgent.signOn(office.cluster, agentId);
   });
 
-  async function openSection(test, section, role) {
+  async function openSection(section, role) {
     const permissions = ["clipboard-read", "clipboard-write"];
     const viewport = { width: 1366, height: 768 };
-    const desk = await office.signIn(test, `maria-${role}`, { role, permissions, viewport });
+    const desk = await office.signIn(`maria-${role}`, { role, permissions, viewport });
     await desk.openAddress(`settings?section=${section}`);
     return desk;
   }
@@ -80,8 +56,8 @@ describe("the settings of widgets", () => {
     await desk.press("Enter");
   }
 
-  it("previews a draft, and shows it to visitors once it is saved", async (test) => {
-    const desk = await openSection(test, "widget", "operator");
+  test("previews a draft, and shows it to visitors once it is saved", async () => {
+    const desk = await openSection("widget", "operator");
     const { page } = desk;
     const preview = page.frameLocator(".preview-pane iframe");
     const calls = [];
@@ -89,7 +65,7 @@ describe("the settings of widgets", () => {
     const upload = (name, mimeType, buffer) =>
       page.locator(".logo-choice input").setInputFiles({ name, mimeType, buffer });
 
-    await test.test("follows the colour", async () => {
+    await test.step("follows the colour", async () => {
       await preview.getByText("How can we help?").waitFor();
       await page.getByLabel("Colour code").fill("fd0");
       await desk.waitForText("the text turns black");
@@ -104,7 +80,7 @@ describe("the settings of widgets", () => {
       );
     });
 
-    await test.test("turns a file into a small logo", async () => {
+    await test.step("turns a file into a small logo", async () => {
       await upload("prices.png", "image/png", Buffer.from("No image"));
       await desk.waitForText("prices.png cannot be read as an image");
 
@@ -118,7 +94,7 @@ describe("the settings of widgets", () => {
       assert.match(await page.locator(".logo-choice img").getAttribute("src"), /^data:image\/png/);
     });
 
-    await test.test("shows the greeting and each state, and calls no node", async () => {
+    await test.step("shows the greeting and each state, and calls no node", async () => {
       await desk.click("Add a language");
       await desk.pick(/^German$/);
       await preview.getByText("Wie können wir helfen?").waitFor();
@@ -134,31 +110,26 @@ describe("the settings of widgets", () => {
       assert.doesNotMatch(calls.join(), /\/embed\//);
     });
 
-    await test.test(
-      "copies the guide's snippet, whose next page view has the changes",
-      async () => {
-        await desk.click("Copy");
-        const snippet = await eventually(async () => {
-          const text = await page.evaluate(() => navigator.clipboard.readText());
-          assert.equal(text, localize(office, `${STUB}\n${TAG}`));
-          return text;
-        });
-        const { page: site } = await office.createDesk(test, { locale: "de-AT" });
-        await site.goto(publishExample(office, "", { snippet }));
-        await (await Visitor.openWidget(site)).waitForText("Wie können wir helfen?");
+    await test.step("copies the guide's snippet, whose next page view has the changes", async () => {
+      await desk.click("Copy");
+      const snippet = await eventually(async () => {
+        const text = await page.evaluate(() => navigator.clipboard.readText());
+        assert.equal(text, localize(office, `${STUB}\n${TAG}`));
+        return text;
+      });
+      const { page: site } = await office.createDesk({ locale: "de-AT" });
+      await site.goto(publishExample(office, "", { snippet }));
+      await (await Visitor.openWidget(site)).waitForText("Wie können wir helfen?");
 
-        await save(desk);
-        await site.goto(publishExample(office, "", { snippet }));
-        const visitor = await Visitor.openWidget(site);
-        await visitor.waitForText(GREETING);
-        assert.equal(await readBackground(visitor.frame.locator("header")), VIOLET);
-        await eventually(async () =>
-          assert.deepEqual(await measureLogo(visitor.frame), [204, 102]),
-        );
-      },
-    );
+      await save(desk);
+      await site.goto(publishExample(office, "", { snippet }));
+      const visitor = await Visitor.openWidget(site);
+      await visitor.waitForText(GREETING);
+      assert.equal(await readBackground(visitor.frame.locator("header")), VIOLET);
+      await eventually(async () => assert.deepEqual(await measureLogo(visitor.frame), [204, 102]));
+    });
 
-    await test.test("adds a widget for the address of a page", async () => {
+    await test.step("adds a widget for the address of a page", async () => {
       await desk.click("Add a widget");
       await desk.dialog.getByLabel("Name").fill("Bike shop");
       await desk.dialog.getByLabel("Your website").fill("https://bikes.example/cart?step=2");
@@ -171,25 +142,10 @@ describe("the settings of widgets", () => {
       const { origins } = settings.workspace.widgets.find(({ id }) => id === "bike-shop");
       assert.deepEqual(origins, ["https://bikes.example", "https://www.bikes.example"]);
     });
-
-    await test.test("understands typed and pasted addresses", async () => {
-      const results = await page.evaluate(
-        async ([sites, pages]) => {
-          const { src } = document.querySelector("script[type=module]");
-          const module = await import(new URL("../manage/settings/widget/addresses.js", src));
-          return [
-            sites.map(([text]) => [text, module.parseSite(text)]),
-            pages.map(([text]) => [text, module.parsePage(text)]),
-          ];
-        },
-        [SITES, PAGES],
-      );
-      assert.deepEqual(results, [SITES, PAGES]);
-    });
   });
 
-  it("lets a supervisor invite visitors, but not open another site", async (test) => {
-    const desk = await openSection(test, "widget&id=shop", "supervisor");
+  test("lets a supervisor invite visitors, but not open another site", async () => {
+    const desk = await openSection("widget&id=shop", "supervisor");
     const { page } = desk;
 
     const sites = page.getByRole("group", { name: "Sites" });
@@ -216,7 +172,7 @@ describe("the settings of widgets", () => {
     await inspect(page, "settings-invitations");
     await save(desk);
 
-    const { page: site } = await office.createDesk(test);
+    const { page: site } = await office.createDesk();
     const launcher = site.waitForResponse(/\/launcher$/);
     await site.goto(publishExample(office, "", { path: "/pricing" }));
     await site.getByRole("complementary").getByText(INVITATION).waitFor();

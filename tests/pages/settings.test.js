@@ -1,9 +1,9 @@
 // The settings page, with the example that uses every setting.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { before, describe, it } from "node:test";
 import { inspect, listViolations } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
+import { test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const POLICY = new URL("../../deploy/examples/policy.yaml", import.meta.url);
@@ -83,21 +83,21 @@ class Settings {
   }
 }
 
-describe("the settings", () => {
+test.describe("the settings", () => {
   const office = new Office();
   const show = () => office.cluster.run("config", "show");
   const read = async () =>
     (await office.cluster.call("AdminService/GetConfiguration")).configuration;
   const readQueue = async (id) => (await read()).queues.find((queue) => queue.id === id);
 
-  async function signIn(test, name, role = "operator") {
-    return new Settings(await office.signIn(test, name, { role, expectedErrors: EXPECTED_ERRORS }));
+  async function signIn(name, role = "operator") {
+    return new Settings(await office.signIn(name, { role, expectedErrors: EXPECTED_ERRORS }));
   }
 
-  before(() => office.cluster.apply(readFileSync(POLICY, "utf8")));
+  test.beforeAll(() => office.cluster.apply(readFileSync(POLICY, "utf8")));
 
-  it("finds no change in forms that were edited and edited back", async (test) => {
-    const settings = await signIn(test, "olga");
+  test("finds no change in forms that were edited and edited back", async () => {
+    const settings = await signIn("olga");
     const forms = [
       ["queues", "sales"],
       ["queues", "support"],
@@ -120,10 +120,10 @@ describe("the settings", () => {
     await settings.bar.waitFor({ state: "detached" });
   });
 
-  it("saves one field of each form, alters nothing else, and undoes it", async (test) => {
+  test("saves one field of each form, alters nothing else, and undoes it", async () => {
     const original = await show();
     const expected = await read();
-    const settings = await signIn(test, "olga");
+    const settings = await signIn("olga");
     const { desk, page } = settings;
 
     await settings.open("queues", "sales");
@@ -174,8 +174,8 @@ describe("the settings", () => {
     assert.equal(await show(), original);
   });
 
-  it("loses nothing when two people save at once", async (test) => {
-    const [first, second] = await Promise.all([signIn(test, "olga"), signIn(test, "otto")]);
+  test("loses nothing when two people save at once", async () => {
+    const [first, second] = await Promise.all([signIn("olga"), signIn("otto")]);
     for (const [settings, wrapUp, target] of [
       [first, "10", "21"],
       [second, "20", "22"],
@@ -213,8 +213,8 @@ describe("the settings", () => {
     await first.desk.waitForText("was changed again later", first.dialog);
   });
 
-  it("adds a queue with a topic that routes to it, and shows errors at their fields", async (test) => {
-    const settings = await signIn(test, "olga");
+  test("adds a queue with a topic that routes to it, and shows errors at their fields", async () => {
+    const settings = await signIn("olga");
     const { desk, dialog, page } = settings;
     async function addObject(section, label, name) {
       await settings.open(section);
@@ -265,8 +265,8 @@ describe("the settings", () => {
     await settings.bar.waitFor({ state: "detached" });
   });
 
-  it("lets a supervisor change and see only their own, and asks before they leave", async (test) => {
-    const settings = await signIn(test, "sara", "supervisor");
+  test("lets a supervisor change and see only their own, and asks before they leave", async () => {
+    const settings = await signIn("sara", "supervisor");
     const { desk, page } = settings;
     for (const [section, id] of [["queues", "sales"], ["email"], ["topics"]]) {
       await settings.open(section, id);

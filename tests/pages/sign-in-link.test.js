@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
 import { inspect } from "./harness/browser.js";
 import { MailServer } from "./harness/mail.js";
 import { Office } from "./harness/office.js";
+import { test } from "./harness/test.js";
 
-describe("signing in by link", () => {
+test.describe("signing in by link", () => {
   const mail = new MailServer();
   const office = new Office({ flags: (origin) => mail.listFlags(origin) });
 
-  it("works once, lasts 30 days, can be asked for again, and its session ended", async (test) => {
+  test("works once, lasts 30 days, can be asked for again, and its session ended", async () => {
     const [id] = await office.hire("links", ["Ana"]);
     const address = "ana@acme.example";
     await office.cluster.run("accounts", "link", id, `--email=${address}`);
@@ -18,12 +18,12 @@ describe("signing in by link", () => {
     mail.emails.length = 0;
 
     // A mail scanner opens the link, and does not use it up.
-    const other = await office.createDesk(test, { expectedErrors: /status of 401/ });
+    const other = await office.createDesk({ expectedErrors: /status of 401/ });
     await other.page.goto(link);
     await other.waitForText("for 30 days");
     await inspect(other.page, "desk-sign-in-link");
 
-    const desk = await office.createDesk(test);
+    const desk = await office.createDesk();
     await desk.page.goto(link);
     await desk.click(`Sign in as ${id}`);
     await desk.waitForText("Start work");
@@ -46,7 +46,7 @@ describe("signing in by link", () => {
     await other.page.getByRole("button", { name: "Ana" }).click();
     await other.pick("Sessions");
     await other.waitForText("Link from an operator", other.dialog);
-    await inspect(other.page, "desk-sessions");
+    await inspect(other.page, "desk-sessions", "dialog");
     await desk.page.close();
     await other.dialog.getByRole("button", { name: "End session" }).last().click();
     await other.dialog.getByText("Link from an operator").waitFor({ state: "detached" });

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
-import { after, before, describe, it } from "node:test";
 import { inspect } from "./harness/browser.js";
 import { IdentityProvider } from "./harness/identity-provider.js";
 import { Office } from "./harness/office.js";
+import { test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
-describe("signing in at the desk through an identity provider", () => {
+test.describe("signing in at the desk through an identity provider", () => {
   const provider = new IdentityProvider(
     {
       "company-0@acme.example": ["agent"],
@@ -15,16 +15,16 @@ describe("signing in at the desk through an identity provider", () => {
     },
     { "s.berg@acme.example": "Sara Berg" },
   );
-  before(() => provider.start());
-  after(() => provider.stop());
+  test.beforeAll(() => provider.start());
+  test.afterAll(() => provider.stop());
   const office = new Office({
     flags: (origin) => [...provider.register(origin), "--oidc-domain=acme.example"],
   });
 
-  it("uses the company's OpenID Connect provider", async (test) => {
+  test("uses the company's OpenID Connect provider", async () => {
     await office.hire("company", ["Bruno"]);
     // The periodic refresh may cross a sign-out.
-    const desk = await office.createDesk(test, { expectedErrors: /status of 401/ });
+    const desk = await office.createDesk({ expectedErrors: /status of 401/ });
     const { page } = desk;
     async function signInAs(name) {
       await page.context().clearCookies({ domain: "127.0.0.1" });
@@ -55,8 +55,8 @@ describe("signing in at the desk through an identity provider", () => {
     assert.equal(await page.evaluate(() => document.cookie), "");
   });
 
-  it("takes a supervisor's name from the provider", async (test) => {
-    const desk = await office.createDesk(test);
+  test("takes a supervisor's name from the provider", async () => {
+    const desk = await office.createDesk();
     await desk.page.goto(`${office.cluster.origin}/desk`);
     await desk.click("Use your company account");
     await desk.page.getByRole("link", { name: "s.berg" }).click();
@@ -70,12 +70,12 @@ describe("signing in at the desk through an identity provider", () => {
   });
 });
 
-describe("signing in at the desk with a key", () => {
+test.describe("signing in at the desk with a key", () => {
   const office = new Office();
 
-  it("shows the name that a supervisor has chosen, or an operator", async (test) => {
+  test("shows the name that a supervisor has chosen, or an operator", async () => {
     await office.cluster.run("accounts", "set-name", "s.berg", "S. Berg");
-    const desk = await office.signIn(test, "s.berg", { role: "supervisor" });
+    const desk = await office.signIn("s.berg", { role: "supervisor" });
     await desk.click("S. Berg");
     await desk.pick("Your name");
     await desk.dialog.getByRole("textbox").fill("Sara Berg");
@@ -83,9 +83,9 @@ describe("signing in at the desk with a key", () => {
     await desk.page.getByRole("button", { name: "Sara Berg" }).waitFor();
   });
 
-  it("asks before a link replaces the session", async (test) => {
+  test("asks before a link replaces the session", async () => {
     const [own, other] = await office.hire("links", ["Lena", "Mallory"]);
-    const desk = await office.signIn(test, own);
+    const desk = await office.signIn(own);
     const link = `${office.cluster.origin}/desk#key=${await office.createKey(other)}`;
     async function openLink() {
       await desk.page.goto("about:blank");
@@ -104,8 +104,8 @@ describe("signing in at the desk with a key", () => {
     await desk.waitForText("Hello, Mallory");
   });
 
-  it("says that the browser has dropped the cookie of a sign-in", async (test) => {
-    const { page } = await office.createDesk(test, { expectedErrors: /status of 401/ });
+  test("says that the browser has dropped the cookie of a sign-in", async () => {
+    const { page } = await office.createDesk({ expectedErrors: /status of 401/ });
     const alert = page.getByRole("alert").getByText("This browser did not keep the sign-in");
     await page.route(/\/sign-in/, (route) => route.fulfill({ status: 204 }));
 
@@ -120,18 +120,18 @@ describe("signing in at the desk with a key", () => {
     }
   });
 
-  it("ends a working desk when its sessions are revoked", async (test) => {
+  test("ends a working desk when its sessions are revoked", async () => {
     const [agent] = await office.hire("revoked", ["Rui"]);
-    const desk = await office.startWork(test, agent, { expectedErrors: /status of 401/ });
+    const desk = await office.startWork(agent, { expectedErrors: /status of 401/ });
 
     const output = await office.cluster.run("keys", "revoke-sessions", agent);
     assert.match(output, /still works: meridian keys delete /);
     await desk.waitForText("Your sign-in has expired");
   });
 
-  it("takes a key, and keeps the draft when the sign-in expires", async (test) => {
+  test("takes a key, and keeps the draft when the sign-in expires", async () => {
     const [agent] = await office.hire("keys", ["Kim"]);
-    const desk = await office.createDesk(test, { expectedErrors: /status of 401/ });
+    const desk = await office.createDesk({ expectedErrors: /status of 401/ });
     async function enterKey(key) {
       await desk.page.getByLabel("Access key").fill(key);
       await desk.press("Enter");

@@ -1,21 +1,21 @@
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
 import { ScriptedAgent } from "./harness/agent.js";
 import { NETWORK_ERRORS, inspect } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
+import { test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const role = "supervisor";
 
-describe("the supervisor's desk", () => {
+test.describe("the supervisor's desk", () => {
   const office = new Office();
 
-  it("explains a wait, monitors, whispers, joins and moves a chat", async (test) => {
+  test("explains a wait, monitors, whispers, joins and moves a chat", async () => {
     const agents = await office.hire("billing", ["Bruno Costa", "Mei Tanaka", "Ines Faria"], {
       queue: { steps: [{ language_level: "fluent" }] },
     });
-    const bruno = await office.startWork(test, agents[0]);
-    const desk = await office.signIn(test, "sara", { role });
+    const bruno = await office.startWork(agents[0]);
+    const desk = await office.signIn("sara", { role });
     const question = "I was charged twice";
     const visitor = await office.addChat(question);
     await bruno.accept(question);
@@ -57,7 +57,7 @@ describe("the supervisor's desk", () => {
     await bruno.waitForText("This chat has closed or moved on");
   });
 
-  it("answers, assigns and closes what waits", async (test) => {
+  test("answers, assigns and closes what waits", async () => {
     const [agent] = await office.hire("weekend", ["Noor Haddad"]);
     const contactDetails = { name: "Ana Lima" };
     const [invoice, spam] = await Promise.all([
@@ -66,7 +66,7 @@ describe("the supervisor's desk", () => {
       office.addBacklogChat("Do you ship to Peru?"),
     ]);
     await office.addChat("Anybody here?");
-    const desk = await office.signIn(test, "sam", { role });
+    const desk = await office.signIn("sam", { role });
     await desk.click("Actions for weekend");
     await desk.pick("Waiting chats");
     await desk.waitForText("Anybody here?", desk.rows);
@@ -82,7 +82,7 @@ describe("the supervisor's desk", () => {
     await desk.say("Yes. For which order?");
     await invoice.waitForThread(["Can I get an invoice?", "Yes. For which order?"]);
     await desk.waitForText("Waiting for the customer");
-    await inspect(desk.page, "supervisor-answer");
+    await inspect(desk.page, "supervisor-answer", "main.chat");
     await desk.click("Leave");
     await desk.openChat("Ana Lima", "pending");
     await inspect(desk.page, "supervisor-backlog");
@@ -94,12 +94,12 @@ describe("the supervisor's desk", () => {
     await eventually(async () => assert.equal((await noor.accept()).chatId, invoice.chatId));
   });
 
-  it("closes and reopens a queue, and marks stale figures", async (test) => {
+  test("closes and reopens a queue, and marks stale figures", async () => {
     await office.hire("legal", ["Lars"], { queue: { name: "Legal", supervisors: ["judge"] } });
     await office.addChat("My contract");
     await office.hire("sales", ["Otto"], { queue: { name: "New customers" } });
     const expectedErrors = [NETWORK_ERRORS, /status of 403.*\/WatchNow$/];
-    const desk = await office.signIn(test, "sven", { role, expectedErrors });
+    const desk = await office.signIn("sven", { role, expectedErrors });
     const row = desk.page.getByRole("row", { name: /^New customers/ });
     const listCloses = () => office.cluster.call("AdminService/ListEmergencyCloses");
 
@@ -107,7 +107,7 @@ describe("the supervisor's desk", () => {
     await desk.pick("Close queue");
     assert.equal(await desk.page.getByText("Legal").count(), 0, "it has another supervisor");
     await desk.dialog.getByLabel("Reason").fill("Fire drill");
-    await inspect(desk.page, "supervisor-close-queue");
+    await inspect(desk.page, "supervisor-close-queue", "dialog");
     await desk.submit();
     await desk.waitForText("Closed · Fire drill", row);
     const [{ queueId, endsAt }] = (await listCloses()).emergencyCloses;

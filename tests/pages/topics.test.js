@@ -1,9 +1,9 @@
 // Guessed topics at the desk and in Reports.
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
-import { inspect } from "./harness/browser.js";
+import { savePictures } from "./harness/browser.js";
 import { findNoonZone } from "./harness/clock.js";
 import { Office } from "./harness/office.js";
+import { test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const TWICE = "I was charged twice for my order";
@@ -13,17 +13,17 @@ const TOPICS = [
   { id: "parcel", examples: ["Where is my parcel?", "The delivery is late"] },
 ];
 
-describe("topics", () => {
+test.describe("topics", () => {
   const office = new Office();
 
-  it("tells agents why they got a chat, and reports the transferred share", async (test) => {
+  test("tells agents why they got a chat, and reports the transferred share", async () => {
     const [specialistId, colleagueId] = await office.hire("help", ["Bea Lind", "Gil Roth"], {
       queue: { service_level_threshold: "3s" },
       each: [{ skills: [{ skill: "billing", level: 1 }], capacity: 1 }],
       workspace: { topics: TOPICS },
     });
-    const colleague = await office.startWork(test, colleagueId);
-    const specialist = await office.startWork(test, specialistId);
+    const colleague = await office.startWork(colleagueId);
+    const specialist = await office.startWork(specialistId);
 
     await office.addChat(TWICE);
     await specialist.accept(TWICE);
@@ -32,7 +32,7 @@ describe("topics", () => {
     const lapsed = await office.addChat(REFUND);
     await colleague.accept(REFUND);
     await colleague.waitForText("No suitable specialist for “Refunds” was free");
-    await inspect(colleague.page, "topic-lapsed");
+    await savePictures(colleague.page, "topic-lapsed");
 
     const move = { requestId: "move", to: { queueId: "help" } };
     await lapsed.call("SupervisorService/MoveChat", move);
@@ -44,7 +44,7 @@ describe("topics", () => {
     });
 
     const options = { role: "supervisor", timezoneId: findNoonZone() };
-    const supervisor = await office.signIn(test, "sara", options);
+    const supervisor = await office.signIn("sara", options);
     const { page } = supervisor;
     await supervisor.openAddress("reports");
     await page.getByLabel("Group by").selectOption("Topic");

@@ -1,15 +1,14 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { createServer } from "node:http";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { json } from "node:stream/consumers";
-import { after, before, describe, it } from "node:test";
 import { ScriptedAgent } from "./harness/agent.js";
 import { inspect } from "./harness/browser.js";
 import { MailServer } from "./harness/mail.js";
 import { Office } from "./harness/office.js";
+import { test, useDirectory } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const KEY = "key-of-the-translator";
@@ -29,12 +28,12 @@ class StubTranslator {
       response.statusCode = api_key !== KEY ? 403 : q.includes("broken") ? 500 : 200;
       response.end(JSON.stringify({ translatedText: `${source}>${target} ${q.toUpperCase()}` }));
     });
-    before(async () => {
+    test.beforeAll(async () => {
       await once(server.listen(0, "127.0.0.1"), "listening");
       this.url = `http://127.0.0.1:${server.address().port}`;
       writeFileSync(join(secrets, "key.urls"), this.url);
     });
-    after(() => server.close().closeAllConnections());
+    test.afterAll(() => server.close().closeAllConnections());
   }
 
   /** Returns the settings of `Office.hire` for English agents with this translator. */
@@ -46,10 +45,9 @@ class StubTranslator {
   }
 }
 
-describe("machine translation", () => {
-  const secrets = mkdtempSync(join(tmpdir(), "secrets-"));
-  writeFileSync(join(secrets, "key"), KEY);
-  after(() => rmSync(secrets, { recursive: true }));
+test.describe("machine translation", () => {
+  const secrets = useDirectory();
+  test.beforeAll(() => writeFileSync(join(secrets, "key"), KEY));
   const translator = new StubTranslator(secrets);
   const mail = new MailServer();
   const office = new Office({
@@ -61,10 +59,10 @@ describe("machine translation", () => {
     ],
   });
 
-  it("shows both texts on both sides, and sends no note to the translator", async (test) => {
+  test("shows both texts on both sides, and sends no note to the translator", async () => {
     const [agent] = await office.hire("talk", ["Bruno Costa"], translator.configure("8s"));
-    const desk = await office.startWork(test, agent);
-    const visitor = await office.visit(test, { locale: "es-MX" });
+    const desk = await office.startWork(agent);
+    const visitor = await office.visit({ locale: "es-MX" });
     await visitor.waitForText("Los mensajes se traducen automáticamente.");
     await visitor.say("Falta el pedido a-1042");
     await desk.waitForText("machine translation: Spanish", desk.offer);
@@ -91,7 +89,7 @@ describe("machine translation", () => {
       `${translated}Traducción automática. Original${reply}`,
       "It is brokenSin traducir",
     ]);
-    await inspect(desk.page, "desk-translation");
+    await inspect(desk.page, "desk-translation", "main.chat");
     await inspect(visitor.frame, "widget-translation");
     assert.deepEqual(translator.texts, [
       "Falta el pedido ZQ0Q",
@@ -106,7 +104,7 @@ describe("machine translation", () => {
     assert.doesNotMatch(JSON.stringify(stored), /falta/i);
   });
 
-  it("marks slow translations across a leader change, and keeps both texts", async () => {
+  test("marks slow translations across a leader change, and keeps both texts", async () => {
     const { cluster } = office;
     const [agentId] = await office.hire("records", ["Ida Berg"], translator.configure("2s"));
     const leader = await cluster.findLeader();

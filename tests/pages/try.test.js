@@ -2,15 +2,15 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync } from "node:fs";
-import { describe, it } from "node:test";
 import { inspect, openPage } from "./harness/browser.js";
 import { BINARIES } from "./harness/cluster.js";
 import { Visitor } from "./harness/shop.js";
+import { test } from "./harness/test.js";
 import { Trial } from "./harness/trial.js";
 import { eventually } from "./harness/wait.js";
 
-describe("make try", () => {
-  it("reports no error after Ctrl-C", async () => {
+test.describe("make try", () => {
+  test("reports no error after Ctrl-C", async () => {
     const words = ["--old-file=build", "try", `BIN=${BINARIES}`, "TRY=--no-example"];
     const make = spawn("make", words, { cwd: new URL("../..", import.meta.url), detached: true });
     const closed = once(make, "close");
@@ -28,11 +28,11 @@ describe("make try", () => {
   });
 });
 
-describe("meridian try", () => {
+test.describe.serial("meridian try", () => {
   const trial = new Trial();
 
-  it("lets one browser be agent, supervisor, wallboard and visitor", async (test) => {
-    const context = (await openPage(test, trial.browser)).context();
+  test("lets one browser be agent, supervisor, wallboard and visitor", async () => {
+    const context = (await openPage(trial.browser)).context();
     const tabs = [];
     for (const name of ["desk", "supervisor", "wallboard", "website"]) {
       tabs.push(await context.newPage());
@@ -67,8 +67,8 @@ describe("meridian try", () => {
     assert.equal(await wallboard.getByText("1 / 2").count(), 0, "the bot is not staff");
   });
 
-  it("starts with a week of example chats, and says so", async (test) => {
-    const page = await openPage(test, trial.browser, { viewport: { width: 1440, height: 1180 } });
+  test("starts with a week of example chats, and says so", async () => {
+    const page = await openPage(trial.browser, { viewport: { width: 1440, height: 1180 } });
     await page.goto(trial.findAddress("supervisor"));
     await page.getByRole("button", { name: "Reports" }).click();
     await page.getByText("Example data").waitFor();
@@ -81,8 +81,8 @@ describe("meridian try", () => {
     await page.getByRole("link", { name: /^Received [1-9].* was [1-9]/ }).waitFor();
   });
 
-  it("lets its operator give a person access", async (test) => {
-    const page = await openPage(test, trial.browser);
+  test("lets its operator give a person access", async () => {
+    const page = await openPage(trial.browser);
     await page.goto(trial.findAddress("operator"));
     await page.getByRole("button", { name: "People" }).click();
     await page
@@ -95,7 +95,7 @@ describe("meridian try", () => {
     await page.getByText("Hello, Jonas Richter").waitFor();
   });
 
-  it("shows the visitor's email, and takes replies", async (test) => {
+  test("shows the visitor's email, and takes replies", async () => {
     const [{ chatId }] = (await trial.call("SupervisorService/ListChats", {})).chats;
     const address = "kim@example.com";
     await trial.call("VisitorService/SetContactDetails", {
@@ -104,7 +104,7 @@ describe("meridian try", () => {
       email: address,
     });
 
-    const mailbox = await openPage(test, trial.browser);
+    const mailbox = await openPage(trial.browser);
     await mailbox.goto(trial.findAddress("mailbox"));
     await trial.call("FileService/EmailTranscript", { requestId: "b", chatId, address });
     const email = mailbox.locator("article", { hasText: "Your chat with" });
@@ -134,8 +134,8 @@ describe("meridian try", () => {
     assert.equal(receive(`${token}0`, unknown), 75);
   });
 
-  it("shows the answer bot on a page of its own", async (test) => {
-    const page = await openPage(test, trial.browser);
+  test("shows the answer bot on a page of its own", async () => {
+    const page = await openPage(trial.browser);
     await page.goto(trial.findAddress("bot"));
     const visitor = await Visitor.openWidget(page);
     await visitor.say("My parcel has not arrived");
@@ -144,8 +144,8 @@ describe("meridian try", () => {
     await inspect(page, "example-bot");
   });
 
-  it("gives both questions that its website suggests a topic", async (test) => {
-    const page = await openPage(test, trial.browser);
+  test("gives both questions that its website suggests a topic", async () => {
+    const page = await openPage(trial.browser);
     await page.goto(trial.findAddress("website"));
 
     const [charge, lamp] = await page.locator("q").allTextContents();
@@ -155,7 +155,7 @@ describe("meridian try", () => {
     assert.match(match("Hello"), /^no topic/);
   });
 
-  it("checks access, and leaves nothing behind", async () => {
+  test("checks access, and leaves nothing behind", async () => {
     const board = new URL(
       "/livechat.v1.PageService/WatchWallboard",
       trial.findAddress("supervisor"),

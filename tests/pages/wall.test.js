@@ -1,16 +1,10 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import { after, before, describe, it } from "node:test";
 import { ScriptedAgent } from "./harness/agent.js";
-import {
-  NETWORK_ERRORS,
-  inspect,
-  launchBrowser,
-  openPage,
-  recordDownloads,
-} from "./harness/browser.js";
+import { NETWORK_ERRORS, inspect, openPage, recordDownloads } from "./harness/browser.js";
 import { MovableClock } from "./harness/clock.js";
-import { Cluster } from "./harness/cluster.js";
+import { Shop } from "./harness/shop.js";
+import { test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const ZONES = {
@@ -52,21 +46,20 @@ const CONFIGURATION = {
   })),
 };
 
-describe("the wallboard", () => {
-  let cluster, browser, key;
+test.describe("the wallboard", () => {
+  const shop = new Shop({ size: 3 });
+  let cluster, key;
 
-  before(async () => {
-    cluster = await Cluster.start({ size: 3 });
-    browser = await launchBrowser(cluster);
+  test.beforeAll(async () => {
+    cluster = shop.cluster;
     await cluster.apply(CONFIGURATION);
     await cluster.call("AdminService/SetEmergencyClose", { requestId: "1", queueId: "sales" });
     key = await cluster.createKey("wall", "wallboard");
     for (const { id } of CONFIGURATION.agents) await ScriptedAgent.signOn(cluster, id);
   });
-  after(() => Promise.all([browser?.close(), cluster?.stop()]));
 
-  const openScreen = (test, options) =>
-    openPage(test, browser, {
+  const openScreen = (options) =>
+    openPage(shop.browser, {
       viewport: { width: 1600, height: 900 },
       expectedErrors: NETWORK_ERRORS,
       ...options,
@@ -80,8 +73,8 @@ describe("the wallboard", () => {
     return page;
   }
 
-  it("asks for its key once", async (test) => {
-    const page = await openScreen(test, { expectedErrors: /status of 401/ });
+  test("asks for its key once", async () => {
+    const page = await openScreen({ expectedErrors: /status of 401/ });
     await page.goto(`${cluster.origin}/wall`);
     await page.getByLabel("Key").fill("wrong");
     await page.keyboard.press("Enter");
@@ -94,8 +87,8 @@ describe("the wallboard", () => {
     await page.waitForSelector(".board");
   });
 
-  it("shows figures, the worst queue first, and who answered whom", async (test) => {
-    const page = await openScreen(test);
+  test("shows figures, the worst queue first, and who answered whom", async () => {
+    const page = await openScreen();
     const checkBudget = recordDownloads(page);
     await showBoard(page);
     assert.equal(page.url(), `${cluster.origin}/wall`);
@@ -116,11 +109,11 @@ describe("the wallboard", () => {
     await page.keyboard.press("Alt+t");
     await page.getByRole("row", { name: /^US .* 2 agents staffed 9/ }).waitFor();
     await inspect(page, "wall-table");
-    await checkBudget(test, { kilobytes: 86, requests: 25 });
+    await checkBudget({ kilobytes: 86, requests: 25 });
   });
 
-  it("puts the sun where the demo's clock says", async (test) => {
-    const page = await openScreen(test);
+  test("puts the sun where the demo's clock says", async () => {
+    const page = await openScreen();
     for (const [hour, inDublin, isLit] of [
       [0, "01:00", (x) => x > 800],
       [12, "13:00", (x) => x < 700],
@@ -137,20 +130,20 @@ describe("the wallboard", () => {
     }
   });
 
-  it("speaks Arabic, and German on a phone", async (test) => {
-    const arabic = await showBoard(await openScreen(test, { locale: "ar-EG" }));
+  test("speaks Arabic, and German on a phone", async () => {
+    const arabic = await showBoard(await openScreen({ locale: "ar-EG" }));
     await arabic.getByRole("button", { name: "جدول" }).waitFor();
     await inspect(arabic, "wall-ar");
     const phone = await showBoard(
-      await openScreen(test, { locale: "de", viewport: { width: 320, height: 1200 } }),
+      await openScreen({ locale: "de", viewport: { width: 320, height: 1200 } }),
     );
     assert.equal(await phone.evaluate(() => document.documentElement.scrollWidth), 320);
     await phone.locator(".regions").waitFor();
     await inspect(phone, "wall-de-phone");
   });
 
-  it("reloads if a node lacks its files, and if the nodes have a new version", async (test) => {
-    const page = await openScreen(test, { expectedErrors: /status of 404|net::ERR_/ });
+  test("reloads if a node lacks its files, and if the nodes have a new version", async () => {
+    const page = await openScreen({ expectedErrors: /status of 404|net::ERR_/ });
     let missing = 1;
     await page.route("**/wall/map.js", (route) =>
       missing-- > 0 ? route.fulfill({ status: 404 }) : route.continue(),
@@ -171,8 +164,8 @@ describe("the wallboard", () => {
     });
   });
 
-  it("marks stale figures and a dead region", async (test) => {
-    const page = await showBoard(await openScreen(test));
+  test("marks stale figures and a dead region", async () => {
+    const page = await showBoard(await openScreen());
     cluster.network.freeze();
     await page.getByText("No connection. These figures are from").waitFor();
     await inspect(page, "wall-stale");
@@ -184,20 +177,12 @@ describe("the wallboard", () => {
   });
 });
 
-describe("the wallboard after a weekend", () => {
+test.describe("the wallboard after a weekend", () => {
   const clock = new MovableClock(Date.now());
-  let cluster, browser;
+  const shop = new Shop({ size: 3, environment: clock.environment });
 
-  before(async () => {
-    cluster = await Cluster.start({ size: 3, environment: clock.environment });
-    browser = await launchBrowser(cluster);
-  });
-  after(async () => {
-    await Promise.all([browser?.close(), cluster?.stop()]);
-    clock.remove();
-  });
-
-  it("shows the backlog apart, keeps long waits on screen, and fills the rings", async (test) => {
+  test("shows the backlog apart, keeps long waits on screen, and fills the rings", async () => {
+    const { cluster } = shop;
     await cluster.apply({
       ...CONFIGURATION,
       agents: [],
@@ -215,7 +200,7 @@ describe("the wallboard after a weekend", () => {
 
     for (const locale of ["en-GB", "de", "ja", "ar-EG"]) {
       const viewport = { width: 1600, height: 900 };
-      const page = await openPage(test, browser, { viewport, locale });
+      const page = await openPage(shop.browser, { viewport, locale });
       await page.goto(`${cluster.origin}/wall#key=${key}`);
       await page.locator(".backlog .unit").first().waitFor();
       const overflows = (element) => element.scrollWidth > element.clientWidth;

@@ -1,10 +1,10 @@
 // Tests the widget among a website's navigation and dialogs. guide.test.js has the calls and events.
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
 import puppeteer from "puppeteer-core";
-import { describeLaunch, openPage } from "./harness/browser.js";
+import { openPage } from "./harness/browser.js";
 import { publishExample } from "./harness/guide.js";
 import { Shop, Visitor } from "./harness/shop.js";
+import { onTestEnd, test } from "./harness/test.js";
 import { TIMEOUT_MS, eventually } from "./harness/wait.js";
 
 /** A dialog as libraries build it: a backdrop above the widget, and a script that keeps the focus. */
@@ -15,20 +15,22 @@ const LIBRARY_DIALOG = `
   </div>
   <script>addEventListener("focusin", ({ target }) => modal.contains(target) || ask.focus())</script>`;
 
-describe("the widget while the website goes on", () => {
+test.describe("the widget while the website goes on", () => {
   const shop = new Shop();
 
-  it("shows a badge on a page that returns from the back/forward cache", async (test) => {
+  test("shows a badge on a page that returns from the back/forward cache", async ({
+    launchOptions,
+  }) => {
     const [agent] = await shop.openQueue();
     // Playwright turns this cache off, and cannot follow a page into it.
-    const { executablePath, args } = describeLaunch(shop.cluster);
+    const { executablePath, args } = launchOptions;
     const browser = await puppeteer.launch({
       executablePath,
       args: ["--no-sandbox", ...args],
       pipe: true,
       timeout: TIMEOUT_MS,
     });
-    test.after(() => browser.close());
+    onTestEnd(() => browser.close());
     const [page] = await browser.pages();
     page.setDefaultTimeout(TIMEOUT_MS);
     await page.goto(shop.website.publish());
@@ -52,8 +54,8 @@ describe("the widget while the website goes on", () => {
     await eventually(async () => assert.equal(await page.title(), "(1) Shop"));
   });
 
-  it("tells the agent the page of the newest message", async (test) => {
-    const { visitor, agent } = await shop.startChat(test);
+  test("tells the agent the page of the newest message", async () => {
+    const { visitor, agent } = await shop.startChat();
     const first = visitor.page.url();
     await visitor.page.evaluate(() => history.pushState(null, "", "/lamps/7?secret=1#top"));
     await visitor.say("Is this one in stock?");
@@ -63,9 +65,9 @@ describe("the widget while the website goes on", () => {
     assert.deepEqual([chat.pageUrl, chat.latestPageUrl], [first, `${shop.website.origin}/lamps/7`]);
   });
 
-  it("is usable above a library's dialog, and frees the page when that closes", async (test) => {
+  test("is usable above a library's dialog, and frees the page when that closes", async () => {
     await shop.openQueue();
-    const page = await openPage(test, shop.browser);
+    const page = await openPage(shop.browser);
     await page.goto(publishExample(shop, LIBRARY_DIALOG));
     await page.click("#ask");
     const visitor = await Visitor.findWidget(page);
@@ -82,9 +84,9 @@ describe("the widget while the website goes on", () => {
     assert.ok(await visitor.field.isVisible());
   });
 
-  it("hides its button by an attribute", async (test) => {
+  test("hides its button by an attribute", async () => {
     await shop.openQueue();
-    const page = await shop.browse(test, { site: { data: { button: "hidden" } } });
+    const page = await shop.browse({ site: { data: { button: "hidden" } } });
     const launcher = page.locator("meridian-chat button");
     await launcher.waitFor({ state: "attached" });
     assert.ok(await launcher.isHidden());
@@ -93,17 +95,17 @@ describe("the widget while the website goes on", () => {
     assert.ok(await launcher.isVisible());
   });
 
-  it("breaks the line with Enter on a phone", async (test) => {
+  test("breaks the line with Enter on a phone", async () => {
     await shop.openQueue();
     const viewport = { width: 390, height: 720 };
-    const visitor = await shop.visit(test, { viewport, isMobile: true, hasTouch: true });
+    const visitor = await shop.visit({ viewport, isMobile: true, hasTouch: true });
     await visitor.field.pressSequentially("Main St 1\nOslo");
     await visitor.click("Send");
     await visitor.waitForThread(["Main St 1\nOslo"]);
   });
 
-  it("serves its type definitions", async (test) => {
-    const page = await openPage(test, shop.browser);
+  test("serves its type definitions", async () => {
+    const page = await openPage(shop.browser);
     const response = await page.goto(`${shop.cluster.origin}/meridian-chat.d.ts`);
     assert.match(await response.text(), /declare var meridianChat/);
   });

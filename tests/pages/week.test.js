@@ -3,13 +3,12 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { join } from "node:path";
-import { after, describe, it } from "node:test";
-import { PICTURES, inspect, openPage } from "./harness/browser.js";
+import { inspect, openPage, savePictures } from "./harness/browser.js";
 import { MovableClock, findLocalTime, findNextFriday } from "./harness/clock.js";
 import { MailServer } from "./harness/mail.js";
 import { Office } from "./harness/office.js";
 import { Visitor } from "./harness/shop.js";
+import { expect, test } from "./harness/test.js";
 import { SIGNING_WIDGET, signVisitor } from "./harness/tokens.js";
 import { eventually } from "./harness/wait.js";
 
@@ -34,9 +33,8 @@ function isStaffed(instant) {
   });
 }
 
-describe("the week", () => {
+test.describe("the week", () => {
   const clock = new MovableClock(findTime("Fri", "10:00", LISBON));
-  after(() => clock.remove());
   const mail = new MailServer();
   const office = new Office({
     size: 3,
@@ -67,14 +65,14 @@ describe("the week", () => {
     return signVisitor(sub, { exp: Math.floor(clock.now() / 1000) + 3600, ...claims });
   }
 
-  function startWork(test, agentId, timezoneId) {
-    return office.startWork(test, agentId, { timezoneId, expectedErrors });
+  function startWork(agentId, timezoneId) {
+    return office.startWork(agentId, { timezoneId, expectedErrors });
   }
 
   /** Opens the widget in a new browser with the given languages. */
-  function visit(test, languages = ["en-GB"], site = {}) {
+  function visit(languages = ["en-GB"], site = {}) {
     const setLanguages = (value) => void Object.defineProperty(navigator, "languages", { value });
-    return office.visit(test, {
+    return office.visit({
       site: { host: HOST, ...site },
       prepare: (page) => page.context().addInitScript(setLanguages, languages),
       viewport: { width: 640, height: 720 },
@@ -102,12 +100,12 @@ describe("the week", () => {
     await waitForChat(topic, { phase: "CHAT_PHASE_CLOSED" });
   }
 
-  async function expectEnglishAtOnce(test, bruno, languages, topic, notice) {
-    const visitor = await visit(test, languages);
+  async function expectEnglishAtOnce(bruno, languages, topic, notice) {
+    const visitor = await visit(languages);
     await visitor.say(topic);
     await bruno.accept(topic);
     await visitor.waitForText(notice);
-    await inspect(visitor.frame, `week-english-for-${languages[0]}`);
+    await savePictures(visitor.frame, `week-english-for-${languages[0]}`);
 
     const { chatId, arrivedAt } = await waitForChat(topic, { servedLanguage: "en" });
     const { events } = await office.cluster.call("SupervisorService/ExplainChat", { chatId });
@@ -119,12 +117,12 @@ describe("the week", () => {
   }
 
   /** The customer rings. A colleague finds the pending chat, and its owner reopens it. */
-  async function findPendingChat(test, owner) {
-    const colleague = await startWork(test, "diogo", LISBON);
+  async function findPendingChat(owner) {
+    const colleague = await startWork("diogo", LISBON);
     for (const desk of [colleague, owner]) {
       await desk.search("order 77");
       await desk.waitForText("Chats: 1");
-      await inspect(desk.page, "week-search");
+      await savePictures(desk.page, "week-search");
       await desk.click(/pat@.*order 77.*Carla.*Waiting for customer/);
       await desk.waitForText("It is order 77", desk.page.locator(".found"));
     }
@@ -133,7 +131,7 @@ describe("the week", () => {
     const summary = colleague.page.getByRole("region", { name: "This chat" });
     for (const fact of ["Waiting for customer", "Carla"])
       await colleague.waitForText(fact, summary);
-    await inspect(colleague.page, "week-found-chat");
+    await savePictures(colleague.page, "week-found-chat");
     assert.match(await office.cluster.run("audit", "list"), /agent:diogo +read excerpts/);
     await colleague.page.close();
 
@@ -141,28 +139,37 @@ describe("the week", () => {
     await owner.waitForText("Shall I resend order 77?", owner.page.getByRole("log"));
   }
 
-  it("leaves no question unanswered", async (week) => {
-    /** Runs a line of the week. Later lines build on it, so a failure ends the test. */
-    async function step(name, action) {
-      let passed = false;
-      await week.test(name, (test) => action(test).then(() => (passed = true)));
-      assert.ok(passed, name);
-    }
+  const lasting = new Set();
 
+  /** Lets a person's browser outlive the current step. */
+  function keepOpen(person) {
+    lasting.add(person.page.context());
+    return person;
+  }
+
+  /** Runs a line of the week, and closes the browsers that only it needs. */
+  async function step(name, action) {
+    await test.step(name, action);
+    for (const context of office.browser.contexts()) {
+      if (!lasting.has(context)) await context.close();
+    }
+  }
+
+  test("leaves no question unanswered", async () => {
     await applyExample();
-    let bruno = await startWork(week, "bruno", LISBON);
+    let bruno = keepOpen(await startWork("bruno", LISBON));
     let marta, silent, patient, link, complaint;
 
-    await step("Friday: German and French browsers reach an English speaker", async (test) => {
+    await step("Friday: German and French browsers reach an English speaker", async () => {
       const german = ["de-DE", "de", "en-US", "en"];
-      await expectEnglishAtOnce(test, bruno, german, "Wo ist mein Paket?", /Englisch/);
-      await expectEnglishAtOnce(test, bruno, ["fr-FR"], "Où est mon colis ?", /anglais/i);
+      await expectEnglishAtOnce(bruno, german, "Wo ist mein Paket?", /Englisch/);
+      await expectEnglishAtOnce(bruno, ["fr-FR"], "Où est mon colis ?", /anglais/i);
     });
 
     const signedIn = ["I need a discount code", "Please sign in"];
     const token = signIn("4711", { name: "Marta Silva", email: "marta@example.com" });
     await step("Friday: a sign-in continues the chat, and the desk shows the name", async () => {
-      marta = await visit(week);
+      marta = keepOpen(await visit());
       await marta.say(signedIn[0]);
       await bruno.waitForText("Support", bruno.offer);
       await bruno.accept(signedIn[0]);
@@ -198,7 +205,7 @@ describe("the week", () => {
       await bruno.accept(thread.at(-1));
       await bruno.waitForText("Use SUN10", bruno.page.locator("#thread .earlier"));
       await inspect(marta.frame, "week-thread-widget");
-      await inspect(bruno.page, "week-thread-desk");
+      await savePictures(bruno.page, "week-thread-desk");
 
       await bruno.say("Sorry, it is SUN20");
       await marta.waitForText("SUN20");
@@ -211,23 +218,23 @@ describe("the week", () => {
       await marta.page.close();
     });
 
-    await step("Friday: Lisbon's shift ends, and Denver has no Portuguese", async (test) => {
+    await step("Friday: Lisbon's shift ends, and Denver has no Portuguese", async () => {
       // The jump leaves a desk no time to report its use, so its session would end.
       await bruno.page.close();
       await moveClock("Fri", "15:40", LISBON);
-      bruno = await startWork(test, "bruno", LISBON);
+      bruno = await startWork("bruno", LISBON);
       const visitors = [];
       for (const topic of ["Tenho pressa", "Posso esperar"]) {
-        const visitor = await visit(test, ["pt-PT"]);
+        const visitor = await visit(["pt-PT"]);
         await visitor.say(topic);
         await bruno.accept(topic);
         visitors.push(visitor);
       }
-      const ben = await startWork(test, "ben", DENVER);
+      const ben = await startWork("ben", DENVER);
       await moveClock("Fri", "16:00", LISBON);
 
       await bruno.waitForText("Your shift has ended, and nobody can take over");
-      await inspect(bruno.page, "week-shift-end-desk");
+      await savePictures(bruno.page, "week-shift-end-desk");
       await visitors[0].waitForText(/turno/);
       await inspect(visitors[0].frame, "week-shift-end-widget");
 
@@ -240,61 +247,61 @@ describe("the week", () => {
       await visitors[1].frame.getByRole("button", { name: /português.*seg/i }).click();
       await waitForChat("Posso esperar", { agentId: undefined });
       await visitors[1].frame.getByRole("heading", { name: /segunda/ }).waitFor();
-      await inspect(visitors[1].frame, "week-answer-on-monday");
+      await savePictures(visitors[1].frame, "week-answer-on-monday");
       await bruno.page.close();
     });
 
     await step("Saturday: one line, and the tab closes", async () => {
       await moveClock("Sat", "12:00", LISBON);
-      silent = await visit(week);
+      silent = keepOpen(await visit());
       await silent.say("Do you ship to Iceland?");
       await silent.waitForText("We are back Mon");
-      await inspect(silent.frame, "week-saturday");
+      await savePictures(silent.frame, "week-saturday");
       await waitForChat("Do you ship to Iceland?");
       await silent.page.close();
     });
 
-    await step("Saturday: another gives an address, and a third asks for a call", async (test) => {
-      patient = await visit(test);
+    await step("Saturday: another gives an address, and a third asks for a call", async () => {
+      patient = await visit();
       await patient.say("I need my invoice");
       await patient.submit("Email address", "pat@example.com");
       await patient.waitForText("by email to pat@example.com");
-      await inspect(patient.frame, "week-address");
+      await savePictures(patient.frame, "week-address");
 
-      const caller = await visit(test);
+      const caller = await visit();
       await caller.click("Ask for a call");
       const times = caller.frame.getByLabel("When?");
       const values = await times.evaluate(({ options }) => [...options].map((o) => +o.value));
       assert.equal(values[0], findTime("Mon", "09:00", TOKYO));
       assert.deepEqual(values.filter(isStaffed), values);
       await times.selectOption(`${values.at(-1)}`);
-      await inspect(caller.frame, "week-call");
+      await savePictures(caller.frame, "week-call");
       await caller.submit("Phone number", "+44 20 7946 0123");
       await caller.waitForText("We will call you");
     });
 
     let chie;
-    await step("Monday: a live visitor is next, before twenty weekend messages", async (test) => {
+    await step("Monday: a live visitor is next, before twenty weekend messages", async () => {
       for (let number = 3; number <= 20; number++)
         await office.addChat(`Weekend message ${number}`, { reconnectTimeout: "5s" });
       await waitForChat("I need my invoice", { backlog: true });
       await waitForChat("Weekend message 20", { backlog: true });
       await moveClock("Mon", "09:00", TOKYO);
 
-      const wall = await openPage(test, office.browser, { viewport: { width: 1600, height: 900 } });
+      const wall = await openPage(office.browser, { viewport: { width: 1600, height: 900 } });
       const key = await office.cluster.createKey("wall", "wallboard");
       await wall.goto(`${office.cluster.origin}/wall#key=${key}`);
       await wall.locator(".backlog dd", { hasText: /^2d \d+h$/ }).waitFor();
-      await inspect(wall, "week-wallboard");
+      await savePictures(wall, "week-wallboard");
       await wall.close();
 
-      chie = await startWork(week, "chie", TOKYO);
+      chie = keepOpen(await startWork("chie", TOKYO));
       await chie.accept("Do you ship to Iceland?");
       await chie.accept("I need my invoice");
-      const live = await visit(test);
+      const live = await visit();
       await live.say("Are you there?");
       await chie.accept("Are you there?");
-      await inspect(chie.page, "week-monday-desk");
+      await savePictures(chie.page, "week-monday-desk");
 
       // A supervisor clears the rest, so that the later lines meet an empty queue.
       for (const { chatId, topic } of await office.listChats()) {
@@ -316,7 +323,7 @@ describe("the week", () => {
       await finishChat(chie, "Do you ship to Iceland?");
     });
 
-    await step("Monday: a file and a question make one email, and free the slot", async (test) => {
+    await step("Monday: a file and a question make one email, and free the slot", async () => {
       await chie.page
         .getByRole("navigation", { name: "Chats" })
         .getByText("I need my invoice")
@@ -325,7 +332,7 @@ describe("the week", () => {
       await chie.field.press("Enter");
       await chie.say("What is your order number?");
       await chie.waitForText("It will be emailed");
-      await eventually(async () => assert.equal(await chie.page.getByText("sending").count(), 0));
+      await expect(chie.page.getByText("sending")).toHaveCount(0);
       // A timeout that the clock jumps over starts anew, as after an outage.
       await passMinutes(0.8);
       await waitForChat("I need my invoice", { phase: "CHAT_PHASE_PENDING" });
@@ -345,18 +352,18 @@ describe("the week", () => {
       await inspect(chie.page, "week-pending-desk");
       await chie.page.close();
 
-      const reader = await openPage(test, office.browser, {
+      const reader = await openPage(office.browser, {
         viewport: { width: 640, height: 520 },
       });
       await reader.setContent(email.html);
-      await reader.screenshot({ path: join(PICTURES, "week-email.png") });
+      await savePictures(reader, "week-email");
     });
 
     let carla;
-    await step("Tuesday: the link opens the chat on a phone, and Lisbon takes it", async (test) => {
+    await step("Tuesday: the link opens the chat on a phone, and Lisbon takes it", async () => {
       await moveClock("Tue", "10:00", LISBON);
       const options = { viewport: { width: 390, height: 720 }, isMobile: true, expectedErrors };
-      const page = await openPage(test, office.browser, options);
+      const page = await openPage(office.browser, options);
       await page.goto(link);
       const phone = await Visitor.findWidget(page);
       const download = page.waitForEvent("download");
@@ -364,9 +371,9 @@ describe("the week", () => {
       assert.equal(readFileSync(await (await download).path(), "utf8"), INVOICE);
       await phone.say("It is order 77");
       await waitForChat("I need my invoice", { phase: "CHAT_PHASE_WAITING" });
-      await inspect(page, "week-phone");
+      await savePictures(page, "week-phone");
 
-      carla = await startWork(week, "carla", LISBON);
+      carla = keepOpen(await startWork("carla", LISBON));
       await carla.accept("Posso esperar");
       await carla.say("Bom dia, aqui está a resposta.");
       await finishChat(carla, "Posso esperar");
@@ -374,30 +381,30 @@ describe("the week", () => {
       const log = carla.page.getByRole("log");
       for (const text of ["invoice.pdf", "It is order 77", /^Sat/, "Yesterday", "Today"])
         await carla.waitForText(text, log);
-      await inspect(carla.page, "week-tuesday-desk");
+      await savePictures(carla.page, "week-tuesday-desk");
     });
 
     await step("Tuesday: Saturday's visitor returns to a badge", async () => {
       const page = await silent.page.context().newPage();
       await page.goto(publish());
       await page.locator("meridian-chat button b", { hasText: "1" }).waitFor();
-      await inspect(page, "week-badge");
+      await savePictures(page, "week-badge");
 
       silent = await Visitor.openWidget(page);
       await silent.waitForThread(["Do you ship to Iceland?", "Yes, within a week."]);
-      await inspect(silent.frame, "week-answer");
+      await savePictures(silent.frame, "week-answer");
       await page.close();
     });
 
-    await step("Tuesday: an agent finds a pending chat by its order number", async (test) => {
+    await step("Tuesday: an agent finds a pending chat by its order number", async () => {
       await carla.say("Shall I resend order 77?");
       await carla.waitForText(/Not read yet/);
       await carla.click("Wait for customer");
       await waitForChat("I need my invoice", { phase: "CHAT_PHASE_PENDING" });
-      await findPendingChat(test, carla);
+      await findPendingChat(carla);
     });
 
-    await step("Wednesday: a reply by email joins the chat, without a loop", async (test) => {
+    await step("Wednesday: a reply by email joins the chat, without a loop", async () => {
       await passMinutes(5);
       const { headers } = await mail.waitForEmail("pat@example.com", /resend order 77/);
       await carla.page.close();
@@ -422,17 +429,17 @@ describe("the week", () => {
       );
       assert.match(replies[0].quotedText, /Shall I resend/);
 
-      const diogo = await startWork(test, "diogo", LISBON);
+      const diogo = await startWork("diogo", LISBON);
       await diogo.waitForText("Yes, please.", diogo.offer);
       await diogo.accept("I need my invoice");
       await diogo.waitForText("Yes, please.");
-      await inspect(diogo.page, "week-reply-desk");
+      await inspect(diogo.page, "week-reply-desk", "#thread");
       assert.equal(mail.emails.length, 2);
     });
 
-    await step("Thursday: Bob sees nothing of Alice, by page or by API", async (test) => {
+    await step("Thursday: Bob sees nothing of Alice, by page or by API", async () => {
       await moveClock("Thu", "10:00", LISBON);
-      const alice = await visit(test, ["en-GB"], { data: { visitor: signIn("alice") } });
+      const alice = await visit(["en-GB"], { data: { visitor: signIn("alice") } });
       await alice.say("Alice's secret");
       const { chatId } = await waitForChat("Alice's secret");
       const { page } = alice;
@@ -462,7 +469,7 @@ describe("the week", () => {
     });
 
     let maria;
-    await step("Thursday: the manager adds a colleague and records a sick day", async (test) => {
+    await step("Thursday: the manager adds a colleague and records a sick day", async () => {
       const email = "maria@acme.example";
       await office.cluster.run(
         "accounts",
@@ -472,7 +479,7 @@ describe("the week", () => {
         `--email=${email}`,
       );
       const { text } = await mail.waitForEmail(email, /#link=/);
-      maria = await office.createDesk(week, { timezoneId: LISBON, expectedErrors });
+      maria = keepOpen(await office.createDesk({ timezoneId: LISBON, expectedErrors }));
       await maria.page.goto(text.match(/https:\S+/)[0]);
       await maria.click("Sign in as maria");
 
@@ -485,7 +492,7 @@ describe("the week", () => {
         .getByLabel("Sign-in link", { exact: true })
         .inputValue();
       await maria.press("Escape");
-      const noa = await office.createDesk(test, { expectedErrors });
+      const noa = await office.createDesk({ expectedErrors });
       await noa.page.goto(signInLink);
       await noa.click("Sign in as noa.reis");
       await noa.waitForText("Hello, Noa Reis");
@@ -516,7 +523,7 @@ describe("the week", () => {
         await page.getByRole("link", { name: "CSAT 0%" }).waitFor();
         await page.getByRole("tab", { name: "Satisfaction" }).click();
         await maria.waitForText("Reviews: 1");
-        await page.screenshot({ path: join(PICTURES, "week-report.png") });
+        await savePictures(page, "week-report");
         const download = page.waitForEvent("download");
         await maria.click("Export");
         await maria.pick("One row per chat, as CSV");
@@ -533,13 +540,13 @@ describe("the week", () => {
       },
     );
 
-    await step("Thursday: she answers the bad rating, and the customer replies", async (test) => {
+    await step("Thursday: she answers the bad rating, and the customer replies", async () => {
       const [apology, reply] = ["I am sorry that you had to ask twice.", "Thanks for asking"];
       await maria.click("Quality");
       await maria.click("Follow up", maria.page.getByRole("row", { name: /Marta Silva/ }));
       await maria.waitForText("marta@example.com", maria.dialog);
       await maria.dialog.getByLabel("Message").fill(apology);
-      await inspect(maria.page, "week-follow-up");
+      await savePictures(maria.page, "week-follow-up");
       await maria.submit();
       await maria.waitForText("No low rating is open.");
       await maria.goTo("Inbox");
@@ -550,9 +557,9 @@ describe("the week", () => {
       await mail.waitForEmail("marta@example.com", /sorry that you had to ask twice/);
 
       const claims = { name: "Marta Silva", email: "marta@example.com" };
-      marta = await visit(test, ["en-GB"], { data: { visitor: signIn("4711", claims) } });
+      marta = await visit(["en-GB"], { data: { visitor: signIn("4711", claims) } });
       await marta.waitForText(apology);
-      await inspect(marta.frame, "week-follow-up-widget");
+      await savePictures(marta.frame, "week-follow-up-widget");
       await marta.say(reply);
 
       await waitForChat(apology, { phase: "CHAT_PHASE_WAITING" });

@@ -1,10 +1,10 @@
 // Counts the widget's bytes, its trips to the node, and its waits for the leader.
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
 import { openPage, recordDownloads } from "./harness/browser.js";
-import { METRICS_FLAG, startCounting } from "./harness/counts.js";
+import { startCounting, useMetricsPort } from "./harness/counts.js";
 import { MailServer } from "./harness/mail.js";
 import { Shop, Visitor } from "./harness/shop.js";
+import { test } from "./harness/test.js";
 import { SIGNING_WIDGET, signVisitor } from "./harness/tokens.js";
 import { eventually } from "./harness/wait.js";
 
@@ -32,12 +32,17 @@ function changeChat({ frame }, method, fields) {
   );
 }
 
-describe("the cost of the widget", () => {
+test.describe("the cost of the widget", () => {
+  const formatMetricsFlag = useMetricsPort();
   const mail = new MailServer();
   // With an address of its own, the node also serves the code for failover.
   const shop = new Shop({
     nodeUrls: true,
-    flags: (origin) => [METRICS_FLAG, ...mail.listFlags(origin), "--attachments=attachments"],
+    flags: (origin) => [
+      formatMetricsFlag(),
+      ...mail.listFlags(origin),
+      "--attachments=attachments",
+    ],
   });
 
   /** Checks that an action causes exactly these waits. */
@@ -47,10 +52,10 @@ describe("the cost of the widget", () => {
     await check(expected);
   }
 
-  it("loads at most 7 kB closed and 85 kB open, and opens in three trips", async (test) => {
+  test("loads at most 7 kB closed and 85 kB open, and opens in three trips", async () => {
     await shop.openQueue();
     const options = { locale: "de-DE" };
-    const first = await openPage(test, shop.browser, options);
+    const first = await openPage(shop.browser, options);
     const checkClosed = recordDownloads(first, /widget\.js|launcher/);
     const checkOpen = recordDownloads(first);
     await first.goto(shop.website.publish());
@@ -58,13 +63,13 @@ describe("the cost of the widget", () => {
     const needed = new Set();
     first.on("request", (request) => needed.add(new URL(request.url()).pathname));
     await Visitor.openWidget(first);
-    await checkClosed(test, { kilobytes: 7, requests: 2 });
-    await checkOpen(test, { kilobytes: 85, requests: 34 });
+    await checkClosed({ kilobytes: 7, requests: 2 });
+    await checkOpen({ kilobytes: 85, requests: 34 });
     const trips = TRIPS.map((pattern) => [...needed].filter((path) => pattern.test(path)));
     assert.deepEqual(trips.flat().sort(), [...needed].sort());
 
     // A trip is answered once all its requests are there, so none can depend on another.
-    const second = await shop.browse(test, options);
+    const second = await shop.browse(options);
     await second.locator("meridian-chat button").waitFor();
     const requested = new Set();
     const gates = trips.map((paths) => {
@@ -92,13 +97,13 @@ describe("the cost of the widget", () => {
     await second.unrouteAll({ behavior: "ignoreErrors" });
   });
 
-  it("waits once for each action of a new and of a returning visitor", async (test) => {
+  test("waits once for each action of a new and of a returning visitor", async () => {
     const widget = { ...SIGNING_WIDGET, pre_chat_form: ["email"] };
     const [agent] = await shop.openQueue({ widget });
     const expectedErrors = /status of 40[13]/;
     let visitor;
     await expectWaits({}, async () => {
-      visitor = await shop.visit(test, { prepare: stopRefreshes, expectedErrors });
+      visitor = await shop.visit({ prepare: stopRefreshes, expectedErrors });
     });
     const { page } = visitor;
     const texts = [];
@@ -146,8 +151,8 @@ describe("the cost of the widget", () => {
     });
   });
 
-  it("waits once to send a file and to sign out", async (test) => {
-    const { visitor } = await shop.startChat(test, { prepare: stopRefreshes });
+  test("waits once to send a file and to sign out", async () => {
+    const { visitor } = await shop.startChat({ prepare: stopRefreshes });
     const { page } = visitor;
     await expectWaits({ send_messages: 1 }, async () => {
       const chooser = page.waitForEvent("filechooser");

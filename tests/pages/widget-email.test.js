@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { describe, it } from "node:test";
 import { inspect, openPage } from "./harness/browser.js";
 import { MailServer } from "./harness/mail.js";
 import { Shop, Visitor } from "./harness/shop.js";
+import { test } from "./harness/test.js";
 
-describe("email in the widget", () => {
+test.describe("email in the widget", () => {
   const mail = new MailServer();
   const shop = new Shop({
     flags: (origin) => [
@@ -19,9 +19,9 @@ describe("email in the widget", () => {
     return (await mail.waitForEmail(address, pattern)).text.match(pattern)[0];
   }
 
-  it("asks for an address if nobody works, and confirms it by a code", async (test) => {
+  test("asks for an address if nobody works, and confirms it by a code", async () => {
     await shop.openQueue({ names: [], absent: [{ id: "away", name: "Away" }] });
-    const visitor = await shop.visit(test, { expectedErrors: /status of 400/ });
+    const visitor = await shop.visit({ expectedErrors: /status of 400/ });
     const { frame } = visitor;
     await visitor.say("Where is my parcel?");
     await visitor.waitForText("We cannot answer right now");
@@ -44,8 +44,8 @@ describe("email in the widget", () => {
     assert.ok((await shop.listChats())[0].contactDetails.emailVerified);
   });
 
-  it("emails the transcript", async (test) => {
-    const { visitor, agent } = await shop.startChat(test);
+  test("emails the transcript", async () => {
+    const { visitor, agent } = await shop.startChat();
     await agent.say("It is refunded");
     await visitor.click("Menu");
     await visitor.click("Email the transcript");
@@ -56,9 +56,9 @@ describe("email in the widget", () => {
     await waitForEmail("ana@example.com", /It is refunded/);
   });
 
-  it("labels an email in the thread, because a stranger may have sent it", async (test) => {
+  test("labels an email in the thread, because a stranger may have sent it", async () => {
     const [agent] = await shop.openQueue({ workspace: { email_unread_after: "1s" } });
-    const visitor = await shop.visit(test);
+    const visitor = await shop.visit();
     await visitor.say("Hello");
     await agent.accept();
     await visitor.click("Menu");
@@ -88,9 +88,9 @@ describe("email in the widget", () => {
     await inspect(returned.frame, "widget-by-email");
   });
 
-  it("continues a chat from an email's link on a phone, also after its end", async (test) => {
+  test("continues a chat from an email's link on a phone, also after its end", async () => {
     const [agent] = await shop.openQueue({ workspace: { email_unread_after: "1s" } });
-    const visitor = await shop.visit(test);
+    const visitor = await shop.visit();
     await visitor.say("Where is my parcel?");
     await agent.accept();
     await visitor.click("Menu");
@@ -101,7 +101,7 @@ describe("email in the widget", () => {
     await agent.say("What is the order number?");
 
     const link = await waitForEmail("ben@example.com", /https:\S+#link=\S+/);
-    const page = await openPage(test, shop.browser, {
+    const page = await openPage(shop.browser, {
       viewport: { width: 375, height: 667 },
       isMobile: true,
       hasTouch: true,

@@ -1,18 +1,18 @@
 // Tests that a topic moves a widget's chat, unless the website has chosen its queue.
 import assert from "node:assert/strict";
-import { before, describe, it } from "node:test";
 import { planShift } from "./harness/office.js";
 import { Shop } from "./harness/shop.js";
+import { test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const QUESTION = "I was charged twice";
 /** The shop numbers its queues. Nobody is at work in the widget's first. */
 const [BILLING, FRONT] = ["queue-1", "queue-2"];
 
-describe("a widget with topics", () => {
+test.describe("a widget with topics", () => {
   const shop = new Shop();
 
-  before(async () => {
+  test.beforeAll(async () => {
     await shop.openQueue({ agent: { capacity: 5 } });
     const { agent, schedules } = planShift("later", 48, 51);
     await shop.openQueue({
@@ -28,8 +28,8 @@ describe("a widget with topics", () => {
     });
   });
 
-  it("keeps a chat in the queue that the website names", async (test) => {
-    const visitor = await shop.visit(test, { site: { data: { queue: FRONT } } });
+  test("keeps a chat in the queue that the website names", async () => {
+    const visitor = await shop.visit({ site: { data: { queue: FRONT } } });
     await visitor.say(QUESTION);
     await visitor.waitForThread([QUESTION]);
 
@@ -39,8 +39,8 @@ describe("a widget with topics", () => {
     });
   });
 
-  it("follows a chat that its second message moves from the default queue", async (test) => {
-    const visitor = await shop.visit(test);
+  test("follows a chat that its second message moves from the default queue", async () => {
+    const visitor = await shop.visit();
     await visitor.say("Hello");
     await visitor.waitForThread(["Hello"]);
 

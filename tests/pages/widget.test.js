@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import { describe, it } from "node:test";
-import { inspect } from "./harness/browser.js";
+import { inspect, savePictures } from "./harness/browser.js";
 import { Shop, Visitor } from "./harness/shop.js";
+import { test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const HOUR_MS = 3_600_000;
 
-describe("the widget", () => {
+test.describe("the widget", () => {
   const shop = new Shop();
   const addChat = () =>
     shop.cluster.call("VisitorService/StartChat", {
@@ -15,10 +15,10 @@ describe("the widget", () => {
       queueId: shop.queueId,
     });
 
-  it("carries a chat from the first word to the rating", async (test) => {
+  test("carries a chat from the first word to the rating", async () => {
     const [bruno, mei] = await shop.openQueue({ names: ["Bruno", "Mei"] });
     await mei.act({ setPresence: { presence: "PRESENCE_BREAK" } });
-    const visitor = await shop.visit(test);
+    const visitor = await shop.visit();
     const { frame } = visitor;
     await visitor.waitForText("Someone is free");
     await inspect(frame, "widget-before");
@@ -57,7 +57,7 @@ describe("the widget", () => {
       await frame.getByRole("link").getAttribute("href"),
       "https://acme.example/receipt",
     );
-    await inspect(frame, "widget-handed-over");
+    await savePictures(frame, "widget-handed-over");
 
     await visitor.click("Menu");
     await inspect(frame, "widget-menu");
@@ -77,9 +77,9 @@ describe("the widget", () => {
     await visitor.waitForThread([texts[0], texts[1], "Message removed", last, "One more question"]);
   });
 
-  it("works by keyboard alone", async (test) => {
+  test("works by keyboard alone", async () => {
     const [agent] = await shop.openQueue();
-    const page = await shop.browse(test);
+    const page = await shop.browse();
     async function press(...keys) {
       for (const key of keys) await page.keyboard.press(key);
     }
@@ -102,8 +102,8 @@ describe("the widget", () => {
     await page.waitForSelector("meridian-chat button:focus");
   });
 
-  it("warns an idle visitor, and explains a move to another channel", async (test) => {
-    const { visitor, agent } = await shop.startChat(test, { queue: { idle_warning: "1s" } });
+  test("warns an idle visitor, and explains a move to another channel", async () => {
+    const { visitor, agent } = await shop.startChat({ queue: { idle_warning: "1s" } });
     await agent.say("Which order is it?");
     await visitor.waitForText("Still there?");
     await agent.act({
@@ -113,15 +113,15 @@ describe("the widget", () => {
     await inspect(visitor.frame, "widget-escalated");
   });
 
-  it("shows the place in line, and keeps the text if the line is full", async (test) => {
+  test("shows the place in line, and keeps the text if the line is full", async () => {
     await shop.openQueue({ queue: { max_size: 3 } });
     for (let count = 0; count < 3; count++) await addChat();
-    const visitor = await shop.visit(test);
+    const visitor = await shop.visit();
     await visitor.say("My invoice shows two charges for May");
     await visitor.waitForText("You are number 3 in line");
     await inspect(visitor.frame, "widget-waiting");
 
-    const late = await shop.visit(test, { expectedErrors: /status of 429/ });
+    const late = await shop.visit({ expectedErrors: /status of 429/ });
     await late.waitForText("The line is full");
     await late.say("Anybody there?");
     await late.waitForText("Please try again in 5 min");
@@ -137,7 +137,7 @@ describe("the widget", () => {
     );
   });
 
-  it("shows the opening in the visitor's time, and books a call if the team offers it", async (test) => {
+  test("shows the opening in the visitor's time, and books a call if the team offers it", async () => {
     const opens = new Date(Date.now() + 48 * HOUR_MS).setUTCHours(0, 0, 0, 0);
     const date = new Date(opens).toISOString().slice(0, 10);
     const schedule = {
@@ -157,13 +157,13 @@ describe("the widget", () => {
       schedules: [schedule, shift],
     };
     await shop.openQueue(closedQueue);
-    const japanese = await shop.visit(test, { locale: "ja-JP", timezoneId: "Asia/Tokyo" });
+    const japanese = await shop.visit({ locale: "ja-JP", timezoneId: "Asia/Tokyo" });
     await japanese.waitForText("9:00 に再開します");
-    await inspect(japanese.frame, "widget-ja");
+    await savePictures(japanese.frame, "widget-ja");
     assert.equal(await japanese.frame.locator("main button").count(), 0, "no call is offered");
 
     await shop.openQueue({ ...closedQueue, widget: { call_back: true } });
-    const visitor = await shop.visit(test, { timezoneId: "Asia/Tokyo" });
+    const visitor = await shop.visit({ timezoneId: "Asia/Tokyo" });
     await visitor.waitForText(/We are back .* 0?9:00/);
     const [, ...hours] = await visitor.frame.locator(".arc text").allTextContents();
     assert.deepEqual(hours, ["09:00", "12:00"], "the sun's arc spans the staffed hours");
@@ -195,9 +195,9 @@ describe("the widget", () => {
     // Hebrew has no translation, so only its messages run from right to left.
     ["he-IL", "ltr", "איפה ההזמנה שלי?", "היא תגיע מחר."],
   ]) {
-    it(`gives each message its own direction in ${locale}`, async (test) => {
+    test(`gives each message its own direction in ${locale}`, async () => {
       const [agent] = await shop.openQueue();
-      const visitor = await shop.visit(test, { locale });
+      const visitor = await shop.visit({ locale });
       await visitor.say(question);
       await agent.accept();
       await agent.say(answer);
@@ -220,9 +220,9 @@ describe("the widget", () => {
     });
   }
 
-  it("asks for the website's fields before a chat, and keeps the text until they are right", async (test) => {
+  test("asks for the website's fields before a chat, and keeps the text until they are right", async () => {
     await shop.openQueue({ widget: { pre_chat_form: ["name", "email"] } });
-    const visitor = await shop.visit(test, { expectedErrors: /status of 400/ });
+    const visitor = await shop.visit({ expectedErrors: /status of 400/ });
     await visitor.frame.getByLabel("Name").fill("Anna");
     // The first fails in the page, and the second at the node.
     for (const address of ["anna@example", "an,na@example.com"]) {
@@ -241,7 +241,7 @@ describe("the widget", () => {
     assert.deepEqual(contactDetails, { name: "Anna", email: "anna@example.com" });
   });
 
-  it("tells the language of the answer, and offers to wait for the visitor's own", async (test) => {
+  test("tells the language of the answer, and offers to wait for the visitor's own", async () => {
     const date = new Date(Date.now() + 48 * HOUR_MS).toISOString().slice(0, 10);
     const hours = [{ from: "07:00", to: "15:00" }];
     const [bruno] = await shop.openQueue({
@@ -255,11 +255,11 @@ describe("the widget", () => {
       ],
       schedules: [{ id: "rui", time_zone: "UTC", exceptions: [{ date, hours }] }],
     });
-    const french = await shop.visit(test, { locale: "fr-FR" });
+    const french = await shop.visit({ locale: "fr-FR" });
     await french.waitForText("Nous répondrons en anglais");
     await inspect(french.frame, "widget-fr");
 
-    const visitor = await shop.visit(test, {
+    const visitor = await shop.visit({
       site: { data: { language: "it" } },
       timezoneId: "UTC",
     });
@@ -277,8 +277,8 @@ describe("the widget", () => {
     await inspect(visitor.frame, "widget-language-served");
   });
 
-  it("shows a pending and a snoozed chat, and a reply resumes both", async (test) => {
-    const { visitor, agent } = await shop.startChat(test);
+  test("shows a pending and a snoozed chat, and a reply resumes both", async () => {
+    const { visitor, agent } = await shop.startChat();
     await agent.say("What is the order number?");
     await agent.act({ setPending: { chatId: agent.chatId } });
     await visitor.waitForText("Reply whenever it suits you");
@@ -295,9 +295,9 @@ describe("the widget", () => {
     assert.equal((await agent.accept()).chatId, chatId);
   });
 
-  it("still updates after the browser's translator has replaced its texts", async (test) => {
+  test("still updates after the browser's translator has replaced its texts", async () => {
     const [agent] = await shop.openQueue();
-    const visitor = await shop.visit(test);
+    const visitor = await shop.visit();
     await visitor.say("Hello");
     await visitor.waitForText("You are in line");
     await visitor.frame.evaluate(() => {
@@ -317,8 +317,8 @@ describe("the widget", () => {
     await visitor.waitForThread(["Hello", "Thanks"]);
   });
 
-  it("reloads for a new version of the pages, but not while it has a draft", async (test) => {
-    const { visitor } = await shop.startChat(test, { prepare: (page) => page.clock.install() });
+  test("reloads for a new version of the pages, but not while it has a draft", async () => {
+    const { visitor } = await shop.startChat({ prepare: (page) => page.clock.install() });
     const { page, frame } = visitor;
     await frame.evaluate(() => {
       document.hasFocus = () => false;
@@ -344,10 +344,10 @@ describe("the widget", () => {
     await (await Visitor.findWidget(page)).waitForThread(["Hello", "Still there?"]);
   });
 
-  it("fills a small phone, in German with text of double size", async (test) => {
+  test("fills a small phone, in German with text of double size", async () => {
     await shop.openQueue();
     const viewport = { width: 320, height: 640 };
-    const visitor = await shop.visit(test, { locale: "de-DE", viewport });
+    const visitor = await shop.visit({ locale: "de-DE", viewport });
     await visitor.waitForText("Wie können wir helfen?");
     assert.deepEqual(await visitor.page.locator("iframe").boundingBox(), {
       x: 0,

@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer } from "node:net";
-import { describe, it } from "node:test";
 import { inspect } from "../harness/browser.js";
 import { Office } from "../harness/office.js";
+import { onTestEnd, test } from "../harness/test.js";
 import { eventually } from "../harness/wait.js";
 
 async function findFreePort() {
@@ -17,12 +17,12 @@ async function findFreePort() {
 }
 
 /** Starts APy, and waits until it has loaded both directions. Returns its URL. */
-async function startApertium(test) {
+async function startApertium() {
   const port = await findFreePort();
   const flags = [`--port=${port}`, "/usr/share/apertium/modes"];
   const server = spawn("apertium-apy", flags, { stdio: "ignore", detached: true });
   await once(server, "spawn");
-  test.after(() => process.kill(-server.pid, "SIGKILL"));
+  onTestEnd(() => process.kill(-server.pid, "SIGKILL"));
 
   const url = `http://127.0.0.1:${port}`;
   for (const pair of ["es|en", "en|es"]) {
@@ -33,18 +33,18 @@ async function startApertium(test) {
   return url;
 }
 
-describe("Apertium", () => {
+test.describe("Apertium", () => {
   const office = new Office({ flags: () => ["--allow-private-destinations=127.0.0.1"] });
 
-  it("translates between a Spanish visitor and an English agent", async (test) => {
-    const url = await startApertium(test);
+  test("translates between a Spanish visitor and an English agent", async () => {
+    const url = await startApertium();
     const languages = { visitor_languages: ["es"], agent_languages: ["en"] };
     const [agent] = await office.hire("support", ["Emma Clarke"], {
       agent: { languages: [{ language: "en", level: "native" }] },
       workspace: { translators: [{ id: "apertium", provider: "apertium", url, ...languages }] },
     });
-    const desk = await office.startWork(test, agent);
-    const visitor = await office.visit(test, { locale: "es-ES" });
+    const desk = await office.startWork(agent);
+    const visitor = await office.visit({ locale: "es-ES" });
     const log = desk.page.getByRole("log");
 
     const question = "Hola, mi paquete A-1042 no ha llegado.";
@@ -63,7 +63,7 @@ describe("Apertium", () => {
     await desk.waitForText(/thanks? .*help/i, log);
     await inspect(desk.page, "desk-apertium");
     await inspect(visitor.frame, "widget-apertium");
-    for (const text of await log.locator(".text").allTextContents()) test.diagnostic(text);
+    for (const text of await log.locator(".text").allTextContents()) console.log(text);
 
     const [{ chatId }] = await office.listChats();
     const explanation = await office.cluster.run("chats", "explain", chatId);

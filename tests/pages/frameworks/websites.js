@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { describe, it } from "node:test";
 import { openPage } from "../harness/browser.js";
 import { TARGET } from "../harness/cluster.js";
 import {
@@ -14,6 +13,7 @@ import {
   publishScript,
 } from "../harness/guide.js";
 import { Shop, Visitor } from "../harness/shop.js";
+import { test } from "../harness/test.js";
 import { eventually } from "../harness/wait.js";
 
 const PACKAGES = join(TARGET, "tools/frameworks/node_modules");
@@ -40,7 +40,7 @@ const BOOTSTRAP_DIALOG = `
     </div>
   </div></div>`;
 
-describe("the widget with real libraries", () => {
+test.describe("the widget with real libraries", () => {
   const shop = new Shop();
   const addScripts = (...files) =>
     files.map((f) => publishScript(shop, join(PACKAGES, f))).join("");
@@ -55,7 +55,7 @@ describe("the widget with real libraries", () => {
     assert.equal(chat.latestPageUrl, shop.website.origin + path);
   }
 
-  it("follows Turbo's visits and its cache", async (test) => {
+  test("follows Turbo's visits and its cache", async () => {
     const [agent] = await shop.openQueue();
     const head = addScripts("@hotwired/turbo/dist/turbo.es2017-umd.js");
     const [tag] = EXAMPLES.get("Use it with Turbo");
@@ -65,7 +65,7 @@ describe("the widget with real libraries", () => {
       const snippet = STUB + tag.replace('"de"', `"${path.split("/")[1]}"`);
       return publishExample(shop, `<h2>${path}</h2>${links}`, { head, snippet, path });
     });
-    const page = await openPage(test, shop.browser);
+    const page = await openPage(shop.browser);
     const waitForPage = (path) => page.locator("h2", { hasText: path }).waitFor();
     await page.goto(home);
     await page.evaluate(() => (window.isSameDocument = true));
@@ -100,7 +100,7 @@ describe("the widget with real libraries", () => {
     assert.ok(await page.evaluate(() => window.isSameDocument));
   });
 
-  it("follows React Router", async (test) => {
+  test("follows React Router", async () => {
     const [agent] = await shop.openQueue();
     const head =
       publishReact(shop, PACKAGES) +
@@ -109,7 +109,7 @@ describe("the widget with real libraries", () => {
         "react-router/dist/umd/react-router.production.min.js",
         "react-router-dom/dist/umd/react-router-dom.production.min.js",
       );
-    const page = await openPage(test, shop.browser);
+    const page = await openPage(shop.browser);
     await gotoBeforeLoader(page, publishExample(shop, ROUTER_APP, { head, path: "/en/start" }));
     await Visitor.openWidget(page);
 
@@ -128,11 +128,11 @@ describe("the widget with real libraries", () => {
     await page.getByText("Unread: 1").waitFor();
   });
 
-  it("is usable from a Bootstrap dialog", async (test) => {
+  test("is usable from a Bootstrap dialog", async () => {
     await shop.openQueue();
     const css = readFileSync(join(PACKAGES, "bootstrap/dist/css/bootstrap.min.css"), "utf8");
     const head = `<style>${css}</style>${addScripts("bootstrap/dist/js/bootstrap.bundle.min.js")}`;
-    const page = await openPage(test, shop.browser);
+    const page = await openPage(shop.browser);
     await page.goto(publishExample(shop, BOOTSTRAP_DIALOG, { head }));
     await page.getByText("Find your size").click();
     await page.waitForSelector("#sizes:focus");

@@ -1,18 +1,17 @@
 import assert from "node:assert/strict";
-import { spawnSync } from "node:child_process";
-import { X509Certificate, createHash } from "node:crypto";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
-import { chromium } from "playwright-core";
-import { chromiumSwitches } from "../node_modules/playwright-core/lib/server/chromium/chromiumSwitches.js";
+import { chromium } from "@playwright/test";
 import { TARGET } from "./cluster.js";
-import { TIMEOUT_MS } from "./wait.js";
+import { expect, onTestEnd } from "./test.js";
 
 export const PICTURES = process.env.PAGES_PICTURES ?? join(TARGET, "pictures");
 
-const AXE = readFileSync(new URL("../node_modules/axe-core/axe.min.js", import.meta.url), "utf8");
+const AXE = readFileSync(
+  new URL("../../../node_modules/axe-core/axe.min.js", import.meta.url),
+  "utf8",
+);
 
 const ALL_RULES = { rules: { "target-size": { enabled: true } } };
 const COLOUR_RULES = { runOnly: ["color-contrast", "link-in-text-block"] };
@@ -20,26 +19,11 @@ const COLOUR_RULES = { runOnly: ["color-contrast", "link-in-text-block"] };
 /** Chromium logs every failed request. Tests that inject faults expect these lines. */
 export const NETWORK_ERRORS = /net::ERR_|status of 50[34]/;
 
-/** Each window would load the address bar's popups, which cost more than most tests. */
-const UNUSED_FEATURES = ["WebUIOmniboxPopup", "WebUIOmniboxAimPopup"];
-
 /** Returns the path of a program in PATH, by the first of its names that is there. */
 export function findProgram(...names) {
   const folders = process.env.PATH.split(delimiter);
   const paths = names.flatMap((name) => folders.map((folder) => join(folder, name)));
   return paths.find(existsSync) ?? assert.fail(`${names[0]} is missing: run \`make setup-slow\``);
-}
-
-/** Returns the path of Chromium or Chrome. The installer looks for it with the same script. */
-export function findBrowser() {
-  const script = fileURLToPath(new URL("../../scripts/find-browser.sh", import.meta.url));
-  const { stdout } = spawnSync("bash", [script], { encoding: "utf8" });
-  return stdout.trim() || assert.fail("Chromium or Chrome is missing: run `make setup-tests`");
-}
-
-/** Starts Chromium with an empty profile. It trusts the keys of the cluster's nodes. */
-export function launchBrowser(cluster) {
-  return chromium.launch(describeLaunch(cluster));
 }
 
 /** The preferences of users who block all cookies and site data, and of those who block none. */
@@ -52,34 +36,7 @@ export function useProfile(cluster, preferences) {
   mkdirSync(join(profile, "Default"));
   writeFileSync(join(profile, "Default", "Preferences"), JSON.stringify({ profile: preferences }));
   return {
-    newContext: (options) =>
-      chromium.launchPersistentContext(profile, { ...describeLaunch(cluster), ...options }),
-  };
-}
-
-/** Returns the options that start Chromium for a cluster. */
-export function describeLaunch(cluster) {
-  const keys = (cluster?.nodes ?? []).map(({ id }) => {
-    const { publicKey } = new X509Certificate(cluster.readCertificateFile(`node-${id}.pem`));
-    return createHash("sha256")
-      .update(publicKey.export({ type: "spki", format: "der" }))
-      .digest("base64");
-  });
-  // Chromium reads only the last such switch, so it must repeat Playwright's features.
-  const disableFeatures = chromiumSwitches().find((name) => name.startsWith("--disable-features="));
-  return {
-    executablePath: findBrowser(),
-    chromiumSandbox: process.getuid?.() !== 0,
-    args: [
-      ...["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking"],
-      ...["--disable-component-update", "--disable-sync", "--no-proxy-server"],
-      "--disable-audio-output",
-      [disableFeatures, ...UNUSED_FEATURES].join(),
-      // With frames in other processes, a click right after a layout change can hit the wrong frame.
-      "--disable-site-isolation-trials",
-      "--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE localhost, EXCLUDE 127.0.0.1",
-      `--ignore-certificate-errors-spki-list=${keys}`,
-    ],
+    newContext: (options) => chromium.launchPersistentContext(profile, options),
   };
 }
 
@@ -87,14 +44,13 @@ export function describeLaunch(cluster) {
  * Opens a page with its own cookies until the test ends. An exception, a policy violation or a
  * console error fails the test, unless it matches `expectedErrors`. Playwright gets other options.
  */
-export async function openPage(test, browser, { expectedErrors, ...options } = {}) {
+export async function openPage(browser, { expectedErrors, ...options } = {}) {
   const context = await browser.newContext({
     locale: "en-GB",
     timezoneId: "Europe/Berlin",
     reducedMotion: "reduce",
     ...options,
   });
-  context.setDefaultTimeout(TIMEOUT_MS);
   const errors = [];
   context.on("weberror", (event) => errors.push(event.error().stack));
   context.on(
@@ -106,12 +62,10 @@ export async function openPage(test, browser, { expectedErrors, ...options } = {
       console.error(`violated ${event.violatedDirective}: ${event.blockedURI}`),
     ),
   );
-  test.after(async () => {
+  onTestEnd(async () => {
     const unexpected = errors.filter((error) => !expectedErrors?.test(error));
     await context.close();
-    // Node hides this failure behind an earlier one, which it often explains.
-    for (const error of unexpected) test.diagnostic(error);
-    assert.deepEqual(unexpected, []);
+    expect.soft(unexpected, "the errors in the console").toEqual([]);
   });
   return context.newPage();
 }
@@ -131,20 +85,31 @@ export async function listViolations(target, selector, rules = ALL_RULES) {
   );
 }
 
-/** Runs axe on a page or a frame and saves its picture, by day and by night. */
-export async function inspect(target, name) {
+/** Saves pictures of a page or a frame, by night and by day, if PAGES_PICTURES names a folder. */
+export async function savePictures(target, name) {
+  if (!process.env.PAGES_PICTURES) return;
+
   const page = target.page?.() ?? target;
   const pictured = target === page ? page : await target.frameElement();
   for (const [time, colorScheme] of Object.entries({ night: "dark", day: "light" })) {
     await page.emulateMedia({ colorScheme });
     await pictured.screenshot({ path: join(PICTURES, `${name}-${time}.png`), caret: "initial" });
-    // Only the colours differ by night.
-    const findings = await listViolations(
-      target,
-      null,
-      time === "night" ? COLOUR_RULES : ALL_RULES,
-    );
-    assert.deepEqual(findings, [], `${name} by ${time}:\n${findings.join("\n")}`);
+  }
+}
+
+/**
+ * Runs axe on a page or a frame, by night and by day. That is slow, so inspect each view once. For
+ * a variant of a view, give the `selector` of the part that differs.
+ */
+export async function inspect(target, name, selector) {
+  const page = target.page?.() ?? target;
+  if (selector) await target.locator(selector).first().waitFor();
+  await savePictures(target, name);
+
+  // Only the colours differ by night.
+  for (const [colorScheme, rules] of Object.entries({ dark: COLOUR_RULES, light: ALL_RULES })) {
+    await page.emulateMedia({ colorScheme });
+    expect(await listViolations(target, selector, rules), `${name}, ${colorScheme}`).toEqual([]);
   }
 }
 
@@ -158,11 +123,11 @@ export function recordDownloads(page, pattern = /\/assets\/|\/(desk|wall|embed\/
     "response",
     (response) => pattern.test(new URL(response.url()).pathname) && responses.push(response),
   );
-  return async (test, { kilobytes, requests }) => {
+  return async ({ kilobytes, requests }) => {
     let bytes = 0;
     for (const response of responses) bytes += gzipSync(await response.body(), { level: 9 }).length;
     const summary = `${bytes} bytes in ${responses.length} requests`;
-    test.diagnostic(summary);
+    console.log(summary);
     assert.ok(bytes > 0 && bytes <= kilobytes * 1000 && responses.length <= requests, summary);
   };
 }

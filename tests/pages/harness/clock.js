@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { machine, tmpdir } from "node:os";
+import { renameSync, writeFileSync } from "node:fs";
+import { machine } from "node:os";
 import { join } from "node:path";
+import { test, useDirectory } from "./test.js";
 import { eventually } from "./wait.js";
 
 const DAY_MS = 86_400_000;
@@ -30,7 +31,7 @@ export function findLocalTime(midnight, days, time, timeZone) {
 
 /** The wall clock of a cluster's nodes, moved by libfaketime. Time passes; it is not corrected. */
 export class MovableClock {
-  #directory = mkdtempSync(join(tmpdir(), "meridian-clock-"));
+  #directory = useDirectory();
   #file = join(this.#directory, "offset");
   #offsetMs = 0;
 
@@ -42,8 +43,9 @@ export class MovableClock {
     FAKETIME_CACHE_DURATION: "1",
   };
 
+  /** Sets the clock for the enclosing suite. Create it before the cluster. */
   constructor(start) {
-    this.#write(start);
+    test.beforeAll(() => this.#write(start));
   }
 
   now() {
@@ -68,10 +70,6 @@ export class MovableClock {
       );
       assert.ok(Date.parse(clusterTime) >= instant, `the cluster's time is ${clusterTime}`);
     });
-  }
-
-  remove() {
-    rmSync(this.#directory, { recursive: true, force: true });
   }
 
   #write(instant) {

@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
-import { execFile, spawn } from "node:child_process";
+import { execFile, execFileSync, spawn } from "node:child_process";
+import { X509Certificate, createHash } from "node:crypto";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { request } from "node:https";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
@@ -18,6 +19,41 @@ export const BINARIES = resolve(ROOT, process.env.MERIDIAN_BIN || join(TARGET, "
 const REGIONS = ["eu", "us", "ap"];
 /** Avoids elections and refused leader changes while other programs take all processors. */
 const PATIENT_FLAGS = ["--leadership=stay", "--fsync-p999-ms=500", "--round-trip-ms=250"];
+
+let certificates;
+
+/**
+ * Returns the folder of the certificates that all clusters of this process use. They share a
+ * browser, which must know the nodes' keys when it starts.
+ */
+function provideCertificates() {
+  if (certificates) return certificates;
+
+  const directory = mkdtempSync(join(tmpdir(), "meridian-pages-"));
+  process.once("exit", () => rmSync(directory, { recursive: true }));
+  const options = { cwd: directory, env: { HOME: directory }, stdio: "pipe" };
+  const issue = (...words) =>
+    execFileSync(join(BINARIES, "meridian"), ["certs", ...words], options);
+
+  issue("init");
+  issue("client", "admin", "--role", "operator");
+  for (const [index, region] of REGIONS.entries()) {
+    const hosts = ["127.0.0.1", "chat.test", `${region}.chat.test`, `${region}.other.test`];
+    issue("node", `${index + 1}`, ...hosts.map((host) => `--address=${host}`));
+  }
+
+  certificates = join(directory, "certs");
+  return certificates;
+}
+
+/** Returns the hashes of the nodes' public keys, in the form that Chromium takes. */
+export function listKeyHashes() {
+  return REGIONS.map((_, index) => {
+    const pem = readFileSync(join(provideCertificates(), `node-${index + 1}.pem`));
+    const key = new X509Certificate(pem).publicKey.export({ type: "spki", format: "der" });
+    return createHash("sha256").update(key).digest("base64");
+  });
+}
 
 /** Real nodes with TLS. Browsers reach them at `origin`, through the forwarder `network`. */
 export class Cluster {
@@ -56,8 +92,7 @@ export class Cluster {
   async #form(size, flags) {
     this.network = await Forwarder.start(() => this.nodes[0]?.port);
     this.origin = `https://chat.test:${this.network.port}`;
-    await this.run("certs", "init");
-    await this.run("certs", "client", "admin", "--role", "operator");
+    cpSync(provideCertificates(), join(this.directory, "certs"), { recursive: true });
     for (let id = 1; id <= size; id++) await this.#startNode(id, flags);
     await this.run("cluster", "init", ...this.nodes.map((node) => `--member=${node.member}`));
     await this.run("wait", "cluster", "--for", "healthy");
@@ -88,8 +123,6 @@ export class Cluster {
   async #startNode(id, flags) {
     const region = REGIONS[id - 1];
     const host = this.nodeUrls[id - 1] ?? `${region}.chat.test`;
-    const addresses = ["127.0.0.1", "chat.test", host].map((name) => `--address=${name}`);
-    await this.run("certs", "node", `${id}`, ...addresses);
     const node = { id, region };
     const settings = [
       ...[`--node-id=${id}`, `--region=${region}`, `--data-dir=data-${id}`, "--log-json"],

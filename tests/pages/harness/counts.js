@@ -4,16 +4,23 @@ import { once } from "node:events";
 import { get } from "node:https";
 import { text as readText } from "node:stream/consumers";
 import { Forwarder } from "./forwarder.js";
+import { test } from "./test.js";
 import { eventually } from "./wait.js";
 
 /** Timers and sign-ins cause these writes, and no action waits for them. */
 const BACKGROUND_WRITES = ["tick", "change_account", "visitor_seen"];
 
-const spare = await Forwarder.start(() => {});
-const metricsPort = spare.port;
-spare.stop();
-/** The flag of the node whose waits are counted. */
-export const METRICS_FLAG = `--metrics-listen=127.0.0.1:${metricsPort}`;
+let metricsPort;
+
+/** Finds a free port for the enclosing suite. Returns a function that gives the node's flag. */
+export function useMetricsPort() {
+  test.beforeAll(async () => {
+    const spare = await Forwarder.start(() => {});
+    metricsPort = spare.port;
+    spare.stop();
+  });
+  return () => `--metrics-listen=127.0.0.1:${metricsPort}`;
+}
 
 /** Reads the node's counts of linearizable reads, as `read`, and of writes by command. */
 export async function readCounts({ cluster }) {

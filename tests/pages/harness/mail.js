@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
-import { after, before } from "node:test";
 import { fileURLToPath } from "node:url";
+import { test } from "./test.js";
 import { eventually } from "./wait.js";
 
 const SCRIPT = fileURLToPath(new URL("mail_server.py", import.meta.url));
@@ -14,7 +14,7 @@ export class MailServer {
 
   constructor() {
     let child;
-    before(async () => {
+    test.beforeAll(async () => {
       child = spawn("/usr/bin/python3", [SCRIPT], { stdio: ["ignore", "pipe", "inherit"] });
       createInterface(child.stdout).on("line", (line) => {
         if (this.port) this.emails.push(JSON.parse(line));
@@ -22,7 +22,7 @@ export class MailServer {
       });
       await eventually(() => assert.ok(this.port, "the mail server has not started"));
     });
-    after(() => child?.kill());
+    test.afterAll(() => child?.kill());
   }
 
   /** Returns the flags that make a node at `origin` send its email here. */

@@ -1,4 +1,5 @@
 """Runs aiosmtpd. Prints its port, and then each email, as lines of JSON."""
+
 import asyncio
 import email.policy
 import json

@@ -1,12 +1,11 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { request } from "node:https";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import { after } from "node:test";
 import { Office } from "./office.js";
+import { test, useDirectory } from "./test.js";
 import { TIMEOUT_MS, eventually } from "./wait.js";
 
 /**
@@ -19,7 +18,7 @@ export class MessengerOffice extends Office {
   #posts = 0;
 
   constructor(messengers, { size = 3, flags = [] } = {}) {
-    const secrets = mkdtempSync(join(tmpdir(), "secrets-"));
+    const secrets = useDirectory();
     super({
       size,
       environment: { RUST_LOG: "info,meridian=debug" },
@@ -32,11 +31,13 @@ export class MessengerOffice extends Office {
     });
     Object.assign(this, { messengers, secrets });
 
-    for (const messenger of messengers) this.writeSecrets(messenger.secrets);
-    after(() => {
-      rmSync(secrets, { recursive: true });
-      return Promise.all(messengers.map((messenger) => messenger.stop()));
+    test.beforeAll(async () => {
+      for (const messenger of messengers) {
+        await messenger.start();
+        this.writeSecrets(messenger.secrets);
+      }
     });
+    test.afterAll(() => Promise.all(messengers.map((messenger) => messenger.stop())));
   }
 
   writeSecrets(values) {

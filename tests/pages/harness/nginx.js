@@ -5,6 +5,7 @@ import { mkdtempSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { findProgram } from "./browser.js";
+import { onTestEnd } from "./test.js";
 import { eventually } from "./wait.js";
 
 /** Waits until a proxy's process listens. Returns an object whose `log` is its error output. */
@@ -19,7 +20,7 @@ export async function waitForProxy(proxy, port) {
 }
 
 /** Runs nginx with `sites` in its `http` block until the test ends. Browsers then use `port`. */
-export async function startNginx(test, cluster, port, sites) {
+export async function startNginx(cluster, port, sites) {
   const folder = mkdtempSync(join(cluster.directory, "nginx-"));
   const spools = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(
     (name) => `${name}_temp_path ${join(folder, name)};`,
@@ -34,7 +35,7 @@ export async function startNginx(test, cluster, port, sites) {
   const nginx = spawn(findProgram("nginx"), ["-e", "stderr", "-c", file]);
   const exited = once(nginx, "exit");
   const { pickPort } = cluster.network;
-  test.after(() => {
+  onTestEnd(() => {
     cluster.network.pickPort = pickPort;
     nginx.kill("SIGKILL");
     return exited;

@@ -8,9 +8,6 @@ import { eventually } from "./wait.js";
 export const LATE_CALLS =
   /status of 40[0349].*\/(MarkRead|SetTyping|GetChatContext|SuggestReplies|ListMessages)$/;
 
-/** A node of release 0.1 has no live lists. The desk works without them. */
-const NO_LISTS = /status of 501.*\/Watch(Inbox|Now)$/;
-
 /** Returns the settings for one shift, given in hours from now. */
 export function planShift(id, ...hours) {
   const [from, to] = hours.map((hour) => new Date(Date.now() + hour * 3_600_000).toISOString());
@@ -102,7 +99,10 @@ export class Desk {
   }
 
   async accept(topic) {
-    await this.offer.filter({ hasText: topic }).locator(".primary").click();
+    const offer = this.offer.filter({ hasText: topic });
+    await offer.locator(".primary").click();
+    // A returning chat may be on screen already.
+    await offer.waitFor({ state: "detached" });
     await this.waitForText(topic, this.page.getByRole("log"));
   }
 
@@ -203,9 +203,9 @@ export class Office extends Shop {
   }
 
   /** Opens an empty page in a browser profile of its own. */
-  async createDesk(test, { expectedErrors, ...options } = {}) {
-    const patterns = [LATE_CALLS, NO_LISTS, expectedErrors ?? []].flat(2);
-    const page = await openPage(test, this.browser, {
+  async createDesk({ expectedErrors, ...options } = {}) {
+    const patterns = [LATE_CALLS, expectedErrors ?? []].flat(2);
+    const page = await openPage(this.browser, {
       viewport: { width: 1280, height: 720 },
       expectedErrors: new RegExp(patterns.map(({ source }) => source).join("|")),
       ...options,
@@ -214,15 +214,15 @@ export class Office extends Shop {
   }
 
   /** Signs a person in. `prepare` gets the page before it loads. */
-  async signIn(test, name, { role, prepare, ...options } = {}) {
-    const desk = await this.createDesk(test, options);
+  async signIn(name, { role, prepare, ...options } = {}) {
+    const desk = await this.createDesk(options);
     await prepare?.(desk.page);
     await desk.page.goto(`${this.cluster.origin}/desk#key=${await this.createKey(name, role)}`);
     return desk;
   }
 
-  async startWork(test, agentId, options) {
-    const desk = await this.signIn(test, agentId, options);
+  async startWork(agentId, options) {
+    const desk = await this.signIn(agentId, options);
     await desk.startWork();
     return desk;
   }

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { after, before } from "node:test";
 import { ScriptedAgent } from "./agent.js";
-import { launchBrowser, openPage } from "./browser.js";
+import { openPage } from "./browser.js";
 import { Cluster } from "./cluster.js";
+import { test } from "./test.js";
 import { eventually } from "./wait.js";
 import { startWebsite } from "./website.js";
 
@@ -61,19 +61,19 @@ export class Visitor {
   }
 }
 
-/** A cluster, a website and a browser for the enclosing suite. */
+/** A cluster and a website for the enclosing suite, with the worker's browser. */
 export class Shop {
   #queues = 0;
 
   constructor(clusterOptions) {
-    before(async () => {
+    test.beforeAll(async ({ browser }) => {
       this.cluster = await Cluster.start(clusterOptions);
       this.website = await startWebsite(this.cluster);
-      this.browser = await launchBrowser(this.cluster);
+      this.browser = browser;
     });
-    after(async () => {
+    test.afterAll(async () => {
       this.website?.stop();
-      await Promise.all([this.browser?.close(), this.cluster?.stop()]);
+      await this.cluster?.stop();
     });
   }
 
@@ -132,8 +132,8 @@ export class Shop {
    * Opens a page of the website. `prepare` gets the page before it loads.
    * `site` goes to `publish`, and the rest to `openPage`.
    */
-  async browse(test, { site, prepare, browser = this.browser, ...options } = {}) {
-    const page = await openPage(test, browser, {
+  async browse({ site, prepare, browser = this.browser, ...options } = {}) {
+    const page = await openPage(browser, {
       viewport: { width: 640, height: 680 },
       ...options,
     });
@@ -142,14 +142,14 @@ export class Shop {
     return page;
   }
 
-  async visit(test, options) {
-    return Visitor.openWidget(await this.browse(test, options));
+  async visit(options) {
+    return Visitor.openWidget(await this.browse(options));
   }
 
   /** Returns both sides of an active chat whose first message is "Hello". */
-  async startChat(test, { queue, ...options } = {}) {
+  async startChat({ queue, ...options } = {}) {
     const [agent] = await this.openQueue({ queue });
-    const visitor = await this.visit(test, options);
+    const visitor = await this.visit(options);
     await visitor.say("Hello");
     await agent.accept();
     await visitor.waitForText("Bruno joined");

@@ -76,11 +76,9 @@ export class TelegramStub {
   #files = new Map();
   #ids = 0;
 
-  static async start() {
-    const stub = new TelegramStub();
-    stub.server = createServer((request, response) => stub.#serve(request, response));
-    await once(stub.server.listen(0, "127.0.0.1"), "listening");
-    return stub;
+  async start() {
+    this.server = createServer((request, response) => this.#serve(request, response));
+    await once(this.server.listen(0, "127.0.0.1"), "listening");
   }
 
   stop() {

@@ -4,9 +4,8 @@ import { once } from "node:events";
 import { mkdtempSync, rmdirSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, before } from "node:test";
-import { launchBrowser } from "./browser.js";
 import { BINARIES } from "./cluster.js";
+import { test } from "./test.js";
 import { eventually } from "./wait.js";
 
 const MERIDIAN = join(BINARIES, "meridian");
@@ -14,26 +13,27 @@ const MERIDIAN = join(BINARIES, "meridian");
 /** `meridian try` with its example week, and a browser, for the enclosing suite. */
 export class Trial {
   /** The program's directory for temporary files. */
-  directory = mkdtempSync(join(tmpdir(), "meridian-pages-"));
+  directory;
   #printed = "";
 
   /** Takes further options of the command. */
   constructor(...options) {
-    before(async () => {
+    test.beforeAll(async ({ browser }) => {
+      this.directory = mkdtempSync(join(tmpdir(), "meridian-pages-"));
       this.program = spawn(MERIDIAN, ["try", ...options], {
         env: { ...process.env, TMPDIR: this.directory },
       });
       this.exited = once(this.program, "exit");
       for (const output of [this.program.stdout, this.program.stderr])
         output.on("data", (data) => (this.#printed += data));
-      this.browser = await launchBrowser();
+      this.browser = browser;
 
       await eventually(() => assert.match(this.#printed, /Ctrl-C/));
       [, this.endpoint, this.token] = this.#printed.match(/ENDPOINTS=(\S+) MERIDIAN_TOKEN=(\S+)/);
     });
-    after(async () => {
+    test.afterAll(async () => {
       this.program.kill();
-      await Promise.all([this.exited, this.browser?.close()]);
+      await this.exited;
       rmdirSync(this.directory);
     });
   }

@@ -43,12 +43,10 @@ export class WhatsAppStub {
   #media = new Map();
   #ids = 0;
 
-  static async start() {
-    const stub = new WhatsAppStub();
-    stub.server = createServer((request, response) => stub.#serve(request, response));
-    await once(stub.server.listen(0, "127.0.0.1"), "listening");
-    stub.origin = `http://127.0.0.1:${stub.server.address().port}`;
-    return stub;
+  async start() {
+    this.server = createServer((request, response) => this.#serve(request, response));
+    await once(this.server.listen(0, "127.0.0.1"), "listening");
+    this.origin = `http://127.0.0.1:${this.server.address().port}`;
   }
 
   stop() {

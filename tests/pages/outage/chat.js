@@ -47,10 +47,10 @@ class Side {
 
 /** A chat between two browsers. */
 export class Chat {
-  static async start(test, office) {
+  static async start(office) {
     const [agentId] = await office.hire("outage", ["Bruno"]);
-    const desk = await office.startWork(test, agentId, { expectedErrors });
-    const widget = await office.visit(test, { expectedErrors });
+    const desk = await office.startWork(agentId, { expectedErrors });
+    const widget = await office.visit({ expectedErrors });
     const agent = new Side("agent", desk);
     const visitor = new Side("visitor", widget);
 

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { networkInterfaces } from "node:os";
 import { Forwarder } from "../harness/forwarder.js";
+import { test } from "../harness/test.js";
 import { eventually } from "../harness/wait.js";
 
 export const ROUND_TRIP_MS = 220;
@@ -15,18 +16,22 @@ export class Regions {
   #links = [];
   #nodes = new Map();
 
-  static async start() {
+  /** Connects the regions for the enclosing suite. Create them before the cluster. */
+  constructor() {
+    test.beforeAll(() => this.#start());
+    test.afterAll(() => this.#stop());
+  }
+
+  async #start() {
     assert.deepEqual(networkInterfaces(), {}, "this drops packets: run `make test-failover`");
     execFileSync("ip", ["link", "set", "lo", "up"]);
 
-    const regions = new Regions();
     for (const from of IDS) {
       for (const to of IDS.filter((id) => id !== from)) {
-        const link = await Forwarder.start(() => regions.#nodes.get(to)?.peerPort);
-        regions.#links.push(Object.assign(link, { from, to, delayMs: ROUND_TRIP_MS / 2 }));
+        const link = await Forwarder.start(() => this.#nodes.get(to)?.peerPort);
+        this.#links.push(Object.assign(link, { from, to, delayMs: ROUND_TRIP_MS / 2 }));
       }
     }
-    return regions;
   }
 
   /** Returns the options of `Cluster.start` that connect its nodes through the links. */
@@ -78,7 +83,7 @@ export class Regions {
     return term;
   }
 
-  stop() {
+  #stop() {
     for (const link of this.#links) link.stop();
   }
 }

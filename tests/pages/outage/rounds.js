@@ -2,9 +2,9 @@
 // and an agent, and leads. The nodes have default settings. Run it with `make test-failover`.
 import assert from "node:assert/strict";
 import { randomInt } from "node:crypto";
-import { after, describe, it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Office } from "../harness/office.js";
+import { test } from "../harness/test.js";
 import { Chat, findMedian, formatSeconds } from "./chat.js";
 import { ROUND_TRIP_MS, Regions } from "./regions.js";
 
@@ -43,17 +43,16 @@ async function measureOutage(regions, chat, injectFault) {
   }
 }
 
-const regions = await Regions.start();
-after(() => regions.stop());
+const regions = new Regions();
 
-describe(`three regions, ${ROUND_TRIP_MS} ms apart`, () => {
+test.describe(`three regions, ${ROUND_TRIP_MS} ms apart`, () => {
   const office = new Office(regions.clusterOptions);
 
-  it("keep a chat going after the loss of its region", async (test) => {
+  test("keep a chat going after the loss of its region", async () => {
     const faults = regions.listFaults(office.cluster);
     assert.ok(Number.isInteger(ROUNDS) && ROUNDS > 0, "ROUNDS must be a positive number");
     for (const name of FAULTS) assert.ok(faults[name], `FAULTS: use ${Object.keys(faults)}`);
-    const chat = await Chat.start(test, office);
+    const chat = await Chat.start(office);
 
     const outages = Object.fromEntries(FAULTS.map((name) => [name, []]));
     for (let round = 1; round <= ROUNDS; round++) {

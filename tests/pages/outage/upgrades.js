@@ -7,11 +7,11 @@ import { once } from "node:events";
 import { get } from "node:https";
 import { join, resolve } from "node:path";
 import { text as readText } from "node:stream/consumers";
-import { after, describe, it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { BINARIES } from "../harness/cluster.js";
 import { Office } from "../harness/office.js";
+import { test } from "../harness/test.js";
 import { eventually } from "../harness/wait.js";
 import { Chat, findMedian, formatSeconds } from "./chat.js";
 import { ROUND_TRIP_MS, Regions } from "./regions.js";
@@ -112,20 +112,19 @@ async function download(cluster, { port }, chatId, number) {
 const first = await describeBuild("first", BINARIES);
 const next = await describeBuild("next", resolve(process.env.MERIDIAN_NEXT_BIN));
 assert.notEqual(first.rules, next.rules, "the builds must have other rules");
-const regions = await Regions.start();
-after(() => regions.stop());
+const regions = new Regions();
 
-describe(`two builds in three regions, ${ROUND_TRIP_MS} ms apart`, () => {
+test.describe(`two builds in three regions, ${ROUND_TRIP_MS} ms apart`, () => {
   const { flags, ...options } = regions.clusterOptions;
   const office = new Office({
     ...options,
     flags: (origin, node) => [...flags(origin, node), "--attachments=attachments"],
   });
 
-  it("restore the first one's backup with the next, with attachments", async (test) => {
+  test("restore the first one's backup with the next, with attachments", async () => {
     const { cluster } = office;
     await office.hire("files", ["Mei"]);
-    const visitor = await office.visit(test);
+    const visitor = await office.visit();
     await visitor.say("Hello");
     await visitor.waitForThread(["Hello"]);
     const opened = visitor.page.waitForEvent("filechooser");
@@ -152,9 +151,9 @@ describe(`two builds in three regions, ${ROUND_TRIP_MS} ms apart`, () => {
     }
   });
 
-  it("keep a chat going through upgrades and rollbacks", async (test) => {
+  test("keep a chat going through upgrades and rollbacks", async () => {
     const { cluster } = office;
-    const chat = await Chat.start(test, office);
+    const chat = await Chat.start(office);
 
     const pauses = [];
     for (let round = 1; round <= ROUNDS; round++) {

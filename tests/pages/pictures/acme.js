@@ -1,10 +1,10 @@
 // Acme sells lamps, and answers from Tokyo, Lisbon and Denver. Scenes with a live team use it.
-import { after, before } from "node:test";
 import { ScriptedAgent } from "../harness/agent.js";
 import { openPage } from "../harness/browser.js";
 import { MovableClock, findLocalTime, findNextFriday } from "../harness/clock.js";
 import { MailServer } from "../harness/mail.js";
 import { Office } from "../harness/office.js";
+import { test } from "../harness/test.js";
 import { SIGNING_WIDGET, signVisitor } from "../harness/tokens.js";
 import { LAPTOP } from "./camera.js";
 
@@ -122,7 +122,6 @@ export class Acme {
 
   constructor({ size, day, time }) {
     this.clock = new MovableClock(this.#findTime(day, time));
-    after(() => this.clock.remove());
     this.mail = new MailServer();
     this.office = new Office({
       size,
@@ -134,7 +133,7 @@ export class Acme {
         "--attachments=attachments",
       ],
     });
-    before(() => this.office.cluster.apply(CONFIGURATION));
+    test.beforeAll(() => this.office.cluster.apply(CONFIGURATION));
   }
 
   #findTime(day, time) {
@@ -167,20 +166,20 @@ export class Acme {
   }
 
   /** Signs a person in at a laptop whose clock agrees with the cluster's. */
-  signIn(test, name, options) {
+  signIn(name, options) {
     const prepare = async (page) => {
       await page.clock.setSystemTime(this.clock.now());
       await page.context().grantPermissions(["notifications"]);
     };
-    return this.office.signIn(test, name, { ...LAPTOP, prepare, timezoneId: LISBON, ...options });
+    return this.office.signIn(name, { ...LAPTOP, prepare, timezoneId: LISBON, ...options });
   }
 
   /**
    * Opens a page of Acme's website. `customer` has the claims of a visitor who is signed in, and
    * `data` has attributes of the widget's tag. Other options go to `openPage`.
    */
-  async browse(test, { path = "/", body = "", data, customer, ...options } = {}) {
-    const page = await openPage(test, this.office.browser, {
+  async browse({ path = "/", body = "", data, customer, ...options } = {}) {
+    const page = await openPage(this.office.browser, {
       ...LAPTOP,
       viewport: { width: 640, height: 680 },
       expectedErrors: NO_LEADER,

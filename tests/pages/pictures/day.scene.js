@@ -1,8 +1,8 @@
 // Plays a Tuesday at Acme on three nodes, and pictures the wallboard, the inbox and the page Now.
 import { randomUUID } from "node:crypto";
-import { describe, it } from "node:test";
 import { openPage } from "../harness/browser.js";
 import { Visitor } from "../harness/shop.js";
+import { test } from "../harness/test.js";
 import { Acme, SUPPORT_ADDRESS, DENVER, LISBON, listAgents } from "./acme.js";
 import { LAPTOP, capturePanel, saveSheet, takePicture } from "./camera.js";
 import { drawCustomer } from "./customers.js";
@@ -28,7 +28,7 @@ async function captureMap(page) {
   return page.screenshot({ clip: { x: 0, y: 0, width, height: y + height + 14 } });
 }
 
-describe("a day at Acme", () => {
+test.describe("a day at Acme", () => {
   const acme = new Acme({ size: 3, day: "Fri", time: "14:10" });
   const { office, staff } = acme;
 
@@ -85,8 +85,8 @@ describe("a day at Acme", () => {
     return office.cluster.runWithInput([...lines, "", body].join("\r\n"), "email", "receive");
   }
 
-  async function askAsHana(test, question) {
-    const page = await acme.browse(test, {
+  async function askAsHana(question) {
+    const page = await acme.browse({
       path: "/help/pairing",
       data: { queue: "repairs" },
       customer: HANA,
@@ -100,9 +100,9 @@ describe("a day at Acme", () => {
     return hana;
   }
 
-  async function playEarlierChat(test, question, answer) {
+  async function playEarlierChat(question, answer) {
     await acme.startWork("tiago");
-    const hana = await askAsHana(test, question);
+    const hana = await askAsHana(question);
     await staff.tiago.say(answer);
     await hana.waitForText(answer);
     await staff.tiago.act({ endChat: { chatId: staff.tiago.chatId } });
@@ -143,10 +143,10 @@ describe("a day at Acme", () => {
   }
 
   /** Starts Hana's chat in Lisbon. The end of Tiago's shift hands it to Megan in Denver. */
-  async function playHandover(test) {
+  async function playHandover() {
     const { tiago, megan } = staff;
     await acme.moveClock("Tue", "15:54");
-    const hana = await askAsHana(test, PROBLEM);
+    const hana = await askAsHana(PROBLEM);
     const { chatId } = tiago;
     await acme.moveClock("Tue", "15:56");
     await tiago.say("", { messages: [{ text: RESET, format: "TEXT_FORMAT_MARKDOWN" }] });
@@ -166,18 +166,18 @@ describe("a day at Acme", () => {
     await staff.megan.accept();
   }
 
-  async function showWallboard(test) {
+  async function showWallboard() {
     const viewport = { width: 1600, height: 900 };
     const options = { viewport, deviceScaleFactor: 1.25, colorScheme: "dark", timezoneId: LISBON };
-    const page = await openPage(test, office.browser, options);
+    const page = await openPage(office.browser, options);
     const key = await office.cluster.createKey("wall", "wallboard");
     await page.goto(`${office.cluster.origin}/wall#key=${key}`);
     await page.locator(".arc").first().waitFor();
     return page;
   }
 
-  it("wallboard, desk, desk-email, now and overview", async (test) => {
-    await playEarlierChat(test, "Which bulb fits the Arc?", "Any E14 bulb up to 9 watts.");
+  test("wallboard, desk, desk-email, now and overview", async () => {
+    await playEarlierChat("Which bulb fits the Arc?", "Any E14 bulb up to 9 watts.");
 
     await acme.moveClock("Tue", "03:00");
     const tokyo = await acme.startWork(...listAgents("ap", "support"));
@@ -198,12 +198,12 @@ describe("a day at Acme", () => {
     await endChats(await answerChats(slow));
     await serveRounds(team, 1);
 
-    const hana = await playHandover(test);
+    const hana = await playHandover();
     await staff.hugo.act({ setPresence: { presence: "PRESENCE_BREAK" } });
     const working = team.filter((agent) => agent !== staff.hugo);
     const routine = working.filter((agent) => agent.settings.queues.includes("support"));
     await answerChats(await offerChats(working));
-    const wall = await showWallboard(test);
+    const wall = await showWallboard();
     const offered = await offerChats(routine.slice(0, 3));
     const longestWait = wall.locator(".figures dd").nth(1);
     await longestWait.filter({ hasText: /^([6-9]|\d\d)/ }).waitFor();
@@ -233,7 +233,7 @@ describe("a day at Acme", () => {
     await giveMegan("sales", "Camila Rocha", "pt", "Posso trocar a cor do candeeiro?");
     await addChat("support", "Liam Doyle", "en", "The lamp arrived broken");
 
-    const desk = await acme.signIn(test, "megan", { timezoneId: DENVER });
+    const desk = await acme.signIn("megan", { timezoneId: DENVER });
     await desk.startWork();
     await desk.rows.filter({ hasText: HANA.name }).click();
     await desk.waitForText("faulty batch", desk.page.getByRole("log"));
@@ -263,7 +263,7 @@ describe("a day at Acme", () => {
       await desk.waitForText(answer, desk.page.getByRole("log"));
     }
 
-    const now = await acme.signIn(test, "Maria Torres", { role: "supervisor" });
+    const now = await acme.signIn("Maria Torres", { role: "supervisor" });
     await now.waitForText("Haruto Mori");
     await takePicture(now.page, "now");
     await saveSheet(office.browser, "overview", 1366, [[inbox, panel], [map]]);

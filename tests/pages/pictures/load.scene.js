@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { it } from "node:test";
-import { launchBrowser, openPage } from "../harness/browser.js";
+import { openPage } from "../harness/browser.js";
 import { Cluster } from "../harness/cluster.js";
+import { onTestEnd, test } from "../harness/test.js";
 import { LAPTOP, takePicture } from "./camera.js";
 
 /** Light enough for unoptimised nodes. */
@@ -19,18 +19,16 @@ agents = { count = 140, shifts = "always" }
 [messages]
 `;
 
-it("load", async (test) => {
+test("load", async ({ browser }) => {
   const cluster = await Cluster.start({ size: 3 });
-  test.after(() => cluster.stop());
+  onTestEnd(() => cluster.stop());
   writeFileSync(join(cluster.directory, "rush.toml"), SCENARIO);
   // On a busy machine, the picture shows a failed threshold.
   await cluster
     .run("load", "--scenario=rush.toml", "--html=report.html")
     .catch((error) => assert.match(error.stderr, /thresholds failed/));
 
-  const browser = await launchBrowser();
-  const page = await openPage(test, browser, { ...LAPTOP, viewport: { width: 1088, height: 768 } });
-  test.after(() => browser.close());
+  const page = await openPage(browser, { ...LAPTOP, viewport: { width: 1088, height: 768 } });
   await page.goto(`file://${cluster.directory}/report.html`);
   await page.locator(".charts svg").first().waitFor();
 

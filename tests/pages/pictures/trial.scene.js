@@ -1,42 +1,42 @@
 // Pictures `meridian try`, as readers of the tutorials see it.
-import { describe, it } from "node:test";
 import { openPage } from "../harness/browser.js";
 import { findNoonZone } from "../harness/clock.js";
 import { Desk } from "../harness/office.js";
 import { Visitor } from "../harness/shop.js";
+import { test } from "../harness/test.js";
 import { Trial } from "../harness/trial.js";
 import { TIMEOUT_MS } from "../harness/wait.js";
 import { LAPTOP, takePicture } from "./camera.js";
 
-async function openDesk(test, trial, address, height = LAPTOP.viewport.height) {
+async function openDesk(trial, address, height = LAPTOP.viewport.height) {
   const viewport = { ...LAPTOP.viewport, height };
   const options = { ...LAPTOP, viewport, timezoneId: "Europe/Dublin" };
-  const desk = new Desk(await openPage(test, trial.browser, options));
+  const desk = new Desk(await openPage(trial.browser, options));
   await desk.page.goto(trial.findAddress(address));
   return desk;
 }
 
-describe("the example team", () => {
+test.describe("the example team", () => {
   const trial = new Trial();
 
-  it("reports", async (test) => {
-    const desk = await openDesk(test, trial, "supervisor", 980);
+  test("reports", async () => {
+    const desk = await openDesk(trial, "supervisor", 980);
     await desk.goTo("Reports");
     await desk.page.locator(".headlines").waitFor();
     await desk.page.getByRole("rowheader", { name: "German" }).first().waitFor();
     await takePicture(desk.page, "reports");
   });
 
-  it("people", async (test) => {
-    const desk = await openDesk(test, trial, "operator", 600);
+  test("people", async () => {
+    const desk = await openDesk(trial, "operator", 600);
     await desk.goTo("People");
     await desk.page.getByRole("row", { name: "Yuki Mori" }).waitFor();
     await takePicture(desk.page, "people");
   });
 
-  it("answer-bot", async (test) => {
+  test("answer-bot", async () => {
     const viewport = { width: 1120, height: 700 };
-    const page = await openPage(test, trial.browser, {
+    const page = await openPage(trial.browser, {
       ...LAPTOP,
       viewport,
       timezoneId: findNoonZone(),
@@ -49,8 +49,8 @@ describe("the example team", () => {
     await takePicture(page, "answer-bot");
   });
 
-  it("staffing", async (test) => {
-    const desk = await openDesk(test, trial, "supervisor", 800);
+  test("staffing", async () => {
+    const desk = await openDesk(trial, "supervisor", 800);
     await desk.goTo("Staffing");
     await desk.page.getByLabel("Share of chats").fill("82");
     await desk.click("Calculate");
@@ -60,11 +60,11 @@ describe("the example team", () => {
   });
 });
 
-describe("an empty cluster", () => {
+test.describe("an empty cluster", () => {
   const trial = new Trial("--empty");
 
-  it("first-steps", async (test) => {
-    const desk = await openDesk(test, trial, "link");
+  test("first-steps", async () => {
+    const desk = await openDesk(trial, "link");
     await desk.click("Sign in as owner");
     await desk.waitForText("0 of 8 done");
     await takePicture(desk.page, "first-steps");

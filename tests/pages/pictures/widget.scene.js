@@ -1,6 +1,6 @@
 // Pictures Acme's widget, an invitation, and the widget's settings.
-import { before, describe, it } from "node:test";
 import { Visitor } from "../harness/shop.js";
+import { test } from "../harness/test.js";
 import { Acme, TOKYO, WIDGET } from "./acme.js";
 import { capturePanel, saveSheet, takePicture } from "./camera.js";
 
@@ -28,7 +28,7 @@ const CART = `<style>
   <p>LED bulb, warm, 2 pieces <span>€12.00</span>
   <p><b>Total</b> <b>€101.00</b>`;
 
-describe("Acme's widget", () => {
+test.describe("Acme's widget", () => {
   const acme = new Acme({ size: 1, day: "Tue", time: "13:40" });
   const { office, staff } = acme;
 
@@ -36,7 +36,7 @@ describe("Acme's widget", () => {
     return office.cluster.apply({ workspace: { widgets: [{ ...WIDGET, ...settings }] } });
   }
 
-  before(async () => {
+  test.beforeAll(async () => {
     await office.cluster.apply({
       queues: [{ id: "japan", name: "Japan", schedule: "ap" }],
       agents: [{ id: "yui", queues: ["japan"] }],
@@ -46,23 +46,23 @@ describe("Acme's widget", () => {
     await acme.startWork("lena", "jonas", "ines");
   });
 
-  const visit = async (test, options) => Visitor.openWidget(await acme.browse(test, options));
+  const visit = async (options) => Visitor.openWidget(await acme.browse(options));
 
-  it("invitation", async (test) => {
+  test("invitation", async () => {
     const phone = { viewport: { width: 360, height: 480 }, deviceScaleFactor: 1 };
-    const page = await acme.browse(test, { ...phone, path: "/cart", body: CART });
+    const page = await acme.browse({ ...phone, path: "/cart", body: CART });
     await page.getByText(INVITATION.texts[0].text).waitFor();
     await takePicture(page, "invitation");
   });
 
-  it("widget", async (test) => {
-    const opening = await visit(test, { locale: "de-DE" });
+  test("widget", async () => {
+    const opening = await visit({ locale: "de-DE" });
     await opening.frame.locator(".facts").waitFor();
     const panels = [await capturePanel(opening)];
 
     const [omar] = await acme.startWork("omar");
     const night = { locale: "ar-EG", timezoneId: "Africa/Cairo", colorScheme: "dark" };
-    const chatting = await visit(test, night);
+    const chatting = await visit(night);
     await chatting.say("في فاتورتي عمليتا خصم. هل يمكنكم التحقق؟");
     await omar.accept();
     await omar.say("أهلًا بك. أعدنا المبلغ المكرر إلى بطاقتك الآن.");
@@ -76,12 +76,12 @@ describe("Acme's widget", () => {
     const slots = Object.keys(staff).length * omar.settings.capacity;
     for (let count = 0; count < slots; count++)
       await office.addChat("Where is my order?", { queueId: "support" });
-    const waiting = await visit(test, { timezoneId: "Europe/London" });
+    const waiting = await visit({ timezoneId: "Europe/London" });
     await waiting.say("My invoice shows two charges. Can you check?");
     await waiting.waitForText("number 2 in line");
     panels.push(await capturePanel(waiting), await capturePanel(chatting));
 
-    const away = await visit(test, {
+    const away = await visit({
       locale: "ja-JP",
       timezoneId: TOKYO,
       data: { queue: "japan" },
@@ -91,10 +91,10 @@ describe("Acme's widget", () => {
     await saveSheet(office.browser, "widget", 1568, [panels]);
   });
 
-  it("settings", async (test) => {
+  test("settings", async () => {
     await updateWidget({ color: "#0a6174", greetings: GREETINGS });
     const viewport = { width: 1366, height: 704 };
-    const desk = await acme.signIn(test, "lena", { role: "operator", viewport });
+    const desk = await acme.signIn("lena", { role: "operator", viewport });
     const { page } = desk;
     await desk.openAddress("settings?section=widget");
     await page.getByRole("radio", { name: "Violet" }).check();

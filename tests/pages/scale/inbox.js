@@ -4,9 +4,9 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { connect } from "node:http2";
 import { json } from "node:stream/consumers";
-import { describe, it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Office } from "../harness/office.js";
+import { onTestEnd, test } from "../harness/test.js";
 
 const CHATS = Number(process.env.CHATS ?? 10_000);
 const DESKS = Number(process.env.DESKS ?? 1000);
@@ -37,7 +37,7 @@ async function measureCpu({ pid }) {
 }
 
 /** Keeps the connection, the streams and the refresh of a desk whose agent is on a break. */
-async function openIdleDesk(test, cluster, { agentId, cookie, delayMs }) {
+async function openIdleDesk(cluster, { agentId, cookie, delayMs }) {
   const ca = cluster.readCertificateFile("ca.pem");
   const connection = connect(`https://127.0.0.1:${cluster.nodes[0].port}`, { ca });
   async function post(method, request) {
@@ -65,36 +65,36 @@ async function openIdleDesk(test, cluster, { agentId, cookie, delayMs }) {
     await json(await post("PageService/GetDesk", { agentId, known }));
   }
   let timer = setTimeout(refresh, delayMs);
-  test.after(() => {
+  onTestEnd(() => {
     clearTimeout(timer);
     connection.destroy();
   });
   return streams;
 }
 
-describe("a large team's inbox", () => {
+test.describe("a large team's inbox", () => {
   const office = new Office();
   let agentIds;
 
-  it(`opens within a second among ${CHATS} chats`, async (test) => {
+  test(`opens within a second among ${CHATS} chats`, async () => {
     const names = Array.from({ length: DESKS }, (_, index) => `Agent ${index}`);
     agentIds = await office.hire("large", names, { queue: { max_wait: "24h", max_size: CHATS } });
     await repeat(CHATS, (index) => office.addChat(`Where is order ${index}?`));
 
-    const { page } = await office.signIn(test, "sara", { role: "supervisor" });
+    const { page } = await office.signIn("sara", { role: "supervisor" });
     await page.locator(".rail").waitFor();
     const began = performance.now();
     await page.evaluate(() => (location.hash = "#/inbox?list=all"));
     await page.locator(".inbox").getByText("Where is order").nth(20).waitFor({ state: "attached" });
     const ms = Math.round(performance.now() - began);
-    test.diagnostic(`the list of all chats shows after ${ms} ms`);
+    console.log(`the list of all chats shows after ${ms} ms`);
     assert.ok(ms < OPEN_MS_MAX);
   });
 
-  it(`serves ${DESKS} idle desks`, async (test) => {
+  test(`serves ${DESKS} idle desks`, async () => {
     const { cluster } = office;
     // An operator may work as any agent, which saves a key for each.
-    const { page } = await office.signIn(test, "olga", { role: "operator" });
+    const { page } = await office.signIn("olga", { role: "operator" });
     await page.locator(".rail").waitFor();
     const cookies = await page.context().cookies();
     const cookie = cookies.map(({ name, value }) => `${name}=${value}`).join("; ");
@@ -105,9 +105,9 @@ describe("a large team's inbox", () => {
     const streams = [];
     await repeat(DESKS, async (index) => {
       const desk = { agentId: agentIds[index], cookie, delayMs: (index / DESKS) * REFRESH_MS };
-      streams.push(...(await openIdleDesk(test, cluster, desk)));
+      streams.push(...(await openIdleDesk(cluster, desk)));
     });
-    test.diagnostic(`the node uses ${await measureCpu(child)} % of a core, and ${without} % alone`);
+    console.log(`the node uses ${await measureCpu(child)} % of a core, and ${without} % alone`);
     assert.equal(streams.filter((stream) => stream.closed).length, 0);
   });
 });

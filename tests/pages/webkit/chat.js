@@ -2,16 +2,16 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { pipeline } from "node:stream";
-import { describe, it } from "node:test";
 import { connect, createServer } from "node:tls";
 import { Shop } from "../harness/shop.js";
+import { onTestEnd, test } from "../harness/test.js";
 import { Trial } from "../harness/trial.js";
 import { eventually } from "../harness/wait.js";
 import { WebKit } from "./driver.js";
 
 /** Opens a website in a new browser, and enters its widget. */
-async function openWidget(test, address) {
-  const browser = await WebKit.launch(test);
+async function openWidget(address) {
+  const browser = await WebKit.launch();
   await browser.open(address);
   await browser.click("button[aria-busy]");
   await browser.enterWidget();
@@ -22,7 +22,7 @@ async function openWidget(test, address) {
  * Relays the node's port at 127.0.0.2 until the test ends. The node recognises Safari, but asks
  * WebKitGTK for a client certificate, which opens a dialog there.
  */
-async function startRelay(test, cluster) {
+async function startRelay(cluster) {
   const port = Number(new URL(cluster.origin).port);
   const files = ["node-1.pem", "node-1.key", "ca.pem"];
   const [cert, key, ca] = files.map((name) => cluster.readCertificateFile(name));
@@ -32,14 +32,14 @@ async function startRelay(test, cluster) {
   });
 
   await once(relay.listen(port, "127.0.0.2"), "listening");
-  test.after(() => relay.close());
+  onTestEnd(() => relay.close());
 }
 
-describe("meridian try in WebKit", () => {
+test.describe("meridian try in WebKit", () => {
   const trial = new Trial();
 
-  it("signs in at localhost and at 127.0.0.1, and out again", async (test) => {
-    const browser = await WebKit.launch(test);
+  test("signs in at localhost and at 127.0.0.1, and out again", async () => {
+    const browser = await WebKit.launch();
     const isSignedIn = () =>
       browser.evaluate(async () => (await fetch(`${location.pathname}/session`)).json());
 
@@ -52,12 +52,12 @@ describe("meridian try in WebKit", () => {
     assert.deepEqual(await isSignedIn(), { signedIn: false });
   });
 
-  it("carries a chat between the widget and the desk, and to the next page", async (test) => {
-    const desk = await WebKit.launch(test);
+  test("carries a chat between the widget and the desk, and to the next page", async () => {
+    const desk = await WebKit.launch();
     await desk.open(trial.findAddress("desk"));
     await desk.click("button", "Start work");
 
-    const visitor = await openWidget(test, trial.findAddress("website"));
+    const visitor = await openWidget(trial.findAddress("website"));
     await visitor.say("Where is my parcel?");
     await desk.click("button", "Accept");
     await desk.say("It arrives tomorrow.");
@@ -73,15 +73,15 @@ describe("meridian try in WebKit", () => {
 });
 
 for (const host of ["chat.example.com", "chat.example.org"]) {
-  describe(`www.example.com with a node at ${host}, in WebKit`, () => {
+  test.describe(`www.example.com with a node at ${host}, in WebKit`, () => {
     // With a second address, the widget also loads its code for failover.
     const shop = new Shop({ nodeUrls: [host], flags: (origin) => [`--public-url=${origin}`] });
     const publish = () => shop.website.publish({ host: "www.example.com" });
 
-    it("keeps the chat on the next page, and grows the field", async (test) => {
+    test("keeps the chat on the next page, and grows the field", async () => {
       const [agent] = await shop.openQueue({ widget: { origins: [new URL(publish()).origin] } });
-      await startRelay(test, shop.cluster);
-      const visitor = await openWidget(test, publish());
+      await startRelay(shop.cluster);
+      const visitor = await openWidget(publish());
       await visitor.say("Where is my parcel?");
       await agent.accept();
       await agent.say("It arrives tomorrow.");

@@ -6,6 +6,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { PICTURES } from "../harness/browser.js";
+import { onTestEnd } from "../harness/test.js";
 import { TIMEOUT_MS, eventually } from "../harness/wait.js";
 
 const ENTER = "\uE007";
@@ -15,7 +16,7 @@ let nextPort = 4444;
 
 export class WebKit {
   /** Starts a browser with an empty profile until the test ends. */
-  static async launch(test) {
+  static async launch() {
     const port = nextPort++;
     const home = mkdtempSync(join(tmpdir(), "meridian-webkit-"));
     const env = {
@@ -32,7 +33,7 @@ export class WebKit {
       detached: true,
     });
     const exited = once(driver, "exit");
-    test.after(async () => {
+    onTestEnd(async () => {
       // The browser is in the driver's process group.
       process.kill(-driver.pid, "SIGKILL");
       await exited;

@@ -13,4 +13,4 @@ ip link set lo up
 ip address add 127.0.0.2/8 dev lo
 mount --bind webkit/hosts /etc/hosts
 xvfb-run --auto-servernum --server-args='-screen 0 1280x900x24' \
-  node --test --test-reporter=spec "$@" webkit/chat.js
+  npm run test:extra -- --project=webkit "$@"

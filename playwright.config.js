@@ -1,0 +1,30 @@
+// The browser tests of CI. tests/pages/harness/test.js chooses the browser.
+import { availableParallelism } from "node:os";
+import { join } from "node:path";
+import { defineConfig } from "@playwright/test";
+import { TARGET } from "./tests/pages/harness/cluster.js";
+import { TIMEOUT_MS } from "./tests/pages/harness/wait.js";
+
+/** These files depend on profiles, private windows, client certificates or the back/forward cache. */
+const WHOLE_BROWSER = "{embedding,failover,identity,no-cookies,serving,try,website,week}.test.js";
+
+export default defineConfig({
+  testDir: "tests/pages",
+  projects: [
+    { name: "chromium", testMatch: WHOLE_BROWSER },
+    // The headless shell has the same engine, and opens a page with much less work.
+    { name: "shell", testIgnore: [WHOLE_BROWSER, "pages/unit/*"], use: { prefersShell: true } },
+  ],
+  outputDir: join(TARGET, "playwright"),
+  // Tests often wait for a timer, so one more worker keeps the processors busy.
+  workers: Math.min(availableParallelism() + 1, 6),
+  retries: 0,
+  forbidOnly: Boolean(process.env.CI),
+  reporter: "list",
+  reportSlowTests: { max: 10, threshold: 10_000 },
+  // Each wait has its own limit, which fails first and says more.
+  timeout: 10 * TIMEOUT_MS,
+  globalTimeout: 45 * 60_000,
+  expect: { timeout: TIMEOUT_MS },
+  use: { actionTimeout: TIMEOUT_MS, navigationTimeout: TIMEOUT_MS },
+});
