@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs pinned versions of helm, kubernetes-validate and podman-compose into the target
-# directory. Prints the directory of the binaries. Safe to run again.
+# Installs pinned versions of helm, kubernetes-validate and podman-compose into the machine's
+# cache. Prints the directory of the binaries. Safe to run again.
 set -euo pipefail
 . "$(dirname "$0")/common.sh"
 

@@ -1,5 +1,8 @@
 #!/usr/bin/env python3
-"""Writes ../src/table.rs from source.json; given an unpacked cldr-core package, writes source.json from it first."""
+"""Writes ../src/table.rs from source.json.
+
+Given an unpacked cldr-core package, it first writes source.json from that.
+"""
 
 import json
 import pathlib
@@ -11,7 +14,7 @@ TABLE = HERE.parent / "src" / "table.rs"
 
 
 def below(region, containment):
-    """A region with all that lies in it: countries, subregions, and groupings such as Latin America."""
+    """Returns a region with its countries, subregions, and groupings such as Latin America."""
     found = {region}
     for kind in (region, f"{region}-status-grouping"):
         for part in containment.get(kind, {}).get("_contains", []):
@@ -23,28 +26,42 @@ def members(value, containment):
     """The regions of a match variable, such as AS+CA or 019."""
     codes = value.split("+")
     if not all(code.isalnum() for code in codes):
-        sys.exit(f"the match variable {value!r} does more than add regions; teach members() what it means")
+        sys.exit(f"the match variable {value!r} does more than add regions; extend members()")
     return sorted(set().union(*(below(code, containment) for code in codes)))
 
 
 def trim(package):
-    """What the table needs of the package, a rule a line so that a new version reads well as a difference."""
-    read = lambda name: json.loads((package / name).read_text(encoding="utf-8"))
-    matching = read("supplemental/languageMatching.json")["supplemental"]["languageMatching"]["written-new"]
-    containment = read("supplemental/territoryContainment.json")["supplemental"]["territoryContainment"]
+    """Saves the data that the table needs, with one rule on each line for readable diffs."""
+
+    def read(name):
+        return json.loads((package / name).read_text(encoding="utf-8"))
+
+    matching = read("supplemental/languageMatching.json")["supplemental"]["languageMatching"][
+        "written-new"
+    ]
+    containment = read("supplemental/territoryContainment.json")["supplemental"][
+        "territoryContainment"
+    ]
     wanted = set()
     for variable in matching["matchVariables"].values():
         wanted.update(members(variable["_value"], containment))
     kept = {k: v for k, v in containment.items() if k.removesuffix("-status-grouping") in wanted}
-    line = lambda value: json.dumps(value, ensure_ascii=False)
-    block = lambda pairs: "{\n" + ",\n".join(f"    {line(k)}: {line(v)}" for k, v in pairs.items()) + "\n  }"
+
+    def line(value):
+        return json.dumps(value, ensure_ascii=False)
+
+    def block(pairs):
+        return "{\n" + ",\n".join(f"    {line(k)}: {line(v)}" for k, v in pairs.items()) + "\n  }"
+
     SOURCE.write_text(
         "{\n"
         f'  "version": {line(read("package.json")["version"])},\n'
         f'  "paradigmLocales": {line(matching["paradigmLocales"])},\n'
         f'  "matchVariables": {block(matching["matchVariables"])},\n'
         f'  "territoryContainment": {block(kept)},\n'
-        '  "languageMatch": [\n' + ",\n".join("    " + line(rule) for rule in matching["languageMatch"]) + "\n  ]\n}\n",
+        '  "languageMatch": [\n'
+        + ",\n".join("    " + line(rule) for rule in matching["languageMatch"])
+        + "\n  ]\n}\n",
         encoding="utf-8",
     )
 
@@ -60,8 +77,11 @@ def packed(items):
 
 
 def rules(source, subtags):
-    """The rules over that many subtags, in the order of the source: the first that holds decides."""
-    text = lambda rule, side: json.dumps(rule[side])
+    """Returns the rules over that many subtags, in order, because the first match decides."""
+
+    def text(rule, side):
+        return json.dumps(rule[side])
+
     return packed(
         f"{'oneway' if rule.get('_oneway') else 'mutual'}"
         f"({text(rule, '_desired')}, {text(rule, '_supported')}, {rule['_distance']})"
@@ -72,21 +92,30 @@ def rules(source, subtags):
 
 def emit(source):
     """The Rust module."""
-    quoted = lambda items: packed(json.dumps(item) for item in items)
-    const = lambda doc, name, kind, body: (
-        f"\n/// {doc}\n#[rustfmt::skip]\npub(crate) const {name}: &[{kind}] = &[\n{body}\n];\n"
+
+    def quoted(items):
+        return packed(json.dumps(item) for item in items)
+
+    def const(doc, name, kind, body):
+        return (
+            f"\n/// {doc}\n#[rustfmt::skip]\npub(crate) const {name}: &[{kind}] = &[\n{body}\n];\n"
+        )
+
+    out = (
+        "//! Written by data/build.py from data/source.json: change those. See data/SOURCE.md.\n\n"
     )
-    out = "//! Written by data/build.py from data/source.json: change those. See data/SOURCE.md.\n\n"
     out += "use crate::rule::{Rule, mutual, oneway};\n\n"
-    out += f'/// The version of CLDR whose distances these are.\npub const CLDR_VERSION: &str = "{source["version"]}";\n'
+    out += "/// The version of CLDR whose distances these are.\n"
+    out += f'pub const CLDR_VERSION: &str = "{source["version"]}";\n'
     out += const(
         "Varieties that stand for their neighbours; they win ties.",
         "PARADIGMS",
         "&str",
         quoted(source["paradigmLocales"]["_locales"]),
     )
+    containment = source["territoryContainment"]
     variables = "\n".join(
-        f'    ("{name}", &[\n{quoted(members(value["_value"], source["territoryContainment"]))}\n    ]),'
+        f'    ("{name}", &[\n{quoted(members(value["_value"], containment))}\n    ]),'
         for name, value in source["matchVariables"].items()
     )
     out += const("Sets of regions that rules name.", "VARIABLES", "(&str, &[&str])", variables)

@@ -9,8 +9,9 @@ SCHEMA is api.json of github.com/PaulSonOfLars/telegram-bot-api-spec. Each line 
 Record the traffic and check it:
 
     rm -f /tmp/telegram.jsonl
-    TELEGRAM_RECORD=/tmp/telegram.jsonl CHANNEL_SENDERS=50 make test-pages PAGES=channels.test.js
-    TELEGRAM_RECORD=/tmp/telegram.jsonl PAGES_WHOLE_CORPUS=1 make test-pages PAGES=channel-content.test.js
+    export TELEGRAM_RECORD=/tmp/telegram.jsonl
+    CHANNEL_SENDERS=50 make test-pages PAGES=channels.test.js
+    PAGES_WHOLE_CORPUS=1 make test-pages PAGES=channel-content.test.js
     python3 tests/release/by-hand/telegram_schema.py SCHEMA /tmp/telegram.jsonl
 """
 
@@ -68,7 +69,9 @@ def check_call(schema, call):
     problems = check_fields(schema, call["request"], method, name)
     response = call["response"]
     if response["ok"]:
-        return problems + check_value(schema, response["result"], method["returns"], f"{name} result")
+        return problems + check_value(
+            schema, response["result"], method["returns"], f"{name} result"
+        )
     parameters = response.get("parameters", {})
     return problems + check_kind(schema, parameters, "ResponseParameters", f"{name} error")
 

@@ -9,9 +9,11 @@ As published, it accepts no text message in either direction. `repair_schema` li
 Record the traffic and check it:
 
     rm -f /tmp/whatsapp.jsonl
-    WHATSAPP_RECORD=/tmp/whatsapp.jsonl CHANNEL_SENDERS=50 make test-pages PAGES=channels.test.js
-    WHATSAPP_RECORD=/tmp/whatsapp.jsonl PAGES_WHOLE_CORPUS=1 make test-pages PAGES=channel-content.test.js
-    target/tools/clients/python/bin/python tests/release/by-hand/whatsapp_schema.py SCHEMA /tmp/whatsapp.jsonl
+    export WHATSAPP_RECORD=/tmp/whatsapp.jsonl
+    CHANNEL_SENDERS=50 make test-pages PAGES=channels.test.js
+    PAGES_WHOLE_CORPUS=1 make test-pages PAGES=channel-content.test.js
+    . target/tools/clients/python/bin/activate
+    python tests/release/by-hand/whatsapp_schema.py SCHEMA /tmp/whatsapp.jsonl
 """
 
 import json

@@ -26,7 +26,7 @@ GRANT = re.compile(r"(?i)permission|redistribution|blessing")
 def find_problems(components, notices):
     _, *parts = re.split(r"^={100}$", notices, flags=re.M)
     texts = {}
-    for names, text in zip(parts[::2], parts[1::2]):
+    for names, text in zip(parts[::2], parts[1::2], strict=True):
         for name in names.strip().splitlines():
             texts[name] = texts.get(name, "") + text
 

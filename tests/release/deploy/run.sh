@@ -2,7 +2,7 @@
 # Usage: run.sh [SCENARIO...]
 # Runs the quick start and the runbooks verbatim, on clean machines with the Debian package. Uses
 # the binaries in MERIDIAN_BIN, or those from `make release`. Upgrades to those in
-# MERIDIAN_NEXT_BIN, which have tests/release/upgrade/next.patch, or else to the same ones. Needs root.
+# MERIDIAN_NEXT_BIN, which have ../upgrade/next.patch, or else to the same ones. Needs root.
 # SUITE names a newer Debian for the machines, such as trixie.
 # The scenarios are single, regions, manual and containers. By default all run. One more runs only
 # by name: first-release starts with the package of 0.1.0, from MERIDIAN_OLD_BIN or a new build.

@@ -1,6 +1,11 @@
 """A bot for Meridian. Run it as `python3 bot.py KEY_FILE PORT`; see docs/guides/bots.md."""
 
-import base64, hmac, json, pathlib, sys, time
+import base64
+import hmac
+import json
+import pathlib
+import sys
+import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 KEY = base64.b64decode(pathlib.Path(sys.argv[1]).read_text().removeprefix("whsec_"))
@@ -9,7 +14,10 @@ KEY = base64.b64decode(pathlib.Path(sys.argv[1]).read_text().removeprefix("whsec
 def answer(turn):
     text = turn["messages"][-1]["text"].lower()
     if "order" in text:
-        return {"say": "Orders arrive within three days.", "choices": [{"id": "solved"}, "It is lost"]}
+        return {
+            "say": "Orders arrive within three days.",
+            "choices": [{"id": "solved"}, "It is lost"],
+        }
     if "lost" in text:
         return {"say": "A colleague will help you.", "then": "hand_over", "note": "Lost parcel"}
     return {"say": "Hello! What is it about?", "choices": ["My order", {"id": "person"}]}
@@ -20,7 +28,10 @@ def is_signed(headers, body):
     content = f"{headers.get('webhook-id')}.{sent_at}.".encode() + body
     expected = b"v1," + base64.b64encode(hmac.digest(KEY, content, "sha256"))
     signatures = headers.get("webhook-signature", "").encode().split()
-    return any(hmac.compare_digest(s, expected) for s in signatures) and abs(time.time() - int(sent_at)) < 300
+    return (
+        any(hmac.compare_digest(s, expected) for s in signatures)
+        and abs(time.time() - int(sent_at)) < 300
+    )
 
 
 class Bot(BaseHTTPRequestHandler):

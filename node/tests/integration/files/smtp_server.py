@@ -2,6 +2,7 @@
 
 Usage: smtp_server.py PORT starttls|tls|plain|refuse-sender CERTIFICATE KEY
 """
+
 import asyncio
 import email.policy
 import json
@@ -40,7 +41,10 @@ class Handler:
         to = ",".join(envelope.rcpt_tos)
         fields = {"to": to, "id": message["Message-ID"], "subject": message["Subject"]}
         fields["ascii"] = envelope.content.isascii()
-        fields |= {"references": message["References"], "authenticated": bool(session.authenticated)}
+        fields |= {
+            "references": message["References"],
+            "authenticated": bool(session.authenticated),
+        }
         fields |= {"parent": message["In-Reply-To"], "automatic": message["Auto-Submitted"]}
         fields["sender"] = message["From"].addresses[0].display_name
         fields["raw"] = envelope.content.decode(errors="replace")
@@ -50,7 +54,10 @@ class Handler:
             if body := message.get_body((kind,)):
                 fields[name] = body.get_content().replace("\r\n", "\n")
         if message.get_content_type() == "multipart/mixed":
-            fields["files"] = {p.get_filename(): p.get_payload(decode=True).decode() for p in message.iter_attachments()}
+            fields["files"] = {
+                p.get_filename(): p.get_payload(decode=True).decode()
+                for p in message.iter_attachments()
+            }
         print(json.dumps(fields), flush=True)
         if to.startswith("stall@") and not self.stalled:
             # The sender never learns that this email arrived.
