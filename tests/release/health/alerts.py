@@ -14,8 +14,19 @@ import subprocess
 import sys
 import time
 
-from cluster import CLIENT_PORT, METRICS_PORT, NODES, ROOT, SEPARATE_MACHINES
-from cluster import Cluster, Failure, enable_loopback, fetch, require, wait_for
+from cluster import (
+    CLIENT_PORT,
+    METRICS_PORT,
+    NODES,
+    ROOT,
+    SEPARATE_MACHINES,
+    Cluster,
+    Failure,
+    enable_loopback,
+    fetch,
+    require,
+    wait_for,
+)
 
 ALERT = "MeridianWritesStopped"
 # The limits of invariant 28.
@@ -44,7 +55,9 @@ class Prometheus:
         command += [f"--storage.tsdb.path={cluster.directory}/prometheus"]
         command += [f"--web.listen-address={self.host}:{PROMETHEUS_PORT}"]
         cluster.spawn("prometheus", command)
-        wait_for("Prometheus is ready", lambda: fetch(self.host, PROMETHEUS_PORT, "/-/ready")[0] == 200)
+        wait_for(
+            "Prometheus is ready", lambda: fetch(self.host, PROMETHEUS_PORT, "/-/ready")[0] == 200
+        )
 
     def call(self, path):
         status, text = fetch(self.host, PROMETHEUS_PORT, f"/api/v1/{path}")
@@ -59,7 +72,9 @@ class Prometheus:
 
     def list_pages(self):
         """Returns the names of the critical alerts that fire."""
-        firing = [alert["labels"] for alert in self.call("alerts")["alerts"] if alert["state"] == "firing"]
+        firing = [
+            alert["labels"] for alert in self.call("alerts")["alerts"] if alert["state"] == "firing"
+        ]
         return sorted(labels["alertname"] for labels in firing if labels["severity"] == "critical")
 
     def check_silent(self):
@@ -161,7 +176,7 @@ def drain_beside_hung_disk(cluster, _):
     # The same command must succeed on sound disks, or its refusal proves nothing.
     cluster.heal_disks()
     wait_for("the drain is permitted", lambda: PERMISSION in cluster.run(*drain)[1])
-    cluster.processes[follower].kill()
+    cluster.kill(follower)
     wait_for("writes go on", lambda: cluster.can_write(leader), NOT_READY_WITHIN_S)
     return f"no permission until the disk recovered: {' '.join(output.split())}"
 
@@ -177,7 +192,7 @@ SCENARIOS = {
 def play_scenario(name, options, fsync_library):
     """Prints the result, and returns true if the scenario passed."""
     network = list(SCENARIOS).index(name)
-    with Cluster(options.programs, options.out / name, network) as cluster:
+    with Cluster(options.programs, options.out / name, network=network) as cluster:
         try:
             cluster.start(SEPARATE_MACHINES, fsync_library)
             wait_for("all nodes write", lambda: all(map(cluster.can_write, NODES)))
@@ -190,7 +205,9 @@ def play_scenario(name, options, fsync_library):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("programs", type=pathlib.Path, help="directory of meridian and meridian-node")
+    parser.add_argument(
+        "programs", type=pathlib.Path, help="directory of meridian and meridian-node"
+    )
     parser.add_argument("prometheus", help="path of the program")
     parser.add_argument("out", type=pathlib.Path, help="directory for data and logs")
     parser.add_argument("--only", nargs="+", choices=SCENARIOS, default=list(SCENARIOS))

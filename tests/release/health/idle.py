@@ -46,7 +46,7 @@ def measure_rates(programs, directory, flags, seconds):
     require(libc.unshare(CLONE_NEWNET) == 0, f"no namespace: {os.strerror(ctypes.get_errno())}")
     enable_loopback()
 
-    with Cluster(programs, directory) as cluster:
+    with Cluster(programs, directory, network=0) as cluster:
         cluster.start(flags)
         time.sleep(SETTLE_S)
         term = cluster.read_status()["term"]
@@ -82,9 +82,13 @@ def compare_builds(options, layout):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("old", type=pathlib.Path, help="directory of the earlier release's programs")
+    parser.add_argument(
+        "old", type=pathlib.Path, help="directory of the earlier release's programs"
+    )
     parser.add_argument("new", type=pathlib.Path, help="directory of this build's programs")
-    parser.add_argument("out", type=pathlib.Path, help="directory for data and logs, on a real disk")
+    parser.add_argument(
+        "out", type=pathlib.Path, help="directory for data and logs, on a real disk"
+    )
     parser.add_argument("--seconds", type=int, default=60, help="length of each measurement")
     options = parser.parse_args()
 

@@ -14,8 +14,18 @@ import sys
 import threading
 import time
 
-from cluster import METRICS_PORT, NODES, PEER_PORT, SEPARATE_MACHINES
-from cluster import Cluster, Failure, enable_loopback, fetch, require, wait_for
+from cluster import (
+    METRICS_PORT,
+    NODES,
+    PEER_PORT,
+    SEPARATE_MACHINES,
+    Cluster,
+    Failure,
+    enable_loopback,
+    fetch,
+    require,
+    wait_for,
+)
 
 # `FLOOR_BYTES_PER_SECOND` in node/raft/src/network/pipeline.rs.
 BYTES_PER_SECOND = 256 << 10
@@ -75,14 +85,13 @@ def start_chat(cluster, number):
     # Random text survives compression.
     topic = secrets.token_urlsafe(TOPIC_BYTES)[:TOPIC_BYTES]
     request = {"requestId": f"r{number}", "visitorId": f"v{number}", "queueId": "q", "topic": topic}
-    wait_for("a chat starts", lambda: cluster.call(1, "VisitorService/StartChat", request)[0] == 200)
+    wait_for(
+        "a chat starts", lambda: cluster.call(1, "VisitorService/StartChat", request)[0] == 200
+    )
 
 
 def fill_state(cluster):
-    path = cluster.directory / "queue.yaml"
-    path.write_text(CONFIGURATION)
-    code, output = cluster.run("apply", "-f", path)
-    require(code == 0, f"the configuration is rejected:\n{output}")
+    cluster.configure(CONFIGURATION)
 
     with concurrent.futures.ThreadPoolExecutor(16) as pool:
         list(pool.map(lambda number: start_chat(cluster, number), range(CHATS)))
@@ -100,9 +109,8 @@ def add_distant_node(cluster):
     term = cluster.read_status()["term"]
 
     began = time.monotonic()
-    member = f"{NEW_NODE}=local@{host}:{LINK_PORT}"
-    code, output = cluster.run("cluster", "members", "add-learner", member)
-    require(code == 0, f"the learner is rejected:\n{output}")
+    member = cluster.format_member(NEW_NODE, LINK_PORT)
+    cluster.run_checked("cluster", "members", "add-learner", member)
 
     while fetch(host, METRICS_PORT, "/readyz")[0] != 200:
         took_s = time.monotonic() - began
@@ -121,12 +129,14 @@ def add_distant_node(cluster):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("programs", type=pathlib.Path, help="directory of meridian and meridian-node")
+    parser.add_argument(
+        "programs", type=pathlib.Path, help="directory of meridian and meridian-node"
+    )
     parser.add_argument("out", type=pathlib.Path, help="directory for data and logs")
     options = parser.parse_args()
 
     enable_loopback()
-    with Cluster(options.programs, options.out) as cluster:
+    with Cluster(options.programs, options.out, network=0) as cluster:
         try:
             cluster.start(FLAGS)
             fill_state(cluster)

@@ -4,9 +4,9 @@ Only hosts, ports and paths are replaced. systemd and `meridian deploy` do not r
 """
 
 import contextlib
+import itertools
 import json
 import os
-import pathlib
 import re
 import shlex
 import ssl
@@ -18,19 +18,27 @@ import uuid
 
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import rsa
-from servers import TIMEOUT_S, Provider, find_free_ports, start_server
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
+from cluster import ROOT, Cluster, find_free_ports, wait_listening
+from servers import TIMEOUT_S, Provider, start_server
+
 EXAMPLES = ROOT / "deploy/examples"
 GUIDE = (ROOT / "docs/guides/mailbox.md").read_text()
 TEAM = """
   name: Acme
 regions: [{id: eu, time_zone: UTC, schedule: always}]
 schedules:
-  - {id: always, time_zone: UTC, week: [{days: [mon, tue, wed, thu, fri, sat, sun], from: "00:00", to: "24:00"}]}
+  - id: always
+    time_zone: UTC
+    week: [{days: [mon, tue, wed, thu, fri, sat, sun], from: "00:00", to: "24:00"}]
 queues: [{id: support}]
 agents:
-  - {id: ana, name: Ana, region: eu, capacity: 1, queues: [support], languages: [{language: en, level: native}]}
+  - id: ana
+    name: Ana
+    region: eu
+    capacity: 1
+    queues: [support]
+    languages: [{language: en, level: native}]
 """
 
 
@@ -52,10 +60,11 @@ class Installation:
 
     def __init__(self, stack, heading):
         self.stack = stack
-        self.home = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        self.cluster = stack.enter_context(Cluster(os.environ["MERIDIAN_BIN"], nodes=(1,)))
+        self.home = self.cluster.directory
         self.log = stack.enter_context(open(self.home / "log", "a"))
-        self.ports = find_free_ports("client", "peer", "imap", "smtp")
-        self.url = f"https://localhost:{self.ports['client']}"
+        self.ports = find_free_ports("imap", "smtp")
+        self.url = f"https://localhost:{self.cluster.address(1)[1]}"
         self.certs = self.home / "certs"
         for folder in ["secrets", "meridian-mailbox", "meridian-emailproxy"]:
             (self.home / folder).mkdir()
@@ -78,7 +87,7 @@ class Installation:
     def follow_guide(self):
         self.save_password()
         self.start_node()
-        self.operate("cluster", "init", f"--member=1=eu@127.0.0.1:{self.ports['peer']}")
+        self.operate("cluster", "init", f"--member={self.cluster.format_member(1)}")
 
         workspace, commands = read_blocks("2. Set up the cluster")
         (self.home / "team.yaml").write_text(workspace + TEAM)
@@ -122,7 +131,9 @@ class Installation:
 
     def save_google_key(self):
         key = rsa.generate_private_key(public_exponent=65537, key_size=2048).private_bytes(
-            serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
+            serialization.Encoding.PEM,
+            serialization.PrivateFormat.PKCS8,
+            serialization.NoEncryption(),
         )
         account = {
             "client_email": "meridian@project.example",
@@ -134,12 +145,15 @@ class Installation:
     def start_node(self, **changes):
         self.node.close()
         words = shlex.split(read_blocks("2. Set up the cluster")[1])
-        settings = [value for flag, value in zip(words, words[1:]) if flag == "--set"]
-        flags = f"""--node-id=1 --region=eu --data-dir=data --secrets=secrets
-            --listen=127.0.0.1:{self.ports["client"]} --peer-listen=127.0.0.1:{self.ports["peer"]}
-            --cert=certs/node-1.pem --key=certs/node-1.key --ca=certs/ca.pem --smtp-ca=certs/ca.pem"""
-        variables = self.localize_variables(settings) | changes
-        self.start(self.node, ["meridian-node", *flags.split()], self.ports["client"], variables)
+        settings = [value for flag, value in itertools.pairwise(words) if flag == "--set"]
+        variables = self.environment | self.localize_variables(settings) | changes
+        files = {"cert": "node-1.pem", "key": "node-1.key", "ca": "ca.pem", "smtp-ca": "ca.pem"}
+        flags = [f"--{flag}={self.certs / file}" for flag, file in files.items()]
+        flags.append(f"--secrets={self.home}/secrets")
+
+        process = self.cluster.launch(1, flags, variables=variables)
+        wait_listening(process, self.cluster.address(1))
+        self.node.callback(self.cluster.stop, 1)
 
     def start_proxy(self):
         self.proxy.close()
@@ -147,11 +161,9 @@ class Installation:
         # systemd empties the unit's RuntimeDirectory.
         (self.home / "meridian-emailproxy/tokens").unlink(missing_ok=True)
         [command] = read_unit("meridian-emailproxy.service", "ExecStart")
-        self.start(self.proxy, self.localize(command).split(), self.ports["smtp"], {})
-
-    def start(self, stack, command, port, variables):
         options = {"cwd": self.home, "stdout": self.log, "stderr": self.log}
-        start_server(stack, command, port, env=self.environment | variables, **options)
+        words = self.localize(command).split()
+        start_server(self.proxy, words, self.ports["smtp"], env=self.environment, **options)
 
     def fetch(self, **changes):
         """Runs meridian-mailbox.service once. Returns true if it succeeds."""
@@ -171,11 +183,15 @@ class Installation:
 
     def operate(self, *words, check=True):
         login = "--ca=certs/ca.pem --cert=certs/admin.pem --key=certs/admin.key".split()
-        return self.run(*words, f"--endpoint={self.url}", f"--timeout={TIMEOUT_S}s", *login, check=check)
+        return self.run(
+            *words, f"--endpoint={self.url}", f"--timeout={TIMEOUT_S}s", *login, check=check
+        )
 
     def post(self, method, body):
         headers = {"content-type": "application/json"}
-        request = urllib.request.Request(f"{self.url}/livechat.v1.{method}", json.dumps(body).encode(), headers)
+        request = urllib.request.Request(
+            f"{self.url}/livechat.v1.{method}", json.dumps(body).encode(), headers
+        )
         return urllib.request.urlopen(request, timeout=TIMEOUT_S, context=self.tls)
 
     def call(self, method, **body):

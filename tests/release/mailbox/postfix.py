@@ -6,36 +6,35 @@ Needs root and a network namespace of its own: `make test-release ARGS=postfix`.
 
 import argparse
 import contextlib
-import json
 import os
 import pathlib
 import re
 import shutil
 import smtplib
-import socket
-import subprocess
 import sys
 import tempfile
-import time
-import urllib.request
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
+from cluster import (
+    CONFIGURATION,
+    ROOT,
+    Cluster,
+    enable_loopback,
+    is_listening,
+    run_program,
+    wait_for,
+)
+
 PATIENCE_S = 300
-NODE = "http://127.0.0.1:7000"
 CUSTOMER = "kim@customer.example"
 HELP = "help@example.com"
 REPLY = "reply@example.com"
-TEAM = f"""
-workspace:
-  name: Acme
-  support_addresses: [{{address: {HELP}, queue: support}}]
-regions: [{{id: eu, time_zone: UTC, schedule: always}}]
-schedules:
-  - {{id: always, time_zone: UTC, week: [{{days: [mon, tue, wed, thu, fri, sat, sun], from: "00:00", to: "24:00"}}]}}
-queues: [{{id: support}}]
-agents:
-  - {{id: ana, name: Ana, region: eu, capacity: 1, queues: [support], languages: [{{language: en, level: native}}]}}
-"""
+WORKSPACE = {"name": "Acme", "support_addresses": [{"address": HELP, "queue": "support"}]}
+NODE_FLAGS = (
+    "--smtp=smtp+insecure://127.0.0.1:25",
+    f"--email-from={HELP}",
+    f"--email-reply-to={REPLY}",
+    "--public-url=https://chat.example.com",
+)
 # Email that leaves is discarded, and its log line fails the test.
 MAIN_CF = """
 compatibility_level = 3.6
@@ -74,7 +73,10 @@ def build_hostile(number):
         (HELP, format_email(victim, HELP), "NOTIFY=SUCCESS,DELAY,FAILURE"),
         (f"reply+{'a' * 30}@example.com", format_email(victim, REPLY)),
         ("reply+x@example.com", format_email(victim, REPLY)),
-        (["nobody", "postmaster", "mailer-daemon"][number % 3] + "@example.com", format_email(victim, HELP)),
+        (
+            ["nobody", "postmaster", "mailer-daemon"][number % 3] + "@example.com",
+            format_email(victim, HELP),
+        ),
         ("help%stranger.example@example.com", format_email(victim, HELP)),
         (HELP, format_email(victim, HELP, multipart, "--b\n\n" * 300)),
         (HELP, format_email(victim, HELP, "X-Filler: a\n" * 20_000)),
@@ -98,59 +100,33 @@ def send_email(sender, recipient, message, *options):
     return True
 
 
-def wait_until(goal, is_reached):
-    deadline = time.monotonic() + PATIENCE_S
-    while not is_reached():
-        assert time.monotonic() < deadline, f"timed out until {goal}"
-        time.sleep(0.2)
-
-
-def is_listening(port):
-    with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0
-
-
 class MailSite:
-    """A node and a Postfix, with all their files in one directory."""
+    """A node, and a Postfix that has all its files in one directory."""
 
     def __init__(self, stack, programs):
         self.stack = stack
         self.home = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
         self.home.chmod(0o755)
-        self.programs = programs
+        self.cluster = stack.enter_context(Cluster(programs, nodes=(1,)))
+        self.url = f"http://{self.cluster.format_address(1)}"
         # Postfix runs the command as a user that may be unable to enter the build's directory.
         self.command = pathlib.Path(shutil.copy(programs / "meridian", self.home))
         self.environment = {
             "PATH": os.environ["PATH"] + ":/usr/sbin",
             "HOME": str(self.home),
             "MAIL_CONFIG": str(self.home / "postfix"),
-            "MERIDIAN_ENDPOINTS": NODE,
+            "MERIDIAN_ENDPOINTS": self.url,
         }
 
     def run(self, *command):
-        done = subprocess.run(command, cwd=self.home, env=self.environment, text=True, capture_output=True)
-        assert done.returncode == 0, f"{command}: {done.stdout}{done.stderr}"
-        return done.stdout
-
-    def operate(self, *words):
-        return self.run(self.programs / "meridian", *words, f"--timeout={PATIENCE_S}s")
+        return run_program(*command, limit_s=PATIENCE_S, cwd=self.home, env=self.environment)
 
     def start_node(self):
-        flags = f"""--node-id=1 --region=eu --data-dir=data --listen=127.0.0.1:7000
-            --peer-listen=127.0.0.1:7001 --smtp=smtp+insecure://127.0.0.1:25 --email-from={HELP}
-            --email-reply-to={REPLY} --public-url=https://chat.example.com"""
-        log = self.stack.enter_context(open(self.home / "node.log", "w"))
-        command = [self.programs / "meridian-node", *flags.split()]
-        node = subprocess.Popen(command, cwd=self.home, stdout=log, stderr=log)
-        self.stack.callback(node.wait)
-        self.stack.callback(node.kill)
-        wait_until("the node listens", lambda: node.poll() is not None or is_listening(7000))
-        assert node.poll() is None, (self.home / "node.log").read_text()
-
-        self.operate("cluster", "init", "--member=1=eu@127.0.0.1:7001")
-        (self.home / "team.yaml").write_text(TEAM)
-        self.operate("apply", "-f", "team.yaml")
-        key = self.operate("keys", "create", "mail", "--role", "visitor", "--for", "mail")
+        self.cluster.start(NODE_FLAGS)
+        self.cluster.configure(CONFIGURATION | {"workspace": WORKSPACE})
+        key = self.cluster.run_checked(
+            "keys", "create", "mail", "--role", "visitor", "--for", "mail"
+        )
         (self.home / "mail-key").write_text(key)
 
     def start_postfix(self):
@@ -163,7 +139,7 @@ class MailSite:
         self.run("postfix", "start")
         self.stack.callback(self.run, "postfix", "stop")
         self.run("bash", "-ec", self.read_guide())
-        wait_until("Postfix listens", lambda: is_listening(25))
+        wait_for("Postfix listens", lambda: is_listening(("127.0.0.1", 25)), PATIENCE_S)
 
     def read_guide(self):
         """Returns the guide's commands. An existing user stands in for the one that they add."""
@@ -174,7 +150,7 @@ class MailSite:
             ("meridian-mail", "nobody"),
             ("/etc/meridian", self.home),
             ("/usr/bin/meridian", self.command),
-            ("https://chat.example.com", NODE),
+            ("https://chat.example.com", self.url),
         ]:
             commands = commands.replace(old, str(new))
         return commands
@@ -183,7 +159,9 @@ class MailSite:
         return (self.home / "maillog").read_text(errors="replace")
 
     def count_queued(self, *queues):
-        return sum(path.is_file() for queue in queues for path in (self.home / "queue" / queue).rglob("*"))
+        return sum(
+            path.is_file() for queue in queues for path in (self.home / "queue" / queue).rglob("*")
+        )
 
     def wait_delivered(self, count):
         """Waits until the log has that many attempts, and Postfix has no more work."""
@@ -192,17 +170,11 @@ class MailSite:
             attempts = len(re.findall(r"relay=meridian,.* status=", self.read_log()))
             return attempts >= count and not self.count_queued("incoming", "active")
 
-        wait_until("Postfix has tried each email", is_done)
-
-    def call(self, method, **body):
-        headers = {"content-type": "application/json"}
-        request = urllib.request.Request(f"{NODE}/livechat.v1.{method}", json.dumps(body).encode(), headers)
-        with urllib.request.urlopen(request, timeout=PATIENCE_S) as response:
-            return json.load(response)
+        wait_for("Postfix has tried each email", is_done, PATIENCE_S)
 
 
 def send_flood(count):
-    """Sends the hostile emails, and the customer's in their midst. Returns how many Postfix took."""
+    """Sends the hostile emails, and the customer's among them. Returns how many Postfix took."""
     taken = 0
     for number in range(count):
         taken += send_email(*build_hostile(number))
@@ -233,7 +205,11 @@ def expire_queue(site):
     """Lets the five days pass, after which Postfix bounces each email that it still has."""
     site.run("postsuper", "-e", "ALL", "deferred")
     site.run("postqueue", "-f")
-    wait_until("the queue is empty", lambda: not site.count_queued("deferred", "incoming", "active"))
+    wait_for(
+        "the queue is empty",
+        lambda: not site.count_queued("deferred", "incoming", "active"),
+        PATIENCE_S,
+    )
 
 
 def list_faults(site):
@@ -245,17 +221,23 @@ def list_faults(site):
     sent = r"^.*(?:status=bounced|notification:|postfix/(?:discard|smtp)\[).*$"
     faults += re.findall(sent, site.read_log(), flags=re.M)
 
-    chats = site.operate("chats", "list", "--output=json")
-    faults += [f"'{subject}' reached no chat" for subject in ["My lamp", "My chair"] if subject not in chats]
+    chats = site.cluster.run_checked("chats", "list", "--output=json")
+    faults += [
+        f"'{subject}' reached no chat"
+        for subject in ["My lamp", "My chair"]
+        if subject not in chats
+    ]
     return faults
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("programs", type=pathlib.Path, help="the directory of meridian and meridian-node")
+    parser.add_argument(
+        "programs", type=pathlib.Path, help="the directory of meridian and meridian-node"
+    )
     parser.add_argument("--count", type=int, default=200, help="the number of hostile emails")
     arguments = parser.parse_args()
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    enable_loopback()
 
     with contextlib.ExitStack() as stack:
         site = MailSite(stack, arguments.programs.resolve())
@@ -267,7 +249,8 @@ def main():
         send_to_broken_command(site, taken)
 
         faults = list_faults(site)
-        lines = site.call("EmailService/ListIgnoredEmails").get("emails", [])
+        node = site.cluster.endpoint(1)
+        lines = node.call("EmailService/ListIgnoredEmails", {}).get("emails", [])
         ignored = sum(line.get("count", 1) for line in lines)
         stored = site.read_log().count("added the email to chat")
         if stored + ignored != taken + 1:

@@ -13,14 +13,14 @@ import pwd
 import queue
 import secrets
 import smtplib
-import socket
 import ssl
 import subprocess
 import threading
-import time
 import urllib.parse
 
 from aiosmtpd.controller import Controller
+
+from cluster import find_free_ports, wait_listening
 
 MAILBOX = "help@example.com"
 TIMEOUT_S = 60
@@ -92,27 +92,12 @@ active_value = true
 """
 
 
-def find_free_ports(*names):
-    servers = {name: socket.create_server(("127.0.0.1", 0)) for name in names}
-    ports = {name: server.getsockname()[1] for name, server in servers.items()}
-    for server in servers.values():
-        server.close()
-    return ports
-
-
 def start_server(stack, command, port, **options):
     """Starts a process that ends with `stack`, and waits until it listens."""
     process = subprocess.Popen(command, stdin=subprocess.DEVNULL, **options)
     stack.callback(process.wait)
     stack.callback(process.terminate)
-
-    deadline = time.monotonic() + TIMEOUT_S
-    while process.poll() is None and time.monotonic() < deadline:
-        with socket.socket() as probe:
-            if probe.connect_ex(("127.0.0.1", port)) == 0:
-                return
-        time.sleep(0.05)
-    raise AssertionError(f"{command[0]} did not start")
+    wait_listening(process, ("127.0.0.1", port))
 
 
 class TokenHandler(http.server.BaseHTTPRequestHandler):
@@ -197,7 +182,9 @@ class Provider:
             os.chown(path, owner.pw_uid, -1)
 
         command = ["dovecot", "-F", "-c", home / "dovecot.conf"]
-        user = {} if os.getuid() else {"user": owner.pw_uid, "group": owner.pw_gid, "extra_groups": []}
+        user = (
+            {} if os.getuid() else {"user": owner.pw_uid, "group": owner.pw_gid, "extra_groups": []}
+        )
         start_server(stack, command, self.ports["imaps"], stdout=log, stderr=log, **user)
 
     async def handle_DATA(self, _server, _session, envelope):

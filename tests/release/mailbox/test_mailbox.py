@@ -115,7 +115,9 @@ class MailboxTest(unittest.TestCase):
 
     def test_email_test_names_the_guide(self):
         with self.install():
-            self.site.start_node(MERIDIAN_SMTP=f"smtp://localhost:{self.provider.ports['submission']}")
+            self.site.start_node(
+                MERIDIAN_SMTP=f"smtp://localhost:{self.provider.ports['submission']}"
+            )
             report = self.site.operate("email", "test", "you@example.com", check=False)
             self.assertRegex(report, "passwords are off.*docs/guides/mailbox.md")
 
@@ -147,7 +149,9 @@ class MailboxTest(unittest.TestCase):
     def test_email_waits_for_the_cluster_and_the_key(self):
         with self.install():
             self.write_email("Anybody there?")
-            self.assertFalse(self.site.fetch(MERIDIAN_TOKEN_FILE=self.site.home / "secrets/smtp-password"))
+            self.assertFalse(
+                self.site.fetch(MERIDIAN_TOKEN_FILE=self.site.home / "secrets/smtp-password")
+            )
             self.site.node.close()
             self.assertFalse(self.site.fetch())
             self.assert_folders(inbox=1)
@@ -185,7 +189,10 @@ class MailboxTest(unittest.TestCase):
                 self.write_email(text)
 
             with concurrent.futures.ThreadPoolExecutor() as pool:
-                runs = [pool.submit(self.site.fetch, IMAPFILTER_HOME=self.site.home / name) for name in "abc"]
+                runs = [
+                    pool.submit(self.site.fetch, IMAPFILTER_HOME=self.site.home / name)
+                    for name in "abc"
+                ]
             self.assertEqual([run.result() for run in runs], [True] * 3)
             self.assert_chats(*texts)
             self.assertEqual(self.provider.count_emails("INBOX"), 0)

@@ -52,7 +52,9 @@ def add_tokenizer(writer, config, tokenizer):
     writer.add_token_scores([score for _, score in pieces])
     writer.add_token_types([int(kind) for kind in kinds])
     writer.add_token_type_count(config["type_vocab_size"])
-    writer.add_precompiled_charsmap(base64.b64decode(tokenizer["normalizer"]["precompiled_charsmap"]))
+    writer.add_precompiled_charsmap(
+        base64.b64decode(tokenizer["normalizer"]["precompiled_charsmap"])
+    )
     writer.add_add_space_prefix(True)
     writer.add_remove_extra_whitespaces(True)
     writer.add_bos_token_id(ids["<s>"])

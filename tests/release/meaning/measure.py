@@ -7,23 +7,26 @@ each queue. If BANKING77 names that set's directory, a second run has ten for ea
 """
 
 import csv
-import json
 import os
 import random
 import signal
-import subprocess
 import sys
-import tempfile
 import time
-import urllib.request
 import uuid
 from collections import defaultdict
 from pathlib import Path
 
-HERE = Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "upgrade"))
-from from_release import CONFIGURATION, STEADY_FLAGS, Node, eventually, find_free_ports, run_cli  # noqa: E402
+from cluster import (
+    CONFIGURATION,
+    STEADY_FLAGS,
+    Cluster,
+    eventually,
+    fetch,
+    find_free_ports,
+    wait_for,
+)
 
+HERE = Path(__file__).resolve().parent
 NO_TOPIC = "-"
 ROUTED_MIN = 0.3
 RIGHT_MIN = 0.85
@@ -60,39 +63,36 @@ def draw_banking_topics(directory):
     draw = random.Random(1)
     topics = []
     for number, (intent, texts) in enumerate(examples.items()):
-        queue = next(name for name, parts in QUEUES.items() if any(p in intent for p in parts.split(" ")))
-        topics.append({"id": f"intent-{number}", "queue": queue, "examples": draw.sample(sorted(texts), 10)})
+        queue = next(
+            name for name, parts in QUEUES.items() if any(p in intent for p in parts.split(" "))
+        )
+        topics.append(
+            {"id": f"intent-{number}", "queue": queue, "examples": draw.sample(sorted(texts), 10)}
+        )
     return topics
 
 
 class Router:
     """A node that is asked for the topics of questions."""
 
-    def __init__(self, programs, directory):
-        self.programs = programs
-        self.file = directory / "config.yaml"
-        self.node = Node(1, directory, *find_free_ports(2))
-
-    def start(self):
-        self.node.start(self.programs, [*STEADY_FLAGS, "--allow-private-destinations=127.0.0.1"])
-        member = f"--member=1=eu@{self.node.peer_address}"
-        eventually("the cluster forms", lambda: self.run("cluster", "init", member))
-
-    def run(self, *words):
-        return run_cli(self.programs, [self.node], *words)
+    def __init__(self, cluster):
+        self.cluster = cluster
+        self.node = cluster.endpoint(1)
 
     def configure(self, **workspace):
         queues = [{"id": queue} for queue in ["support", *QUEUES]]
-        self.file.write_text(json.dumps({**CONFIGURATION, "queues": queues, "workspace": {"name": "Bank", **workspace}}))
-        eventually("the settings apply", lambda: self.run("apply", f"--file={self.file}", "--yes"))
+        workspace = {"name": "Bank", **workspace}
+        self.cluster.configure(CONFIGURATION | {"queues": queues, "workspace": workspace})
 
     def route(self, text):
         request = {"text": text, "queueId": "support"}
-        found = eventually("the node answers", lambda: [self.node.call("TopicService/TestTopic", request)])
+        found = eventually(
+            "the node answers", lambda: [self.node.call("TopicService/TestTopic", request)]
+        )
         return found[0].get("queueId")
 
     def has_meaning(self):
-        """Asks a question that shares no word with any example. It fails right after a late call."""
+        """Asks a question that shares no word with an example. Fails right after a late call."""
         return self.route("Хочу удалить свой аккаунт") is not None
 
     def wait_meaning(self):
@@ -115,7 +115,9 @@ def format_share(part, whole):
 
 def measure(route, title):
     """Prints the figures. Returns the shares that are routed, right, and routed without a topic."""
-    results = [(language, queue, route(text)) for language, queue, text in read_rows("questions.tsv")]
+    results = [
+        (language, queue, route(text)) for language, queue, text in read_rows("questions.tsv")
+    ]
 
     print(title)
     for language in [*sorted({row[0] for row in results}), "all"]:
@@ -125,7 +127,8 @@ def measure(route, title):
         right = sum(found == wanted for wanted, found in asked)
         strays = [found is not None for wanted, found in rows if wanted == NO_TOPIC]
         print(
-            f"  {language:3} routed {format_share(routed, len(asked))}, right {format_share(right, routed)},"
+            f"  {language:3} routed {format_share(routed, len(asked))},"
+            f" right {format_share(right, routed)},"
             f" routed without a topic {format_share(sum(strays), len(strays))}",
             flush=True,
         )
@@ -147,7 +150,11 @@ def time_starts(router, title):
     """Starts chats whose words suffice for their topic, and prints how long each start took."""
     times = []
     for _ in range(5):
-        request = {"requestId": uuid.uuid4().hex, "queueId": "support", "topic": "My transfer failed"}
+        request = {
+            "requestId": uuid.uuid4().hex,
+            "queueId": "support",
+            "topic": "My transfer failed",
+        }
         began = time.monotonic()
         router.node.call("VisitorService/StartChat", request)
         times.append(f"{(time.monotonic() - began) * 1000:.0f}")
@@ -168,24 +175,21 @@ def break_service(router, server):
 
 
 def main(programs, tools):
-    (port,) = find_free_ports(1)
-    command = [tools / "llama/bin/llama-server", "--model", tools / "embeddings/model.gguf", "--embeddings"]
-    command += ["--port", str(port), "--threads", "1", "--log-disable"]
+    with Cluster(programs, nodes=(1,)) as cluster:
+        cluster.start([*STEADY_FLAGS, "--allow-private-destinations=127.0.0.1"])
+        router = Router(cluster)
 
-    with tempfile.TemporaryDirectory() as directory, subprocess.Popen(command) as server:
-        router = Router(programs, Path(directory))
-        try:
-            router.start()
-            eventually("the model is loaded", lambda: urllib.request.urlopen(f"http://127.0.0.1:{port}/health"))
+        port = find_free_ports("model")["model"]
+        command = [tools / "llama/bin/llama-server", "--model", tools / "embeddings/model.gguf"]
+        command += ["--embeddings", "--port", str(port), "--threads", "1", "--log-disable"]
+        server = cluster.spawn("model", command)
+        wait_for("the model is loaded", lambda: fetch("127.0.0.1", port, "/health")[0] == 200)
 
-            url = f"http://127.0.0.1:{port}/v1"
-            compare(router, url, list_own_topics())
-            if banking := os.environ.get("BANKING77"):
-                compare(router, url, draw_banking_topics(banking))
-            break_service(router, server)
-        finally:
-            router.node.kill()
-            server.kill()
+        url = f"http://127.0.0.1:{port}/v1"
+        compare(router, url, list_own_topics())
+        if banking := os.environ.get("BANKING77"):
+            compare(router, url, draw_banking_topics(banking))
+        break_service(router, server)
 
 
 if __name__ == "__main__":

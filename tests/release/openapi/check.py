@@ -8,10 +8,7 @@ import argparse
 import collections
 import contextlib
 import json
-import pathlib
 import re
-import socket
-import subprocess
 import sys
 import tempfile
 import uuid
@@ -21,9 +18,9 @@ import requests
 import schemathesis
 from schemathesis.core.failures import Failure, FailureGroup
 
+from cluster import ROOT, Cluster
 from reasons import REASONS, classify_rejection
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
 TIMEOUT_S = 60
 # Values that exist on the node, by field.
 KNOWN = {
@@ -39,34 +36,17 @@ KNOWN = {
 }
 
 
-def find_free_addresses():
-    with socket.create_server(("127.0.0.1", 0)) as one, socket.create_server(("127.0.0.1", 0)) as two:
-        return [f"127.0.0.1:{server.getsockname()[1]}" for server in (one, two)]
-
-
 @contextlib.contextmanager
-def run_node():
+def run_node(programs):
     """Runs a new node with the example configuration, and yields its URL."""
-    client, peer = find_free_addresses()
-    with tempfile.TemporaryDirectory() as data:
-        flags = f"--node-id 1 --region eu --listen {client} --peer-listen {peer} --calls-per-second 10000"
-        quiet = {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
-        node = subprocess.Popen(["meridian-node", "--data-dir", data, *flags.split()], **quiet)
-        try:
-            cli = ["meridian", "--quiet", "--endpoint", client, "--timeout", f"{TIMEOUT_S}s"]
-            for command in (
-                ["cluster", "init", "--member", f"1=eu@{peer}"],
-                ["apply", "-f", ROOT / "deploy/examples/config.yaml"],
-            ):
-                subprocess.run(cli + command, check=True, stdout=subprocess.DEVNULL)
-            yield f"http://{client}"
-        finally:
-            node.kill()
-            node.wait()
+    with Cluster(programs, nodes=(1,)) as cluster:
+        cluster.start(["--calls-per-second=10000"])
+        cluster.run_checked("apply", "--file", ROOT / "deploy/examples/config.yaml")
+        yield f"http://{cluster.format_address(1)}"
 
 
 def use_known_ids(value, known, field=None):
-    """Replaces random ids with those of real objects, so that NOT_FOUND hides no other rejection."""
+    """Replaces random ids with real ones, so that NOT_FOUND hides no other rejection."""
     if isinstance(value, list):
         # Longer lists would mostly be rejected for duplicates.
         return [use_known_ids(item, known, field) for item in value[:1]]
@@ -83,7 +63,11 @@ def list_variants(body, known):
     # ApplyConfiguration reports only its first error, so it also gets each object alone.
     for kind, objects in body.get("put", {}).items():
         for part in [[one] for one in objects] if isinstance(objects, list) else [objects]:
-            yield {"requestId": uuid.uuid4().hex, "dryRun": True, "put": {kind: use_known_ids(part, known)}}
+            yield {
+                "requestId": uuid.uuid4().hex,
+                "dryRun": True,
+                "put": {kind: use_known_ids(part, known)},
+            }
 
 
 def generate_bodies(operation, options):
@@ -121,9 +105,9 @@ def send_request(url, operation, body):
 
 
 def check_operation(operation, options):
-    """Counts the outcomes of one call. It gets its own node, because a call may drain or empty it."""
+    """Counts the outcomes of one call on a new node, because a call may drain or empty it."""
     outcomes, problems = collections.Counter(), {}
-    with run_node() as node:
+    with run_node(options.programs) as node:
         url = node + operation.path
         if requests.put(url, timeout=TIMEOUT_S).status_code != 405:
             outcomes["failed"] += 1
@@ -133,12 +117,16 @@ def check_operation(operation, options):
             if '"chatId"' in json.dumps(body):
                 chat = {"requestId": uuid.uuid4().hex, "queueId": "support", "languages": ["en"]}
                 start = f"{node}/livechat.v1.VisitorService/StartChat"
-                known["chatId"] = requests.post(start, json=chat, timeout=TIMEOUT_S).json()["chat"]["chatId"]
+                known["chatId"] = requests.post(start, json=chat, timeout=TIMEOUT_S).json()["chat"][
+                    "chatId"
+                ]
             for variant in list_variants(body, known):
                 outcome, problem = send_request(url, operation, variant)
                 outcomes[outcome] += 1
                 if outcome == "failed" or problem and options.verbose:
-                    problems.setdefault(re.sub(r"\d+| '.*'", "", problem[5:]), (outcome, problem, variant))
+                    problems.setdefault(
+                        re.sub(r"\d+| '.*'", "", problem[5:]), (outcome, problem, variant)
+                    )
     for outcome, problem, body in problems.values():
         print(f"  {outcome}: {problem:.300}\n    request: {json.dumps(body):.300}")
     return outcomes
@@ -146,6 +134,7 @@ def check_operation(operation, options):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("programs", help="directory of meridian and meridian-node")
     parser.add_argument("--examples", type=int, default=100, help="generated requests per call")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--only", default="", help="regular expression that selects calls")
@@ -154,7 +143,7 @@ def main():
     documented = (ROOT / "docs/guides/web.md").read_text()
     if len(REASONS) > 10 or any(f"| {reason} |" not in documented for reason in REASONS):
         sys.exit("openapi: at most ten reasons are allowed, and docs/guides/web.md must list each")
-    with run_node() as node:
+    with run_node(options.programs) as node:
         document = requests.get(f"{node}/openapi.json", timeout=TIMEOUT_S).json()
     schema = schemathesis.openapi.from_dict(document)
     paths = [path for path in document["paths"] if re.search(options.only, path)]

@@ -71,7 +71,7 @@ def list_texts(value):
 
 
 def classify_rejection(request, error):
-    """Returns the reason for a rejection, or None if the schema should have excluded the request."""
+    """Returns a rejection's reason, or None if the schema should have excluded the request."""
     text = f"{error['code']}: {error['message']}"
     if length := re.search(r"has (\d+) bytes; give (?:\d+ to|at most) (\d+)", text):
         size, limit = map(int, length.groups())

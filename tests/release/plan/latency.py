@@ -5,7 +5,6 @@ The plan is a proposal for a week of 10,000 chats, which the node runs for `RunP
 
 import argparse
 import concurrent.futures
-import http.client
 import json
 import pathlib
 import statistics
@@ -13,7 +12,7 @@ import sys
 import time
 import uuid
 
-from truth import TIMEOUT_S, Node, create_nodes
+from cluster import PATIENCE_S, Cluster, post
 
 LANGUAGES = ["en", "en", "de", "es", "fr"]
 AGENTS = 40
@@ -46,7 +45,13 @@ def build_configuration():
     return {
         "workspace": {"name": "Latency"},
         "regions": [{"id": "eu", "time_zone": "UTC", "schedule": "day"}],
-        "schedules": [{"id": "day", "time_zone": "UTC", "week": [{"days": days, "from": "08:00", "to": "16:00"}]}],
+        "schedules": [
+            {
+                "id": "day",
+                "time_zone": "UTC",
+                "week": [{"days": days, "from": "08:00", "to": "16:00"}],
+            }
+        ],
         "queues": [{"id": "support"}],
         "agents": agents,
     }
@@ -58,23 +63,19 @@ def build_volumes():
     return "\n".join(["day,hour,language,chats", *rows])
 
 
-def post(connection, method, request):
-    connection.request("POST", f"/livechat.v1.{method}", json.dumps(request), {"content-type": "application/json"})
-    response = connection.getresponse()
-    if response.status != 200:
-        sys.exit(f"{method} failed: {response.read().decode()}")
-    return response
-
-
 def time_chats(node, is_finished):
     """Starts and leaves chats until `is_finished(count)`. Returns the time of each, in ms."""
-    connection = http.client.HTTPConnection(node.client, timeout=TIMEOUT_S)
+    connection = node.connect(PATIENCE_S)
     times = []
     while not is_finished(len(times)):
         began = time.monotonic()
         start = {"requestId": uuid.uuid4().hex, "queueId": "support", "languages": ["en"]}
         chat = json.load(post(connection, "VisitorService/StartChat", start))["chat"]
-        post(connection, "VisitorService/LeaveChat", {"requestId": uuid.uuid4().hex, "chatId": chat["chatId"]}).read()
+        post(
+            connection,
+            "VisitorService/LeaveChat",
+            {"requestId": uuid.uuid4().hex, "chatId": chat["chatId"]},
+        ).read()
         times.append(1000 * (time.monotonic() - began))
         time.sleep(PAUSE_S)
     return times
@@ -84,7 +85,7 @@ def run_plan(node):
     """Returns the seconds that the plan took."""
     began = time.monotonic()
     request = {"volumesCsv": build_volumes(), "staffing": {"goal": 80, "target": "30s"}}
-    connection = http.client.HTTPConnection(node.client, timeout=TIMEOUT_S)
+    connection = node.connect(PATIENCE_S)
     lines = post(connection, "PlanService/RunPlan", request)
     events = [json.loads(line[len(b"data:") :]) for line in lines if line.startswith(b"data:")]
 
@@ -95,20 +96,23 @@ def run_plan(node):
 
 
 def print_times(title, times):
+    median = statistics.median(times)
     tail = statistics.quantiles(times, n=20)[-1]
-    print(f"{title}: {len(times)} chats, median {statistics.median(times):.1f} ms, 95 % within {tail:.1f} ms")
+    print(f"{title}: {len(times)} chats, median {median:.1f} ms, 95 % within {tail:.1f} ms")
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("programs", help="directory of meridian and meridian-node")
     parser.add_argument("directory", type=pathlib.Path, help="keeps the node's data")
-    directory = parser.parse_args().directory
-    create_nodes([directory])
-    node = Node(directory)
+    options = parser.parse_args()
 
-    with concurrent.futures.ThreadPoolExecutor(1) as pool, node.running():
-        node.run("cluster", "init", "--member", f"1=eu@{node.peer}")
-        node.run("apply", "-f", "-", text=json.dumps(build_configuration()))
+    cluster = Cluster(options.programs, options.directory, nodes=(1,))
+    with concurrent.futures.ThreadPoolExecutor(1) as pool, cluster:
+        cluster.start()
+        cluster.configure(build_configuration())
+
+        node = cluster.endpoint(1)
         quiet = time_chats(node, lambda count: count == QUIET_CHATS)
         plan = pool.submit(run_plan, node)
         busy = time_chats(node, lambda count: count > 1 and plan.done())

@@ -2,21 +2,20 @@
 
 For each seed, the load generator plays the same visitors with a whole team and with a smaller one.
 `plan` sees only the whole team's node, and must predict the smaller team's service level.
+The caller needs a network namespace of its own.
 """
 
 import argparse
 import concurrent.futures
-import contextlib
 import datetime
 import json
 import math
 import pathlib
-import shutil
-import socket
 import statistics
-import subprocess
 import sys
 import time
+
+from cluster import PATIENCE_S, Cluster, enable_loopback, wait_for
 
 ERROR_POINTS_MAX = 5
 SPEED = 60
@@ -31,65 +30,23 @@ WORK_DEVIATION = 0.6
 TARGET_S = 30
 # Time for the configuration and the sign-ons.
 SETUP_S = 20
-TIMEOUT_S = 120
 
 
-class Node:
-    """A single node. Its directory holds its data, its addresses and the results of its play."""
+class TeamNode(Cluster):
+    """A single node. Its directory holds its data, and the results of its play."""
 
-    def __init__(self, directory):
-        self.directory = directory
-        self.client, self.peer = (directory / "addresses").read_text().split()
-
-    @contextlib.contextmanager
-    def running(self):
-        flags = f"--node-id 1 --region eu --listen {self.client} --peer-listen {self.peer}"
-        command = ["meridian-node", "--data-dir", self.directory / "data", *flags.split()]
-        with open(self.directory / "node.log", "a") as log:
-            process = subprocess.Popen(command, stdout=log, stderr=log)
-        try:
-            yield
-        finally:
-            process.kill()
-            process.wait()
-
-    def build_command(self, *args):
-        return ["meridian", "--endpoint", self.client, "--timeout", f"{TIMEOUT_S}s", *args]
-
-    def run(self, *args, text=None):
-        command = self.build_command(*args)
-        done = subprocess.run(command, input=text, capture_output=True, text=True)
-        if done.returncode != 0:
-            sys.exit(f"{self.directory}: meridian {args[0]} failed: {done.stderr}")
-        return done.stdout
-
-    def wait_for(self, what, check):
-        """Returns the first true result of `check`."""
-        deadline = time.monotonic() + TIMEOUT_S
-        while not (result := check()):
-            if time.monotonic() > deadline:
-                sys.exit(f"{self.directory}: timed out waiting for {what}; see its logs")
-            time.sleep(0.5)
-        return result
+    def __init__(self, options, seed, team):
+        # A later run with --plan-only must give the node the same address.
+        network = (seed * len(TEAMS) + list(TEAMS).index(team)) % 256
+        directory = options.directory / f"{seed}-{team}"
+        super().__init__(options.programs, directory, network=network, nodes=(1,))
 
     def read_complete_report(self):
-        report = json.loads(self.run("report", "-o", "json"))
+        report = json.loads(self.run_checked("report", "-o", "json"))
         return report["status"].get("complete") and report
 
     def read_json(self, name):
         return json.loads((self.directory / name).read_text())
-
-
-def create_nodes(directories):
-    """Empties the directories, and gives each node two free ports."""
-    with contextlib.ExitStack() as sockets:
-        for directory in directories:
-            shutil.rmtree(directory, ignore_errors=True)
-            directory.mkdir(parents=True)
-
-            pair = [sockets.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(2)]
-            addresses = [f"127.0.0.1:{server.getsockname()[1]}" for server in pair]
-            (directory / "addresses").write_text(" ".join(addresses))
 
 
 def build_scenario(seed, hours, absent):
@@ -129,38 +86,39 @@ talk = {{ median = "{median_s}s", deviation = {WORK_DEVIATION} }}
 
 def adjust_queues(node):
     """Sets the target and removes the wrap-up, once the load generator has made its queues."""
-    node.wait_for("the agents", lambda: node.run("agents", "list", "-q"))
+    wait_for("the agents exist", lambda: node.run_checked("agents", "list", "-q"))
     settings = {
         "service_level_threshold": f"{TARGET_S * 1000 // SPEED}ms",
         "reoffer_after": f"{60_000 // SPEED}ms",
         "wrap_up": "0s",
     }
-    queues = [{"id": queue, **settings} for queue in node.run("queues", "list", "-q").split()]
-    node.run("apply", "-f", "-", text=json.dumps({"queues": queues}))
+    queues = [
+        {"id": queue, **settings} for queue in node.run_checked("queues", "list", "-q").split()
+    ]
+    node.configure({"queues": queues})
 
 
 def play(node, scenario):
     """Plays a scenario on a new node, and saves its configuration and its report."""
-    path = node.directory / "scenario.toml"
-    path.write_text(scenario)
+    with node:
+        node.start()
+        path = node.directory / "scenario.toml"
+        path.write_text(scenario)
 
-    with node.running(), open(node.directory / "load.log", "w") as log:
-        node.run("cluster", "init", "--member", f"1=eu@{node.peer}")
-        start = datetime.datetime.fromtimestamp(time.time() + SETUP_S, datetime.timezone.utc)
-        command = node.build_command("load", "--scenario", path, "--start-at", start.isoformat())
-        load = subprocess.Popen(command, stdout=log, stderr=log)
-        try:
-            adjust_queues(node)
-            if time.time() > start.timestamp():
-                sys.exit(f"{node.directory}: the setup took more than {SETUP_S} s")
-            if load.wait() != 0:
-                sys.exit(f"the load generator failed; see {log.name}")
-        finally:
-            load.kill()
+        start = datetime.datetime.fromtimestamp(time.time() + SETUP_S, datetime.UTC)
+        flags = [f"--timeout={PATIENCE_S}s", "--scenario", path, "--start-at", start.isoformat()]
+        load = node.spawn("load", node.build_command("load", *flags))
+        adjust_queues(node)
+        if time.time() > start.timestamp():
+            sys.exit(f"{node.directory}: the setup took more than {SETUP_S} s")
+        if load.wait() != 0:
+            sys.exit(f"the load generator failed; see {node.directory}/load.log")
 
-        report = node.wait_for("the report", node.read_complete_report)
+        report = wait_for("the report is complete", node.read_complete_report)
         (node.directory / "report.json").write_text(json.dumps(report))
-        (node.directory / "config.json").write_text(node.run("config", "show", "-o", "json"))
+        (node.directory / "config.json").write_text(
+            node.run_checked("config", "show", "-o", "json")
+        )
 
 
 def predict(whole, smaller):
@@ -171,11 +129,12 @@ def predict(whole, smaller):
     path = whole.directory / "smaller.yaml"
     path.write_text(json.dumps(configuration, indent=2, ensure_ascii=False), encoding="utf-8")
 
-    with whole.running():
-        whole.run("wait", "agent", min(kept), "--for", "offline")
-        whole.wait_for("the report", whole.read_complete_report)
+    with whole:
+        whole.launch(1)
+        whole.run_checked("wait", "agent", min(kept), "--for", "offline")
+        wait_for("the report is complete", whole.read_complete_report)
         # Without --prune, the omitted agents would stay.
-        result = whole.run("plan", "-f", path, "--prune", "-o", "json")
+        result = whole.run_checked("plan", "-f", path, "--prune", "-o", "json")
     (whole.directory / "plan.json").write_text(result)
     return json.loads(result)
 
@@ -194,33 +153,37 @@ def compare(seed, whole, smaller):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("programs", help="directory of meridian and meridian-node")
     parser.add_argument("directory", type=pathlib.Path, help="keeps the nodes' data")
     parser.add_argument("--seeds", type=int, nargs="+", default=[1, 2, 3])
     parser.add_argument("--hours", type=float, default=12, help="simulated hours of each play")
     parser.add_argument("--plan-only", action="store_true", help="reuse the last plays")
     options = parser.parse_args()
 
+    enable_loopback()
     plays = {
-        (seed, team): options.directory / f"{seed}-{team}" for seed in options.seeds for team in TEAMS
+        (seed, team): TeamNode(options, seed, team) for seed in options.seeds for team in TEAMS
     }
     if not options.plan_only:
-        print(f"playing {options.hours:g} hours on {len(plays)} nodes in {options.directory}", flush=True)
-        create_nodes(plays.values())
+        print(
+            f"playing {options.hours:g} hours on {len(plays)} nodes in {options.directory}",
+            flush=True,
+        )
         with concurrent.futures.ThreadPoolExecutor(len(plays)) as pool:
             running = [
-                pool.submit(play, Node(directory), build_scenario(seed, options.hours, TEAMS[team]))
-                for (seed, team), directory in plays.items()
+                pool.submit(play, node, build_scenario(seed, options.hours, TEAMS[team]))
+                for (seed, team), node in plays.items()
             ]
         for played in running:
             played.result()
 
-    for directory in plays.values():
-        if not (directory / "config.json").exists():
-            sys.exit(f"{directory} holds no finished play; run without --plan-only")
+    for node in plays.values():
+        if not (node.directory / "config.json").exists():
+            sys.exit(f"{node.directory} holds no finished play; run without --plan-only")
 
     print("seed" + "".join(f"{name:>11}" for name in ("was", "replayed", "predicted", "truth")))
     error = statistics.median(
-        compare(seed, Node(plays[seed, "whole"]), Node(plays[seed, "smaller"])) for seed in options.seeds
+        compare(seed, plays[seed, "whole"], plays[seed, "smaller"]) for seed in options.seeds
     )
     print(f"median error: {error:.1f} points, of at most {ERROR_POINTS_MAX}")
     sys.exit(error > ERROR_POINTS_MAX)

@@ -9,16 +9,23 @@ import collections
 import concurrent.futures
 import json
 import pathlib
-import subprocess
 import sys
 import time
 
+from cluster import (
+    METRICS_PORT,
+    NODES,
+    SEPARATE_MACHINES,
+    Cluster,
+    Failure,
+    enable_loopback,
+    fetch,
+    require,
+    run_program,
+    wait_for,
+)
+
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "health"))
-
-from cluster import METRICS_PORT, NODES, PEER_PORT, SEPARATE_MACHINES
-from cluster import Cluster, Failure, enable_loopback, fetch, require, wait_for
-
 *FOUNDERS, NEW_NODE = NODES
 # The founders soon drop the start of their log. An emulated node causes no election.
 FLAGS = (
@@ -34,15 +41,18 @@ EMULATED_PATIENCE_S = 600
 
 
 def read_rules(command):
-    done = subprocess.run([*command, "rules"], capture_output=True, text=True, timeout=EMULATED_PATIENCE_S)
-    require(done.returncode == 0, f"{command[-1]} does not run: {done.stderr}")
-    return done.stdout.strip()
+    return run_program(*command, "rules", limit_s=EMULATED_PATIENCE_S)
 
 
 def play_chats(cluster, count, seed):
     """Plays chats through all nodes. The load test fails if a message is lost or doubled."""
     path = cluster.directory / f"load-{seed}.json"
-    flags = [f"--scenario={HERE}/chats.toml", f"--chats={count}", f"--seed={seed}", f"--json={path}"]
+    flags = [
+        f"--scenario={HERE}/chats.toml",
+        f"--chats={count}",
+        f"--seed={seed}",
+        f"--json={path}",
+    ]
     code, output = cluster.run("load", *flags, limit_s=EMULATED_PATIENCE_S)
     print(output)
     require(code == 0, "the load test failed")
@@ -57,14 +67,16 @@ def join_by_snapshot(cluster, node_command):
         wait_for(what, lambda: fetch(host, METRICS_PORT, path)[0] == 200, EMULATED_PATIENCE_S)
 
     wait_status_ok("the new node listens", "/healthz")
-    code, output = cluster.run("cluster", "members", "add-learner", f"{NEW_NODE}=local@{host}:{PEER_PORT}")
-    require(code == 0, f"the learner is rejected:\n{output}")
+    cluster.run_checked("cluster", "members", "add-learner", cluster.format_member(NEW_NODE))
     wait_status_ok("the new node is ready", "/readyz")
 
-    log = (cluster.directory / f"{NEW_NODE}.log").read_text()
+    log = cluster.read_log(NEW_NODE)
     require("installed a snapshot" in log, "the new node caught up without a snapshot")
 
-    wait_for("the new node votes", lambda: cluster.run("cluster", "members", "promote", str(NEW_NODE))[0] == 0)
+    wait_for(
+        "the new node votes",
+        lambda: cluster.run("cluster", "members", "promote", str(NEW_NODE))[0] == 0,
+    )
     cluster.nodes = NODES
 
 
@@ -89,7 +101,10 @@ class StateHashes:
             indexes.add(index)
             hashes = self.by_index[index]
             hashes[node] = report["stateHash"]
-            require(len(set(hashes.values())) == 1, f"the state hashes differ at entry {index}: {hashes}")
+            require(
+                len(set(hashes.values())) == 1,
+                f"the state hashes differ at entry {index}: {hashes}",
+            )
         return indexes.pop() if len(indexes) == 1 else None
 
     def wait_equal(self):
@@ -120,17 +135,22 @@ def compare_during_chats(cluster, count):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("programs", type=pathlib.Path, help="directory of meridian and meridian-node")
+    parser.add_argument(
+        "programs", type=pathlib.Path, help="directory of meridian and meridian-node"
+    )
     parser.add_argument("out", type=pathlib.Path, help="directory for data and logs")
     parser.add_argument("command", nargs="+", help="the other meridian-node, after its emulator")
     parser.add_argument("--chats", type=int, default=200, help="number of chats after the join")
     options = parser.parse_args()
 
     enable_loopback()
-    with Cluster(options.programs, options.out, nodes=FOUNDERS) as cluster:
+    with Cluster(options.programs, options.out, network=0, nodes=FOUNDERS) as cluster:
         try:
             own_rules = read_rules([options.programs / "meridian-node"])
-            require(read_rules(options.command) == own_rules, "the rules differ: build both nodes from the same sources")
+            require(
+                read_rules(options.command) == own_rules,
+                "the rules differ: build both nodes from the same sources",
+            )
 
             cluster.start(FLAGS)
             play_chats(cluster, SNAPSHOT_CHATS, seed=1)

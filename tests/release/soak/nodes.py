@@ -12,18 +12,16 @@ import pathlib
 import platform
 import re
 import subprocess
-import sys
 import threading
 import time
 from datetime import datetime
-
-sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "health"))
 
 from client import Client, Rejection
 from cluster import (
     METRICS_PORT,
     NODES,
     PEER_PORT,
+    REGION,
     ROOT,
     SEPARATE_MACHINES,
     Cluster,
@@ -72,7 +70,7 @@ class SoakCluster(Cluster):
     """Three nodes on day 0. `day_s` is the real time that a day shall take."""
 
     def __init__(self, programs, directory, day_s):
-        super().__init__(programs, directory)
+        super().__init__(programs, directory, network=0)
         self.day_s = day_s
         self.mail = MailServer(self)
         # The clocks show this day. The cluster's time has reached `confirmed_day`.
@@ -106,18 +104,11 @@ class SoakCluster(Cluster):
                 written = file.stat().st_mtime - DAY_S
                 os.utime(file, (written, written))
 
-    def run_checked(self, *args):
-        code, output = self.run("--timeout=60s", *args)
-        require(code == 0, f"meridian {args[0]} failed: {output}")
-        return output
-
     def set_up(self, configuration):
         """Creates the first key while no key is needed, and restarts with all features."""
         require(FAKETIME.exists(), "libfaketime is missing: run `make setup-tests`")
         self.start(SEPARATE_MACHINES)
-        file = self.directory / "configuration.yaml"
-        file.write_text(json.dumps(configuration))
-        self.run_checked("apply", "--file", file, "--yes")
+        self.configure(configuration)
         self.operator_key = self.create_key("operator", "--role=operator")
         os.environ["MERIDIAN_TOKEN"] = self.operator_key
         keygen = self.run_checked("backup", "keygen", self.directory / "backup.key")
@@ -135,19 +126,11 @@ class SoakCluster(Cluster):
             f"--backup-recipient={re.search(r'age1[0-9a-z]+', keygen)[0]}",
             f"--backup-interval-seconds={round(self.day_s / 2)}",
         ]
-        self.stop_nodes()
+        self.stop(*NODES)
         for node in NODES:
             (self.directory / f"{node}.log").rename(self.directory / f"{node}-setup.log")
             self.launch(node, flags)
         wait_for("the nodes are ready again", self.is_ready)
-
-    def stop_nodes(self):
-        for process in self.processes.values():
-            process.terminate()
-        for node, process in self.processes.items():
-            wait_for(f"node {node} stops", lambda: process.poll() is not None)
-            require(process.returncode == 0, f"node {node} exited with {process.returncode}")
-        self.processes.clear()
 
     def create_key(self, name, *flags):
         output = self.run_checked("keys", "create", name, *flags, "-o", "json")
@@ -198,9 +181,6 @@ class SoakCluster(Cluster):
             return False
         return True
 
-    def read_log(self, node):
-        return (self.directory / f"{node}.log").read_text()
-
     def count_archive_runs(self, node):
         return self.read_log(node).count("the archive run is complete")
 
@@ -237,7 +217,7 @@ class SoakCluster(Cluster):
     def restore_backup(self):
         """Starts `RESTORED_NODE` from the newest backup, with attachments of its own."""
         attachments = f"--attachments={self.directory}/restored-attachments"
-        command = [self.programs / "meridian-node", "restore", attachments, "--region=local"]
+        command = [self.programs / "meridian-node", "restore", attachments, f"--region={REGION}"]
         command += [f"--from={self.directory}/backups", f"--identity={self.directory}/backup.key"]
         command += [f"--data-dir={self.directory}/{RESTORED_NODE}", f"--node-id={RESTORED_NODE}"]
         command += [f"--peer-address={self.host(RESTORED_NODE)}:{PEER_PORT}"]

@@ -17,13 +17,11 @@ import re
 import sys
 import time
 
-# This import comes first, because it puts `cluster` on the path.
-from nodes import BACKUP_DAYS, RESTORED_NODE, SoakCluster
-
 import client
 from books import check_chats
 from cluster import NODES, Failure, enable_loopback, require, wait_for
 from levels import Tolerance, measure_trend
+from nodes import BACKUP_DAYS, RESTORED_NODE, SoakCluster
 from people import AGENTS, CONFIGURATION, Traffic
 
 DAYS = 60
@@ -280,7 +278,7 @@ def soak(cluster, visits):
     print_counts(cluster, traffic)
     check_logs(cluster)
 
-    cluster.stop_nodes()
+    cluster.stop(*NODES)
     cluster.restore_backup()
     check_books(cluster, traffic, RESTORED_NODE)
     require(not growing, f"these figures grow: {', '.join(growing)}")

@@ -7,8 +7,10 @@ from run import AUDIT_RECORD_BYTES, KIB, judge_figure
 
 DAYS = range(1, 61)
 
+TOLERANCE = Tolerance(5)
 
-def is_level(samples, tolerance=Tolerance(5)):
+
+def is_level(samples, tolerance=TOLERANCE):
     return measure_trend(samples, tolerance).is_level()
 
 

@@ -2,8 +2,8 @@
 
 Usage: in_kubernetes.py OLD_PROGRAMS DIRECTORY
 
-tests/release/deploy/pods.sh starts this beside a kubelet. DIRECTORY has the chart of 0.1.0 in `meridian`,
-and the images old.tar and new.tar. The chat goes through the chart's service.
+tests/release/deploy/pods.sh starts this beside a kubelet. DIRECTORY has the chart of 0.1.0 in
+`meridian`, and the images old.tar and new.tar. The chat goes through the chart's service.
 """
 
 import json
@@ -13,9 +13,10 @@ import sys
 import time
 from pathlib import Path
 
-from from_release import CONFIGURATION, Chat, TlsEndpoint, eventually
+from chat import Chat, TlsEndpoint
+from cluster import CONFIGURATION, ROOT, eventually, run_program
 
-CHART = Path(__file__).resolve().parents[3] / "deploy/helm/meridian"
+CHART = ROOT / "deploy/helm/meridian"
 WORK = Path(os.environ["KUBERNETES_DIR"])
 CERTS = WORK / "certs"
 PODS = ["meridian-eu-1", "meridian-us-2", "meridian-ap-3"]
@@ -30,9 +31,7 @@ VALUES = {
 
 
 def run(*words, given=None):
-    done = subprocess.run(words, input=given, capture_output=True, text=True, timeout=COMMAND_SECONDS_MAX)
-    assert done.returncode == 0, f"{' '.join(map(str, words))}: {done.stdout}{done.stderr}"
-    return done.stdout.strip()
+    return run_program(*words, given=given, limit_s=COMMAND_SECONDS_MAX)
 
 
 def fetch_object(*words):
@@ -42,11 +41,15 @@ def fetch_object(*words):
 def fetch_pods():
     """Returns the nodes' pods that are not being deleted, by name."""
     pods = fetch_object("pods", "--selector=app.kubernetes.io/name=meridian")["items"]
-    return {pod["metadata"]["name"]: pod for pod in pods if "deletionTimestamp" not in pod["metadata"]}
+    return {
+        pod["metadata"]["name"]: pod for pod in pods if "deletionTimestamp" not in pod["metadata"]
+    }
 
 
 def is_running(pod):
-    return any("running" in status["state"] for status in pod["status"].get("containerStatuses", []))
+    return any(
+        "running" in status["state"] for status in pod["status"].get("containerStatuses", [])
+    )
 
 
 def is_ready(pod):
@@ -89,7 +92,12 @@ def create_volume(name):
         "local": {"path": str(path)},
         "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [machine]}]}},
     }
-    volume = {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": name}, "spec": spec}
+    volume = {
+        "apiVersion": "v1",
+        "kind": "PersistentVolume",
+        "metadata": {"name": name},
+        "spec": spec,
+    }
     run("kubectl", "create", "--filename=-", given=json.dumps(volume))
 
 
@@ -176,7 +184,10 @@ def check_refusals(programs):
     create_secret("meridian-operator", "helm")
 
     assert_refused("settings.MERIDIAN_MAX_CALLS=many", "invalid value 'many'")
-    assert_refused(f"image.tag=missing,upgrade.imageTag={read_version()}", "cannot start localhost/meridian:missing")
+    assert_refused(
+        f"image.tag=missing,upgrade.imageTag={read_version()}",
+        "cannot start localhost/meridian:missing",
+    )
 
 
 def read_version():
@@ -184,7 +195,7 @@ def read_version():
 
 
 def upgrade_with_eviction(chat):
-    """Evicts a pod once its StatefulSet has the new image, so that it returns before the barrier."""
+    """Evicts a pod once its StatefulSet has the new image, so it returns before the barrier."""
 
     def has_new_image():
         template = fetch_object("statefulset", "meridian-ap")["spec"]["template"]
@@ -219,7 +230,9 @@ def change_setting(chat):
     """Kills Helm and its job after the first pod, and repeats the command."""
     flags = ["--values=values.yaml", "--set=settings.MERIDIAN_LOG_JSON=true"]
     helm = start_upgrade(*flags)
-    watch_rollout(helm, lambda: helm.process.poll() is not None or count_pods_with("MERIDIAN_LOG_JSON"))
+    watch_rollout(
+        helm, lambda: helm.process.poll() is not None or count_pods_with("MERIDIAN_LOG_JSON")
+    )
     helm.process.terminate()
     helm.process.wait()
     run("kubectl", "delete", "job", "meridian-replace-pods", "--cascade=foreground")

@@ -10,7 +10,7 @@ import sys
 import traceback
 from pathlib import Path
 
-from from_release import Chat, TlsEndpoint
+from chat import Chat, TlsEndpoint
 
 PORT = 9001
 
