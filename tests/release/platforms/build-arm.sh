@@ -14,4 +14,5 @@ export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc
 export CXX_aarch64_unknown_linux_gnu="$ROOT/tests/scripts/rocksdb-c++"
 
 CARGO_INCREMENTAL=0 cargo build --locked --target aarch64-unknown-linux-gnu --target-dir "$TARGET/arm" \
-  --config profile.dev.package.librocksdb-sys.opt-level=0 -p meridian-node --bin meridian-node
+  --config profile.dev.package.librocksdb-sys.opt-level=0 -p meridian-node --bin meridian-node \
+  --no-default-features --features rocks

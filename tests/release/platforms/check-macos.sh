@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Type-checks meridian and meridian-node for macOS, on Linux. Nothing is linked or run.
-# The C and C++ libraries need Apple's headers, so they are not compiled.
+# The C and C++ libraries need Apple's headers, so they are not compiled, and jemalloc is left out.
 set -euo pipefail
 . "$(dirname "$0")/../../scripts/common.sh"
 cd "$ROOT"
@@ -15,4 +15,4 @@ export SDKROOT="$sysroot" MACOSX_DEPLOYMENT_TARGET=11.0 BINDGEN_EXTRA_CLANG_ARGS
 export ROCKSDB_LIB_DIR="$sysroot"
 
 CARGO_INCREMENTAL=0 cargo check --locked --target aarch64-apple-darwin --target-dir "$TARGET/macos" \
-  -p meridian-node -p meridian-cli
+  -p meridian-node -p meridian-cli --no-default-features --features meridian-node/rocks

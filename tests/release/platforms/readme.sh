@@ -15,15 +15,17 @@ main() { # [PROGRAMS]
   measure "setup.sh" bash tests/scripts/setup.sh
   if [ $# = 0 ]; then
     measure "make try" run_trial make try
+    # This runs before `make test` installs any tool, so it finds a test that needs one unannounced.
+    measure "cargo test" cargo test
     measure "make test" make test
   else
     measure "make setup-tests" make setup-tests
     measure "meridian try" run_trial "$1/meridian" try
-    measure "the browser test" env -C tests/pages MERIDIAN_BIN="$1" node run.js try.test.js
+    measure "the browser test" env MERIDIAN_BIN="$1" npm test -- try.test.js
   fi
 
   echo "$(. /etc/os-release && echo "$PRETTY_NAME"), commit $(git rev-parse --short HEAD)"
-  cat "$REPORT"
+  sed 's/^/total for /' "$REPORT"
 }
 
 measure() { # NAME COMMAND...

@@ -8,11 +8,16 @@ set -euo pipefail
 cd "$ROOT"
 
 next="$TARGET/${REVISION:-next}"
-rm -rf "$next/sources"
-mkdir -p "$next/sources"
 if [ -n "${REVISION:-}" ]; then
-  git archive "$REVISION" | tar --extract --touch --directory "$next/sources"
+  # A commit never changes, so the tests that need it share one build.
+  if [ ! -e "$next/sources/.extracted" ]; then
+    mkdir -p "$next/sources"
+    git archive "$REVISION" | tar --extract --touch --directory "$next/sources"
+    touch "$next/sources/.extracted"
+  fi
 else
+  rm -rf "$next/sources"
+  mkdir -p "$next/sources"
   git ls-files -z --cached --others --exclude-standard | tar --create --null --ignore-failed-read --files-from - |
     tar --extract --touch --directory "$next/sources"
   patch --strip 1 --no-backup-if-mismatch --directory "$next/sources" <tests/release/upgrade/next.patch

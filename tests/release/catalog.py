@@ -1,0 +1,519 @@
+"""Lists the tests of `make test-release`. A new test needs one entry here, and nothing else."""
+
+from fixtures import (
+    CLEAN_MACHINES,
+    DEBIAN,
+    DEV_PROGRAMS,
+    FAST_PROGRAMS,
+    FIRST_RELEASE,
+    NAMESPACES,
+    NEXT_PROGRAMS,
+    OLD_PROGRAMS,
+    PACKAGING,
+    PRODUCT,
+    ROOT_USER,
+    SHIPPED_PROGRAMS,
+    X86_64,
+    ReleaseTest,
+    need,
+    need_tools,
+    use_browser,
+    use_crates,
+    use_files,
+    use_python,
+    use_tests_of,
+)
+
+ISOLATED_PYTHON = "unshare --map-root-user --net python3"
+# These are the Makefile's flags, so each profile is built only once.
+DEV = "--locked --features test-util"
+FAST = f"{DEV} --profile fast"
+DEV_TEST = f"cargo test {DEV}"
+FAST_TEST = f"cargo test {FAST}"
+DEV_SIM = f"cargo run {DEV} --bin sim --"
+
+RUST_SUMMARY = r"^test result: ok\. [1-9]\d* passed"
+BROWSER_SUMMARY = r"\b\d+ passed.*"
+BENCH_GOALS = r"(not )?reached: .*"
+JSON_REPORT = r"^\{.*"
+PAUSES = r".*(: median|longest pause|none lost).*"
+
+
+def list_tests(is_smallest=False):
+    """Returns the tests in the order of a run. The smallest size only shows that each works."""
+
+    def size(full, smallest):
+        return smallest if is_smallest else full
+
+    return [*list_gates(size), *list_integrations(size), *list_loads(size), *list_platforms(size)]
+
+
+def format_rust_test(name):
+    return f"{DEV_TEST} --test integration {name} -- --ignored --nocapture"
+
+
+def list_gates(size):
+    """Returns the tests that each release must pass. Those with the cheapest build come first."""
+    return [
+        ReleaseTest(
+            "advisories",
+            "no crate has a known vulnerability",
+            "bash tests/scripts/deny.sh",
+            (
+                need(
+                    "no advisory database; ADVISORY_DB names a local clone",
+                    "bash tests/scripts/deny.sh --find-database",
+                ),
+                use_files("Cargo.lock", "deny.toml", "tests/scripts/deny.sh"),
+            ),
+            figures=r"^(deny:|advisories|bans) .*",
+            # New advisories appear without any change here.
+            valid_days=1,
+        ),
+        ReleaseTest(
+            "chart",
+            "the chart installs and upgrades on a real API server",
+            "bash tests/release/deploy/kubernetes.sh",
+            (
+                need_tools("kubernetes"),
+                use_files("deploy/helm", "tests/release/deploy/kubernetes.sh"),
+                use_files("tests/release/deploy/control-plane.sh"),
+            ),
+            figures=r"^kubernetes: .*",
+        ),
+        ReleaseTest(
+            "openapi",
+            "a node accepts the requests that its schema allows",
+            "bash tests/release/openapi/run.sh " + size("--seed $RANDOM", "--only StartChat"),
+            (
+                need_tools("schemathesis"),
+                DEV_PROGRAMS,
+                use_python("openapi"),
+                use_files("deploy/examples/config.yaml"),
+            ),
+            figures=r"^ *\d+ .*",
+            minutes_max=180,
+        ),
+        ReleaseTest(
+            "alerts",
+            "no signal stays green during an outage, and a real Prometheus pages",
+            f'{ISOLATED_PYTHON} tests/release/health/alerts.py "$MERIDIAN_BIN" '
+            '"$TOOLS/prometheus/usr/bin/prometheus" "$TARGET/alerts"' + size("", " --only upgrade"),
+            (
+                need_tools("prometheus"),
+                NAMESPACES,
+                DEV_PROGRAMS,
+                use_python("health/alerts.py"),
+                use_files("deploy/observe", "tests/chaos/src/slow_fsync.c"),
+            ),
+        ),
+        ReleaseTest(
+            "flood",
+            "an honest chat goes on during all attacks, in bounded memory and disk",
+            f"FLOOD_SECONDS={size(300, 90)} " + format_rust_test("flood::manual_"),
+            (PRODUCT, use_tests_of("meridian-node")),
+            figures=r"(\d+ honest exchanges|^attackers:|^peak growth).*",
+        ),
+        ReleaseTest(
+            "upgrade",
+            "a chat goes on during upgrades to other rules, and back",
+            f"ROUNDS={size(5, 1)} npm run test:upgrade",
+            (NAMESPACES, DEV_PROGRAMS, NEXT_PROGRAMS, use_browser("outage")),
+            figures=PAUSES,
+        ),
+        ReleaseTest(
+            "first-release",
+            "three nodes of 0.1.0 move to this build, during a chat",
+            'python3 tests/release/upgrade/from_release.py "$MERIDIAN_OLD_BIN" "$MERIDIAN_BIN"',
+            (DEV_PROGRAMS, *OLD_PROGRAMS, use_python("upgrade/from_release.py", "upgrade/chat.py")),
+        ),
+        ReleaseTest(
+            "failover",
+            "messages flow again in time after the loss of a region",
+            size("ROUNDS=10 FAULTS=", "ROUNDS=1 FAULTS=killed") + " npm run test:failover",
+            (NAMESPACES, size(FAST_PROGRAMS, DEV_PROGRAMS), use_browser("outage")),
+            figures=PAUSES,
+        ),
+        ReleaseTest(
+            "chaos",
+            "real nodes survive faults",
+            size(
+                'make chaos CHAOS="--rounds 50"',
+                f"make build; cargo run {DEV} --bin chaos -- --rounds 1",
+            ),
+            (need_tools("system"), NAMESPACES, PRODUCT, use_crates("meridian-chaos")),
+            figures=JSON_REPORT,
+            minutes_max=180,
+        ),
+        ReleaseTest(
+            "sim",
+            "simulated clusters survive faults",
+            size('make sim SIM="--seeds 1000"', f"{DEV_SIM} --seeds 2"),
+            (use_crates("meridian-sim"),),
+            figures=JSON_REPORT,
+        ),
+        ReleaseTest(
+            "mutants",
+            "the simulation catches each deliberate bug",
+            size(
+                'make sim SIM="--seed 1 --mutants 1000"',
+                f"{DEV_SIM} --seed 1 --mutants 10 --mutant Uncounted",
+            ),
+            (use_crates("meridian-sim"),),
+            figures=r"^\w+: caught by [^:\n]*",
+        ),
+        ReleaseTest(
+            "leaks",
+            "2,000 random sequences of staff, visitors and email leak no secret",
+            size(f"LEAK_SEEDS=2000 {FAST_TEST}", f"LEAK_SEEDS=16 {DEV_TEST}")
+            # With more threads, the test runner spins on the simulator's clock.
+            + " --test leaks -- --include-ignored --test-threads=1",
+            (use_tests_of("meridian-sim"),),
+            figures=RUST_SUMMARY,
+        ),
+        ReleaseTest(
+            "dist",
+            "the files of a release are complete, and their programs run",
+            "make dist; bash tests/release/deploy/dist.sh",
+            (DEBIAN, need_tools("podman cyclonedx"), PRODUCT, PACKAGING),
+            figures=r"^dist: .*",
+        ),
+        ReleaseTest(
+            "deploy",
+            "the quick start and the runbooks work on clean machines",
+            "bash tests/release/deploy/run.sh" + size("", " single"),
+            (
+                *CLEAN_MACHINES,
+                use_files("docs/operate/deployment.md", "docs/operate/manual-install.md"),
+            ),
+            figures=r"^test-deploy: .*",
+            minutes_max=180,
+        ),
+        ReleaseTest(
+            "soak",
+            "memory, descriptors and tasks stay level through 60 days, and nothing is lost",
+            f'{ISOLATED_PYTHON} tests/release/soak/run.py "$MERIDIAN_BIN" "$TARGET/soak"'
+            + size("", " --minutes 4 --visits 14"),
+            (
+                need_tools("system"),
+                NAMESPACES,
+                size(SHIPPED_PROGRAMS, DEV_PROGRAMS),
+                use_python("soak"),
+                use_files("tests/pages/harness/mail_server.py"),
+            ),
+            figures=r"^(?!day \d|.* warnings: |.* retries of ).+",
+            minutes_max=180,
+        ),
+    ]
+
+
+def list_integrations(size):
+    """Returns the experiments with other people's programs and data."""
+    return [
+        ReleaseTest(
+            "workflows",
+            "the forge's workflows pass their linter",
+            '"$TOOLS/actionlint/bin/actionlint" .github/workflows/*.yml',
+            (need_tools("actionlint"), use_files(".github")),
+            subject="the workflows",
+        ),
+        ReleaseTest(
+            "calendars",
+            "every date of real calendars is offered, as another parser reads it",
+            '"$TOOLS/calendars/bin/python" tests/release/calendars/compare.py '
+            '"$MERIDIAN_BIN" "$CALENDARS"',
+            (
+                need(
+                    "CALENDARS names no folder, such as Thunderbird's media/caldata",
+                    '[ -d "${CALENDARS:-}" ]',
+                ),
+                need_tools("calendars"),
+                DEV_PROGRAMS,
+                use_files("tests/release/calendars"),
+            ),
+            subject="the import of calendars",
+            figures=r"^\d+ calendars.*",
+        ),
+        ReleaseTest(
+            "mailbox",
+            "the mailbox guide works with a Dovecot that takes only OAuth",
+            'PATH="$MERIDIAN_BIN:$PATH" "$TOOLS/mailbox/bin/python" '
+            "-m unittest discover -v -s tests/release/mailbox",
+            (
+                need_tools("mailbox"),
+                DEV_PROGRAMS,
+                use_python("mailbox"),
+                use_files("docs/guides/mailbox.md", "deploy/examples/mailbox"),
+            ),
+            subject="email",
+            figures=r"^Ran \d+ tests",
+        ),
+        ReleaseTest(
+            "postfix",
+            "hostile email makes the guide's Postfix send no email, and a customer's arrives",
+            'unshare --net python3 tests/release/mailbox/postfix.py "$MERIDIAN_BIN" '
+            f"--count {size(200, 20)}",
+            (
+                ROOT_USER,
+                DEBIAN,
+                need_tools("postfix"),
+                NAMESPACES,
+                DEV_PROGRAMS,
+                use_python("mailbox/postfix.py"),
+                use_files("docs/guides/email.md"),
+            ),
+            subject="email",
+        ),
+        ReleaseTest(
+            "apertium",
+            "two people talk through a real translator",
+            "npm run test:apertium",
+            (need_tools("apertium"), DEV_PROGRAMS, use_browser("apertium")),
+            subject="translation",
+            figures=BROWSER_SUMMARY,
+        ),
+        ReleaseTest(
+            "meaning",
+            "English examples route questions in five other languages, with a real model",
+            'python3 tests/release/meaning/measure.py "$MERIDIAN_BIN" "$TOOLS"',
+            (need_tools("embeddings"), DEV_PROGRAMS, use_python("meaning")),
+            subject="topics",
+        ),
+        ReleaseTest(
+            "frameworks",
+            "the widget works with real Turbo, React Router and Bootstrap",
+            "npm run test:frameworks",
+            (
+                need_tools("frameworks"),
+                DEV_PROGRAMS,
+                use_browser("frameworks"),
+                use_files("docs/guides/widget.md"),
+            ),
+            subject="the widget's loader",
+            figures=BROWSER_SUMMARY,
+        ),
+        ReleaseTest(
+            "webkit",
+            "the main path works in Safari's engine, also with the node on another domain",
+            "npm run test:webkit",
+            (need_tools("webkit"), NAMESPACES, DEV_PROGRAMS, use_browser("webkit")),
+            subject="the browser features in use",
+            figures=BROWSER_SUMMARY,
+        ),
+        ReleaseTest(
+            "formatting",
+            "the CommonMark examples and hostile strings arrive whole, and run nothing",
+            size("PAGES_WHOLE_CORPUS=1 ", "")
+            + "npm test -- formatting.test.js channel-content.test.js",
+            (DEV_PROGRAMS, use_browser("formatting.test.js", "channel-content.test.js")),
+            subject="markup",
+            figures=BROWSER_SUMMARY,
+        ),
+        ReleaseTest(
+            "acme",
+            "nodes obtain and renew certificates from a real CA",
+            format_rust_test("tls::acme::manual_"),
+            (need_tools("pebble"), DEV_PROGRAMS, use_tests_of("meridian-cli")),
+            subject="the ACME client",
+            figures=RUST_SUMMARY,
+        ),
+        ReleaseTest(
+            "backup-s3",
+            "a real S3 server brings back a destroyed cluster",
+            "bash tests/scripts/with-s3.sh " + format_rust_test("disaster::manual_"),
+            (
+                need_tools("seaweedfs"),
+                PRODUCT,
+                use_tests_of("meridian-node"),
+                use_files("tests/scripts/with-s3.sh"),
+            ),
+            subject="backups",
+            figures=RUST_SUMMARY,
+        ),
+    ]
+
+
+def list_loads(size):
+    """Returns the experiments that measure the product, or search it for bugs."""
+    timed_programs = size(FAST_PROGRAMS, DEV_PROGRAMS)
+    # Of the profiles of 0.1.0, `trial` is the closest to `fast`.
+    old_build = "trial --locked --profile trial --features jemalloc -p meridian-node"
+    build_bench = f"cargo build {size(FAST, DEV)} --workspace --bin bench --bin meridian-node"
+    bench = use_crates("meridian-bench", *PRODUCT.crates, setup=build_bench)
+    run_bench = f'"$TARGET/{size("fast", "debug")}/bench" --out "$TARGET/bench"'
+
+    return [
+        ReleaseTest(
+            "inbox",
+            "the inbox opens in time among 10,000 chats",
+            size("", "CHATS=100 DESKS=10 ") + "npm run test:scale",
+            (timed_programs, use_browser("scale")),
+            subject="the inbox",
+            figures=r"the (list of all chats shows|node uses) .*",
+        ),
+        ReleaseTest(
+            "slow-snapshot",
+            "a new node's snapshot over the slowest link causes no election",
+            f'{ISOLATED_PYTHON} tests/release/health/snapshot.py "$MERIDIAN_BIN" '
+            '"$TARGET/slow-snapshot"',
+            (NAMESPACES, DEV_PROGRAMS, use_python("health/snapshot.py")),
+            subject="snapshots or Raft's timers",
+        ),
+        ReleaseTest(
+            "idle",
+            "an idle cluster sends at most a quarter more bytes than 0.1.0",
+            f'{ISOLATED_PYTHON} tests/release/health/idle.py "$MERIDIAN_OLD_BIN" "$MERIDIAN_BIN" '
+            f'"$TARGET/idle" --seconds {size(120, 60)}',
+            (NAMESPACES, DEV_PROGRAMS, *OLD_PROGRAMS, use_python("health/idle.py")),
+            subject="periodic work",
+        ),
+        ReleaseTest(
+            "overload",
+            "the overload benchmark causes no election",
+            f"{run_bench} --only overload --flood-only {size('--rounds 1', '--quick')}",
+            (bench,),
+            subject="admission",
+            figures=BENCH_GOALS,
+        ),
+        ReleaseTest(
+            "cost",
+            "a message and a chat take at most a quarter more CPU time than in 0.1.0",
+            f"find_old_programs {size(old_build, '')}; "
+            f'{run_bench} --only cost --before "$MERIDIAN_OLD_BIN/meridian-node" '
+            + size("--seconds 20", "--quick --seconds 10"),
+            (bench, FIRST_RELEASE),
+            subject="the path of a write",
+            figures=BENCH_GOALS,
+            minutes_max=180,
+        ),
+        ReleaseTest(
+            "dead-bot",
+            "the benchmark of a dead bot still runs",
+            f"{DEV_TEST} --workspace --test smoke manual_ -- --ignored",
+            (DEV_PROGRAMS, use_tests_of("meridian-bench")),
+            subject="the calls to bots",
+            figures=RUST_SUMMARY,
+        ),
+        ReleaseTest(
+            "plan",
+            "a plan delays no chat, has honest ranges, and predicts a real smaller team",
+            f"{DEV_TEST} --lib truth_tests::manual_ -- --ignored; "
+            'python3 tests/release/plan/latency.py "$MERIDIAN_BIN" "$TARGET/plan/latency"; '
+            f'{ISOLATED_PYTHON} tests/release/plan/truth.py "$MERIDIAN_BIN" "$TARGET/plan"'
+            + size("", " --seeds 1 --hours 1"),
+            (NAMESPACES, timed_programs, use_tests_of("meridian-planning"), use_python("plan")),
+            subject="the planner",
+            figures=r"^(\w+ a plan:|the plan took|median error:) .*",
+        ),
+        ReleaseTest(
+            "staffing",
+            "proposed shifts gain in 20 simulated organisations, in unseen weeks",
+            size(f"{FAST_TEST} --bench staffing", f"{DEV_TEST} --bench staffing -- 1 0 25"),
+            (use_tests_of("meridian-planning"),),
+            subject="the planner",
+            figures=r"^\| .*",
+            minutes_max=180,
+        ),
+        ReleaseTest(
+            "books",
+            "the reports of a long day equal the test's own books",
+            f"BOOKS_CHATS={size(3000, 88)} " + format_rust_test("books::manual_"),
+            (PRODUCT, use_tests_of("meridian-node")),
+            subject="reports",
+            figures=RUST_SUMMARY,
+        ),
+        ReleaseTest(
+            "million",
+            "the invariants hold after each of a million random commands",
+            size(f"PROPTEST_CASES=5000 {FAST_TEST}", f"PROPTEST_CASES=5 {DEV_TEST}")
+            + " --test random -- --include-ignored",
+            (use_tests_of("meridian-core"),),
+            subject="the core's rules",
+            figures=RUST_SUMMARY,
+        ),
+        ReleaseTest(
+            "fuzz",
+            "no input makes a parser or a decoder panic",
+            "bash tests/scripts/fuzz.sh " + size("60", "1 apply"),
+            (use_crates("meridian-fuzz"), need_tools("fuzz"), use_files("tests/scripts/fuzz.sh")),
+            subject="a parser or a decoder",
+            figures=r".* ok, \d+ inputs",
+        ),
+    ]
+
+
+def list_platforms(size):
+    """Returns the experiments on other systems."""
+    scripts = use_python("platforms")
+    return [
+        ReleaseTest(
+            "macos",
+            "both programs pass the type check for macOS",
+            "bash tests/release/platforms/check-macos.sh",
+            (PRODUCT, need_tools("rust_src"), scripts),
+            subject="dependencies or system calls",
+            figures=r"Finished .*",
+        ),
+        ReleaseTest(
+            "arm",
+            "an emulated ARM node joins two x86-64 nodes by a snapshot, and keeps their state hash",
+            "bash tests/release/platforms/build-arm.sh; "
+            f"{ISOLATED_PYTHON} tests/release/platforms/mixed_cluster.py --chats {size(200, 20)} "
+            '"$MERIDIAN_BIN" "$TARGET/arm/cluster" -- qemu-aarch64 -L /usr/aarch64-linux-gnu '
+            '"$TARGET/arm/aarch64-unknown-linux-gnu/debug/meridian-node"',
+            (X86_64, DEV_PROGRAMS, need_tools("arm rust_src"), NAMESPACES, scripts),
+            subject="dependencies or stored formats",
+            figures=r"^(\d+ chats,|equal state hashes) .*",
+        ),
+        ReleaseTest(
+            "debian-13",
+            "an ordinary user follows the README on a bare Debian 13",
+            "bash tests/release/platforms/debian.sh" + size("", ' "$MERIDIAN_BIN"'),
+            (
+                ROOT_USER,
+                DEBIAN,
+                need(
+                    "it clones the last commit, so commit first",
+                    '[ -z "$(git status --porcelain -- ":!*.md")" ]',
+                ),
+                need_tools("debootstrap"),
+                size(PRODUCT, DEV_PROGRAMS),
+                scripts,
+                use_files("cli", "node", "tests/scripts", "tests/sim", "tests/support"),
+                use_files("tests/pages", "package-lock.json"),
+            ),
+            subject="the set-up",
+            figures=r"(?<=^total for ).*",
+            minutes_max=240,
+        ),
+        ReleaseTest(
+            "kubernetes",
+            "real pods of 0.1.0 move to this build by `helm upgrade`, during a chat",
+            "bash tests/release/deploy/pods.sh",
+            (
+                ROOT_USER,
+                DEBIAN,
+                need("cannot run a kubelet", "bash tests/release/deploy/kubelet.sh --check"),
+                need_tools("kubernetes kubelet podman"),
+                DEV_PROGRAMS,
+                FIRST_RELEASE,
+                PACKAGING,
+                use_python("upgrade/in_kubernetes.py", "upgrade/chat.py"),
+            ),
+            subject="the chart or upgrades",
+            figures=PAUSES,
+        ),
+        ReleaseTest(
+            "first-package",
+            "three regions move from the Debian package of 0.1.0 to this one, during a chat",
+            "bash tests/release/deploy/run.sh first-release",
+            (
+                *CLEAN_MACHINES,
+                FIRST_RELEASE,
+                use_python("upgrade/in_regions.py", "upgrade/chat.py"),
+            ),
+            subject="the package or upgrades",
+            figures=PAUSES,
+            minutes_max=180,
+        ),
+    ]
