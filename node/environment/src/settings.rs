@@ -139,8 +139,7 @@ pub struct NodeSettings {
         default_value = "follow"
     )]
     pub leadership: LeadershipMode,
-    /// Maximum client connections. One address may use half. Further connections are closed
-    /// immediately.
+    /// Maximum client connections. One address may use half. Idle ones give way to new ones.
     #[arg(long, env = "MERIDIAN_MAX_CONNECTIONS", default_value_t = 20_000, value_parser = parse_limit)]
     pub max_connections: usize,
     /// Maximum concurrent client calls, including streams. One address may use half. Further calls

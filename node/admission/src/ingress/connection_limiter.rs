@@ -21,8 +21,9 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::idle::{ConnectionActivity, ConnectionPlace, ConnectionTable};
 use super::proxies::TrustedProxies;
-use super::{CallSource, Caller, LimitExceeded, PerAddressLimit, Permit};
+use super::{CallSource, Caller, LimitExceeded, PerAddressLimit};
 
 /// Time to receive the first [`PREFACE_BYTES`].
 const PREFACE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -41,24 +42,24 @@ pub struct ClientConnection {
     proxies: Option<TrustedProxies>,
     /// Bytes received so far and the deadline, until the preface is complete.
     preface: Option<(usize, Pin<Box<Sleep>>)>,
-    _permit: Permit,
+    place: ConnectionPlace,
 }
 
 /// Accepts up to `max_connections` concurrent connections, including those in a TLS handshake.
 ///
-/// Closes others immediately, because no error can be sent yet. Requests from `proxies` carry the
-/// client's address.
+/// A further one takes the place of an idle one. If none is idle, it is closed immediately, because
+/// no error can be sent yet. Requests from `proxies` carry the client's address.
 pub fn accept_clients(
     connections: Connections,
     max_connections: usize,
     proxies: TrustedProxies,
     (listener, tls): (ListenerKind, Option<Arc<Tls>>),
 ) -> BoxStream<'static, ClientConnection> {
-    let limit = PerAddressLimit::new(max_connections);
+    let table = ConnectionTable::new(max_connections);
     let mut number = 0;
     let clients = skip_accept_errors(connections).filter_map(move |connection| {
         number += 1;
-        ready(admit_client(connection, number, &limit, &proxies))
+        ready(admit_client(connection, number, &table, &proxies))
     });
 
     let Some(tls) = tls else {
@@ -67,7 +68,11 @@ pub fn accept_clients(
     spawn_handshakes(clients, move |mut client: ClientConnection| {
         let tls = tls.clone();
         async move {
-            client.connection = tls.accept(listener, client.connection).await?;
+            client.connection = tokio::select! {
+                biased;
+                () = client.place.activity().wait_displaced() => return None,
+                secured = tls.accept(listener, client.connection) => secured?,
+            };
             Some(client)
         }
     })
@@ -97,7 +102,9 @@ fn limit_handshakes<F: Future<Output = Option<IncomingConnection>> + Send + 'sta
 ) -> impl Stream<Item = IncomingConnection> + Send + 'static {
     let limit = PerAddressLimit::new(PEER_HANDSHAKES_MAX);
     let admitted = connections.filter_map(move |connection| {
-        let permit = acquire_permit(&limit, connection.address().map(client_prefix));
+        let address = connection.address().map(client_prefix);
+        let permit = limit.try_acquire(address);
+        let permit = permit.map_err(|full| record_rejection(address, full)).ok();
         ready(permit.map(|permit| (connection, permit)))
     });
 
@@ -138,27 +145,21 @@ fn spawn_handshakes<T, G: Send + 'static, F: Future<Output = Option<G>> + Send +
         .filter_map(|result| ready(result.ok().flatten()))
 }
 
-/// Acquires a permit for a connection, or records its rejection.
-fn acquire_permit(limit: &PerAddressLimit, address: Option<IpAddr>) -> Option<Permit> {
-    match limit.try_acquire(address) {
-        Ok(permit) => Some(permit),
-        Err(full) => {
-            metrics::observe_rejection("connection", limit_label(full));
-            tracing::debug!(?address, ?full, "connection rejected");
-            None
-        }
-    }
+fn record_rejection(address: Option<IpAddr>, full: LimitExceeded) {
+    metrics::observe_rejection("connection", limit_label(full));
+    tracing::debug!(?address, ?full, "connection rejected");
 }
 
 fn admit_client(
     connection: IncomingConnection,
     number: u64,
-    limit: &PerAddressLimit,
+    table: &ConnectionTable,
     proxies: &TrustedProxies,
 ) -> Option<ClientConnection> {
     let exact = connection.address();
     let address = exact.map(client_prefix);
-    let permit = acquire_permit(limit, address)?;
+    let place = table.admit_connection(number, address);
+    let place = place.map_err(|full| record_rejection(address, full)).ok()?;
 
     Some(ClientConnection {
         connection,
@@ -170,7 +171,7 @@ fn admit_client(
             .filter(|a| proxies.contains(*a))
             .map(|_| proxies.clone()),
         preface: Some((0, Box::pin(sleep(PREFACE_TIMEOUT)))),
-        _permit: permit,
+        place,
     })
 }
 
@@ -183,6 +184,11 @@ pub(crate) fn limit_label(full: LimitExceeded) -> &'static str {
 }
 
 impl ClientConnection {
+    /// Returns the tracker of this connection's calls.
+    pub(super) fn activity(&self) -> ConnectionActivity {
+        self.place.activity().clone()
+    }
+
     /// Returns the source and identity of this connection.
     pub(super) fn caller(&self) -> Caller {
         Caller {

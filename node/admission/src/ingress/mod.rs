@@ -2,7 +2,7 @@
 //!
 //! - [`connection_limiter`] limits connections, and [`serve`] the memory of each.
 //! - [`calls`] limits concurrent calls and partly received requests, and [`lists`] their entries.
-//! - [`pings`] detects dead clients.
+//! - [`pings`] detects dead clients, and [`idle`] closes the connections that carry no calls.
 //! - [`unsent`] limits responses that clients do not read.
 //! - [`transfers`] shares the slots for uploads and downloads.
 //!
@@ -12,11 +12,14 @@
 
 pub mod calls;
 pub mod connection_limiter;
+mod idle;
 pub mod lists;
 pub mod peers;
 mod pings;
 pub mod proxies;
 pub mod serve;
+#[cfg(test)]
+mod test_server;
 pub mod transfers;
 mod unread;
 pub mod unsent;
@@ -138,6 +141,11 @@ impl PerAddressLimit {
             limit: self.clone(),
             address,
         })
+    }
+
+    /// Returns true if `address` holds its whole share.
+    fn is_share_used(&self, address: Option<IpAddr>) -> bool {
+        self.counts.lock().by_address.get(&address) >= Some(&self.share)
     }
 
     /// Returns the number of permits in use.

@@ -14,7 +14,6 @@ use futures::stream::BoxStream;
 use futures::{FutureExt as _, StreamExt as _};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
-use hyper_util::server::graceful::GracefulShutdown;
 use hyper_util::service::TowerToHyperService;
 use jiff::Timestamp;
 use jiff::fmt::rfc2822::DateTimePrinter;
@@ -22,6 +21,7 @@ use meridian_engine::overload::{ArrivalPace, FairWriteQueue, reject_new_chat};
 use meridian_rpc::protocol::START_CHAT_PATH;
 use meridian_runtime::spawn_task;
 use meridian_telemetry::metrics;
+use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 use tonic::body::Body;
@@ -32,6 +32,7 @@ use tonic::metadata::GRPC_CONTENT_TYPE;
 use tower::{Service, ServiceExt as _, service_fn};
 
 use super::connection_limiter::{ClientConnection, limit_label};
+use super::idle::OpenCall;
 use super::pings::{PING_INTERVAL, PingTimer, WIDGET_PREFIX};
 use super::unsent::{SEND_TIMEOUT, SendBudget, StreamExecutor};
 use super::{Caller, PerAddressLimit, unread};
@@ -109,7 +110,7 @@ pub async fn serve_http<S>(
     let budget = SendBudget::default();
     let _sweeps = AbortOnDropHandle::new(spawn_task(budget.clone().run_sweeps()));
     let new_chats = Arc::new(ArrivalPace::default());
-    let connections = GracefulShutdown::new();
+    let stop = watch::Sender::new(());
     {
         // Dropped at the end of this block, which closes the listener.
         let mut clients = pin!(clients.take_until(stopped));
@@ -123,10 +124,12 @@ pub async fn serve_http<S>(
             });
             let service = service.clone();
             let caller = client.caller();
+            let activity = client.activity();
             let writes = writes.clone();
             let pings = PingTimer::default();
             http.http2().timer(pings.clone());
             let handler = TowerToHyperService::new(service_fn(move |request: Request<_>| {
+                let call = activity.open_call();
                 pings.record_request(request.method(), request.uri().path());
                 let caller = caller.for_request(request.headers());
                 if let Some(writes) = &writes
@@ -138,19 +141,24 @@ pub async fn serve_http<S>(
                 }
 
                 // Boxed, so that an open stream does not retain the future's memory.
-                serve_request(service.clone(), caller, limits.clone(), request).boxed()
+                serve_request(service.clone(), caller, limits.clone(), call, request).boxed()
             }));
 
+            let activity = client.activity();
+            let mut stop = stop.subscribe();
             let connection = http.serve_connection(TokioIo::new(client), handler);
-            let connection = connections.watch(connection.into_owned());
+            let mut connection = Box::pin(connection.into_owned());
             spawn_task(async move {
-                if let Ok(Err(error)) = Abortable::new(connection, aborted).await {
+                let served = activity.drive_connection(connection.as_mut(), &mut stop);
+                if let Ok(Err(error)) = Abortable::new(served, aborted).await {
                     tracing::debug!(%error, "a connection failed");
                 }
             });
         }
     }
-    connections.shutdown().await;
+
+    stop.send_replace(());
+    stop.closed().await;
 }
 
 /// Serves one request within the limits on responses.
@@ -158,6 +166,7 @@ async fn serve_request<S, B>(
     service: S,
     caller: Caller,
     limits: Arc<ResponseLimits>,
+    call: OpenCall,
     request: Request<B>,
 ) -> Result<Response<Body>, Infallible>
 where
@@ -185,7 +194,7 @@ where
     };
     let exchange = limits
         .bytes
-        .open_exchange(permit, limits.connection.clone(), timeout);
+        .open_exchange(permit, call, limits.connection.clone(), timeout);
     let (head, body) = request.into_parts();
     let (body, unread) = unread::track_body(body);
     let mut request = Request::from_parts(head, Body::new(body));

@@ -41,6 +41,7 @@ use tonic::body::Body;
 use tonic::codegen::Bytes;
 
 use super::Permit;
+use super::idle::OpenCall;
 
 /// Memory budget for the unsent bytes of all responses.
 const UNSENT_BYTES_MAX: usize = 128 << 20;
@@ -109,6 +110,7 @@ pub(super) struct Exchange {
     budget: SendBudget,
     /// Counts the response against its address.
     permit: Permit,
+    _call: OpenCall,
     timeout: Duration,
     /// `None` for HTTP/1.1.
     stream: Option<AbortHandle>,
@@ -137,12 +139,14 @@ impl SendBudget {
     pub(super) fn open_exchange(
         &self,
         permit: Permit,
+        call: OpenCall,
         connection: AbortHandle,
         timeout: Duration,
     ) -> Arc<Exchange> {
         Arc::new(Exchange {
             budget: self.clone(),
             permit,
+            _call: call,
             timeout,
             stream: STREAM_TASK.try_with(AbortHandle::clone).ok(),
             connection,

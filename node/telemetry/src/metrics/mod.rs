@@ -49,6 +49,7 @@ struct Instruments {
     waits: Histogram<f64>,
     answers: Counter<u64>,
     rejected: Counter<u64>,
+    idle_closes: Counter<u64>,
     transfers: Counter<u64>,
     messages: MessageInstruments,
 }
@@ -114,6 +115,14 @@ pub fn install_instruments(meter: &Meter) {
                  reason.",
             )
             .build(),
+        idle_closes: meter
+            .u64_counter("meridian.idle_connections.closed")
+            .with_unit("{connection}")
+            .with_description(
+                "Idle connections that this node asked to close, by reason: timeout, or a new \
+                 client at the limit of the node or of its address.",
+            )
+            .build(),
         transfers: meter
             .u64_counter("meridian.leadership.moves")
             .with_unit("{move}")
@@ -126,6 +135,10 @@ pub fn install_instruments(meter: &Meter) {
     instruments.reads.add(0, &[]);
     for (what, why) in REJECTIONS {
         instruments.rejected.add(0, &rejection_labels(what, why));
+    }
+    for reason in ["timeout", "node", "address"] {
+        let labels = [KeyValue::new("reason", reason)];
+        instruments.idle_closes.add(0, &labels);
     }
     for reason in ["sun", "pin", "clock", "operator"] {
         instruments
@@ -184,6 +197,13 @@ pub fn observe_linearizable_read() {
 pub fn observe_rejection(kind: &'static str, reason: &'static str) {
     if let Some(m) = &*INSTRUMENTS.read() {
         m.rejected.add(1, &rejection_labels(kind, reason));
+    }
+}
+
+/// Counts an idle connection that is asked to close. `reason` is `timeout`, `node` or `address`.
+pub fn observe_idle_close(reason: &'static str) {
+    if let Some(m) = &*INSTRUMENTS.read() {
+        m.idle_closes.add(1, &[KeyValue::new("reason", reason)]);
     }
 }
 

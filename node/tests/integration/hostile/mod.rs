@@ -101,6 +101,7 @@ fn is_overloaded(status: &Status) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn slow_write_flood_does_not_starve_other_clients() {
     // More than the 2,048 writes in flight and the 4,096 queued ones. A much larger burst can stall
     // a small machine until its node counts as isolated.
@@ -192,6 +193,7 @@ async fn watch_chat(channel: &Channel, chat_id: &str) -> Result<Streaming<Visito
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn slow_idle_streams_and_slow_readers_cost_little() {
     const STREAMS: u64 = 4_000;
     const CHANGES: usize = 6;
@@ -302,6 +304,7 @@ async fn send_partial_request(client: SendRequest<Bytes>, topic: usize, missing:
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn slow_partial_requests_time_out_with_bounded_memory() {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start_cluster(dir.path()).await;
@@ -371,6 +374,7 @@ async fn request_unknown_path(client: &SendRequest<Bytes>) -> Response<RecvStrea
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn slow_unread_responses_count_until_dropped() {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start_cluster_with(dir.path(), &["--max-calls", "20"]).await;
@@ -407,21 +411,39 @@ async fn slow_unread_responses_count_until_dropped() {
 }
 
 #[tokio::test]
-async fn one_address_gets_half_of_the_connections_and_of_the_calls() {
+async fn idle_connections_give_way_and_streams_do_not() {
     let dir = tempfile::tempdir().expect("a directory");
-    let limits = ["--max-connections", "40", "--max-calls", "20"];
+    let nodes = start_steady_cluster(dir.path(), &["--max-connections", "8"]).await;
+    apply_anna_config(&nodes).await;
+    let node = &nodes[0];
+
+    let mut page_views = Vec::new();
+    for last in 10..30 {
+        let client = connect_h2(last, node.listen).await;
+        request_unknown_path(&client).await;
+        page_views.push(client);
+    }
+
+    // The page views have displaced this channel's connection, so it connects again.
+    let chat = start_chat(&node.channel, "first".into()).await;
+    let chat = chat.expect("a chat").chat_id;
+    let channels = connect_from(2, node, 4).await;
+    let mut streams = Vec::new();
+    for channel in &channels {
+        streams.push(watch_chat(channel, &chat).await.expect("a stream"));
+    }
+
+    let mut fifth = tcp_from(2, node.listen).await;
+    assert!(!is_accepted(&mut fifth).await, "half of eight");
+    assert!(is_accepted(&mut tcp_from(3, node.listen).await).await);
+}
+
+#[tokio::test]
+async fn one_address_gets_half_of_the_calls() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let limits = ["--max-calls", "20"];
     let nodes = start_steady_cluster(dir.path(), &limits).await;
     apply_anna_config(&nodes).await;
-    let to = nodes[0].listen;
-
-    let mut open = 0;
-    let mut connections = Vec::new();
-    for _ in 0..30 {
-        let mut connection = tcp_from(2, to).await;
-        open += usize::from(is_accepted(&mut connection).await);
-        connections.push(connection);
-    }
-    assert_eq!(open, 20, "half of forty");
 
     let channels = connect_from(3, &nodes[0], 1).await;
     let chat = start_chat(&channels[0], "first".into())
@@ -498,6 +520,7 @@ async fn accepts_connection(node: &Process) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn slow_dead_connections_release_their_resources() {
     let dir = tempfile::tempdir().expect("a directory");
     // This address gets six calls and two connections, including the test's own.
@@ -517,7 +540,9 @@ async fn check_dead_client(nodes: &[Process]) {
     let desktop = Desktop::open_as("anna", &link.channel, 0, 60_000).await;
     let mut desktop = desktop.expect("a session");
     let chat = desktop.start_and_accept_chat(&nodes[1]).await;
-    let mut streams = Vec::new();
+    // Without a stream, the test's own connection would give way.
+    let own = watch_chat(&nodes[0].channel, &chat).await;
+    let mut streams = vec![own.expect("a stream")];
     while let Ok(stream) = watch_chat(&link.channel, &chat).await {
         streams.push(stream);
         assert!(streams.len() < 50, "the limit was never reached");

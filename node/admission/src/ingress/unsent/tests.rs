@@ -1,93 +1,17 @@
 //! Tests the real HTTP server on pipes, with a paused clock.
 
-use std::convert::Infallible;
-
-use h2::RecvStream;
-use h2::client::SendRequest;
-use meridian_environment::env::IncomingConnection;
-use meridian_environment::tls::ListenerKind;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex};
-use tokio::sync::mpsc;
-use tokio_stream::wrappers::UnboundedReceiverStream;
-use tonic::codegen::http::{Request, Response};
-use tower::service_fn;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::*;
 use crate::ingress::PerAddressLimit;
-use crate::ingress::connection_limiter::accept_clients;
-use crate::ingress::proxies::TrustedProxies;
-use crate::ingress::serve::serve_http;
+use crate::ingress::idle::ConnectionTable;
+use crate::ingress::test_server::{TestServer, read_body, request_bytes};
 
 const MIB: usize = 1 << 20;
 
-/// A server that answers `/N` with N bytes.
-struct TestServer {
-    connections: mpsc::UnboundedSender<std::io::Result<IncomingConnection>>,
-    responses: PerAddressLimit,
-}
-
-impl TestServer {
-    fn start() -> Self {
-        let (connections, incoming) = mpsc::unbounded_channel();
-        let incoming = Box::pin(UnboundedReceiverStream::new(incoming));
-        let listener = (ListenerKind::Clients, None);
-        let clients = accept_clients(incoming, 100, TrustedProxies::new(&[]), listener);
-        let service = service_fn(|request: Request<Body>| async move {
-            let content = vec![0_u8; request.uri().path()[1..].parse().unwrap()];
-            Ok::<_, Infallible>(Response::new(Body::new(axum::body::Body::from(content))))
-        });
-
-        let responses = PerAddressLimit::new(10_000);
-        let never = std::future::pending();
-        tokio::spawn(serve_http(service, clients, responses.clone(), None, never));
-        Self {
-            connections,
-            responses,
-        }
-    }
-
-    fn connect(&self, last: u8) -> DuplexStream {
-        let (own, other) = duplex(64 << 10);
-        let address = Some(IpAddr::from([10, 0, 0, last]));
-
-        let connection = IncomingConnection::new(other).with_address(address);
-        assert!(self.connections.send(Ok(connection)).is_ok());
-        own
-    }
-
-    /// Connects a client that takes `window` bytes of each response until it reads.
-    async fn connect_h2(&self, last: u8, window: u32) -> SendRequest<Bytes> {
-        let mut builder = h2::client::Builder::new();
-        builder.initial_window_size(window);
-        builder.initial_connection_window_size(1 << 30);
-
-        let (client, connection) = builder.handshake(self.connect(last)).await.unwrap();
-        tokio::spawn(connection);
-        client
-    }
-}
-
-async fn request_bytes(client: &SendRequest<Bytes>, bytes: usize) -> RecvStream {
-    let request = Request::get(format!("http://node/{bytes}")).body(());
-    let mut client = client.clone().ready().await.unwrap();
-
-    let (response, _) = client.send_request(request.unwrap(), true).unwrap();
-    response.await.unwrap().into_body()
-}
-
-async fn read_body(mut body: RecvStream, pause: Duration) -> Result<usize, h2::Error> {
-    let mut bytes = 0;
-    while let Some(chunk) = body.data().await.transpose()? {
-        bytes += chunk.len();
-        sleep(pause).await;
-        body.flow_control().release_capacity(chunk.len())?;
-    }
-    Ok(bytes)
-}
-
 #[tokio::test(start_paused = true)]
 async fn the_deadline_resets_only_the_stalled_stream() {
-    let server = TestServer::start();
+    let server = TestServer::start(100);
     let client = server.connect_h2(1, 16 << 10).await;
     let stalled = request_bytes(&client, 100_000).await;
 
@@ -105,7 +29,7 @@ async fn the_deadline_resets_only_the_stalled_stream() {
 
 #[tokio::test(start_paused = true)]
 async fn the_deadline_closes_connections_that_a_reset_cannot_free() {
-    let server = TestServer::start();
+    let server = TestServer::start(100);
     let client = server.connect_h2(1, 1).await;
     let _ended = request_bytes(&client, 1_000).await;
     let mut http1 = server.connect(2);
@@ -122,7 +46,7 @@ async fn the_deadline_closes_connections_that_a_reset_cannot_free() {
 
 #[tokio::test(start_paused = true)]
 async fn a_full_budget_cancels_the_responses_of_the_largest_holders() {
-    let server = TestServer::start();
+    let server = TestServer::start(100);
     let honest = server.connect_h2(1, 64 << 10).await;
     let oldest = request_bytes(&honest, MIB).await;
 
@@ -144,7 +68,9 @@ async fn a_sweep_forgets_an_address_only_after_its_last_chunk() {
     let budget = SendBudget::default();
     let responses = PerAddressLimit::new(2);
     let permit = responses.try_acquire(None).unwrap();
-    let exchange = budget.open_exchange(permit, AbortHandle::new_pair().0, SEND_TIMEOUT);
+    let place = ConnectionTable::new(1).admit_connection(1, None).unwrap();
+    let call = place.activity().open_call();
+    let exchange = budget.open_exchange(permit, call, AbortHandle::new_pair().0, SEND_TIMEOUT);
     let chunk = exchange.meter_chunk(Bytes::from_static(b"text"));
     drop(exchange);
 

@@ -1,0 +1,101 @@
+//! Runs the real HTTP server on pipes, for tests with a paused clock.
+
+use std::convert::Infallible;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use futures::stream::pending;
+use h2::RecvStream;
+use h2::client::SendRequest;
+use meridian_environment::env::IncomingConnection;
+use meridian_environment::tls::ListenerKind;
+use tokio::io::{DuplexStream, duplex};
+use tokio::sync::mpsc;
+use tokio::time::sleep;
+use tokio_stream::wrappers::UnboundedReceiverStream;
+use tonic::body::Body;
+use tonic::codegen::Bytes;
+use tonic::codegen::http::{Request, Response};
+use tower::service_fn;
+
+use super::PerAddressLimit;
+use super::connection_limiter::accept_clients;
+use super::proxies::TrustedProxies;
+use super::serve::serve_http;
+
+/// A server that answers `/N` with N bytes, and other paths with a stream that stays quiet.
+pub(super) struct TestServer {
+    connections: mpsc::UnboundedSender<std::io::Result<IncomingConnection>>,
+    pub(super) responses: PerAddressLimit,
+}
+
+impl TestServer {
+    pub(super) fn start(max_connections: usize) -> Self {
+        let (connections, incoming) = mpsc::unbounded_channel();
+        let incoming = Box::pin(UnboundedReceiverStream::new(incoming));
+        let listener = (ListenerKind::Clients, None);
+        let clients = accept_clients(
+            incoming,
+            max_connections,
+            TrustedProxies::new(&[]),
+            listener,
+        );
+        let service = service_fn(|request: Request<Body>| async move {
+            let content = match request.uri().path()[1..].parse() {
+                Ok(bytes) => axum::body::Body::from(vec![0_u8; bytes]),
+                Err(_) => axum::body::Body::from_stream(pending::<std::io::Result<Bytes>>()),
+            };
+            Ok::<_, Infallible>(Response::new(Body::new(content)))
+        });
+
+        let responses = PerAddressLimit::new(10_000);
+        let never = std::future::pending();
+        tokio::spawn(serve_http(service, clients, responses.clone(), None, never));
+        Self {
+            connections,
+            responses,
+        }
+    }
+
+    pub(super) fn connect(&self, last: u8) -> DuplexStream {
+        let (own, other) = duplex(64 << 10);
+        let address = Some(IpAddr::from([10, 0, 0, last]));
+
+        let connection = IncomingConnection::new(other).with_address(address);
+        assert!(self.connections.send(Ok(connection)).is_ok());
+        own
+    }
+
+    /// Connects a client that takes `window` bytes of each response until it reads.
+    pub(super) async fn connect_h2(&self, last: u8, window: u32) -> SendRequest<Bytes> {
+        let mut builder = h2::client::Builder::new();
+        builder.initial_window_size(window);
+        builder.initial_connection_window_size(1 << 30);
+
+        let (client, connection) = builder.handshake(self.connect(last)).await.unwrap();
+        tokio::spawn(connection);
+        client
+    }
+}
+
+pub(super) async fn request_bytes(client: &SendRequest<Bytes>, bytes: usize) -> RecvStream {
+    request_path(client, &bytes.to_string()).await
+}
+
+pub(super) async fn request_path(client: &SendRequest<Bytes>, path: &str) -> RecvStream {
+    let request = Request::get(format!("http://node/{path}")).body(());
+    let mut client = client.clone().ready().await.unwrap();
+
+    let (response, _) = client.send_request(request.unwrap(), true).unwrap();
+    response.await.unwrap().into_body()
+}
+
+pub(super) async fn read_body(mut body: RecvStream, pause: Duration) -> Result<usize, h2::Error> {
+    let mut bytes = 0;
+    while let Some(chunk) = body.data().await.transpose()? {
+        bytes += chunk.len();
+        sleep(pause).await;
+        body.flow_control().release_capacity(chunk.len())?;
+    }
+    Ok(bytes)
+}
