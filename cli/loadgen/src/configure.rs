@@ -71,6 +71,7 @@ pub fn schedules(
 ) -> Vec<api::Schedule> {
     let resolved = organisation.schedules.iter().map(|schedule| api::Schedule {
         id: schedule.id.clone(),
+        name: schedule.name.clone(),
         time_zone: schedule.time_zone.clone(),
         spans: spans(schedule),
         ..Default::default()

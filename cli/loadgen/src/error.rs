@@ -44,6 +44,17 @@ pub enum LoadError {
          --allow-existing-config to add the test's queues and agents to it"
     )]
     Configured(String),
+    /// The run needs the id of an object that no run has created.
+    #[error(
+        "the load test needs the id of the {kind} '{id}', which it did not create; use a test \
+         cluster, or give that {kind} another id"
+    )]
+    IdTaken {
+        /// The kind of the object, such as `queue`.
+        kind: &'static str,
+        /// The id of the object.
+        id: String,
+    },
     /// The start time passed during setup.
     #[error("--start-at: the start time passed {0} ms before setup finished; give a later time")]
     TooLate(i64),

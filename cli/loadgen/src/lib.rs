@@ -9,6 +9,7 @@
 //! The load is open-loop: visitors arrive on schedule however slow the cluster is. Latency counts
 //! from the scheduled time, which avoids coordinated omission.
 
+mod additions;
 pub mod clients;
 pub mod configure;
 pub mod duration;

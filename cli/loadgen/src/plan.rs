@@ -7,6 +7,7 @@ use meridian_traffic::arrivals::{
 use meridian_traffic::generate::{self, generate};
 use meridian_traffic::world::Demographics;
 
+use crate::additions::{mark_organisation, prefix_id};
 use crate::clients::ClientBehavior;
 use crate::configure::scaled_ms;
 use crate::error::LoadError;
@@ -81,6 +82,7 @@ impl LoadPlan {
         };
         let organisation = generate(&world, parameters);
         let mut organisation = organisation.map_err(|error| wrong("agents", error.to_string()))?;
+        mark_organisation(&mut organisation);
         for agent in &mut organisation.agents {
             agent.capacity = scenario.agents.capacity.unwrap_or(agent.capacity);
         }
@@ -152,7 +154,13 @@ impl LoadPlan {
             })
         });
         let streams: Vec<Arrivals> = streams.collect::<Result<_, _>>()?;
-        Ok((0..).zip(merge_arrivals(streams)))
+
+        let arrivals = merge_arrivals(streams).map(|mut arrival| {
+            prefix_id(&mut arrival.queue);
+            prefix_id(&mut arrival.visitor);
+            arrival
+        });
+        Ok((0..).zip(arrivals))
     }
 
     /// Returns the number of arrivals.

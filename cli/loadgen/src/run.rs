@@ -69,9 +69,10 @@ pub async fn run(
 ) -> Result<LoadReport, LoadError> {
     let cluster = TargetCluster::discover(pools).await?;
     let first = options.share.number == 1;
+    let mut known = cluster.read_configuration().await?;
+    known.check_plan(plan, options.on_configured || !first)?;
     if first {
-        cluster.check_test_cluster(options.on_configured).await?;
-        cluster.configure_organisation(plan).await?;
+        cluster.configure_organisation(&mut known, plan).await?;
     }
     let agents = plan.organisation.agents.len() as u64 / u64::from(options.share.of);
     let sign_on = ((agents * 1_000 / SIGN_ONS_PER_SECOND) as i64).max(SIGN_ON_MS_MIN);
@@ -82,7 +83,9 @@ pub async fn run(
     }
     let time_scale = plan.scenario.time.time_scale(began);
     if first {
-        cluster.configure_shifts(plan, &time_scale).await?;
+        cluster
+            .configure_shifts(&mut known, plan, &time_scale)
+            .await?;
     }
 
     let mut agent_key = None;

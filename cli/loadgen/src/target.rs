@@ -5,19 +5,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use meridian_client::NewApiKey;
+use meridian_client::{NewApiKey, error_reason};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::time::to_timestamp;
-use meridian_traffic::generate::WORKSPACE_NAME;
 use meridian_traffic::world::RegionId;
 use tokio::time::timeout;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use crate::clients::browser::{Browser, BrowserConnector, WIDGET};
+use crate::additions::{build_widget, check_ids, fit_additions, is_test_cluster};
+use crate::clients::browser::{Browser, BrowserConnector};
 use crate::clients::calls::{CallCounter, NodeCalls, is_in_region};
 use crate::clients::connection::Route;
 use crate::configure::{build_configuration, schedules, spans};
@@ -30,6 +30,8 @@ use crate::time_scale::TimeScale;
 const ACTOR: &str = "load";
 /// Agents per configuration request.
 const AGENTS_AT_ONCE: usize = 500;
+/// Maximum attempts of a configuration request that other changes overtake.
+const APPLY_ATTEMPTS_MAX: usize = 32;
 /// Maximum size of a configuration request, in bytes.
 const MESSAGE_BYTES_MAX: usize = 32 << 20;
 /// Time limit for a response during setup.
@@ -78,6 +80,27 @@ impl TargetNode {
 
     fn find_counter(&self, client_region: &str) -> CallCounter {
         self.calls.get(client_region).cloned().unwrap_or_default()
+    }
+}
+
+/// A cluster's configuration as it was last read. Up to `version`, only this run has added to it.
+pub(crate) struct KnownConfiguration {
+    objects: api::Configuration,
+    version: u64,
+}
+
+impl KnownConfiguration {
+    /// Checks that the plan may run on the cluster, before anything is added.
+    pub(crate) fn check_plan(
+        &self,
+        plan: &LoadPlan,
+        allow_configured: bool,
+    ) -> Result<(), LoadError> {
+        if !allow_configured && !is_test_cluster(&self.objects) {
+            let workspace = self.objects.workspace.clone().unwrap_or_default();
+            return Err(LoadError::Configured(workspace.name));
+        }
+        check_ids(&self.objects, &plan.organisation)
     }
 }
 
@@ -194,38 +217,61 @@ impl TargetCluster {
         near
     }
 
-    pub(crate) async fn check_test_cluster(&self, allow_configured: bool) -> Result<(), LoadError> {
-        let request = api::GetConfigurationRequest::default();
-        let answer = self.admin().get_configuration(request).await;
-        let answer =
-            answer.map_err(|status| rejection_error("a request for its configuration", &status))?;
-        let known = answer.into_inner().configuration.unwrap_or_default();
-        let name = known.workspace.map(|w| w.name).unwrap_or_default();
-        let own = name == WORKSPACE_NAME;
-        if own || allow_configured || known.agents.is_empty() && known.queues.is_empty() {
-            return Ok(());
-        }
-        Err(LoadError::Configured(name))
-    }
-
-    async fn apply_configuration(
-        &self,
-        what: &str,
-        put: api::Configuration,
-    ) -> Result<(), LoadError> {
-        let request = api::ApplyConfigurationRequest {
-            request_id: uuid::Uuid::now_v7().to_string(),
-            actor: ACTOR.to_owned(),
-            put: Some(put),
+    pub(crate) async fn read_configuration(&self) -> Result<KnownConfiguration, LoadError> {
+        let request = api::GetConfigurationRequest {
+            consistency: api::Consistency::Linearizable.into(),
             ..Default::default()
         };
-        finish_setup(what, self.admin().apply_configuration(request))
-            .await
-            .map(drop)
+        let what = "a request for its configuration";
+        let answer = finish_setup(what, self.admin().get_configuration(request)).await?;
+
+        let answer = answer.into_inner();
+        Ok(KnownConfiguration {
+            objects: answer.configuration.unwrap_or_default(),
+            version: answer.version,
+        })
+    }
+
+    /// Adds objects to the configuration. Reads it again if an operator has changed it meanwhile.
+    async fn add_objects(
+        &self,
+        known: &mut KnownConfiguration,
+        what: &str,
+        wanted: api::Configuration,
+    ) -> Result<(), LoadError> {
+        for _ in 0..APPLY_ATTEMPTS_MAX {
+            let request = api::ApplyConfigurationRequest {
+                request_id: uuid::Uuid::now_v7().to_string(),
+                actor: ACTOR.to_owned(),
+                put: Some(fit_additions(&known.objects, &wanted)?),
+                if_version: Some(known.version),
+                ..Default::default()
+            };
+            let applied = async {
+                match self.admin().apply_configuration(request).await {
+                    Err(status) if error_reason(&status) == "CONFLICT" => Ok(None),
+                    answer => answer.map(Some),
+                }
+            };
+
+            if let Some(answer) = finish_setup(what, applied).await? {
+                known.version = answer.into_inner().version;
+                return Ok(());
+            }
+            *known = self.read_configuration().await?;
+        }
+        Err(LoadError::Rejected {
+            what: what.to_owned(),
+            answer: "other changes of the configuration keep coming first; try again".to_owned(),
+        })
     }
 
     /// Configures everything except the shifts, which depend on the start time.
-    pub(crate) async fn configure_organisation(&self, plan: &LoadPlan) -> Result<(), LoadError> {
+    pub(crate) async fn configure_organisation(
+        &self,
+        known: &mut KnownConfiguration,
+        plan: &LoadPlan,
+    ) -> Result<(), LoadError> {
         let client_speed = plan.scenario.time.client_speed;
         let mut all = build_configuration(&plan.organisation, client_speed, |_| Vec::new());
         if plan.scenario.agents.shifts == Shifts::Always {
@@ -241,22 +287,17 @@ impl TargetCluster {
             .as_mut()
             .filter(|_| plan.scenario.visitors.browser)
         {
-            workspace.widgets.push(api::Widget {
-                id: WIDGET.to_owned(),
-                origins: vec!["https://load.example".to_owned()],
-                queues: all.queues.iter().map(|queue| queue.id.clone()).collect(),
-                ..Default::default()
-            });
+            workspace.widgets.push(build_widget(&all.queues));
         }
 
         let agents = std::mem::take(&mut all.agents);
-        self.apply_configuration("queues and regions", all).await?;
+        self.add_objects(known, "queues and regions", all).await?;
         for some in agents.chunks(AGENTS_AT_ONCE) {
             let put = api::Configuration {
                 agents: some.to_vec(),
                 ..Default::default()
             };
-            self.apply_configuration("agents", put).await?;
+            self.add_objects(known, "agents", put).await?;
         }
         Ok(())
     }
@@ -270,6 +311,14 @@ impl TargetCluster {
         ends_ms: i64,
     ) -> Result<AsciiMetadataValue, LoadError> {
         let id = format!("{ACTOR}-{}", share.number);
+        let mut access = AccessServiceClient::new(self.nodes[0].channels[0].clone());
+        let listed = access.list_api_keys(api::ListApiKeysRequest {});
+        let listed = finish_setup("a request for its keys", listed).await?;
+        let mut keys = listed.get_ref().api_keys.iter();
+        if keys.any(|key| key.api_key_id == id && !is_key_of_run(key)) {
+            return Err(LoadError::IdTaken { kind: "key", id });
+        }
+
         let delete = api::DeleteApiKeyRequest {
             request_id: uuid::Uuid::now_v7().to_string(),
             api_key_id: id.clone(),
@@ -283,7 +332,6 @@ impl TargetCluster {
         };
         let key = NewApiKey::generate(key, uuid::Uuid::now_v7().to_string(), ACTOR.to_owned());
 
-        let mut access = AccessServiceClient::new(self.nodes[0].channels[0].clone());
         let replaced = async {
             if let Err(status) = access.delete_api_key(delete).await
                 && status.code() != Code::NotFound
@@ -300,6 +348,7 @@ impl TargetCluster {
 
     pub(crate) async fn configure_shifts(
         &self,
+        known: &mut KnownConfiguration,
         plan: &LoadPlan,
         time_scale: &TimeScale,
     ) -> Result<(), LoadError> {
@@ -307,8 +356,13 @@ impl TargetCluster {
             schedules: schedules(&plan.organisation, |schedule| spans(schedule, time_scale)),
             ..Default::default()
         };
-        self.apply_configuration("schedules", put).await
+        self.add_objects(known, "schedules", put).await
     }
+}
+
+/// Returns true for a key as a run creates it: it expires, and acts for any agent.
+fn is_key_of_run(key: &api::ApiKey) -> bool {
+    key.role == "agent" && key.subject.is_empty() && key.expires_at.is_some()
 }
 
 /// Waits for a step of the setup, within its time limit.

@@ -86,6 +86,7 @@ fn read_report(path: &str) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_runs_a_scenario_and_writes_all_report_formats() {
     let cluster = LoadTestCluster::start().await;
     let scenario = cluster.write_scenario("short.toml", SHORT);
@@ -207,6 +208,7 @@ async fn slow_runs_a_scenario_and_writes_all_report_formats() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_an_interrupted_ramp_still_reports() {
     let cluster = LoadTestCluster::start().await;
     let long = format!("{}[ramp]\n", SHORT.replace("'4s'", "'10m'"));
@@ -257,6 +259,63 @@ async fn rejects_a_configured_cluster() {
     );
     let agents = meridian(&["agents", "list", "-q", &cluster.endpoints]).await;
     assert!(out(&agents).lines().count() < 60, "{}", out(&agents));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_adds_to_a_configured_cluster() {
+    let cluster = LoadTestCluster::start().await;
+    let operate = async |args: &[&str]| {
+        let output = meridian(&[args, &[&cluster.endpoints, "--timeout=30s"]].concat()).await;
+        assert_eq!(output.status.code(), Some(0), "{args:?}: {}", err(&output));
+        out(&output)
+    };
+    let read_config = async || -> Value {
+        serde_json::from_str(&operate(&["config", "show", "-o", "json"]).await).unwrap()
+    };
+    let policy = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../deploy/examples/policy.yaml"
+    );
+    operate(&["apply", "-f", policy]).await;
+    let namesakes = "queues: [{id: general}, {id: billing}, {id: technical}]";
+    operate(&[
+        "apply",
+        "-f",
+        &cluster.write_scenario("more.yaml", namesakes),
+    ])
+    .await;
+    let before = read_config().await;
+
+    let text = "
+        name = 'Guest'
+        time = { duration = '1s', client_speed = 200.0, cooldown = '1s' }
+        arrivals = { chats = 3, shape = 'flat' }
+        agents = { count = 10, shifts = 'always' }
+    ";
+    let scenario = cluster.write_scenario("guest.toml", text);
+    operate(&[
+        "load",
+        "--scenario",
+        &scenario,
+        "--browser",
+        "--allow-existing-config",
+    ])
+    .await;
+
+    let mut after = read_config().await;
+    for list in ["/schedules", "/queues", "/agents", "/workspace/widgets"] {
+        assert_ne!(after.pointer(list), before.pointer(list));
+        let objects = after.pointer_mut(list).unwrap().as_array_mut().unwrap();
+        objects.retain(|object| !object["id"].as_str().unwrap().starts_with("load"));
+    }
+    assert_eq!(after, before);
+
+    let unasked = cluster.run_load(&["--scenario", &scenario]).await;
+    assert_eq!(
+        unasked.status.code(),
+        Some(2),
+        "it is still no test cluster"
+    );
 }
 
 #[tokio::test]
@@ -330,6 +389,7 @@ async fn validates_arguments_before_connecting() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_sends_messages_on_request() {
     let cluster = LoadTestCluster::start().await;
     let patient = format!("{SHORT}[visitors]\npatience = {{ median = '30m', deviation = 0.0 }}\n");
@@ -351,6 +411,7 @@ async fn slow_sends_messages_on_request() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_browsers_talk_and_return_after_a_disconnect() {
     let cluster = LoadTestCluster::start().await;
     let text = "

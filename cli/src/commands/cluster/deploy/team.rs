@@ -65,7 +65,7 @@ pub async fn set_up_team(
 ) -> Result<Option<String>, CliError> {
     let (current, version) = fetch_latest_config(context).await?;
     if version == 0 {
-        apply(context, build_starter_team(record)?, None).await?;
+        apply(context, build_starter_team(record)?, version).await?;
         return Ok(Some(WIDGET_ID.to_owned()));
     }
 
@@ -84,20 +84,16 @@ pub async fn set_up_team(
             workspace: Some(workspace),
             ..Default::default()
         };
-        apply(context, put, Some(version)).await?;
+        apply(context, put, version).await?;
     }
     Ok(Some(id))
 }
 
-async fn apply(
-    context: &Context,
-    put: api::Configuration,
-    if_version: Option<u64>,
-) -> Result<(), CliError> {
+async fn apply(context: &Context, put: api::Configuration, version: u64) -> Result<(), CliError> {
     let request = api::ApplyConfigurationRequest {
         request_id: new_request_id(),
         put: Some(put),
-        if_version,
+        if_version: Some(version),
         ..Default::default()
     };
     let call = context.call(request, AdminServiceClient::apply_configuration);

@@ -1,0 +1,194 @@
+//! Decides what a run adds to a cluster's configuration. It changes nothing that it did not create.
+//!
+//! The run's queues, agents and schedules have ids of their own, so its visitors never reach real
+//! agents, and its agents never take real chats. A mark in their names lets a later run tell them
+//! from an operator's objects with the same ids.
+
+use std::collections::BTreeSet;
+
+use meridian_proto::livechat::v1 as api;
+use meridian_traffic::generate::WORKSPACE_NAME;
+
+use crate::clients::browser::WIDGET;
+use crate::error::LoadError;
+
+/// The start of the ids of a run's queues, agents, schedules and visitors.
+const ID_PREFIX: &str = "load-";
+/// The end of the names of a run's queues, agents and schedules.
+const NAME_MARK: &str = " (load test)";
+/// The only origin of a run's widget.
+const WIDGET_ORIGIN: &str = "https://load.example";
+/// The name that the desk, too, gives a workspace that has none.
+const DEFAULT_WORKSPACE_NAME: &str = "Support";
+
+/// Turns a generated id into the run's own. An empty reference stays empty.
+pub(crate) fn prefix_id(id: &mut String) {
+    if !id.is_empty() {
+        id.insert_str(0, ID_PREFIX);
+    }
+}
+
+/// Gives a generated organisation the run's own ids and names.
+pub(crate) fn mark_organisation(organisation: &mut api::Configuration) {
+    // A region keeps its id, which ties it to its nodes.
+    for region in &mut organisation.regions {
+        prefix_id(&mut region.schedule);
+    }
+    for schedule in &mut organisation.schedules {
+        schedule.name = format!("{}{NAME_MARK}", schedule.id);
+        prefix_id(&mut schedule.id);
+    }
+    for queue in &mut organisation.queues {
+        queue.name = format!("{}{NAME_MARK}", queue.id);
+        prefix_id(&mut queue.id);
+        prefix_id(&mut queue.schedule);
+    }
+    for agent in &mut organisation.agents {
+        agent.name.push_str(NAME_MARK);
+        prefix_id(&mut agent.id);
+        prefix_id(&mut agent.schedule);
+        agent.queues.iter_mut().for_each(prefix_id);
+    }
+}
+
+/// Builds the widget for a run with browsers.
+pub(crate) fn build_widget(queues: &[api::Queue]) -> api::Widget {
+    api::Widget {
+        id: WIDGET.to_owned(),
+        origins: vec![WIDGET_ORIGIN.to_owned()],
+        queues: queues.iter().map(|queue| queue.id.clone()).collect(),
+        ..Default::default()
+    }
+}
+
+/// Returns true if a cluster has no real queues or agents.
+pub(crate) fn is_test_cluster(known: &api::Configuration) -> bool {
+    let queues = known.queues.iter().map(|queue| &queue.name);
+    let mut names = queues.chain(known.agents.iter().map(|agent| &agent.name));
+
+    known.workspace.iter().any(|w| w.name == WORKSPACE_NAME)
+        || names.all(|name| name.ends_with(NAME_MARK))
+}
+
+/// Rejects `wanted` if it would replace an object that no run has created.
+pub(crate) fn check_ids(
+    known: &api::Configuration,
+    wanted: &api::Configuration,
+) -> Result<(), LoadError> {
+    let foreign = list_objects(known).filter(|(_, is_marked)| !is_marked);
+    let taken: BTreeSet<_> = foreign.map(|(key, _)| key).collect();
+
+    match list_objects(wanted).find(|(key, _)| taken.contains(key)) {
+        Some(((kind, id), _)) => Err(LoadError::IdTaken {
+            kind,
+            id: id.clone(),
+        }),
+        None => Ok(()),
+    }
+}
+
+/// Lists the kind and id of each object that a run could replace, and whether it has a run's mark.
+fn list_objects(all: &api::Configuration) -> impl Iterator<Item = ((&'static str, &String), bool)> {
+    let schedules = all.schedules.iter().map(|s| (("schedule", &s.id), &s.name));
+    let queues = all.queues.iter().map(|q| (("queue", &q.id), &q.name));
+    let agents = all.agents.iter().map(|a| (("agent", &a.id), &a.name));
+    let widgets = all.workspace.iter().flat_map(|w| &w.widgets);
+
+    let named = schedules.chain(queues).chain(agents);
+    named
+        .map(|(key, name)| (key, name.ends_with(NAME_MARK)))
+        .chain(widgets.map(|w| (("widget", &w.id), w.origins == [WIDGET_ORIGIN])))
+}
+
+/// Returns the objects to put, so that `wanted` is added and the rest of `known` stays as it is.
+pub(crate) fn fit_additions(
+    known: &api::Configuration,
+    wanted: &api::Configuration,
+) -> Result<api::Configuration, LoadError> {
+    check_ids(known, wanted)?;
+
+    let mut put = wanted.clone();
+    put.workspace = put.workspace.and_then(|own| fit_workspace(known, own));
+
+    // Even a further region would be a change: it attracts real visitors, and the leadership.
+    if let Some(first) = known.regions.first() {
+        put.regions.clear();
+        for agent in &mut put.agents {
+            if !known.regions.iter().any(|region| region.id == agent.region) {
+                agent.region.clone_from(&first.id);
+            }
+        }
+    }
+    Ok(put)
+}
+
+/// Returns the workspace to put, if any. A configured cluster gets only the run's widget.
+fn fit_workspace(known: &api::Configuration, mut own: api::Workspace) -> Option<api::Workspace> {
+    if known.workspace.is_none() && is_test_cluster(known) {
+        return Some(own);
+    }
+
+    let widget = own.widgets.pop()?;
+    let mut workspace = known.workspace.clone().unwrap_or_else(|| api::Workspace {
+        name: DEFAULT_WORKSPACE_NAME.to_owned(),
+        ..Default::default()
+    });
+    match workspace.widgets.iter_mut().find(|w| w.id == widget.id) {
+        Some(earlier) => earlier.queues = widget.queues,
+        None => workspace.widgets.push(widget),
+    }
+    Some(workspace)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::LoadPlan;
+    use crate::scenario::Scenario;
+
+    fn build_wanted() -> api::Configuration {
+        let scenario = Scenario::parse("name = 'a'\n[arrivals]\nchats = 1").unwrap();
+        let mut wanted = LoadPlan::new(scenario).unwrap().organisation;
+        wanted.workspace.as_mut().unwrap().widgets = vec![build_widget(&wanted.queues)];
+        wanted
+    }
+
+    #[test]
+    fn an_empty_cluster_gets_everything() {
+        let wanted = build_wanted();
+        let put = fit_additions(&api::Configuration::default(), &wanted);
+        assert_eq!(put.unwrap(), wanted);
+    }
+
+    #[test]
+    fn replaces_only_the_objects_of_an_earlier_run() {
+        let wanted = build_wanted();
+        let again = fit_additions(&wanted, &wanted).unwrap();
+        assert_eq!(again.workspace, wanted.workspace);
+
+        let unmarks: [fn(&mut api::Configuration); 4] = [
+            |known| known.schedules[0].name.clear(),
+            |known| known.queues[0].name.clear(),
+            |known| known.agents[0].name.clear(),
+            |known| known.workspace.as_mut().unwrap().widgets[0].origins.clear(),
+        ];
+        for unmark in unmarks {
+            let mut known = wanted.clone();
+            unmark(&mut known);
+            let put = fit_additions(&known, &wanted);
+            assert!(matches!(put, Err(LoadError::IdTaken { .. })));
+        }
+    }
+
+    #[test]
+    fn a_real_cluster_without_a_workspace_does_not_become_a_test_cluster() {
+        let mut known = api::Configuration::default();
+        known.queues.push(api::Queue {
+            id: "billing".to_owned(),
+            ..Default::default()
+        });
+
+        known.workspace = fit_additions(&known, &build_wanted()).unwrap().workspace;
+        assert!(!is_test_cluster(&known));
+    }
+}
