@@ -2,6 +2,7 @@
 
 mod forms;
 mod identifiers;
+mod links;
 mod page_url;
 
 use std::ops::{Deref, Range};
@@ -11,8 +12,9 @@ use meridian_core::model::access::Digest;
 use meridian_core::state::State;
 use sha2::{Digest as _, Sha256};
 
-use self::forms::{find_unusual_card, has_label};
-use self::identifiers::{find_ibans, is_barcode, is_in_link_or_file_name, is_phone_number};
+use self::forms::{find_unusual_card, has_label, read_digits};
+use self::identifiers::{find_ibans, is_barcode, is_phone_number};
+use self::links::{LongWord, is_in_link_or_file_name, list_long_words};
 use self::page_url::mask_page_url;
 
 /// Fewest digits of a card number.
@@ -21,18 +23,18 @@ const DIGITS_MIN: usize = 13;
 const DIGITS_MAX: usize = 19;
 /// Digits that stay readable at the end.
 const DIGITS_KEPT: usize = 4;
-/// The zeros of ASCII, full-width, Arabic, Persian, Devanagari, Bengali and Thai digits.
-const ZEROS: [char; 7] = [
-    '0', '\u{ff10}', '\u{660}', '\u{6f0}', '\u{966}', '\u{9e6}', '\u{e50}',
+/// The zeros of full-width, Arabic, Persian, Devanagari, Bengali and Thai digits.
+const ZEROS: [char; 6] = [
+    '\u{ff10}', '\u{660}', '\u{6f0}', '\u{966}', '\u{9e6}', '\u{e50}',
 ];
 /// Most separators between two groups of digits, as in `1234 - 5678`. White space may be longer.
 const SEPARATORS_MAX: usize = 3;
 
 /// The kind of a text that is searched for card numbers.
-#[derive(Clone, Copy, PartialEq)]
-enum TextKind {
+#[derive(Clone, Copy)]
+enum TextKind<'a> {
     /// Free text. Its links and file names stay as they are, because masking would break them.
-    Prose,
+    Prose(&'a [LongWord]),
     /// The decoded address of a page.
     PageUrl,
 }
@@ -83,37 +85,43 @@ pub fn mask_command<S: Deref<Target = State>>(
 pub fn mask_text(text: &str) -> Option<String> {
     text.chars().filter_map(digit_value).nth(DIGITS_MIN - 1)?;
     let original: Vec<char> = text.chars().collect();
-    let masked = mask_chars(&original, TextKind::Prose);
+    let masked = mask_chars(&original, TextKind::Prose(&list_long_words(&original)));
 
     (masked != original).then(|| masked.into_iter().collect())
 }
 
-fn mask_chars(original: &[char], kind: TextKind) -> Vec<char> {
+fn mask_chars(original: &[char], kind: TextKind<'_>) -> Vec<char> {
     let mut masked = original.to_vec();
     let groups = find_digit_groups(original);
+    let shapes = measure_shapes(original, &groups);
+    let positions: Vec<usize> = groups.iter().cloned().flatten().collect();
+    let digits = read_digits(original, positions.iter().copied());
 
     // Candidates may overlap, and either may be the real number.
-    for next in 0..groups.len() {
-        let previous_end = groups[..next].last().map_or(groups[next].start, |g| g.end);
-        let gap_before = &original[previous_end..groups[next].start];
-        let positions: Vec<usize> =
-            match count_card_groups(original, kind, gap_before, &groups[next..]) {
-                0 => find_unusual_card(original, kind, &groups, next).unwrap_or_default(),
-                count => groups[next..next + count]
-                    .iter()
-                    .cloned()
-                    .flatten()
-                    .collect(),
-            };
-        for at in positions.into_iter().rev().skip(DIGITS_KEPT) {
-            masked[at] = '*';
+    let mut first = 0;
+    for (next, group) in groups.iter().enumerate() {
+        let candidate = CardCandidate {
+            shapes: &shapes[next..],
+            digits: &digits[first..],
+            positions: &positions[first..],
+        };
+        let length = (candidate.measure_card(original, kind))
+            .or_else(|| Some(find_unusual_card(original, kind, &groups, next)?.len()));
+
+        for at in &candidate.positions[..length.map_or(0, |length| length - DIGITS_KEPT)] {
+            masked[*at] = '*';
         }
+        first += group.len();
     }
     masked
 }
 
 /// Returns the value of a digit in one of the scripts that keyboards give.
 pub fn digit_value(c: char) -> Option<u32> {
+    if c.is_ascii() {
+        return c.to_digit(10);
+    }
+
     let mut offsets = ZEROS
         .iter()
         .map(|zero| u32::from(c).wrapping_sub(u32::from(*zero)));
@@ -156,66 +164,109 @@ fn find_digit_groups(text: &[char]) -> Vec<Range<usize>> {
     groups
 }
 
-/// Returns how many leading groups form the longest card number; 0 = none.
-///
-/// Groups of the printed sizes may start anywhere. Any others must start or end a row with one
-/// kind of separator, which dates and most order numbers lack.
-fn count_card_groups(
-    text: &[char],
-    kind: TextKind,
-    gap_before: &[char],
-    groups: &[Range<usize>],
-) -> usize {
-    let start = groups[0].start;
-    let follows_plus = text[..start].last() == Some(&'+');
-    let gap_after = |i: usize| {
-        groups
-            .get(i + 1)
-            .map_or(&[][..], |next| &text[groups[i].end..next.start])
-    };
-    let first_gap = gap_after(0);
-    let mut has_printed_sizes = true;
-    let mut is_row = true;
-    let mut digits = Vec::new();
-    let mut found = 0;
+/// The relation of a group of digits to its neighbours. Many candidates overlap in each group, so
+/// they share this instead of reading its gaps again.
+#[derive(Clone, Copy, Default)]
+struct GroupShape {
+    /// Number of digits from this group on that stand in groups of the printed sizes.
+    printed_digits: usize,
+    /// Number of digits from this group on that stand in a row with one kind of separator.
+    row_digits: usize,
+    /// Number of digits from this group to the end of the text.
+    remaining_digits: usize,
+    has_equal_gaps: bool,
+    has_blank_after: bool,
+}
 
-    for (i, group) in groups.iter().enumerate() {
-        if let Some(previous) = groups[..i].last() {
-            let gap = &text[previous.end..group.start];
-            let is_fraction = matches!(gap, ['.' | ',']) && group.len() > 8;
-            has_printed_sizes &= matches!(previous.len(), 4..=6 | 8..) && group.len() <= 8;
-            is_row &= is_same_gap(gap, first_gap) && !is_fraction;
-            let has_card_shape = has_printed_sizes || is_row;
-            if !has_card_shape || !is_separator(gap) {
-                break;
+/// Returns the shape of each group, and an empty one for the end of the text.
+fn measure_shapes(text: &[char], groups: &[Range<usize>]) -> Vec<GroupShape> {
+    let mut shapes = vec![GroupShape::default(); groups.len() + 1];
+    let mut gap: &[char] = &[];
+    let mut next_size = 0;
+
+    for (i, group) in groups.iter().enumerate().rev() {
+        let size = group.len();
+        let next = shapes[i + 1];
+        let gap_before = &text[groups[..i].last().map_or(group.start, |g| g.end)..group.start];
+        let mut shape = GroupShape {
+            printed_digits: size,
+            row_digits: size,
+            remaining_digits: size + next.remaining_digits,
+            has_equal_gaps: is_same_gap(gap_before, gap),
+            has_blank_after: is_blank(gap),
+        };
+
+        let is_fraction = matches!(gap, ['.' | ',']) && next_size > 8;
+        if is_separator(gap) && !is_fraction {
+            shape.row_digits += if next.has_equal_gaps {
+                next.row_digits
+            } else {
+                next_size
+            };
+            if matches!(size, 4..=6 | 8..) && next_size <= 8 {
+                shape.printed_digits += next.printed_digits;
             }
         }
-        if digits.len() + group.len() > DIGITS_MAX {
-            break;
-        }
-        digits.extend(text[group.clone()].iter().copied().filter_map(digit_value));
 
-        // Spaces may set a card apart from the number before it. Dashes join them.
-        let ends_row = is_blank(first_gap) && !is_blank(gap_after(i));
-        let is_inside_row = is_same_gap(gap_before, first_gap) && !ends_row;
-        if is_card_number(&digits)
-            && (has_printed_sizes || !is_inside_row)
-            && !is_phone_number(&digits, follows_plus)
-            && !is_barcode(&digits)
-            && !is_part_of_link(text, kind, start..group.end)
-        {
-            found = i + 1;
-        }
+        shapes[i] = shape;
+        gap = gap_before;
+        next_size = size;
     }
-    found
+    shapes
+}
+
+/// The groups and the digits of a text, from the start of one group on.
+struct CardCandidate<'a> {
+    shapes: &'a [GroupShape],
+    digits: &'a [u32],
+    /// The position of each digit in the text.
+    positions: &'a [usize],
+}
+
+impl CardCandidate<'_> {
+    /// Returns the length of the longest card number that the leading groups form.
+    ///
+    /// Groups of the printed sizes may start anywhere. Any others must start or end a row with one
+    /// kind of separator, which dates and most order numbers lack.
+    fn measure_card(&self, text: &[char], kind: TextKind<'_>) -> Option<usize> {
+        let first = self.shapes[0];
+        let start = self.positions[0];
+        let follows_plus = text[..start].last() == Some(&'+');
+        let length_max = first.printed_digits.max(first.row_digits).min(DIGITS_MAX);
+        let mut found = None;
+
+        for (last, next) in self.shapes.iter().zip(&self.shapes[1..]) {
+            let length = first.remaining_digits - next.remaining_digits;
+            if length > length_max {
+                break;
+            }
+
+            // Spaces may set a card apart from the number before it. Dashes join them.
+            let ends_row = first.has_blank_after && !last.has_blank_after;
+            let is_inside_row = first.has_equal_gaps && !ends_row;
+            if length < DIGITS_MIN || length > first.printed_digits && is_inside_row {
+                continue;
+            }
+
+            let digits = &self.digits[..length];
+            if is_card_number(digits)
+                && !is_phone_number(digits, follows_plus)
+                && !is_barcode(digits)
+                && !is_part_of_link(text, kind, start..self.positions[length - 1] + 1)
+            {
+                found = Some(length);
+            }
+        }
+        found
+    }
 }
 
 /// Returns true if a number belongs to a link or a file name, and must therefore stay.
 ///
 /// A page's address is all one link, so it keeps only a number with a label, as in `/orders/`.
-fn is_part_of_link(text: &[char], kind: TextKind, number: Range<usize>) -> bool {
+fn is_part_of_link(text: &[char], kind: TextKind<'_>, number: Range<usize>) -> bool {
     match kind {
-        TextKind::Prose => is_in_link_or_file_name(text, number),
+        TextKind::Prose(words) => is_in_link_or_file_name(text, words, number),
         TextKind::PageUrl => has_label(&text[..number.start]),
     }
 }

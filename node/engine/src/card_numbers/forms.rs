@@ -23,10 +23,15 @@ const LABEL_CHARS_MAX: usize = 40;
 /// Returns the positions of a card's digits, if it begins at the group `first` in either form.
 pub(super) fn find_unusual_card(
     text: &[char],
-    kind: TextKind,
+    kind: TextKind<'_>,
     groups: &[Range<usize>],
     first: usize,
 ) -> Option<Vec<usize>> {
+    // Both forms begin with at least four digits.
+    if groups[first].len() < 4 {
+        return None;
+    }
+
     let card = find_listed_card(text, groups, first)
         .or_else(|| find_joined_card(text, &groups[first..]))?;
 
@@ -48,7 +53,10 @@ fn find_listed_card(text: &[char], groups: &[Range<usize>], first: usize) -> Opt
     }
 
     let before = groups[..first].last();
-    let continues_list = before.is_some_and(|g| g.len() >= 4 && is_listed(text, g, &card[0]));
+    if before.is_some_and(|g| g.len() >= 4 && is_listed(text, g, &card[0])) {
+        return None;
+    }
+
     let is_continued = after.first().is_some_and(|next| {
         let digits = read_digits(text, next.clone());
         next.len() >= 4 && is_listed(text, &card[card.len() - 1], next) && !is_expiry(&digits)
@@ -60,7 +68,7 @@ fn find_listed_card(text: &[char], groups: &[Range<usize>], first: usize) -> Opt
 
     let positions: Vec<usize> = card.iter().cloned().flatten().collect();
     let is_card = is_card_number(&read_digits(text, positions.iter().copied()));
-    (is_card && !continues_list && !is_continued && !is_series).then_some(positions)
+    (is_card && !is_continued && !is_series).then_some(positions)
 }
 
 fn is_listed(text: &[char], left: &Range<usize>, right: &Range<usize>) -> bool {
@@ -69,7 +77,7 @@ fn is_listed(text: &[char], left: &Range<usize>, right: &Range<usize>) -> bool {
 
 /// Finds a card whose last group runs on into its expiry, its security code, or both.
 fn find_joined_card(text: &[char], groups: &[Range<usize>]) -> Option<Vec<usize>> {
-    let mut positions: Vec<usize> = Vec::new();
+    let mut positions: Vec<usize> = Vec::with_capacity(2 * USUAL_LENGTHS[0]);
 
     for (i, group) in groups.iter().enumerate() {
         if let Some(previous) = groups[..i].last() {
@@ -87,11 +95,13 @@ fn find_joined_card(text: &[char], groups: &[Range<usize>]) -> Option<Vec<usize>
             continue;
         }
 
-        let digits = read_digits(text, positions.iter().copied());
         let length = USUAL_LENGTHS.into_iter().find(|length| {
+            if earlier > 0 && !matches!(length.saturating_sub(earlier), 4 | 5) {
+                return false;
+            }
+            let digits = read_digits(text, positions.iter().copied());
             let (card, suffix) = digits.split_at(*length);
-            let is_printed = earlier == 0 || matches!(length.saturating_sub(earlier), 4 | 5);
-            is_printed && is_card_number(card) && is_card_suffix(card, suffix, &text[group.end..])
+            is_card_number(card) && is_card_suffix(card, suffix, &text[group.end..])
         })?;
         positions.truncate(length);
         return Some(positions);
@@ -144,6 +154,6 @@ pub(super) fn has_label(before: &[char]) -> bool {
     label.is_some_and(|word| LABELS.split(' ').any(|start| word.starts_with(start)))
 }
 
-fn read_digits(text: &[char], positions: impl Iterator<Item = usize>) -> Vec<u32> {
+pub(super) fn read_digits(text: &[char], positions: impl Iterator<Item = usize>) -> Vec<u32> {
     positions.filter_map(|at| digit_value(text[at])).collect()
 }

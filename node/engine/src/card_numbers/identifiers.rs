@@ -4,14 +4,14 @@ use std::ops::{Range, RangeInclusive};
 
 use super::digit_value;
 
-/// Each country's code and the length of its IBANs.
+/// Each country's code and the length of its IBANs. The entries are sorted, and have five bytes.
 const IBAN_LENGTHS: &str = "\
     AD24 AE23 AL28 AO25 AT20 AZ28 BA20 BE16 BF28 BG22 BH22 BI27 BJ28 BR29 BY28 CH21 CI28 CM27 \
     CR22 CV25 CY28 CZ24 DE22 DJ27 DK18 DO28 DZ26 EE20 EG29 ES24 FI18 FK18 FO18 FR27 GB22 GE22 \
     GI23 GL18 GR27 GT28 HN28 HR21 HU28 IE22 IL23 IQ23 IR26 IS26 IT27 JO30 KW30 KZ20 LB28 LC32 \
     LI21 LT20 LU20 LV21 LY25 MA28 MC27 MD24 ME22 MG27 MK19 ML28 MN20 MR27 MT31 MU30 MZ25 NI28 \
     NL18 NO15 OM23 PK24 PL28 PS29 PT25 QA29 RO24 RS22 RU33 SA24 SC31 SD18 SE24 SI19 SK24 SM27 \
-    SN28 SO23 ST25 SV28 TL23 TN24 TR26 UA29 VA22 VG24 XK20 YE30";
+    SN28 SO23 ST25 SV28 TL23 TN24 TR26 UA29 VA22 VG24 XK20 YE30 ";
 /// The prefix of a creditor reference (ISO 11649), which has the check digits of an IBAN.
 const REFERENCE_PREFIX: &str = "RF";
 const REFERENCE_LENGTHS: RangeInclusive<usize> = 5..=25;
@@ -19,12 +19,6 @@ const REFERENCE_LENGTHS: RangeInclusive<usize> = 5..=25;
 const PHONE_DIGITS_MAX: usize = 15;
 /// Most spaces or dashes between two groups of an IBAN.
 const GAP_MAX: usize = 3;
-/// Most characters of a link or file name that are read on each side of a number.
-const WORD_CHARS_MAX: usize = 1024;
-/// The extensions that mark a file name. Any word may follow a full stop without a space.
-const EXTENSIONS: &str = "\
-    7z aac avif bmp csv doc docx eml gif gz heic htm html jpeg jpg json log m4a mov mp3 mp4 msg \
-    ods odt ogg pdf png ppt pptx rar rtf svg tif tiff txt wav webm webp xls xlsx xml zip";
 
 /// Returns the positions of all valid IBANs and creditor references, in order.
 pub(super) fn find_ibans(text: &[char]) -> Vec<Range<usize>> {
@@ -89,11 +83,9 @@ fn find_lengths(country: &str) -> Option<RangeInclusive<usize>> {
         return Some(REFERENCE_LENGTHS);
     }
 
-    let mut entries = IBAN_LENGTHS.split(' ');
-    let length = entries
-        .find_map(|entry| entry.strip_prefix(country))?
-        .parse()
-        .ok()?;
+    let (entries, _) = IBAN_LENGTHS.as_bytes().as_chunks::<5>();
+    let found = entries.binary_search_by_key(&country.as_bytes(), |entry| &entry[..2]);
+    let length = IBAN_LENGTHS[5 * found.ok()?..][2..4].parse().ok()?;
     Some(length..=length)
 }
 
@@ -143,33 +135,4 @@ pub(super) fn is_phone_number(digits: &[u32], follows_plus: bool) -> bool {
     let is_mobile = digits.len() == 13 && matches!(digits, [4, 3, 6, ..] | [4, 9, 1, ..]);
 
     is_mobile || follows_plus && digits.len() <= PHONE_DIGITS_MAX
-}
-
-/// Returns true if a number lies wholly within a link or a file name.
-pub(super) fn is_in_link_or_file_name(text: &[char], number: Range<usize>) -> bool {
-    let before = text[..number.start].iter().rev().take(WORD_CHARS_MAX);
-    let start = number.start - before.take_while(|c| continues_word(**c)).count();
-    let head: String = text[start..number.start].iter().collect();
-    let after = text[number.end..].iter().take(WORD_CHARS_MAX);
-    let tail: String = after.take_while(|c| continues_word(**c)).collect();
-
-    let host = head.split_once(['/', '?']).map_or("", |(host, _)| host);
-    let has_host = host.rsplit_once('.').is_some_and(|(_, domain)| {
-        domain.len() >= 2 && domain.bytes().all(|byte| byte.is_ascii_lowercase())
-    });
-    let name = tail.trim_end_matches(|c: char| !c.is_alphanumeric());
-    let extension = name.rsplit_once('.').map_or("", |(_, end)| end);
-    let is_file = EXTENSIONS
-        .split(' ')
-        .any(|e| e.eq_ignore_ascii_case(extension));
-
-    let is_one_word = text[number].iter().all(|c| continues_word(*c));
-    // People write NAME/NUMBER/MONTH/YEAR, and a name may have a dot.
-    let has_expiry = matches!(tail.as_bytes(), [b'/', b'0' | b'1', b'0'..=b'9', b'/', ..]);
-    is_one_word && (head.contains("://") || has_host && !has_expiry || is_file)
-}
-
-/// Thai and the scripts after it end a word, because many of them use no spaces.
-fn continues_word(c: char) -> bool {
-    !c.is_whitespace() && !matches!(c, ',' | ';' | '"' | '<' | '>' | '\u{e00}'..)
 }
