@@ -162,7 +162,11 @@ impl SupervisorHandler {
     ///
     /// Such a retry must not be proposed. It would run if its cached answer expired meanwhile.
     fn is_completed(&self, actor: &Actor, request: &RequestKey, command: Command) -> bool {
-        let digest = prepare_command(self.driver.replica(), command).request_digest(request);
+        let Ok(prepared) = prepare_command(self.driver.replica(), command) else {
+            return false;
+        };
+
+        let digest = prepared.request_digest(request);
         let state = self.driver.state();
         state
             .requests()

@@ -3,6 +3,7 @@
 use meridian_admission::access::widget::WidgetVisit;
 use meridian_core::command::NewChat;
 use meridian_core::ids::{QueueId, SourceDigest, non_empty};
+use meridian_core::limits::TEXT_BYTES_MAX;
 use meridian_engine::convert::api::skills_from_api;
 use meridian_engine::driver::Driver;
 use meridian_integrations::topics::TopicGuesser;
@@ -16,6 +17,10 @@ pub(crate) async fn guess_start(
     visit: Option<&WidgetVisit>,
     source: u64,
 ) -> Option<String> {
+    if request.topic.len() > TEXT_BYTES_MAX {
+        return None;
+    }
+
     let mut new = NewChat {
         chat: driver.new_id().into(),
         queue: request.queue_id.as_str().into(),

@@ -141,6 +141,7 @@ fn check_unguessable(id: &str) -> Result<(), Status> {
 fn remove_unusable_languages(languages: &mut Vec<String>) -> Vec<UnmetPreference> {
     let mut ignored = Vec::new();
     for value in std::mem::take(languages) {
+        let value = truncate_text(&value, NAME_BYTES_MAX);
         let reason = if meridian_language::visitor_languages(&value).is_empty() {
             "it is not a known language".to_owned()
         } else if languages.len() >= CHAT_LANGUAGES_MAX {
@@ -151,7 +152,7 @@ fn remove_unusable_languages(languages: &mut Vec<String>) -> Vec<UnmetPreference
         };
         ignored.push(UnmetPreference {
             field: "languages".to_owned(),
-            value: truncate_text(&value, NAME_BYTES_MAX),
+            value,
             reason,
         });
     }

@@ -3,6 +3,7 @@
 use meridian_core::command::Command;
 use meridian_core::ids::RegionId;
 use meridian_core::model::access::Digest;
+use meridian_core::model::effect::Reject;
 use meridian_core::state::State;
 
 use crate::convert::command::RequestKey;
@@ -18,7 +19,15 @@ pub struct PreparedCommand {
 }
 
 /// Prepares a command. It locks the replica's state, so the caller must hold no guard.
-pub fn prepare_command(replica: &LocalReplica, command: Command) -> PreparedCommand {
+///
+/// # Errors
+/// The command is invalid. This is checked first, so that an oversized text is never read.
+pub fn prepare_command(
+    replica: &LocalReplica,
+    command: Command,
+) -> Result<PreparedCommand, Reject> {
+    command.validate()?;
+
     let mut command = language::attach_resolved_tags(&replica.lock_state(), command);
     if let Command::StartChat(new) = &mut command
         && let Some(zone) = &new.visit.time_zone
@@ -27,10 +36,10 @@ pub fn prepare_command(replica: &LocalReplica, command: Command) -> PreparedComm
     }
     let masked_digest = card_numbers::mask_command(&mut command, || replica.lock_state());
 
-    PreparedCommand {
+    Ok(PreparedCommand {
         command,
         masked_digest,
-    }
+    })
 }
 
 /// Returns the minutes between a zone's local time and each region's, the shorter way round the
@@ -82,7 +91,7 @@ mod tests {
 
     use super::*;
 
-    fn prepare_message(text: &str) -> PreparedCommand {
+    fn prepare_message(text: &str) -> Result<PreparedCommand, Reject> {
         let rating = ChatFeedback::from_rating("c1".into(), 1, text.into());
         let command = Command::RecordFeedback(Box::new(rating));
         prepare_command(&LocalReplica::new(Default::default()), command)
@@ -135,16 +144,25 @@ mod tests {
     }
 
     #[test]
+    fn the_size_is_checked_before_masking() {
+        // Masking would shrink these wide digits to a text that fits.
+        let text = "４１１１１１１１１１１１１１１１ ".repeat(100);
+
+        assert!(prepare_message(&text).is_err());
+        assert!(prepare_message(&card_numbers::mask_text(&text).unwrap()).is_ok());
+    }
+
+    #[test]
     fn a_card_number_leaves_both_the_text_and_the_digest() {
         let request = RequestKey::default();
-        let plain = prepare_message("hello");
-        let masked = prepare_message("4111111111111111");
+        let plain = prepare_message("hello").unwrap();
+        let masked = prepare_message("4111111111111111").unwrap();
 
         assert_eq!(plain.request_digest(&request), request.digest);
         assert_ne!(masked.request_digest(&request), request.digest);
         assert_eq!(
             masked.command(),
-            prepare_message("************1111").command()
+            prepare_message("************1111").unwrap().command()
         );
     }
 }

@@ -94,6 +94,7 @@ impl ContactHandler {
         command: Command,
     ) -> Result<(), Status> {
         let prepared = prepare_command(self.driver.replica(), command.clone());
+        let prepared = prepared.map_err(|reject| reject_status(&reject))?;
         let Command::UpdateContact { change, .. } = prepared.command().clone() else {
             return Err(Status::internal("preparing changed the command type"));
         };

@@ -46,6 +46,7 @@ impl ConversationHandler {
         };
         self.check_copies(&caller, &chat, scope, &request.messages)
             .await?;
+        let formats: Vec<_> = request.messages.iter().map(|m| m.format).collect();
         let batch = MessageBatch {
             chat: id.clone(),
             by: caller.participant.clone(),
@@ -89,6 +90,13 @@ impl ConversationHandler {
             ));
         }
         if let Command::SendMessages(batch) = &mut command {
+            // Only an admitted batch is parsed. The result respects the limits on a message too.
+            for (message, format) in batch.messages.iter_mut().zip(formats) {
+                let typed = std::mem::take(&mut message.text);
+                let formatted = read_text(&self.driver, scope.person, typed, format)?;
+                message.text = formatted.text;
+                message.spans = formatted.spans;
+            }
             batch.guessed_topic = self.topics.guess_batch(batch).await;
         }
         let written = if let Some(translator) = translator {
@@ -233,10 +241,9 @@ fn build_content(
         copies: message.copies,
         ..Envelope::default()
     });
-    let formatted = read_text(driver, scope.person, message.text, message.format)?;
     Ok(MessageContent {
-        text: formatted.text,
-        spans: formatted.spans,
+        text: message.text,
+        spans: Vec::new(),
         translation: None,
         choices: Vec::new(),
         choice_id: non_empty(message.choice_id),

@@ -19,6 +19,28 @@ pub(super) const CHANGE_BURST: u32 = 8;
 pub(super) const CHANGE_INTERVAL: Duration = Duration::from_mins(2);
 
 impl Driver {
+    /// Rejects a new change beyond the limit before its text is masked, and counts nothing.
+    ///
+    /// A known request id passes, because only the masked text shows whether it is a retry.
+    pub(super) fn check_change(
+        &self,
+        request: &RequestKey,
+        actor: &Actor,
+        origin: &WriteOrigin,
+        command: &Command,
+    ) -> Result<(), WriteError> {
+        let Some(chat) = command.find_limited_chat() else {
+            return Ok(());
+        };
+        let is_known = self.state().requests().find(actor, &request.id).is_some();
+        if origin.budget_scope == BudgetScope::Exempt || is_known {
+            return Ok(());
+        }
+
+        let key = (chat.clone(), command.name());
+        self.chat_changes.check_token(&key).map_err(reject_change)
+    }
+
     /// Counts a visitor's change to a chat. Retries are free.
     pub(super) fn admit_change(
         &self,
@@ -35,9 +57,11 @@ impl Driver {
         }
 
         let taken = self.chat_changes.take_token((chat.clone(), command.name()));
-        taken.map_err(|delay| {
-            metrics::observe_rejection("call", "rate_limit");
-            WriteError::ChangedTooOften(delay)
-        })
+        taken.map_err(reject_change)
     }
+}
+
+fn reject_change(delay: Duration) -> WriteError {
+    metrics::observe_rejection("call", "rate_limit");
+    WriteError::ChangedTooOften(delay)
 }

@@ -119,7 +119,13 @@ impl Driver {
         origin: WriteOrigin,
         command: Command,
     ) -> BoxFuture<'_, Result<WriteOutcome, WriteError>> {
-        let prepared = prepare_command(&self.replica, command);
+        let prepared = self
+            .check_change(&request, &actor, &origin, &command)
+            .and_then(|()| prepare_command(&self.replica, command).map_err(WriteError::Rejected));
+        let prepared = match prepared {
+            Ok(prepared) => prepared,
+            Err(error) => return Box::pin(std::future::ready(Err(error))),
+        };
         request.digest = prepared.request_digest(&request);
 
         let span = open_write_span(&request, &actor, prepared.command());
@@ -142,7 +148,6 @@ impl Driver {
         if self.lifecycle.is_superseded() {
             return Err(WriteError::Superseded);
         }
-        command.validate().map_err(WriteError::Rejected)?;
         self.admit_change(request, actor, origin, command)?;
         let mut charge = self.admit_text(request, actor, origin, command)?;
 
@@ -289,7 +294,7 @@ impl Driver {
         // No request id: the command is never retried, so it needs no deduplication.
         let request = RequestKey::default();
         let actor = Actor::from_node(self.node);
-        let prepared = prepare_command(&self.replica, command);
+        let prepared = prepare_command(&self.replica, command).map_err(WriteError::Rejected)?;
         let bytes = command::encode(UtcTime::EPOCH, &request, &actor, "", prepared.command());
 
         let proposed = self.propose(self.node, &[bytes]).await;

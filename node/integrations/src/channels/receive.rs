@@ -221,6 +221,8 @@ impl ChannelGateway {
             // These are not the visitor's words.
             InboundContent::Button(_) | InboundContent::Placeholder(_) => "",
             _ if origin == Some(FORWARDED_ORIGIN) => "",
+            // The write rejects this message, so it must cost no detection.
+            _ if message.text.len() > MESSAGE_BYTES_MAX => "",
             _ => message.text.as_str(),
         };
         let contact = received.new.visitor.as_ref();

@@ -31,6 +31,8 @@ const BATCH_TIMEOUT: Duration = Duration::from_secs(60);
 const BATCH_TEXTS_MAX: usize = 32;
 /// Later bytes of a text are not sent. Small models reject more than 512 tokens.
 const TEXT_BYTES_MAX: usize = 500;
+/// Size of the start of a text that is masked. It leaves room for links, which masking removes.
+const READ_BYTES_MAX: usize = 16 << 10;
 /// The text of a test call.
 const PROBE_TEXT: &str = "Hello";
 
@@ -327,10 +329,20 @@ impl Embedder {
     }
 }
 
-/// Masks first, because a cut through a card number would hide it from the mask.
+/// Masks before the final cut, because a cut through a card number would hide it from the mask.
 fn mask_and_shorten(text: &str) -> String {
-    let without_cards = mask_text(text);
-    let mut masked = hide_identifiers(without_cards.as_deref().unwrap_or(text));
+    let mut start = &text[..text.floor_char_boundary(READ_BYTES_MAX)];
+    let is_cut = start.len() < text.len();
+    if is_cut {
+        // This drops an address or a number that the cut has divided.
+        start = start.trim_end_matches(|c: char| c.is_ascii_graphic());
+        start = start.trim_end_matches(|c: char| !c.is_alphabetic() || c == '\u{30fc}');
+    }
+
+    let without_cards = mask_text(start);
+    let mut masked = hide_identifiers(without_cards.as_deref().unwrap_or(start));
+    // Providers reject an empty text.
+    masked.extend(is_cut.then_some('…'));
     masked.truncate(masked.floor_char_boundary(TEXT_BYTES_MAX));
     masked
 }
