@@ -318,18 +318,20 @@ pub(crate) fn split_text(
     let mut parts = Vec::new();
     let mut start = 0;
     let mut limit = units_max;
+    let mut last_limit = units_max;
 
     while start < text.len() {
         let words = find_first_part(&text[start..], limit);
         let part = source.slice(start..start + words.len());
         let units = count_units(words);
         if units > PART_UNITS_MIN && !fits(part.view()) {
-            limit = units * 7 / 8;
+            // Each try renders the part, so the search goes on near the size that fitted last.
+            limit = (units * 7 / 8).min(last_limit * 8 / 7);
             continue;
         }
 
         start += words.len();
-        limit = units_max;
+        last_limit = std::mem::replace(&mut limit, units_max);
         parts.extend(Some(part).filter(|_| !words.trim().is_empty()));
     }
     parts

@@ -98,19 +98,21 @@ impl<'a> Formatted<'a> {
         let start = count_chars(&self.text[..range.start]);
         let end = start + count_chars(text);
 
-        let mut cut_links = Vec::new();
+        let tails = self.list_tails();
+        let mut is_cut = vec![false; self.spans.len()];
         for (index, span) in self.spans.iter().enumerate() {
             if span.style != Style::Link {
                 continue;
             }
-            let last = self.find_address_marker(index).unwrap_or(index);
+            let last = self.find_address_marker(index, &tails).unwrap_or(index);
             if span.start < start || self.spans[last].end > end {
-                cut_links.extend([index, last]);
+                is_cut[index] = true;
+                is_cut[last] = true;
             }
         }
 
         let spans = (self.spans.iter().enumerate())
-            .filter(|(index, _)| !cut_links.contains(index))
+            .filter(|(index, _)| !is_cut[*index])
             .map(|(_, span)| TextSpan {
                 start: span.start.clamp(start, end) - start,
                 end: span.end.clamp(start, end) - start,
@@ -123,31 +125,52 @@ impl<'a> Formatted<'a> {
         }
     }
 
-    /// Returns the address of the span at `index`, if it is a link with an allowed scheme.
-    pub fn find_address(self, index: usize) -> Option<String> {
-        let link = self.spans.get(index).filter(|s| s.style == Style::Link)?;
-        let Some(marker) = self.find_address_marker(index) else {
-            return label_to_address(self.read_span(link));
+    /// Returns the address of each span, if it is a link with an allowed scheme.
+    pub fn list_addresses(self) -> Vec<Option<String>> {
+        let tails = self.list_tails();
+        let indexes = 0..self.spans.len();
+        indexes.map(|i| self.find_address(i, &tails)).collect()
+    }
+
+    fn find_address(self, index: usize, tails: &[&str]) -> Option<String> {
+        if self.spans[index].style != Style::Link {
+            return None;
+        }
+        let Some(marker) = self.find_address_marker(index, tails) else {
+            return label_to_address(self.read_span(index, tails));
         };
 
-        let marker = self.read_span(&self.spans[marker]);
+        let marker = self.read_span(marker, tails);
         let address = marker.strip_prefix(" (")?.strip_suffix(')')?;
         is_address(address).then(|| address.to_owned())
     }
 
     /// Returns the index of the marker that has the address of the link at `index`.
-    fn find_address_marker(self, index: usize) -> Option<usize> {
+    fn find_address_marker(self, index: usize, tails: &[&str]) -> Option<usize> {
         let end = self.spans[index].end;
         let next = self.spans.partition_point(|span| span.start < end);
         let span = self.spans.get(next)?;
 
         let is_adjacent = span.style == Style::Marker && span.start == end;
-        (is_adjacent && self.read_span(span).starts_with(" (")).then_some(next)
+        (is_adjacent && self.read_span(next, tails).starts_with(" (")).then_some(next)
     }
 
-    fn read_span(self, span: &TextSpan) -> &'a str {
-        let (_, rest) = split_chars(self.text, span.start);
-        split_chars(rest, span.end - span.start).0
+    fn read_span<'t>(self, index: usize, tails: &[&'t str]) -> &'t str {
+        let span = self.spans[index];
+        split_chars(tails[index], span.end - span.start).0
+    }
+
+    /// Returns the text from the start of each span on. Positions count characters, so finding
+    /// each by itself would read the text once for every span.
+    fn list_tails(self) -> Vec<&'a str> {
+        let mut tail = self.text;
+        let mut position = 0;
+        let tails = self.spans.iter().map(|span| {
+            tail = split_chars(tail, span.start - position).1;
+            position = span.start;
+            tail
+        });
+        tails.collect()
     }
 }
 

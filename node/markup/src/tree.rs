@@ -53,6 +53,7 @@ impl<'a> Formatted<'a> {
     pub fn to_nodes(self) -> Vec<Node<'a>> {
         let mut reader = TreeReader {
             source: self,
+            addresses: self.list_addresses(),
             rest: self.text(),
             position: 0,
             next_span: 0,
@@ -64,6 +65,7 @@ impl<'a> Formatted<'a> {
 /// Walks a text and its spans once, from the start.
 struct TreeReader<'a> {
     source: Formatted<'a>,
+    addresses: Vec<Option<String>>,
     /// The text from `position` on.
     rest: &'a str,
     position: u32,
@@ -87,7 +89,7 @@ impl<'a> TreeReader<'a> {
                 continue;
             }
             let children = self.read_nodes(span.end);
-            match self.source.find_address(index) {
+            match self.addresses[index].take() {
                 Some(address) => nodes.push(Node::Link { address, children }),
                 None if span.style == Style::Link => nodes.extend(children),
                 None => nodes.push(Node::Styled(span.style, children)),

@@ -3,20 +3,35 @@
 //! Entities need no escaping, unlike a `parse_mode`. Telegram limits their nesting: code has no
 //! other style, a link contains no code, and a quote contains no quote.
 
+use std::ops::Range;
+
 use meridian_markup::{Formatted, Marker, Node, Style};
 use serde_json::{Value, json};
 
-use crate::channel::count_units;
 use crate::http::parse_url;
 
 /// Telegram ignores the later entities of a message.
 const ENTITIES_MAX: usize = 100;
 
 /// A text as Telegram takes it.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct EntityText {
     pub(super) text: String,
     pub(super) entities: Vec<Value>,
+}
+
+/// Writes a text and notes its entities. Splitting a message counts them many times, so they stay
+/// cheap until they are sent.
+#[derive(Default)]
+struct EntityWriter {
+    text: String,
+    entities: Vec<TextEntity>,
+}
+
+struct TextEntity {
+    kind: &'static str,
+    bytes: Range<usize>,
+    url: Option<String>,
 }
 
 /// The styles around a node.
@@ -32,18 +47,42 @@ struct OuterStyles {
 
 /// Returns true if one message can have all entities of a text.
 pub(super) fn fits_entities(source: Formatted<'_>) -> bool {
-    EntityText::render(source).entities.len() <= ENTITIES_MAX
+    EntityWriter::write_text(source).entities.len() <= ENTITIES_MAX
 }
 
 impl EntityText {
     pub(super) fn render(source: Formatted<'_>) -> Self {
-        let mut rendered = Self::default();
-        rendered.write_nodes(&source.to_nodes(), OuterStyles::default());
-
+        let EntityWriter { text, mut entities } = EntityWriter::write_text(source);
         // Inner entities were added first, and must follow their outer ones.
-        rendered.entities.reverse();
-        rendered.entities.sort_by_key(|e| e["offset"].as_u64());
-        rendered
+        entities.reverse();
+        entities.sort_by_key(|entity| entity.bytes.start);
+
+        let mut units_before = vec![0; text.len() + 1];
+        for (at, c) in text.char_indices() {
+            units_before[at + c.len_utf8()] = units_before[at] + c.len_utf16();
+        }
+
+        let entities = entities.into_iter().map(|entity| {
+            let offset = units_before[entity.bytes.start];
+            let length = units_before[entity.bytes.end] - offset;
+            let mut fields = json!({"type": entity.kind, "offset": offset, "length": length});
+            if let Some(url) = entity.url {
+                fields["url"] = url.into();
+            }
+            fields
+        });
+        Self {
+            text,
+            entities: entities.collect(),
+        }
+    }
+}
+
+impl EntityWriter {
+    fn write_text(source: Formatted<'_>) -> Self {
+        let mut writer = Self::default();
+        writer.write_nodes(&source.to_nodes(), OuterStyles::default());
+        writer
     }
 
     fn write_nodes(&mut self, nodes: &[Node<'_>], outer: OuterStyles) {
@@ -75,7 +114,7 @@ impl EntityText {
             ("bold", outer.bold),
         ] {
             if is_set && !outer.code {
-                self.add_entity(start, json!({"type": kind}));
+                self.add_entity(start, kind, None);
             }
         }
     }
@@ -87,7 +126,7 @@ impl EntityText {
         outer.link |= may_link;
 
         self.write_nodes(label, outer);
-        may_link && self.add_entity(start, json!({"type": "text_link", "url": address}))
+        may_link && self.add_entity(start, "text_link", Some(address))
     }
 
     fn write_styled(&mut self, style: Style, children: &[Node<'_>], outer: OuterStyles) {
@@ -111,20 +150,21 @@ impl EntityText {
         let start = self.text.len();
         self.write_nodes(children, inner);
         if let Some(kind) = kind {
-            self.add_entity(start, json!({"type": kind}));
+            self.add_entity(start, kind, None);
         }
     }
 
     /// Puts an entity on the text from the byte `start` on. Returns false if that text is blank.
-    fn add_entity(&mut self, start: usize, mut entity: Value) -> bool {
-        let (before, covered) = self.text.split_at(start);
-        if covered.trim().is_empty() {
+    fn add_entity(&mut self, start: usize, kind: &'static str, url: Option<&str>) -> bool {
+        if self.text[start..].trim().is_empty() {
             return false;
         }
 
-        entity["offset"] = count_units(before).into();
-        entity["length"] = count_units(covered).into();
-        self.entities.push(entity);
+        self.entities.push(TextEntity {
+            kind,
+            bytes: start..self.text.len(),
+            url: url.map(str::to_owned),
+        });
         true
     }
 }

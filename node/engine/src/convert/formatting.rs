@@ -30,13 +30,13 @@ pub fn spans_to_api(formatted: Formatted<'_>) -> Vec<api::TextSpan> {
         offsets.push(units);
     }
 
-    let spans = formatted.spans().iter().enumerate();
+    let spans = formatted.spans().iter().zip(formatted.list_addresses());
     spans
-        .map(|(index, span)| api::TextSpan {
+        .map(|(span, address)| api::TextSpan {
             start: offsets[span.start as usize],
             end: offsets[span.end as usize],
             style: span.style as i32,
-            url: formatted.find_address(index).unwrap_or_default(),
+            url: address.unwrap_or_default(),
         })
         .collect()
 }

@@ -244,6 +244,18 @@ impl<'a> LineReader<'a> {
     }
 }
 
+/// Returns the columns at the start of a line that could open or continue quotes and lists.
+pub(super) fn measure_margin(line: &str) -> usize {
+    let is_sign = |piece: &&str| match piece.trim_end_matches(is_padding).as_bytes() {
+        [] | [b'-' | b'+' | b'*'] => true,
+        [number @ .., b'.' | b')'] => number.iter().all(u8::is_ascii_digit),
+        _ => false,
+    };
+
+    let pieces = line.trim_end().split_inclusive(is_padding);
+    pieces.take_while(is_sign).map(count_columns).sum()
+}
+
 fn count_columns(text: &str) -> usize {
     let widths = text.chars().map(|c| if c == '\t' { TAB_WIDTH } else { 1 });
     widths.sum()

@@ -168,19 +168,24 @@ impl<'a> Element<'a> {
             return None;
         }
 
+        // This comes before the neighbours are read, because a row of signs such as `*_*_*_` holds
+        // many elements, and each would read the whole row.
+        if !(self.text).contains(|c: char| c.is_alphanumeric() || !c.is_ascii()) {
+            return None;
+        }
+
         // Nested emphasis has the same neighbours.
         let bare = Element {
             before: self.before.trim_end_matches(SIGNS),
             text: self.text.trim_matches(SIGNS),
             after: self.after.trim_start_matches(SIGNS),
         };
-        let has_words = (bare.text).contains(|c: char| c.is_alphanumeric() || !c.is_ascii());
         let is_meant = match (sign, width) {
             ('_', 2) => bare.stands_alone() && !bare.is_identifier(),
             (_, 2) => !bare.is_formula() && !bare.is_path_pattern(),
             _ => bare.stands_alone(),
         };
-        (has_words && is_meant && !bare.is_in_url()).then(|| self.wrap(style, width))
+        (is_meant && !bare.is_in_url()).then(|| self.wrap(style, width))
     }
 
     /// Returns true if the signs surround whole words, and are no part of a name or a pattern.

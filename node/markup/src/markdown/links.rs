@@ -134,10 +134,11 @@ fn is_disguise(label: &str, address: &str) -> bool {
         }
     }
 
+    let authority = read_authority(&address);
     let words = label.split_whitespace();
     let words = words.map(|word| word.trim_matches(|c: char| !c.is_alphanumeric()));
     let mut addresses = words.filter(|word| is_like_address(word));
-    addresses.any(|word| read_authority(word) != read_authority(&address))
+    addresses.any(|word| read_authority(word) != authority)
 }
 
 fn keep_digits(text: &str) -> String {

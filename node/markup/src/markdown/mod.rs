@@ -16,13 +16,17 @@ mod links;
 mod tests;
 mod writer;
 
-use pulldown_cmark::{Event, Options, Parser};
+use pulldown_cmark::{Event, Options, Parser, Tag};
 
-use crate::span::are_valid;
+use crate::span::{SPANS_MAX, are_valid};
 use crate::text::FormattedText;
 
 /// Deepest nesting of the parser's elements. It bounds the work for each line.
 const NESTING_MAX: usize = 24;
+/// Most lines of a formatted text, and most columns of signs and indentation before a line. The
+/// parser visits every open block for each line, before it reports their depth.
+const LINES_MAX: usize = 4_000;
+const MARGIN_COLUMNS_MAX: usize = 160;
 
 /// An event of the parser, with the bytes of its whole element.
 type Proposal<'a> = (Event<'a>, std::ops::Range<usize>);
@@ -46,23 +50,42 @@ pub fn parse_markdown(typed: &str, bytes_max: usize) -> FormattedText {
 }
 
 fn format_source(source: &str) -> Option<FormattedText> {
-    let guide = guide_parser(source);
-    let parser = Parser::new_ext(&guide, Options::ENABLE_STRIKETHROUGH);
-    let proposals: Vec<Proposal<'_>> = parser.into_offset_iter().collect();
-
-    let mut depth = 0;
-    for (event, _) in &proposals {
-        match event {
-            Event::Start(_) if depth == NESTING_MAX => return None,
-            Event::Start(_) => depth += 1,
-            Event::End(_) => depth -= 1,
-            _ => {}
-        }
+    let mut lines = source.lines().enumerate();
+    if lines.any(|(i, line)| i == LINES_MAX || blocks::measure_margin(line) > MARGIN_COLUMNS_MAX) {
+        return None;
     }
+
+    let guide = guide_parser(source);
+    let proposals = list_proposals(&guide)?;
 
     let lines = blocks::split_lines(source, &proposals);
     let edits = inlines::list_edits(source, &proposals);
     Some(writer::write_lines(source, &lines, &edits))
+}
+
+/// Runs the parser. Stops with `None` at more elements, or deeper ones, than a text can keep.
+fn list_proposals(guide: &str) -> Option<Vec<Proposal<'_>>> {
+    let parser = Parser::new_ext(guide, Options::ENABLE_STRIKETHROUGH);
+    let mut proposals = Vec::new();
+    let mut depth = 0;
+    let mut elements = 0;
+
+    for (event, range) in parser.into_offset_iter() {
+        match &event {
+            Event::Start(tag) => {
+                depth += 1;
+                elements += usize::from(!matches!(tag, Tag::Paragraph));
+            }
+            Event::End(_) => depth -= 1,
+            Event::Code(_) => elements += 1,
+            _ => {}
+        }
+        if depth > NESTING_MAX || elements > SPANS_MAX {
+            return None;
+        }
+        proposals.push((event, range));
+    }
+    Some(proposals)
 }
 
 /// Returns the text that the parser reads. Each character keeps its position.
