@@ -23,7 +23,7 @@ fn check_email(raw: &[u8]) -> bool {
     let Ok(mut email) = IncomingEmail::parse(raw) else {
         return false;
     };
-    email.hide_signature("signature");
+    email.hide_signatures(["asixteenbytesign"]);
     email.hide_chat_links();
 
     let file_bytes: usize = email.files.iter().map(|file| file.content.len()).sum();

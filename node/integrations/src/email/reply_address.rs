@@ -19,7 +19,7 @@ use meridian_time::UtcTime;
 
 /// 80 bits, which nobody guesses by sending email.
 const SIGNATURE_BYTES: usize = 10;
-const SIGNATURE_LETTERS: usize = 16;
+pub(super) const SIGNATURE_LETTERS: usize = 16;
 
 /// Returns a chat's reply address at `mailbox`, or `None` if the cluster has no secret yet.
 pub(crate) fn sign_reply_address(mailbox: &Address, chat: &Chat, state: &State) -> Option<Address> {

@@ -8,6 +8,7 @@ use mail_parser::decoders::quoted_printable::quoted_printable_decode;
 
 /// Number of bytes that decide a guess, after the leading ASCII. Guessing is slow.
 const SAMPLE_BYTES_MAX: usize = 16 << 10;
+const ESCAPE: u8 = 0x1b;
 
 /// Decodes a text by its declared charset. Guesses the charset if the bytes contradict that.
 pub(super) fn decode_charset(bytes: &[u8], declared: Option<&str>) -> String {
@@ -28,9 +29,16 @@ pub(super) fn decode_charset(bytes: &[u8], declared: Option<&str>) -> String {
         return utf8.into_owned();
     }
 
-    let end = bytes.iter().take_while(|byte| byte.is_ascii()).count() + SAMPLE_BYTES_MAX;
+    // ISO-2022-JP is all ASCII, and begins with an escape.
+    let first = bytes.iter().position(|byte| !byte.is_ascii());
+    let Some(first) = first.or_else(|| bytes.iter().position(|byte| *byte == ESCAPE)) else {
+        return utf8.into_owned();
+    };
+
+    // The detector weighs a letter by the two before it.
+    let sample = first.saturating_sub(2)..bytes.len().min(first + SAMPLE_BYTES_MAX);
     let mut detector = EncodingDetector::new(Iso2022JpDetection::Allow);
-    detector.feed(&bytes[..end.min(bytes.len())], end >= bytes.len());
+    detector.feed(&bytes[sample.clone()], sample.end == bytes.len());
     let charset = detector.guess(None, Utf8Detection::Allow);
     charset.decode(bytes).0.into_owned()
 }

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 use mail_parser::decoders::base64::base64_decode;
 use mail_parser::decoders::quoted_printable::quoted_printable_decode;
-use mail_parser::{ContentType, Message, MessageParser, MimeHeaders as _};
+use mail_parser::{ContentType, HeaderName, Message, MessageParser, MimeHeaders as _};
 
 use super::charset::{decode_charset, recode_headers};
 use super::html::convert_html;
@@ -21,6 +21,11 @@ const HEADER_BYTES_MAX: usize = 128 << 10;
 const PARTS_MAX: usize = 200;
 /// Maximum nesting of parts. A signed email with pictures and files has four levels.
 const DEPTH_MAX: usize = 10;
+/// Maximum number of `*` and `'` in a header with parameters. They mark the pieces of a long value
+/// (RFC 2231), and `mail-parser` searches all parameters for each.
+const PARAMETER_MARKS_MAX: usize = 128;
+/// Maximum number of lines of an email. Each counts once for every part that is divided around it.
+const LINES_MAX: usize = 8_000_000;
 /// Longer parts are not checked for being blank, because that decodes them.
 const BLANK_BYTES_MAX: usize = 1 << 10;
 
@@ -66,6 +71,15 @@ impl<'a> MimePart<'a> {
 
     pub(super) fn decode_text(&self) -> String {
         decode_charset(&self.decode_bytes(), self.parameter("charset"))
+    }
+
+    /// Decodes the text of the first `bytes_max` encoded bytes.
+    pub(super) fn decode_start(&self, bytes_max: usize) -> String {
+        let start = Self {
+            headers: self.headers.clone(),
+            body: &self.body[..self.size().min(bytes_max)],
+        };
+        start.decode_text()
     }
 
     /// Returns the size of the encoded content.
@@ -114,11 +128,18 @@ pub(super) struct MimeContent<'a> {
     pub(super) files: Vec<MimePart<'a>>,
 }
 
-/// Reads the parts of one email, and counts them against the limits.
+/// Reads the parts of one email and of its attached emails, which all share the limits.
 #[derive(Default)]
 pub(super) struct MimeReader {
     header_bytes: usize,
     parts: usize,
+    lines: usize,
+    /// Size of the HTML that was searched for tables.
+    ranked_bytes: usize,
+    /// Size of the text parts before conversion.
+    pub(super) body_bytes: usize,
+    /// Size of the text parts after conversion.
+    pub(super) text_bytes: usize,
 }
 
 impl MimeReader {
@@ -132,6 +153,10 @@ impl MimeReader {
         }
 
         let head = recode_headers(head);
+        if has_too_many_pieces(&head) {
+            return Err(IncomingError::TooComplex);
+        }
+
         let headers = MessageParser::default().parse_headers(&head);
         let headers = headers.map(Message::into_owned);
         Ok(MimePart { headers, body })
@@ -147,7 +172,9 @@ impl MimeReader {
         let (kind, subtype) = part.media_type();
         let is_alternative = subtype == "alternative";
         let children = match part.parameter("boundary") {
-            Some(boundary) if kind == "multipart" => split_parts(part.body, boundary),
+            Some(boundary) if kind == "multipart" => {
+                split_parts(part.body, boundary, &mut self.lines)?
+            }
             _ => Vec::new(),
         };
         if children.is_empty() {
@@ -172,7 +199,7 @@ impl MimeReader {
                 continue;
             }
 
-            let rank = rank_texts(&inner.texts);
+            let rank = self.rank_texts(&inner.texts);
             if rank > best_rank {
                 best_rank = rank;
                 content.texts = inner.texts;
@@ -180,23 +207,45 @@ impl MimeReader {
         }
         Ok(content)
     }
+
+    /// Ranks the versions of one text. Plain text beats HTML, because its quotes are marked. It
+    /// loses the cells of a table, though.
+    fn rank_texts(&mut self, texts: &[MimePart<'_>]) -> Option<(bool, bool)> {
+        let first = texts.first()?;
+        Some((self.has_own_table(first), first.media_type().1 == "plain"))
+    }
+
+    /// Returns true if a part is HTML with a table of data outside its quote.
+    fn has_own_table(&mut self, part: &MimePart<'_>) -> bool {
+        if part.media_type().1 != "html" || part.size() > TEXT_BYTES_MAX / 2 {
+            return false;
+        }
+
+        self.ranked_bytes += part.size();
+        if self.ranked_bytes > TEXT_BYTES_MAX {
+            return false;
+        }
+
+        let (own, _) = split_quote(&convert_html(&part.decode_text()));
+        own.lines().any(|line| line.starts_with(RULE))
+    }
 }
 
-/// Ranks the versions of one text. Plain text beats HTML, because its quotes are marked. It loses
-/// the cells of a table, though.
-fn rank_texts(texts: &[MimePart<'_>]) -> Option<(bool, bool)> {
-    let first = texts.first()?;
-    Some((has_own_table(first), first.media_type().1 == "plain"))
-}
-
-/// Returns true if a part is HTML with a table of data outside its quote.
-fn has_own_table(part: &MimePart<'_>) -> bool {
-    if part.media_type().1 != "html" || part.size() > TEXT_BYTES_MAX / 2 {
+/// Returns true if a header exceeds [`PARAMETER_MARKS_MAX`].
+fn has_too_many_pieces(head: &str) -> bool {
+    let has_too_many = |text: &str| text.matches(['*', '\'']).count() > PARAMETER_MARKS_MAX;
+    if !has_too_many(head) {
         return false;
     }
 
-    let (own, _) = split_quote(&convert_html(&part.decode_text()));
-    own.lines().any(|line| line.starts_with(RULE))
+    let parser = MessageParser::new()
+        .header_raw(HeaderName::ContentType)
+        .header_raw(HeaderName::ContentDisposition)
+        .default_header_ignore();
+    parser.parse_headers(head).is_some_and(|message| {
+        let mut values = message.headers().iter().filter_map(|h| h.value.as_text());
+        values.any(has_too_many)
+    })
 }
 
 fn split_lines(raw: &[u8]) -> impl Iterator<Item = &[u8]> {
@@ -215,14 +264,23 @@ fn find_body(raw: &[u8]) -> usize {
     end
 }
 
-/// Returns the parts between the boundaries. Stops once there are too many.
-fn split_parts<'a>(body: &'a [u8], boundary: &str) -> Vec<&'a [u8]> {
+/// Returns the parts between the boundaries, and counts their `lines`. Stops at too many parts.
+fn split_parts<'a>(
+    body: &'a [u8],
+    boundary: &str,
+    lines: &mut usize,
+) -> Result<Vec<&'a [u8]>, IncomingError> {
     let marker = format!("--{boundary}");
     let mut parts = Vec::new();
     let mut start = None;
     let mut end = 0;
 
     for line in split_lines(body) {
+        *lines += 1;
+        if *lines > LINES_MAX {
+            return Err(IncomingError::TooComplex);
+        }
+
         let line_start = end;
         end += line.len();
         let rest = line.strip_prefix(marker.as_bytes()).map(<[u8]>::trim_ascii);
@@ -234,14 +292,14 @@ fn split_parts<'a>(body: &'a [u8], boundary: &str) -> Vec<&'a [u8]> {
 
         parts.extend(start.map(|start| trim_line_end(&body[start..line_start])));
         if is_last || parts.len() > PARTS_MAX {
-            return parts;
+            return Ok(parts);
         }
         start = Some(end);
     }
 
     // A truncated email lacks its closing boundary.
     parts.extend(start.map(|start| &body[start..]));
-    parts
+    Ok(parts)
 }
 
 /// Removes the line break that belongs to the next boundary.

@@ -24,6 +24,7 @@ use sha2::{Digest as _, Sha256};
 use self::mime::{MimePart, MimeReader};
 pub(crate) use self::reports::FailedRecipients;
 use self::sender::SenderHeaders;
+use super::reply_address::SIGNATURE_LETTERS;
 use crate::attachment_store::file_type::clean_file_name;
 
 /// The headers that name a recipient. Mail servers add the last three from the envelope.
@@ -32,6 +33,8 @@ const RECIPIENT_HEADERS: [&str; 5] = ["to", "cc", "delivered-to", "x-original-to
 const BODY_BYTES_MAX: usize = 8 << 20;
 /// Maximum size of the text after conversion. A chat takes far less from one email.
 const TEXT_BYTES_MAX: usize = 1 << 20;
+/// Maximum number of lines of that text.
+const TEXT_LINES_MAX: usize = 60_000;
 /// Maximum size of a text with its attached emails. Further emails stay files.
 const OPENED_BYTES_MAX: usize = 4 * MESSAGE_BYTES_MAX;
 
@@ -114,7 +117,7 @@ impl IncomingEmail {
         let from_name = message.from().and_then(|from| from.first()?.name());
         let message_id = message.message_id().filter(|id| is_plain_message_id(id));
         let content = reader.read_content(root, 0)?;
-        let body = read_body(&content.texts)?;
+        let body = read_body(&content.texts, &mut reader)?;
         let files: Vec<_> = content.files.iter().filter_map(read_file).collect();
         let is_report = reports::is_report(&message);
         let bounce = is_report.then(|| reports::read_bounce(&message, &body, &content.files));
@@ -173,11 +176,14 @@ impl IncomingEmail {
         }
     }
 
-    /// Removes the signature of a reply address that the email quotes. Its readers could otherwise
+    /// Removes the signatures of reply addresses that the email quotes. Its readers could otherwise
     /// write as the visitor.
-    pub fn hide_signature(&mut self, signature: &str) {
+    pub fn hide_signatures<'a>(&mut self, signatures: impl IntoIterator<Item = &'a str>) {
+        let mut signatures: Vec<_> = signatures.into_iter().map(str::as_bytes).collect();
+        signatures.sort_unstable();
+
         for text in [&mut self.subject, &mut self.text, &mut self.quoted_text] {
-            *text = text.replace(signature, "…");
+            *text = replace_signatures(text, &signatures);
         }
     }
 
@@ -207,6 +213,20 @@ fn join_words(header: &str) -> String {
 fn is_plain_message_id(id: &str) -> bool {
     let mut bytes = id.bytes();
     id.len() <= EMAIL_HEADER_BYTES_MAX && bytes.all(|b| b.is_ascii_graphic() && !b"<>".contains(&b))
+}
+
+/// Replaces all of the sorted `signatures` in one pass, because a sender can name many.
+fn replace_signatures(text: &str, signatures: &[&[u8]]) -> String {
+    let mut hidden = String::new();
+    let mut copied = 0;
+
+    for (at, letters) in text.as_bytes().windows(SIGNATURE_LETTERS).enumerate() {
+        if signatures.binary_search(&letters).is_ok() {
+            hidden.extend([&text[copied.min(at)..at], "…"]);
+            copied = at + SIGNATURE_LETTERS;
+        }
+    }
+    hidden + &text[copied..]
 }
 
 /// Replaces each token of a chat link, also inside the redirects that link scanners add.
@@ -244,7 +264,7 @@ fn open_email(file: &IncomingFile, reader: &mut MimeReader) -> Option<(String, V
     let heading = heading.map(|line| join_words(&line)).join("\n");
 
     let content = reader.read_content(root, 0).ok()?;
-    let text = format!("{heading}\n\n{}", read_body(&content.texts).ok()?);
+    let text = format!("{heading}\n\n{}", read_body(&content.texts, reader).ok()?);
     Some((text, content.files.iter().filter_map(read_file).collect()))
 }
 
@@ -287,22 +307,27 @@ fn identify_email(message: &Message<'_>, from: &str, body: &str, files: &[Incomi
     format!("email-{}", HEXLOWER.encode(&digest.finalize()[..16]))
 }
 
-fn read_body(texts: &[MimePart<'_>]) -> Result<String, IncomingError> {
-    if texts.iter().map(MimePart::size).sum::<usize>() > BODY_BYTES_MAX {
+fn read_body(texts: &[MimePart<'_>], reader: &mut MimeReader) -> Result<String, IncomingError> {
+    reader.body_bytes += texts.iter().map(MimePart::size).sum::<usize>();
+    if reader.body_bytes > BODY_BYTES_MAX || reader.text_bytes > TEXT_BYTES_MAX {
         return Err(IncomingError::TooLong);
     }
 
     let mut parts = Vec::new();
-    let mut bytes = 0;
     for part in texts {
         let text = read_text(part);
-        bytes += text.len();
-        if bytes > TEXT_BYTES_MAX {
+        reader.text_bytes += text.len();
+        if reader.text_bytes > TEXT_BYTES_MAX {
             return Err(IncomingError::TooLong);
         }
         parts.push(text.replace(['\0', '\u{feff}'], ""));
     }
-    Ok(parts.join("\n"))
+
+    let body = parts.join("\n");
+    if body.lines().nth(TEXT_LINES_MAX).is_some() {
+        return Err(IncomingError::TooLong);
+    }
+    Ok(body)
 }
 
 fn read_text(part: &MimePart<'_>) -> String {

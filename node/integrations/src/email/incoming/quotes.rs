@@ -32,6 +32,8 @@ const FORWARD_WORDS: &str = "forwarded weitergeleitet transféré réexpédié r
     inoltrat doorgestuurd videresend vidarebefordra przekazan пересыла переадрес 转发 転送";
 /// Mail programs wrap the line with date and author over at most this many lines.
 const ATTRIBUTION_LINES_MAX: usize = 3;
+/// Number of an email's first headings that can announce a forward.
+const HEADINGS_MAX: usize = 1_000;
 const COLONS: [char; 2] = [':', '：'];
 
 /// Returns the new text and the quoted text. Every line of `text` is in one of them.
@@ -58,6 +60,7 @@ pub(super) fn is_forward(subject: &str, text: &str) -> bool {
     let own = text.lines().take_while(is_own);
     let mut headings = own
         .filter(|line| line.contains("---") || ends_with_colon(line))
+        .take(HEADINGS_MAX)
         .map(str::to_lowercase);
 
     FORWARD_PREFIXES.split(' ').any(|known| known == prefix)

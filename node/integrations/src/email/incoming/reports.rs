@@ -22,6 +22,9 @@ const HARMLESS_PHRASES: [&str; 9] = [
 
 /// Lines that begin a report's copy of the email. Its `To` and `Cc` name every recipient.
 const COPY_STARTS: [&str; 5] = ["\nreturn-path:", "\nreceived:", "\nfrom:", "\nto:", "\ncc:"];
+/// Size of the start of a report's attached texts that is read. The copy's headers come early.
+const ATTACHED_BYTES_MAX: usize = 256 << 10;
+
 /// Further addresses in a report are ignored.
 const NAMED_ADDRESSES_MAX: usize = 50;
 
@@ -62,9 +65,11 @@ pub(super) fn read_bounce(
     files: &[MimePart<'_>],
 ) -> Option<BounceReport> {
     let mut report = body.to_lowercase();
+    let mut room = ATTACHED_BYTES_MAX;
     for part in files {
         if matches!(part.media_type().0, "message" | "text") {
-            report.extend(["\n", &part.decode_text().to_lowercase()]);
+            report.extend(["\n", &part.decode_start(room).to_lowercase()]);
+            room = room.saturating_sub(part.size());
         }
     }
 

@@ -23,6 +23,9 @@ const NO_REPLY_PREFIXES: [&str; 5] = [
     "do-not-reply",
 ];
 
+/// Number of a list's addresses after which `List-Id` is ignored. Each dot of an id adds one.
+const LIST_ADDRESSES_MAX: usize = 100;
+
 /// The reason that an email reaches no chat. The public API shows its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
 #[strum(serialize_all = "snake_case")]
@@ -146,7 +149,7 @@ impl SenderHeaders {
             ("list-post" | "mailing-list" | "x-beenthere", _) => {
                 self.list_addresses.extend(list_addresses(value));
             }
-            ("list-id", _) => {
+            ("list-id", _) if self.list_addresses.len() < LIST_ADDRESSES_MAX => {
                 // The id of `help@example.com` is `help.example.com`.
                 let id = value
                     .rsplit('<')

@@ -407,6 +407,30 @@ fn rejects_emails_that_cost_far_more_than_their_size() {
 }
 
 #[test]
+fn attached_emails_share_the_limit_on_text() {
+    let part = "--b\nContent-Type: message/rfc822\n\nFrom: a@example.com\n\n";
+    let body = format!(
+        "{part}first\n{part}{}\n{part}last",
+        "a".repeat(TEXT_BYTES_MAX)
+    );
+
+    let email = parse("Content-Type: multipart/mixed; boundary=b", &body);
+
+    assert!(email.text.ends_with("first"));
+    assert_eq!(email.files.len(), 2);
+}
+
+#[test]
+fn hides_each_of_several_signatures() {
+    let [a, b] = ["a", "b"].map(|letter| letter.repeat(SIGNATURE_LETTERS));
+    let mut email = parse("Subject: Hi", &format!("{a}é+c1{b}@ {a}a {b}"));
+
+    email.hide_signatures([b.as_str(), &a]);
+
+    assert_eq!(email.text, "…é+c1…@ …… …");
+}
+
+#[test]
 fn a_text_file_keeps_its_bytes_and_the_end_of_a_long_name() {
     let name = "ü".repeat(300) + ".csv";
     let headers = format!(

@@ -126,8 +126,9 @@ impl EmailHandler {
         }
 
         email.hide_chat_links();
-        for claim in self.parse_claims(&email.recipients) {
-            email.hide_signature(&claim.signature);
+        let claims = self.parse_claims(&email.recipients);
+        email.hide_signatures(claims.iter().map(|claim| claim.signature.as_str()));
+        for claim in claims {
             author
                 .envelope
                 .copies
