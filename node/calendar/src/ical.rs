@@ -24,6 +24,8 @@ pub use suggestion::SuggestionReason;
 const BYTES_MAX: usize = 8 << 20;
 /// Maximum number of dates and closures that a file may offer.
 const DAYS_MAX: usize = 10_000;
+/// Maximum number of instances and exceptions of all events, also outside the requested days.
+const EXPANDED_TIMES_MAX: usize = 500_000;
 /// Time after which no further event is read. A rule that matches no date is slow to expand.
 const READING_TIME_MAX: Duration = Duration::from_secs(30);
 
@@ -126,7 +128,9 @@ pub fn list_entries(
     let mut listing = CalendarListing::default();
     let mut offered = 0;
     for event in calendar.components.iter().filter(|c| is_held_event(c)) {
-        if started.elapsed() > READING_TIME_MAX {
+        if started.elapsed() > READING_TIME_MAX
+            || expander.expanded_times.get() > EXPANDED_TIMES_MAX
+        {
             return Err(IcalError::TooManyEvents);
         }
 

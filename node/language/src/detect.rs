@@ -15,6 +15,8 @@ use crate::passages::{PASSAGE_BYTES_MIN, Passage, split_passages};
 const SAMPLE_BYTES_ENOUGH: usize = 100;
 /// Number of first passages among which the visitor's request is sought.
 const OPENING_PASSAGES: usize = 3;
+/// Number of first passages that can join the sample. Each costs a detection.
+const PASSAGES_MAX: usize = 16;
 /// The confidence from which one language clearly fits better than another.
 const CONFIDENCE_MIN: f64 = 0.3;
 
@@ -36,13 +38,14 @@ impl DetectedLanguage {
 pub fn detect_language(messages: &[&str]) -> Option<DetectedLanguage> {
     let passages = split_passages(messages);
     let request = find_request(&passages);
+    let request = request.and_then(|request| Some((request, detect_words(&request.words)?)));
 
     let mut sample = String::new();
-    for passage in &passages {
+    for passage in passages.iter().take(PASSAGES_MAX) {
         if sample.len() >= SAMPLE_BYTES_ENOUGH {
             break;
         }
-        if request.is_none_or(|request| !is_foreign(passage, request)) {
+        if request.is_none_or(|(request, own)| !is_foreign(passage, request, own)) {
             sample.push_str(&passage.words);
         }
     }
@@ -61,9 +64,8 @@ fn find_request(passages: &[Passage]) -> Option<&Passage> {
 /// Returns true if a passage has a language that clearly does not fit the request.
 ///
 /// A short request is easily taken for a related language. The rest of the text must then count.
-fn is_foreign(passage: &Passage, request: &Passage) -> bool {
-    let languages = detect_words(&request.words).zip(detect_words(&passage.words));
-    let Some((own, other)) = languages.filter(|(own, other)| own != other) else {
+fn is_foreign(passage: &Passage, request: &Passage, own: Lang) -> bool {
+    let Some(other) = detect_words(&passage.words).filter(|other| *other != own) else {
         return false;
     };
 

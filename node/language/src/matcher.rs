@@ -18,6 +18,11 @@ pub(crate) fn rule_distance(rules: &[Rule], desired: &[&str], supported: &[&str]
 
 /// True if the pattern matches the subtags.
 pub(crate) fn pattern_matches(pattern: &str, subtags: &[&str]) -> bool {
+    // Most rules name only a language, and splitting them all would take most of the time.
+    if let [language] = subtags {
+        return pattern == "*" || pattern == *language;
+    }
+
     pattern.split('-').zip(subtags).all(|(pattern, subtag)| {
         if let Some(variable) = pattern.strip_prefix("$!") {
             !variable_contains(variable, subtag)

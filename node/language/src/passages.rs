@@ -7,6 +7,8 @@
 pub(crate) const PASSAGE_BYTES_MIN: usize = 32;
 /// Number of bytes that are read of each message.
 const MESSAGE_BYTES_MAX: usize = 2_000;
+/// Number of sentences that are read of each message.
+const SENTENCES_MAX: usize = 100;
 /// Maximum number of words in a line that only greets.
 const GREETING_WORDS_MAX: usize = 8;
 /// Maximum number of words before a colon that only name a field, as in pasted headers.
@@ -91,7 +93,11 @@ fn list_sentences(message: &str) -> Vec<Passage> {
     let is_one_line = !text.contains('\n');
 
     let mut sentences = Vec::new();
-    for sentence in text.split("\n\n").flat_map(split_sentences) {
+    for sentence in text
+        .split("\n\n")
+        .flat_map(split_sentences)
+        .take(SENTENCES_MAX)
+    {
         let lower = sentence.to_lowercase();
         if !sentences.is_empty() && contains_any(&lower, NOTICE_PHRASES) {
             break;
@@ -120,12 +126,18 @@ fn list_sentences(message: &str) -> Vec<Passage> {
 /// Returns the lines before a signature, without greetings, quoted lines, code and logs.
 fn keep_own_lines(message: &str) -> String {
     let mut kept = String::new();
+    let mut has_words = false;
     let mut is_in_code = false;
     let mut lines = message.lines().map(str::trim).peekable();
 
     while let Some(line) = lines.next() {
+        if line.is_empty() {
+            kept.push('\n');
+            continue;
+        }
+
         let lower = line.to_lowercase();
-        let is_footer = !kept.trim().is_empty() && starts_with_any(&lower, FOOTER_STARTS);
+        let is_footer = has_words && starts_with_any(&lower, FOOTER_STARTS);
         if line == "--" || is_footer {
             break;
         }
@@ -139,6 +151,7 @@ fn keep_own_lines(message: &str) -> String {
             starts_with_any(&lower, LOG_STARTS) || LOG_WORDS.iter().any(|word| opens(line, word));
         if !(is_fence || is_in_code || is_greeting || is_log || line.starts_with('>')) {
             kept.push_str(line);
+            has_words = true;
         }
         kept.push('\n');
     }
@@ -157,13 +170,18 @@ fn opens(line: &str, mark: &str) -> bool {
 fn remove_quotations(text: &str) -> String {
     let mut kept = String::new();
     let mut chars = text.chars();
+    let mut quotes = QUOTES.to_vec();
 
     while let Some(next) = chars.next() {
-        let quote = QUOTES.iter().find(|(opening, _)| *opening == next);
+        let quote = quotes.iter().find(|(opening, _)| *opening == next);
         let rest = chars.as_str();
         match quote.and_then(|(_, closing)| rest.split_once(|c| closing.contains(c))) {
             Some((_, after)) => chars = after.chars(),
-            None => kept.push(next),
+            None => {
+                kept.push(next);
+                // No later mark of this kind has a partner either, so none is sought again.
+                quotes.retain(|(opening, _)| *opening != next);
+            }
         }
     }
     kept
@@ -181,7 +199,9 @@ fn split_sentences(paragraph: &str) -> Vec<String> {
             sentences.push(std::mem::take(&mut words).join(" "));
         }
     }
-    sentences.push(words.join(" "));
+    if !words.is_empty() {
+        sentences.push(words.join(" "));
+    }
     sentences
 }
 

@@ -5,6 +5,9 @@ use icu_locale::{
     LanguageIdentifier, Locale, LocaleCanonicalizer, LocaleExpander, TransformResult,
 };
 
+/// Longest tag that is parsed. The library sorts variants and extensions in quadratic time.
+const TAG_BYTES_MAX: usize = 128;
+
 /// Returns the canonical form of a BCP-47 tag by CLDR's aliases, such as `he` for `iw`. Drops
 /// extensions.
 ///
@@ -47,6 +50,10 @@ pub(crate) fn expand_tag(tag: &str) -> Result<ExpandedTag, LanguageError> {
 }
 
 fn parse_tag(tag: &str) -> Result<LanguageIdentifier, LanguageError> {
+    if tag.len() > TAG_BYTES_MAX {
+        return Err(LanguageError::Malformed(tag.to_owned()));
+    }
+
     let mut locale =
         Locale::try_from_str(tag).map_err(|_| LanguageError::Malformed(tag.to_owned()))?;
     // Both borrow data compiled into the program; making one costs nothing.

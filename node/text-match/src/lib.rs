@@ -41,6 +41,8 @@ const REPEAT_SIMILARITY_MIN: f32 = 0.99;
 const SHORT_TEXT_WORDS_MAX: usize = 25;
 /// Number of a long text's first sentences that are matched. Later ones tend to be a signature.
 const SENTENCES_MAX: usize = 4;
+/// Size of the start of a text in which those sentences are sought.
+const SENTENCES_BYTES_MAX: usize = 4_096;
 
 /// The conditions for a sure topic.
 struct TopicThresholds {
@@ -131,7 +133,8 @@ impl Matcher {
 
         // Each sure sentence must agree with the whole text.
         let likeliest = &destinations[scores.first()?.group];
-        let sentences = question.split(['\n', '.', '?', '!', '。', '？', '！']);
+        let start = &question[..question.floor_char_boundary(SENTENCES_BYTES_MAX)];
+        let sentences = start.split(['\n', '.', '?', '!', '。', '？', '！']);
         let sentences = sentences.filter(|sentence| may_have_topic(sentence));
         let unknown = MeaningScores::default();
         let mut found = None;

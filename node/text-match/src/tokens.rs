@@ -178,7 +178,7 @@ fn strip_article(token: &str) -> &str {
     while let Some(rest) = ARABIC_ARTICLES
         .iter()
         .find_map(|article| stem.strip_prefix(article))
-        && rest.chars().count() >= 2
+        && rest.chars().nth(1).is_some()
     {
         stem = rest;
     }

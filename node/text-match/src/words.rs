@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 use std::sync::LazyLock;
 
+use unicode_normalization::char::decompose_compatible;
+
 use crate::tokens::visit_tokens;
 use crate::weigh_nearest;
 
@@ -19,6 +21,8 @@ const COMMON_WORD_WEIGHT: f32 = 0.4;
 const PIECE_LENGTHS: Range<usize> = 3..5;
 /// Later characters are ignored, which bounds the work for one text.
 const TEXT_CHARS_MAX: usize = 1_000;
+/// Most letters of a decomposed text. A Korean syllable has three, and a ligature up to 18.
+const TEXT_LETTERS_MAX: usize = 3 * TEXT_CHARS_MAX;
 /// A word with this many digits is a code, such as an order number.
 const CODE_DIGITS_MIN: usize = 3;
 
@@ -134,7 +138,13 @@ fn measure_length(vector: &TermVector) -> f32 {
 
 /// Splits a text into words without case, accents or punctuation.
 pub fn split_words(text: &str) -> Vec<String> {
-    let start: String = text.chars().take(TEXT_CHARS_MAX).collect();
+    let mut letters = 0;
+    let start = text.chars().take(TEXT_CHARS_MAX).take_while(|c| {
+        decompose_compatible(*c, |_| letters += 1);
+        letters <= TEXT_LETTERS_MAX
+    });
+    let start: String = start.collect();
+
     let mut words = Vec::new();
     visit_tokens(&start, |word, _| words.push(word.to_owned()));
     words

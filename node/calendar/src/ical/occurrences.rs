@@ -4,6 +4,7 @@
 //! the exceptions, since `calcard` matches a moved instance without regard to its `UID`. It also
 //! converts the times, so that they follow the same zone data as schedules.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -66,6 +67,8 @@ pub(super) struct EventExpander<'a> {
     window: Range<Date>,
     /// The `RECURRENCE-ID` of each instance that another event moves or cancels, by `UID`.
     replaced: BTreeMap<&'a str, Vec<&'a ICalendarEntry>>,
+    /// Number of instances and exceptions so far. A short event can have thousands of each.
+    pub(super) expanded_times: Cell<usize>,
 }
 
 impl<'a> EventExpander<'a> {
@@ -83,6 +86,7 @@ impl<'a> EventExpander<'a> {
             zone,
             window,
             replaced,
+            expanded_times: Cell::new(0),
         }
     }
 
@@ -181,6 +185,8 @@ impl<'a> EventExpander<'a> {
         rule.until = Some(to_partial_time(until)?);
         let calendar = build_single_event(to_partial_time(start.local)?, rule);
         let expanded = calendar.expand_dates(Tz::Floating, INSTANCES_MAX);
+        self.expanded_times
+            .update(|count| count + expanded.events.len());
         if !expanded.errors.is_empty() || expanded.events.len() == INSTANCES_MAX {
             return None;
         }
@@ -210,6 +216,10 @@ impl<'a> EventExpander<'a> {
                 entries.extend(replaced.into_iter().flatten());
             }
         }
+
+        let sizes = entries.iter().map(|e| e.values.len() + e.params.len());
+        self.expanded_times
+            .update(|count| count + sizes.sum::<usize>());
 
         for time in entries.into_iter().flat_map(|entry| self.read_times(entry)) {
             let local = time.align_with(start)?;
@@ -253,14 +263,15 @@ impl<'a> EventExpander<'a> {
     }
 
     fn read_times(&self, entry: &ICalendarEntry) -> impl Iterator<Item = EventTime> {
-        entry.values.iter().filter_map(|value| {
+        let zone_name = entry.tz_id();
+        entry.values.iter().filter_map(move |value| {
             let time = match value {
                 ICalendarValue::Period(
                     ICalendarPeriod::Range { start, .. } | ICalendarPeriod::Duration { start, .. },
                 ) => start,
                 value => value.as_partial_date_time()?,
             };
-            self.resolve_time(time, entry.tz_id())
+            self.resolve_time(time, zone_name)
         })
     }
 

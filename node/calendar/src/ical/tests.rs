@@ -38,6 +38,18 @@ fn describe_events(events: &[&str]) -> Vec<String> {
 }
 
 #[test]
+fn rejects_events_that_multiply_their_exceptions() {
+    let values = "x,".repeat(1_000);
+    let moved = format!("BEGIN:VEVENT\nUID:a\nRECURRENCE-ID;X-A={values}x:20200101\nEND:VEVENT\n");
+    let events = "BEGIN:VEVENT\nUID:a\nDTSTART:20200101\nEND:VEVENT\n".repeat(1_000);
+    let file = format!("BEGIN:VCALENDAR\n{moved}{events}END:VCALENDAR");
+
+    let listed = list_entries(file.as_bytes(), &TimeZone::UTC, Date::default(), 1);
+
+    assert_eq!(listed, Err(IcalError::TooManyEvents));
+}
+
+#[test]
 fn offers_whole_days() {
     assert_eq!(
         describe_events(&[

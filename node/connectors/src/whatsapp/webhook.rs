@@ -44,8 +44,9 @@ pub(super) fn parse_updates(
             continue;
         }
 
+        let contacts = index_contacts(&value["contacts"]);
         let messages = list_items(&value["messages"]);
-        let messages = messages.map(|message| read_message(message, &value["contacts"]));
+        let messages = messages.map(|message| read_message(message, &contacts));
         updates.extend(messages.map(ChannelUpdate::from));
         updates.extend(list_items(&value["statuses"]).filter_map(read_status));
     }
@@ -61,7 +62,22 @@ fn read_text(value: &Value) -> Option<&str> {
     value.as_str().filter(|text| !text.is_empty())
 }
 
-fn read_message(message: &Value, contacts: &Value) -> Option<InboundMessage> {
+/// The contacts of a batch, by the name and the value of each of their ids.
+type ContactsById<'a> = BTreeMap<(&'a str, &'a str), &'a Value>;
+
+fn index_contacts(contacts: &Value) -> ContactsById<'_> {
+    let mut index = ContactsById::new();
+    for contact in list_items(contacts) {
+        for field in ["user_id", "wa_id"] {
+            if let Some(id) = read_text(&contact[field]) {
+                index.entry((field, id)).or_insert(contact);
+            }
+        }
+    }
+    index
+}
+
+fn read_message(message: &Value, contacts: &ContactsById<'_>) -> Option<InboundMessage> {
     if read_text(&message["group_id"]).is_some() {
         return None;
     }
@@ -69,8 +85,8 @@ fn read_message(message: &Value, contacts: &Value) -> Option<InboundMessage> {
     // A visitor may hide their phone number at any time, so the user id identifies them.
     let from = read_text(&message["from"]);
     let given = read_text(&message["from_user_id"]).or(from)?;
-    let contact =
-        list_items(contacts).find(|c| c["user_id"] == given || c["wa_id"] == from.unwrap_or(given));
+    let ids = [("user_id", given), ("wa_id", from.unwrap_or(given))];
+    let contact = ids.iter().find_map(|id| contacts.get(id).copied());
     let contact = contact.unwrap_or(&Value::Null);
     let profile = &contact["profile"];
     let name = read_text(&profile["name"]).or(read_text(&profile["username"]));

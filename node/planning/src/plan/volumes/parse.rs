@@ -294,11 +294,12 @@ impl<'a> Reader<'a> {
             .map(|it| self.parse_number(&it, MINUTES_MAX))
             .transpose()?;
 
+        let row_language = join(Column::Language);
         let mut rows = Vec::new();
         for (column, cell) in cells.clone() {
             let language = match column {
                 Column::Chats(Some(language)) => language.clone(),
-                Column::Chats(None) => parse_language(&join(Column::Language))?,
+                Column::Chats(None) => parse_language(&row_language)?,
                 _ => continue,
             };
             let chats = self.parse_number(cell, CHATS_MAX)?;
