@@ -115,7 +115,8 @@ impl ThreeRegionCluster {
     async fn start() -> Self {
         let node_settings = NodeSettings {
             fsync_p999_ms: 30,
-            // These runs are long, and the place of the leader does not depend on the archive.
+            // These runs are long, and the place of the leader depends on no snapshot or archive.
+            snapshot_every: 50_000,
             archive_interval_ms: 86_400_000,
             ..sim_settings()
         };
