@@ -251,11 +251,14 @@ fn drop_comment_lines(name: &str, content: Vec<u8>) -> Vec<u8> {
     }
 
     let script = String::from_utf8_lossy(&content);
+    let mut is_in_block = false;
     let lines = script.split('\n').map(|line| {
         let text = line.trim();
-        let after_block = text.split_once("*/").map(|(_, rest)| rest);
-        let is_comment =
-            text.starts_with("// ") || (text.starts_with("/**") && after_block == Some(""));
+        let is_block = text.starts_with("/**") && matches!(text.split_once("*/"), Some((_, "")));
+        // The first and last lines of a longer block stay, because code may follow its end.
+        is_in_block = is_in_block && !text.contains("*/");
+        let is_comment = is_block || is_in_block || text.starts_with("// ");
+        is_in_block |= text == "/**";
         if is_comment { "" } else { line }
     });
     Vec::from_iter(lines).join("\n").into_bytes()
@@ -280,20 +283,22 @@ pub(super) fn read_page_files(root: &Path) -> io::Result<PageFiles> {
 
 /// Replaces the placeholders that depend only on the files, and drops the indentation.
 fn expand_template(files: &PageFiles, template: &str, version: &str) -> String {
-    let mut html = String::from_utf8_lossy(&files[template]).into_owned();
-    for (name, content) in files {
-        html = html.replace(
-            &["{{include ", name, "}}"].concat(),
-            &String::from_utf8_lossy(content),
-        );
-        let preload = ["{{preload ", name, "}}"].concat();
-        if html.contains(&preload) {
-            let link = |module| {
-                format!("<link rel=\"modulepreload\" href=\"/assets/{version}/{module}\">")
-            };
-            let links: String = list_modules(files, name).into_iter().map(link).collect();
-            html = html.replace(&preload, &links);
-        }
+    let source = String::from_utf8_lossy(&files[template]);
+    let mut html = source.to_string();
+    for (placeholder, _) in source.split("{{").filter_map(|rest| rest.split_once("}}")) {
+        let text: String = match placeholder.split_once(' ') {
+            Some(("include", name)) if files.contains_key(name) => {
+                String::from_utf8_lossy(&files[name]).into_owned()
+            }
+            Some(("preload", name)) if files.contains_key(name) => {
+                let link = |module| {
+                    format!("<link rel=\"modulepreload\" href=\"/assets/{version}/{module}\">")
+                };
+                list_modules(files, name).into_iter().map(link).collect()
+            }
+            _ => continue,
+        };
+        html = html.replace(&["{{", placeholder, "}}"].concat(), &text);
     }
 
     let lines = html.lines().map(str::trim_start);
@@ -417,11 +422,11 @@ mod tests {
 
     #[test]
     fn scripts_lose_only_whole_comment_lines() {
-        let code = "/** @type {A} */ (a) /** b */\n/**\n * c\n */\n  open('https://d'); // e\n";
-        let script = format!("// One\n  /** Two */\n{code}").into_bytes();
+        let code = "/** @type {A} */ (a) /** b */\n  open('https://d'); // e\n * f\n";
+        let script = format!("// One\n  /** Two */\n/**\n * c\n */ (g)\n{code}").into_bytes();
 
         let served = drop_comment_lines("a.js", script.clone());
-        assert_eq!(served, format!("\n\n{code}").into_bytes());
+        assert_eq!(served, format!("\n\n/**\n\n */ (g)\n{code}").into_bytes());
         assert_eq!(drop_comment_lines("a.mjs", script.clone()), script);
     }
 
