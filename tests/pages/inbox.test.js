@@ -35,8 +35,11 @@ function recordStreams() {
 
 /** Stops a page's timers, so that the test decides how long each pause between keys is. */
 async function stopTimers(page) {
-  await page.clock.install();
-  await page.clock.pauseAt(Date.now() + 2000);
+  // The clock must not jump, or the page may take its streams for silent and close them.
+  const now = Date.now();
+  await page.clock.setFixedTime(now);
+  await page.clock.pauseAt(now);
+  await page.clock.setSystemTime(now);
 }
 
 test.describe("the inbox", () => {
@@ -284,7 +287,7 @@ test.describe("the inbox", () => {
 
   test("takes no word outside the field for commands", async () => {
     const [agent] = await office.hire("words", ["Bruno"]);
-    const desk = await office.startWork(agent);
+    const desk = await office.startWork(agent, { prepare: (page) => page.clock.install() });
     const { page } = desk;
     const next = await addChat("Ben", "I am next");
     await desk.accept("I am next");
