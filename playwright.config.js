@@ -5,15 +5,24 @@ import { defineConfig } from "@playwright/test";
 import { TARGET } from "./tests/pages/harness/cluster.js";
 import { TIMEOUT_MS } from "./tests/pages/harness/wait.js";
 
-/** These files depend on profiles, private windows, client certificates or the back/forward cache. */
-const WHOLE_BROWSER = "{embedding,failover,identity,no-cookies,serving,try,website,week}.test.js";
+/** These files depend on Chromium's cookies, profiles, fonts or back/forward cache. */
+const WHOLE_BROWSER =
+  "{embedding,failover,identity,layout,no-cookies,serving,try,website,week}.test.js";
+
+/** Plans run at the lowest priority, so other tests would starve them. They therefore come last. */
+const PLANS = "plan.test.js";
 
 export default defineConfig({
   testDir: "tests/pages",
   projects: [
     { name: "chromium", testMatch: WHOLE_BROWSER },
     // The headless shell has the same engine, and opens a page with much less work.
-    { name: "shell", testIgnore: [WHOLE_BROWSER, "pages/unit/*"], use: { prefersShell: true } },
+    {
+      name: "shell",
+      testIgnore: [WHOLE_BROWSER, PLANS, "pages/unit/*"],
+      use: { prefersShell: true },
+    },
+    { name: "plans", testMatch: PLANS },
   ],
   outputDir: join(TARGET, "playwright"),
   // Tests often wait for a timer, so one more worker keeps the processors busy.
