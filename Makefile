@@ -8,11 +8,13 @@ INSTALL := bash tests/scripts/install-tools.sh
 # Tests use programs from sbin, which an ordinary user's PATH lacks, and the installed nextest.
 export PATH := $(PATH):/usr/sbin:/sbin:$(TARGET)/tools/nextest/bin
 
-# The profile of builds and tests: dev, or ci. The latter is optimised, and includes the benchmarks.
-# `make bench` measures a release, unless this is trial.
+# The profile of builds and tests: dev, or fast. Cargo.toml explains them, and the feature.
 PROFILE = dev
-CARGO_FLAGS = --locked --profile $(PROFILE) $(if $(filter ci,$(PROFILE)),--workspace)
+CARGO_FLAGS = --locked --profile $(PROFILE) --features test-util
 BIN = $(TARGET)/$(if $(filter dev,$(PROFILE)),debug,$(PROFILE))
+
+# Keeps compiled third-party crates for the next clone on this machine.
+CACHE = bash tests/scripts/cache.sh
 
 # MERIDIAN_BIN=DIRECTORY tests or packs prebuilt programs.
 PROGRAMS = $(abspath $(or $(MERIDIAN_BIN),$(BIN)))
@@ -21,14 +23,14 @@ SHIPPED = $(if $(MERIDIAN_BIN),,release)
 
 # Release builds ignore the prebuilt RocksDB and its library path. They compile it and link it statically.
 RELEASE = ROCKSDB_COMPILE=1 RUSTFLAGS="$(RUSTFLAGS)" cargo build --locked --release
-SHIPPED_CRATES = -p meridian-node -p meridian-cli --features jemalloc
+SHIPPED_CRATES = -p meridian-node -p meridian-cli
 
 RUST_TESTS = bash tests/scripts/rust-tests.sh
-BROWSER_TESTS = cd tests/pages && MERIDIAN_BIN=$(PROGRAMS) timeout --foreground --kill-after=10 45m node run.js
+BROWSER_TESTS = MERIDIAN_BIN=$(PROGRAMS) npm test --
 # The main path in a browser, and all other files.
 PAGES_QUICK = try.test.js
 PAGES_SLOW = $(filter-out $(PAGES_QUICK),$(notdir $(wildcard tests/pages/*.test.js)))
-BUF = cd proto && ../tests/pages/node_modules/.bin/buf
+BUF = cd proto && ../node_modules/.bin/buf
 
 # Ctrl-C is the ordinary way to stop these programs, so make must not report an error.
 UNTIL_CTRL_C = || [ $$? = 130 ]
@@ -49,8 +51,9 @@ try: build ## answer a visitor in your browser; TRY="--data-dir DIR"
 demo: build ## play a day on three nodes, and fail a region; DEMO="--stay"
 	@$(BIN)/meridian demo $(DEMO) $(UNTIL_CTRL_C)
 
-build: setup ## build meridian and meridian-node for development
+build: setup ## build meridian and meridian-node for development; PROFILE=fast
 	cargo build $(CARGO_FLAGS) --bin meridian --bin meridian-node
+	@$(CACHE) save $(BIN)
 
 fmt: ## format the Rust sources
 	cargo fmt --all
@@ -59,26 +62,24 @@ check: lint-quick lint ## run all lints
 
 # ---- The three tiers of tests. docs/internals/testing.md says what belongs where.
 
-test: setup-tests build ## tier 1: the quick tests, and the main path in a browser
+test: setup-tests build-tests ## tier 1: the quick tests, and the main path in a browser
 	cargo test $(CARGO_FLAGS) --doc
 	$(RUST_TESTS) quick $(CARGO_FLAGS)
 	$(BROWSER_TESTS) $(PAGES_QUICK)
 
-test-all: ## tier 2: also the slow tests and a short OpenAPI run, as in CI
-	$(MAKE) test test-slow PROFILE=ci
+test-all: test test-slow test-simulated test-pages-slow test-openapi ## tier 2: also the slow tests and a short OpenAPI run, as in CI
 
-test-release: ## tier 3: every other proof, for hours; ARGS=--list or --help
-	@CARGO_FLAGS="$(CARGO_FLAGS)" BIN=$(BIN) python3 -B tests/release/run.py $(ARGS)
+test-release: ## tier 3: the tests that gate a release; ARGS=--list or --help
+	@python3 -B tests/release/run.py $(ARGS)
 
-# ---- Single proofs
+# ---- Single suites
 
 test-pages: setup-slow $(BUILT) ## test the web pages; PAGES=wall.test.js
 	$(BROWSER_TESTS) $(PAGES)
 
 test-failover: $(BUILT) ## time failovers in a browser; ROUNDS=10 FAULTS="killed frozen"
 	@$(INSTALL) namespaces pages browser
-	cd tests/pages && MERIDIAN_BIN=$(PROGRAMS) ROUNDS="$(ROUNDS)" FAULTS="$(FAULTS)" unshare --map-root-user --net \
-	node --test --test-reporter=spec outage/rounds.js
+	MERIDIAN_BIN=$(PROGRAMS) ROUNDS="$(ROUNDS)" FAULTS="$(FAULTS)" npm run test:failover
 
 test-kubernetes: test-chart $(BUILT) ## upgrade real pods of 0.1.0 with Helm, as root
 	@$(INSTALL) python
@@ -92,35 +93,33 @@ test-chart:
 test-deploy: $(SHIPPED) ## follow the runbooks on clean machines, as root; DEPLOY=single
 	@bash tests/release/deploy/run.sh $(DEPLOY)
 
-# The simulator uses simulated disks, so it does not need RocksDB.
-sim: setup ## simulate faults; SIM="--seeds 200" or "--seed 7 --trace"
-	cargo build --locked --profile sim -p meridian-sim --bin sim
-	$(TARGET)/sim/sim $(or $(SIM),--seeds 10000)
+sim chaos bench: PROFILE = fast
 
-chaos: release-tools ## inject faults into real nodes; CHAOS="--rounds 20 --trace"
-	$(TARGET)/release/chaos --out $(TARGET)/chaos $(CHAOS)
+sim: setup ## simulate faults; SIM="--seeds 200" or "--seed 7 --trace"
+	cargo build $(CARGO_FLAGS) --bin sim
+	@$(CACHE) save $(BIN)
+	$(BIN)/sim $(or $(SIM),--seeds 10000)
+
+chaos: build ## inject faults into real nodes; CHAOS="--rounds 20 --trace"
+	@$(INSTALL) system namespaces
+	cargo build $(CARGO_FLAGS) --bin chaos
+	$(BIN)/chaos --out $(TARGET)/chaos $(CHAOS)
 
 fuzz: setup ## fuzz the parsers and decoders; FUZZ="apply raft" SECONDS=60
 	@$(INSTALL) fuzz
 	@bash tests/scripts/fuzz.sh $(or $(SECONDS),60) $(FUZZ)
 
-bench: $(if $(filter trial,$(PROFILE)),setup,release-tools) ## compare with etcd, RabbitMQ and PostgreSQL; BENCH=--help
-	@$(INSTALL) benchmarks
-ifeq ($(PROFILE),trial)
-	cargo build --locked --profile trial $(SHIPPED_CRATES) -p meridian-bench
+# PROFILE=release measures the programs that we ship.
+bench: $(if $(filter release,$(PROFILE)),release,build) ## compare with etcd, RabbitMQ and PostgreSQL; BENCH=--help
+	@$(INSTALL) system namespaces benchmarks
+	$(if $(filter release,$(PROFILE)),$(RELEASE) --features test-util,cargo build $(CARGO_FLAGS)) --workspace --bin bench --bin sun
 	$(BIN)/bench --out target/bench $(BENCH)
-else
-	$(TARGET)/release/bench --out target/bench $(BENCH)
-endif
 
 # ---- Releases
 
-SCENES = $(basename $(notdir $(wildcard tests/pages/pictures/*.scene.js)))
-
 pictures: $(BUILT) ## redo the pictures in docs/images; SCENES=trial
 	@$(INSTALL) system pages browser fonts pngquant
-	cd tests/pages && MERIDIAN_BIN=$(PROGRAMS) node --test --test-concurrency=1 --test-reporter=spec \
-	$(patsubst %,pictures/%.scene.js,$(basename $(SCENES)))
+	MERIDIAN_BIN=$(PROGRAMS) npm run pictures -- $(addsuffix .scene.js,$(SCENES))
 
 release: setup ## build the release binaries
 	@$(INSTALL) clang
@@ -149,16 +148,7 @@ freeze: setup-tests
 
 # ---- Other builds
 
-# Builds both programs in target/trial: nearly as fast as a release, and quick to rebuild.
-trial: setup
-	cargo build --locked --profile trial $(SHIPPED_CRATES)
-
-# Builds the tools that measure a release. A build of their own keeps their features out of the node.
-release-tools: release
-	@$(INSTALL) system namespaces
-	$(RELEASE) -p meridian-bench -p meridian-chaos -p meridian-sim --bin bench --bin chaos --bin sun
-
-# Builds release binaries with the other rules of tests/release/upgrade/next.patch, in target/next/release.
+# Builds a release with the other rules of tests/release/upgrade/next.patch, in target/next/release.
 next-release: setup
 	bash tests/release/upgrade/build.sh release $(RELEASE) $(SHIPPED_CRATES)
 
@@ -167,6 +157,7 @@ next-release: setup
 # Installs what the build needs, and a prebuilt RocksDB if a conda client is present.
 setup:
 	@bash tests/scripts/setup.sh
+	@$(CACHE) restore $(BIN)
 
 # Installs what `make test` uses, and no more.
 setup-tests: setup
@@ -174,25 +165,36 @@ setup-tests: setup
 
 # Installs what the slow tests use.
 setup-slow: setup-tests
-	@$(INSTALL) namespaces prometheus clients firefox proxies fonts
+	@$(INSTALL) namespaces prometheus clients headless_shell firefox proxies fonts
 
-# Runs the tests that `make test-all` adds to `make test`.
-test-slow: setup-slow build
+build-tests: build
+	cargo test $(CARGO_FLAGS) --tests --no-run
+	@$(CACHE) save $(BIN)
+
+# Runs the slow Rust tests that depend on real time.
+test-slow: setup-slow build-tests
 	$(RUST_TESTS) slow $(CARGO_FLAGS)
+
+# Runs the long simulations and random searches.
+test-simulated: setup-tests build-tests
+	$(RUST_TESTS) simulated $(CARGO_FLAGS)
+
+test-pages-slow: setup-slow $(BUILT)
 	$(BROWSER_TESTS) $(PAGES_SLOW)
+
+test-openapi: $(BUILT)
 	MERIDIAN_BIN=$(PROGRAMS) bash tests/release/openapi/run.sh --examples 5 --seed 31889
 
-# Runs clippy with warnings as errors.
+# Runs clippy with warnings as errors. It also type-checks the benchmarks, which CI does not build.
 lint: setup
-	cargo clippy --workspace --all-targets --locked --profile $(PROFILE) -- -D warnings
+	cargo clippy $(CARGO_FLAGS) --workspace --all-targets -- -D warnings
+	@$(CACHE) save $(BIN)
 
 # Runs all other lints. They pass offline; `make test-release` insists on the advisories.
-lint-quick: setup style schema pages
+lint-quick: setup style schema pages python
 	@bash tests/scripts/chart.sh
 	@bash tests/scripts/pure.sh
 	@bash tests/scripts/deny.sh --advisories-optional
-	python3 -B -m unittest discover -s tests/release
-	python3 -B -m unittest discover -s tests/release/soak
 
 # Checks the format of the Rust sources, and the rules of CONTRIBUTING.md.
 style:
@@ -207,7 +209,13 @@ schema:
 
 # Checks the format, types and translations of the web pages. REWRITE=1 formats them.
 pages:
-	@bash tests/pages/check.sh
+	@$(INSTALL) pages
+	$(if $(REWRITE),npm run --silent format)
+	npm run --silent check
+
+# Lints all Python, checks its format, and runs its unit tests. REWRITE=1 formats it.
+python:
+	@bash tests/scripts/python.sh
 
 # Checks the licences, sources, versions and advisories of all crates. Fails without the advisory
 # database. ADVISORY_DB=DIRECTORY names a local copy.

@@ -12,7 +12,16 @@ import subprocess
 from pathlib import Path
 
 # Every build reads these. The core is generated from the protos without depending on their crate.
-BUILD_PATHS = ("Cargo.toml", "Cargo.lock", "rust-toolchain.toml", "Makefile", "proto/proto")
+BUILD_PATHS = (
+    "Cargo.toml",
+    "Cargo.lock",
+    "rust-toolchain.toml",
+    "Makefile",
+    "proto/proto",
+    "tests/scripts/rocksdb-c++",
+    "tests/scripts/rustc-dev",
+    "tests/scripts/setup.sh",
+)
 # The files of a crate that its library and its programs do not contain.
 TEST_FILE = re.compile(r"(^|/)(tests|benches|testdata)/|[/_]tests\.rs$|(^|/)README\.md$")
 # Cargo's graph lacks the files that a crate includes from another directory.

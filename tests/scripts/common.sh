@@ -3,8 +3,12 @@
 
 ROOT="$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)"
 TARGET="${CARGO_TARGET_DIR:-$ROOT/target}"
-TOOLS="$TARGET/tools"
+# All clones on this machine share this directory. It holds no build of our own code.
+CACHE="${XDG_CACHE_HOME:-$HOME/.cache}/meridian"
+TOOLS="$CACHE/tools"
 PATH="$PATH:/usr/sbin:/sbin"
+# The Python tests import cluster.py.
+export PYTHONPATH="$ROOT/tests/support"
 
 has_command() { # NAME
   command -v "$1" >/dev/null
@@ -45,7 +49,8 @@ install_packages() { # PACKAGE...
 
 # Installs a conda-forge package in a directory of its own, once. Fails without a conda client.
 try_install_from_conda() { # DIRECTORY PACKAGE
-  [ -e "$1/installed" ] && return
+  # The marker names the package, so that a new pin takes effect. An empty one accepts any.
+  [ -e "$1/installed" ] && ! grep -qvxF "$2" "$1/installed" && return
 
   local client
   for client in micromamba mamba conda; do
@@ -54,7 +59,7 @@ try_install_from_conda() { # DIRECTORY PACKAGE
     echo "setup: installing $2 from conda-forge into $1" >&2
     rm -rf "$1"
     $client create --quiet --yes --prefix "$1" --override-channels --channel conda-forge "$2" >&2 &&
-      touch "$1/installed" && return
+      echo "$2" >"$1/installed" && return
   done
   return 1
 }

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: deny.sh [--advisories-optional | --find-database]
 # Checks the licences, sources, versions and security advisories of all crates against deny.toml.
-# Installs a pinned cargo-deny into the target directory. Safe to run again.
+# Installs a pinned cargo-deny into the machine's cache. Safe to run again.
 #
 # The advisories come from https://github.com/RustSec/advisory-db, or from a clone of it that
 # ADVISORY_DB names. Without either, they are not run, and the script fails.

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: install-tools.sh GROUP...
 # Installs the tools of tests, lints and benchmarks. Each group is a function below. Pinned tools go
-# into the target directory. Starts no services. Safe to run again.
+# into the machine's cache. Starts no services. Safe to run again.
 set -euo pipefail
 . "$(dirname "$0")/common.sh"
 
@@ -106,19 +106,16 @@ install_clients() {
   echo "$wanted" >"$tools/installed"
 }
 
-# Installs the pinned packages of tests/pages. They include buf, prettier and TypeScript.
-install_pages() {
-  local pages="$ROOT/tests/pages" tools="$TOOLS/pages"
+# Installs the packages of package-lock.json. They include buf, prettier and TypeScript.
+install_pages() (
+  cd "$ROOT"
   has_command npm || install_packages npm
+  cat package.json package-lock.json | cmp -s - node_modules/.installed && return
 
-  if ! cmp -s "$pages/package.json" "$tools/installed"; then
-    echo "setup: installing the packages of tests/pages into $tools"
-    mkdir -p "$tools" && cp "$pages/package.json" "$tools"
-    install_npm_packages "$tools"
-    cp "$pages/package.json" "$tools/installed"
-  fi
-  ln -sfn "$tools/node_modules" "$pages/node_modules"
-}
+  echo "setup: installing the packages of package-lock.json into node_modules"
+  npm ci --prefer-offline --ignore-scripts --no-audit --no-fund --loglevel error >/dev/null
+  cat package.json package-lock.json >node_modules/.installed
+)
 
 # Installs the pinned libraries of the websites in tests/pages/frameworks.
 install_frameworks() {
@@ -152,6 +149,11 @@ install_browser() {
     echo "As root, run: dnf install chromium"
   fi >&2
   exit 1
+}
+
+# Installs Chromium's build without windows, where Debian has it. It only makes the tests quicker.
+install_headless_shell() {
+  has_command chromium-headless-shell || is_ubuntu || try_install_packages chromium-headless-shell || true
 }
 
 has_browser() {
@@ -275,37 +277,32 @@ install_podman() {
 
 # Installs CycloneDX's validator, for the bill of materials.
 install_cyclonedx() {
-  local tools="$TOOLS/cyclonedx" wanted='cyclonedx-python-lib[json-validation]==11.12.0'
-  [ "$(cat "$tools/installed" 2>/dev/null)" = "$wanted" ] && return
-
-  install_venv
-  echo "setup: installing the CycloneDX validator into $tools"
-  python3 -m venv --clear "$tools"
-  "$tools/bin/pip" install --quiet --disable-pip-version-check --only-binary :all: "$wanted"
-  echo "$wanted" >"$tools/installed"
+  install_from_pip cyclonedx 'cyclonedx-python-lib[json-validation]==11.12.0'
 }
 
 # Installs a second parser of iCalendar files, to compare with ours.
 install_calendars() {
-  local tools="$TOOLS/calendars" wanted=(icalendar==7.3.3 recurring-ical-events==3.10.3)
-  [ "$(cat "$tools/installed" 2>/dev/null)" = "${wanted[*]}" ] && return
-
-  install_venv
-  echo "setup: installing ${wanted[*]} into $tools"
-  python3 -m venv --clear "$tools"
-  "$tools/bin/pip" install --quiet --disable-pip-version-check --only-binary :all: "${wanted[@]}"
-  echo "${wanted[*]}" >"$tools/installed"
+  install_from_pip calendars icalendar==7.3.3 recurring-ical-events==3.10.3
 }
 
 # Installs schemathesis, which generates requests from an OpenAPI schema.
 install_schemathesis() {
-  local tools="$TOOLS/schemathesis" wanted=schemathesis==4.32.5
+  install_from_pip schemathesis schemathesis==4.32.5
+}
+
+# Installs the linter and formatter for Python.
+install_ruff() {
+  install_from_pip ruff ruff==0.17.8
+}
+
+install_from_pip() { # NAME PACKAGE...
+  local tools="$TOOLS/$1" wanted="${*:2}"
   [ "$(cat "$tools/installed" 2>/dev/null)" = "$wanted" ] && return
 
   install_venv
   echo "setup: installing $wanted into $tools"
   python3 -m venv --clear "$tools"
-  "$tools/bin/pip" install --quiet --disable-pip-version-check --only-binary :all: "$wanted"
+  "$tools/bin/pip" install --quiet --disable-pip-version-check --only-binary :all: "${@:2}"
   echo "$wanted" >"$tools/installed"
 }
 
@@ -402,6 +399,10 @@ install_venv() {
 install_npm_packages() { # DIRECTORY
   npm install --prefix "$1" --ignore-scripts --no-audit --no-fund --loglevel error >/dev/null
 }
+
+# Tests find the tools through this link in the target directory.
+mkdir -p "$TOOLS" "$TARGET"
+[ "$TARGET/tools" -ef "$TOOLS" ] || { rm -rf "$TARGET/tools" && ln -s "$TOOLS" "$TARGET/tools"; }
 
 for group in "$@"; do
   "install_$group"

@@ -9,8 +9,13 @@ if grep -E '^(tokio|mio|rand[a-z_]*|getrandom|chrono|time|jiff|rocksdb|tonic|ope
   exit 1
 fi
 
-tree="$(cargo tree --locked -e normal -p meridian-node -p meridian-cli --prefix none -f '{p} {f}')"
+# Without -p, this is the selection of a plain `cargo build --release`.
+tree="$(cargo tree --locked -e normal --prefix none -f '{p} {f}')"
 if grep -E '[ ,](test-util|simulated-disk)(,| |$)|^meridian-mutants .* enabled' <<<"$tree"; then
   echo "releases must not contain test aids" >&2
+  exit 1
+fi
+if ! grep -qE '^meridian-node .*[ ,]jemalloc' <<<"$tree"; then
+  echo "releases must use jemalloc" >&2
   exit 1
 fi

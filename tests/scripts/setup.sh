@@ -13,7 +13,7 @@ main() {
   # The library is outside the target directory, so that `cargo clean` keeps it.
   local version prebuilt
   version="$(grep -A1 '^name = "librocksdb-sys"' "$ROOT/Cargo.lock" | sed -n 's/.*+\(.*\)"/\1/p')"
-  prebuilt="${XDG_CACHE_HOME:-$HOME/.cache}/meridian/rocksdb-$version"
+  prebuilt="$CACHE/rocksdb-$version"
   if try_install_from_conda "$prebuilt" "rocksdb=$version=*default"; then
     check_rustflags "$prebuilt/lib"
     write_cargo_config "$prebuilt/lib"
@@ -85,21 +85,27 @@ write_cargo_config() { # [LIBRARY_DIRECTORY]
   local header='# Written by `make setup` for this machine. Remove this line to keep your own changes.'
   [ ! -e "$config" ] || grep -qxF "$header" "$config" || return 0
 
-  mkdir -p "$ROOT/.cargo"
+  # Cargo compiles the C libraries again if the compiler's path changes, so all clones use one copy.
+  local wrapper="$ROOT/tests/scripts/rocksdb-c++" compiler="$CACHE/rocksdb-c++"
+  mkdir -p "$ROOT/.cargo" "$CACHE"
+  cmp -s "$wrapper" "$compiler" || install "$wrapper" "$compiler"
+
   {
     echo "$header"
     echo '[build]'
-    echo 'rustc-workspace-wrapper = "tests/scripts/rustc-tests"'
+    echo 'rustc-workspace-wrapper = "tests/scripts/rustc-dev"'
     echo
     echo '[env]'
-    echo 'CXX = { value = "tests/scripts/rocksdb-c++", relative = true }'
+    echo "CXX = \"$compiler\""
     if [ $# = 1 ]; then
       echo "ROCKSDB_LIB_DIR = \"$1\""
       echo
       echo "[target.'cfg(unix)']"
       echo "rustflags = [\"-C\", \"link-arg=-Wl,-rpath,$1\"]"
     fi
-  } >"$config"
+  } >"$config.$$"
+  # Another cargo may be reading the file.
+  mv "$config.$$" "$config"
 }
 
 main

@@ -9,6 +9,8 @@
 //! them (`make fuzz`). This package's tests run the targets on the saved corpus and random
 //! mutations, with only cargo.
 
+#![cfg(feature = "test-util")]
+
 mod access;
 mod apply;
 mod archive;
@@ -18,6 +20,8 @@ mod clients;
 mod command_checks;
 mod configuration;
 mod conversation;
+#[cfg(test)]
+mod cost_tests;
 mod disk;
 mod durable;
 mod email;

@@ -4,6 +4,8 @@
 //! It runs the production code, from the gRPC services and openraft down to the log and the state.
 //! An in-memory engine replaces RocksDB, whose threads cannot be scheduled deterministically.
 
+#![cfg(feature = "test-util")]
+
 pub mod availability;
 pub mod batch;
 pub mod builds;
