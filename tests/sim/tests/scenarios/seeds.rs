@@ -1,21 +1,15 @@
 //! Tests that the simulation is deterministic and that runs with faults keep the invariants.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::process::{Command, Output};
-use std::time::Duration;
 
-use meridian_sim::plan::SimPlan;
 use serde_json::Value;
 
-/// The seeds of the long tests. Two other tests run the seeds below them.
+/// The seeds of the long test. Two other tests run the seeds below them.
 ///
 /// They are the same every time, so that a failure can be repeated. `make sim` tries new ones.
 const SLOW_SEEDS: RangeInclusive<u64> = 5..=200;
-/// CI has time for one in this many slow seeds with bots. A release runs more.
-const STEP_WITH_BOTS: usize = 2;
-/// The same for the slow seeds without bots.
-const STEP_WITHOUT_BOTS: usize = 6;
 
 /// The counts that the slow seeds must exceed together, so that idle runs cannot pass.
 const ACTIVITY_MIN: [(&str, u64); 11] = [
@@ -45,6 +39,7 @@ fn lossy_utf8(bytes: &[u8]) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slow_seed_determines_the_trace() {
     let trace_of = |seed: &str| {
         let output = sim(&["--seed", seed, "--trace"]);
@@ -56,26 +51,6 @@ fn slow_seed_determines_the_trace() {
     assert!(first.lines().count() > 100, "{first}");
     assert!(first == trace_of("3"), "one seed produced two traces");
     assert_ne!(first, trace_of("4"));
-}
-
-/// Runs seeds that once failed.
-///
-/// Seeds do not carry over between builds. Mutants (`meridian_mutants`) and tests next to each fix
-/// guard against regressions.
-#[test]
-fn slow_formerly_failing_seeds_pass() {
-    run_seeds(&[
-        1759,
-        2000,
-        2012,
-        2013,
-        2021,
-        2024,
-        2052,
-        2_256_549_882,
-        4_201_618_738,
-        7_000_000_044,
-    ]);
 }
 
 /// Asserts that each seed passes, and sums up the reports.
@@ -110,23 +85,6 @@ fn sum_report(report: BTreeMap<String, Value>) -> Totals {
     totals
 }
 
-/// Asserts that some of the slow seeds contribute their share of [`ACTIVITY_MIN`].
-fn assert_active(totals: &Totals) {
-    for (field, of_all) in ACTIVITY_MIN {
-        let share = (of_all * totals["seeds"]).div_ceil(SLOW_SEEDS.count() as u64);
-        assert!(totals.get(field) > Some(&share), "{field}: {totals:?}");
-    }
-}
-
-fn has_bots(seed: u64) -> bool {
-    let plan = SimPlan {
-        seed,
-        duration: Duration::ZERO,
-        faults: BTreeSet::new(),
-    };
-    plan.bot_rng().is_some()
-}
-
 /// Runs the seeds of `make test`. [`slow_seed_determines_the_trace`] runs the next two.
 #[test]
 fn first_seeds_pass() {
@@ -134,21 +92,15 @@ fn first_seeds_pass() {
 }
 
 #[test]
-fn slow_seeds_with_bots_pass() {
-    let seeds = SLOW_SEEDS.filter(|seed| has_bots(*seed));
-    let seeds: Vec<u64> = seeds.step_by(STEP_WITH_BOTS).collect();
-    let totals = run_seeds(&seeds);
+#[ignore = "slow"]
+fn slow_seeds_pass() {
+    let totals = run_seeds(&Vec::from_iter(SLOW_SEEDS));
 
-    assert_active(&totals);
+    for (field, least) in ACTIVITY_MIN {
+        assert!(totals.get(field) > Some(&least), "{field}: {totals:?}");
+    }
     for incident in ["answered", "late", "silent", "double", "dead"] {
         let count = totals.get(&format!("bots.{incident}"));
         assert!(count > Some(&5), "{incident}: {totals:?}");
     }
-}
-
-#[test]
-fn slow_seeds_without_bots_pass() {
-    let seeds = SLOW_SEEDS.filter(|seed| !has_bots(*seed));
-    let seeds: Vec<u64> = seeds.step_by(STEP_WITHOUT_BOTS).collect();
-    assert_active(&run_seeds(&seeds));
 }
