@@ -388,10 +388,10 @@ def list_loads(size):
         ),
         ReleaseTest(
             "dead-bot",
-            "the benchmark of a dead bot still runs",
-            f"{DEV_TEST} --workspace --test smoke manual_ -- --ignored",
+            "the benchmarks pass their unit tests, and that of a dead bot still runs",
+            f"{DEV_TEST} --workspace --bin bench --test smoke -- --include-ignored",
             (DEV_PROGRAMS, use_tests_of("meridian-bench")),
-            subject="the calls to bots",
+            subject="the benchmarks or the calls to bots",
             figures=RUST_SUMMARY,
         ),
         ReleaseTest(

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Measures the rules of CONTRIBUTING.md that a program can check.
 
-    tests/scripts/style.py            measure the working tree; fail if a figure exceeds its limit
-    tests/scripts/style.py --list     also list every finding
+tests/scripts/style.py            measure the working tree; fail if a figure exceeds its limit
+tests/scripts/style.py --list     also list every finding
 """
 
 import argparse
@@ -155,6 +155,21 @@ def find_unpinned_actions():
     ]
 
 
+def find_misnamed_tests(rust):
+    """Finds tests whose name and `#[ignore]` disagree. Cargo reads the one, nextest the other."""
+    reasons = {"slow_": "slow", "manual_": "(by hand:|make test-release) .+", "": "(needs .+)?"}
+    test = r"((?: *#\[.*\n)+) *(?:async )?fn ((slow_|manual_|)\w+)"
+    findings = []
+    for path, text in rust.items():
+        for attributes, name, prefix in re.findall(f"(?m)^{test}", text):
+            ignore = re.search(r'#\[ignore(?: = "(.*)")?', attributes)
+            reason = (ignore[1] or "none") if ignore else ""
+            is_test = re.search(r"#\[(tokio::)?test\b", attributes)
+            if is_test and not re.fullmatch(reasons[prefix], reason):
+                findings.append(f"{path}: {name}")
+    return findings
+
+
 def measure(sources):
     """Returns rows of title, figure, limit and findings."""
     rust = {path: text for path, text in sources.items() if path.endswith(".rs")}
@@ -174,6 +189,7 @@ def measure(sources):
         ("pictures that no page shows", 0, find_unused_pictures()),
         ("mentions of make targets that do not exist", 0, find_unknown_targets()),
         ("actions that are not pinned by hash", 0, find_unpinned_actions()),
+        ("tests whose name and #[ignore] disagree", 0, find_misnamed_tests(rust)),
         ("comment lines over 100 columns", 0, wide),
         ("type names in three or more files", 0, find_repeated_types(rust)),
         ("product modules in import cycles", 0, find_import_cycles(product)),

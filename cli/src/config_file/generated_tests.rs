@@ -26,6 +26,7 @@ fn read_file(text: &str) -> Result<Configuration, CliError> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slow_every_size_is_valid_and_round_trips() {
     for agents in [5, 6, 97, 300, 5_000] {
         let text = write_file(generate_organisation(agents));

@@ -237,6 +237,7 @@ async fn another_node_replaces_one_with_damaged_data() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_incomplete_backup_leaves_nothing() {
     let store = MockS3::start();
     let lost = tonic::Status::unavailable("the node is gone");

@@ -11,6 +11,7 @@ use crate::support::{command, err, meridian, out, read_millis, run};
 const SMALL: [&str; 7] = ["demo", "--seconds", "20", "--chats", "80", "--agents", "60"];
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_region_outage_loses_no_chat() {
     node_binary();
     let output = meridian(&[&SMALL[..], &["-o", "json"]].concat()).await;

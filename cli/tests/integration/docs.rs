@@ -420,6 +420,7 @@ async fn assert_pages_work(runs: impl Iterator<Item = PageRun>, concurrency: usi
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_commands_of_the_documentation_work() {
     let runs = list_page_runs().into_iter().filter(|run| !run.has_drill());
     assert_pages_work(runs, CONCURRENCY).await;
@@ -427,6 +428,7 @@ async fn slow_commands_of_the_documentation_work() {
 
 /// Drills measure latency, so their pages run one at a time.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_drills_of_the_documentation_work() {
     let runs = list_page_runs().into_iter().filter(PageRun::has_drill);
     assert_pages_work(runs, 1).await;

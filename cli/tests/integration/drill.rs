@@ -126,6 +126,7 @@ fn partition_step<'a>(report: &'a Value, step: &str) -> (Vec<&'a Value>, Vec<&'a
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_rejects_unsafe_drills() {
     let cluster = DrillTestCluster::start().await;
     let (stop, start) = ("--stop=false", "--start=false");
@@ -213,6 +214,7 @@ async fn slow_rejects_unsafe_drills() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_drill_reports_latency_and_rolls_back() {
     let cluster = DrillTestCluster::start().await;
     let (stop, start) = (
@@ -297,6 +299,7 @@ async fn slow_drill_reports_latency_and_rolls_back() {
 
 /// After Ctrl-C during a drill, the region is restarted and regains leadership.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_interrupted_drill_rolls_back() {
     let cluster = DrillTestCluster::start().await;
     let (stop, start) = (
@@ -373,6 +376,7 @@ async fn interrupted_drain_rolls_back() {
 
 /// A leader that was deposed during a stall still reports itself as the leader when it resumes.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_drill_restores_a_leader_that_stalled_during_the_undo() {
     let cluster = DrillTestCluster::start().await;
     let leader = cluster.nodes[0].pid();

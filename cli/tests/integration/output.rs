@@ -9,6 +9,7 @@ use meridian_mock_node::{MockNode, fixture_cluster};
 use crate::support::{command, err, golden, out, run};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs libfaketime"]
 async fn output_matches_golden_files() {
     let nodes = fixture_cluster::start_nodes().await;
     let endpoints: Vec<String> = nodes.iter().map(MockNode::url).collect();

@@ -226,6 +226,7 @@ impl TlsTestNode {
 
 /// Routes a chat on three nodes, then rotates the CA and all certificates while chats arrive.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_routes_chats_during_certificate_rotation() {
     let certs = Certs::new(3).await;
     let nodes: Vec<TlsTestNode> = (1..=3)

@@ -170,6 +170,7 @@ fn a_restart_keeps_chats_addresses_and_configuration() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slow_the_example_week_is_generated_once_and_only_in_a_new_directory() {
     let temporary = tempfile::tempdir().unwrap();
     let dir = temporary.path();

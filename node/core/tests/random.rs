@@ -438,6 +438,7 @@ fn choose_cases() -> ProptestConfig {
 proptest! {
     #![proptest_config(choose_cases())]
     #[test]
+    #[ignore = "slow"]
     fn slow_random_commands_preserve_invariants(steps in prop::collection::vec(arbitrary_step(), 1..400)) {
         let (mut one, mut two) = (configured_runner(), configured_runner());
         let mut seen = invariants::TransitionChecker::default();
@@ -474,6 +475,7 @@ proptest! {
 
     /// Every change removes the stored scans that depend on it.
     #[test]
+    #[ignore = "slow"]
     fn slow_shared_estimates_equal_new_ones(steps in prop::collection::vec(arbitrary_step(), 1..100)) {
         let mut play = configured_runner();
         for step in &steps {
@@ -492,6 +494,7 @@ proptest! {
 
     /// After all agents leave, every chat eventually closes, whatever its phase.
     #[test]
+    #[ignore = "slow"]
     fn slow_all_chats_close_after_agents_leave(steps in prop::collection::vec(arbitrary_step(), 1..60)) {
         let mut play = configured_runner();
         for step in &steps {
@@ -515,6 +518,7 @@ proptest! {
     /// Two clusters apply the same commands, one with a clock 8 hours ahead. After the time is
     /// corrected, their states are identical.
     #[test]
+    #[ignore = "slow"]
     fn slow_corrected_clock_matches_accurate_clock(steps in prop::collection::vec(arbitrary_step(), 1..200), corrected in 0..200usize) {
         // User-chosen times do not shift, so skip commands that depend on them.
         let chosen = |line: &str| ["schedule", "absence", "clock", "emergency-close queue", "settime"].iter().any(|word| line.starts_with(word));

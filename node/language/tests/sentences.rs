@@ -39,7 +39,7 @@ impl Tally {
 
 #[test]
 #[ignore = "by hand: needs the sentences; see the top of this file"]
-fn public_sentences_get_their_language() {
+fn manual_public_sentences_get_their_language() {
     let directory = std::env::var("SENTENCES").expect("SENTENCES names a directory");
     let files = Path::new(&directory).read_dir().expect("a directory");
     let mut paths: Vec<_> = files.map(|file| file.unwrap().path()).collect();

@@ -220,6 +220,7 @@ fn restore_from(dir: &Path, id: u64, backup: &Path) -> Process {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn slow_erased_word_is_in_no_file_and_no_restored_backup() {
     let [dir, backups, restored] = [(); 3].map(|()| tempfile::tempdir().expect("a directory"));
     let [dir, backups, restored] = [&dir, &backups, &restored].map(|dir| dir.path());
@@ -365,6 +366,7 @@ async fn wait_repaired(node: &Process, repairs: usize) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn slow_damaged_files_are_repaired_from_other_nodes() {
     let dir = tempfile::tempdir().expect("a directory");
     let dir = dir.path();
@@ -430,6 +432,7 @@ async fn slow_damaged_files_are_repaired_from_other_nodes() {
 /// A start reads the snapshot and the state, so their size stands for its time. The benchmark
 /// `growth` measures the times with a million chats.
 #[tokio::test]
+#[ignore = "slow"]
 async fn slow_snapshots_do_not_grow_and_new_nodes_copy_the_archive() {
     const CHATS: u64 = 200;
     let dir = tempfile::tempdir().expect("a directory");
@@ -518,6 +521,7 @@ async fn assert_shorter_retention_asks(node: &Process) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn slow_retention_deletes_only_its_queue_and_past_backups_unpack_chats() {
     let [dir, restored] = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
     let (dir, restored) = (dir.path(), restored.path());

@@ -187,6 +187,7 @@ pub fn restore_and_start(dir: &Path, id: u64, how: &[&str]) -> (Process, SocketA
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn slow_restores_current_and_past_backups_as_new_clusters() {
     let dir = tempfile::tempdir().expect("a directory");
     let dir = dir.path();
@@ -324,6 +325,7 @@ async fn slow_restores_current_and_past_backups_as_new_clusters() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn slow_recovers_from_one_node_after_losing_the_majority() {
     let dir = tempfile::tempdir().expect("a directory");
     let dir = dir.path();

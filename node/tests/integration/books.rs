@@ -89,6 +89,7 @@ async fn check_day(dir: &std::path::Path, mut nodes: Vec<Process>, chats: u64) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn slow_reports_equal_the_books_of_a_short_day() {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start_cluster(dir.path()).await;
@@ -97,7 +98,7 @@ async fn slow_reports_equal_the_books_of_a_short_day() {
 
 #[tokio::test]
 #[ignore = "make test-release ARGS=books"]
-async fn reports_equal_the_books_of_a_long_day() {
+async fn manual_reports_equal_the_books_of_a_long_day() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = start_cluster(dir.path()).await;
 

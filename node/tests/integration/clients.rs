@@ -60,6 +60,7 @@ async fn start_example_cluster(dir: &Path) -> Vec<Process> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_documented_examples_work() {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start_example_cluster(dir.path()).await;

@@ -1,8 +1,8 @@
 //! Tests `deploy/observe` against real nodes and a real Prometheus. Every dashboard and alert query
 //! must use existing metrics.
 //!
-//! `REWRITE=1 cargo test --test integration dashboards` regenerates the metrics table in
-//! docs/operate/observability.md.
+//! `REWRITE=1 cargo test --test integration dashboards -- --include-ignored` regenerates the
+//! metrics table in docs/operate/observability.md.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -152,6 +152,7 @@ async fn generate_traffic(nodes: Vec<Channel>, mut anna: Desktop) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_panels_and_alerts_query_existing_metrics() {
     let dir = tempfile::tempdir().expect("a directory");
     let ports = meridian_local_cluster::free_ports(4).expect("ports");
@@ -350,6 +351,7 @@ fn render_metrics_table(metrics: &MetricCatalog) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slow_every_alert_fires_when_it_should_and_not_before() {
     promtool(&["check", "config", "deploy/observe/prometheus.yml"]);
     promtool(&["test", "rules", "deploy/observe/alerts_test.yml"]);

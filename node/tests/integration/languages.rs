@@ -114,6 +114,7 @@ async fn any_browser_reaches_an_english_speaker_and_is_told_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_a_visitor_chooses_a_language_when_the_shift_ends() {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start_cluster(dir.path()).await;

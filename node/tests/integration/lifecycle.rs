@@ -92,6 +92,7 @@ fn join_arguments(nodes: &[Process]) -> [String; 2] {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn slow_chats_survive_node_replacement_and_drain() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = start_cluster(dir.path()).await;

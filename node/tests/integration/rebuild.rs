@@ -29,6 +29,7 @@ async fn roll_back(node: &mut Process, dir: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn slow_a_follower_that_lost_entries_is_rebuilt_by_one_command() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = start_cluster(dir.path()).await;

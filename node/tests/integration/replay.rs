@@ -54,6 +54,7 @@ async fn generate_traffic(node: &Process, chats: usize) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn slow_replay_explains_a_past_decision_with_all_candidates() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = start_cluster(dir.path()).await;

@@ -85,6 +85,7 @@ async fn slow_half_open_stream_catches_up_after_the_network_returns() {
 }
 
 #[tokio::test]
+#[ignore = "needs libfaketime"]
 async fn half_open_stream_is_revealed_by_the_answer_to_a_message() {
     let chat = ChatScenario::start().await;
     let (wan, links) = chat.open_links().await;
@@ -100,6 +101,7 @@ async fn half_open_stream_is_revealed_by_the_answer_to_a_message() {
 }
 
 #[tokio::test]
+#[ignore = "needs libfaketime"]
 async fn lost_answer_is_repeated_at_other_nodes_and_stored_once() {
     let mut chat = ChatScenario::start().await;
     let (wan, links) = chat.open_links().await;
@@ -122,6 +124,7 @@ async fn lost_answer_is_repeated_at_other_nodes_and_stored_once() {
 }
 
 #[tokio::test]
+#[ignore = "needs libfaketime"]
 async fn order_is_the_same_everywhere_although_clocks_differ() {
     let chat = ChatScenario::start().await;
     set_clock_offset(chat.dir.path(), 3, 30);
@@ -197,6 +200,7 @@ async fn order_is_the_same_everywhere_although_clocks_differ() {
 }
 
 #[tokio::test]
+#[ignore = "needs libfaketime"]
 async fn stream_bot_answers_one_turn_and_misses_the_next() {
     let mut chat = ChatScenario::start().await;
     let mut robo = Desktop::open_as("robo", &chat.nodes[1].channel, 0, 0)
@@ -308,6 +312,7 @@ async fn slow_sleeping_page_gets_the_newest_at_once_and_the_rest_without_a_gap()
 }
 
 #[tokio::test]
+#[ignore = "needs libfaketime"]
 async fn typing_ends_without_a_connection_and_never_reveals_a_note() {
     let chat = ChatScenario::start().await;
     let (wan, links) = chat.open_links().await;

@@ -102,6 +102,7 @@ async fn wait_purged(nodes: &[Process], earlier: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn slow_all_nodes_find_the_same_chats_and_forget_erased_and_expired_words() {
     let dir = tempfile::tempdir().expect("a directory");
     let dir = dir.path();
@@ -177,6 +178,7 @@ async fn slow_all_nodes_find_the_same_chats_and_forget_erased_and_expired_words(
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn slow_a_store_catches_up_after_a_snapshot_a_full_disk_and_a_restore() {
     let dir = tempfile::tempdir().expect("a directory");
     let dir = dir.path();

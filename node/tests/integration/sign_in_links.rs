@@ -339,6 +339,7 @@ impl SignInLinkFixture {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_links_sign_people_in_and_resist_abuse() {
     let dir = tempfile::tempdir().unwrap();
     let mut fixture = SignInLinkFixture::start(dir.path()).await;

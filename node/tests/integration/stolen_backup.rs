@@ -60,6 +60,7 @@ fn assert_holds_no_secret(backup: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_a_backup_verifies_visitors_tokens_and_signs_none() {
     let dir = tempfile::tempdir().unwrap();
     let mut live = start_cluster(dir.path()).await;

@@ -54,6 +54,7 @@ async fn wait_superseded(nodes: &[Process], successor: &Process) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn slow_only_a_replacement_stops_the_old_cluster() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();

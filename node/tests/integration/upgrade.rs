@@ -79,6 +79,7 @@ async fn wait_audited(node: &Process, words: &str) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn slow_nodes_switch_together_and_one_that_was_early_rebuilds() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = start_cluster(dir.path()).await;
@@ -137,6 +138,7 @@ async fn slow_nodes_switch_together_and_one_that_was_early_rebuilds() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn slow_an_upgrade_is_cancelled_while_no_node_is_ready() {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start_steady_cluster(dir.path(), &[]).await;

@@ -129,6 +129,7 @@ async fn live_chat_expires_one_lease_after_its_last_watcher() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn slow_live_chat_survives_killed_and_frozen_nodes() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut nodes = start_cluster(dir.path()).await;

@@ -89,7 +89,7 @@ fn draw_examples(
 
 #[test]
 #[ignore = "by hand: needs the questions; see the top of this file"]
-fn the_right_answer_is_among_three() {
+fn manual_the_right_answer_is_among_three() {
     let training = read_questions("train.csv");
     let questions = read_questions("test.csv");
     assert_eq!(questions.len(), 3_080);
@@ -175,7 +175,7 @@ fn measure_share(outcomes: &[bool]) -> f64 {
 
 #[test]
 #[ignore = "by hand: needs the questions; see the top of this file"]
-fn most_questions_reach_the_right_one_of_five_queues() {
+fn manual_most_questions_reach_the_right_one_of_five_queues() {
     let training = read_questions("train.csv");
     let questions = read_questions("test.csv");
     let strays = Vec::from_iter(include_str!("no_topic.txt").lines().skip(1));

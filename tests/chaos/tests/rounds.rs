@@ -20,6 +20,7 @@ const HALF_FAILURES: [&str; 8] = [
 ];
 
 #[test]
+#[ignore = "slow"]
 fn slow_invariants_hold_under_every_short_fault() {
     let run = Command::new(env!("CARGO_BIN_EXE_chaos"))
         .args(["--except", &HALF_FAILURES.join(",")])
@@ -66,6 +67,7 @@ fn slow_invariants_hold_under_every_short_fault() {
 
 /// This is in the slow tier for its tools: network namespaces need `ip` and `iptables`.
 #[test]
+#[ignore = "slow"]
 fn slow_failed_run_saves_node_logs() {
     let out = tempfile::tempdir().expect("a directory");
     // `cat` is not a node, and logs an error about the node's flags.

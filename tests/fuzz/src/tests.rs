@@ -110,6 +110,7 @@ macro_rules! targets {
     ($($name:ident)*) => {
         mod slow_mutations {
             $(#[test]
+            #[ignore = "slow"]
             fn $name() {
                 super::hold(stringify!($name));
             })*

@@ -12,7 +12,7 @@ CLEAN="$TOOLS/debian-13"
 GUEST_HOME=/home/ana
 
 main() { # [PROGRAMS]
-  make_clean_debian trixie "$CLEAN" sudo,ca-certificates,git
+  make_clean_debian trixie "$CLEAN" sudo,ca-certificates,curl,git
 
   system="$(mktemp -d -p "$TARGET/tmp" debian.XXXXXX)"
   cp -a "$CLEAN/." "$system"

@@ -26,6 +26,7 @@ async fn run_on(harness: &PageHarness, ids: &[u64], command: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_moving_all_voters_loses_no_chat() {
     let text = std::fs::read_to_string(project_root().join("docs/operate/moving.md")).unwrap();
     let mut harness = PageHarness::start(PAGE_NUMBER, &text).await;

@@ -205,7 +205,7 @@ fn kill_node(node: TlsTestNode) -> tempfile::TempDir {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test-release ARGS=acme"]
-async fn a_node_without_a_cluster_obtains_certificates_and_keeps_them() {
+async fn manual_a_node_without_a_cluster_obtains_certificates_and_keeps_them() {
     let mut world = AcmeWorld::new(1).await;
     world.point_host(SHARED, 1).await;
     let metrics = meridian_local_cluster::free_ports(1).unwrap()[0].to_string();
@@ -244,7 +244,7 @@ async fn a_node_without_a_cluster_obtains_certificates_and_keeps_them() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test-release ARGS=acme"]
-async fn one_node_answers_the_simultaneous_challenges_of_the_others() {
+async fn manual_one_node_answers_the_simultaneous_challenges_of_the_others() {
     let mut world = AcmeWorld::new(4).await;
     world.point_host(SHARED, 3).await;
     world.start_ca(NINETY_DAYS).await;
@@ -280,7 +280,7 @@ async fn one_node_answers_the_simultaneous_challenges_of_the_others() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test-release ARGS=acme"]
-async fn renews_before_the_expiry_even_if_the_ca_lost_the_account() {
+async fn manual_renews_before_the_expiry_even_if_the_ca_lost_the_account() {
     let mut world = AcmeWorld::new(1).await;
     world.start_ca(15).await;
     let node = world.start_node(1, &[]);
@@ -299,7 +299,7 @@ async fn renews_before_the_expiry_even_if_the_ca_lost_the_account() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test-release ARGS=acme"]
-async fn doctor_explains_a_wrong_dns_record_and_a_restart_retries() {
+async fn manual_doctor_explains_a_wrong_dns_record_and_a_restart_retries() {
     let mut world = AcmeWorld::new(1).await;
     world.point_host(&host_of(1), 9).await;
     world.start_ca(NINETY_DAYS).await;

@@ -112,6 +112,7 @@ async fn revoke_ana(certs: &Certs, stem: &str, node: &TlsTestNode, flags: &str) 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_every_node_rejects_a_revoked_certificate_also_after_a_restart() {
     let certs = Certs::new(3).await;
     certs

@@ -60,6 +60,7 @@ fn all_agree(tags: &BTreeSet<String>) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slow_for_every_language_that_cldr_names() {
     let languages = rule_patterns(1);
     let abroad = languages.iter().map(|language| format!("{language}-GB"));
@@ -73,6 +74,7 @@ fn slow_for_every_language_that_cldr_names() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slow_for_every_language_in_every_script() {
     let keys = rule_patterns(2);
     let scripts: BTreeSet<&str> = keys
@@ -92,6 +94,7 @@ fn slow_for_every_language_in_every_script() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slow_for_every_region_and_script_that_matters() {
     let mut tags = BTreeSet::new();
     for key in [
@@ -105,6 +108,7 @@ fn slow_for_every_region_and_script_that_matters() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slow_for_every_region_of_grouped_languages() {
     let letters = || 'A'..='Z';
     for key in ["en", "es", "pt", "ar", "zh-Hant"] {

@@ -434,6 +434,7 @@ fn get_id(agent: &Option<api::EventAgent>) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slow_predicts_a_smaller_team_with_hourly_pauses() {
     let world = World {
         rest: Some(Millis::from_mins(5)),
@@ -482,6 +483,7 @@ fn compute_erlang_a(world: World, visits: &[Visit]) -> f64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slow_matches_erlang_a() {
     let smaller = World {
         agents: 11,
@@ -497,7 +499,7 @@ fn slow_matches_erlang_a() {
 
 #[test]
 #[ignore = "make test-release ARGS=plan"]
-fn the_ranges_of_one_week_hold_other_weeks() {
+fn manual_the_ranges_of_one_week_hold_other_weeks() {
     let world = World {
         days: 7,
         hours: 4,

@@ -8,7 +8,7 @@ use crate::Timing;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "by hand: a measurement, in which nothing can fail"]
-async fn speed_of_commits() {
+async fn manual_speed_of_commits() {
     for nodes in [1, 3] {
         let cluster =
             RaftTestCluster::uninitialized(nodes, Timing::derive(5, 50).unwrap(), None).await;

@@ -17,6 +17,7 @@ use crate::group::COMMAND_BYTES_MAX;
 const ROUND_TRIP: Duration = Duration::from_millis(220);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn slow_commits_take_one_round_trip_are_pipelined_and_fail_over_in_time() {
     let timing = Timing::derive(ROUND_TRIP.as_millis() as u64, 50).unwrap();
     let bound = timing.failover_bound();
@@ -188,6 +189,7 @@ async fn a_node_too_far_away_gets_no_vote() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn slow_leader_that_cannot_receive_is_replaced_in_time() {
     let cluster = RaftTestCluster::uninitialized(3, Timing::derive(5, 50).unwrap(), None).await;
     let network = ProxyNetwork::with_delay(&cluster, Duration::ZERO).await;

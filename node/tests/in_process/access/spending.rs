@@ -143,6 +143,7 @@ impl<'a> StrangerChat<'a> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_one_address_sends_a_language_model_at_most_200_calls_and_4_mb() {
     let fixture = AuthFixture::new(&[
         "--allow-anonymous-visitors",

@@ -44,6 +44,7 @@ async fn check_mailbox(chat: &TestChat<'_>, address: &str, smtp: &mut SmtpServer
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
 async fn no_bot_mails_a_visitors_text_to_an_unverified_address() {
     let dir = tempfile::tempdir().unwrap();
     let mut smtp = SmtpServer::new(dir.path());
@@ -161,6 +162,7 @@ impl Company {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_a_responder_or_another_cluster_ends_a_loop_after_two_emails() {
     let (mut ours, theirs) = tokio::join!(Company::start("a.example"), Company::start("b.example"));
 

@@ -36,6 +36,7 @@ async fn hold_questions(mut server: BotServer, is_asked: Arc<AtomicBool>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_words_decide_while_the_embeddings_service_is_silent() {
     let dir = tempfile::tempdir().unwrap();
     let nodes = start_bot_cluster(dir.path()).await;

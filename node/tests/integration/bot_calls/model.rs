@@ -54,7 +54,7 @@ async fn start_model_server(http: &FilteredHttpClient) -> (String, Option<Child>
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "by hand: needs a language model; see the top of this file"]
-async fn a_real_model_gives_valid_turns_and_an_invalid_one_leads_to_a_person() {
+async fn manual_a_real_model_gives_valid_turns_and_an_invalid_one_leads_to_a_person() {
     let http = FilteredHttpClient::new(&["127.0.0.1/32".parse().unwrap()]);
     let (url, _server) = start_model_server(&http).await;
     let mut proxy = BotServer::start().await;

@@ -64,6 +64,7 @@ async fn time_takeover(chat: &TestChat<'_>, anna: &mut Desktop, deadline: i64) -
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_the_documented_bot_answers_hands_over_and_dies() {
     let dir = tempfile::tempdir().unwrap();
     let nodes = start_bot_cluster(dir.path()).await;

@@ -108,6 +108,7 @@ async fn answer_later(node: &Process, turn: &Value, say: &str) -> Result<(), ton
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_turns_fail_at_once_wait_for_a_call_and_survive_the_leader() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = start_bot_cluster(dir.path()).await;

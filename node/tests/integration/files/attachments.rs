@@ -15,6 +15,7 @@ const SCANNER: &str =
     "case $(cat) in *EICAR-STANDARD*) exit 1;; *crash*) kill -9 $$;; *error*) exit 2;; esac";
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_a_file_reaches_only_its_chat_and_within_limits() {
     let dir = tempfile::tempdir().unwrap();
     let flags = ["--attachments-per-chat=2", "3:--require-auth"].map(String::from);
@@ -177,6 +178,7 @@ async fn cut_infected_and_unscanned_files_never_arrive() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_removal_and_sweeps_delete_only_unused_files() {
     let dir = tempfile::tempdir().unwrap();
     let mut f = FilesFixture::start(dir.path(), &["--attachment-sweep-seconds=1".into()], 0).await;

@@ -25,6 +25,7 @@ impl FilesFixture {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
 async fn every_email_reaches_a_chat_or_the_ignored_list() {
     let dir = tempfile::tempdir().unwrap();
     let (f, _smtp) = start_mailing(dir.path()).await;

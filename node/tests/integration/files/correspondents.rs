@@ -89,6 +89,7 @@ impl FilesFixture {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_erasure_reaches_everybody_who_wrote_and_keeps_the_customer() {
     let dir = tempfile::tempdir().unwrap();
     let (mut f, mut smtp) = start_mailing(dir.path()).await;
@@ -145,6 +146,7 @@ async fn slow_erasure_reaches_everybody_who_wrote_and_keeps_the_customer() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
 async fn a_removed_first_email_and_an_erased_visitor_leave_no_copy() {
     let dir = tempfile::tempdir().unwrap();
     let (mut f, _smtp) = start_mailing(dir.path()).await;

@@ -36,6 +36,7 @@ impl FilesFixture {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
 async fn only_a_refused_recipient_ends_the_retries() {
     let dir = tempfile::tempdir().unwrap();
     let mut smtp = SmtpServer::new(dir.path());
@@ -72,6 +73,7 @@ async fn only_a_refused_recipient_ends_the_retries() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
 async fn a_relay_without_tls_works_by_choice_and_secrets_are_compared() {
     let dir = tempfile::tempdir().unwrap();
     let mut smtp = SmtpServer::new(dir.path());
@@ -98,6 +100,7 @@ async fn a_relay_without_tls_works_by_choice_and_secrets_are_compared() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
 async fn a_restored_cluster_sends_nothing_until_it_is_resumed() {
     let dir = tempfile::tempdir().unwrap();
     let mut smtp = SmtpServer::new(dir.path());

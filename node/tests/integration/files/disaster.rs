@@ -235,6 +235,7 @@ impl DisasterFixture {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_a_directory_brings_back_chats_and_files() {
     let dir = tempfile::tempdir().unwrap();
     let backups = dir.path().join("backups");
@@ -268,7 +269,7 @@ async fn slow_a_directory_brings_back_chats_and_files() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "make test-release ARGS=backup-s3"]
-async fn a_real_s3_server_brings_back_chats_and_files() {
+async fn manual_a_real_s3_server_brings_back_chats_and_files() {
     let dir = tempfile::tempdir().unwrap();
     let location = "s3://meridian/backups".to_owned();
     // The large file needs a multipart upload.
@@ -285,6 +286,7 @@ fn read_manifest(backup: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_backups_keep_lost_files_until_they_are_erased() {
     let dir = tempfile::tempdir().unwrap();
     let backups = dir.path().join("backups");

@@ -5,6 +5,7 @@ use super::*;
 use crate::cluster::world::leader_index;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_only_unread_replies_are_emailed_and_only_over_verified_tls() {
     let dir = tempfile::tempdir().unwrap();
     let mut smtp = SmtpServer::new(dir.path());
@@ -61,6 +62,7 @@ async fn slow_only_unread_replies_are_emailed_and_only_over_verified_tls() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_a_new_leader_repeats_an_unconfirmed_email_with_its_id() {
     let dir = tempfile::tempdir().unwrap();
     let mut smtp = SmtpServer::new(dir.path());
@@ -91,6 +93,7 @@ async fn slow_a_new_leader_repeats_an_unconfirmed_email_with_its_id() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
 async fn an_anonymous_visitor_cannot_relay_spam() {
     let dir = tempfile::tempdir().unwrap();
     let mut smtp = SmtpServer::new(dir.path());
@@ -140,6 +143,7 @@ async fn an_anonymous_visitor_cannot_relay_spam() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
 async fn a_note_and_its_file_reach_no_visitor_bot_email_or_link() {
     let dir = tempfile::tempdir().unwrap();
     let mut smtp = SmtpServer::new(dir.path());

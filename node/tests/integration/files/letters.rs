@@ -168,6 +168,7 @@ impl Correspondence {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
 async fn a_customer_who_wrote_an_email_gets_letters_in_one_thread() {
     let dir = tempfile::tempdir().unwrap();
     let mut correspondence = Correspondence::start(dir.path()).await;

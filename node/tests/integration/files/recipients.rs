@@ -56,6 +56,7 @@ impl FilesFixture {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
 async fn follow_ups_reach_three_addresses_and_none_is_repeated() {
     let dir = tempfile::tempdir().unwrap();
     let (mut f, mut smtp) = start_mailing(dir.path()).await;
@@ -114,6 +115,7 @@ async fn follow_ups_reach_three_addresses_and_none_is_repeated() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
 async fn each_recipient_of_an_answer_fails_alone() {
     let dir = tempfile::tempdir().unwrap();
     let (mut f, mut smtp) = start_mailing(dir.path()).await;

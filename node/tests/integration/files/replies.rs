@@ -79,6 +79,7 @@ impl MailedChat {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
 async fn a_reply_joins_its_chat_once_with_its_quote_and_files() {
     let dir = tempfile::tempdir().unwrap();
     let mut m = MailedChat::start(dir.path()).await;
@@ -154,6 +155,7 @@ fn format_part(media_type: &str, disposition: &str, name: &str, content: &str) -
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
 async fn icons_are_stored_once_and_leave_room_for_attachments() {
     let dir = tempfile::tempdir().unwrap();
     let m = MailedChat::start(dir.path()).await;
@@ -202,6 +204,7 @@ async fn icons_are_stored_once_and_leave_room_for_attachments() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_replies_after_the_close_share_one_linked_chat_until_their_limit() {
     let dir = tempfile::tempdir().unwrap();
     let m = MailedChat::start(dir.path()).await;
@@ -234,6 +237,7 @@ async fn slow_replies_after_the_close_share_one_linked_chat_until_their_limit() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_a_reply_after_a_restore_starts_an_unverified_chat() {
     let dir = tempfile::tempdir().unwrap();
     let mut m = MailedChat::start(dir.path()).await;
@@ -271,6 +275,7 @@ async fn slow_a_reply_after_a_restore_starts_an_unverified_chat() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
 async fn the_reply_of_a_blocked_visitor_is_ignored() {
     let dir = tempfile::tempdir().unwrap();
     let m = MailedChat::start(dir.path()).await;
@@ -282,6 +287,7 @@ async fn the_reply_of_a_blocked_visitor_is_ignored() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
 async fn a_bounce_marks_the_answer_as_failed() {
     let dir = tempfile::tempdir().unwrap();
     let m = MailedChat::start(dir.path()).await;

@@ -37,6 +37,7 @@ impl FilesFixture {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
 async fn a_forwarded_email_reaches_its_open_chat_alone_and_names_its_sender() {
     let dir = tempfile::tempdir().unwrap();
     let (mut f, mut smtp) = start_with_mail(dir.path()).await;
@@ -95,6 +96,7 @@ async fn a_forwarded_email_reaches_its_open_chat_alone_and_names_its_sender() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
 async fn a_follow_up_joins_only_the_open_chat_of_its_sender() {
     let dir = tempfile::tempdir().unwrap();
     let (f, _smtp) = start_with_mail(dir.path()).await;
@@ -138,6 +140,7 @@ async fn a_follow_up_joins_only_the_open_chat_of_its_sender() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
 async fn a_copy_has_only_its_answers_and_no_link() {
     let dir = tempfile::tempdir().unwrap();
     let (mut f, mut smtp) = start_with_mail(dir.path()).await;
@@ -186,6 +189,7 @@ async fn a_copy_has_only_its_answers_and_no_link() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
 async fn email_that_reaches_no_chat_is_listed_with_its_reason_until_its_erasure() {
     let dir = tempfile::tempdir().unwrap();
     let (f, _smtp) = start_with_mail(dir.path()).await;
@@ -238,6 +242,7 @@ async fn email_that_reaches_no_chat_is_listed_with_its_reason_until_its_erasure(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
 async fn a_reply_reaches_the_renamed_queue() {
     let dir = tempfile::tempdir().unwrap();
     let (mut f, mut smtp) = start_with_mail(dir.path()).await;
@@ -267,6 +272,7 @@ async fn a_reply_reaches_the_renamed_queue() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
 async fn the_offer_of_a_new_email_has_its_subject_and_first_words() {
     let dir = tempfile::tempdir().unwrap();
     let (f, _smtp) = start_with_mail(dir.path()).await;

@@ -47,6 +47,7 @@ impl FilesFixture {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
 async fn a_new_email_starts_one_unverified_chat_and_is_answered_in_its_thread() {
     let dir = tempfile::tempdir().unwrap();
     let (mut f, mut smtp) = start_mailing(dir.path()).await;

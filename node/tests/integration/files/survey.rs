@@ -34,6 +34,7 @@ async fn read_quality(f: &FilesFixture, node: usize, chat: &str) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_a_link_answers_a_packed_chat_for_seven_days_and_only_by_post() {
     let dir = tempfile::tempdir().unwrap();
     let mut smtp = SmtpServer::new(dir.path());

@@ -88,6 +88,7 @@ impl CheckingCluster {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_an_unverified_email_is_marked_and_never_stands_beside_verified() {
     let dir = tempfile::tempdir().unwrap();
     let mut cluster = CheckingCluster::start(dir.path()).await;

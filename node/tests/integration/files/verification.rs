@@ -37,6 +37,7 @@ impl FilesFixture {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_a_signed_in_visitor_cannot_send_their_text_to_120_strangers() {
     let dir = tempfile::tempdir().unwrap();
     let (mut f, mut smtp) = start_with_smtp(dir.path()).await;
@@ -79,6 +80,7 @@ async fn slow_a_signed_in_visitor_cannot_send_their_text_to_120_strangers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
 async fn only_its_code_verifies_an_address() {
     let dir = tempfile::tempdir().unwrap();
     let (mut f, mut smtp) = start_with_smtp(dir.path()).await;

@@ -178,6 +178,7 @@ async fn start_hook_cluster(dir: &Path, port: u16) -> (Vec<Process>, [String; 2]
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_a_receiver_that_is_down_across_a_leader_change_gets_every_event() {
     let dir = tempfile::tempdir().unwrap();
     let port = meridian_local_cluster::free_ports(1).unwrap()[0].port();
@@ -262,6 +263,7 @@ async fn slow_a_receiver_that_is_down_across_a_leader_change_gets_every_event() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_a_rejected_event_holds_only_its_chat_and_waits_after_a_restore() {
     let dir = tempfile::tempdir().unwrap();
     let port = meridian_local_cluster::free_ports(1).unwrap()[0].port();

@@ -414,7 +414,7 @@ fn read_duration() -> Duration {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "make test-release ARGS=flood"]
-async fn an_honest_chat_goes_on_during_all_attacks() {
+async fn manual_an_honest_chat_goes_on_during_all_attacks() {
     let duration = read_duration();
     let dir = tempfile::tempdir().expect("a directory");
     let mut cluster = PublicCluster::start(dir.path(), &EMAIL_FLAGS).await;

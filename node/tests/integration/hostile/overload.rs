@@ -21,6 +21,7 @@ async fn start_nowhere(channel: &Channel, request_id: String) -> Status {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn slow_rejects_a_flood_of_new_chats_unread_and_serves_open_ones() {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start_cluster(dir.path()).await;

@@ -37,6 +37,7 @@ fn assert_limit(status: &Status, part: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn slow_an_address_has_a_budget_until_an_agent_answers() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut cluster = PublicCluster::start(dir.path(), &NO_RATE_LIMITS).await;
@@ -80,6 +81,7 @@ async fn slow_an_address_has_a_budget_until_an_agent_answers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn slow_rejected_messages_and_closed_chats_count_too() {
     let dir = tempfile::tempdir().expect("a directory");
     let cluster = PublicCluster::start(dir.path(), &NO_RATE_LIMITS).await;
@@ -130,6 +132,7 @@ async fn a_nearly_full_disk_stops_new_text_but_not_answered_chats() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
 async fn slow_stalled_transfers_block_only_their_own_chat() {
     const FILE_BYTES: usize = 300_000;
     let dir = tempfile::tempdir().expect("a directory");

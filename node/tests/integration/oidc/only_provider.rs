@@ -154,6 +154,7 @@ async fn an_operators_link_works_once_and_is_no_key() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn slow_with_a_provider_no_key_or_link_signs_a_person_in() {
     let directory = tempfile::tempdir().expect("a directory");
     let mut node = start_node(directory.path()).await;

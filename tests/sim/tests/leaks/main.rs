@@ -44,6 +44,7 @@ const TIMEOUT: Duration = Duration::from_secs(3_600);
 static SEARCH_LOCK: Mutex<()> = Mutex::new(());
 
 #[test]
+#[ignore = "slow"]
 fn slow_random_sequences_leak_nothing() {
     let _lock = SEARCH_LOCK.lock();
     let first = read_number("LEAK_SEED").unwrap_or(1);

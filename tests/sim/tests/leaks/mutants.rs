@@ -20,6 +20,7 @@ const MUTANT_VARIABLE: &str = "LEAK_MUTANT";
 const FOUND_PREFIX: &str = "found by seed ";
 
 #[test]
+#[ignore = "slow"]
 fn slow_each_deliberate_leak_is_found() {
     let _lock = SEARCH_LOCK.lock();
     if let Ok(name) = std::env::var(MUTANT_VARIABLE) {
@@ -29,6 +30,7 @@ fn slow_each_deliberate_leak_is_found() {
     for (mutant, _) in LEAKS {
         let child = Command::new(std::env::current_exe().expect("the test program"))
             .args([TEST_NAME, "--exact", "--nocapture", "--test-threads=1"])
+            .arg("--include-ignored")
             .env(MUTANT_VARIABLE, format!("{mutant:?}"))
             .output()
             .expect("a child process");

@@ -3,6 +3,7 @@
 use meridian_sim::forgotten::check_forgotten;
 
 #[test]
+#[ignore = "slow"]
 fn slow_no_customer_is_forgotten() {
     let seeds = std::env::var("FORGOTTEN_SEEDS").map_or(2, |text| text.parse().expect("a number"));
 

@@ -165,6 +165,7 @@ async fn a_follower_whose_fsync_hangs_fails_alone() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn slow_the_sun_avoids_a_stuck_leader_until_it_is_healed() {
     let cluster = ThreeRegionCluster::start_led_by_eu().await;
     let _writers = cluster.start_writes(EU);
@@ -173,6 +174,7 @@ async fn slow_the_sun_avoids_a_stuck_leader_until_it_is_healed() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn slow_a_pin_avoids_a_stuck_leader_until_it_is_healed() {
     let cluster = ThreeRegionCluster::start_led_by_eu().await;
     cluster.pin(EU, Some("eu")).await.unwrap();
@@ -225,6 +227,7 @@ async fn a_stuck_leader_wins_again_if_no_other_node_can_lead() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn slow_leadership_stays_away_from_a_slow_disk() {
     let cluster = ThreeRegionCluster::start_led_by_eu().await;
     let _writers = cluster.start_writes(EU);

@@ -3,6 +3,7 @@
 use std::process::Command;
 
 #[test]
+#[ignore = "slow"]
 fn slow_write_latency_is_forwarding_plus_replication() {
     let args = ["--stays", "us", "--hours", "0.1", "--chats", "300"];
     let outcome = Command::new(env!("CARGO_BIN_EXE_sun")).args(args).output();

@@ -312,6 +312,7 @@ fn colour_does_not_change_the_text() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn slow_draws_at_any_size() {
     let model = model();
     // The width decides the columns.

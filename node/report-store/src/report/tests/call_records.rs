@@ -60,7 +60,7 @@ fn format_figures(name: &str, m: api::ReportMetrics) -> String {
 
 #[test]
 #[ignore = "by hand: needs the call records; see the top of this file"]
-fn call_records_equal_an_independent_calculation() {
+fn manual_call_records_equal_an_independent_calculation() {
     let path = std::env::var("CALLS").expect("CALLS names the file of call records");
     let february = ["1999-02-01", "1999-02-28", "Asia/Jerusalem"];
     let report = load_calls(&path).report(&build_request(february, &[Day]));

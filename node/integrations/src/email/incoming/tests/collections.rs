@@ -137,13 +137,13 @@ fn shows_as_failed(raw: &[u8]) -> Option<bool> {
 
 #[test]
 #[ignore = "by hand: needs the emails; see the top of this file"]
-fn whole_emails_keep_their_text_and_files() {
+fn manual_whole_emails_keep_their_text_and_files() {
     assert!(measure_share("EMAILS", judge_whole_email) >= 0.98);
 }
 
 #[test]
 #[ignore = "by hand: needs the emails; see the top of this file"]
-fn failure_reports_show_as_failed() {
+fn manual_failure_reports_show_as_failed() {
     println!("Reports of no failure that fail nothing:");
     measure_share("REPORTS", |path, raw| {
         let has_failed = shows_as_failed(raw).filter(|_| !is_failure(path, raw))?;
