@@ -43,8 +43,18 @@ jobs:
         uses: azure/setup-helm@1a275c3b69536ee54be43f2070a358922e12c8d4 # v4.3.1
         with:
           version: v4.2.0
+      # With a conda client, the build downloads RocksDB.
+      - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
+        with:
+          init-shell: none
+          micromamba-binary-path: /usr/local/bin/micromamba
+      # This holds tools and compiled dependencies, but no build of our own code.
+      - uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
+        with:
+          path: ~/.cache/meridian
+          key: ${{ matrix.runner }}-${{ hashFiles('Cargo.*', 'rust-toolchain.toml', 'tests/scripts/*') }}
       - run: .ci/run
-      - run: make test-release ARGS=acme PROFILE=ci
+      - run: make test-release ARGS="--again acme"
       - if: failure()
         run: tail -n 200 target/test-release/*.log
 
@@ -63,5 +73,5 @@ jobs:
       - run: make build
       - run: cargo test --locked --test golden
       - run: |
-          cargo test --locked --test integration -- files::samples:: trial:: --skip slow_
+          cargo test --locked --test integration -- files::samples:: trial::
       - run: make demo
