@@ -389,7 +389,8 @@ def list_loads(size):
         ReleaseTest(
             "dead-bot",
             "the benchmarks pass their unit tests, and that of a dead bot still runs",
-            f"{DEV_TEST} --workspace --bin bench --test smoke -- --include-ignored",
+            f"{DEV_TEST} --workspace --bin bench; "
+            f"{DEV_TEST} --workspace --test smoke manual_ -- --ignored",
             (DEV_PROGRAMS, use_tests_of("meridian-bench")),
             subject="the benchmarks or the calls to bots",
             figures=RUST_SUMMARY,
