@@ -30,10 +30,11 @@ const shortenAddress = (address) => address.replace(/^https?:\/\/(www\.)?|^www\.
  * @param {string} html The same content with its links.
  */
 export function addAddresses(text, html) {
+  // An unclosed element matches too. Otherwise each one would search the rest of the HTML again.
   const body = html
     .slice(0, HTML_LENGTH_MAX)
-    .replace(/<(head|style|script)\b.*?<\/\1>|<!--.*?-->/gis, "");
-  const links = body.matchAll(/<a\s(?:[^<>]*?\s)?href=(["'])([^<>]*?)\1[^<>]*>(.*?)<\/a>/gis);
+    .replace(/<(head|style|script)\b.*?(?:<\/\1>|$)|<!--.*?(?:-->|$)/gis, "");
+  const links = body.matchAll(/<a(?=\s)(?=[^<>]*\shref=)([^<>]*)>(.*?)(?:<\/a>|$)/gis);
   // The two forms differ in their blanks, so the search ignores those.
   const ends = [...text.matchAll(/\S/g)].map(({ index }) => index + 1);
   const letters = removeBlanks(text);
@@ -42,16 +43,18 @@ export function addAddresses(text, html) {
   let copied = 0;
   let searched = 0;
   let read = 0;
-  for (const { 0: whole, 2: href, 3: content, index } of [...links].slice(0, LINKS_MAX)) {
+  for (const { 0: whole, 1: attributes, 2: content, index } of [...links].slice(0, LINKS_MAX)) {
     const words = removeBlanks(decodeText(content));
     // The same words may stand before the link, without being one.
     const repeats = words && removeBlanks(decodeText(body.slice(read, index))).split(words).length;
     for (let count = 0; count < Number(repeats); count++) {
       const found = letters.indexOf(words, searched);
-      if (found >= 0) searched = found + words.length;
+      if (found < 0) break;
+      searched = found + words.length;
     }
     read = index + whole.length;
 
+    const href = attributes.match(/\shref=(["'])(.*?)\1/is)?.[2] ?? "";
     const [, web, other] =
       decodeText(href).match(/^(https?:\/\/\S+)$|^(?:mailto|tel):([^?]+)/i) ?? [];
     const address = web ?? other;
