@@ -78,7 +78,10 @@ test.describe("the supervisor's desk", () => {
     assert.equal((await spam.read()).closeReason, "CLOSE_REASON_DISMISSED");
 
     await desk.openChat("Can I get an invoice?", "waiting");
+    await desk.page.getByRole("textbox", { name: "Note" }).waitFor();
     await desk.click("Answer");
+    // A text that is begun before the join has succeeded stays a note.
+    await desk.page.getByRole("textbox", { name: "Message" }).waitFor();
     await desk.say("Yes. For which order?");
     await invoice.waitForThread(["Can I get an invoice?", "Yes. For which order?"]);
     await desk.waitForText("Waiting for the customer");
