@@ -124,6 +124,7 @@ async fn slow_documented_examples_work() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs openssl"]
 async fn documented_conversation_works_and_logs_no_text() {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start_example_cluster(dir.path()).await;
