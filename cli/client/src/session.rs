@@ -37,6 +37,7 @@ impl SessionClient {
                 resume_epoch: 0,
                 grace_period: to_nonzero_duration(u64::from(grace_ms)),
                 available: false,
+                pulls_mail: false,
             },
             request_prefix,
             requests: 0,

@@ -113,9 +113,20 @@ impl PrivacyHandler {
     fn export_ignored_emails(&self, email: &str) -> Vec<IgnoredEmail> {
         let address = normalize_address(email);
         let state = self.driver.state();
-        let records = state.ignored_emails().values();
-        let own = records.filter(|record| !address.is_empty() && record.from == address);
-        own.map(ignored_email_to_api).collect()
+
+        let mut exported = Vec::new();
+        for record in state.ignored_emails().values() {
+            let held = record.held.as_deref();
+            let is_own = record.from == address || held.is_some_and(|held| held.address == address);
+            if is_own && !address.is_empty() {
+                let text = held.map(|held| format!("{}\n\n{}", held.text, held.quoted_text));
+                exported.push(IgnoredEmail {
+                    text: text.unwrap_or_default().trim_end().to_owned(),
+                    ..ignored_email_to_api(record)
+                });
+            }
+        }
+        exported
     }
 
     /// Deletes the records of a person's emails that reached no chat, and returns their number.
@@ -133,13 +144,21 @@ impl PrivacyHandler {
         addresses.remove("");
 
         let mut records = self.driver.state().ignored_emails().clone();
-        records.retain(|_, record| addresses.contains(&record.from));
+        records.retain(|_, record| record.addresses().any(|named| addresses.contains(named)));
 
-        let commands = records
-            .into_keys()
+        let ids: Vec<String> = records.into_keys().collect();
+        let commands = ids
+            .clone()
+            .into_iter()
             .map(|id| Command::SetIgnoredEmail { id, email: None });
         let erased =
             try_join_all(commands.map(|command| self.driver.write_as_node(command))).await?;
+
+        if let Some(store) = &self.attachments {
+            for id in ids {
+                store.sweep_chat(&ChatId::from(id)).await;
+            }
+        }
         Ok(u32::try_from(erased.len()).unwrap_or(u32::MAX))
     }
 

@@ -239,7 +239,7 @@ fn summarize_reply(reply: &meridian_core::model::SavedReply) -> SavedReply {
     }
 }
 
-/// Lists the pending and escalated chats that an agent owned last, the most urgent first.
+/// Lists the parked and escalated chats that an agent owned last, the most urgent first.
 fn list_pending_chats(
     state: &State,
     principal: &Principal,
@@ -248,10 +248,17 @@ fn list_pending_chats(
     let agent = AgentId::from(agent);
     let mut chats: Vec<_> = state.parked_chats(&agent).collect();
     chats.retain(|chat| principal.covers_queue(chat.queue.as_str()));
+
+    // The list Pending has the other chats too, so the newest left-open ones get the room first.
+    chats.sort_by_key(|chat| {
+        let due = state.expected_return(chat);
+        (std::cmp::Reverse(due.filter(|_| chat.is_left_open())), due)
+    });
+    chats.truncate(PENDING_CHATS_MAX);
     chats.sort_by_key(|chat| state.expected_return(chat));
 
-    let urgent = chats.into_iter().take(PENDING_CHATS_MAX);
-    urgent
+    chats
+        .into_iter()
         .map(|chat| view::agent_chat_to_api(state, chat, &agent))
         .collect()
 }

@@ -1,17 +1,13 @@
 //! Finds the other chats of a chat's visitor, for the staff.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
 use meridian_admission::access::chats::ChatCaller;
-use meridian_core::ids::ChatId;
 use meridian_core::model::conversation::{EntryList, Person};
 use meridian_core::state::{Chat, State};
-use meridian_engine::contacts::list_chats;
+use meridian_engine::contacts::{list_address_chats, list_chats};
 use meridian_engine::convert::outbox::answer_delivery_to_api;
+use meridian_engine::convert::turn::status_to_api;
 use meridian_engine::convert::view::phase_to_api;
 use meridian_engine::driver::Driver;
-use meridian_identity::address::normalize_address;
 use meridian_proto::livechat::v1::EarlierChat;
 use meridian_proto::time::to_timestamp;
 use tonic::Status;
@@ -33,7 +29,7 @@ pub(crate) async fn list_other_chats(
     let has_address = !chat.details.email.is_empty();
     let mut of_address = Vec::new();
     if has_address && !is_bot(&driver.state(), caller) {
-        of_address = list_address_chats(driver, &chat.details.email).await?;
+        of_address = list_address_chats(driver, &chat.details.email, 2 * OTHER_CHATS_MAX).await?;
         of_address.retain(|other| !has_same_contact(chat, other));
     }
 
@@ -55,26 +51,6 @@ pub(crate) async fn list_other_chats(
     Ok(described.collect())
 }
 
-/// Returns the open chats and the newest closed ones that have an address now, newest first.
-async fn list_address_chats(driver: &Driver, address: &str) -> Result<Vec<Arc<Chat>>, Status> {
-    // The state comes first, because chats move from there to the history.
-    let mut known: BTreeMap<ChatId, Arc<Chat>> = driver
-        .state()
-        .chats_of_address(address)
-        .map(|chat| (chat.id.clone(), chat.clone()))
-        .collect();
-
-    let history = driver.history();
-    let closed = history.read_address_chats(address, 2 * OTHER_CHATS_MAX);
-    for chat in closed.await? {
-        // The history also lists a chat under its former addresses.
-        if normalize_address(&chat.details.email) == normalize_address(address) {
-            known.entry(chat.id.clone()).or_insert(Arc::new(chat));
-        }
-    }
-    Ok(known.into_values().rev().collect())
-}
-
 fn is_bot(state: &State, caller: &ChatCaller) -> bool {
     state.author_of(&caller.participant.person).bot
 }
@@ -85,6 +61,7 @@ fn has_same_contact(one: &Chat, other: &Chat) -> bool {
 
 fn has_verified_address(chat: &Chat) -> bool {
     chat.details.email_verified && !chat.conversation.has_unverified_message
+        || chat.verified_sender().is_some()
 }
 
 /// Describes `other` beside `chat`.
@@ -104,5 +81,6 @@ fn describe_chat(state: &State, chat: &Chat, other: &Chat) -> EarlierChat {
         unverified: !is_proven,
         phase: phase_to_api(&other.phase).into(),
         channel: other.channel.to_string(),
+        status: status_to_api(other).into(),
     }
 }

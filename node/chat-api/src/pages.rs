@@ -16,6 +16,7 @@ use meridian_core::state::{Chat, State};
 use meridian_engine::context::NodeContext;
 use meridian_engine::convert::ConfigValue as _;
 use meridian_engine::convert::contact::contact_to_api;
+use meridian_engine::convert::formatting::{parse_text, spans_to_api};
 use meridian_engine::convert::view;
 use meridian_engine::driver::Driver;
 use meridian_engine::images::format_image_url;
@@ -292,6 +293,17 @@ impl PageService for PageHandler {
         });
         Ok(Response::new(SuggestRepliesResponse {
             replies: replies.collect(),
+        }))
+    }
+
+    async fn preview_markdown(
+        &self,
+        request: Request<PreviewMarkdownRequest>,
+    ) -> Result<Response<PreviewMarkdownResponse>, Status> {
+        let formatted = parse_text(request.into_inner().text, TextFormat::Markdown);
+        Ok(Response::new(PreviewMarkdownResponse {
+            spans: spans_to_api(formatted.view()),
+            text: formatted.text,
         }))
     }
 

@@ -41,7 +41,12 @@ pub(crate) async fn read_preview(
 
     let first = newest.saturating_sub(EARLIER_ENTRIES_MAX) + 1;
     let entries = read_public_entries(history, &chat.id, first, newest).await?;
-    Ok(find_preview(&entries, &chat.details, authors))
+    let mut preview = find_preview(&entries, &chat.details, authors);
+    // The later messages were removed, so the reader has missed nothing.
+    if let (Some(preview), PreviewAuthors::All) = (&mut preview, authors) {
+        preview.number = newest;
+    }
+    Ok(preview)
 }
 
 /// Returns the preview of the last entry that has one, and is by one of `authors`.
@@ -111,6 +116,7 @@ fn build_preview(entry: &ConversationEntry, customer: &ContactDetails) -> Option
         from_visitor,
         agent_id,
         unverified: entry.is_unverified(customer),
+        number: entry.number,
     })
 }
 

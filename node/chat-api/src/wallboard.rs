@@ -9,11 +9,11 @@ use std::time::Duration;
 use meridian_calendar::{zone_coordinates, zone_distance};
 use meridian_core::ids::{OrEmpty, RegionId};
 use meridian_core::model::service_level::MinuteStats;
-use meridian_core::model::{CloseTarget, Phase, Presence, Region};
-use meridian_core::state::{AgentState, Chat, State};
+use meridian_core::model::{CloseTarget, Region};
+use meridian_core::state::{Chat, State};
 use meridian_engine::convert::view;
 use meridian_engine::driver::Driver;
-use meridian_engine::waiting_customers::add_customers;
+use meridian_engine::waiting_customers::{add_customers, count_chat};
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::{ToMillis as _, to_duration, to_nonzero_duration, to_timestamp};
 use meridian_rpc::status::stream_ended;
@@ -145,7 +145,7 @@ async fn count_chats(driver: &Driver, now: UtcTime) -> RegionalCounts {
             .take(SCAN_BATCH)
             .filter(|(_, chat)| chat.assist.is_none())
         {
-            if chat.phase == Phase::Waiting && chat.visitor_present() {
+            if count_chat(&state, chat, now).is_some_and(|customers| customers.in_line > 0) {
                 counts.add_waiting(chat);
             }
             if chat.answered.is_some_and(|at| at > now - FLOW_WINDOW_MS)
@@ -238,7 +238,7 @@ fn summarize_queues(mut queues: Vec<(QueueState, Millis)>, now: UtcTime) -> Wall
         add_customers(board.customers.get_or_insert_default(), &customers);
         board.waiting += queue.waiting;
         board.backlog += queue.backlog;
-        board.pending += queue.pending;
+        board.pending += queue.pending + queue.escalated;
     }
     let total = sum_service_levels(queues.iter().map(|(queue, _)| queue));
     board.service_level = total.stats.service_level();
@@ -305,23 +305,15 @@ fn select_names(board: &Wallboard, state: &State) -> DisplayNames {
     names
 }
 
-/// Returns true if the agent is available, or is still finishing chats.
-fn is_at_work(state: &State, agent: &AgentState) -> bool {
-    agent.presence == Presence::Available && state.is_working(agent)
-        || state.load(&agent.config.id) > 0
-}
-
 fn add_regions(board: &mut Wallboard, state: &State, waiting: &BTreeMap<RegionId, u32>) {
     let (mut at_work, now) = (BTreeMap::new(), board.cluster_time.to_millis());
-    for agent in state
-        .agents()
-        .values()
-        .filter(|agent| !agent.config.bot && is_at_work(state, agent))
-    {
+    for agent in state.list_staff() {
         *at_work.entry(&agent.config.region).or_default() += 1;
         board.agents_staffed += 1;
         board.agents_busy += u32::from(state.load(&agent.config.id) > 0);
     }
+
+    let empty_offices = state.find_empty_offices(UtcTime::from_millis(now));
     for (id, region) in state.regions() {
         let off_duty = state
             .schedules()
@@ -334,6 +326,7 @@ fn add_regions(board: &mut Wallboard, state: &State, waiting: &BTreeMap<RegionId
             place: locate_zone(&region.time_zone),
             agents_staffed: at_work.get(id).copied().unwrap_or(0),
             waiting: waiting.get(id).copied().unwrap_or(0),
+            unattended: empty_offices.contains_key(id),
             rota: view::spans_to_api(
                 state,
                 Some(&region.schedule),

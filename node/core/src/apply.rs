@@ -96,6 +96,7 @@ impl State {
         }
 
         let result = self.execute(stamped);
+        self.return_failed_answers(&stamped.command);
         self.match_waiting_chats();
 
         if let Ok(answer) = &result {
@@ -161,9 +162,10 @@ impl State {
                 resume,
                 grace_ms,
                 available,
+                pulls_mail,
             } => {
                 let resume = resume.map(NonZeroU64::get);
-                self.open_session(agent, *node, resume, *grace_ms, *available)
+                self.open_session(agent, *node, resume, *grace_ms, *available, *pulls_mail)
             }
             Command::LoseSession { agent, epoch } => self.lose_session(agent, *epoch),
             Command::CloseSession { agent, epoch } => self.close_session(agent, *epoch),
@@ -187,7 +189,19 @@ impl State {
                 assignment,
                 reason,
             } => self.decline_offer(agent, *epoch, chat, *assignment, reason),
-            Command::EndChat { agent, epoch, chat } => self.end_chat(agent, *epoch, chat),
+            Command::EndChat {
+                agent,
+                epoch,
+                chat,
+                last_seen,
+            } => self.end_chat(agent, *epoch, chat, *last_seen),
+            Command::DismissChat {
+                agent,
+                epoch,
+                chat,
+                reason,
+                last_seen,
+            } => self.dismiss_chat(agent, *epoch, chat, *reason, *last_seen),
             Command::FinishWrapUp { agent, epoch, chat } => {
                 self.finish_wrap_up(agent, *epoch, chat)
             }
@@ -225,13 +239,15 @@ impl State {
                 epoch,
                 chat,
                 snooze_until,
-            } => self.set_pending(agent, *epoch, chat, *snooze_until),
+                last_seen,
+            } => self.set_pending(agent, *epoch, chat, *snooze_until, *last_seen),
             Command::TakeChat {
                 agent,
                 epoch,
                 chat,
                 resume_only,
             } => self.take_chat(agent, *epoch, chat, *resume_only),
+            Command::TakeNextMail { agent, epoch } => self.take_next_mail(agent, *epoch),
             Command::PostponeHandover { agent, epoch, chat } => {
                 self.postpone_handover(agent, *epoch, chat)
             }
@@ -276,10 +292,14 @@ impl State {
                 index,
                 is_correct,
             } => self.verify_email(chat, *index, *is_correct),
-            Command::BounceEmail { chat, copies } => Ok(self.bounce_email(chat, copies)),
-            Command::SetIgnoredEmail { id, email } => {
-                Ok(self.set_ignored_email(id, email.as_deref()))
-            }
+            Command::BounceEmail {
+                chat,
+                copies,
+                reason,
+            } => Ok(self.bounce_email(chat, copies, reason)),
+            Command::ReturnAnswer(returned) => self.return_closed_answer(returned),
+            Command::DiscardHeldEmails { ids } => Ok(self.discard_held_emails(ids)),
+            Command::SetIgnoredEmail { id, email } => self.set_ignored_email(id, email.as_deref()),
             Command::EmailTranscript { chat, address } => self.email_transcript(chat, address),
             Command::ClaimDeliveries(ids) => self.outbox.claim(ids, &self.meta, dirty),
             Command::ReportAttempts(reports) => self.report_attempts(reports),
@@ -420,7 +440,6 @@ impl State {
                 Deadline::Language(chat) => self.end_language_wait(chat),
                 Deadline::Guess(chat) => self.check_guessed_queue(chat),
                 Deadline::MaxWait(chat) => self.on_max_wait(chat),
-                Deadline::Backlog(chat) => self.on_backlog_due(chat),
                 Deadline::Pending(chat) => self.on_pending_due(chat),
                 Deadline::Evict(chat) => self.evict_chat(chat),
                 Deadline::Visitor(visitor) => self.set_last_agent(visitor.clone(), None),

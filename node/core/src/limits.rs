@@ -105,6 +105,8 @@ pub const LEASE_DEFAULT_MS: Millis = Millis::from_secs(30);
 pub const ABSENT_GRACE_MS: Millis = Millis::MINUTE;
 /// Time by which an owner may postpone the offer of their chat to others: enough for a refund.
 pub const POSTPONEMENT_MS: Millis = Millis::from_mins(10);
+/// Staffed time for which an agent keeps a mail that they pulled, even if it is due earlier.
+pub const MAIL_WRITING_MS: Millis = Millis::from_mins(30);
 /// Time for which a present visitor's reply waits for its last agent, if they are at work.
 pub const RETURN_HOLD_MS: Millis = Millis::MINUTE;
 /// Time for which an absent visitor's reply waits for its last agent: about one chat's length.

@@ -122,7 +122,7 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
     prop_oneof![
         6 => (chat.clone(), 0..44u32, langs, 0..11u32, 0..4u32, 0..12u32, 0..4u32, 0..6u32).prop_map(|(c, n, l, p, w, s, v, id)| {
             let queue = ["a", "b", "a", "c"][n as usize % 4];
-            let more = ["", " vip", " channel=sms", " kind=sales", " region=eu", " region=us", " preferred_agent=a1", " lease=20s", " lease=5s topic=help", " lease=20s topic=help", " via=email topic=help"];
+            let more = ["", " vip", " channel=sms", " kind=sales", " region=eu", " region=us", " preferred_agent=a1", " lease=20s", " lease=5s topic=help", " lease=20s topic=help", " via=email channel=email topic=help"];
             let more = more[(n / 4) as usize % more.len()];
             let skill = if s < 9 { String::new() } else { format!(" skills=billing:{s}") };
             let guess = ["", " allow=a,b,c", " allow=a,b,c guess=bill", " allow=a,b,c guess=tob", " allow=a guess=toa", " allow=c guess=toc"][(p + s) as usize % 6];
@@ -136,7 +136,8 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
         1 => prop_oneof![Just("outage 1s"), Just("outage 30s"), Just("outage 2h"), Just("clock 1h"), Just("outage 9s reported")].prop_map(|l| ScriptStep::Line(l.into())),
         1 => (1..5u32, 0..12u32, 1..9u32).prop_map(|(agent, from, hours)| ScriptStep::Line(format!("absence off{} a{agent} {from}h {}h", from % 3, from + hours))),
         1 => (0..8u32, 9..20u32).prop_map(|(from, to)| ScriptStep::Line(format!("schedule day handover={from}m spans={from}h-{to}h,{}h-{}h", from + 24, to + 24))),
-        3 => (agent.clone(), 1..4u64, 0..5u64).prop_map(|(a, n, r)| ScriptStep::Line(format!("open {a} node={n} resume={r} grace=5s"))),
+        3 => (agent.clone(), 1..4u64, 0..5u64, prop_oneof![Just(""), Just(" pulls")]).prop_map(|(a, n, r, p)| ScriptStep::Line(format!("open {a} node={n} resume={r} grace=5s{p}"))),
+        3 => agent.clone().prop_map(|a| ScriptStep::Line(format!("next {a}"))),
         4 => agent.clone().prop_map(|a| ScriptStep::Line(format!("available {a}"))),
         1 => (agent.clone(), prop_oneof![Just("break"), Just("finishing"), Just("lose"), Just("close"), Just("offline")]).prop_map(|(a, p)| ScriptStep::Line(format!("{p} {a}"))),
         1 => (1..4u64).prop_map(|n| ScriptStep::Line(format!("nodelost {n}"))),
@@ -165,7 +166,7 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
         8 => (0..40u64, 0..BOT_LINES.len()).prop_map(|(c, n)| ScriptStep::Line(format!("bot {c} {n}"))),
         1 => prop_oneof![Just("workspace acme bots=b2 topics=bill/billing/,tob//b,toa/billing/a,toc/k1/c"), Just("workspace acme bots=b1,b2"), Just("restore b2"), Just("ready b1 1")].prop_map(|l| ScriptStep::Line(l.into())),
         3 => (agent.clone(), 0..40u64).prop_map(|(a, c)| ScriptStep::Line(format!("free {a} {c}"))),
-        3 => (0..40u64, 0..4u64).prop_map(|(c, n)| ScriptStep::Line(format!("parked {c} {n}"))),
+        3 => (0..40u64, 0..8u64).prop_map(|(c, n)| ScriptStep::Line(format!("parked {c} {n}"))),
         1 => (1..12u32, 0..7usize).prop_map(|(h, n)| {
             let what = ["emergency-close queue a", "emergency-close queue b", "emergency-close region eu", "reopen queue a", "reopen queue b", "reopen region eu", "emergency-close region us"][n];
             ScriptStep::Line(if n % 2 == 0 && !what.starts_with("reopen") { format!("{what} until={h}h") } else { what.to_owned() })
@@ -183,7 +184,7 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
         1 => (0..3u32, 1..5u32, prop_oneof![Just("red"), Just("blue")]).prop_map(|(e, n, t)| ScriptStep::Line(format!("agent a2 us langs=es,en queues=a:{n}:{e},b,c cap={n} interrupt_capacity={e} team={t} ramp={n}h:1"))),
         3 => prop::sample::select(&OUTBOX_LINES[..]).prop_map(|l| ScriptStep::Line(l.into())),
         1 => (0..60u32).prop_map(|h| ScriptStep::Line(format!("settime {h}h"))),
-        1 => prop_oneof![Just("arrival"), Just("deadline")].prop_map(|o| ScriptStep::Line(format!("workspace acme order={o} capacity_costs=chat:1,sms:2! topics=bill//b,tob/billing/,toa//a"))),
+        1 => prop_oneof![Just("arrival"), Just("deadline")].prop_map(|o| ScriptStep::Line(format!("workspace acme order={o} capacity_costs=chat:1,sms:2!,email:1 topics=bill//b,tob/billing/,toa//a"))),
         1 => prop_oneof![Just("remove agent a3"), Just("remove queue b"), Just("remove region us"), Just("queue b overflow=a@1s"), Just("queue c overflow=a@0s/nobody")].prop_map(|l| ScriptStep::Line(l.into())),
         5 => prop_oneof![0..3_000i64, 0..90_000i64, Just(3_600_000i64), Just(7 * 3_600_000i64), Just(1i64)].prop_map(ScriptStep::Wait),
     ]
@@ -291,6 +292,10 @@ fn next_parked_action(state: &State, chat: usize, n: &str) -> Option<String> {
         "0" => format!("resume {agent} {id}"),
         "1" => format!("note {agent} {id} psst"),
         "2" => format!("say visitor {id} hi via=email"),
+        "4" => format!("end {agent} {id}"),
+        "5" => format!("pending {agent} {id} seen=3"),
+        "6" => format!("dismiss {agent} {id}"),
+        "7" => format!("transfer {agent} {id} queue=b"),
         _ => format!("say visitor {id} hi"),
     })
 }
@@ -322,8 +327,10 @@ fn check_fencing(before: &State, line: &str, output: &[String]) -> Result<(), St
         "end",
         "finish",
         "pending",
+        "dismiss",
         "resume",
         "take",
+        "next",
         "postpone",
         "tags",
         "transfer",
@@ -404,7 +411,7 @@ fn assert_all_chats_leave(play: &mut Play) {
     let t = play.state.meta().totals;
     assert_eq!(
         t.received,
-        t.answered + t.abandoned + t.unanswered + t.dismissed
+        t.answered + t.abandoned + t.unanswered + t.dismissed + t.timed_out
     );
 }
 

@@ -3,9 +3,11 @@
 use meridian_core::command::{Command, TransferTo};
 use meridian_core::ids::*;
 use meridian_core::limits::{ESCALATION_MS, PATIENCE_MS};
+use meridian_core::model::effect::Answer;
+use meridian_core::model::turn::DismissalReason;
 use meridian_core::model::{self, Escalation};
 use meridian_proto::livechat::v1::agent_action::Action;
-use meridian_proto::livechat::v1::{AssistPurpose, Presence, transfer_chat};
+use meridian_proto::livechat::v1::{ActionReply, AssistPurpose, Presence, transfer_chat};
 use meridian_rpc::status::{invalid, reject_status};
 use meridian_time::Millis;
 use tonic::Status;
@@ -58,6 +60,15 @@ pub fn action_to_command(
             agent,
             epoch,
             chat: ChatId::from(a.chat_id),
+            last_seen: a.last_seen_number,
+        },
+        Action::DismissChat(d) => Command::DismissChat {
+            agent,
+            epoch,
+            chat: ChatId::from(d.chat_id),
+            reason: DismissalReason::from_repr(d.reason as usize)
+                .ok_or_else(|| invalid("reason", "is not allowed; give NO_REPLY_NEEDED or SPAM"))?,
+            last_seen: d.last_seen_number,
         },
         Action::FinishWrapUp(a) => Command::FinishWrapUp {
             agent,
@@ -74,6 +85,7 @@ pub fn action_to_command(
             epoch,
             chat: ChatId::from(p.chat_id),
             snooze_until: read_timestamp("snooze_until", p.snooze_until)?,
+            last_seen: p.last_seen_number,
         },
         Action::ResumeChat(a) => Command::TakeChat {
             agent,
@@ -87,6 +99,7 @@ pub fn action_to_command(
             chat: ChatId::from(a.chat_id),
             resume_only: false,
         },
+        Action::TakeNextMail(_) => Command::TakeNextMail { agent, epoch },
         Action::SetTags(t) => Command::SetTags {
             agent,
             epoch,
@@ -171,7 +184,7 @@ fn parse_transfer_target(to: Option<transfer_chat::To>) -> Result<TransferTo, St
     })
 }
 
-/// Executes an action of a session, from a stream or a unary call. Returns its log index.
+/// Executes an action of a session, from a stream or a unary call.
 pub async fn execute_action(
     driver: &Driver,
     agent: &AgentId,
@@ -179,11 +192,22 @@ pub async fn execute_action(
     id: RequestKey,
     origin: WriteOrigin,
     command: Command,
-) -> Result<u64, Status> {
+) -> Result<ActionReply, Status> {
     let origin = with_chat_trace(driver, &command, origin);
     let actor = session_actor(agent, epoch);
+    let request_id = id.id.clone();
+    let is_next_mail = matches!(command, Command::TakeNextMail { .. });
     let written = driver.write(id, actor, origin, command).await?;
-    Ok(written.index)
+
+    Ok(ActionReply {
+        request_id,
+        log_index: written.index,
+        chat_id: match written.answer {
+            Answer::Chat { chat, .. } if is_next_mail => chat.to_string(),
+            _ => String::new(),
+        },
+        ..ActionReply::default()
+    })
 }
 
 /// Returns the actor of a session. Request ids are scoped to it, so each session can restart its

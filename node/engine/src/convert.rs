@@ -35,6 +35,7 @@ mod timeline;
 pub mod topic;
 mod tracking;
 pub mod translation;
+pub mod turn;
 pub mod typing;
 pub mod view;
 pub mod working_days;

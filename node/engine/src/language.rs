@@ -75,6 +75,10 @@ pub fn attach_resolved_tags(state: &State, mut command: Command) -> Command {
             let tags = follow_up.new.languages.iter().map(|w| &w.language);
             follow_up.new.resolved = tags.filter(unknown).filter_map(resolve_tag).collect();
         }
+        Command::ReturnAnswer(returned) => {
+            let tags = returned.new.languages.iter().map(|w| &w.language);
+            returned.new.resolved = tags.filter(unknown).filter_map(resolve_tag).collect();
+        }
         Command::ReceiveMessage(received) => {
             let tags = received.new.languages.iter().map(|w| &w.language);
             received.new.resolved = tags.filter(unknown).filter_map(resolve_tag).collect();

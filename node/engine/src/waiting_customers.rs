@@ -22,6 +22,16 @@ pub fn count_by_queue(state: &State, now: UtcTime) -> BTreeMap<&QueueId, Waiting
     queues
 }
 
+/// Counts the chats that the staff left open, by queue. The core counts them among the pending
+/// ones, but they are still the team's.
+pub fn count_left_open(state: &State) -> BTreeMap<&QueueId, u32> {
+    let mut queues = BTreeMap::new();
+    for chat in state.chats().values().filter(|chat| chat.is_left_open()) {
+        *queues.entry(&chat.queue).or_default() += 1;
+    }
+    queues
+}
+
 /// Returns the figures of one chat, or `None` if its customer does not count as waiting.
 ///
 /// An owner who still has time to reply is holding a normal conversation.

@@ -99,8 +99,7 @@ fn find_better(
     let found = if let Some(noted) = noted {
         noted.clone()
     } else {
-        let texts = Vec::from_iter(texts.iter().copied().map(strip_reply_subject));
-        let detected = detect_language(&texts)?;
+        let detected = detect_language(texts)?;
         let state = driver.state();
         let mut tags = std::iter::once(current).chain(state.languages_spoken());
         tags.find(|tag| detected.matches(tag.as_str()) && can_reach(&state, queue, tag))?
@@ -124,18 +123,6 @@ fn take_typed_text(content: MessageContent) -> Option<String> {
     }
 }
 
-/// Drops a leading subject that the visitor only repeats.
-pub(crate) fn strip_reply_subject(text: &str) -> &str {
-    let (first, rest) = text.split_once('\n').unwrap_or((text, ""));
-    let prefix = first.split_once(':').map_or("", |(prefix, _)| prefix);
-    let mut prefixes = ["re", "aw", "sv", "fw", "fwd", "wg"].iter();
-    if prefixes.any(|known| known.eq_ignore_ascii_case(prefix)) {
-        rest
-    } else {
-        text
-    }
-}
-
 /// Returns false if a queue has no speaker of a language, and never turns to the default language.
 fn can_reach(state: &State, queue: &QueueId, tag: &Language) -> bool {
     let last_step = state.queues().get(queue).and_then(|q| q.steps.last());
@@ -146,24 +133,4 @@ fn can_reach(state: &State, queue: &QueueId, tag: &Language) -> bool {
             agent.queues.iter().any(|served| served.queue == *queue)
                 && agent.languages.iter().any(|own| own.language == *tag)
         })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_repeated_subject_is_not_the_visitors_text() {
-        for (text, own) in [
-            (
-                "Re: Your order has shipped\n\nNo ha llegado",
-                "\nNo ha llegado",
-            ),
-            ("AW: Your order\nDanke", "Danke"),
-            ("Fwd: Invoice", ""),
-            ("Pedido: no ha llegado\nHola", "Pedido: no ha llegado\nHola"),
-        ] {
-            assert_eq!(strip_reply_subject(text), own);
-        }
-    }
 }

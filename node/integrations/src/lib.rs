@@ -20,6 +20,7 @@ mod spending;
 pub mod topics;
 pub mod transcript;
 pub mod translation;
+mod undelivered;
 
 use std::sync::Arc;
 

@@ -214,10 +214,8 @@ async fn attempt_delivery<S: DeliverySender>(
     }
 
     let reason = match &sent {
-        Err(error) if S::KIND == DestinationKind::Channel => {
-            truncate_text(&error.to_string(), REASON_BYTES_MAX)
-        }
-        _ => String::new(),
+        Err(error) => truncate_text(&error.to_string(), REASON_BYTES_MAX),
+        Ok(_) => String::new(),
     };
     let report = AttemptReport {
         id,

@@ -60,6 +60,7 @@ mod error;
 mod groups;
 mod list;
 mod matcher;
+mod own_words;
 mod passages;
 mod rule;
 mod table;
@@ -72,6 +73,7 @@ mod drift_tests;
 pub use detect::{DetectedLanguage, detect_language};
 pub use error::LanguageError;
 pub use list::visitor_languages;
+pub use own_words::find_own_words;
 pub use table::CLDR_VERSION;
 pub use tag::canonical;
 pub use variety::{

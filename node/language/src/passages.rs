@@ -1,11 +1,13 @@
-//! Finds the visitor's own words in their messages, and divides them into passages.
+//! Divides the visitor's own words into the passages that can tell their language.
 //!
-//! Quotes, logs, greetings, signatures and legal notices are often in another language. The lists
-//! below know the common ones. The detection handles the others by their place.
+//! Quotations, logs and greetings are often in another language. They are left out only here,
+//! because a pasted error does tell the topic. The detection handles unknown ones by their place.
+
+use crate::own_words::{find_own_words, is_code};
 
 /// Minimum size of the words that can tell a language. Greetings and thanks are shorter.
 pub(crate) const PASSAGE_BYTES_MIN: usize = 32;
-/// Number of bytes that are read of each message.
+/// Number of bytes that are read of each message's own words.
 const MESSAGE_BYTES_MAX: usize = 2_000;
 /// Number of sentences that are read of each message.
 const SENTENCES_MAX: usize = 100;
@@ -14,20 +16,6 @@ const GREETING_WORDS_MAX: usize = 8;
 /// Maximum number of words before a colon that only name a field, as in pasted headers.
 const LABEL_WORDS_MAX: usize = 4;
 
-/// Starts of the lines that begin a signature or an earlier message, separated by `|`.
-const FOOTER_STARTS: &str = "sent from |sent with |get outlook |von meinem iphone|\
-    gesendet von |envoyé de mon |enviado desde mi |enviado do meu |inviato da |verzonden vanaf |\
-    regards|best regards|kind regards|sincerely|yours sincerely|yours faithfully|\
-    mit freundlichen |viele grüße|cordialement|atentamente|atenciosamente|cordiali saluti|\
-    met vriendelijke |-----original message|-----ursprüngliche nachricht";
-/// Phrases of legal notices, separated by `|`.
-const NOTICE_PHRASES: &str = "disclaimer|confidentiality notice|intended recipient|\
-    intended only for|intended solely|is confidential|are confidential|contain confidential|\
-    contains confidential|any attachments|any files transmitted|registered in england|\
-    registered office|before printing|to print this e|vertrauliche|sitz der gesellschaft|\
-    amtsgericht|geschäftsführer:|sont confidentiel|est confidentiel|informations confidentielles|\
-    es confidencial|son confidenciales|información confidencial|aviso legal|é confidencial|\
-    informazioni riservate|vertrouwelijke";
 /// Phrases of polite openings and of introductions to quotes, separated by `|`.
 const FILLER_PHRASES: &str = "hope you are|hope you're|hope all is|finds you well|how are you|\
     sorry for my | wrote:| schrieb | a écrit| escribió:";
@@ -85,9 +73,10 @@ pub(crate) fn split_passages(messages: &[&str]) -> Vec<Passage> {
     passages
 }
 
-/// Returns the sentences of one message, up to a legal notice.
+/// Returns the sentences of one message.
 fn list_sentences(message: &str) -> Vec<Passage> {
-    let text = keep_own_lines(&message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)]);
+    let own = find_own_words(message);
+    let text = keep_prose(&own[..own.floor_char_boundary(MESSAGE_BYTES_MAX)]);
     let text = remove_quotations(text.trim());
     // A line in a messenger needs no final mark to be a statement.
     let is_one_line = !text.contains('\n');
@@ -99,9 +88,6 @@ fn list_sentences(message: &str) -> Vec<Passage> {
         .take(SENTENCES_MAX)
     {
         let lower = sentence.to_lowercase();
-        if !sentences.is_empty() && contains_any(&lower, NOTICE_PHRASES) {
-            break;
-        }
         let is_short = sentence.split_whitespace().count() <= 2 * GREETING_WORDS_MAX;
         if is_short && contains_any(&lower, FILLER_PHRASES) {
             continue;
@@ -123,10 +109,9 @@ fn list_sentences(message: &str) -> Vec<Passage> {
     sentences
 }
 
-/// Returns the lines before a signature, without greetings, quoted lines, code and logs.
-fn keep_own_lines(message: &str) -> String {
+/// Returns the lines without greetings, code and logs.
+fn keep_prose(message: &str) -> String {
     let mut kept = String::new();
-    let mut has_words = false;
     let mut is_in_code = false;
     let mut lines = message.lines().map(str::trim).peekable();
 
@@ -137,11 +122,6 @@ fn keep_own_lines(message: &str) -> String {
         }
 
         let lower = line.to_lowercase();
-        let is_footer = has_words && starts_with_any(&lower, FOOTER_STARTS);
-        if line == "--" || is_footer {
-            break;
-        }
-
         let is_fence = line.matches("```").count() == 1;
         is_in_code ^= is_fence;
         let is_greeting = line.ends_with(',')
@@ -149,9 +129,8 @@ fn keep_own_lines(message: &str) -> String {
             && lines.peek().is_some_and(|next| next.is_empty());
         let is_log =
             starts_with_any(&lower, LOG_STARTS) || LOG_WORDS.iter().any(|word| opens(line, word));
-        if !(is_fence || is_in_code || is_greeting || is_log || line.starts_with('>')) {
+        if !(is_fence || is_in_code || is_greeting || is_log) {
             kept.push_str(line);
-            has_words = true;
         }
         kept.push('\n');
     }
@@ -211,10 +190,4 @@ fn contains_any(text: &str, phrases: &str) -> bool {
 
 fn starts_with_any(text: &str, phrases: &str) -> bool {
     phrases.split('|').any(|phrase| text.starts_with(phrase))
-}
-
-/// Returns true for an address, a number or a sign. Text without spaces may contain those.
-fn is_code(word: &str) -> bool {
-    let is_marked = word.contains(|c: char| c.is_ascii_digit() || "@/_".contains(c));
-    (word.is_ascii() && is_marked) || !word.contains(char::is_alphabetic)
 }

@@ -217,8 +217,22 @@ impl Measurement {
         if wait.result() == api::WaitResult::Bot {
             self.waits.remove(&wait.start_number);
         } else if self.period.contains(&start) && self.scope.contains(&event.queue_id) {
-            self.waits.insert(wait.start_number, wait.clone());
+            let mut wait = wait.clone();
+            wait.message = wait.message.or(self.is_live(&event.chat_id).map(|is| !is));
+            // Simulated visitors leave no messages, so all who lost patience count alike.
+            if wait.left_after.is_some() {
+                wait.set_result(api::WaitResult::Abandoned);
+            }
+            self.waits.insert(wait.start_number, wait);
         }
+    }
+
+    /// Returns true if a chat began on a web page; `None` = its start is unknown.
+    fn is_live(&self, chat: &str) -> Option<bool> {
+        Some(match self.chats.get(chat)? {
+            OpenChat::Started { is_live, .. } => *is_live,
+            OpenChat::Counted(index) => self.visitors[*index].is_live,
+        })
     }
 
     /// Counts a visitor at their first wait, and judges each wait until they have an outcome.

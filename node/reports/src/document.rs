@@ -3,6 +3,7 @@
 use meridian_core::ids::OrEmpty;
 use meridian_core::model::conversation::ConversationEntry;
 use meridian_core::state::Chat;
+use meridian_engine::convert::turn::status_to_api;
 use meridian_engine::convert::view::{close_reason, phase_to_api};
 use meridian_engine::history::WholeConversation;
 use meridian_proto::livechat::v1::{ChatHit, ContactDetails, TextSource};
@@ -92,6 +93,8 @@ fn build_hit(chat: &Chat) -> ChatHit {
         snippet: None,
         has_unverified_message: chat.conversation.has_unverified_message,
         channel: chat.channel.to_string(),
+        status: status_to_api(chat).into(),
+        dismissal_reason: chat.dismissal.as_ref().map_or(0, |d| d.reason as i32),
     }
 }
 

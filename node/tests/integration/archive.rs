@@ -83,6 +83,7 @@ async fn send_text(
         page_url: String::new(),
         internal: staff.is_some(),
         staff,
+        last_seen_number: None,
     };
     call_node(node, request, async |c, r| {
         ConversationServiceClient::new(c).send_messages(r).await
@@ -111,6 +112,7 @@ pub(crate) async fn serve_chat(node: &Process, anna: &mut Desktop, visitor: &str
         internal: false,
         staff: Some(staff.clone()),
         page_url: String::new(),
+        last_seen_number: None,
     };
     call_node(node, answer, async |c, r| {
         ConversationServiceClient::new(c).send_messages(r).await

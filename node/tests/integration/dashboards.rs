@@ -106,7 +106,11 @@ async fn start_next_chat(
 }
 
 async fn end_chat(anna: &mut Desktop, chat_id: String) {
-    anna.send_action(Action::EndChat(EndChat { chat_id })).await;
+    anna.send_action(Action::EndChat(EndChat {
+        chat_id,
+        last_seen_number: None,
+    }))
+    .await;
     assert_eq!(anna.reply().await.code, 0);
 }
 

@@ -36,7 +36,11 @@ async fn desk_and_board_describe_a_returning_visitors_chat() {
             .await;
     }
     let chat_id = anna.accept_next().await;
-    anna.send_action(Action::EndChat(EndChat { chat_id })).await;
+    anna.send_action(Action::EndChat(EndChat {
+        chat_id,
+        last_seen_number: None,
+    }))
+    .await;
     assert_eq!(anna.reply().await.code, 0);
     let chat_id = anna.accept_next().await;
 

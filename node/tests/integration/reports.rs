@@ -74,6 +74,7 @@ async fn play_chats(node: &Process) -> String {
     let chat_id = bob.accept_next().await;
     let end = EndChat {
         chat_id: chat_id.clone(),
+        last_seen_number: None,
     };
     bob.send_action(Action::EndChat(end)).await;
     assert_eq!(bob.reply().await.code, 0);

@@ -154,6 +154,7 @@ async fn slow_region_loss_keeps_resumed_chats_and_requeues_the_rest() {
 fn end_chat_action(chat: &VisitorChat) -> Action {
     Action::EndChat(EndChat {
         chat_id: chat.chat_id.clone(),
+        last_seen_number: None,
     })
 }
 
@@ -175,8 +176,11 @@ async fn graceful_shutdown_moves_agents_and_leadership() {
     let other = (stops + 1) % 3;
     let mut here = Desktop::open_on_any(&nodes[other..=other], desktop.epoch).await;
     assert_eq!(here.chats.len(), 1, "the chat stays with its agent");
-    here.send_action(Action::EndChat(EndChat { chat_id: chat }))
-        .await;
+    here.send_action(Action::EndChat(EndChat {
+        chat_id: chat,
+        last_seen_number: None,
+    }))
+    .await;
     assert_eq!(here.reply().await.code, 0);
     assert!(
         nodes[stops].exit().await.success(),

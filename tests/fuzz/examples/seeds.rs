@@ -40,6 +40,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         resume: None,
         grace_ms: Millis::from_secs(5),
         available: false,
+        pulls_mail: false,
     });
     for queue in ["sales", "support"] {
         entries.push(Command::StartChat(NewChat {

@@ -295,6 +295,7 @@ impl ApplyFuzzer {
             resume: None,
             grace_ms: Millis::from_secs(5),
             available: false,
+            pulls_mail: false,
         };
         self.submit_command(source, "", open);
         let epoch = self.epoch(&agent.into());
@@ -366,6 +367,7 @@ impl ApplyFuzzer {
                 resume: NonZeroU64::new(if source.once_in(2) { epoch } else { 0 }),
                 grace_ms: source.choose(&TIMES).into(),
                 available: source.once_in(2),
+                pulls_mail: source.once_in(2),
             },
             18..24 => Command::SetPresence {
                 agent,
@@ -379,7 +381,8 @@ impl ApplyFuzzer {
                 },
                 overtime: source.once_in(3),
             },
-            24..32 => Command::AcceptOffer {
+            24 => Command::TakeNextMail { agent, epoch },
+            25..32 => Command::AcceptOffer {
                 agent,
                 epoch,
                 chat,
@@ -392,7 +395,12 @@ impl ApplyFuzzer {
                 assignment,
                 reason: source.choose(&["", "busy", "lunch"]).to_owned(),
             },
-            33..37 => Command::EndChat { agent, epoch, chat },
+            33..37 => Command::EndChat {
+                agent,
+                epoch,
+                chat,
+                last_seen: None,
+            },
             37 => Command::PostponeHandover { agent, epoch, chat },
             38 => Command::FinishWrapUp { agent, epoch, chat },
             39..41 => Command::TransferChat {
@@ -497,6 +505,7 @@ impl ApplyFuzzer {
                     epoch,
                     chat,
                     snooze_until: source.once_in(2).then(|| self.gen_timestamp(source)),
+                    last_seen: None,
                 },
                 3 => Command::TakeChat {
                     agent,
@@ -516,6 +525,7 @@ impl ApplyFuzzer {
                     target: BlockTarget {
                         visitor: non_empty(source.choose(&["", "v1", "v2"])),
                         source: NonZeroU64::new(source.choose(&[0, 1, 2])),
+                        sender: None,
                     },
                     agent: source.once_in(2).then_some((agent, epoch)),
                     duration_ms: source.choose(&TIMES).into(),

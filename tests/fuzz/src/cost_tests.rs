@@ -29,6 +29,7 @@ fn run_parser(name: &str, text: &str) {
         "masking" => _ = black_box(meridian_engine::card_numbers::mask_text(text)),
         "mail" => _ = black_box(IncomingEmail::parse(text.as_bytes())),
         "detection" => _ = black_box(detect_language(&[text])),
+        "own-words" => _ = black_box(meridian_language::find_own_words(text)),
         "tag" => _ = black_box(meridian_language::canonical(text)),
         "accept-language" => {
             for (tag, _) in visitor_languages(text) {

@@ -170,6 +170,7 @@ pub fn gen_conversation_command(
             page_url: String::new(),
             messages: source.vec_of(3, |source| gen_text(source).as_str().into()),
             guessed_topic: gen_guess(source),
+            last_seen: None,
         }),
         4 => {
             let entry = ConversationEntry {

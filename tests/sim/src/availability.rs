@@ -269,6 +269,7 @@ fn build_message(size: WriteSize) -> Command {
         by_email: false,
         page_url: String::new(),
         guessed_topic: None,
+        last_seen: None,
     })
 }
 

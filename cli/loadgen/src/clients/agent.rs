@@ -190,7 +190,7 @@ impl<N: ClientRecorder> ShiftSession<N> {
                 () = sleep_until(ends_at), if !ending.is_empty() => {
                     scheduled = ends_at;
                     self.workload.retain_chats(|chat| chat != ending, Instant::now());
-                    vec![Action::EndChat(api::EndChat { chat_id: ending })]
+                    vec![Action::EndChat(api::EndChat { chat_id: ending, last_seen_number: None })]
                 }
                 () = shift_over, if !self.finishing => {
                     self.finishing = true;
@@ -304,7 +304,13 @@ impl<N: ClientRecorder> ShiftSession<N> {
         let delay = self
             .behavior
             .sample_duration(&mut self.draw, self.behavior.accept_delay);
-        self.schedule_action(delay, Action::EndChat(api::EndChat { chat_id }));
+        self.schedule_action(
+            delay,
+            Action::EndChat(api::EndChat {
+                chat_id,
+                last_seen_number: None,
+            }),
+        );
     }
 
     /// Starts the talker of a chat, or passes it the epoch of a resumed session.

@@ -34,6 +34,19 @@ const CHAT_COLUMNS: &[FigureColumn] = &[
 /// The column that follows the language service level, if any visitor got a translation in time.
 const TRANSLATED_COLUMN: FigureColumn = ("translated", |m| format_share(m.translated_in_time));
 
+/// The columns that end a report with any email or messenger. The other times are of live chat.
+const MESSAGE_COLUMNS: &[FigureColumn] = &[
+    ("messages", |m| {
+        m.messages.unwrap_or_default().received.to_string()
+    }),
+    ("messages in time", |m| {
+        format_share(m.messages.unwrap_or_default().service_level)
+    }),
+    ("message speed", |m| {
+        format_mean(m.messages.unwrap_or_default().speed_of_answer)
+    }),
+];
+
 const WIDE_COLUMNS: &[FigureColumn] = &[
     ("waiting", |m| m.waiting.to_string()),
     ("first response", |m| format_mean(m.first_response)),
@@ -44,6 +57,9 @@ const WIDE_COLUMNS: &[FigureColumn] = &[
     ("first contact", |m| {
         format_share(m.first_contact_resolution)
     }),
+    ("timed out", |m| m.timed_out.to_string()),
+    ("dismissed", |m| m.dismissed.to_string()),
+    ("spam", |m| m.spam.to_string()),
 ];
 
 /// Renders a report's rows and totals, each followed by the period before.
@@ -64,6 +80,9 @@ pub fn render_report(
     let level = columns.iter().position(|c| c.0 == "language service level");
     if let Some(position) = level.filter(|_| has_translations) {
         columns.insert(position + 1, TRANSLATED_COLUMN);
+    }
+    if report.totals.iter().any(|m| m.messages.is_some()) {
+        columns.extend_from_slice(MESSAGE_COLUMNS);
     }
 
     let names: Vec<_> = groups.iter().map(|group| name_group(*group)).collect();

@@ -477,7 +477,7 @@ fn check_horizons(state: &State, found: &mut Vec<Finding>) {
 fn check_long_waits(state: &State, found: &mut Vec<Finding>) {
     let now = state.meta().now;
     let chats = state.chats().values();
-    let live = chats.filter(|c| c.in_line() && !c.yields_to_live());
+    let live = chats.filter(|c| c.in_line() && (!c.is_mail() || c.is_overdue(now)));
     let long = live.filter(|c| now - c.waiting_since > Millis::HOUR);
     add_findings(
         found,

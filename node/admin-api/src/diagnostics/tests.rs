@@ -326,6 +326,7 @@ fn reports_a_session_on_a_non_member() {
         resume: None,
         grace_ms: Millis::SECOND,
         available: false,
+        pulls_mail: false,
     };
     world.apply(open(9));
     world.assert_one_finding(Severity::Notice, "agent anna", "not a member");

@@ -80,6 +80,9 @@ const SERVICES: &[(&str, Methods)] = &[
         &[
             ("ReceiveEmail", VISITORS),
             ("ListIgnoredEmails", SUPERVISORS),
+            ("ListHeldEmails", AGENTS),
+            ("ReleaseHeldEmail", AGENTS),
+            ("DiscardHeldEmails", AGENTS),
         ],
     ),
     ("livechat.v1.EventService", &[("ListEvents", READERS)]),
@@ -165,6 +168,7 @@ const SERVICES: &[(&str, Methods)] = &[
             ("GetDesk", AGENTS),
             ("GetChatContext", AGENTS),
             ("SuggestReplies", AGENTS),
+            ("PreviewMarkdown", AGENTS),
             ("WatchWallboard", STAFF_AND_WALLBOARDS),
             ("GetWidget", VISITORS),
         ],

@@ -127,9 +127,8 @@ impl AgentService for AgentHandler {
         let command = action_to_command(agent.clone(), epoch, message.action)?;
         check_key_covers(&self.driver, &principal, &command)?;
 
-        let index =
-            execute_action(&self.driver, &agent, epoch, id.clone(), origin, command).await?;
-        Ok(Response::new(success_reply(id.id, index)))
+        let reply = execute_action(&self.driver, &agent, epoch, id, origin, command).await?;
+        Ok(Response::new(reply))
     }
 }
 
@@ -195,6 +194,7 @@ async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
         agent_id,
         resume_epoch,
         available,
+        pulls_mail,
         ..
     } = opening.hello;
     let agent = AgentId::from(agent_id);
@@ -207,6 +207,7 @@ async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
         resume: NonZeroU64::new(resume_epoch),
         grace_ms: opening.grace_ms,
         available,
+        pulls_mail,
     };
     let actor = Actor::new("agent", agent.as_str());
     let origin = opening.origin;
@@ -423,7 +424,7 @@ impl StreamSession {
             return SessionUpdate::last_event(Event::Fenced(Fenced { epoch: agent.epoch }));
         }
 
-        let current = view::agent_state_to_api(&state, agent);
+        let current = view::own_state_to_api(&state, agent);
         match agent.presence {
             // The reply already reports the sign-off.
             Presence::Disconnected | Presence::Offline if self.signing_off => {
@@ -522,10 +523,7 @@ async fn execute_commands(
         let result = execute_action(&driver, &agent, epoch, id.clone(), origin, command).await;
 
         let is_over = is_sign_off && result.is_ok();
-        let reply = match result {
-            Ok(index) => success_reply(id.id, index),
-            Err(status) => error_reply(id.id, &status),
-        };
+        let reply = result.unwrap_or_else(|status| error_reply(id.id, &status));
 
         if done.send(Some(Box::new(reply))).await.is_err() {
             return;
@@ -561,14 +559,6 @@ fn check_key_covers(
         .ok_or_else(foreign_chat)
 }
 
-fn success_reply(request_id: String, log_index: u64) -> ActionReply {
-    ActionReply {
-        request_id,
-        log_index,
-        ..Default::default()
-    }
-}
-
 fn error_reply(request_id: String, status: &Status) -> ActionReply {
     let details = status.get_error_details();
     let field = details
@@ -584,6 +574,7 @@ fn error_reply(request_id: String, status: &Status) -> ActionReply {
         message: status.message().to_owned(),
         field: field.unwrap_or_default(),
         log_index: 0,
+        chat_id: String::new(),
         reason: reason.unwrap_or_default(),
         retry_delay: retry.and_then(|delay| delay.try_into().ok()),
     }

@@ -41,7 +41,7 @@ impl SentState {
         let current = state
             .agents()
             .get(agent)
-            .map(|found| view::agent_state_to_api(state, found));
+            .map(|found| view::own_state_to_api(state, found));
         self.state = current.clone().map(|current| AgentState {
             log_index: 0,
             ..current

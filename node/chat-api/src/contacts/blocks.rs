@@ -87,6 +87,7 @@ impl ContactHandler {
             target: BlockTarget {
                 visitor: chat.visitor.clone(),
                 source: chat.visit.source.filter(|_| covers_address),
+                sender: chat.verified_sender().map(str::to_owned),
             },
             agent: match &participant.person {
                 Person::Agent(agent) => Some((agent.clone(), participant.epoch)),

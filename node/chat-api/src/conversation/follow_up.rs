@@ -180,7 +180,7 @@ fn check_previous_chat(state: &State, chat: &Chat) -> Result<(), Status> {
     if !chat.is_closed() {
         return Err(conflict(format!("chat '{}' is open; write there", chat.id)));
     }
-    if state.blocks().contains_key(&chat.id) {
+    if state.is_chat_blocked(chat) {
         return Err(reject_status(&Reject::Blocked));
     }
     Ok(())

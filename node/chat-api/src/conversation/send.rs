@@ -61,6 +61,7 @@ impl ConversationHandler {
                 .map(|message| build_content(&self.driver, scope, caller.proof(), message))
                 .collect::<Result<_, _>>()?,
             guessed_topic: None,
+            last_seen: request.last_seen_number,
         };
         let repeat = chat.conversation.find_repeat(&batch);
         let is_late_note = scope.list == EntryList::Internal

@@ -16,6 +16,7 @@
 //! - A sorted index in the core. Every message would pay for it, also on nodes without a desk.
 //! - Waking streams at each change. The work would grow with the product of desks and commands.
 
+mod pile;
 mod ranking;
 mod reader;
 
@@ -195,7 +196,11 @@ impl InboxWatch {
 
     async fn compare_ranking(&mut self, ranking: &ChatRanking) -> InboxUpdate {
         self.reader.refresh_rights(&self.inbox.driver.state());
-        let counts = ranking.count_chats(&self.reader);
+        let mut counts = ranking.count_chats(&self.reader);
+        if let Some(agent) = &self.reader.agent {
+            let state = self.inbox.driver.state();
+            ranking.pile.count_next_mail(&state, agent, &mut counts);
+        }
         let is_unchanged = self.sent_counts.replace(counts) == Some(counts);
 
         InboxUpdate {

@@ -19,6 +19,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep_until};
 
 use super::ListQuery;
+use super::pile::MailPile;
 use super::reader::InboxReader;
 
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
@@ -93,13 +94,19 @@ impl RankingFeed {
     async fn scan_chats(&self) -> ChatRanking {
         let index = self.read_index();
         let mut chats = Vec::new();
+        let mut pile = MailPile::default();
 
         let mut next = Some(Bound::Unbounded);
         while let Some(start) = next {
             tokio::task::yield_now().await;
-            next = scan_batch(&self.driver.state(), start, &mut chats);
+            next = scan_batch(&self.driver.state(), start, &mut chats, &mut pile);
         }
-        ChatRanking::new(index, chats)
+        let held_emails = self.driver.state().count_held_emails();
+        ChatRanking {
+            pile,
+            held_emails,
+            ..ChatRanking::new(index, chats)
+        }
     }
 }
 
@@ -108,10 +115,13 @@ fn scan_batch(
     state: &State,
     start: Bound<ChatId>,
     found: &mut Vec<RankedChat>,
+    pile: &mut MailPile,
 ) -> Option<Bound<ChatId>> {
     let mut chats = state.chats().range((start, Bound::Unbounded));
-    let batch = chats.by_ref().take(SCAN_BATCH);
-    found.extend(batch.filter_map(|(_, chat)| RankedChat::from_chat(chat)));
+    for (_, chat) in chats.by_ref().take(SCAN_BATCH) {
+        found.extend(RankedChat::from_chat(chat));
+        pile.add_chat(state, chat);
+    }
 
     chats.next().map(|(id, _)| Bound::Included(id.clone()))
 }
@@ -128,12 +138,13 @@ enum Urgency {
 struct RankedChat {
     id: ChatId,
     queue: QueueId,
-    /// WAITING, PENDING, or MINE for a chat that has an owner.
+    /// WAITING, PENDING, or MINE for a chat that has an owner or was left open.
     list: InboxList,
     /// The owner, or else the last one.
     owner: Option<AgentId>,
     supervisors: Vec<Actor>,
     is_live: bool,
+    is_mail: bool,
     urgency: Urgency,
 }
 
@@ -143,8 +154,9 @@ impl RankedChat {
         let list = match chat.phase {
             _ if chat.assist.is_some() => return None,
             Phase::Closed(_) => return None,
+            _ if chat.is_left_open() => InboxList::Mine,
             Phase::Waiting | Phase::Offered { .. } | Phase::Deferred { .. } => InboxList::Waiting,
-            Phase::Pending { .. } | Phase::Escalated { .. } => InboxList::Pending,
+            Phase::Parked { .. } | Phase::Escalated { .. } => InboxList::Pending,
             Phase::Active { .. } | Phase::WrapUp { .. } => InboxList::Mine,
         };
         let urgency = match (chat.waits_since(), chat.quiet_since()) {
@@ -160,6 +172,7 @@ impl RankedChat {
             owner: chat.agent().or(chat.answered_by.as_ref()).cloned(),
             supervisors: chat.supervisions.iter().map(|s| s.who.clone()).collect(),
             is_live: chat.is_live(),
+            is_mail: chat.is_mail(),
             urgency,
         })
     }
@@ -171,6 +184,8 @@ struct QueueRanks {
     waiting: Vec<usize>,
     pending: Vec<usize>,
     all: Vec<usize>,
+    /// The number of mails in `waiting`.
+    mail: u32,
 }
 
 impl QueueRanks {
@@ -189,6 +204,8 @@ impl QueueRanks {
 pub(super) struct ChatRanking {
     /// The ranking reflects every command up to this log index.
     pub(super) index: u64,
+    pub(super) pile: MailPile,
+    held_emails: BTreeMap<QueueId, u32>,
     chats: Vec<RankedChat>,
     by_id: HashMap<ChatId, usize>,
     by_queue: BTreeMap<QueueId, QueueRanks>,
@@ -219,7 +236,10 @@ impl ChatRanking {
         let queue = self.by_queue.entry(chat.queue.clone()).or_default();
         queue.all.push(rank);
         match chat.list {
-            InboxList::Waiting => queue.waiting.push(rank),
+            InboxList::Waiting => {
+                queue.waiting.push(rank);
+                queue.mail += u32::from(chat.is_mail);
+            }
             InboxList::Pending => queue.pending.push(rank),
             InboxList::Mine | InboxList::All | InboxList::Unspecified => {}
         }
@@ -240,12 +260,20 @@ impl ChatRanking {
             let parts = self.list_parts(reader, &personal, list);
             parts.iter().map(|ranks| ranks.len() as u32).sum::<u32>()
         };
+        let queues = reader.queues.iter().filter_map(|id| self.by_queue.get(id));
+        let held = reader
+            .queues
+            .iter()
+            .filter_map(|id| self.held_emails.get(id));
 
         InboxCounts {
             mine: count(InboxList::Mine),
             waiting: count(InboxList::Waiting),
             pending: count(InboxList::Pending),
             all: count(InboxList::All),
+            mail: queues.map(|queue| queue.mail).sum(),
+            held_emails: held.sum(),
+            ..InboxCounts::default()
         }
     }
 
@@ -317,9 +345,9 @@ impl ChatRanking {
         PersonalRanks {
             mine: sort_ranks(mine),
             elsewhere: QueueRanks {
-                waiting: Vec::new(),
                 pending: parked,
                 all,
+                ..QueueRanks::default()
             },
         }
     }
@@ -375,6 +403,7 @@ mod tests {
             owner: None,
             supervisors: Vec::new(),
             is_live,
+            is_mail: !is_live,
             urgency,
         });
 

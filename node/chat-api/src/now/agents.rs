@@ -30,13 +30,12 @@ struct AgentActivity<'a> {
 impl<'a> AgentActivity<'a> {
     fn new(state: &State, agent: &'a AgentState, late_wait: Option<CustomerWait>) -> Self {
         let load = state.load(&agent.config.id);
-        let is_signed_on = agent.presence != Presence::Offline;
         let takes_chats = agent.presence == Presence::Available && state.takes_chats(agent);
 
         Self {
             agent,
             late_wait,
-            is_at_work: is_signed_on && (load > 0 || state.is_working(agent)),
+            is_at_work: state.is_at_work(agent),
             takes_chats,
             is_free: takes_chats && load < agent.config.capacity_at(state.meta().now),
         }
@@ -87,12 +86,12 @@ fn select_agents<'a>(
     selection: &Selection<'_>,
     cases: &[&ChatCase],
 ) -> Vec<AgentActivity<'a>> {
-    // The longest wait comes first, so each owner keeps the first late one.
     let mut owners: BTreeMap<&AgentId, Option<CustomerWait>> = BTreeMap::new();
     for case in cases {
         if let Some(owner) = &case.owner {
             let longest = owners.entry(&owner.agent).or_default();
-            *longest = longest.or(case.wait.filter(|_| case.is_late()));
+            let late = case.wait.filter(|_| case.is_late()).into_iter();
+            *longest = late.chain(*longest).min_by_key(|wait| wait.started_at);
         }
     }
 
@@ -160,5 +159,6 @@ fn describe_region(state: &State, region: &Region, agents_at_work: u32, now: Utc
             .emergency_closes()
             .any(|(closed, _)| *closed == target),
         agents_at_work,
+        unattended: false,
     }
 }

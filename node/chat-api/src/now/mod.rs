@@ -16,14 +16,15 @@ use futures::future::BoxFuture;
 use futures::stream::{BoxStream, try_unfold};
 use futures::{FutureExt as _, StreamExt as _};
 use meridian_admission::access::Principal;
-use meridian_core::ids::{ChatId, QueueId};
+use meridian_core::ids::{ChatId, OrEmpty as _, QueueId};
 use meridian_core::state::State;
 use meridian_engine::convert::view::customer_wait_to_api;
 use meridian_engine::driver::Driver;
 use meridian_engine::pagination::parse_page_size;
 use meridian_engine::waiting_customers::add_customers;
 use meridian_proto::livechat::v1::{
-    ChatNeed, NowAgent, NowFigures, NowRegion, NowUpdate, QueueState, WatchNowRequest,
+    ChatNeed, CustomerWait, LeftOpenChats, NowAgent, NowFigures, NowRegion, NowUpdate, QueueState,
+    WatchNowRequest,
 };
 use meridian_rpc::status::permission_denied;
 use meridian_time::UtcTime;
@@ -115,6 +116,7 @@ impl NowFeed {
             queues: replace_items(&mut sent.queues, page.queues),
             regions: replace_items(&mut sent.regions, page.regions),
             agents: replace_items(&mut sent.agents, page.agents),
+            left_open: replace_items(&mut sent.left_open, page.left_open),
         })
     }
 
@@ -245,6 +247,7 @@ struct NowPage {
     queues: BTreeMap<String, QueueState>,
     regions: BTreeMap<String, NowRegion>,
     agents: BTreeMap<String, NowAgent>,
+    left_open: BTreeMap<String, LeftOpenChats>,
 }
 
 fn build_page(state: &State, scan: &Scan, selection: Selection<'_>, now: UtcTime) -> NowPage {
@@ -253,9 +256,13 @@ fn build_page(state: &State, scan: &Scan, selection: Selection<'_>, now: UtcTime
     let mut page = NowPage::default();
 
     count_cases(&mut page.figures, &cases);
-    add_chats(&mut page, state, &cases, selection.request.page_size, now);
+    if selection.request.left_open_by.is_none() {
+        add_chats(&mut page, state, &cases, selection.request.page_size, now);
+    }
+    add_left_open(&mut page, state, &cases, selection.request);
     add_queues(&mut page, scan, &selection);
     add_agents(&mut page, state, &selection, &cases, now);
+    mark_empty_offices(&mut page, scan, &selection);
     page.readable_queues = selection.readable_queues;
     page
 }
@@ -264,19 +271,20 @@ fn count_cases(figures: &mut NowFigures, cases: &[&ChatCase]) {
     let customers = figures.customers.get_or_insert_default();
     for case in cases {
         figures.needing_attention += u32::from(case.needs_someone);
-        let Some(wait) = case.wait else {
-            continue;
-        };
-
+        figures.in_time += u32::from(case.wait.is_some() && !case.needs_someone);
         add_customers(customers, &case.customers);
-        figures.in_time += u32::from(!case.needs_someone && !case.is_late());
-        let longest = if wait.counts_staffed_hours {
-            &mut figures.longest_backlog_wait
-        } else {
-            &mut figures.longest_live_wait
-        };
-        longest.get_or_insert_with(|| customer_wait_to_api(wait));
     }
+
+    figures.longest_live_wait = find_longest_wait(cases, CaseKind::Live);
+    figures.longest_backlog_wait = find_longest_wait(cases, CaseKind::Backlog);
+}
+
+fn find_longest_wait(cases: &[&ChatCase], kind: CaseKind) -> Option<CustomerWait> {
+    let cases = cases.iter().filter(|case| case.kind == kind);
+    let waits = cases.filter_map(|case| case.wait);
+    waits
+        .min_by_key(|wait| wait.started_at)
+        .map(customer_wait_to_api)
 }
 
 /// Lists the first chats of each kind, so that old email cannot push a live visitor off the page.
@@ -296,6 +304,46 @@ fn add_chats(page: &mut NowPage, state: &State, cases: &[&ChatCase], page_size: 
             *count += 1;
             page.chat_ids.push(case.chat.clone());
             page.needs.insert(need.chat_id.clone(), need);
+        }
+    }
+}
+
+/// Counts each agent's forgotten chats, and lists those of the agent whom the request names.
+fn add_left_open(
+    page: &mut NowPage,
+    state: &State,
+    cases: &[&ChatCase],
+    request: &WatchNowRequest,
+) {
+    let cases = cases.iter().filter(|case| case.kind == CaseKind::Forgotten);
+    let chats = cases.filter_map(|case| state.chats().get(&case.chat));
+
+    // A chat may have been settled since the scan.
+    for chat in chats.filter(|chat| chat.is_left_open()) {
+        let id = chat.answered_by.or_empty();
+        let line = page.left_open.entry(id.to_owned()).or_insert_with(|| {
+            let agent = chat.parked_by().and_then(|id| state.agents().get(id));
+            LeftOpenChats {
+                agent_id: id.to_owned(),
+                agent_name: agent.map(|a| a.config.name.clone()).unwrap_or_default(),
+                ..Default::default()
+            }
+        });
+        line.count += 1;
+
+        if request.left_open_by.as_deref() == Some(id) {
+            page.has_more_chats = line.count > request.page_size;
+            if !page.has_more_chats {
+                page.chat_ids.push(chat.id.clone());
+            }
+        }
+    }
+}
+
+fn mark_empty_offices(page: &mut NowPage, scan: &Scan, selection: &Selection<'_>) {
+    for (id, queues) in &scan.empty_offices {
+        if let Some(region) = page.regions.get_mut(id.as_str()) {
+            region.unattended = !queues.is_disjoint(&selection.listed_queues);
         }
     }
 }
@@ -324,6 +372,7 @@ struct SentPage {
     queues: BTreeMap<String, QueueState>,
     regions: BTreeMap<String, NowRegion>,
     agents: BTreeMap<String, NowAgent>,
+    left_open: BTreeMap<String, LeftOpenChats>,
 }
 
 /// Records items as sent, and returns their difference from the last ones.
@@ -340,6 +389,16 @@ impl WatchUpdate for ChatNeed {
     fn tombstone(id: &str) -> Self {
         Self {
             chat_id: id.to_owned(),
+            removed: true,
+            ..Default::default()
+        }
+    }
+}
+
+impl WatchUpdate for LeftOpenChats {
+    fn tombstone(id: &str) -> Self {
+        Self {
+            agent_id: id.to_owned(),
             removed: true,
             ..Default::default()
         }

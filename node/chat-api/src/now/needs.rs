@@ -1,34 +1,15 @@
-//! Decides whether a chat needs someone, and gives the reason.
+//! Gives the reason that a chat needs someone.
 
 use meridian_core::explain::shortage::Shortage;
-use meridian_core::model::conversation::OwnerSilence;
-use meridian_core::model::{DeferralReason, Phase};
+use meridian_core::model::Phase;
 use meridian_core::state::{Chat, State};
 use meridian_proto::livechat::v1::{ChatNeed, NeedReason};
 use meridian_proto::time::to_timestamp;
 use meridian_time::UtcTime;
 
-/// Returns true if a chat went quiet, has a silent owner, or nears its target without an owner.
-pub(super) fn needs_someone(state: &State, chat: &Chat, now: UtcTime) -> bool {
-    if matches!(chat.phase, Phase::WrapUp { .. } | Phase::Closed(_)) {
-        return false;
-    }
-
-    match state.find_customer_wait(chat) {
-        None => chat.quiet_since().is_some(),
-        Some(_) if chat.active_agent().is_some() => matches!(
-            chat.conversation.silence,
-            OwnerSilence::Reported | OwnerSilence::Overdue
-        ),
-        // The staffed hours of a closed queue do not pass, but its visitor is on the page.
-        Some(_) if chat.is_live() && chat.deferred() == Some(DeferralReason::Closed) => true,
-        Some(wait) => wait.soon_at <= now,
-    }
-}
-
 /// Returns the reason that a chat needs someone; `None` = it does not. It may scan agent groups.
 pub(super) fn explain_need(state: &State, chat: &Chat, now: UtcTime) -> Option<ChatNeed> {
-    if !needs_someone(state, chat, now) {
+    if !state.needs_someone(chat, now) {
         return None;
     }
 

@@ -184,6 +184,7 @@ impl World {
             resume: None,
             grace_ms: Millis::SECOND,
             available: false,
+            pulls_mail: false,
         });
     }
 
@@ -227,6 +228,7 @@ impl World {
             agent: agent.clone(),
             epoch: 1,
             chat: chat.id.clone(),
+            last_seen: None,
         }
     }
 }

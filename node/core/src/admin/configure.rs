@@ -20,6 +20,9 @@ impl State {
     ) -> Result<Answer, Reject> {
         self.validate_changes(changes)?;
         let rescheduled = self.list_rescheduled_agents(changes);
+        // Any visitor can add a language tag, and that changes no hours.
+        let is_tag = |change: &ConfigChange| matches!(change, ConfigChange::LearnLanguage(_));
+        let hours = (!changes.iter().all(is_tag)).then(|| self.record_coming_hours());
         let mut languages_changed = false;
         let mut recorded = Vec::new();
         for change in changes {
@@ -54,7 +57,14 @@ impl State {
         self.work.configured |= count_requested_changes(changes) > 0;
         if !changes.is_empty() {
             self.update_indexes(changes, &rescheduled, languages_changed);
+            self.move_due_times(hours.unwrap_or_default());
             self.update_called_bots(changes);
+        }
+        if changes
+            .iter()
+            .any(|c| matches!(c, ConfigChange::PutQueue(_)))
+        {
+            self.track_all_customers();
         }
         for change in changes {
             if let ConfigChange::PutRoster(RosterEntry::Absence(absence)) = change {
@@ -112,45 +122,26 @@ impl State {
             .iter()
             .any(|c| matches!(c, ConfigChange::PutWorkspace(_)))
         {
-            // The break rule may have changed.
+            // The break rule and the cost of mail may have changed.
             let off = self.workspace.break_after_ms.is_none();
             for id in self.agents.keys().cloned().collect::<Vec<_>>() {
                 match off && self.agents[&id].break_due {
                     true => self.edit_agent(&id, |a| a.break_due = false),
                     false => self.refresh_agent(&id),
                 }
+                self.recount_mail_load(&id);
             }
         }
         if demands || hours {
             self.reschedule_deferred_chats();
         }
-        if changes
-            .iter()
-            .any(|c| matches!(c, ConfigChange::PutQueue(_)))
-        {
-            self.track_all_customers();
-        }
         for change in changes {
             if let ConfigChange::PutAgent(Agent { id, .. }) = change {
-                self.withdraw_excess_offers(id);
+                self.withdraw_excess_offers(id, "the agent's capacity was lowered");
             }
         }
         // Cached return times may be stale under the new schedules.
         self.work.due.clear();
-    }
-
-    /// Withdraws offers that exceed a lowered capacity. Active chats stay.
-    pub(crate) fn withdraw_excess_offers(&mut self, id: &AgentId) {
-        for chat in self.list_offers(id) {
-            if self.excess_load(id) == 0 {
-                break;
-            }
-            self.withdraw_offer(&chat, id, "the agent's capacity was lowered");
-        }
-        let excess = self.excess_load(id);
-        if let Some(agent) = self.agents.get_mut(id).map(Arc::make_mut) {
-            agent.excess = excess;
-        }
     }
 
     /// Validates a set of changes without applying it.

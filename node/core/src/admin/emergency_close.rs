@@ -58,6 +58,8 @@ impl State {
             let fix = "give a later time, or none to close until opened again";
             return Err(invalid("ends_at", "is in the past", fix));
         }
+
+        let hours = self.record_coming_hours();
         self.remove_emergency_close(target);
         if let Some(until) = until {
             let until = until.min(TIME_MAX);
@@ -74,6 +76,7 @@ impl State {
             .dirty
             .push(EntityKey::EmergencyClose(target.clone()));
         self.work.configured = true;
+        self.move_due_times(hours);
         self.on_emergency_close_changed(target);
         Ok(Answer::Done)
     }

@@ -5,6 +5,7 @@ mod access;
 mod archive;
 mod checks;
 mod configure;
+mod due_times;
 mod emergency_close;
 mod outage;
 mod set_time;

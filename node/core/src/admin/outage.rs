@@ -54,8 +54,7 @@ impl State {
             | Deadline::Language(_)
             | Deadline::Guess(_)
             | Deadline::MaxWait(_)
-            | Deadline::Target(_)
-            | Deadline::Backlog(_) => None,
+            | Deadline::Target(_) => None,
             // Nobody has to act before these.
             Deadline::Evict(_)
             | Deadline::Visitor(_)
@@ -111,8 +110,8 @@ impl State {
         let period = match &chat.phase {
             Phase::Offered { to, .. } => self.offer_timeout(chat, to),
             Phase::WrapUp { .. } => self.queues.get(&chat.queue)?.wrap_up_ms,
-            // An agent chose the end of a snooze, and an open question must return to the team.
-            Phase::Pending { snoozed: false, .. } if !chat.conversation.has_open_question() => {
+            // An agent chose the end of a snooze.
+            Phase::Parked { .. } if !chat.is_snoozed() => {
                 self.queues.get(&chat.queue)?.pending_timeout_ms
             }
             _ => return None,
@@ -122,7 +121,7 @@ impl State {
         self.edit_chat(id, |c| {
             if let Phase::Offered { until, .. }
             | Phase::WrapUp { until, .. }
-            | Phase::Pending { due: until, .. } = &mut c.phase
+            | Phase::Parked { due: until } = &mut c.phase
             {
                 *until = due;
             }

@@ -13,6 +13,7 @@ use meridian_time::{Millis, UtcTime};
 use crate::ids::ScheduleId;
 use crate::model::conflict::Conflict;
 use crate::model::effect::{Answer, Reject};
+use crate::model::turn::Turn;
 use crate::model::{PageState, shift_time};
 use crate::state::{AgentState, Chat, Meta, State};
 
@@ -49,7 +50,13 @@ impl AgentState {
 
 impl Chat {
     fn move_times(&mut self, by: Millis) {
-        self.phase.move_times(by);
+        // A person chose the end of a snooze.
+        if !self.is_snoozed() {
+            self.phase.move_times(by);
+        }
+        if let Turn::Replied { quiet_since } = &mut self.conversation.turn {
+            shift_time(quiet_since, by);
+        }
         self.tracking.move_times(by);
         if let Some(turn) = &mut self.bot.turn {
             shift_time(&mut turn.opened_at, by);
@@ -57,6 +64,9 @@ impl Chat {
         }
         if let Some(awaited) = &mut self.language.awaited {
             shift_time(&mut awaited.until, by);
+        }
+        if let Some(failure) = &mut self.conversation.delivery_failure {
+            shift_time(&mut failure.unseen_until, by);
         }
         if let Some(verification) = &mut self.conversation.verification {
             shift_time(&mut verification.expires_at, by);
@@ -72,17 +82,15 @@ impl Chat {
         }
         let times = [&mut self.arrived, &mut self.waiting_since, &mut self.since];
         let optional_times = [
-            &mut self.backlog_due,
-            &mut self.overdue_since,
             &mut self.handling_since,
             &mut self.answered,
             &mut self.closed,
             &mut self.quality.answered_at,
             &mut self.profile.nps_asked_at,
+            &mut self.profile.survey_mailed_at,
             &mut self.conversation.unanswered_since,
             &mut self.conversation.idle_due,
             &mut self.conversation.quiet_due,
-            &mut self.conversation.quiet_since,
             &mut self.conversation.mailed.finished_at,
         ];
         let times = times
@@ -131,7 +139,7 @@ impl State {
         // Moving time back can lower the capacity of an agent in ramp-up.
         for id in self.index.holdings.keys().cloned().collect::<Vec<_>>() {
             if self.excess_load(&id) > self.agents[&id].excess {
-                self.withdraw_excess_offers(&id);
+                self.withdraw_excess_offers(&id, "the agent's capacity was lowered");
             }
         }
         for (schedule, end) in self.ended_between(from, to) {

@@ -174,7 +174,6 @@ impl State {
         let due = &mut self.index.deadlines;
         move_deadline(due, before, after, || Deadline::Shift(id.clone()));
         self.index.estimates.clear();
-        self.recheck_kept_slots(id);
         for agent in self.index.by_schedule.get(id).cloned().unwrap_or_default() {
             self.refresh_agent(&agent);
             self.work.touched.push(agent);

@@ -1,11 +1,60 @@
-//! Tracks the load that an agent holds above a lowered capacity.
+//! Counts the slots that chats take, and tracks the load that an agent holds above their capacity.
+//!
+//! No chat is taken from its owner to make room. Their load therefore exceeds their capacity if
+//! that is lowered, or if mail that they own begins to take slots, as when its visitor returns.
 
 use std::sync::Arc;
 
-use crate::ids::AgentId;
-use crate::state::{EntityKey, State};
+use crate::ids::{AgentId, ChatId};
+use crate::state::{Chat, EntityKey, State};
 
 impl State {
+    /// Returns the slots that a chat takes while an agent holds it. Pulled mail takes none, unless
+    /// it is an email with a capacity cost.
+    pub fn slots_taken(&self, chat: &Chat, agent: &AgentId) -> u32 {
+        if !self.is_pulled_by(chat, agent) {
+            return chat.weight;
+        }
+
+        let cost = self.find_capacity_cost(&chat.channel, chat.kind.as_deref());
+        if chat.is_by_email() && cost.is_some() {
+            return chat.weight;
+        }
+        0
+    }
+
+    /// Counts the slots of an agent's mail again, after their session or its cost has changed.
+    pub(crate) fn recount_mail_load(&mut self, id: &AgentId) {
+        let mail = self.held_chats(id).filter(|chat| chat.is_mail());
+        let mail: Vec<ChatId> = mail.map(|chat| chat.id.clone()).collect();
+        if mail.is_empty() {
+            return;
+        }
+
+        for chat in &mail {
+            self.unindex_chat(chat);
+            self.index_chat(chat);
+        }
+        self.refresh_agent(id);
+        self.work.touched.push(id.clone());
+        self.withdraw_excess_offers(id, "the agent's mail takes the slot");
+    }
+
+    /// Withdraws the offers that exceed an agent's capacity. Their active chats stay.
+    pub(crate) fn withdraw_excess_offers(&mut self, id: &AgentId, detail: &str) {
+        for chat in self.list_offers(id) {
+            if self.excess_load(id) == 0 {
+                break;
+            }
+            self.withdraw_offer(&chat, id, detail);
+        }
+
+        let excess = self.excess_load(id);
+        if self.agents.get(id).is_some_and(|a| a.excess != excess) {
+            self.edit_agent(id, |a| a.excess = excess);
+        }
+    }
+
     /// Returns the agent's load above their limit. The limit is the capacity for ordinary chats,
     /// and capacity plus interrupt capacity for all chats.
     pub(crate) fn excess_load(&self, id: &AgentId) -> u32 {
@@ -15,7 +64,7 @@ impl State {
 
         let capacity = agent.config.capacity_at(self.meta.now);
         let ordinary = self.held_chats(id).filter(|c| !c.interrupting);
-        let ordinary: u32 = ordinary.map(|c| c.weight).sum();
+        let ordinary: u32 = ordinary.map(|c| self.slots_taken(c, id)).sum();
 
         let above = self
             .load(id)
@@ -23,7 +72,7 @@ impl State {
         above.max(ordinary.saturating_sub(capacity))
     }
 
-    /// Permanently shrinks the excess left by a lowered capacity as the load falls.
+    /// Permanently shrinks the excess as the load falls.
     pub(crate) fn shrink_excess(&mut self) {
         for id in &self.work.touched {
             // Fast path: most agents have no excess.

@@ -48,6 +48,7 @@ impl State {
         resume: Option<Epoch>,
         grace_ms: Millis,
         available: bool,
+        pulls_mail: bool,
     ) -> Result<Answer, Reject> {
         let agent = self.agent(id)?;
         if agent.called {
@@ -100,7 +101,9 @@ impl State {
             a.grace_until = None;
             a.missed = 0;
             a.overtime &= resumed;
+            a.pulls_mail = pulls_mail;
         });
+        self.recount_mail_load(id);
         if available && resume.is_none() {
             // This cannot fail: the session is live, and no rule forbids the presence.
             self.set_presence(id, old + 1, Presence::Available, false)?;
@@ -165,6 +168,7 @@ impl State {
             a.node = None;
             a.missed = 0;
             a.overtime = false;
+            a.failed_transfer = None;
         });
         self.withdraw_offers(id, detail);
         let held: Vec<ChatId> = self.held_chats(id).map(|c| c.id.clone()).collect();
@@ -179,9 +183,8 @@ impl State {
                 _ if let Some((assist, agent)) = self.joined_agent(&chat) => {
                     self.take_over(&chat, &assist, &agent)
                 }
-                _ if held.awaits_absent_visitor() => {
-                    self.await_visitor(&chat, &Person::Agent(id.clone()), detail)
-                }
+                _ if self.find_requested_handover(&chat).is_some() => self.finish_handover(&chat),
+                _ if held.may_rest() => self.park_chat(&chat, &Person::Agent(id.clone()), detail),
                 _ => {
                     self.end_all_assists(&chat, detail);
                     let event = self.new_event(EventKind::AgentLost, Some(id), detail);

@@ -23,14 +23,14 @@ impl State {
     }
 
     /// Excludes bots from an open chat. A chat that a bot holds or has parked returns to the line.
-    pub(super) fn require_person(&mut self, id: &ChatId, detail: &str) {
+    pub(crate) fn require_person(&mut self, id: &ChatId, detail: &str) {
         let chat = &self.chats[id];
         if chat.people_only || chat.is_closed() {
             return;
         }
 
         if chat.agent().is_some_and(|agent| self.is_bot(agent)) {
-            self.resume_chat(id);
+            self.resume_chat(id, detail);
             self.take_from_bot(id, detail);
         } else if chat.parked_by().is_some_and(|agent| self.is_bot(agent)) {
             self.exclude_bots(id);

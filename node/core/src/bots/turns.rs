@@ -11,6 +11,7 @@ use crate::model::conflict::Conflict;
 use crate::model::conversation::MessageContent;
 use crate::model::effect::{Answer, Effect, Reject};
 use crate::model::timeline::EventKind;
+use crate::model::turn::Turn;
 use crate::model::{Party, Phase};
 use crate::state::{Chat, State};
 
@@ -49,7 +50,7 @@ impl State {
         let Some(chat) = self.chats.get_mut(id).map(Arc::make_mut) else {
             return;
         };
-        let may_resume = matches!(chat.phase, Phase::WrapUp { .. } | Phase::Pending { .. });
+        let may_resume = matches!(chat.phase, Phase::WrapUp { .. } | Phase::Parked { .. });
         chat.people_only |= was_bot && !may_resume;
         chat.bot.solved &= chat.active_agent().is_none();
         chat.bot.set_turn(turn);
@@ -107,7 +108,7 @@ impl State {
             return self.end_conversation(id, by, "the visitor said that it is solved");
         }
 
-        self.resume_chat(id);
+        self.resume_chat(id, "the visitor wrote again");
         self.ask_bot(id);
     }
 
@@ -186,8 +187,7 @@ impl State {
         match answer.then {
             AfterTurn::HandOver => self.hand_over(answer),
             _ if has_newer => {
-                self.edit_conversation(id, |c| c.awaits_visitor = false);
-                self.restart_idle_time(id);
+                self.set_turn(id, Turn::Owed);
                 self.ask_bot(id);
             }
             AfterTurn::Close => self.end_for_owner(id, &bot),

@@ -18,6 +18,7 @@ use crate::model::effect::{Answer, Reject};
 use crate::model::event::HandlingResult;
 use crate::model::timeline::EventKind;
 use crate::model::tracking::ChatTracking;
+use crate::model::turn::Turn;
 use crate::model::validate::unknown_object;
 use crate::model::*;
 use crate::state::{Chat, EntityKey, State};
@@ -78,6 +79,10 @@ impl State {
         let id = params.chat;
         self.check_active_owner(agent, epoch, id)?;
         self.check_visitor_chat(id)?;
+        // An absent visitor needs no company, and can wait for a team that is offline.
+        if params.purpose == AssistPurpose::Handover && !self.chats[id].visitor_present() {
+            return self.transfer_chat(agent, epoch, id, params.to, params.note, false);
+        }
         if self.assists_of(id).count() >= ASSISTS_MAX {
             return Err(Reject::full(
                 "chat_id",
@@ -107,6 +112,14 @@ impl State {
             return Err(Reject::Conflict(Conflict::AssistsAlready {
                 agent: other.clone(),
                 chat: id.clone(),
+            }));
+        }
+        // An assist takes a slot even if its mail does not.
+        if let ResolvedTarget::Agent(other) = &to
+            && !self.can_receive(&self.chats[id], other)
+        {
+            return Err(Reject::Conflict(Conflict::TargetUnavailable {
+                agent: other.clone(),
             }));
         }
         let assist = self.start_assist(params, to, agent);
@@ -250,6 +263,7 @@ impl State {
             c.exclude_silent_owner();
             if is_transfer {
                 c.guess.record_transfer();
+                c.conversation.turn = Turn::Owed;
             }
             // The conversation calls the owner replaced only if their silence caused the handover.
             if is_requested {
@@ -266,6 +280,7 @@ impl State {
             c.push_event(event);
         });
         self.reset_idle_time(before.as_ref());
+        self.restart_idle_time(chat);
     }
 
     /// Ends an assist, accepted or not.
@@ -274,6 +289,7 @@ impl State {
             return;
         };
         let assistant = self.chats[id].active_agent().cloned();
+        let named = self.chats[id].preferred_agent.clone();
         self.withdraw_silently(id);
         self.remove_assist(id);
         let what = match assistant {
@@ -288,6 +304,9 @@ impl State {
         self.reset_idle_time(assistant.as_ref());
         if assistant.is_none() && purpose == AssistPurpose::ShiftHandover {
             self.on_shift_handover_failed(&chat);
+        }
+        if assistant.is_none() && purpose == AssistPurpose::Handover {
+            self.on_handover_failed(&chat, named);
         }
         self.retry_silence_handover(&chat);
     }

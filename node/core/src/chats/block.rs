@@ -7,7 +7,7 @@ use crate::model::Party;
 use crate::model::block::NewBlock;
 use crate::model::conflict::Conflict;
 use crate::model::effect::{Answer, Reject};
-use crate::state::State;
+use crate::state::{Chat, State};
 
 impl State {
     /// Checks that no block covers a contact who calls from a source.
@@ -23,6 +23,21 @@ impl State {
             return Err(Reject::Blocked);
         }
         Ok(())
+    }
+
+    /// Returns true if a block covers the verified emails from an address in lower case.
+    pub fn is_sender_blocked(&self, address: &str) -> bool {
+        let mut blocks = self.blocks().values();
+        blocks.any(|block| block.target.sender.as_deref() == Some(address))
+    }
+
+    /// Returns true if a block names a chat, its contact or its verified sender.
+    pub fn is_chat_blocked(&self, chat: &Chat) -> bool {
+        self.blocks().contains_key(&chat.id)
+            || self.blocks.covers(chat.visitor.as_ref(), None)
+            || chat
+                .verified_sender()
+                .is_some_and(|sender| self.is_sender_blocked(sender))
     }
 
     /// Blocks a visitor, and closes the open chats that the block covers.
@@ -71,6 +86,7 @@ impl State {
             .filter(|chat| new.target.covers(chat.visitor.as_ref(), chat.visit.source))
             .filter(|chat| !chat.is_closed())
             .map(|chat| chat.id.clone())
+            .chain(self.list_sender_chats(new.target.sender.as_deref()))
             .collect()
     }
 }

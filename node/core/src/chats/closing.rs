@@ -9,6 +9,7 @@ use crate::model::conversation::EntryKind;
 use crate::model::effect::{Answer, Reject};
 use crate::model::event::Fact;
 use crate::model::timeline::EventKind;
+use crate::model::turn::{DismissalReason, Turn};
 use crate::model::*;
 use crate::state::{Chat, State};
 
@@ -119,6 +120,7 @@ impl State {
             ChatOutcome::Abandoned => totals.abandoned += 1,
             ChatOutcome::Unanswered => totals.unanswered += 1,
             ChatOutcome::Dismissed => totals.dismissed += 1,
+            ChatOutcome::TimedOut => totals.timed_out += 1,
         }
 
         self.announce(id, EntryKind::Closed, None);
@@ -143,13 +145,18 @@ impl State {
 }
 
 impl Chat {
-    /// Returns the time at which the conversation ended, if that was before the close. A pending
+    /// Returns the time at which the conversation ended, if that was before the close. A parked
     /// chat ended with the staff's last word, unless the visitor still has a question.
     fn conversation_end(&self) -> Option<UtcTime> {
-        if matches!(self.phase, Phase::Pending { .. }) && !self.conversation.has_open_question() {
+        if matches!(self.phase, Phase::Parked { .. }) && !self.has_unsettled_question() {
             return self.tracking.attended_at;
         }
         self.tracking.handling.as_ref()?.wrap_up_since
+    }
+
+    /// Returns true if the visitor wrote last, and nobody has chosen to wait for them.
+    pub(crate) fn has_unsettled_question(&self) -> bool {
+        self.conversation.has_open_question() && self.conversation.turn != Turn::Theirs
     }
 
     /// Returns true if a bot passed the chat on, and no person has taken or answered it.
@@ -160,6 +167,19 @@ impl Chat {
 
     /// Returns the outcome of the chat if it closed now.
     fn outcome(&self, ended_by: Option<Party>) -> ChatOutcome {
+        match ended_by {
+            Some(Party::Staff) if self.is_unreached() => return ChatOutcome::Dismissed,
+            None if self.is_unreached() => return ChatOutcome::Unanswered,
+            _ => {}
+        }
+        if let Some(dismissal) = &self.dismissal {
+            return match dismissal.reason {
+                DismissalReason::NoReplyNeeded if self.has_reply_by_person() => {
+                    ChatOutcome::Answered
+                }
+                DismissalReason::NoReplyNeeded | DismissalReason::Spam => ChatOutcome::Dismissed,
+            };
+        }
         if matches!(self.phase, Phase::Escalated { .. }) {
             return ChatOutcome::Answered;
         }
@@ -169,9 +189,14 @@ impl Chat {
         let has_reply =
             self.conversation.last_staff_number > 0 || (is_external && self.answered_by.is_some());
         let has_answer = has_reply && !self.awaits_first_person();
-        let is_unattended = self.agent().is_none() && self.conversation.has_open_question();
+        let is_unattended = self.agent().is_none() && self.has_unsettled_question();
+        let turn = self.conversation.turn;
         match ended_by {
             Some(Party::Staff) if is_unattended || !has_answer => ChatOutcome::Dismissed,
+            None if turn.is_replied() => ChatOutcome::TimedOut,
+            None if turn == Turn::Owed && self.conversation.last_staff_number > 0 => {
+                ChatOutcome::Abandoned
+            }
             _ if has_answer => ChatOutcome::Answered,
             _ => ChatOutcome::Abandoned,
         }

@@ -35,6 +35,7 @@ use crate::model::conversation::{EntryKind, Person};
 use crate::model::effect::{Answer, Reject};
 use crate::model::event::WaitCause;
 use crate::model::timeline::{EventKind, TimelineEvent};
+use crate::model::turn::Turn;
 use crate::model::validate::invalid;
 use crate::model::*;
 use crate::state::index::ChatGroupRows;
@@ -99,6 +100,7 @@ impl State {
             _ if bot.is_some() => WaitCause::BotHandover,
             EventKind::Transferred | EventKind::Moved => WaitCause::Transfer,
             EventKind::AgentLost | EventKind::ShiftOver => WaitCause::Requeue,
+            EventKind::Returned if self.chats[id].active_agent().is_some() => WaitCause::Requeue,
             _ => WaitCause::Return,
         };
         if bot.is_some() && event.kind == EventKind::AgentLost {
@@ -109,6 +111,16 @@ impl State {
             // Only the staff may pass a person's chat to a bot.
             c.people_only |= c.tracking.handled_by_person && cause != WaitCause::Transfer;
             c.exclude_silent_owner();
+            // Neither the loss of an agent nor the end of a deferral is a new request.
+            let is_same_request = event.kind == EventKind::AgentLost || c.deferred().is_some();
+            let keeps_turn = is_same_request
+                && event.kind != EventKind::Moved
+                && c.conversation.turn.is_replied();
+            c.conversation.turn = if keeps_turn {
+                Turn::REPLIED
+            } else {
+                Turn::Owed
+            };
             c.phase = Phase::Waiting;
             c.since = now;
             if mutants::is(Mutant::ArrivalLost) {
@@ -293,7 +305,7 @@ impl State {
     /// escalated chat, returns its deadline.
     pub fn expected_return(&self, chat: &Chat) -> Option<UtcTime> {
         let (due, why) = match chat.phase {
-            Phase::Pending { due, .. } | Phase::Escalated { due, .. } => return Some(due),
+            Phase::Parked { due } | Phase::Escalated { due, .. } => return Some(due),
             Phase::Deferred { due, why } => (due, why),
             _ => return None,
         };
@@ -393,14 +405,16 @@ impl State {
         self.edit_chat(id, |c| {
             c.call_back = at;
             if let Some(due) = at {
+                c.conversation.turn = Turn::Owed;
                 c.phase = Phase::Deferred { due, why };
-                c.leave_backlog();
             }
             c.push_event(event);
         });
 
         if at.is_none() && self.chats[id].deferred() == Some(why) {
             self.return_to_line(id);
+        } else if self.chats[id].is_mail() {
+            self.join_backlog(id);
         }
         Ok(self.chat_answer(id))
     }
@@ -480,9 +494,11 @@ impl State {
 }
 
 impl Chat {
-    /// Returns the time at which a waiting chat is too old. A call-back ages from its time.
+    /// Returns the time at which a waiting chat is too old. A call-back ages from its time. Any
+    /// chat ages anew when the staff attends to it, or else a late transfer would expire at once.
     pub(crate) fn expires_at(&self) -> UtcTime {
         let since = self.waiting_since;
-        self.call_back.map_or(since, |at| at.max(since)) + CHAT_AGE_MS_MAX
+        let renewed = self.call_back.max(self.tracking.attended_at);
+        renewed.map_or(since, |at| at.max(since)) + CHAT_AGE_MS_MAX
     }
 }

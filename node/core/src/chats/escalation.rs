@@ -4,6 +4,7 @@ use crate::ids::*;
 use crate::model::conflict::Conflict;
 use crate::model::effect::{Answer, Reject};
 use crate::model::timeline::EventKind;
+use crate::model::turn::Turn;
 use crate::model::*;
 use crate::state::State;
 
@@ -32,6 +33,7 @@ impl State {
                 reference: escalation.reference.clone(),
                 due,
             };
+            c.conversation.turn = Turn::Snoozed;
             if !escalation.note.is_empty() {
                 c.note = escalation.note.clone();
             }

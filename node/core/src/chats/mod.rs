@@ -10,7 +10,7 @@ mod escalation;
 mod guess;
 mod invitation;
 mod language_choice;
-mod pending;
+mod parking;
 mod preference;
 mod quality;
 mod shift_end;
@@ -19,6 +19,7 @@ mod stats;
 mod tags;
 pub(crate) mod taking;
 pub(crate) mod transfer;
+mod turn;
 mod visitor_lease;
 
 use std::num::NonZeroU32;
@@ -124,8 +125,6 @@ impl State {
                 None => PageState::Unknown,
                 Some(lease) => PageState::Disconnected(now + lease),
             },
-            backlog_due: None,
-            overdue_since: None,
             call_back: None,
             supervisions: Vec::new(),
             via: None,
@@ -145,6 +144,7 @@ impl State {
             handling_since: None,
             answered_by: None,
             ended_by: None,
+            dismissal: None,
             closed: None,
             rating: None,
             quality: Box::default(),
@@ -219,10 +219,8 @@ impl State {
             }
             room?;
         }
-        if new.by_email {
-            chat.backlog_due = self.backlog_due(&chat);
-        }
 
+        self.hold_for_senders_agent(&mut chat);
         self.insert_chat(new, chat, &describe_unmet_preferences(&ignored));
         if let Some(event) = guessed {
             self.append_chat_event(&new.chat, event);
@@ -333,15 +331,22 @@ impl State {
         kind: Option<&str>,
         requested: Option<NonZeroU32>,
     ) -> (u32, bool) {
-        let of_channel = self
-            .workspace
-            .capacity_costs
-            .iter()
-            .filter(|l| l.channel == *channel);
-        let fits = of_channel.filter(|l| l.kind.is_none() || l.kind.as_deref() == kind);
-        let load = fits.max_by_key(|l| l.kind.is_some());
+        let load = self.find_capacity_cost(channel, kind);
         let (weight, interrupting) = load.map_or((1, false), |l| (l.weight, l.interrupting));
         (requested.map_or(weight, NonZeroU32::get), interrupting)
+    }
+
+    /// Returns the most specific capacity cost for a channel and a kind.
+    pub(crate) fn find_capacity_cost(
+        &self,
+        channel: &ChannelId,
+        kind: Option<&str>,
+    ) -> Option<&CapacityCost> {
+        let costs = self.workspace.capacity_costs.iter();
+        costs
+            .filter(|cost| cost.channel == *channel)
+            .filter(|cost| cost.kind.is_none() || cost.kind.as_deref() == kind)
+            .max_by_key(|cost| cost.kind.is_some())
     }
 
     /// Returns the visitor's last agent, if the queue is sticky and the entry has not expired.
@@ -403,8 +408,9 @@ impl State {
         agent: &AgentId,
         epoch: Epoch,
         id: &ChatId,
+        last_seen: Option<u32>,
     ) -> Result<Answer, Reject> {
-        self.check_active_owner(agent, epoch, id)?;
+        self.check_may_choose(agent, epoch, id, last_seen)?;
 
         if let Some((parent, _)) = self.chats[id].assist.clone() {
             self.end_assist(id, "");
@@ -415,9 +421,11 @@ impl State {
         Ok(self.chat_answer(id))
     }
 
-    /// Ends an active chat on behalf of its owner.
+    /// Ends an active or parked chat on behalf of its owner.
     pub(crate) fn end_for_owner(&mut self, id: &ChatId, agent: &AgentId) {
-        if self.chats[id].conversation.reopened {
+        if self.chats[id].is_parked_with(agent) {
+            self.close_at_once(id, Party::Staff, &format!("by {agent}"));
+        } else if self.chats[id].conversation.reopened {
             // A wrap-up would let the visitor take the slot back for ever.
             self.close_at_once(id, Party::Staff, "for the second time");
         } else {

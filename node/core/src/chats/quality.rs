@@ -11,6 +11,11 @@ impl State {
     pub(crate) fn open_survey(&mut self, id: &ChatId) {
         let now = self.meta.now;
         let chat = &self.chats[id];
+        // This may have become true during the wrap-up.
+        if chat.forgoes_survey(now) {
+            return self.edit_unindexed(id, |chat| chat.quality.survey = None);
+        }
+
         let configured = self.queues.get(&chat.queue).map(|queue| queue.survey);
         let Some(kind) = chat.choose_survey(configured.unwrap_or_default(), now) else {
             return;

@@ -71,12 +71,12 @@ impl State {
         }
     }
 
-    /// Takes an absent visitor's chat from an owner whose day is over. It becomes pending if the
-    /// staff wrote last. Otherwise it joins the backlog, and waits for its language.
+    /// Takes an absent visitor's chat from an owner whose day is over. It is parked unless a
+    /// message is owed. Otherwise it joins the backlog, and waits for its language.
     pub(super) fn release_absent_chat(&mut self, id: &ChatId, owner: &AgentId) {
         let detail = "the shift ended";
-        if self.chats[id].awaits_absent_visitor() {
-            return self.await_visitor(id, &Person::Agent(owner.clone()), detail);
+        if self.chats[id].may_rest() {
+            return self.park_chat(id, &Person::Agent(owner.clone()), detail);
         }
 
         self.await_served_language(id);
@@ -187,7 +187,7 @@ impl State {
     }
 
     /// Returns an active chat to the line, with a timeline event of the given kind.
-    pub(super) fn release_owner(
+    pub(crate) fn release_owner(
         &mut self,
         id: &ChatId,
         owner: &AgentId,
@@ -203,13 +203,6 @@ impl State {
         });
         self.reset_idle_time(Some(owner));
         self.enqueue_or_defer(id, self.nearest_open_queue_id(&self.chats[id].queue));
-    }
-}
-
-impl Chat {
-    /// Returns true if the chat's agent wrote last, and its visitor is absent.
-    pub(crate) fn awaits_absent_visitor(&self) -> bool {
-        self.conversation.awaits_visitor && !self.visitor_present()
     }
 }
 

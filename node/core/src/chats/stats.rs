@@ -6,7 +6,7 @@ use meridian_time::{Millis, UtcTime};
 
 use crate::ids::*;
 use crate::limits::SERVICE_MINUTES;
-use crate::model::event::HandlingResult;
+use crate::model::event::{HandlingEnd, HandlingResult};
 use crate::model::service_level::{MinuteStats, StatsEvent};
 use crate::model::tracking::OpenHandling;
 use crate::model::*;
@@ -26,7 +26,7 @@ impl State {
         stats
     }
 
-    /// Returns how long a chat of the queue takes on average. `None` if none ended in the
+    /// Returns how long a live chat of the queue takes on average. `None` if none ended in the
     /// last [`SERVICE_MINUTES`].
     ///
     /// Short chats end first. So an open chat that has taken longer than the average of the ended
@@ -97,16 +97,18 @@ impl State {
     }
 
     /// Counts the time for which a chat took an agent's slot, and restarts their idle time.
-    pub(crate) fn count_handled(&mut self, handling: &OpenHandling, result: HandlingResult) {
+    pub(crate) fn count_handled(&mut self, handling: &OpenHandling, end: HandlingEnd) {
         let now = self.meta.now;
         let took = now - handling.since;
 
         // A bot that only greets would distort the queue's average handle time.
         let is_passed_on = matches!(
-            result,
+            end.result,
             HandlingResult::Transferred | HandlingResult::Requeued
         );
-        if !(handling.agent.bot && is_passed_on) {
+        let is_greeting = handling.agent.bot && is_passed_on;
+        // So would messages and spam, and live visitors' estimates rest on that average.
+        if !is_greeting && handling.is_message != Some(true) && !end.dismissed {
             self.count_event(&handling.queue, StatsEvent::Handled { took });
         }
 

@@ -30,8 +30,17 @@ impl State {
             self.check_visitor_chat(id)?;
             self.check_may_take(chat, agent)?;
         }
-        self.check_free_slot(chat, agent)?;
+        let queue = chat.queue.clone();
+        self.check_free_slot(chat, agent, &queue)?;
 
+        self.give_chat(id, agent, queue);
+        self.give_senders_mail(id, agent);
+        Ok(self.chat_answer(id))
+    }
+
+    /// Makes an agent the owner of a chat that nobody holds. They serve it for the queue `via`.
+    pub(crate) fn give_chat(&mut self, id: &ChatId, agent: &AgentId, via: QueueId) {
+        let chat = &self.chats[id];
         let is_own = chat.parked_by() == Some(agent);
         let was_parked = chat.is_parked();
         let last_owner = chat.answered_by.as_ref();
@@ -50,7 +59,7 @@ impl State {
             if !is_own {
                 c.answered_by = Some(agent.clone());
                 c.answered.get_or_insert(now);
-                c.via = Some(c.queue.clone());
+                c.via = Some(via);
                 c.language.awaited = None;
                 c.people_only |= is_from_bot;
                 c.leave_line();
@@ -65,8 +74,6 @@ impl State {
         if was_parked {
             self.on_parked_chat_taken(id, agent);
         }
-
-        Ok(self.chat_answer(id))
     }
 
     /// Returns true if an agent may take a chat, given a free slot.
@@ -80,7 +87,7 @@ impl State {
             || chat.parked_by() == Some(agent) && !self.is_bot(agent)
     }
 
-    fn check_may_take(&self, chat: &Chat, agent: &AgentId) -> Result<(), Reject> {
+    pub(super) fn check_may_take(&self, chat: &Chat, agent: &AgentId) -> Result<(), Reject> {
         // This comes first, so that an outsider does not learn the chat's phase.
         if !self.is_within_reach(chat, agent) {
             return Err(Reject::Conflict(Conflict::OutsideOwnQueues {
@@ -97,7 +104,7 @@ impl State {
     }
 
     fn check_may_resume(&self, chat: &Chat, agent: &AgentId) -> Result<(), Reject> {
-        if !chat.is_pending_with(agent) {
+        if !chat.is_parked_with(agent) {
             return Err(Reject::Conflict(Conflict::NotPending {
                 chat: chat.id.clone(),
                 agent: agent.clone(),
@@ -112,11 +119,19 @@ impl State {
     }
 
     /// Checks the agent's capacity. Their limit for the queue applies unless they parked the chat.
-    fn check_free_slot(&self, chat: &Chat, id: &AgentId) -> Result<(), Reject> {
+    pub(crate) fn check_free_slot(
+        &self,
+        chat: &Chat,
+        id: &AgentId,
+        via: &QueueId,
+    ) -> Result<(), Reject> {
+        if self.slots_taken(chat, id) == 0 {
+            return Ok(());
+        }
+
         let agent = &self.agents[id];
         let room = agent.config.load_limit_at(self.meta.now, chat.interrupting);
-        let is_queue_full =
-            chat.parked_by() != Some(id) && self.full_queues(agent).contains(&chat.queue);
+        let is_queue_full = chat.parked_by() != Some(id) && self.full_queues(agent).contains(via);
 
         if is_queue_full || self.load(id) + chat.weight > room {
             return Err(Reject::Conflict(Conflict::NoFreeSlot {
@@ -130,8 +145,8 @@ impl State {
 
 impl Chat {
     /// Returns true if the chat is pending or escalated.
-    fn is_parked(&self) -> bool {
-        matches!(self.phase, Phase::Pending { .. } | Phase::Escalated { .. })
+    pub(super) fn is_parked(&self) -> bool {
+        matches!(self.phase, Phase::Parked { .. } | Phase::Escalated { .. })
     }
 
     /// Returns true if the chat is open, and is neither on offer nor owned.

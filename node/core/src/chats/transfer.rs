@@ -11,9 +11,9 @@ use crate::matching::AgentRank;
 use crate::model::conflict::Conflict;
 use crate::model::conversation::{EntryKind, Person};
 use crate::model::effect::{Answer, Reject};
-use crate::model::eligibility::AgentGroup;
-use crate::model::reason::Candidate;
+use crate::model::reason::{Candidate, DecisionReason};
 use crate::model::timeline::EventKind;
+use crate::model::turn::{FailedTransfer, Turn};
 use crate::model::validate::{check_count, unknown_object};
 use crate::model::*;
 use crate::state::{Chat, State};
@@ -111,10 +111,11 @@ impl State {
             .agents
             .get(other)
             .ok_or_else(|| unknown_object("to.agent_id", "agent", other.as_str()))?;
-        let most =
-            AgentGroup::from_agent(&state.config, self.meta.now).load_limit(chat.interrupting);
-        let room = self.load(other) + chat.weight <= most;
-        if Some(other) == from || !room || self.index.ready_row(other).is_none() {
+        let can_take = match self.slots_taken(chat, other) {
+            0 => self.index.at_work(other),
+            _ => self.can_receive(chat, other),
+        };
+        if Some(other) == from || !can_take {
             return Err(Reject::Conflict(Conflict::TargetUnavailable {
                 agent: other.clone(),
             }));
@@ -126,6 +127,13 @@ impl State {
             }));
         }
         Ok(ResolvedTarget::Agent(other.clone()))
+    }
+
+    /// Returns true if an agent is at work, and has free slots for the chat's whole weight.
+    pub(super) fn can_receive(&self, chat: &Chat, agent: &AgentId) -> bool {
+        let config = &self.agents[agent].config;
+        let room = config.load_limit_at(self.meta.now, chat.interrupting);
+        self.index.at_work(agent) && self.load(agent) + chat.weight <= room
     }
 
     /// Enqueues a chat that is already in the waiting phase, or offers it to the named agent.
@@ -159,14 +167,42 @@ impl State {
         note: &str,
         take_back: bool,
     ) -> Result<Answer, Reject> {
-        self.check_active_owner(agent, epoch, id)?;
+        self.check_session(agent, epoch)?;
+        let chat = self.chat(id)?;
+        // Sorting the pile must not count as answering, so it needs no taking.
+        let needs_no_owner =
+            chat.is_mail() && !chat.is_parked_by_other(agent) || chat.is_parked_with(agent);
+        if !(needs_no_owner && self.may_take_chat(chat, agent)) {
+            self.check_active_owner(agent, epoch, id)?;
+        }
         self.check_visitor_chat(id)?;
         let destination = self.resolve_target(id, to, Some(agent))?;
+
+        self.release_for_transfer(id, agent, to, note, take_back);
+        self.route_to_target(id, destination, agent);
+        Ok(self.chat_answer(id))
+    }
+
+    /// Records an agent's transfer, and makes the chat wait. The caller must route it.
+    fn release_for_transfer(
+        &mut self,
+        id: &ChatId,
+        agent: &AgentId,
+        to: &TransferTo,
+        note: &str,
+        take_back: bool,
+    ) {
+        let now = self.meta.now;
+        let was_parked = self.chats[id].is_parked();
         self.end_all_assists(id, "the chat was transferred");
         let event = self.new_event(EventKind::Transferred, Some(agent), &format!("to {to}"));
-        let until = self.meta.now + self.exclusion_period(&self.chats[id]);
+        let until = now + self.exclusion_period(&self.chats[id]);
         self.emit_transfer(id, to.queue(), to.agent());
         self.reset_to_waiting(id, event, |c| {
+            if was_parked {
+                c.begin_wait(now);
+            }
+            c.leave_line();
             to.apply_to(c);
             c.note = note.to_owned();
             if take_back {
@@ -176,8 +212,69 @@ impl State {
             }
         });
         self.reset_idle_time(Some(agent));
-        self.route_to_target(id, destination, agent);
-        Ok(self.chat_answer(id))
+    }
+
+    /// Returns the open handover that a chat's owner asked for.
+    pub(crate) fn find_requested_handover(&self, id: &ChatId) -> Option<&Chat> {
+        self.assists_of(id)
+            .find(|c| matches!(c.assist, Some((_, AssistPurpose::Handover))))
+    }
+
+    /// Turns the owner's open handover into a transfer, because they no longer stay with the chat.
+    pub(crate) fn finish_handover(&mut self, id: &ChatId) {
+        let chat = &self.chats[id];
+        let request = self.find_requested_handover(id);
+        let Some((request, owner)) = request.zip(chat.active_agent().cloned()) else {
+            return;
+        };
+
+        let to = match (&request.preferred_agent, &request.region_hold) {
+            (Some(agent), _) => TransferTo::Agent(agent.clone()),
+            (_, Some(hold)) => TransferTo::Region(hold.clone()),
+            _ if request.skills != chat.skills => TransferTo::Skills(request.skills.clone()),
+            _ => TransferTo::Queue(request.queue.clone()),
+        };
+        let note = request.note.clone();
+        self.release_for_transfer(id, &owner, &to, &note, false);
+
+        // The request was admitted, so a line that has filled since is no obstacle.
+        let place = self.nearest_open_queue_id(&self.chats[id].queue);
+        let destination = self.resolve_target(id, &to, Some(&owner));
+        let destination = destination.unwrap_or(ResolvedTarget::Queue { place });
+        self.route_to_target(id, destination, &owner);
+    }
+
+    /// Tells a chat's owner that nobody took over. The visitor still expects a colleague, so the
+    /// owner owes them a message.
+    pub(super) fn on_handover_failed(&mut self, id: &ChatId, named: Option<AgentId>) {
+        let Some(owner) = self.chats[id].active_agent().cloned() else {
+            return;
+        };
+
+        self.report_failed_transfer(id, &owner, named);
+        if self.chats[id].conversation.turn.is_replied() {
+            self.set_turn(id, Turn::Owed);
+        }
+    }
+
+    /// Tells the sender if the offer that `agent` declined or missed was a transfer to them.
+    pub(crate) fn on_offer_refused(&mut self, id: &ChatId, agent: &AgentId) {
+        let chat = &self.chats[id];
+        if let Some(sender) = chat.find_offer_sender()
+            && chat.assist.is_none()
+        {
+            let sender = AgentId::from(sender);
+            self.report_failed_transfer(id, &sender, Some(agent.clone()));
+        }
+    }
+
+    fn report_failed_transfer(&mut self, id: &ChatId, sender: &AgentId, named: Option<AgentId>) {
+        let failure = FailedTransfer {
+            chat: id.clone(),
+            agent: named,
+            at: self.meta.now,
+        };
+        self.edit_agent(sender, |a| a.failed_transfer = Some(failure));
     }
 
     /// Moves an open chat for a supervisor, regardless of its owner.
@@ -196,7 +293,7 @@ impl State {
             }));
         }
         let from = chat.active_agent().cloned();
-        let was_parked = matches!(chat.phase, Phase::Pending { .. } | Phase::Escalated { .. });
+        let was_parked = chat.is_parked();
         let destination = self.resolve_target(id, to, from.as_ref())?;
         self.end_all_assists(id, "the chat was moved");
         self.withdraw_all(id, EventKind::OfferWithdrawn, "the chat was moved", false);
@@ -280,5 +377,16 @@ impl State {
             _ => {}
         }
         Ok(self.chat_answer(id))
+    }
+}
+
+impl Chat {
+    /// Returns the person who addressed the newest offer to its agent; `None` = the router chose.
+    pub(super) fn find_offer_sender(&self) -> Option<&str> {
+        let offer = self.events.iter().rfind(|e| e.kind == EventKind::Offered)?;
+        match &offer.candidates.first()?.reason {
+            DecisionReason::Named(sender) => Some(sender.as_str()),
+            _ => None,
+        }
     }
 }

@@ -2,14 +2,17 @@
 //!
 //! | the chat | if its visitor becomes absent |
 //! |---|---|
-//! | waits for an agent | joins the backlog; closes if the visitor asked nothing |
-//! | is active after its agent's day | joins the backlog; becomes pending if the staff wrote last |
-//! | is active, and the staff wrote last | becomes pending after a grace |
-//! | is active otherwise | stays with its agent; ends if the visitor asked nothing |
+//! | waits, and a message is owed | joins the backlog; closes if the visitor asked nothing |
+//! | waits only because its agent was lost | is parked with that agent |
+//! | is being handed over at its agent's request | is transferred |
+//! | is active after its agent's day | joins the backlog if a message is owed, or is parked |
+//! | is active, and a message is owed | stays with its agent; ends if the visitor asked nothing |
+//! | is active otherwise | is parked after a grace |
 
 use meridian_mutants::{self as mutants, Mutant};
 
 use crate::ids::*;
+use crate::model::conversation::Person;
 use crate::model::effect::{Answer, Reject};
 use crate::model::timeline::EventKind;
 use crate::model::*;
@@ -69,9 +72,14 @@ impl State {
         let event = self.new_event(EventKind::VisitorReturned, None, "");
         self.edit_chat(id, |c| {
             c.page = page;
-            c.leave_backlog();
+            // A visitor who comes back to read an old answer must raise no alarm.
+            c.conversation.turn.clear_quiet();
             c.push_event(event);
         });
+        // Mail that becomes a live chat takes a slot, even if its owner has none left.
+        if let Some(owner) = self.chats[id].agent().cloned() {
+            self.withdraw_excess_offers(&owner, "a visitor who returned takes the slot");
+        }
 
         self.restart_idle_time(id);
         if self.chats[id].phase == Phase::Waiting {
@@ -86,17 +94,33 @@ impl State {
             c.page = PageState::Absent;
             c.push_event(event);
         });
+        if self.chats[id].is_mail() {
+            self.end_silence_handover(id, "the visitor is gone");
+        }
 
         let chat = &self.chats[id];
-        let has_asked = (chat.conversation.last_visitor_number > 0 || chat.call_back.is_some())
+        let has_asked = (chat.conversation.last_visitor_number > 0
+            || chat.call_back.is_some()
+            || chat.visit.follow_up
+            || chat.conversation.delivery_failure.is_some())
             && !mutants::is(Mutant::QuestionDropped);
-        let leaving_owner = chat.active_agent().filter(|a| self.is_day_over(a));
+        if has_asked && self.find_requested_handover(id).is_some() {
+            return self.finish_handover(id);
+        }
+        let is_leaving = |owner: &&AgentId| self.is_day_over(owner) || self.handover_pending(id);
+        let leaving_owner = chat.active_agent().filter(is_leaving);
         if has_asked && let Some(owner) = leaving_owner.cloned() {
             return self.release_absent_chat(id, &owner);
         }
 
         match chat.phase {
-            Phase::Active { .. } if chat.conversation.awaits_visitor => self.restart_idle_time(id),
+            Phase::Active { .. } if chat.may_rest() => self.restart_idle_time(id),
+            Phase::Waiting | Phase::Offered { .. } | Phase::Deferred { .. }
+                if chat.may_rest()
+                    && let Some(agent) = chat.answered_by.clone() =>
+            {
+                self.park_chat(id, &Person::Agent(agent), "the visitor is gone")
+            }
             Phase::Waiting | Phase::Offered { .. } | Phase::Deferred { .. } if has_asked => {
                 self.join_backlog(id)
             }

@@ -1,10 +1,13 @@
 //! Lists the texts that people type, so that the proposer can mask the card numbers in them.
 
+use std::sync::Arc;
+
 use super::{FollowUp, NewChat, ReceivedMessage};
 use crate::ids::{ChatId, QueueId};
 use crate::model::bot::TurnAnswer;
 use crate::model::contact::{Adoption, ContactChange};
 use crate::model::conversation::{MessageBatch, MessageContent};
+use crate::model::ignored::IgnoredEmail;
 use crate::model::translation::TranslationBatch;
 
 /// The texts of one command that may hold a card number.
@@ -87,6 +90,22 @@ impl ReceivedMessage {
             texts: texts.chain([&mut self.new.details.name]).collect(),
             page_url: None,
         }
+    }
+}
+
+impl IgnoredEmail {
+    pub(super) fn list_free_text(&mut self) -> FreeText<'_> {
+        let mut free = FreeText::in_workspace(vec![&mut self.subject]);
+        if let Some(held) = self.held.as_mut().map(Arc::make_mut) {
+            free.owner = self
+                .queue
+                .as_ref()
+                .map_or(TextOwner::Workspace, TextOwner::Queue);
+            free.texts.extend([&mut held.text, &mut held.quoted_text]);
+            free.texts
+                .extend(held.files.iter_mut().flat_map(list_message_texts));
+        }
+        free
     }
 }
 

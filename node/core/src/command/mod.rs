@@ -6,6 +6,7 @@ pub(crate) mod describe;
 mod describe_tests;
 mod free_text;
 mod received;
+mod returned;
 mod table;
 mod validate;
 mod validate_messages;
@@ -19,6 +20,7 @@ use meridian_time::{Millis, UtcTime};
 pub use self::columns::{StoredText, Wake};
 pub use self::free_text::{FreeText, TextOwner};
 pub use self::received::ReceivedMessage;
+pub use self::returned::ReturnedAnswer;
 use crate::ids::*;
 use crate::model::access::{ApiKey, Digest, Secret};
 use crate::model::account::AccountChange;
@@ -30,8 +32,8 @@ use crate::model::conversation::{
     Attachment, EntryRow, MessageBatch, Participant, ReadMark, VisitContext,
 };
 use crate::model::copies::CopyId;
-use crate::model::email::IgnoredEmail;
 use crate::model::hooks::HookRound;
+use crate::model::ignored::IgnoredEmail;
 use crate::model::invitation::{InvitationCohort, InvitationCounts};
 use crate::model::language::ResolvedLanguage;
 use crate::model::nodes::JoinToken;
@@ -40,6 +42,7 @@ use crate::model::quality::ChatFeedback;
 use crate::model::redaction::Redaction;
 use crate::model::roster::{RosterEntry, RosterKey};
 use crate::model::translation::TranslationBatch;
+use crate::model::turn::DismissalReason;
 use crate::model::*;
 
 /// A committed command with its log index, the leader's timestamp and request metadata.
@@ -125,6 +128,8 @@ pub enum Command {
         grace_ms: Millis,
         /// True if a fresh session takes chats at once, instead of beginning on a break.
         available: bool,
+        /// True if the session fetches mail with [`Self::TakeNextMail`], and gets no offers for it.
+        pulls_mail: bool,
     },
     /// The stream of a session broke; its grace begins.
     LoseSession {
@@ -188,6 +193,21 @@ pub enum Command {
         epoch: Epoch,
         /// The owned chat.
         chat: ChatId,
+        /// The newest public entry that the agent has seen; `None` = unchecked.
+        last_seen: Option<u32>,
+    },
+    /// An agent closes a chat without a further message.
+    DismissChat {
+        /// The agent.
+        agent: AgentId,
+        /// The session's epoch.
+        epoch: Epoch,
+        /// A chat that the agent owns or may take.
+        chat: ChatId,
+        /// The reason.
+        reason: DismissalReason,
+        /// The newest public entry that the agent has seen; `None` = unchecked.
+        last_seen: Option<u32>,
     },
     /// The owner finishes wrap-up; the units come free.
     FinishWrapUp {
@@ -262,6 +282,8 @@ pub enum Command {
         chat: ChatId,
         /// Time at which the chat returns to the line even without a reply.
         snooze_until: Option<UtcTime>,
+        /// The newest public entry that the agent has seen; `None` = unchecked.
+        last_seen: Option<u32>,
     },
     /// An agent takes a chat that nobody holds.
     TakeChat {
@@ -273,6 +295,13 @@ pub enum Command {
         chat: ChatId,
         /// True if the chat must be pending, with this agent as its last owner.
         resume_only: bool,
+    },
+    /// An agent takes the waiting mail that suits them best. The answer names it, if there is any.
+    TakeNextMail {
+        /// The agent.
+        agent: AgentId,
+        /// The session's epoch.
+        epoch: Epoch,
     },
     /// The owner postpones the chat's offer to others, once in each wait of its customer.
     PostponeHandover {
@@ -433,6 +462,15 @@ pub enum Command {
         chat: ChatId,
         /// The copies that came back; empty = the email to the chat's address did.
         copies: Vec<CopyId>,
+        /// The reason, for the staff.
+        reason: String,
+    },
+    /// Returns the failed answer of a chat that has left the state to the team.
+    ReturnAnswer(Box<ReturnedAnswer>),
+    /// Deletes the content of emails that are held as spam.
+    DiscardHeldEmails {
+        /// The digests of the emails.
+        ids: Vec<String>,
     },
     /// Stores or deletes the record of an email that reached no chat.
     SetIgnoredEmail {

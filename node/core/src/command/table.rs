@@ -85,8 +85,10 @@ define_columns! {
     Command::TakeChat { resume_only: false, chat, .. }      [yes   -     -     -     -     -  ]
         audit: format!("took chat '{chat}'");
     Command::SetPending { .. }                              [-     -     -     -     -     -  ]
+    Command::TakeNextMail { .. }                            [-     -     -     -     -     -  ]
     Command::PostponeHandover { .. }                        [-     -     -     -     -     -  ]
     Command::EndChat { .. }                                 [-     -     -     -     -     -  ]
+    Command::DismissChat { .. }                             [-     -     -     -     -     -  ]
     Command::FinishWrapUp { .. }                            [-     -     -     -     -     -  ]
     Command::SetTags { chat, tags, .. }                     [-     yes   -     -     -     -  ]
         mask: FreeText::in_chat(chat, tags.iter_mut().collect());
@@ -134,9 +136,12 @@ define_columns! {
     Command::ReportAttempts(_)                              [-     -     -     -     -     -  ]
     Command::RecordChannelReceipt(_)                        [-     -     -     -     -     -  ]
     Command::BounceEmail { .. }                             [-     -     -     -     -     -  ]
+    Command::ReturnAnswer(_)                                [-     -     -     -     yes   -  ]
+    Command::DiscardHeldEmails { ids }                      [yes   -     -     -     -     -  ]
+        audit: format!("discarded {} of the emails held as spam", ids.len());
     Command::SetIgnoredEmail { email: None, .. }            [-     -     -     -     -     -  ]
     Command::SetIgnoredEmail { email: Some(email), .. }     [-     yes   -     -     -     -  ]
-        mask: FreeText::in_workspace(vec![&mut email.subject]);
+        mask: email.list_free_text();
     Command::ClaimHook { .. }                               [-     -     -     -     -     -  ]
     Command::ReportHookRound(_)                             [-     -     -     -     -     -  ]
     Command::ReplayHook { hook, from: None }                [yes   -     -     -     -     -  ]

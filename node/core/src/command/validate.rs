@@ -13,6 +13,7 @@ use crate::model::contact::CONTACT_ID_BYTES_MAX;
 use crate::model::copies::FAILED_COPIES_MAX;
 use crate::model::effect::Reject;
 use crate::model::hooks::{HOOK_ERROR_BYTES_MAX, HOOK_POLICY};
+use crate::model::ignored::HELD_PAGE_MAX;
 use crate::model::outbox::DELIVERY_BATCH_MAX;
 use crate::model::retention::ERASED_CHATS_MAX;
 use crate::model::topic::ALLOWED_QUEUES_MAX;
@@ -85,9 +86,11 @@ impl Command {
             }
             Self::LoseSession { agent, .. }
             | Self::CloseSession { agent, .. }
+            | Self::TakeNextMail { agent, .. }
             | Self::SetPresence { agent, .. } => id("agent_id", agent.as_str()),
             Self::AcceptOffer { agent, chat, .. }
             | Self::EndChat { agent, chat, .. }
+            | Self::DismissChat { agent, chat, .. }
             | Self::SetPending { agent, chat, .. }
             | Self::TakeChat { agent, chat, .. }
             | Self::PostponeHandover { agent, chat, .. }
@@ -200,7 +203,16 @@ impl Command {
             Self::RequestPerson { chat } => chat_id(chat),
             Self::RestoreBot { agent } => id("agent_id", agent.as_str()),
             Self::SendVerificationCode { chat } | Self::VerifyEmail { chat, .. } => chat_id(chat),
-            Self::BounceEmail { chat, copies } => {
+            Self::ReturnAnswer(returned) => returned.validate(),
+            Self::DiscardHeldEmails { ids } => {
+                check_count("email_ids", ids.len(), 0, HELD_PAGE_MAX)
+            }
+            Self::BounceEmail {
+                chat,
+                copies,
+                reason,
+            } => {
+                check_length("reason", reason, 0, REASON_BYTES_MAX)?;
                 check_count("copies", copies.len(), 0, FAILED_COPIES_MAX)?;
                 chat_id(chat)
             }

@@ -29,6 +29,7 @@ impl State {
             known_visitor: chat.visitor.is_some(),
             previous_chat: previous_chat.cloned(),
             follow_up: chat.visit.follow_up,
+            after_failed_delivery: chat.conversation.delivery_failure.is_some(),
             config_version: self.meta.version,
             vip: chat.vip,
             weight: chat.weight,
@@ -112,7 +113,9 @@ impl State {
             transfers: tracking.transfers,
             absent_ms: tracking.absent_since.map(|at| self.elapsed_ms(at)),
             survey: chat.asked_survey(),
-            went_quiet: chat.quiet_since().is_some(),
+            went_quiet: chat.went_quiet(),
+            dismissal_reason: chat.dismissal.as_ref().map(|d| d.reason),
+            dismissed_by: chat.dismissal.as_ref().map(|d| self.event_agent(&d.agent)),
             guess: chat.guess.clone(),
         });
 

@@ -37,6 +37,10 @@ impl State {
         let agent = self.event_agent(agent);
         let assist = chat.assist.is_some();
         let is_person_owner = !agent.bot && !assist;
+        let first_answer = is_person_owner && !chat.tracking.handled_by_person;
+        // A visitor who left a message may be back by now, but has not waited all that time.
+        let was_left = first_answer && wait.is_none() && chat.tracking.person_awaited_at.is_some();
+        let clock = chat.conversation.clock.as_ref();
         let handling = OpenHandling {
             start_number: self.meta.last_event + 1,
             since: self.meta.now,
@@ -45,11 +49,14 @@ impl State {
             queue: chat.queue.clone(),
             language: chat.first_language().cloned(),
             region: chat.region.clone(),
-            first_answer: is_person_owner && !chat.tracking.handled_by_person,
+            first_answer,
             wait,
             wrap_up_since: None,
             times: ResponseTimes::default(),
             next_responses_ms: Vec::new(),
+            is_message: Some(chat.is_asynchronous() || !chat.visitor_present() || was_left),
+            is_mail: chat.is_mail(),
+            is_in_time: clock.is_some_and(|clock| clock.in_time_at.is_some()),
         };
 
         let fact = Fact::HandlingStarted(handling.clone());
@@ -82,24 +89,30 @@ impl State {
             return;
         };
 
-        // A timer makes a chat pending only if the staff wrote last.
+        // A timer parks a chat only if the staff wrote last.
         let is_chosen = matches!(result, HandlingResult::Completed | HandlingResult::Pending);
         let chat = &self.chats[id];
-        let is_unanswered = chat.conversation.has_open_question() && chat.call_back.is_none();
+        let is_unanswered = chat.has_unsettled_question() && chat.call_back.is_none();
+        let is_dismissal = chat.dismissal.is_some() && !handling.agent.bot;
+        let is_settled = is_dismissal && (chat.is_spam() || chat.has_had_answer());
         let end = HandlingEnd {
             result,
             duration_ms: self.elapsed_ms(handling.since),
             wrap_up_ms: handling
                 .wrap_up_since
                 .map_or(Millis::ZERO, |at| self.elapsed_ms(at)),
-            left_unanswered: is_chosen && is_unanswered && !handling.agent.bot,
+            left_unanswered: is_chosen && is_unanswered && !is_settled && !handling.agent.bot,
+            dismissed: is_dismissal && (chat.is_spam() || handling.times.first_ms.is_none()),
         };
         if handling.agent.bot {
             let owned_ms = end.duration_ms.saturating_sub(end.wrap_up_ms);
             self.edit_tracking(id, |tracking| tracking.bot_ms += owned_ms);
         }
+        if end.dismissed {
+            self.revoke_answer(id, &handling);
+        }
         if !handling.assist {
-            self.count_handled(&handling, result);
+            self.count_handled(&handling, end);
         }
 
         let chat = self.chats[id].event_id();
@@ -189,9 +202,11 @@ impl Chat {
                 HandlingResult::Completed
             }
             (Phase::Closed(_), _) => HandlingResult::VisitorLeft,
-            (Phase::Pending { .. }, _) => HandlingResult::Pending,
+            (Phase::Parked { .. }, _) => HandlingResult::Pending,
             (Phase::Escalated { .. }, _) => HandlingResult::Escalated,
-            (_, Some(EventKind::AgentLost | EventKind::ShiftOver)) => HandlingResult::Requeued,
+            (_, Some(EventKind::AgentLost | EventKind::ShiftOver | EventKind::Returned)) => {
+                HandlingResult::Requeued
+            }
             _ => HandlingResult::Transferred,
         }
     }

@@ -5,6 +5,8 @@
 //!
 //! A wait beyond its target is a miss at once. The index counts it while it lasts, and the
 //! statistics from its end. It thus counts once, and never leaves the window while it lasts.
+//!
+//! This module alone judges a wait. The live statistics and the reports both count its verdict.
 
 use meridian_time::Millis;
 
@@ -14,7 +16,8 @@ use crate::model::conversation::VisitorProof;
 use crate::model::event::{Fact, ServedLanguage, WaitCause, WaitEnd, WaitResult};
 use crate::model::language::UNDETERMINED;
 use crate::model::service_level::StatsEvent;
-use crate::model::tracking::OpenWait;
+use crate::model::tracking::{OpenHandling, OpenWait};
+use crate::model::turn::DismissalReason;
 use crate::model::*;
 use crate::state::{Chat, EntityKey, State};
 
@@ -46,9 +49,10 @@ impl State {
             closed_ms: Millis::ZERO,
             late_at: None,
             is_late: false,
+            is_message: Some(chat.is_asynchronous()),
         };
         self.emit(id, &wait.queue, Fact::WaitStarted(wait.clone()));
-        self.count_event(&wait.queue, StatsEvent::Received);
+        self.count_live_event(id, &wait.queue, StatsEvent::Received);
         self.edit_tracking(id, |tracking| tracking.wait = Some(Box::new(wait)));
 
         if is_waiting {
@@ -82,15 +86,15 @@ impl State {
         Some(match &chat.phase {
             Phase::Active { agent } if self.is_bot(agent) => WaitResult::Bot,
             // Only a supervisor's answer makes a waiting chat pending.
-            Phase::Active { .. } | Phase::Pending { .. } => WaitResult::Answered,
+            Phase::Active { .. } | Phase::Parked { .. } => WaitResult::Answered,
             Phase::Closed(ChatOutcome::Unanswered) => WaitResult::Expired,
             Phase::Closed(_) if chat.ended_by == Some(Party::Staff) => WaitResult::Dismissed,
             Phase::Closed(_) => WaitResult::Abandoned,
             _ if chat.call_back.is_some() => WaitResult::CallBack,
             _ if chat.queue != wait.queue => WaitResult::Moved,
             _ if chat.visitor_waits() => return None,
-            // A visitor who was told to come back later abandons nothing.
-            _ if chat.is_queue_closed() && has_asked => WaitResult::LeftMessage,
+            // Every visitor in line is told that they need not stay, so leaving abandons nothing.
+            _ if has_asked => WaitResult::LeftMessage,
             _ => WaitResult::Abandoned,
         })
     }
@@ -153,17 +157,48 @@ impl State {
         }
     }
 
-    /// Turns an acceptance in time into a miss, because its owner's first reply is overdue.
-    pub(crate) fn revoke_answer_in_time(&mut self, id: &ChatId) {
+    /// Turns an acceptance in time into a miss, because the first reply is overdue. Returns false
+    /// if the chat has no such acceptance.
+    pub(crate) fn revoke_answer_in_time(&mut self, id: &ChatId) -> bool {
         let chat = &self.chats[id];
         let clock = chat.conversation.clock.as_ref();
         let Some(accepted) = clock.and_then(|clock| clock.in_time_at) else {
-            return;
+            return false;
         };
+        // A live chat that was passed on is judged by its next wait.
+        if chat.active_agent().is_none() && !chat.is_asynchronous() {
+            return false;
+        }
 
         let queue = chat.queue.clone();
         self.edit_running_clock(id, |clock| clock.in_time_at = None);
-        self.count_event(&queue, StatsEvent::FirstReplyOverdue { accepted });
+        self.edit_tracking(id, |tracking| {
+            if let Some(handling) = &mut tracking.handling {
+                handling.is_in_time = false;
+            }
+        });
+        self.count_live_event(id, &queue, StatsEvent::FirstReplyOverdue { accepted });
+        true
+    }
+
+    /// Takes an acceptance out of the statistics, because its agent has dismissed the chat.
+    pub(super) fn revoke_answer(&mut self, id: &ChatId, handling: &OpenHandling) {
+        let Some((_, waited)) = handling.wait else {
+            return;
+        };
+
+        let is_spam = self.chats[id].is_spam();
+        let event = StatsEvent::NotAnswered {
+            accepted: handling.since,
+            waited,
+            in_target: handling.is_in_time,
+            is_spam,
+        };
+        self.count_live_event(id, &handling.queue, event);
+        if is_spam {
+            let since = handling.since - waited;
+            self.count_live_event(id, &handling.queue, StatsEvent::NotReceived { since });
+        }
     }
 
     /// Ends a chat's open wait. Returns its start number and its duration.
@@ -182,14 +217,21 @@ impl State {
         let person = agent.filter(|_| result == WaitResult::Answered);
         let is_timed_out = !chat.visitor_present() && chat.ended_by.is_none();
         let grace_ms = chat.lease_ms.filter(|_| is_timed_out).unwrap_or_default();
+        let has_left_line = result == WaitResult::LeftMessage
+            && !chat.is_queue_closed()
+            && duration_ms > Millis::ZERO;
+
+        let is_late = wait.is_late || open_ms > wait.target_ms;
+        let is_judged = result != WaitResult::Bot && !chat.is_spam();
         let end = WaitEnd {
             result,
             duration_ms,
             open_ms,
-            within_target: result == WaitResult::Answered && open_ms <= wait.target_ms,
+            within_target: result == WaitResult::Answered && !is_late,
+            missed_target: is_judged && (is_late || result == WaitResult::Abandoned),
             agent: agent.map(|agent| self.event_agent(agent)),
             served: person.and_then(|person| self.describe_served_language(chat, person)),
-            left_after_ms: (result == WaitResult::Abandoned)
+            left_after_ms: (result == WaitResult::Abandoned || has_left_line)
                 .then(|| duration_ms.saturating_sub(grace_ms)),
         };
         self.count_wait(id, &wait, &end);
@@ -236,11 +278,10 @@ impl State {
     /// Counts the end of a wait in its queue's statistics.
     fn count_wait(&mut self, id: &ChatId, wait: &OpenWait, end: &WaitEnd) {
         let chat = &self.chats[id];
-        // Only a page shows the estimate given at arrival, and a deferral supersedes it.
-        let is_estimated =
-            wait.cause == WaitCause::Arrival && chat.deferrals == 0 && !chat.is_asynchronous();
+        // A deferral supersedes the estimate given at arrival.
+        let is_estimated = wait.cause == WaitCause::Arrival && chat.deferrals == 0;
         let estimate_ms = chat.estimate_ms.filter(|_| is_estimated);
-        let in_target = end.within_target && !wait.is_late;
+        let in_target = end.within_target;
 
         let now = self.meta.now;
         let event = match end.result {
@@ -250,14 +291,23 @@ impl State {
                 estimate_ms,
             }),
             WaitResult::Abandoned => Some(StatsEvent::Abandoned),
-            _ if wait.is_late => Some(StatsEvent::Missed),
-            WaitResult::Bot => Some(StatsEvent::TakenByBot { since: wait.since }),
+            _ if end.missed_target => Some(StatsEvent::Missed),
+            _ if end.result == WaitResult::Bot || chat.is_spam() => {
+                Some(StatsEvent::NotReceived { since: wait.since })
+            }
             _ => None,
         };
         if let Some(event) = event {
-            self.count_event(&wait.queue, event);
+            self.count_live_event(id, &wait.queue, event);
         }
         self.edit_running_clock(id, |clock| clock.in_time_at = in_target.then_some(now));
+    }
+
+    /// Counts an event of a wait, unless its chat came by email or messenger.
+    fn count_live_event(&mut self, id: &ChatId, queue: &QueueId, event: StatsEvent) {
+        if !self.chats[id].is_asynchronous() {
+            self.count_event(queue, event);
+        }
     }
 
     /// Returns true if the agent is a bot.
@@ -270,6 +320,12 @@ impl Chat {
     /// Returns true if the chat came by email or messenger, so that its visitor watches no line.
     pub(crate) fn is_asynchronous(&self) -> bool {
         self.conversation.channel.is_some() || self.visit.proof == VisitorProof::Email
+    }
+
+    /// Returns true if an agent closed the chat as spam.
+    pub(super) fn is_spam(&self) -> bool {
+        let dismissal = self.dismissal.as_ref();
+        dismissal.is_some_and(|dismissal| dismissal.reason == DismissalReason::Spam)
     }
 
     /// Returns true unless the visitor has left the chat's page.

@@ -89,7 +89,7 @@ pub enum Availability {
 
 impl State {
     /// Estimates the remaining wait of a chat. Returns `None` without an eligible agent at work or
-    /// a recently handled chat in the queue, and for a chat that yields to present visitors.
+    /// a recently handled chat in the queue, and for mail.
     pub fn estimated_wait(&self, chat: &Chat) -> Option<WaitRange> {
         self.estimate_wait_with(chat, &self.index.estimates)
     }
@@ -100,7 +100,7 @@ impl State {
     }
 
     fn estimate_wait_with(&self, chat: &Chat, cache: &EstimateCache) -> Option<WaitRange> {
-        if chat.yields_to_live() {
+        if chat.is_mail() {
             return None;
         }
 
@@ -134,8 +134,9 @@ impl State {
 
     /// Estimates the wait of the queue's next waiting chat, averaged over all chat groups.
     pub fn estimated_queue_wait(&self, queue: &QueueId) -> Option<WaitRange> {
-        let counts = self.queue_counts(queue);
-        let busy = counts.offered + counts.active + counts.wrap_up;
+        let minutes = self.index.conversations.get(queue).into_iter().flatten();
+        let owned: u32 = minutes.map(|(_, talks)| talks.count).sum();
+        let busy = self.queue_counts(queue).offered + owned;
         let place = u64::from(self.index.line_length(queue)) + 1;
         (busy > 0).then(|| self.estimate_for_position(queue, place * 1_000, busy.into()))?
     }

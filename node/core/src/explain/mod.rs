@@ -1,5 +1,6 @@
 //! Explains routing decisions: past and pending.
 
+mod attention;
 mod candidates;
 pub mod estimated_wait;
 mod events;

@@ -34,7 +34,7 @@ impl State {
             return None;
         }
 
-        if self.agents_staffed(&chat.queue) == 0 {
+        if self.index.queue_at_work(&chat.queue) == 0 {
             let next_shift = self.next_shift(rows).known_time();
             return Some(Shortage::Agents { next_shift });
         }

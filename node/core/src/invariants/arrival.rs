@@ -22,7 +22,7 @@ impl ArrivalSnapshot {
         Self {
             arrived: chat.arrived,
             waiting_since: chat.waiting_since,
-            parked: matches!(chat.phase, Phase::Pending { .. } | Phase::Escalated { .. }),
+            parked: matches!(chat.phase, Phase::Parked { .. } | Phase::Escalated { .. }),
             index: chat.index,
         }
     }

@@ -12,11 +12,11 @@ pub(super) fn check_counters(state: &State) -> Result<(), String> {
 
     let t = state.meta.totals;
     let open = state.open_chats();
-    let accounted = t.answered + t.abandoned + t.unanswered + t.dismissed + open;
+    let accounted = t.answered + t.abandoned + t.unanswered + t.dismissed + t.timed_out + open;
     if t.received != accounted {
         return Err(format!(
-            "10: {} received, but {} answered, {} abandoned, {} unanswered, {} dismissed and {open} open",
-            t.received, t.answered, t.abandoned, t.unanswered, t.dismissed
+            "10: {} received, but {accounted} are open or closed: {t:?}",
+            t.received
         ));
     }
     Ok(())

@@ -18,9 +18,9 @@ pub(super) fn check_deadlines(state: &State) -> Result<(), String> {
     for chat in state.chats.values() {
         let next = match &chat.phase {
             Phase::Offered { until, .. } | Phase::WrapUp { until, .. } => *until,
-            Phase::Deferred { due, .. }
-            | Phase::Pending { due, .. }
-            | Phase::Escalated { due, .. } => *due,
+            Phase::Deferred { due, .. } | Phase::Parked { due } | Phase::Escalated { due, .. } => {
+                *due
+            }
             Phase::Waiting => state.wait_deadline(chat),
             Phase::Closed(_) => match state.eviction_time(chat) {
                 Some(at) => at,

@@ -205,7 +205,8 @@ impl TransitionChecker {
         if was_held && position == 0 {
             return Err(format!("1: agent '{owner}' took chat '{id}' from another"));
         }
-        if !state.is_queue_member(owner, &chat.queue) {
+        // Mail may be pulled from an overflow queue.
+        if !state.is_queue_member(owner, chat.via.as_ref().unwrap_or(&chat.queue)) {
             return Err(format!(
                 "8: agent '{owner}' took chat '{id}', and is no person of its queue"
             ));

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use crate::ids::AgentId;
 use crate::state::State;
 
-/// Checks each agent's load, allowing for the excess left by a lowered capacity.
+/// Checks each agent's load, allowing for their recorded excess.
 pub(super) fn check_loads(state: &State) -> Result<(), String> {
     let mut loads: BTreeMap<&AgentId, u32> = BTreeMap::new();
     for chat in state.chats.values() {
         for agent in chat.holders() {
-            *loads.entry(agent).or_default() += chat.weight;
+            *loads.entry(agent).or_default() += state.slots_taken(chat, agent);
         }
     }
     for (id, load) in loads {

@@ -1,7 +1,7 @@
 //! Invariant 5: no chat waits, or is deferred in an open queue, while an eligible agent is free.
 //!
-//! The one exception is an agent's last free slot, which the backlog leaves to present visitors.
-//! A crowded source likewise leaves it to other sources.
+//! Mail leaves an agent's last free slot to present visitors, and a crowded source leaves it to
+//! other sources. An agent who pulls mail is never offered any.
 
 use crate::ids::AgentId;
 use crate::model::eligibility::{AgentGroup, Eligibility, HoldScope};
@@ -39,6 +39,18 @@ pub(super) fn check_no_missed_match(
     Ok((looked_at, looked_at + waiting.count()))
 }
 
+/// Checks that no mail is on offer to an agent who pulls mail.
+pub(super) fn check_mail_is_silent(state: &State) -> Result<(), String> {
+    for chat in state.chats.values() {
+        if let Phase::Offered { to, .. } = &chat.phase
+            && let Some(agent) = to.iter().find(|agent| state.is_pulled_by(chat, agent))
+        {
+            return Err(format!("5: mail '{}' rings for agent '{agent}'", chat.id));
+        }
+    }
+    Ok(())
+}
+
 /// Returns true if the chat waits, or is deferred in an open queue. Excludes requested call-backs.
 fn needs_agent(state: &State, chat: &Chat) -> bool {
     let Phase::Deferred { due, why } = chat.phase else {
@@ -66,6 +78,7 @@ pub(super) fn may_take(
     // Cheap checks first: this runs for every pair.
     if agent.presence != Presence::Available
         || state.load(id) + chat.weight > room + free
+        || state.is_pulled_by(chat, id)
         || takes_kept_slot(state, chat, agent, free)
         || !state.takes_chats(agent)
         || state.is_excluded(chat, id)
@@ -93,15 +106,11 @@ pub(super) fn may_take(
     entries.iter().any(allows) && !state.index.agent_group_of(id).is_some_and(reserved)
 }
 
-/// Returns true if a chat of the backlog would fill an agent while its queue is open.
+/// Returns true if mail would take the last of an agent's slots.
 fn takes_kept_slot(state: &State, chat: &Chat, agent: &AgentState, free: u32) -> bool {
-    if chat.visitor_present() || chat.backlog_due.is_none_or(|due| due <= state.meta.now) {
-        return false;
-    }
-
     let capacity = agent.config.capacity_at(state.meta.now);
-    let queue = state.queues.get(&chat.queue);
-    capacity > chat.weight
+
+    chat.is_mail()
+        && capacity > chat.weight
         && state.load(&agent.config.id) + chat.weight >= capacity + free
-        && queue.is_some_and(|q| state.queue_open(q))
 }

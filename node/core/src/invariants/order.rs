@@ -1,4 +1,4 @@
-//! Invariant 8: present visitors are served in order, and so is the backlog behind them.
+//! Invariant 8: present visitors are served in order, and so is the mail behind them.
 
 use std::collections::BTreeMap;
 
@@ -6,8 +6,7 @@ use meridian_time::{Millis, UtcTime};
 
 use crate::state::{Chat, State};
 
-/// Checks the order indexes. Only an absent visitor's chat may yield, and it must follow all chats
-/// that do not.
+/// Checks the order indexes. Mail must follow all other chats.
 pub(super) fn check_serving_order(state: &State) -> Result<(), String> {
     let mut all = Vec::new();
     for (queue, order) in &state.index.order {
@@ -21,11 +20,11 @@ pub(super) fn check_serving_order(state: &State) -> Result<(), String> {
     all.sort_by_key(|(place, id, _)| (*place, *id));
 
     let chats: Vec<&Chat> = all.into_iter().map(|(.., chat)| chat).collect();
-    let live_count = chats.iter().take_while(|c| !c.yields_to_live()).count();
+    let live_count = chats.iter().take_while(|c| !c.is_mail()).count();
     let (live, backlog) = chats.split_at(live_count);
     let mut behind = backlog.iter();
-    if let Some(chat) = behind.find(|c| c.visitor_present() || !c.yields_to_live()) {
-        return Err(format!("8: chat '{}' is placed in the backlog", chat.id));
+    if let Some(chat) = behind.find(|c| !c.is_mail()) {
+        return Err(format!("8: chat '{}' is placed behind mail", chat.id));
     }
 
     check_waits(state, live)?;
@@ -40,7 +39,7 @@ fn check_waits(state: &State, chats: &[&Chat]) -> Result<(), String> {
     let mut latest: Option<UtcTime> = None;
     for chat in chats {
         let Chat { id, queue, .. } = chat;
-        let since = chat.competes_since();
+        let since = chat.waiting_since;
         if last.insert((queue, chat.priority, chat.vip), since) > Some(since) {
             return Err(format!(
                 "8: chat '{id}' of queue '{queue}' is placed behind a later arrival"

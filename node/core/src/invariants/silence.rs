@@ -7,7 +7,7 @@ use crate::state::{Chat, State};
 
 /// Checks that every waiting customer has a clock, and that the clock has a next stage.
 pub(super) fn check_customers(state: &State) -> Result<(), String> {
-    // The next command starts the clocks of the chats that release 0.1 stored.
+    // The next command starts the clocks of the chats that earlier releases stored.
     if !state.meta.has_clocks {
         return Ok(());
     }

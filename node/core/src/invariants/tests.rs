@@ -87,6 +87,7 @@ impl InvariantFixture {
             resume: None,
             grace_ms: Millis::SECOND,
             available: false,
+            pulls_mail: false,
         });
         world.apply(Command::SetPresence {
             agent: "anna".into(),
@@ -345,15 +346,24 @@ fn order() {
 }
 
 #[test]
-fn detects_a_present_visitor_in_the_backlog() {
-    let yields = |state: &mut State| {
-        chat_mut(state, "second").backlog_due = Some(UtcTime::from_millis(1 << 30));
-        state.reindex();
+fn detects_a_present_visitor_behind_mail() {
+    let mut state = InvariantFixture::with_active_chat().state;
+    chat_mut(&mut state, "second").page = PageState::Absent;
+
+    let broken = super::order::check_serving_order(&state).expect_err("a violation");
+    assert_eq!(broken, "8: chat 'third' is placed behind mail");
+}
+
+#[test]
+fn detects_mail_that_rings() {
+    let rings = |state: &mut State| {
+        chat_mut(state, "first").page = PageState::Absent;
+        agent_mut(state, "anna").pulls_mail = true;
     };
     assert_violation(
-        InvariantFixture::with_active_chat(),
-        yields,
-        "8: chat 'second' is placed in the backlog",
+        InvariantFixture::with_offer(),
+        rings,
+        "5: mail 'first' rings for agent 'anna'",
     );
 }
 

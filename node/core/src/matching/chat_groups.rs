@@ -46,7 +46,7 @@ impl Deref for NewChatRows<'_> {
 
 impl State {
     /// Counts waiting chats by queue and first language, without scanning chats or agents. Ignores
-    /// chats that yield to present visitors.
+    /// mail.
     pub fn language_demand(&self) -> BTreeMap<(&QueueId, &Language), LanguageDemand> {
         let index = &self.index;
         let at_work = |row: &EligibleGroup| index.agent_groups[row.agent_group].at_work > 0;

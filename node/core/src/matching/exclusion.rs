@@ -35,8 +35,10 @@ impl State {
         let config = &self.agents[agent].config;
         let room = config.load_limit_at(self.meta.now, chat.interrupting);
         let load = self.load(agent);
-        let mut held = self.held_chats(agent);
+        let held = self.held_chats(agent);
+        let mut held = held.filter(|other| self.slots_taken(other, agent) > 0);
         load > 0
+            && !self.is_pulled_by(chat, agent)
             && load + chat.weight >= room
             && held.all(|other| other.visit.source == chat.visit.source)
     }
@@ -102,37 +104,6 @@ impl State {
         first.map_or(Millis::ZERO, |(_, step)| step.after)
     }
 
-    /// Returns the load up to which the agents of a group may take a chat.
-    ///
-    /// The backlog leaves one unit free while its queue is open, unless the chat needs them all.
-    pub(crate) fn load_limit_for(&self, chat: &Chat, agents: &AgentGroup) -> u32 {
-        let keeps_slot = chat.yields_to_live()
-            && agents.capacity > chat.weight
-            && self
-                .queues
-                .get(&chat.queue)
-                .is_some_and(|q| self.queue_open(q));
-        if keeps_slot {
-            return agents.capacity - 1;
-        }
-        agents.load_limit(chat.interrupting)
-    }
-
-    /// Marks the backlog for matching if a queue uses the schedule. A closed queue keeps no slots.
-    pub(crate) fn recheck_kept_slots(&mut self, schedule: &ScheduleId) {
-        let mut schedules = self.queues.values().filter_map(|q| q.schedule.as_ref());
-        if !schedules.any(|id| id == schedule) {
-            return;
-        }
-
-        for (id, rows) in self.index.chat_groups.iter().enumerate() {
-            if rows.key.backlog {
-                let steps = 0..rows.waiting.len();
-                self.work.chat_groups.extend(steps.map(|step| (id, step)));
-            }
-        }
-    }
-
     /// Returns true if the agent's capacity is reserved for a heavier chat ahead of this one.
     ///
     /// The heavier chat must have waited [`HEAVY_WAITS_MS`]. Without this rule, light chats would
@@ -184,6 +155,17 @@ impl State {
         rows.fits[step]
             .iter()
             .any(|row| row.agent_group == agent_group && conditions.allows(&row.entry))
+    }
+}
+
+impl Chat {
+    /// Returns the load up to which the agents of a group may be offered the chat. Mail leaves one
+    /// unit free, unless it needs them all.
+    pub(super) fn load_limit_of(&self, agents: &AgentGroup) -> u32 {
+        if self.is_mail() && agents.capacity > self.weight {
+            return agents.capacity - 1;
+        }
+        agents.load_limit(self.interrupting)
     }
 }
 

@@ -3,11 +3,11 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_time::{Millis, UtcTime};
+use meridian_time::UtcTime;
 
 use super::default_language::spoken_at;
 use super::relaxation::widest_step;
-use super::staffing::{Shift, add_staffed_time};
+use super::staffing::Shift;
 use crate::command::NewChat;
 use crate::ids::*;
 use crate::limits::{LANGUAGE_HORIZON_MS, LANGUAGE_OVERDUE_MS, LANGUAGE_WAIT_MS};
@@ -276,18 +276,6 @@ impl State {
             language: language.clone(),
             until,
         })
-    }
-
-    /// Returns the time at which the speakers of a chat's awaited language have been scheduled for
-    /// `length` ms of its wait. Returns `None` if it awaits no speaker.
-    pub(crate) fn add_speakers_time(&self, chat: &Chat, length: Millis) -> Option<UtcTime> {
-        let awaited = chat.language.awaited.as_ref()?;
-        let all = self.list_speakers(chat, &[]);
-        let speakers = self.find_speakers(&all, &[], &awaited.language)?;
-
-        Some(add_staffed_time(chat.waiting_since, length, |window| {
-            self.spans_of_shifts(&chat.queue, &speakers.shifts, window)
-        }))
     }
 
     /// Returns the chat's group key with all of the visitor's languages, even if it waits for one.

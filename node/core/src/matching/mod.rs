@@ -33,6 +33,7 @@ mod exclusion;
 pub mod language_options;
 mod languages;
 mod offer;
+pub mod pile;
 mod priority;
 pub(crate) mod relaxation;
 mod rules;
@@ -338,12 +339,13 @@ impl State {
 
         let agent_group = &self.index.agent_groups[row.agent_group];
         let via = context.via(row);
-        let room = self.load_limit_for(chat, &agent_group.key);
+        let room = chat.load_limit_of(&agent_group.key);
         let Some(load_max) = room.checked_sub(chat.weight) else {
             return MatchResult::NoCapacity;
         };
 
-        let best = agent_group.ready.best(strategy, load_max, via, |agent| {
+        let ready = &agent_group.ready;
+        let best = ready.best(strategy, load_max, via, chat.is_mail(), |agent| {
             !self.is_excluded(chat, agent)
                 && !is_taken(taken, agent)
                 && !self.reserved_for_heavier(chat, row.agent_group, agent)
@@ -389,6 +391,9 @@ impl State {
         let room = agent_group.key.load_limit(chat.interrupting);
         let weight = chat.weight;
 
+        if self.is_pulled_by(chat, agent) {
+            return Err(DecisionReason::PullsMail);
+        }
         let Some(ready) = self.index.ready_row(agent) else {
             let load = self.load(agent);
             return Err(DecisionReason::Full { load, room, weight });
@@ -397,7 +402,7 @@ impl State {
             let load = ready.load;
             return Err(DecisionReason::Full { load, room, weight });
         }
-        if ready.load + weight > self.load_limit_for(chat, &agent_group.key) {
+        if ready.load + weight > chat.load_limit_of(&agent_group.key) {
             return Err(DecisionReason::LastSlot);
         }
         if ready.full.contains(via) {

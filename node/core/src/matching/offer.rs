@@ -13,6 +13,7 @@ use crate::model::effect::{Answer, Effect, Reject};
 use crate::model::event::OfferResult;
 use crate::model::reason::Candidate;
 use crate::model::timeline::{EventKind, TimelineEvent};
+use crate::model::turn::Turn;
 use crate::model::validate::invalid;
 use crate::model::*;
 use crate::state::{AgentState, Chat, EntityKey, State};
@@ -36,7 +37,10 @@ impl State {
         };
 
         let queue = self.queues.get(&c.queue);
-        let auto_accept = called.is_some() || queue.is_some_and(|q| q.auto_accept);
+        // Only a transfer offers mail to an agent who pulls it, and it must not ring.
+        let auto_accept = called.is_some()
+            || self.is_pulled_by(c, &best.agent)
+            || queue.is_some_and(|q| q.auto_accept);
         let weighted_queue = queue
             .filter(|q| q.strategy == Strategy::Weighted)
             .map(|q| q.id.clone());
@@ -216,6 +220,9 @@ impl State {
             _ => OfferResult::Withdrawn,
         };
         self.end_offer(chat, agent, result);
+        if result != OfferResult::Withdrawn {
+            self.on_offer_refused(chat, agent);
+        }
         self.work.effects.push(Effect::OfferWithdrawn {
             agent: agent.clone(),
             chat: chat.clone(),
@@ -350,7 +357,7 @@ impl State {
     }
 
     /// Makes the agent the owner of an offered chat.
-    fn assign_chat(&mut self, chat: &ChatId, agent: &AgentId, detail: &str) {
+    pub(crate) fn assign_chat(&mut self, chat: &ChatId, agent: &AgentId, detail: &str) {
         let event = self.new_event(EventKind::Accepted, Some(agent), detail);
         let now = self.meta.now;
         self.end_offer(chat, agent, OfferResult::Accepted);
@@ -375,8 +382,7 @@ impl State {
 
         // Only the idle timeout frees a called bot from a visitor who never writes.
         if self.agents[agent].called && self.chats[chat].bot.turn.is_none() {
-            self.edit_conversation(chat, |c| c.awaits_visitor = true);
-            self.restart_idle_time(chat);
+            self.set_turn(chat, Turn::Theirs);
         }
         self.on_assist_accepted(chat, agent);
     }

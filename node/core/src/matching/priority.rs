@@ -13,8 +13,7 @@
 //! This is "priority + time waited / aging" expressed in milliseconds, so that keys compare across
 //! queues. Only a chat that arrives within [`State::overtaking_max`] of another can overtake it.
 //!
-//! A chat of the backlog sorts behind all others until it passes its target. Its wait then counts
-//! from that time.
+//! Mail sorts behind all other chats, so it never changes the position of a live visitor.
 
 use meridian_mutants::{self as mutants, Mutant};
 use meridian_time::{Millis, UtcTime};
@@ -30,9 +29,7 @@ impl State {
         let Some(queue) = self.queues.get(&chat.queue) else {
             return chat.waiting_since.as_millis();
         };
-        let vip = if chat.vip { queue.vip_priority } else { 0 };
-        let points = i64::from(chat.priority + queue.priority + vip);
-        let since = chat.competes_since();
+        let since = chat.waiting_since;
         let due = match self.workspace.order {
             ServingOrder::Arrival if mutants::is(Mutant::NewestFirst) => {
                 UtcTime::from_millis(-since.as_millis())
@@ -40,8 +37,8 @@ impl State {
             ServingOrder::Arrival => since,
             ServingOrder::Deadline => since + queue.service_level_threshold_ms,
         };
-        let offset = i64::from(chat.yields_to_live()) * BACKLOG_KEY_OFFSET;
-        offset + (due - queue.aging_ms * points).as_millis()
+        let offset = i64::from(chat.is_mail()) * BACKLOG_KEY_OFFSET;
+        offset + (due - chat.head_start_in(queue)).as_millis()
     }
 
     /// Returns the largest arrival gap, across which one chat can overtake another. It is
@@ -71,5 +68,13 @@ impl State {
             }
         };
         head - least + spread
+    }
+}
+
+impl Chat {
+    /// Returns the time by which the chat's priority puts it ahead in a queue.
+    pub(super) fn head_start_in(&self, queue: &Queue) -> Millis {
+        let vip = if self.vip { queue.vip_priority } else { 0 };
+        queue.aging_ms * i64::from(self.priority + queue.priority + vip)
     }
 }

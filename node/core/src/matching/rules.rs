@@ -50,7 +50,7 @@ impl State {
             guessed_skill: chat.guess.skill.clone(),
             held,
             min_hold_ms: chat.return_hold_ms(),
-            backlog: chat.yields_to_live(),
+            backlog: chat.is_mail(),
             people_only: chat.people_only,
         }
     }

@@ -13,7 +13,7 @@ use crate::state::State;
 pub type SunOrder = BTreeMap<RegionId, usize>;
 
 /// Maximum gap between spans of one working day, so that a lunch break does not end it.
-const SAME_DAY_MS: Millis = Millis::from_hours(6);
+pub(crate) const SAME_DAY_MS: Millis = Millis::from_hours(6);
 
 impl Schedule {
     /// Returns the span that contains `at`.

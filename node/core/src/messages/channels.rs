@@ -5,6 +5,7 @@
 
 use meridian_time::{Millis, UtcTime};
 
+use super::undelivered::OUTBOX_FULL;
 use crate::command::ReceivedMessage;
 use crate::ids::{ChatId, ContactId};
 use crate::limits::TEXT_BYTES_MAX;
@@ -100,6 +101,7 @@ impl State {
             by_email: false,
             page_url: String::new(),
             guessed_topic,
+            last_seen: None,
         };
         batch.first_sequence += self.chats[id]
             .conversation
@@ -155,8 +157,11 @@ impl State {
 
     /// Queues a notice for a messenger's visitor, unless it was the last thing that they were told.
     pub(crate) fn notify_channel(&mut self, id: &ChatId, notice: ChannelNotice) {
-        let link = self.chats[id].conversation.channel.as_deref();
-        if link.is_some_and(|link| link.last_notice != Some(notice)) {
+        let conversation = &self.chats[id].conversation;
+        let link = conversation.channel.as_deref();
+        // A chat that a failure has returned is in line unasked, so "we are busy" would puzzle.
+        let is_returned = conversation.delivery_failure.is_some();
+        if !is_returned && link.is_some_and(|link| link.last_notice != Some(notice)) {
             self.send_to_channel(id, ChannelItem::Notice(notice));
         }
     }
@@ -190,7 +195,7 @@ impl State {
             if self.outbox.queue(id, delivery, &self.meta, dirty).is_ok() {
                 return;
             }
-            self.record_first_item(id, AttemptResult::Failed, "the outbox is full");
+            self.record_first_item(id, AttemptResult::Failed, OUTBOX_FULL);
         }
     }
 
@@ -208,17 +213,19 @@ impl State {
     }
 
     fn record_first_item(&mut self, id: &ChatId, result: AttemptResult, reason: &str) {
-        self.edit_link(id, |link| {
-            let first = (!link.waiting.is_empty()).then(|| link.waiting.remove(0));
-            let Some(ChannelItem::Message(number)) = first else {
-                return;
-            };
-
-            match result {
-                AttemptResult::Failed => insert_remark(&mut link.failures, number, reason),
-                _ => link.sent_number = link.sent_number.max(number),
-            }
+        let first = self.edit_link(id, |link| {
+            (!link.waiting.is_empty()).then(|| link.waiting.remove(0))
         });
+        let Some(ChannelItem::Message(number)) = first else {
+            return;
+        };
+
+        if result == AttemptResult::Failed {
+            self.edit_link(id, |link| insert_remark(&mut link.failures, number, reason));
+            self.note_failed_answer(id, reason);
+        } else {
+            self.edit_link(id, |link| link.sent_number = link.sent_number.max(number));
+        }
     }
 
     /// Records a provider's report about a sent message.
@@ -228,6 +235,9 @@ impl State {
     ) -> Result<Answer, Reject> {
         let id = &receipt.chat;
         if self.chat(id)?.channel == receipt.channel {
+            if self.chats[id].conversation.is_new_failure(receipt) {
+                self.note_failed_answer(id, &receipt.reason);
+            }
             self.edit_conversation(id, |c| c.apply_receipt(receipt));
             self.store_if_closed(id);
         }

@@ -5,7 +5,7 @@
 //! commands start or end such a wait, and each of them could forget to.
 //!
 //! # Idea
-//! [`Chat::awaits_reply`] derives from the chat alone whether its customer waits.
+//! [`Chat::awaits_reply`] derives from the chat's turn and phase whether its customer waits.
 //! [`State::track_customer`] runs after every edit and message, and makes the clock agree. It plans
 //! all later times whenever the owner, the presence or the target changes, so readers only compare.
 //!
@@ -32,6 +32,7 @@ use crate::matching::staffing::add_staffed_time;
 use crate::model::conversation::{Conversation, OwnerSilence};
 use crate::model::customer_wait::{CustomerClock, CustomerWait};
 use crate::model::event::{Fact, ReplyOverdue};
+use crate::model::turn::Turn;
 use crate::model::{DeferralReason, Phase, Queue, Span};
 use crate::state::{Chat, State};
 
@@ -64,24 +65,34 @@ impl State {
         }
     }
 
-    /// Starts the clocks of the chats that release 0.1 stored. Each owner gets their whole time.
+    /// Starts the clocks that the chats of earlier releases lack. Each owner gets their whole time.
     pub(crate) fn start_missing_clocks(&mut self) {
         if std::mem::replace(&mut self.meta.has_clocks, true) {
             return;
         }
 
         for id in self.list_open_chat_ids() {
-            // That release kept the deadline of a silent owner in this field.
+            // Release 0.1 kept the deadline of a silent owner in this field.
             if self.chats[&id].conversation.silence != OwnerSilence::None {
                 self.edit_conversation(&id, |c| c.idle_due = None);
             }
 
             let chat = &self.chats[&id];
-            if chat.awaits_reply() && chat.conversation.clock.is_none() {
+            // Any other clock starts now, so that an upgrade makes no old transfer late at once.
+            let has_asked =
+                chat.conversation.has_open_question() || chat.conversation.last_staff_number == 0;
+            if has_asked && chat.awaits_reply() && chat.conversation.clock.is_none() {
                 let asked = chat.conversation.unanswered_since.unwrap_or(chat.arrived);
                 self.start_clock(&id, asked.max(chat.waiting_since));
             }
             self.track_chat(&id);
+        }
+
+        // Those releases offered a silent owner's mail like a live chat.
+        for id in self.list_open_chat_ids() {
+            if self.chats.get(&id).is_some_and(|chat| chat.is_mail()) {
+                self.end_silence_handover(&id, "mail returns to the pile instead");
+            }
         }
     }
 
@@ -138,13 +149,19 @@ impl State {
             return;
         };
 
+        // A change of the hours may have moved the due time, and a new owner must not undo it.
+        let target_ms = chat.reply_target_ms(queue);
+        let keeps_due_time = clock.wait.counts_staffed_hours
+            && chat.counts_staffed_hours()
+            && clock.wait.target_ms == target_ms;
+
         clock.follow_owner(chat.active_agent(), now);
         clock.follow_presence(chat.counts_staffed_hours(), queue.reply_timeout_ms, now);
-
-        let target_ms = chat.reply_target_ms(queue);
-        clock.wait.target_ms = target_ms;
-        clock.wait.soon_at = self.add_counted_time(&clock, queue, target_ms * 3 / 4);
-        clock.wait.late_at = self.add_counted_time(&clock, queue, target_ms);
+        if !keeps_due_time {
+            clock.wait.target_ms = target_ms;
+            clock.wait.soon_at = self.add_counted_time(&clock, queue, target_ms * 3 / 4);
+            clock.wait.late_at = self.add_counted_time(&clock, queue, target_ms);
+        }
 
         let silence = self.plan_stages(chat, queue, &mut clock);
         self.edit_clock(id, |c| {
@@ -196,16 +213,19 @@ impl State {
 
     /// Emits the event of an overdue reply, once in each wait.
     pub(super) fn emit_overdue(&mut self, id: &ChatId) {
-        let chat = &self.chats[id];
-        let Some(clock) = chat.conversation.clock.as_ref().filter(|c| !c.was_overdue) else {
+        let clock = self.chats[id].conversation.clock.as_ref();
+        let Some(wait) = clock.filter(|c| !c.was_overdue).map(|c| c.wait) else {
             return;
         };
 
+        let first_reply = self.revoke_answer_in_time(id);
+        let chat = &self.chats[id];
         let queue = chat.queue.clone();
         let fact = Fact::ReplyOverdue(ReplyOverdue {
-            waits_since: clock.wait.started_at,
-            target_ms: clock.wait.target_ms,
-            counts_staffed_hours: clock.wait.counts_staffed_hours,
+            waits_since: wait.started_at,
+            target_ms: wait.target_ms,
+            counts_staffed_hours: wait.counts_staffed_hours,
+            first_reply,
             agent: chat.active_agent().map(|agent| self.event_agent(agent)),
             language: chat.first_language().cloned(),
             region: chat.region.clone(),
@@ -276,11 +296,6 @@ impl Chat {
         Some(clock.wait.started_at)
     }
 
-    /// Returns the time of the last message of a chat that went quiet; `None` = it did not.
-    pub fn quiet_since(&self) -> Option<UtcTime> {
-        self.conversation.quiet_since
-    }
-
     /// Returns true if the visitor watches the chat's page.
     pub fn is_live(&self) -> bool {
         self.visitor_present() && !self.is_remote()
@@ -295,22 +310,17 @@ impl Chat {
         }
 
         let conversation = &self.conversation;
-        let is_unanswered = self.tracking.first_response_ms.is_none();
+        let is_owed = conversation.turn == Turn::Owed;
         match self.phase {
             Phase::Waiting | Phase::Offered { .. } | Phase::Deferred { .. } => {
-                is_unanswered
-                    || conversation.has_open_question()
-                    || self.is_live()
-                    || self.call_back.is_some()
+                is_owed || self.is_live()
             }
             Phase::Active { .. } => {
                 self.talks_with_person()
-                    && (conversation.has_open_question()
-                        || is_unanswered && conversation.last_visitor_number > 0
-                        || conversation.silence != OwnerSilence::None && self.is_live())
+                    && (is_owed || conversation.silence != OwnerSilence::None && self.is_live())
             }
             Phase::WrapUp { .. }
-            | Phase::Pending { .. }
+            | Phase::Parked { .. }
             | Phase::Escalated { .. }
             | Phase::Closed(_) => false,
         }

@@ -3,6 +3,7 @@
 use meridian_mutants::{self as mutants, Mutant};
 use meridian_time::{Millis, UtcTime};
 
+use super::undelivered::OUTBOX_FULL;
 use crate::ids::{ChatId, NodeId};
 use crate::limits::CLOSED_KEPT_MS;
 use crate::model::conflict::Conflict;
@@ -18,6 +19,19 @@ impl Chat {
         self.channel.as_str() == EMAIL_CHANNEL
     }
 
+    /// Returns the chat's address, if the mail server has proven that its emails come from there.
+    pub fn verified_sender(&self) -> Option<&str> {
+        let is_proven = self.visit.sender_verified && !self.conversation.has_unverified_message;
+        let from = self.visit.email_from.as_deref();
+        from.filter(|from| is_proven && from.eq_ignore_ascii_case(&self.details.email))
+    }
+
+    /// Returns true if the mail server has accepted answers that the visitor has not read.
+    pub fn has_unread_mail(&self) -> bool {
+        let mailed = self.conversation.mailed;
+        mailed.sent == Some(true) && self.conversation.visitor_read < mailed.last_number
+    }
+
     /// Returns the address for unread answers; empty = none. A messenger needs no email.
     pub(crate) fn email_address(&self) -> &str {
         match self.conversation.channel {
@@ -31,6 +45,21 @@ impl State {
     /// Returns true if a node has an SMTP server.
     pub fn sends_email(&self) -> bool {
         self.meta.outbox.sends_email()
+    }
+
+    /// Lists the open chats of a verified sender, oldest first. `None` has no chats.
+    pub(crate) fn list_sender_chats(&self, sender: Option<&str>) -> Vec<ChatId> {
+        let chats = sender
+            .into_iter()
+            .flat_map(|address| self.chats_of_address(address));
+        let open = chats.filter(|chat| !chat.is_closed() && chat.verified_sender().is_some());
+        open.map(|chat| chat.id.clone()).collect()
+    }
+
+    /// Returns true if an email with a chat's answers awaits the result of an attempt.
+    pub fn is_mailing_answers(&self, id: &ChatId) -> bool {
+        let mut deliveries = self.outbox.deliveries_of(id);
+        deliveries.any(|(_, d)| d.carries_answers() && d.claim.is_some())
     }
 
     /// Returns the fate of the staff's last answer, if there is one.
@@ -171,14 +200,17 @@ impl State {
         let delivery = Delivery::new(Destination::Email(email), numbers, now, delay);
         match self.outbox.queue(id, delivery, &self.meta, dirty) {
             Ok(()) => self.edit_mailed_answers(id, |_| {}),
-            Err(_) => self.record_mailed_answers(id, last, AttemptResult::Failed),
+            Err(_) => {
+                self.record_mailed_answers(id, last, AttemptResult::Failed);
+                self.note_failed_answer(id, OUTBOX_FULL);
+            }
         }
     }
 
     /// Queues the survey of a closed chat by email. Its letters left before it had one.
     pub(crate) fn mail_survey(&mut self, id: &ChatId) {
         let chat = &self.chats[id];
-        if !chat.is_by_email() || chat.asked_survey().is_none() || self.blocks().contains_key(id) {
+        if !chat.is_by_email() || chat.asked_survey().is_none() || self.is_chat_blocked(chat) {
             return;
         }
         let is_queued = self.outbox.last_queued_answer(id) > 0;
@@ -198,6 +230,12 @@ impl State {
         let _ = self
             .outbox
             .queue(id, delivery, &self.meta, &mut self.work.dirty);
+
+        let now = self.meta.now;
+        let others = self.list_sender_chats(self.chats[id].verified_sender());
+        for asked in others.iter().chain([id]) {
+            self.edit_unindexed(asked, |c| c.profile.survey_mailed_at = Some(now));
+        }
     }
 
     /// Deletes the emails whose answers the visitor has read.
@@ -223,6 +261,7 @@ impl State {
             before.former_number
         };
 
+        self.edit_conversation(id, |c| c.delivery_failure = None);
         self.remember_recipient(id, old_address);
         self.discard_deliveries(id, |d| d.email().is_some_and(|e| e.address == old_address));
         self.edit_mailed_answers(id, |mailed| {
@@ -235,7 +274,7 @@ impl State {
 
     /// Moves the unread answers of a failed email to the chat's next one. Without a next one, marks
     /// the answers as failed, even if a newer email was sent.
-    pub(super) fn carry_failed_answers(&mut self, id: &ChatId, failed: &Delivery) {
+    pub(super) fn carry_failed_answers(&mut self, id: &ChatId, failed: &Delivery, reason: &str) {
         if self.chats[id].conversation.visitor_read >= failed.last_number {
             return;
         }
@@ -247,6 +286,7 @@ impl State {
             .map(|(id, _)| id.clone());
         let dirty = &mut self.work.dirty;
         let Some(next) = next_id.and_then(|id| self.outbox.remove(&id, dirty)) else {
+            self.note_failed_answer(id, reason);
             return self.edit_mailed_answers(id, |mailed| mailed.sent = Some(false));
         };
 
@@ -260,6 +300,7 @@ impl State {
         };
         if self.outbox.queue(id, longer, &self.meta, dirty).is_err() {
             self.record_mailed_answers(id, last_number, AttemptResult::Failed);
+            self.note_failed_answer(id, reason);
         }
     }
 
@@ -301,13 +342,20 @@ impl State {
     }
 
     /// Marks copies as failed, or else the mailed answers. Ignores a chat that has left the state.
-    pub(crate) fn bounce_email(&mut self, id: &ChatId, copies: &[CopyId]) -> Answer {
+    pub(crate) fn bounce_email(&mut self, id: &ChatId, copies: &[CopyId], reason: &str) -> Answer {
         if !copies.is_empty() {
             self.edit_conversation(id, |c| c.copies.add_failures(copies));
             self.store_if_closed(id);
             return Answer::Done;
         }
 
+        if self
+            .chats
+            .get(id)
+            .is_some_and(|chat| chat.has_unread_mail())
+        {
+            self.note_failed_answer(id, reason);
+        }
         let mailed = self.chats.get(id).map(|chat| chat.conversation.mailed);
         if mailed.is_some_and(|mailed| mailed.sent == Some(true)) {
             self.edit_mailed_answers(id, |mailed| mailed.sent = Some(false));

@@ -104,14 +104,13 @@ impl State {
         // The visitor owes no answer until the next agent has written.
         self.edit_conversation(id, |c| {
             c.idle_due = None;
-            c.awaits_visitor = false;
             c.silence = OwnerSilence::None;
         });
 
         match (&self.chats[id].phase, before) {
             (Phase::WrapUp { .. }, _) => self.announce(id, EntryKind::Ended, None),
-            // A pending chat gets an entry of its own.
-            (Phase::Pending { .. }, _) | (_, None) => {}
+            // A parked chat gets an entry of its own.
+            (Phase::Parked { .. }, _) | (_, None) => {}
             (_, Some(agent)) => {
                 if self.is_bot(&agent) {
                     self.notify_channel(id, ChannelNotice::HandOver);
@@ -120,7 +119,7 @@ impl State {
             }
         }
         if let Some(agent) = self.chats[id].active_agent().cloned() {
-            self.clear_quiet_mark(id);
+            self.edit_conversation(id, |c| c.turn.clear_quiet());
             self.start_silence(id, &agent);
             self.announce(id, EntryKind::Joined, Some(Person::Agent(agent)));
         }

@@ -7,6 +7,7 @@ use crate::model::channel::ChannelLink;
 use crate::model::conflict::Conflict;
 use crate::model::conversation::*;
 use crate::model::effect::{Answer, Reject};
+use crate::model::turn::Turn;
 use crate::state::{Chat, State};
 
 impl State {
@@ -81,7 +82,8 @@ impl State {
         // The message answers no question, so the metrics get no response time.
         self.work.response = None;
 
-        self.await_visitor(&new.chat, &by.person, "");
+        self.set_turn(&new.chat, Turn::Theirs);
+        self.park_chat(&new.chat, &by.person, "");
         Ok(self.chat_answer(&new.chat))
     }
 }

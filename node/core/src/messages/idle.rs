@@ -1,17 +1,19 @@
-//! Warns a visitor who owes an answer, and then makes the chat pending.
+//! Warns a visitor who does not answer, and then frees the agent's slot. The turn stays as it is.
 
 use meridian_time::Millis;
 
 use crate::ids::*;
 use crate::limits::ABSENT_GRACE_MS;
 use crate::model::conversation::{EntryKind, Person};
+use crate::model::turn::Turn;
 use crate::state::State;
 
 impl State {
-    /// Restarts the time to answer of a visitor who owes an agent an answer.
+    /// Restarts the visitor's time to answer, or stops it if they wait for the team.
     pub(crate) fn restart_idle_time(&mut self, id: &ChatId) {
         let chat = &self.chats[id];
-        if chat.active_agent().is_none() || !chat.conversation.awaits_visitor {
+        let is_owed = chat.conversation.turn == Turn::Owed || chat.awaits_reply();
+        if chat.active_agent().is_none() || is_owed {
             return self.set_idle_deadline(id, None, false);
         }
 
@@ -22,15 +24,20 @@ impl State {
         }
     }
 
-    /// Warns the visitor, or makes the chat pending.
+    /// Warns the visitor, or parks the chat.
     pub(crate) fn on_idle_deadline(&mut self, id: &ChatId) {
         let (warning_ms, close_ms) = self.idle_limits(id);
         let chat = &self.chats[id];
         match chat.active_agent().filter(|_| close_ms.is_some()).cloned() {
             // The queue's limit was switched off meanwhile.
             None => self.set_idle_deadline(id, None, false),
+            Some(_)
+                if chat.conversation.idle_ends && self.find_requested_handover(id).is_some() =>
+            {
+                self.finish_handover(id);
+            }
             Some(agent) if chat.conversation.idle_ends => {
-                self.await_visitor(id, &Person::Agent(agent), "the visitor did not answer");
+                self.park_chat(id, &Person::Agent(agent), "the visitor did not answer");
             }
             Some(_) => {
                 self.announce(id, EntryKind::IdleWarning, None);
@@ -54,7 +61,13 @@ impl State {
     /// Returns the times of the warning and the timeout. An absent visitor gets no warning.
     fn idle_limits(&self, id: &ChatId) -> (Option<Millis>, Option<Millis>) {
         let chat = &self.chats[id];
+        let queue = self.queues.get(&chat.queue);
         if !chat.visitor_present() {
+            // An agent who has just resumed the chat needs time to write.
+            let owner = chat.active_agent();
+            if chat.conversation.turn.is_replied() && owner.is_some_and(|a| !chat.has_written(a)) {
+                return (None, queue.and_then(|q| q.idle_timeout_ms));
+            }
             return (None, Some(ABSENT_GRACE_MS));
         }
 
@@ -63,7 +76,6 @@ impl State {
             return (None, None);
         }
 
-        let queue = self.queues.get(&chat.queue);
         queue.map_or((None, None), |q| (q.idle_warning_ms, q.idle_timeout_ms))
     }
 

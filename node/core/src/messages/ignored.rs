@@ -3,12 +3,19 @@
 //! Only age removes a record, so a flood cannot push out a customer's. Each queue and reason gets
 //! a few records per hour and day instead, and further emails are counted. Records thus resume
 //! soon after a flood.
+//!
+//! The record of an email that is held as spam has its content too. Such records have their own
+//! limits, and become no chat, so no report counts them.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use meridian_time::Millis;
 
-use crate::ids::OrEmpty;
-use crate::model::effect::Answer;
-use crate::model::email::IgnoredEmail;
+use crate::ids::{OrEmpty, QueueId};
+use crate::limits::MESSAGE_BYTES_MAX;
+use crate::model::effect::{Answer, Reject};
+use crate::model::ignored::IgnoredEmail;
 use crate::state::{EntityKey, State};
 
 /// Maximum records of one queue and reason within an hour.
@@ -21,34 +28,144 @@ const CROWDED_RECORDS: usize = 2_000;
 const CROWDED_DAILY_RECORDS_MAX: usize = 5;
 /// Age at which the next archive run deletes a record.
 const IGNORED_KEPT_MS: Millis = Millis::from_days(30);
+/// Maximum held emails of one queue.
+const HELD_EMAILS_MAX: usize = 1_000;
+/// Maximum text of one queue's held emails, which is in memory. Long emails may use half of it.
+const HELD_TEXT_BYTES_MAX: usize = 4_000_000;
+/// Maximum size of the files of one queue's held emails.
+const HELD_FILE_BYTES_MAX: u64 = 500_000_000;
+/// Age until which a held email never gives way, so that a flood cannot prevent its review.
+const HELD_SAFE_MS: Millis = Millis::from_days(7);
 
 impl State {
-    /// Stores, counts or deletes a record.
-    pub(crate) fn set_ignored_email(&mut self, id: &str, email: Option<&IgnoredEmail>) -> Answer {
-        let mut id = id.to_owned();
-        match email {
-            Some(email) if self.ignored_emails.contains_key(&id) || self.has_room_for(email) => {
-                self.ignored_emails.insert(id.clone(), email.clone());
+    /// Returns the number of emails that await a review in each queue that has any.
+    pub fn count_held_emails(&self) -> BTreeMap<QueueId, u32> {
+        let mut counts = BTreeMap::new();
+        for email in self.ignored_emails.values() {
+            if let Some(queue) = &email.queue
+                && email.releasable().is_some()
+            {
+                *counts.entry(queue.clone()).or_default() += 1;
             }
-            Some(email) => id = self.count_ignored_email(email),
-            None => drop(self.ignored_emails.remove(&id)),
         }
-        self.work.dirty.push(EntityKey::IgnoredEmail(id));
+        counts
+    }
+
+    /// Stores, counts or deletes a record. Rejects a held email if its queue has no room.
+    pub(crate) fn set_ignored_email(
+        &mut self,
+        id: &str,
+        email: Option<&IgnoredEmail>,
+    ) -> Result<Answer, Reject> {
+        if let Some(email) = email {
+            self.make_room_to_hold(id, email)?;
+            self.store_ignored_email(id, email.clone());
+        } else {
+            self.remove_ignored_email(id);
+        }
 
         self.begin_archive_days();
         self.prune_ignored_emails();
+        Ok(Answer::Done)
+    }
+
+    /// Deletes the content of held emails. Supervisors still see that they came.
+    pub(crate) fn discard_held_emails(&mut self, ids: &[String]) -> Answer {
+        for id in ids {
+            let is_held = self
+                .ignored_emails
+                .get(id)
+                .is_some_and(|email| email.held.is_some());
+            if is_held && let Some(mut email) = self.remove_ignored_email(id) {
+                email.held = None;
+                self.store_ignored_email(id, email);
+            }
+        }
         Answer::Done
+    }
+
+    fn store_ignored_email(&mut self, id: &str, email: IgnoredEmail) {
+        let mut id = id.to_owned();
+        if email.held.is_some()
+            || self.ignored_emails.contains_key(&id)
+            || self.has_room_for(&email)
+        {
+            self.ignored_emails.insert(id.clone(), email);
+        } else {
+            id = self.count_ignored_email(&email);
+        }
+        self.work.dirty.push(EntityKey::IgnoredEmail(id));
+    }
+
+    fn remove_ignored_email(&mut self, id: &str) -> Option<IgnoredEmail> {
+        self.work.dirty.push(EntityKey::IgnoredEmail(id.to_owned()));
+        self.ignored_emails.remove(id)
+    }
+
+    /// Discards a queue's oldest held emails to make room for a new one. Rejects the new one if
+    /// recent emails fill the queue.
+    fn make_room_to_hold(&mut self, id: &str, email: &IgnoredEmail) -> Result<(), Reject> {
+        let is_held = self
+            .ignored_emails
+            .get(id)
+            .is_some_and(|known| known.held.is_some());
+        let Some(new) = email.held.as_deref().filter(|_| !is_held) else {
+            return Ok(());
+        };
+
+        let of_queue = self
+            .ignored_emails
+            .iter()
+            .filter(|(_, other)| other.queue == email.queue);
+        let mut others: Vec<_> = of_queue
+            .filter_map(|(id, other)| Some((id, other.at, other.held.as_deref()?)))
+            .collect();
+        others.sort_by_key(|(_, at, _)| Reverse(*at));
+
+        let mut text_bytes = new.text_bytes();
+        let mut file_bytes = new.file_bytes;
+        let text_max = if text_bytes > MESSAGE_BYTES_MAX {
+            HELD_TEXT_BYTES_MAX / 2
+        } else {
+            HELD_TEXT_BYTES_MAX
+        };
+        let mut surplus = Vec::new();
+        for ((id, at, held), count) in others.into_iter().zip(2_usize..) {
+            text_bytes += held.text_bytes();
+            file_bytes = file_bytes.saturating_add(held.file_bytes);
+            if count <= HELD_EMAILS_MAX
+                && text_bytes <= text_max
+                && file_bytes <= HELD_FILE_BYTES_MAX
+            {
+                continue;
+            }
+            if self.meta.now < at + HELD_SAFE_MS {
+                return Err(Reject::full(
+                    "held_emails",
+                    HELD_EMAILS_MAX as u64,
+                    Millis::ZERO,
+                ));
+            }
+            surplus.push(id.clone());
+        }
+
+        self.discard_held_emails(&surplus);
+        Ok(())
     }
 
     /// Returns true if an email gets a record of its own.
     fn has_room_for(&self, email: &IgnoredEmail) -> bool {
+        let lines = self
+            .ignored_emails
+            .values()
+            .filter(|other| other.held.is_none());
         let count_within = |period: Millis| {
-            let similar = self.ignored_emails.values().filter(|other| {
+            let similar = lines.clone().filter(|other| {
                 other.count == 0 && other.queue == email.queue && other.reason == email.reason
             });
             similar.filter(|other| other.at + period > email.at).count()
         };
-        let daily_max = if self.ignored_emails.len() < CROWDED_RECORDS {
+        let daily_max = if lines.clone().count() < CROWDED_RECORDS {
             DAILY_RECORDS_MAX
         } else {
             CROWDED_DAILY_RECORDS_MAX
@@ -70,12 +187,17 @@ impl State {
         id
     }
 
-    /// Deletes the records that have expired.
+    /// Deletes the records that have expired. A queue's shorter retention applies to held content.
     pub(crate) fn prune_ignored_emails(&mut self) {
-        let expiry = self.meta.now - IGNORED_KEPT_MS;
+        let now = self.meta.now;
+        let queues = &self.meta.archive.queues;
         let dirty = &mut self.work.dirty;
         self.ignored_emails.retain(|id, email| {
-            let is_kept = email.at >= expiry;
+            let queue = email.queue.as_ref().filter(|_| email.held.is_some());
+            let days = queue.and_then(|queue| queues.get(queue)?.days);
+            let kept_ms = days.map_or(IGNORED_KEPT_MS, |days| Millis::from_days(days.get().into()));
+
+            let is_kept = email.at >= now - kept_ms.min(IGNORED_KEPT_MS);
             if !is_kept {
                 dirty.push(EntityKey::IgnoredEmail(id.clone()));
             }
@@ -90,6 +212,7 @@ mod tests {
 
     use super::*;
     use crate::command::{Command, StampedCommand};
+    use crate::model::ignored::HeldEmail;
 
     fn apply(state: &mut State, at: UtcTime, command: Command) {
         let stamped = StampedCommand::new(state.meta().index + 1, at, "email", command);
@@ -111,6 +234,55 @@ mod tests {
         };
         apply(state, at, command);
         state.ignored_emails().contains_key(from)
+    }
+
+    /// Passes spam with texts and files of these sizes. Returns true if it is held.
+    fn hold(state: &mut State, queue: &str, text_bytes: usize, file_bytes: u64) -> bool {
+        let held = HeldEmail {
+            text: "a".repeat(text_bytes),
+            file_bytes,
+            ..HeldEmail::default()
+        };
+        let email = IgnoredEmail {
+            at: state.meta().now,
+            queue: Some(queue.into()),
+            held: Some(held.into()),
+            ..IgnoredEmail::default()
+        };
+        let id = state.ignored_emails().len().to_string();
+        state.set_ignored_email(&id, Some(&email)).is_ok()
+    }
+
+    #[test]
+    fn held_email_is_bounded_and_large_ones_leave_room_for_small_ones() {
+        for (text_bytes, file_bytes, count) in
+            [(1, 0, 1_000), (100_000, 0, 20), (1, 20_000_000, 25)]
+        {
+            let mut state = State::default();
+            let held = (0..=count).filter(|_| hold(&mut state, "q", text_bytes, file_bytes));
+            assert_eq!(held.count(), count);
+
+            assert_eq!(hold(&mut state, "q", 1, 0), count < HELD_EMAILS_MAX);
+            assert!(hold(&mut state, "bank", text_bytes, file_bytes));
+
+            state.meta.now += HELD_SAFE_MS;
+            assert!(hold(&mut state, "q", text_bytes, file_bytes));
+            assert!(state.ignored_emails().values().any(|e| e.held.is_none()));
+        }
+    }
+
+    #[test]
+    fn held_email_expires_after_a_month_or_with_the_chats_of_its_queue() {
+        let mut state = State::default();
+        let retention = state.meta.archive.queues.entry("bank".into()).or_default();
+        retention.days = std::num::NonZeroU32::new(7);
+        assert!(hold(&mut state, "q", 1, 0) && hold(&mut state, "bank", 1, 0));
+
+        for (days, queues) in [(7, 2), (8, 1), (30, 1), (31, 0)] {
+            let before = UtcTime::EPOCH + Millis::from_days(days);
+            apply(&mut state, before, Command::ArchiveChats { before });
+            assert_eq!(state.count_held_emails().len(), queues, "day {days}");
+        }
     }
 
     #[test]

@@ -14,6 +14,7 @@ mod recipients;
 mod redaction;
 mod silence;
 mod translation;
+mod undelivered;
 mod verification;
 
 use meridian_mutants::{self as mutants, Mutant};
@@ -25,6 +26,7 @@ use crate::model::channel::ChannelItem;
 use crate::model::conversation::*;
 use crate::model::effect::{Answer, MessageError, Reject};
 use crate::model::timeline::EventKind;
+use crate::model::turn::Turn;
 use crate::model::validate::check_range;
 use crate::model::{Party, Phase};
 use crate::state::{Chat, State};
@@ -103,6 +105,12 @@ impl State {
                 self.take_from_bot(id, "a supervisor answered");
                 self.on_supervisor_message(id, person);
             }
+            // A reply answers no message that crossed it.
+            (Person::Agent(agent), EntryList::Public)
+                if self.chats[id].has_unseen_message(batch.last_seen) && !self.is_bot(agent) =>
+            {
+                self.set_turn(id, Turn::Owed);
+            }
             (Person::Agent(agent), EntryList::Public) => {
                 self.mark_read_by_reply(id, agent);
                 self.complete_turn(id);
@@ -165,6 +173,7 @@ impl State {
         let chat = &self.chats[id];
         let times = chat.conversation.times;
         let arrived = chat.arrived;
+        let turn_before = chat.conversation.turn;
         let number = self.append_entry(id, list, entry);
 
         let now = self.meta.now;
@@ -175,29 +184,46 @@ impl State {
             }
             EntryList::Public => {
                 self.count_next_response(id);
-                let response = self.edit_conversation(id, |c| c.count_staff_message(now, arrived));
+                let turn = self.find_turn_after_reply(&self.chats[id], author.as_ref());
+                let response = self.edit_conversation(id, |c| {
+                    c.turn = turn;
+                    c.count_staff_message(now, arrived)
+                });
                 self.work.response = self.work.response.or(response);
-                self.restart_idle_time(id);
                 self.mail_unread_answers(id);
                 self.send_to_channel(id, ChannelItem::Message(number));
             }
         }
 
         if let Some(author) = author.filter(|_| list == EntryList::Public) {
+            // A supervisor's message moves the expiry of a waiting chat, which is indexed.
+            let moves_expiry = !by_visitor && self.chats[id].phase == Phase::Waiting;
+            if moves_expiry {
+                self.unindex_chat(id);
+            }
             self.track_message(id, &author, times);
+            if moves_expiry {
+                self.index_chat(id);
+            }
+
             if !by_visitor {
                 self.break_silence(id, &author);
+                self.restart_idle_time(id);
             }
             self.emit_message(id, number, &author);
-            self.clear_quiet_mark(id);
+            // The owner's desk shows the turn.
+            if self.chats[id].conversation.turn != turn_before {
+                self.work
+                    .touched
+                    .extend_from_slice(self.chats[id].holders());
+            }
             self.track_customer(id);
         }
         number
     }
 
-    /// Returns a chat in wrap-up to its agent, and a pending or escalated chat to the line.
-    pub(crate) fn resume_chat(&mut self, id: &ChatId) {
-        let detail = "the visitor wrote again";
+    /// Returns a chat in wrap-up to its agent, and a parked or escalated chat to the line.
+    pub(crate) fn resume_chat(&mut self, id: &ChatId, detail: &str) {
         match self.chats[id].phase.clone() {
             Phase::WrapUp { agent, .. } => {
                 let event = self.new_event(EventKind::Resumed, Some(&agent), detail);
@@ -208,7 +234,7 @@ impl State {
                     c.push_event(event);
                 });
             }
-            Phase::Pending { .. } | Phase::Escalated { .. } => {
+            Phase::Parked { .. } | Phase::Escalated { .. } => {
                 self.start_new_wait(id, EventKind::Returned, detail);
             }
             _ => {}
@@ -365,12 +391,12 @@ impl Conversation {
         }
 
         self.last_visitor_number = self.public_count;
-        self.awaits_visitor = false;
+        self.delivery_failure = None;
+        self.turn = Turn::Owed;
         self.idle_due = None;
     }
 
     fn count_staff_message(&mut self, now: UtcTime, arrived: UtcTime) -> Option<StaffResponse> {
-        self.awaits_visitor = true;
         let previous = std::mem::replace(&mut self.last_staff_number, self.public_count);
         if previous > self.last_visitor_number {
             return None;

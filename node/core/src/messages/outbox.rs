@@ -33,7 +33,7 @@ impl State {
         }
         if delivery.carries_answers() {
             if result == AttemptResult::Failed {
-                self.carry_failed_answers(chat, delivery);
+                self.carry_failed_answers(chat, delivery, reason);
             }
             self.record_mailed_answers(chat, delivery.last_number, result);
         }

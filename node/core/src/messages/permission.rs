@@ -64,7 +64,7 @@ impl State {
     pub fn find_permissions(&self, chat: &Chat, person: &Person) -> ChatPermissions {
         let role = self.find_role(chat, person).ok();
         let (in_charge, may_resume) = match person {
-            Person::Agent(agent) => (self.is_in_charge(chat, agent), chat.is_pending_with(agent)),
+            Person::Agent(agent) => (self.is_in_charge(chat, agent), chat.is_parked_with(agent)),
             Person::Visitor | Person::Supervisor(_) => (false, false),
         };
 
@@ -88,7 +88,7 @@ impl State {
         {
             match (list, &chat.phase) {
                 (EntryList::Internal, _) => return Ok(()),
-                (_, Phase::Pending { .. }) => return Err(Denial::Pending),
+                (_, Phase::Parked { .. }) => return Err(Denial::Pending),
                 _ => {}
             }
         }

@@ -1,29 +1,24 @@
-//! Marks a live chat in which nobody writes after a reply, because that may only say "one moment".
-//!
-//! The mark stays until somebody writes, or the staff choose. A timer that makes the chat pending,
-//! or closes it, chooses nothing. Neither does a visitor who gives up.
+//! Reminds the team of a live chat in which nobody writes after a reply, because that reply may
+//! only say "one moment". Any message or choice ends the reminder, as part of [`Turn::Replied`].
 
 use meridian_time::{Millis, UtcTime};
 
 use crate::ids::*;
+use crate::model::turn::Turn;
 use crate::model::{Party, Phase, Queue};
 use crate::state::{Chat, State};
 
 impl State {
-    /// Sets or clears a chat's quiet mark, and the time at which it is due.
+    /// Sets the time at which a chat goes quiet, or makes it quiet if that time has come.
     pub(super) fn track_quiet(&mut self, id: &ChatId) {
         let chat = &self.chats[id];
-        let mut since = chat.quiet_since().filter(|_| chat.keeps_quiet_mark());
-        let mut due = self.find_quiet_time(chat).filter(|_| since.is_none());
-        if due.is_some_and(|due| due <= self.meta.now) {
-            since = chat.tracking.attended_at;
-            due = None;
-        }
+        let due = self.find_quiet_time(chat);
 
-        if since != chat.quiet_since() {
+        if due.is_some_and(|due| due <= self.meta.now) {
+            let quiet_since = chat.tracking.attended_at;
             self.edit_clock(id, |c| {
-                c.quiet_since = since;
-                c.quiet_due = due;
+                c.turn = Turn::Replied { quiet_since };
+                c.quiet_due = None;
             });
         } else if due != chat.conversation.quiet_due {
             // No desk shows this time.
@@ -31,38 +26,26 @@ impl State {
         }
     }
 
-    /// Sets whether a pending chat can still go quiet. It cannot if an agent chose that phase.
-    pub(crate) fn set_pending_may_go_quiet(&mut self, id: &ChatId, may_go_quiet: bool) {
-        // `track_quiet` replaces this time by the right one.
-        let due = may_go_quiet.then_some(self.meta.now);
-        self.edit_conversation(id, |c| c.quiet_due = due);
-        self.track_quiet(id);
-    }
-
-    /// Clears a chat's quiet mark, because somebody wrote or chose.
-    pub(crate) fn clear_quiet_mark(&mut self, id: &ChatId) {
-        if self.chats[id].quiet_since().is_some() {
-            self.edit_clock(id, |c| c.quiet_since = None);
-        }
-    }
-
     /// Returns the time at which a chat goes quiet, if it can.
     fn find_quiet_time(&self, chat: &Chat) -> Option<UtcTime> {
-        let may_go_quiet = match chat.phase {
-            Phase::Pending { .. } => chat.conversation.quiet_due.is_some(),
-            _ => chat.talks_with_person(),
-        };
-        if chat.waits_since().is_some() || !may_go_quiet || !chat.is_live() {
+        let conversation = &chat.conversation;
+        if conversation.turn != Turn::REPLIED || chat.waits_since().is_some() || !chat.is_live() {
             return None;
         }
 
-        Some(chat.tracking.attended_at? + self.queues.get(&chat.queue)?.quiet_after_ms())
+        let due = chat.tracking.attended_at? + self.queues.get(&chat.queue)?.quiet_after_ms();
+        let may_go_quiet = match chat.phase {
+            // A visitor who returns after that time has not been watching the silence.
+            Phase::Parked { .. } => due > self.meta.now || conversation.quiet_due.is_some(),
+            _ => chat.talks_with_person(),
+        };
+        may_go_quiet.then_some(due)
     }
 }
 
 impl Queue {
     /// Returns the time after which a chat goes quiet. The owner learns of it no later than the
-    /// visitor is reminded, or the chat becomes pending.
+    /// visitor is reminded, or the chat is parked.
     fn quiet_after_ms(&self) -> Millis {
         let warning_ms = self.idle_timeout_ms.and(self.idle_warning_ms);
         let idle_limits = warning_ms.into_iter().chain(self.idle_timeout_ms);
@@ -71,12 +54,14 @@ impl Queue {
 }
 
 impl Chat {
-    /// Returns true unless the chat went back to the line, or the staff ended or escalated it.
-    fn keeps_quiet_mark(&self) -> bool {
-        let is_resting = matches!(
-            self.phase,
-            Phase::Active { .. } | Phase::WrapUp { .. } | Phase::Pending { .. } | Phase::Closed(_)
-        );
-        is_resting && self.ended_by != Some(Party::Staff)
+    /// Returns the time of the last message of a quiet chat whose visitor is still on the page.
+    pub fn quiet_since(&self) -> Option<UtcTime> {
+        let since = self.conversation.turn.quiet_since();
+        since.filter(|_| self.went_quiet() && self.is_live())
+    }
+
+    /// Returns true if the chat went quiet, and the staff has neither written again nor ended it.
+    pub(crate) fn went_quiet(&self) -> bool {
+        self.conversation.turn.quiet_since().is_some() && self.ended_by != Some(Party::Staff)
     }
 }

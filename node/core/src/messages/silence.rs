@@ -8,6 +8,9 @@
 //! | on offer | five thirds of it; for a first reply, all of it | the owner's own `backlog_target` |
 //!
 //! The live times count from the start of the owner's part of the wait. No chat has shorter ones.
+//!
+//! Mail is not offered, but returns to the pile. An owner who pulls mail keeps it until it is due,
+//! and for at least [`MAIL_WRITING_MS`].
 
 use meridian_mutants::{self as mutants, Mutant};
 use meridian_time::{Millis, UtcTime};
@@ -16,7 +19,7 @@ use crate::chats::assist::AssistParams;
 use crate::chats::transfer::ResolvedTarget;
 use crate::command::TransferTo;
 use crate::ids::*;
-use crate::limits::{PATIENCE_MS, POSTPONEMENT_MS};
+use crate::limits::{MAIL_WRITING_MS, PATIENCE_MS, POSTPONEMENT_MS};
 use crate::matching::staffing::add_staffed_time;
 use crate::model::conflict::Conflict;
 use crate::model::conversation::{OwnerSilence, Person};
@@ -113,8 +116,14 @@ impl State {
                 .wait
                 .started_at
                 .max(chat.handling_since.unwrap_or(now));
-            let end = add_staffed_time(owned, target_ms, |span| self.staffed_spans(queue, span));
-            warn_at = warn_at.max(self.add_counted_time(clock, queue, target_ms * 2 / 3));
+            let kept_ms = if self.is_pulled_by(chat, owner) {
+                target_ms.min(MAIL_WRITING_MS)
+            } else {
+                target_ms
+            };
+            let end = add_staffed_time(owned, kept_ms, |span| self.staffed_spans(queue, span));
+            let two_thirds = self.add_counted_time(clock, queue, target_ms * 2 / 3);
+            warn_at = warn_at.max(two_thirds.min(clock.wait.soon_at));
             report_at = report_at.max(clock.wait.late_at);
             offer_at = offer_at.max(end).max(report_at);
         }
@@ -159,7 +168,6 @@ impl State {
 
         if self.chats[id].active_agent().is_some() {
             self.edit_clock(id, |c| c.silence = OwnerSilence::Reported);
-            self.revoke_answer_in_time(id);
         }
     }
 
@@ -179,8 +187,11 @@ impl State {
         let Some(owner) = chat.active_agent().cloned() else {
             return;
         };
-        // Like an overdue chat of the backlog, an email overtakes no visitor who waits already.
-        let overdue_since = (!chat.is_live()).then_some(now);
+        if chat.is_mail() {
+            return self.return_to_pile(id, &owner);
+        }
+
+        let is_live = chat.is_live();
         let waited_ms = now.since(chat.waits_since().unwrap_or(now));
         let open = self.nearest_open_queue_id(&chat.queue);
         let place = open.or_else(|| Some(chat.queue.clone()));
@@ -199,7 +210,10 @@ impl State {
         // keeps at least half of its patience.
         let relaxed_ms = waited_ms.max(self.find_first_useful_step(&assist));
         self.edit_chat(&assist, |c| {
-            c.overdue_since = overdue_since;
+            // A messenger's chat overtakes no visitor who waits already.
+            if !is_live {
+                c.waiting_since = now;
+            }
             c.since = now - relaxed_ms.min(PATIENCE_MS.1 / 2);
         });
     }
@@ -306,7 +320,7 @@ impl Queue {
 
 impl Chat {
     /// Returns true if the agent has written to the visitor since they took the chat.
-    fn has_written(&self, agent: &AgentId) -> bool {
+    pub(super) fn has_written(&self, agent: &AgentId) -> bool {
         let handling = self.tracking.handling.as_ref();
         handling.is_some_and(|h| h.agent.id == *agent && h.times.first_ms.is_some())
     }

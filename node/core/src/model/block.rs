@@ -4,7 +4,7 @@ use meridian_time::{Millis, UtcTime};
 
 use crate::ids::{Actor, AgentId, ChatId, ContactId, Epoch, OrEmpty, QueueId, SourceDigest};
 use crate::limits::{CHAT_ID_BYTES_MAX, ID_BYTES_MAX, REASON_BYTES_MAX};
-use crate::model::contact::CONTACT_ID_BYTES_MAX;
+use crate::model::contact::{CONTACT_ID_BYTES_MAX, EMAIL_BYTES_MAX};
 use crate::model::validate::{CheckResult, check_length, check_millis, invalid};
 
 /// Range of a block's length: a minute to 30 days. Addresses pass to other people.
@@ -19,6 +19,8 @@ pub struct BlockTarget {
     pub visitor: Option<ContactId>,
     /// The digest of a network address, if any.
     pub source: Option<SourceDigest>,
+    /// The address of a verified sender of email, if any. It covers only verified emails.
+    pub sender: Option<String>,
 }
 
 impl BlockTarget {
@@ -73,6 +75,7 @@ impl NewBlock {
             0,
             CONTACT_ID_BYTES_MAX,
         )?;
+        check_length("sender", self.target.sender.or_empty(), 0, EMAIL_BYTES_MAX)?;
         check_length("reason", &self.reason, 0, REASON_BYTES_MAX)?;
         if let Some((agent, _)) = &self.agent {
             check_length("staff.agent_id", agent.as_str(), 1, ID_BYTES_MAX)?;

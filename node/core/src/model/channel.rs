@@ -169,6 +169,14 @@ impl ChannelReceipt {
 }
 
 impl Conversation {
+    /// Returns true if a provider's report is the first of an answer's failure.
+    pub fn is_new_failure(&self, receipt: &ChannelReceipt) -> bool {
+        let link = self.channel.as_deref();
+        receipt.progress == ChannelProgress::Failed
+            && (1..=self.last_staff_number).contains(&receipt.number)
+            && link.is_some_and(|link| !link.failures.contains_key(&receipt.number))
+    }
+
     /// Applies a provider's report. Progress only moves forward, so reports may come in any order.
     pub fn apply_receipt(&mut self, receipt: &ChannelReceipt) {
         let number = receipt.number;

@@ -44,6 +44,8 @@ pub enum Conflict {
     TurnOpen { chat: ChatId },
     #[error("the customer of chat '{chat}' waits for no reply; there is nothing to postpone")]
     NoReplyOwed { chat: ChatId },
+    #[error("the customer of chat '{chat}' has written again; read the new message first")]
+    UnseenMessage { chat: ChatId },
     #[error("the offer of chat '{chat}' was postponed before; write to the customer")]
     PostponedAlready { chat: ChatId },
     #[error("chat '{chat}' is not pending with agent '{agent}'; look at the chat again")]

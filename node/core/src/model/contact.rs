@@ -53,6 +53,8 @@ pub struct ContactProfile {
     pub claims_digest: u64,
     /// Time at which the contact last got the NPS question; `None` = never.
     pub nps_asked_at: Option<UtcTime>,
+    /// Time at which the thread or its verified sender last got a survey by email; `None` = never.
+    pub survey_mailed_at: Option<UtcTime>,
 }
 
 /// A change of some fields of a contact. `None` keeps a field, so concurrent edits combine.

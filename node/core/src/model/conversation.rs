@@ -16,8 +16,9 @@ use crate::model::contact::ContactDetails;
 use crate::model::copies::CopyResults;
 use crate::model::customer_wait::CustomerClock;
 use crate::model::email::Envelope;
-use crate::model::outbox::MailedAnswers;
+use crate::model::outbox::{DeliveryFailure, MailedAnswers};
 use crate::model::translation::Translation;
+use crate::model::turn::Turn;
 
 /// The size that a span counts as. A stored span is about as large.
 const SPAN_BYTES: usize = 12;
@@ -113,9 +114,9 @@ pub enum EntryKind {
     ShiftEnded = 90,
     /// The author, a bot, did not answer. The chat goes to people.
     BotFailed = 15,
-    /// The chat will soon be pending unless the visitor writes.
+    /// The chat will soon be parked unless the visitor writes.
     IdleWarning = 6,
-    /// The chat became pending. The author no longer owns it.
+    /// The chat was parked. The author no longer owns it.
     Pending = 50,
     /// Wrap-up began.
     Ended = 7,
@@ -331,6 +332,8 @@ pub struct MessageBatch {
     /// The id of the configured topic that the visitor's words matched, if any. It counts only
     /// while [`crate::state::State::may_guess_topic`] holds. Ignored for the staff.
     pub guessed_topic: Option<String>,
+    /// For an agent's reply: the newest public entry that they have seen; `None` = unchecked.
+    pub last_seen: Option<u32>,
 }
 
 /// The answer to a [`MessageBatch`].
@@ -392,8 +395,8 @@ pub struct Conversation {
     pub translated_number: u32,
     /// The newest public number at the last removal or redaction; 0 = none.
     pub last_removal: u32,
-    /// True if the staff wrote the last message, and the chat's agent has not changed since.
-    pub awaits_visitor: bool,
+    /// The side that must act next.
+    pub turn: Turn,
     /// True if the visitor has undone the staff's end. The staff's next end is final.
     pub reopened: bool,
     /// True if the chat has an unverified email, or a message by a link. The staff, bots and hooks
@@ -403,14 +406,12 @@ pub struct Conversation {
     pub unanswered_since: Option<UtcTime>,
     /// Time of the next idle warning or timeout, if any.
     pub idle_due: Option<UtcTime>,
-    /// True if the chat becomes pending at `idle_due`, false if the visitor gets a warning first.
+    /// True if the chat is parked at `idle_due`, false if the visitor gets a warning first.
     pub idle_ends: bool,
     /// The customer's wait for a reply; `None` = they do not wait.
     pub clock: Option<Box<CustomerClock>>,
     /// Time at which the chat goes quiet unless somebody writes, if any.
     pub quiet_due: Option<UtcTime>,
-    /// Time of the last message, if the chat went quiet.
-    pub quiet_since: Option<UtcTime>,
     /// The stage of an owner who owes a reply.
     pub silence: OwnerSilence,
     /// The agents who lost the chat because they did not write.
@@ -425,6 +426,8 @@ pub struct Conversation {
     pub other_addresses: Vec<String>,
     /// The finished emails with unread answers.
     pub mailed: MailedAnswers,
+    /// The failure that has returned the chat. The customer's message or a new address clears it.
+    pub delivery_failure: Option<Box<DeliveryFailure>>,
     /// The former addresses for which an email with answers was queued.
     pub former_recipients: Vec<String>,
     /// The results of the copies of answers.
@@ -572,4 +575,6 @@ pub struct VisitContext {
     pub email_message_id: Option<String>,
     /// The `From` of the email that started the thread, if any.
     pub email_from: Option<String>,
+    /// True if the mail server has proven `email_from`.
+    pub sender_verified: bool,
 }

@@ -57,6 +57,13 @@ impl CustomerClock {
         self.warn_at.or(self.report_at).or(self.wait.offer_at)
     }
 
+    /// Drops a target in staffed hours, so that it is planned again with another queue's hours.
+    pub(crate) fn forget_staffed_target(&mut self) {
+        if self.wait.counts_staffed_hours {
+            self.wait.target_ms = Millis::ZERO;
+        }
+    }
+
     /// Shifts all times, so that a correction of the cluster's time changes no duration.
     pub(crate) fn move_times(&mut self, by: Millis) {
         let wait = &mut self.wait;

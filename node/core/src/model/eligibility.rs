@@ -45,7 +45,7 @@ pub(crate) struct ChatGroup {
     pub held: Option<HoldTarget>,
     /// Minimum time for which the chats are held for an agent.
     pub min_hold_ms: Millis,
-    /// True if the chats yield to those of present visitors.
+    /// True if the chats are mail.
     pub backlog: bool,
     /// True if bots are excluded.
     pub people_only: bool,

@@ -1,9 +1,6 @@
-//! The addresses of a message by email, and the record of an email that reached no chat.
+//! The addresses of a message by email.
 
-use meridian_time::UtcTime;
-
-use crate::ids::QueueId;
-use crate::limits::{EMAIL_HEADER_BYTES_MAX, ID_BYTES_MAX};
+use crate::limits::EMAIL_HEADER_BYTES_MAX;
 use crate::model::validate::{CheckResult, check_count, check_length};
 
 /// The channel of the chats that an email starts.
@@ -77,30 +74,5 @@ impl Envelope {
             &self.message_id,
         ]);
         texts.try_for_each(|text| check_length("copies", text, 0, EMAIL_HEADER_BYTES_MAX))
-    }
-}
-
-/// An email that reached no chat.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct IgnoredEmail {
-    /// Time at which a node received it.
-    pub at: UtcTime,
-    /// The queue that its address leads to, if any.
-    pub queue: Option<QueueId>,
-    /// The address in `From`.
-    pub from: String,
-    /// The subject.
-    pub subject: String,
-    /// The reason, as the public API names it.
-    pub reason: String,
-    /// Above 0 if the record stands for that many emails, which got no records of their own.
-    pub count: u32,
-}
-
-impl IgnoredEmail {
-    pub(crate) fn validate(&self) -> CheckResult {
-        check_length("from", &self.from, 0, EMAIL_HEADER_BYTES_MAX)?;
-        check_length("subject", &self.subject, 0, EMAIL_HEADER_BYTES_MAX)?;
-        check_length("reason", &self.reason, 0, ID_BYTES_MAX)
     }
 }

@@ -9,6 +9,7 @@ use crate::ids::*;
 use crate::model::invitation::{InvitationCohort, InvitationCounts};
 use crate::model::topic::ChatGuess;
 use crate::model::tracking::{OpenHandling, OpenWait};
+use crate::model::turn::DismissalReason;
 use crate::model::{ChatOutcome, Presence, SkillLevel};
 
 /// A fact with its place in the stream.
@@ -101,6 +102,8 @@ pub struct ChatStarted {
     pub previous_chat: Option<ChatId>,
     /// True if the staff started the chat.
     pub follow_up: bool,
+    /// True if the chat began because an answer of the previous chat was not delivered.
+    pub after_failed_delivery: bool,
     /// The configuration version.
     pub config_version: u64,
     /// True for a VIP visitor.
@@ -133,7 +136,7 @@ pub enum WaitCause {
 pub enum WaitResult {
     /// A person accepted the chat, or a supervisor answered it.
     Answered = 1,
-    /// The visitor left.
+    /// The visitor ended the chat, or left without a question.
     Abandoned = 2,
     /// A bot accepted the chat, so this was no wait for a person.
     Bot = 3,
@@ -160,11 +163,13 @@ pub struct WaitEnd {
     pub open_ms: Millis,
     /// True if a person answered within the target.
     pub within_target: bool,
+    /// True if the wait lowers the service level.
+    pub missed_target: bool,
     /// The agent or bot that took the chat.
     pub agent: Option<EventAgent>,
     /// The language of the agent who answered.
     pub served: Option<ServedLanguage>,
-    /// Time until the visitor of an abandoned wait left, without their `reconnect_timeout`.
+    /// Time until the visitor stopped waiting, without their `reconnect_timeout`.
     pub left_after_ms: Option<Millis>,
 }
 
@@ -233,6 +238,8 @@ pub struct HandlingEnd {
     pub wrap_up_ms: Millis,
     /// True if a person ended or snoozed the chat, or made it pending, with a message unanswered.
     pub left_unanswered: bool,
+    /// True if the agent closed the chat as spam, or dismissed it without having written.
+    pub dismissed: bool,
 }
 
 /// An overdue reply: supervisors were told of a silent owner, or a chat without an owner passed its
@@ -245,6 +252,8 @@ pub struct ReplyOverdue {
     pub target_ms: Millis,
     /// True if only staffed hours count against the target.
     pub counts_staffed_hours: bool,
+    /// True if this turns an acceptance in time into a miss.
+    pub first_reply: bool,
     /// The owner; `None` = the chat has none.
     pub agent: Option<EventAgent>,
     /// The visitor's first language; `None` = unknown.
@@ -299,6 +308,10 @@ pub struct ChatClosed {
     pub survey: Option<SurveyKind>,
     /// True if the chat went quiet, and the staff neither wrote again nor ended it.
     pub went_quiet: bool,
+    /// The reason for which an agent closed the chat without a further message, if one did.
+    pub dismissal_reason: Option<DismissalReason>,
+    /// That agent.
+    pub dismissed_by: Option<EventAgent>,
     /// The guessed topic.
     pub guess: Box<ChatGuess>,
 }

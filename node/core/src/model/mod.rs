@@ -19,6 +19,7 @@ pub mod eligibility;
 pub mod email;
 pub mod event;
 pub mod hooks;
+pub mod ignored;
 pub mod invitation;
 pub mod language;
 pub mod nodes;
@@ -35,6 +36,7 @@ pub mod timeline;
 pub mod topic;
 pub mod tracking;
 pub mod translation;
+pub mod turn;
 pub(crate) mod validate;
 
 use meridian_time::{Millis, UtcTime};
@@ -174,6 +176,8 @@ pub enum ChatOutcome {
     Unanswered = 3,
     /// The staff closed it without an answer.
     Dismissed = 4,
+    /// The staff wrote last, and chose nothing until the queue's `pending_timeout`.
+    TimedOut = 5,
 }
 
 /// A side of a conversation.
@@ -309,12 +313,10 @@ pub enum Phase {
         /// The reason.
         why: DeferralReason,
     },
-    /// Waits for the visitor's reply, or for the end of a snooze. It takes no capacity.
-    Pending {
+    /// Set aside, without a slot or a place in line. The chat's [`turn::Turn`] says why.
+    Parked {
         /// Time at which the chat closes, or a snoozed chat returns to the line.
         due: UtcTime,
-        /// True if an agent chose `due`.
-        snoozed: bool,
     },
     /// Continues on an external channel and must be closed by `due`.
     Escalated {
@@ -340,12 +342,9 @@ impl Phase {
                 due,
                 why: DeferralReason::MaxWait,
             } => shift_time(due, by.min(Millis::ZERO)),
-            Phase::Pending {
-                due,
-                snoozed: false,
-            } => shift_time(due, by),
+            Phase::Parked { due } => shift_time(due, by),
             // An opening time, or a time that a person chose.
-            Phase::Deferred { .. } | Phase::Pending { .. } => {}
+            Phase::Deferred { .. } => {}
             Phase::Waiting | Phase::Active { .. } | Phase::Closed(_) => {}
         }
     }

@@ -227,7 +227,7 @@ pub struct AttemptReport {
     pub result: AttemptResult,
     /// The delay that the destination asked for before a retry. It may be zero.
     pub retry_after_ms: Millis,
-    /// The reason for a failure, which the staff sees for a messenger.
+    /// The reason for a failure, which the staff sees.
     pub reason: String,
     /// The results of an email's copies; empty if none was attempted.
     pub copies: CopyResults,
@@ -267,6 +267,15 @@ pub struct MailedAnswers {
     pub finished_at: Option<UtcTime>,
     /// A follow-up's answers up to this number went to a former address, and are not sent again.
     pub former_number: u32,
+}
+
+/// An answer that did not reach its customer.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DeliveryFailure {
+    /// The reason, for the staff.
+    pub reason: String,
+    /// The time until which the owner of an active chat may not have seen the failure.
+    pub unseen_until: Option<UtcTime>,
 }
 
 /// The fate of the staff's last answer.

@@ -87,6 +87,8 @@ pub enum DecisionReason {
     LastSlot,
     /// Their last free slot is kept for visitors from other addresses.
     OneSource,
+    /// The chat is mail, which they fetch themselves.
+    PullsMail,
     /// They declined, missed or transferred the chat within this many ms.
     Declined(Millis),
     /// This actor named them as the target.
@@ -201,6 +203,8 @@ pub enum DecisionRule {
     TimeZone = 31,
     /// Their last free slot is kept for other visitors.
     LastSlot = 32,
+    /// They fetch mail themselves.
+    PullsMail = 33,
 }
 
 impl Candidate {
@@ -227,6 +231,7 @@ impl Candidate {
                 DecisionRule::Capacity
             }
             DecisionReason::OneSource | DecisionReason::LastSlot => DecisionRule::LastSlot,
+            DecisionReason::PullsMail => DecisionRule::PullsMail,
             DecisionReason::QueueCap(_) => DecisionRule::QueueCap,
             DecisionReason::Declined(_) => DecisionRule::Declined,
             DecisionReason::Named(_) => DecisionRule::Named,
@@ -290,7 +295,7 @@ impl Candidate {
     pub(crate) fn rejection_order(&self) -> u32 {
         match self.rule() {
             DecisionRule::Declined => 0,
-            DecisionRule::Capacity | DecisionRule::LastSlot => 1,
+            DecisionRule::Capacity | DecisionRule::LastSlot | DecisionRule::PullsMail => 1,
             DecisionRule::Shift => 2,
             DecisionRule::Presence => 100,
             other => 3 + other as u32,
@@ -350,6 +355,7 @@ impl fmt::Display for Candidate {
             DecisionReason::OneSource => {
                 f.write_str("their last free slot is kept for visitors from other addresses")
             }
+            DecisionReason::PullsMail => f.write_str("takes mail with Next, without offers"),
             DecisionReason::Declined(kept) => {
                 let seconds = kept.to_u64().div_ceil(1000);
                 write!(

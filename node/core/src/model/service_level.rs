@@ -1,5 +1,5 @@
 //! Per-minute queue statistics over the last [`SERVICE_MINUTES`]. The service level and estimated
-//! wait derive from them.
+//! wait derive from them. They cover live chat only, because messages take hours.
 
 use std::collections::BTreeMap;
 
@@ -23,13 +23,13 @@ pub struct QueueStats {
 pub struct MinuteStats {
     /// Minutes since 1970.
     pub minute: i64,
-    /// Waits that started, except those that a bot ended.
+    /// Waits that started, except for spam and those that a bot ended.
     pub received: u32,
     /// Waits that a person answered.
     pub answered: u32,
     /// Waits answered within the service level threshold.
     pub in_target: u32,
-    /// Waits whose visitor left.
+    /// Waits whose visitor ended the chat, or left without a question.
     pub abandoned: u32,
     /// Waits that passed their target, and are neither answered nor abandoned. A queue's recent
     /// statistics include those that still last.
@@ -50,8 +50,8 @@ pub struct MinuteStats {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum StatsEvent {
     Received,
-    /// A bot took a chat that was received at `since`, so it was no wait for a person.
-    TakenByBot {
+    /// A wait that began at `since` was no wait for a person: a bot took the chat, or it is spam.
+    NotReceived {
         since: UtcTime,
     },
     Abandoned,
@@ -60,6 +60,13 @@ pub(crate) enum StatsEvent {
     /// The first reply is overdue in a chat that was accepted in time.
     FirstReplyOverdue {
         accepted: UtcTime,
+    },
+    /// A person dismissed the chat that they had accepted, so that was no answer.
+    NotAnswered {
+        accepted: UtcTime,
+        waited: Millis,
+        in_target: bool,
+        is_spam: bool,
     },
     /// A person's answer.
     Answered {
@@ -92,10 +99,12 @@ impl Statistics {
         let stats = self.by_queue.entry(queue.clone()).or_default();
         stats.slide(now);
 
-        if let StatsEvent::TakenByBot { since } = event {
-            let minute = since.period(Millis::MINUTE);
-            if let Some(received) = stats.minutes.iter_mut().find(|m| m.minute == minute) {
-                received.record(event);
+        if let StatsEvent::NotReceived { since: at }
+        | StatsEvent::NotAnswered { accepted: at, .. } = event
+        {
+            let minute = at.period(Millis::MINUTE);
+            if let Some(then) = stats.minutes.iter_mut().find(|m| m.minute == minute) {
+                then.record(event);
             }
             return;
         }
@@ -199,7 +208,7 @@ impl MinuteStats {
     fn record(&mut self, event: StatsEvent) {
         match event {
             StatsEvent::Received => self.received += 1,
-            StatsEvent::TakenByBot { .. } => self.received = self.received.saturating_sub(1),
+            StatsEvent::NotReceived { .. } => self.received = self.received.saturating_sub(1),
             StatsEvent::Abandoned => self.abandoned += 1,
             StatsEvent::Missed | StatsEvent::FirstReplyOverdue { .. } => self.missed += 1,
             StatsEvent::Answered {
@@ -214,6 +223,21 @@ impl MinuteStats {
                     self.estimated += 1;
                     self.error_ms += (estimate_ms - waited).abs();
                 }
+            }
+            StatsEvent::NotAnswered {
+                waited,
+                in_target,
+                is_spam,
+                ..
+            } => {
+                // A correction of the cluster's time can move an acceptance to another minute.
+                self.answered = self.answered.saturating_sub(1);
+                self.in_target = self
+                    .in_target
+                    .saturating_sub(in_target.into())
+                    .min(self.answered);
+                self.wait_ms -= waited.min(self.wait_ms);
+                self.missed += u32::from(!in_target && !is_spam);
             }
             StatsEvent::Handled { took } => {
                 self.handled += 1;

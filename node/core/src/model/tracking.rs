@@ -57,6 +57,8 @@ pub struct OpenWait {
     pub late_at: Option<UtcTime>,
     /// True if the wait is beyond its target.
     pub is_late: bool,
+    /// True for email and messengers; `None` = the wait began before release 0.3.
+    pub is_message: Option<bool>,
 }
 
 /// One agent's part of a chat.
@@ -87,6 +89,12 @@ pub struct OpenHandling {
     /// The customer's waits that replies ended, except for the chat's first reply. Only staffed
     /// hours count for a chat that is not live.
     pub next_responses_ms: Vec<Millis>,
+    /// True unless the agent took a live chat; `None` = the handling began before release 0.3.
+    pub is_message: Option<bool>,
+    /// True if the chat was mail at the acceptance.
+    pub is_mail: bool,
+    /// True while the service level counts the acceptance as in time.
+    pub is_in_time: bool,
 }
 
 impl ChatTracking {
@@ -95,10 +103,10 @@ impl ChatTracking {
         self.wait.as_ref()?.late_at
     }
 
-    /// Returns the queue of the open wait, if that is beyond its target.
+    /// Returns the queue of a live chat's open wait, if that is beyond its target.
     pub(crate) fn late_queue(&self) -> Option<&QueueId> {
         let wait = self.wait.as_ref().filter(|wait| wait.is_late)?;
-        Some(&wait.queue)
+        (wait.is_message != Some(true)).then_some(&wait.queue)
     }
 
     /// Shifts all times, so that a correction of the cluster's time changes no duration.

@@ -16,9 +16,9 @@ use crate::model::bot::ChatBotState;
 use crate::model::certificate::RevokedCertificates;
 use crate::model::contact::{ContactDetails, ContactProfile};
 use crate::model::conversation::{Conversation, VisitContext};
-use crate::model::email::IgnoredEmail;
 use crate::model::event::AgentStatus;
 use crate::model::hooks::HookCursor;
+use crate::model::ignored::IgnoredEmail;
 use crate::model::language::{ChatLanguage, ResolvedLanguage};
 use crate::model::nodes::{Drains, JoinTokens, LeadershipPin, NodeUrls};
 use crate::model::outbox::{Delivery, DeliveryId, OutboxControl};
@@ -29,6 +29,7 @@ use crate::model::service_level::QueueStats;
 use crate::model::timeline::TimelineEvent;
 use crate::model::topic::ChatGuess;
 use crate::model::tracking::ChatTracking;
+use crate::model::turn::{Dismissal, FailedTransfer};
 use crate::model::*;
 use crate::state::requests::CachedRequest;
 
@@ -57,7 +58,7 @@ pub struct Meta {
     pub example_until: Option<UtcTime>,
     /// The log index of the newest change of a contact that its chats in the state do not show.
     pub untracked_change: u64,
-    /// False until a command has started the clocks of the chats that release 0.1 stored.
+    /// False until a command has started the clocks of the chats that releases before 0.3 stored.
     pub has_clocks: bool,
     /// Nodes that are drained.
     pub drains: Drains,
@@ -77,7 +78,7 @@ pub struct Meta {
     pub outbox: OutboxControl,
 }
 
-/// Cumulative chat counts. `received` is the sum of the open chats and the four outcomes.
+/// Cumulative chat counts. `received` is the sum of the open chats and the five outcomes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
     /// Chats started.
@@ -90,6 +91,8 @@ pub struct Totals {
     pub unanswered: u64,
     /// Chats that the staff closed without an answer.
     pub dismissed: u64,
+    /// Chats that the staff left open until they timed out.
+    pub timed_out: u64,
     /// Number of deferrals.
     pub deferrals: u64,
     /// Offers made.
@@ -111,6 +114,8 @@ pub struct AgentState {
     pub epoch_first: Epoch,
     /// The node holding the session, if any.
     pub node: Option<NodeId>,
+    /// True if the session fetches mail itself, and gets no offers for it.
+    pub pulls_mail: bool,
     /// Grace the session asked for.
     pub grace_ms: Millis,
     /// Time at which a lost session's chats are requeued; `None` = no session is lost.
@@ -125,7 +130,8 @@ pub struct AgentState {
     /// Time the agent last accepted, released or declined a chat. The longest idle agent is
     /// preferred. A new agent has been idle since the epoch.
     pub idle_since: UtcTime,
-    /// Load above capacity left over from a lowered capacity; no new chat is offered meanwhile.
+    /// Load above capacity, after the capacity fell or owned mail began to take slots. No new chat
+    /// is offered meanwhile.
     pub excess: u32,
     /// Log index of the agent's last offer, for round robin; 0 = none.
     pub turn: u64,
@@ -145,6 +151,8 @@ pub struct AgentState {
     pub failed_turns: u32,
     /// The status in their last event; `None` = offline.
     pub reported: Option<AgentStatus>,
+    /// Their newest transfer that was not accepted, since they signed on.
+    pub failed_transfer: Option<FailedTransfer>,
 }
 
 impl AgentState {
@@ -234,10 +242,6 @@ pub struct Chat {
     pub lease_ms: Option<Millis>,
     /// The connection state of the visitor's page.
     pub page: PageState,
-    /// Time until which the chat yields to those of present visitors; `None` = it does not.
-    pub backlog_due: Option<UtcTime>,
-    /// Time at which the chat passed the backlog's target; `None` = it has not.
-    pub overdue_since: Option<UtcTime>,
     /// When the visitor wants to be called back; `None` = not asked for.
     pub call_back: Option<UtcTime>,
     /// Supervisors who take part, in the order they came.
@@ -278,6 +282,8 @@ pub struct Chat {
     pub answered_by: Option<AgentId>,
     /// The side that ended it on purpose; `None` = it has not ended, or a timer ended it.
     pub ended_by: Option<Party>,
+    /// Set if an agent closed it without a further message.
+    pub dismissal: Option<Dismissal>,
     /// When it closed; `None` = open.
     pub closed: Option<UtcTime>,
     /// The visitor's CSAT score, 1..=5, if any.
@@ -429,19 +435,19 @@ impl Chat {
             Phase::Active { agent } | Phase::WrapUp { agent, .. } => std::slice::from_ref(agent),
             Phase::Waiting
             | Phase::Deferred { .. }
-            | Phase::Pending { .. }
+            | Phase::Parked { .. }
             | Phase::Escalated { .. }
             | Phase::Closed(_) => &[],
         }
     }
-    /// Returns the last agent of a chat that is pending or escalated.
+    /// Returns the last agent of a chat that is parked or escalated.
     pub fn parked_by(&self) -> Option<&AgentId> {
-        let parked = matches!(self.phase, Phase::Pending { .. } | Phase::Escalated { .. });
+        let parked = matches!(self.phase, Phase::Parked { .. } | Phase::Escalated { .. });
         self.answered_by.as_ref().filter(|_| parked)
     }
-    /// Returns true if the chat is pending, and the agent owned it last.
-    pub fn is_pending_with(&self, agent: &AgentId) -> bool {
-        self.parked_by() == Some(agent) && matches!(self.phase, Phase::Pending { .. })
+    /// Returns true if the chat is parked, and the agent owned it last.
+    pub fn is_parked_with(&self, agent: &AgentId) -> bool {
+        self.parked_by() == Some(agent) && matches!(self.phase, Phase::Parked { .. })
     }
     /// Returns true if the chat can be offered. A chat past the maximum wait stays in line.
     pub fn in_line(&self) -> bool {
@@ -453,14 +459,18 @@ impl Chat {
     pub fn in_backlog(&self) -> bool {
         !self.visitor_present() && matches!(self.phase, Phase::Waiting | Phase::Offered { .. })
     }
-    /// Returns true if the chat is in the backlog and has not passed its target.
-    pub fn yields_to_live(&self) -> bool {
-        self.backlog_due.is_some()
+    /// Returns true for an open email, and for the open chat of a visitor who has left. Call-backs
+    /// and the chats of messengers are not mail.
+    pub fn is_mail(&self) -> bool {
+        !self.visitor_present()
+            && !self.is_closed()
+            && self.call_back.is_none()
+            && self.conversation.channel.is_none()
     }
-    /// Returns the time from which the chat's place in line counts.
-    pub(crate) fn competes_since(&self) -> UtcTime {
-        self.overdue_since
-            .map_or(self.waiting_since, |at| at.max(self.waiting_since))
+    /// Returns true if the customer has waited for a reply beyond the target.
+    pub fn is_overdue(&self, now: UtcTime) -> bool {
+        let clock = self.conversation.clock.as_ref();
+        clock.is_some_and(|clock| clock.wait.late_at < now)
     }
     /// Returns the reason if the chat is deferred.
     pub fn deferred(&self) -> Option<DeferralReason> {

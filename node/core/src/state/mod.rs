@@ -2,6 +2,7 @@
 
 pub(crate) mod accounts;
 mod blocks;
+pub mod continuation;
 mod entities;
 mod hooks;
 pub(crate) mod index;
@@ -24,9 +25,9 @@ use crate::model::block::VisitorBlock;
 use crate::model::channel::MessageDigest;
 use crate::model::conversation::{EntryRow, StaffResponse};
 use crate::model::effect::Effect;
-use crate::model::email::IgnoredEmail;
 use crate::model::event::Event;
 use crate::model::hooks::HookCursor;
+use crate::model::ignored::IgnoredEmail;
 use crate::model::language::ResolvedLanguage;
 use crate::model::roster::Roster;
 use crate::model::service_level::Statistics;
@@ -88,6 +89,8 @@ pub(crate) struct PendingWork {
     pub(crate) rewritten: Option<Vec<u8>>,
     pub(crate) redacted: Option<ChatId>,
     pub(crate) received: Option<(MessageDigest, UtcTime)>,
+    /// Chats in which an answer has failed, each with the reason.
+    pub(crate) failed_answers: Vec<(ChatId, String)>,
     /// Agents whose load or state changed, some more than once.
     pub(crate) touched: Vec<AgentId>,
     /// Chat groups and steps that need matching.
@@ -402,10 +405,6 @@ impl State {
     /// Counts the queue's people who can take a chat now. Bots do not count.
     pub fn agents_ready(&self, queue: &QueueId) -> u32 {
         self.index.ready_count(queue)
-    }
-    /// Counts the queue's people at work, free or not. Bots do not count.
-    pub fn agents_staffed(&self, queue: &QueueId) -> u32 {
-        self.index.queue_at_work(queue) as u32
     }
     /// Agents whose session the node holds.
     pub fn sessions_of(&self, node: NodeId) -> impl Iterator<Item = &AgentState> {

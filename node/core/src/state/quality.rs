@@ -52,6 +52,16 @@ impl Chat {
         }
     }
 
+    /// Returns true for a chat by email whose address has failed, or whose customer can still
+    /// answer the survey of another chat.
+    pub(crate) fn forgoes_survey(&self, now: UtcTime) -> bool {
+        let mailed_at = self.profile.survey_mailed_at;
+        let is_asked = mailed_at.is_some_and(|at| now < at + SURVEY_OPEN_MS);
+        let has_failed = self.conversation.delivery_failure.is_some();
+
+        self.is_by_email() && self.quality.score.is_none() && (is_asked || has_failed)
+    }
+
     /// Returns the question to ask as the conversation ends. A reopened chat keeps its question.
     pub(crate) fn choose_survey(
         &self,

@@ -1,5 +1,6 @@
 //! Checks the facts behind the figures of reports and of the wallboard.
 
+mod attention;
 mod clock;
 
 use meridian_core::model::ChatOutcome;
@@ -70,9 +71,7 @@ fn mail_and_messengers_count_as_answered_with_their_waits() {
 
         let queue = &play.state.chats()[&"c".into()].queue;
         let live = play.state.recent_stats(queue);
-        let counts = [live.answered, live.in_target, live.abandoned];
-        assert_eq!(counts, [1, u32::from(in_time), 0], "{script}");
-        assert_eq!(live.wait_ms, end.duration_ms, "{script}");
+        assert_eq!([live.received, live.count_judged()], [0, 0], "{script}");
     }
 }
 

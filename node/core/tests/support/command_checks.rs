@@ -168,8 +168,10 @@ fn session_of(command: &Command) -> Option<(&AgentId, Epoch)> {
         | Command::AcceptOffer { agent, epoch, .. }
         | Command::DeclineOffer { agent, epoch, .. }
         | Command::EndChat { agent, epoch, .. }
+        | Command::DismissChat { agent, epoch, .. }
         | Command::SetPending { agent, epoch, .. }
         | Command::TakeChat { agent, epoch, .. }
+        | Command::TakeNextMail { agent, epoch }
         | Command::SetTags { agent, epoch, .. }
         | Command::PostponeHandover { agent, epoch, .. }
         | Command::FinishWrapUp { agent, epoch, .. }

@@ -69,6 +69,7 @@ impl Play {
             new.target = BlockTarget {
                 visitor: chat.visitor.clone(),
                 source: chat.visit.source.filter(|_| is_anonymous),
+                sender: chat.verified_sender().map(str::to_owned),
             };
         }
         Command::BlockVisitor(Box::new(new))

@@ -55,6 +55,7 @@ impl Play {
             first_sequence: args.number("seq", next.into()) as u32,
             messages: messages.collect(),
             guessed_topic: args.text("guess"),
+            last_seen: args.named.get("seen").map(|n| n.parse().expect("a number")),
         })
     }
 

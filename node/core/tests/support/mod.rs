@@ -214,7 +214,13 @@ impl Play {
                 resume: NonZeroU64::new(args.number("resume", 0)),
                 grace_ms: args.ms("grace", 15_000),
                 available: args.words.contains(&"available"),
+                pulls_mail: args.words.contains(&"pulls"),
             },
+            "next" => {
+                let (agent, epoch) = self.epoch(&args);
+                Command::TakeNextMail { agent, epoch }
+            }
+            "pile" => return self.format_pile(args.word(1)),
             "lose" => {
                 let (agent, epoch) = self.epoch(&args);
                 Command::LoseSession { agent, epoch }
@@ -316,14 +322,6 @@ impl Play {
                     }
                 }
             }
-            "end" => {
-                let (agent, epoch) = self.epoch(&args);
-                Command::EndChat {
-                    agent,
-                    epoch,
-                    chat: args.word(2).into(),
-                }
-            }
             "finish" => {
                 let (agent, epoch) = self.epoch(&args);
                 Command::FinishWrapUp {
@@ -373,12 +371,16 @@ impl Play {
                 chat: args.word(1).into(),
                 at: args.named.get("at").map(|at| instant(at)),
             },
-            "pending" | "resume" | "take" | "postpone" | "tags" => self.parse_follow_up(&args),
+            "end" | "dismiss" | "pending" | "resume" | "take" | "postpone" | "tags" => {
+                self.parse_follow_up(&args)
+            }
             "close-chat" => Command::CloseChat {
                 chat: args.word(1).into(),
                 reason: args.words[2..].join(" "),
             },
             "silence" => return self.format_silence(args.word(1)),
+            "whose" => return self.format_turn(args.word(1)),
+            "told" => return self.format_failed_transfer(args.word(1)),
             "customer" => return self.format_customer(args.word(1)),
             "figures" => return self.format_figures(args.word(1)),
             "escalate" => {
@@ -681,8 +683,7 @@ fn format_phase(phase: &Phase) -> String {
         Phase::Active { agent } => format!("active with {agent}"),
         Phase::WrapUp { agent, until } => format!("wrap-up by {agent} until {until}ms"),
         Phase::Deferred { due, .. } => format!("deferred to {due}ms"),
-        Phase::Pending { due, snoozed: true } => format!("snoozed until {due}ms"),
-        Phase::Pending { due, .. } => format!("pending until {due}ms"),
+        Phase::Parked { due } => format!("pending until {due}ms"),
         Phase::Escalated {
             channel,
             reference,

@@ -460,7 +460,10 @@ pub fn parse_chat(args: &Args<'_>) -> Command {
         language_chosen: args.words.contains(&"chosen"),
         region: named("region").map(Into::into),
         visitor: args.text("visitor"),
-        details: Box::default(),
+        details: Box::new(contact::ContactDetails {
+            email: named("from").unwrap_or_default().into(),
+            ..Default::default()
+        }),
         profile: Box::default(),
         last_agent: named("last_agent").map(Into::into),
         skills: skills(args),
@@ -480,6 +483,8 @@ pub fn parse_chat(args: &Args<'_>) -> Command {
                 .map(parse_zone_distance)
                 .collect(),
             invitation: args.text("invitation"),
+            email_from: args.text("from"),
+            sender_verified: args.words.contains(&"verified"),
             ..Default::default()
         }),
         source_waiting_max: NonZeroU32::new(args.number("source_max", 0) as u32),

@@ -48,6 +48,7 @@ impl Play {
             "bounce" => Command::BounceEmail {
                 chat,
                 copies: Vec::new(),
+                reason: args.named.get("reason").copied().unwrap_or_default().into(),
             },
             _ => Command::VerifyEmail {
                 index: args.number("index", verification.as_ref().map_or(0, |v| v.index)),
@@ -77,11 +78,14 @@ impl Play {
 
     pub(super) fn format_answer_delivery(&self, id: &ChatId) -> Vec<String> {
         let chat = self.state.chats().get(id);
-        vec![match chat.map(|chat| self.state.answer_delivery(chat)) {
+        let failure = chat.and_then(|chat| chat.conversation.delivery_failure.as_ref());
+        let mut lines = vec![match chat.map(|chat| self.state.answer_delivery(chat)) {
             None => "  not in the state".to_owned(),
             Some(None) => "  no answer".to_owned(),
             Some(Some(delivery)) => format!("  {delivery:?}"),
-        }]
+        }];
+        lines.extend(failure.map(|failure| format!("  returned: {}", failure.reason)));
+        lines
     }
 }
 

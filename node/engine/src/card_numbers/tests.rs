@@ -422,6 +422,7 @@ fn masks_every_text_of_a_visitor() {
         by_email: false,
         page_url: String::new(),
         guessed_topic: None,
+        last_seen: None,
     }));
     assert_masked(Command::RecordFeedback(Box::new(
         ChatFeedback::from_rating("c1".into(), 1, CARD.into()),

@@ -9,10 +9,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::future::try_join_all;
-use meridian_core::command::{Command, NewChat};
-use meridian_core::ids::{Actor, ChatId, ContactId, QueueId, REPLY_NAMESPACE};
-use meridian_core::model::conversation::VisitContext;
+use meridian_core::command::Command;
+use meridian_core::ids::{Actor, ChatId, ContactId, QueueId};
 use meridian_core::state::Chat;
+pub use meridian_core::state::continuation::{continue_chat, continue_contact};
+use meridian_identity::address::normalize_address;
 use meridian_identity::credentials::visitor_tokens::VISITOR_TOKEN_MS_MAX;
 use meridian_time::{Millis, UtcTime};
 use tonic::Status;
@@ -65,6 +66,30 @@ pub async fn list_chats(
     Ok(chats)
 }
 
+/// Returns the open chats and the newest closed ones that have an address now, newest first.
+pub async fn list_address_chats(
+    driver: &Driver,
+    address: &str,
+    closed_max: usize,
+) -> Result<Vec<Arc<Chat>>, HistoryError> {
+    // The state comes first, because chats move from there to the history.
+    let mut known: BTreeMap<ChatId, Arc<Chat>> = driver
+        .state()
+        .chats_of_address(address)
+        .map(|chat| (chat.id.clone(), chat.clone()))
+        .collect();
+
+    let history = driver.history();
+    let closed = history.read_address_chats(address, closed_max);
+    for chat in closed.await? {
+        // The history also lists a chat under its former addresses.
+        if normalize_address(&chat.details.email) == normalize_address(address) {
+            known.entry(chat.id.clone()).or_insert(Arc::new(chat));
+        }
+    }
+    Ok(known.into_values().rev().collect())
+}
+
 /// Returns the chats from which a contact's new chat in `queue` may inherit, newest first.
 pub async fn list_record_chats(
     driver: &Driver,
@@ -98,36 +123,6 @@ pub async fn find_record(driver: &Driver, chat: Arc<Chat>) -> Result<Arc<Chat>, 
         .into_iter()
         .find(|other| other.is_contacts_own() && has_same_readers(&state, other, &chat.queue));
     Ok(newest.filter(|newest| newest.id > chat.id).unwrap_or(chat))
-}
-
-/// Returns the contact of the chats that continue `chat`. A chat without one gives them its own id.
-pub fn continue_contact(chat: &Chat) -> ContactId {
-    let known = chat.visitor.clone();
-    known.unwrap_or_else(|| ContactId::new(REPLY_NAMESPACE, chat.id.as_str()))
-}
-
-/// Describes the chat in `queue` that continues `previous` after its close, without its record.
-pub fn continue_chat(id: ChatId, previous: &Chat, queue: QueueId) -> NewChat {
-    NewChat {
-        chat: id,
-        queue,
-        languages: previous.languages.clone(),
-        region: previous.region.clone(),
-        visitor: Some(continue_contact(previous)),
-        last_agent: previous.answered_by.clone(),
-        skills: previous.skills.clone(),
-        vip: previous.vip,
-        channel: Some(previous.channel.clone()),
-        kind: previous.kind.clone(),
-        // A browser that has signed out stays without access.
-        visit: Box::new(VisitContext {
-            previous_chat: Some(previous.id.clone()),
-            restricted_queue: None,
-            latest_page_url: String::new(),
-            ..VisitContext::clone(&previous.visit)
-        }),
-        ..NewChat::default()
-    }
 }
 
 /// Proposes a command that is safe to repeat, and so needs no request id.

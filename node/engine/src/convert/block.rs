@@ -27,11 +27,13 @@ convert_record! {
         chat: String::new(),
         visitor: block.target.visitor.to_stored(),
         source: block.target.source.to_stored(),
+        sender: block.target.sender.to_stored(),
     }
     read(stored) {
         target: BlockTarget {
             visitor: non_empty(stored.visitor),
             source: SourceDigest::new(stored.source),
+            sender: non_empty(stored.sender),
         },
     }
 }
@@ -41,6 +43,7 @@ convert_record! {
     write(new) {
         visitor: new.target.visitor.to_stored(),
         source: new.target.source.to_stored(),
+        sender: new.target.sender.to_stored(),
         agent: new.agent.as_ref().map(|(agent, _)| agent.to_string()),
         epoch: new.agent.as_ref().map_or(0, |(_, epoch)| *epoch),
     }
@@ -48,6 +51,7 @@ convert_record! {
         target: BlockTarget {
             visitor: non_empty(stored.visitor),
             source: SourceDigest::new(stored.source),
+            sender: non_empty(stored.sender),
         },
         agent: stored.agent.map(|agent| (agent.into(), stored.epoch)),
     }

@@ -14,6 +14,7 @@ use super::model::{
 };
 use super::stored::*;
 use super::timeline::{read_event, write_event};
+use super::turn::read_conversation;
 
 pub(super) fn write_phase(p: &Phase) -> log::Phase {
     use log::phase::{Deferred, Escalated, Held, Pending, Phase as Out, Waiting};
@@ -38,9 +39,9 @@ pub(super) fn write_phase(p: &Phase) -> log::Phase {
             due: due.as_millis(),
             reason: *why as u32,
         }),
-        Phase::Pending { due, snoozed } => Out::Pending(Pending {
+        Phase::Parked { due } => Out::Pending(Pending {
             due: due.as_millis(),
-            snoozed: *snoozed,
+            snoozed: false,
         }),
         Phase::Escalated {
             channel,
@@ -73,9 +74,8 @@ pub(super) fn read_phase(p: Option<log::Phase>) -> CodecResult<Phase> {
             agent: AgentId::from(h.agent),
             until: UtcTime::from_millis(h.until),
         },
-        In::Pending(p) => Phase::Pending {
+        In::Pending(p) => Phase::Parked {
             due: UtcTime::from_millis(p.due),
-            snoozed: p.snoozed,
         },
         In::Escalated(t) => Phase::Escalated {
             channel: t.channel,
@@ -133,14 +133,13 @@ convert_record! {
         people_only,
         patience_ms,
         lease_ms,
-        backlog_due,
-        overdue_since,
         waiting_since,
         handling_since,
         returning,
         tags,
         call_back,
         supervisions,
+        dismissal,
     }
     write(chat) {
         guess: write_unless_default(&*chat.guess),
@@ -175,11 +174,14 @@ convert_record! {
             PageState::Unknown | PageState::Absent | PageState::Connected(_) => None,
         },
         visitor_absent: !chat.visitor_present(),
+        backlog_due: 0,
+        overdue_since: 0,
         ended_by: chat.ended_by.map_or(0, |party| party as u32),
         visit: Some(chat.visit.to_stored()),
         conversation: Some(chat.conversation.to_stored()),
     }
     read(stored) {
+        conversation: read_conversation(stored.conversation, &stored.phase, &stored.tracking)?,
         guess: read_or_default(stored.guess)?,
         phase: read_phase(stored.phase)?,
         languages: read_wanted_languages(stored.languages, &stored.language_weights),
@@ -216,7 +218,6 @@ convert_record! {
         ended_by: read_party(stored.ended_by)?,
         visit: read_or_default(stored.visit)?,
         tracking: read_or_default(stored.tracking)?,
-        conversation: read_or_default(stored.conversation)?,
     }
 }
 

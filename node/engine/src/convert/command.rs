@@ -211,7 +211,7 @@ fn write_command(command: &Command) -> Wire {
     let of_agent = |agent: &AgentId, epoch: &Epoch| log::SessionRef {
         agent: agent.to_string(),
         epoch: *epoch,
-        chat: String::new(),
+        ..log::SessionRef::default()
     };
     match_command!(write command {
         Command::Configure(changes) => Wire::Configure(log::Configure {
@@ -233,6 +233,7 @@ fn write_command(command: &Command) -> Wire {
             digest: received.digest.to_vec(),
             content: received.content.to_stored(),
         }),
+        Command::ReturnAnswer(returned) => Wire::ReturnAnswer(returned.to_stored()),
         Command::RecordChannelReceipt(receipt) => Wire::RecordChannelReceipt(receipt.to_stored()),
         Command::RecordFeedback(new) => Wire::RecordFeedback(quality::write_feedback(new)),
         Command::TakeChat { agent, epoch, chat, resume_only } => {
@@ -240,6 +241,7 @@ fn write_command(command: &Command) -> Wire {
             if *resume_only { Wire::ResumeChat(session) } else { Wire::TakeChat(session) }
         }
         Command::LoseSession { agent, epoch } => Wire::LoseSession(of_agent(agent, epoch)),
+        Command::TakeNextMail { agent, epoch } => Wire::TakeNextMail(of_agent(agent, epoch)),
         Command::CloseSession { agent, epoch } => Wire::CloseSession(of_agent(agent, epoch)),
         Command::AcceptOffer {
             agent,

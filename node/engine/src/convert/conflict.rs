@@ -65,6 +65,7 @@ convert_conflicts! {
     TagsByOtherAgent { chat, agent },
     TurnOpen { chat },
     NoReplyOwed { chat },
+    UnseenMessage { chat },
     PostponedAlready { chat },
     NotPending { chat, agent },
     ResumeNeedsPerson { chat },

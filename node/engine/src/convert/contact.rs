@@ -58,7 +58,13 @@ convert_record! {
 }
 
 convert_record! {
-    ContactProfile as log::ContactProfile { language, attributes, claims_digest, nps_asked_at }
+    ContactProfile as log::ContactProfile {
+        language,
+        attributes,
+        claims_digest,
+        nps_asked_at,
+        survey_mailed_at,
+    }
 }
 
 convert_record! {

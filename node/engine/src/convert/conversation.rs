@@ -3,7 +3,7 @@
 use meridian_core::command::Command;
 use meridian_core::ids::ChatId;
 use meridian_core::model::conversation::*;
-use meridian_core::model::outbox::MailedAnswers;
+use meridian_core::model::outbox::{DeliveryFailure, MailedAnswers};
 use meridian_core::model::redaction::Redaction;
 use meridian_core::model::translation::TranslationBatch;
 use meridian_proto::log::v1 as log;
@@ -132,6 +132,7 @@ convert_record! {
         messages,
         page_url,
         guessed_topic,
+        last_seen,
     }
     write(batch) {
         by: Some(write_participant(&batch.by)),
@@ -212,7 +213,6 @@ convert_record! {
         last_visitor_number,
         translated_number,
         last_removal,
-        awaits_visitor,
         reopened,
         has_unverified_message,
         unanswered_since,
@@ -220,18 +220,21 @@ convert_record! {
         idle_ends,
         clock,
         quiet_due,
-        quiet_since,
         silence,
         silent_owners,
         transcript_emails,
         other_addresses,
         former_recipients,
+        delivery_failure,
         verification,
         checksum,
         channel,
         senders,
     }
     write(conversation) {
+        turn: super::turn::write_turn(conversation.turn).into(),
+        quiet_since: conversation.turn.quiet_since().to_stored(),
+        awaits_visitor: false,
         copies: write_unless_default(&conversation.copies),
         mailed_number: conversation.mailed.last_number,
         mailed_former_number: conversation.mailed.former_number,
@@ -244,6 +247,7 @@ convert_record! {
         visitor_response_ms: conversation.times.visitor_ms.to_u64(),
     }
     read(stored) {
+        turn: super::turn::read_turn(stored.turn, stored.quiet_since)?,
         copies: read_or_default(stored.copies)?,
         mailed: MailedAnswers {
             last_number: stored.mailed_number,
@@ -261,6 +265,8 @@ convert_record! {
     }
 }
 
+convert_record! { DeliveryFailure as log::DeliveryFailure { reason, unseen_until } }
+
 convert_record! {
     VisitContext as log::VisitContext {
         time_zone,
@@ -275,6 +281,7 @@ convert_record! {
         email_subject,
         email_message_id,
         email_from,
+        sender_verified,
         widget,
         signed_out,
         proof,

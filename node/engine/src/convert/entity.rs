@@ -68,7 +68,6 @@ convert_record! {
         outage_ended_at,
         example_until,
         untracked_change,
-        has_clocks,
         index,
         request_next,
         epoch_floor,
@@ -78,6 +77,8 @@ convert_record! {
         rejected_arrivals,
     }
     write(meta) {
+        has_clocks: meta.has_clocks,
+        has_turns: meta.has_clocks,
         audit_records: meta.audit.records,
         audit_digest: match meta.audit.records {
             0 => Vec::new(),
@@ -91,12 +92,14 @@ convert_record! {
         abandoned: meta.totals.abandoned,
         unanswered: meta.totals.unanswered,
         dismissed: meta.totals.dismissed,
+        timed_out: meta.totals.timed_out,
         deferrals: meta.totals.deferrals,
         offers: meta.totals.offers,
         archive: write_unless_default(&meta.archive),
         outbox: write_unless_default(&meta.outbox),
     }
     read(stored) {
+        has_clocks: stored.has_turns,
         audit: match stored.audit_records {
             0 => AuditChain::default(),
             records => AuditChain {
@@ -117,6 +120,7 @@ convert_record! {
             abandoned: stored.abandoned,
             unanswered: stored.unanswered,
             dismissed: stored.dismissed,
+            timed_out: stored.timed_out,
             deferrals: stored.deferrals,
             offers: stored.offers,
         },
@@ -211,7 +215,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
         In::Block(stored) => Entity::Block(stored.chat.as_str().into(), read_record(stored)?),
         In::IgnoredEmail(record) => {
             let stored = model::require_field(record.email, "ignored_email.email")?;
-            Entity::IgnoredEmail(record.id, email::read_ignored_email(stored))
+            Entity::IgnoredEmail(record.id, email::read_ignored_email(stored, record.held)?)
         }
         In::Language(r) => Entity::Language(read_record(r)?),
         In::HookCursor(cursor) => {

@@ -95,6 +95,7 @@ fn fact_to_api(fact: &Fact) -> api::event::Fact {
             started_at: to_timestamp(overdue.waits_since),
             target: to_duration(overdue.target_ms),
             counts_staffed_hours: overdue.counts_staffed_hours,
+            first_reply: overdue.first_reply,
             agent: overdue.agent.as_ref().map(agent_to_api),
             language: overdue.language.or_empty().into(),
             region_id: overdue.region.or_empty().into(),
@@ -132,6 +133,7 @@ fn start_to_api(start: &ChatStarted) -> api::ChatStarted {
         known_visitor: start.known_visitor,
         previous_chat_id: start.previous_chat.or_empty().into(),
         follow_up: start.follow_up,
+        after_failed_delivery: start.after_failed_delivery,
         config_version: start.config_version,
         vip: start.vip,
         weight: start.weight,
@@ -148,6 +150,7 @@ fn wait_to_api(wait: &OpenWait) -> api::ChatWait {
         language: wait.language.or_empty().into(),
         region_id: wait.region.or_empty().into(),
         target: to_duration(wait.target_ms),
+        message: wait.is_message,
         ..Default::default()
     }
 }
@@ -160,6 +163,7 @@ fn ended_wait_to_api(wait: &OpenWait, end: &WaitEnd) -> api::ChatWait {
         duration: to_duration(end.duration_ms),
         open_duration: to_duration(end.open_ms),
         within_target: end.within_target,
+        missed_target: end.missed_target,
         agent: end.agent.as_ref().map(agent_to_api),
         served_language: served.map(|s| s.language.to_string()).unwrap_or_default(),
         translated: served.is_some_and(|s| s.translated),
@@ -178,6 +182,8 @@ fn handling_to_api(handling: &OpenHandling) -> api::ChatHandling {
         language: handling.language.or_empty().into(),
         region_id: handling.region.or_empty().into(),
         first_answer: handling.first_answer,
+        message: handling.is_message,
+        mail: handling.is_mail,
         wait_number: handling.wait.map_or(0, |(number, _)| number),
         waited: handling.wait.and_then(|(_, ms)| to_duration(ms)),
         ..Default::default()
@@ -199,6 +205,7 @@ fn ended_handling_to_api(handling: &OpenHandling, end: &HandlingEnd) -> api::Cha
         visitor_response_time: to_duration(times.visitor_ms),
         next_response_times: next_responses.filter_map(to_duration).collect(),
         left_unanswered: end.left_unanswered,
+        dismissed: end.dismissed,
         ..handling_to_api(handling)
     }
 }
@@ -209,6 +216,7 @@ fn close_to_api(close: &ChatClosed) -> api::ChatClosed {
         ChatOutcome::Abandoned => api::CloseReason::Abandoned,
         ChatOutcome::Unanswered => api::CloseReason::Unanswered,
         ChatOutcome::Dismissed => api::CloseReason::Dismissed,
+        ChatOutcome::TimedOut => api::CloseReason::TimedOut,
     };
 
     api::ChatClosed {
@@ -228,6 +236,8 @@ fn close_to_api(close: &ChatClosed) -> api::ChatClosed {
         visitor_absent: close.absent_ms.and_then(to_duration),
         survey: close.survey.map_or(0, |kind| kind as i32),
         went_quiet: close.went_quiet,
+        dismissal_reason: close.dismissal_reason.map_or(0, |reason| reason as i32),
+        dismissed_by: close.dismissed_by.as_ref().map(agent_to_api),
         guessed_topic: super::topic::guess_to_api(&close.guess),
     }
 }

@@ -181,8 +181,10 @@ convert_record! {
         break_due,
         called,
         failed_turns,
+        pulls_mail,
         epoch_first,
         reported,
+        failed_transfer,
     }
     write(agent) {
         config: Some(agent.config.to_proto()),

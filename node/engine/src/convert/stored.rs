@@ -12,6 +12,7 @@ use meridian_core::model::conversation::{EntryKind, OwnerSilence, ScanVerdict, V
 use meridian_core::model::event::WaitCause;
 use meridian_core::model::outbox::{AttemptResult, EmailKind};
 use meridian_core::model::session::SignInMethod;
+use meridian_core::model::turn::DismissalReason;
 use meridian_markup::Style;
 use meridian_time::{Millis, UtcTime};
 
@@ -217,7 +218,7 @@ macro_rules! convert_numbered {
 
 convert_numbered!(u32: AccountRole, AfterTurn, AttemptResult, ChannelProgress);
 convert_numbered!(u32: EmailKind, EntryKind, OwnerSilence, ScanVerdict);
-convert_numbered!(u32: SignInMethod, Style);
+convert_numbered!(u32: DismissalReason, SignInMethod, Style);
 convert_numbered!(i32: Presence, VisitorProof, WaitCause);
 
 impl<const N: usize> Stored<Vec<u8>> for [u8; N] {

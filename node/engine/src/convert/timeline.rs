@@ -85,6 +85,7 @@ pub(super) fn write_reason(reason: &DecisionReason) -> (u32, Vec<u64>, &str) {
         DecisionReason::QueueCap(queue) => (10, Vec::new(), queue.as_str()),
         DecisionReason::CapacityReserved => plain(11),
         DecisionReason::LastSlot => plain(50),
+        DecisionReason::PullsMail => plain(51),
         DecisionReason::OneSource => plain(110),
         DecisionReason::Declined(kept) => with(12, kept.to_u64()),
         DecisionReason::Named(by) => (13, Vec::new(), by),
@@ -137,6 +138,7 @@ pub(super) fn read_reason(number: u32, figures: &[u64], name: String) -> Option<
         10 => DecisionReason::QueueCap(name.into()),
         11 => DecisionReason::CapacityReserved,
         50 => DecisionReason::LastSlot,
+        51 => DecisionReason::PullsMail,
         110 => DecisionReason::OneSource,
         12 => DecisionReason::Declined(Millis::new(i64::try_from(first?).ok()?)),
         13 => DecisionReason::Named(name),
@@ -189,7 +191,7 @@ mod tests {
         // The compiler checks that encoding is exhaustive. This checks decoding.
         assert_eq!(
             numbers,
-            (1..=29).chain([50, 110, 400, 401, 402, 403]).collect()
+            (1..=29).chain([50, 51, 110, 400, 401, 402, 403]).collect()
         );
         assert_eq!(read_reason(9, &[1, u64::MAX, 3], String::new()), None);
         assert_eq!(read_reason(2, &[], String::new()), None);

@@ -40,6 +40,7 @@ convert_record! {
         closed_ms,
         late_at,
         is_late,
+        is_message,
     }
 }
 
@@ -54,6 +55,9 @@ convert_record! {
         first_answer,
         wrap_up_since,
         next_responses_ms,
+        is_message,
+        is_mail,
+        is_in_time,
     }
     write(handling) {
         agent: Some(agent_to_api(&handling.agent)),

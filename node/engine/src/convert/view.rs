@@ -23,7 +23,7 @@ use meridian_time::{Millis, UtcTime};
 use super::contact::{details_to_api, staff_details_to_api};
 use super::entry_view::format_picture_url;
 use super::working_days::find_shift_change;
-use crate::waiting_customers::count_by_queue;
+use crate::waiting_customers::{count_by_queue, count_left_open};
 
 /// Converts a phase to the API enum.
 pub fn phase_to_api(phase: &Phase) -> api::ChatPhase {
@@ -33,7 +33,7 @@ pub fn phase_to_api(phase: &Phase) -> api::ChatPhase {
         Phase::Active { .. } => api::ChatPhase::Active,
         Phase::WrapUp { .. } => api::ChatPhase::WrapUp,
         Phase::Deferred { .. } => api::ChatPhase::Deferred,
-        Phase::Pending { .. } => api::ChatPhase::Pending,
+        Phase::Parked { .. } => api::ChatPhase::Pending,
         Phase::Escalated { .. } => api::ChatPhase::Escalated,
         Phase::Closed(_) => api::ChatPhase::Closed,
     }
@@ -46,12 +46,9 @@ pub fn close_reason(c: &Chat) -> api::CloseReason {
         Phase::Closed(ChatOutcome::Abandoned) => api::CloseReason::Abandoned,
         Phase::Closed(ChatOutcome::Unanswered) => api::CloseReason::Unanswered,
         Phase::Closed(ChatOutcome::Dismissed) => api::CloseReason::Dismissed,
+        Phase::Closed(ChatOutcome::TimedOut) => api::CloseReason::TimedOut,
         _ => api::CloseReason::Unspecified,
     }
-}
-
-fn is_snoozed(c: &Chat) -> bool {
-    matches!(c.phase, Phase::Pending { snoozed: true, .. })
 }
 
 /// Converts a chat. Computes its queue position from `state`, which may no longer contain it.
@@ -99,6 +96,9 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         contact_id: c.visitor.or_empty().into(),
         contact_details: staff_details_to_api(c),
         has_unverified_message: c.conversation.has_unverified_message,
+        sender_verified: c.verified_sender().is_some(),
+        delivery_failure: (c.conversation.delivery_failure.as_ref())
+            .map_or_else(String::new, |failure| failure.reason.clone()),
         channel: c.channel.to_string(),
         kind: c.kind.or_empty().into(),
         interrupting: c.interrupting,
@@ -125,8 +125,9 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         },
         visitor_present: c.visitor_present() && !c.is_closed(),
         backlog: c.in_backlog(),
+        mail: c.is_mail(),
         waiting_since: to_timestamp(c.waiting_since),
-        snoozed: is_snoozed(c),
+        snoozed: c.is_snoozed(),
         tags: c.tags.clone(),
         call_back_at: to_timestamp(c.call_back),
         escalation_channel,
@@ -144,6 +145,8 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         owner_silence: silence_to_api(c.conversation.silence).into(),
         customer_wait: state.find_customer_wait(c).map(customer_wait_to_api),
         quiet_since: to_timestamp(c.quiet_since()),
+        status: super::turn::status_to_api(c).into(),
+        dismissal_reason: c.dismissal.as_ref().map_or(0, |d| d.reason as i32),
         guessed_topic: super::topic::named_guess_to_api(state.workspace(), &c.guess),
     }
 }
@@ -195,7 +198,7 @@ pub fn response_times_to_api(times: &ResponseTimes) -> Option<api::ResponseTimes
 pub fn visitor_chat_to_api(state: &State, c: &Chat) -> api::VisitorChat {
     let agent = match &c.phase {
         Phase::Active { agent } | Phase::WrapUp { agent, .. } => Some(agent),
-        Phase::Pending { .. } | Phase::Closed(_) => c.answered_by.as_ref(),
+        Phase::Parked { .. } | Phase::Closed(_) => c.answered_by.as_ref(),
         _ => None,
     };
     let agent = agent.and_then(|id| state.agents().get(id));
@@ -242,7 +245,8 @@ pub fn visitor_chat_to_api(state: &State, c: &Chat) -> api::VisitorChat {
         close_reason: close_reason(c).into(),
         topic: c.topic.clone(),
         invitation: c.visit.invitation.or_empty().into(),
-        snoozed: is_snoozed(c),
+        snoozed: c.is_snoozed(),
+        left_open: c.is_left_open(),
         call_back_at: to_timestamp(c.call_back),
         escalation_channel: match &c.phase {
             Phase::Escalated { channel, .. } => channel.clone(),
@@ -403,6 +407,24 @@ pub fn agent_state_to_api(state: &State, a: &AgentState) -> api::AgentState {
         bot: a.config.bot,
         break_due_at: state.break_due(a).and_then(to_timestamp),
         break_due: a.break_due,
+        failed_transfer: None,
+    }
+}
+
+/// Converts an agent for their own session, which also learns of a failed transfer.
+pub fn own_state_to_api(state: &State, a: &AgentState) -> api::AgentState {
+    let failed_transfer = a.failed_transfer.as_ref().map(|failure| {
+        let named = failure.agent.as_ref().and_then(|id| state.agents().get(id));
+        api::FailedTransfer {
+            chat_id: failure.chat.to_string(),
+            agent_name: named.map(|a| a.config.name.clone()).unwrap_or_default(),
+            failed_at: to_timestamp(failure.at),
+        }
+    });
+
+    api::AgentState {
+        failed_transfer,
+        ..agent_state_to_api(state, a)
     }
 }
 
@@ -413,17 +435,31 @@ pub fn queue_states_to_api<'a>(
     now: UtcTime,
 ) -> Vec<api::QueueState> {
     let customers = count_by_queue(state, now);
+    let left_open = count_left_open(state);
+    let staff = state.count_staff_by_queue();
+
     let states = queues.into_iter().map(|queue| {
-        let waiting = customers.get(&queue.id).copied().unwrap_or_default();
-        queue_state_to_api(state, queue, waiting, now)
+        let scanned = ScannedCounts {
+            customers: customers.get(&queue.id).copied().unwrap_or_default(),
+            left_open: left_open.get(&queue.id).copied().unwrap_or_default(),
+            staff: staff.get(&queue.id).copied().unwrap_or_default(),
+        };
+        queue_state_to_api(state, queue, &scanned, now)
     });
     states.collect()
+}
+
+/// The figures of a queue that need a scan of all chats or all agents.
+struct ScannedCounts {
+    customers: api::WaitingCustomers,
+    left_open: u32,
+    staff: u32,
 }
 
 fn queue_state_to_api(
     state: &State,
     q: &Queue,
-    customers: api::WaitingCustomers,
+    scanned: &ScannedCounts,
     now: UtcTime,
 ) -> api::QueueState {
     let counts = state.queue_counts(&q.id);
@@ -445,7 +481,8 @@ fn queue_state_to_api(
         waiting: counts.waiting,
         backlog: counts.backlog,
         oldest_backlog_at: state.oldest_in_backlog(&q.id).and_then(to_timestamp),
-        pending: counts.pending,
+        pending: counts.pending - scanned.left_open,
+        left_open: scanned.left_open,
         offered: counts.offered,
         active: counts.active,
         deferred: counts.deferred,
@@ -466,9 +503,9 @@ fn queue_state_to_api(
         average_handle_time: average_duration(service.handle_ms.to_u64(), service.handled),
         average_estimate_error: average_duration(service.error_ms.to_u64(), service.estimated),
         expected_wait: state.estimated_queue_wait(&q.id).map(wait_to_api),
-        agents_staffed: state.agents_staffed(&q.id),
+        agents_staffed: scanned.staff,
         escalated: counts.escalated,
-        customers: Some(customers),
+        customers: Some(scanned.customers),
         emergency_closed: emergency.is_some(),
         emergency_close_ends_at: emergency.and_then(|c| end_to_api(c.until)),
         closed_reason: emergency.map(|c| c.why.clone()).unwrap_or_default(),
@@ -687,6 +724,7 @@ mod tests {
         "VisitorChat.language",
         "VisitorChat.language_choice_needed",
         "VisitorChat.language_options",
+        "VisitorChat.left_open",
         "VisitorChat.opens_at",
         "VisitorChat.phase",
         "VisitorChat.position",

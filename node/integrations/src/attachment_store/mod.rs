@@ -3,6 +3,7 @@
 //! | key | content |
 //! |---|---|
 //! | `chats/CHAT/ID` | a file; only the conversation's entry has its name |
+//! | `chats/EMAIL/ID` | a file of an email that is held as spam |
 //! | `clusters/CLUSTER/NODE` | an empty marker of each node that uses the store |
 
 pub mod file_type;

@@ -89,6 +89,10 @@ impl AttachmentStore {
     }
 
     async fn delete_unused_files(&self, id: &ChatId) -> anyhow::Result<()> {
+        if self.is_held_email(id) {
+            return Ok(());
+        }
+
         let recently = self.driver.now() - RECENTLY_CLOSED_MS;
         let used = match self.driver.history().find_chat(id).await? {
             None => BTreeSet::new(),
@@ -104,6 +108,13 @@ impl AttachmentStore {
         }
         self.blobs.prune_folder(&folder).await;
         Ok(())
+    }
+
+    /// Returns true if a folder belongs to an email that is held as spam.
+    fn is_held_email(&self, folder: &ChatId) -> bool {
+        let state = self.driver.state();
+        let record = state.ignored_emails().get(folder.as_str());
+        record.is_some_and(|record| record.held.is_some())
     }
 
     /// Checks that the store is writable, and that exactly this cluster's members use it.

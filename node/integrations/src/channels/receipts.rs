@@ -6,6 +6,7 @@ use meridian_core::ids::{ChannelId, ChatId, ContactId};
 use meridian_core::model::channel::*;
 use meridian_core::model::conversation::EntryList;
 use meridian_core::model::effect::Reject;
+use meridian_core::state::Chat;
 use meridian_engine::contacts::{list_chats, write_idempotent};
 use meridian_engine::driver::{WriteError, WriteOrigin};
 use meridian_engine::rewrite::rewrite_closed_chat;
@@ -16,6 +17,7 @@ use tonic::Status;
 
 use super::ChannelGateway;
 use super::send::parse_reference;
+use crate::undelivered::return_evicted_answer;
 
 /// Number of a sender's closed chats whose messages a quote or a reaction can name.
 const CLOSED_CHATS_MAX: usize = 5;
@@ -95,6 +97,13 @@ impl ChannelGateway {
             Ok(()) | Err(WriteError::Rejected(Reject::Invalid { .. })) => return Ok(()),
             Err(WriteError::Rejected(Reject::Unknown { .. })) => {}
             Err(error) => return Err(error.into()),
+        }
+
+        if receipt.progress == ChannelProgress::Failed {
+            let has_failed = |chat: &Chat| {
+                chat.channel == receipt.channel && chat.conversation.is_new_failure(&receipt)
+            };
+            return_evicted_answer(&self.driver, &receipt.chat, &receipt.reason, has_failed).await?;
         }
 
         let rewritten = rewrite_closed_chat(&self.driver, &receipt.chat, |chat| {

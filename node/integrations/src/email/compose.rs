@@ -26,6 +26,7 @@ use super::brand::{choose_words, find_brand};
 use super::code::derive_code;
 use super::draft::EmailDraft;
 use super::enclosures::read_enclosures;
+use super::incoming::NO_ANSWER_HEADER;
 use super::letter::{Brand, Letter, clean_line};
 use super::personal::{PersonalLetter, format_signature};
 use super::reply_address::sign_reply_address;
@@ -274,6 +275,9 @@ impl Mailer {
         }
         if let Some(address) = draft.reply_to.clone() {
             message = message.reply_to(Mailbox::new(name, to_ascii_domain(address)));
+        }
+        if draft.kind != EmailKind::Unread {
+            message = add_header(message, (NO_ANSWER_HEADER, "yes"));
         }
         if draft.kind != EmailKind::Verification {
             let references = list_references(draft, letter);

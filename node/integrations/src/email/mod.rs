@@ -10,7 +10,6 @@ mod excerpt;
 pub mod incoming;
 mod letter;
 mod personal;
-mod question;
 pub(crate) mod reply_address;
 mod sender;
 pub mod service;

@@ -4,6 +4,8 @@
 //! request's digest, so a retry may guess differently and still count as the same request.
 
 mod service;
+#[cfg(test)]
+mod tests;
 
 use std::sync::Arc;
 

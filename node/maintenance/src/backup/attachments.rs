@@ -7,8 +7,10 @@ use std::path::Path;
 use meridian_blob_store::BackupPart;
 use meridian_core::ids::ChatId;
 use meridian_core::model::conversation::{Attachment, ScanVerdict};
+use meridian_core::state::Entity;
 use meridian_engine::convert::archive::{chat_of_key, entries_prefix};
 use meridian_engine::convert::conversation::decode_entry;
+use meridian_engine::convert::entity;
 use meridian_proto::log::v1 as log;
 use meridian_raft::backup::{RestoreError, visit_archive_file};
 use meridian_storage::StorageError;
@@ -22,7 +24,7 @@ use super::compatibility::check_history;
 /// An attachment that a message names.
 #[derive(Clone, Debug)]
 pub struct SentFile {
-    /// The message's chat.
+    /// The message's chat, or the id of its email if that is held as spam.
     pub chat: ChatId,
     /// The file's id, length and digest.
     pub attachment: Attachment,
@@ -49,15 +51,18 @@ impl VerifiedBackup {
                 Ok(())
             })?;
         }
+        let mut held = Vec::new();
         self.file.read_records(|frame| {
             if frame.family() == log::Family::History {
                 check_history(self.file.path(), &frame.records)?;
                 note_rows(&mut files, frame.records);
+            } else if frame.family() == log::Family::State {
+                held.extend(frame.records.iter().flat_map(list_held_files));
             }
             Ok(())
         })?;
 
-        let mut files: Vec<SentFile> = files.into_values().collect();
+        let mut files: Vec<SentFile> = files.into_values().chain(held).collect();
         files.retain(|file| !erased.contains(&file.chat) && !self.tombstones.contains(&file.chat));
         Ok(files)
     }
@@ -116,6 +121,23 @@ fn list_packed_parts(archive: &ArchiveDir, digest: &[u8]) -> Result<Vec<BackupPa
 fn to_part(file: &SentFile) -> Option<BackupPart> {
     let attachment = &file.attachment;
     BackupPart::attachment(file.chat.as_str(), &attachment.id, attachment.size.into())
+}
+
+/// Lists the attachments of a record of the state, if it is an email that is held as spam.
+fn list_held_files(record: &log::KeyValue) -> Vec<SentFile> {
+    let Ok(Entity::IgnoredEmail(id, email)) = entity::decode(&record.value) else {
+        return Vec::new();
+    };
+
+    let messages = email.held.iter().flat_map(|held| &held.files);
+    messages
+        .filter_map(|message| message.attachment.clone())
+        .filter(|attachment| attachment.verdict != ScanVerdict::Blocked)
+        .map(|attachment| SentFile {
+            chat: id.as_str().into(),
+            attachment,
+        })
+        .collect()
 }
 
 /// Notes the attachment of each entry. A later row of the same entry overrides an earlier one.

@@ -241,3 +241,34 @@ async fn salvage_rebuilds_history_from_the_log() {
     read.expect("it reads back");
     assert_eq!(found, history_of(&lived));
 }
+
+#[test]
+fn a_restore_includes_the_files_of_held_email() {
+    use meridian_core::model::conversation::{Attachment, MessageContent};
+    use meridian_core::model::ignored::{HeldEmail, IgnoredEmail};
+    use meridian_core::state::{Entity, EntityKey};
+    use meridian_engine::convert::entity::{encode, encode_key};
+
+    let file = MessageContent {
+        attachment: Some(Attachment::default()),
+        ..MessageContent::default()
+    };
+    let held = HeldEmail {
+        files: vec![file],
+        ..HeldEmail::default()
+    };
+    let email = IgnoredEmail {
+        held: Some(held.into()),
+        ..IgnoredEmail::default()
+    };
+    let key = encode_key(&EntityKey::IgnoredEmail("email-1".into()));
+    let value = encode(&Entity::IgnoredEmail("email-1".into(), email));
+
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = dir.path().join("backup");
+    write_backup_of(&path, log::Family::State, &(key, value));
+
+    let backup = VerifiedBackup::open(&path).expect("a known state");
+    let files = backup.list_sent_files(dir.path(), &BTreeSet::new());
+    assert_eq!(files.expect("the files")[0].chat.as_str(), "email-1");
+}

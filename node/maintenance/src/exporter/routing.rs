@@ -11,6 +11,7 @@ use meridian_core::model::{Presence, Queue};
 use meridian_core::state::{State, Totals};
 use meridian_engine::driver::Driver;
 use meridian_engine::gauges::{MetricInfo, MetricReader, register_counter, register_gauge};
+use meridian_engine::waiting_customers::count_left_open;
 use meridian_time::Millis;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::Meter;
@@ -40,8 +41,10 @@ fn register_queues(meter: &Meter, driver: &Arc<Driver>) {
     let about = ("meridian.chats", "{chat}", "Open chats by queue and phase.");
     register_gauge(meter, driver, about, |d, emit| {
         let state = d.state();
+        let left_open = count_left_open(&state);
         for id in state.queues().keys() {
             let c = state.queue_counts(id);
+            let left_open = left_open.get(id).copied().unwrap_or(0);
             for (phase, count) in [
                 ("waiting", c.waiting),
                 ("backlog", c.backlog),
@@ -49,7 +52,8 @@ fn register_queues(meter: &Meter, driver: &Arc<Driver>) {
                 ("active", c.active),
                 ("wrap_up", c.wrap_up),
                 ("deferred", c.deferred),
-                ("pending", c.pending),
+                ("pending", c.pending - left_open),
+                ("left_open", left_open),
                 ("escalated", c.escalated),
             ] {
                 emit(
@@ -62,13 +66,14 @@ fn register_queues(meter: &Meter, driver: &Arc<Driver>) {
     let about = (
         "meridian.queue.agents",
         "{agent}",
-        "Working agents of a queue (staffed), and those with free capacity (ready).",
+        "Agents of a queue who are at work (staffed), and those who can take a chat (ready).",
     );
     register_gauge(meter, driver, about, |d, emit| {
         let state = d.state();
+        let staff = state.count_staff_by_queue();
         for id in state.queues().keys() {
             for (who, count) in [
-                ("staffed", state.agents_staffed(id)),
+                ("staffed", staff.get(id).copied().unwrap_or(0)),
                 ("ready", state.agents_ready(id)),
             ] {
                 emit(
@@ -209,8 +214,8 @@ fn register_service_levels(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.queue.service_level",
                 "1",
-                "Share of the last half hour's waits that were answered in time. A wait beyond its \
-                 target is already a miss.",
+                "Share of the last half hour's live waits that were answered in time. A wait \
+                 beyond its target is already a miss.",
             ),
             |m| m.service_level().map(|percent| f64::from(percent) / 1e2),
         ),
@@ -218,7 +223,7 @@ fn register_service_levels(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.queue.recent_answered",
                 "{chat}",
-                "Chats answered within the last half hour.",
+                "Live chats answered within the last half hour.",
             ),
             |m| Some(m.answered.into()),
         ),
@@ -226,7 +231,7 @@ fn register_service_levels(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.queue.recent_abandoned",
                 "{chat}",
-                "Chats abandoned within the last half hour.",
+                "Live chats abandoned within the last half hour.",
             ),
             |m| Some(m.abandoned.into()),
         ),
@@ -234,7 +239,7 @@ fn register_service_levels(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.queue.average_speed_of_answer",
                 "s",
-                "Mean wait of the chats answered within the last half hour.",
+                "Mean wait of the live chats answered within the last half hour.",
             ),
             |m| mean(m.wait_ms.to_u64(), m.answered),
         ),
@@ -250,8 +255,8 @@ fn register_service_levels(meter: &Meter, driver: &Arc<Driver>) {
             (
                 "meridian.queue.average_handle_time",
                 "s",
-                "Mean time from answer to end of wrap-up, for chats ended within the last half \
-                 hour.",
+                "Mean time from answer to end of wrap-up, for live chats ended within the last \
+                 half hour.",
             ),
             |m| mean(m.handle_ms.to_u64(), m.handled),
         ),
@@ -344,6 +349,20 @@ fn register_regions(meter: &Meter, driver: &Arc<Driver>) {
         }
     });
     let about = (
+        "meridian.region.unattended",
+        "",
+        "1 while customers wait, and nobody in an open region has been signed on for 15 minutes.",
+    );
+    register_gauge(meter, driver, about, |d, emit| {
+        let now = d.now();
+        let state = d.state();
+        let empty = state.find_empty_offices(now);
+        for id in state.regions().keys() {
+            let labels = [KeyValue::new("region", id.to_string())];
+            emit(f64::from(u8::from(empty.contains_key(id))), &labels);
+        }
+    });
+    let about = (
         "meridian.region.sun_rank",
         "",
         "Rank of a region in sun order. Rank 1 has the most working time left and is tried first.",
@@ -371,7 +390,7 @@ fn register_totals(meter: &Meter, driver: &Arc<Driver>) {
             .filter(|d| d.due <= now);
         emit(due.filter_map(|d| d.email()).count() as f64, &[]);
     });
-    let totals: [MetricReader<Totals, u64>; 7] = [
+    let totals: [MetricReader<Totals, u64>; 8] = [
         (
             (
                 "meridian.chats.received",
@@ -411,6 +430,14 @@ fn register_totals(meter: &Meter, driver: &Arc<Driver>) {
                 "Chats that the staff closed without an answer.",
             ),
             |t| t.dismissed,
+        ),
+        (
+            (
+                "meridian.chats.timed_out",
+                "{chat}",
+                "Chats that the staff left open after a reply, until a timer closed them.",
+            ),
+            |t| t.timed_out,
         ),
         (
             (

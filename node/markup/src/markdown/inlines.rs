@@ -210,10 +210,12 @@ impl<'a> Element<'a> {
         (self.text.chars()).all(|c| c.is_ascii_alphanumeric() || c == '_')
     }
 
-    /// Returns true for `x**2 + y**2` and `j**n@e**.com`, but not for `un**believ**able`.
+    /// Returns true for `x**2 + y**2` and `**61*030**20#`, but not for `un**believ**able`.
     fn is_formula(&self) -> bool {
-        self.before.ends_with(is_spaced_letter)
-            && self.text.starts_with(is_spaced_letter)
+        let splits_word = |left: &str, right: &str| {
+            left.ends_with(is_spaced_letter) && right.starts_with(is_spaced_letter)
+        };
+        (splits_word(self.before, self.text) || splits_word(self.text, self.after))
             && !self.text.chars().all(char::is_alphabetic)
     }
 

@@ -135,6 +135,8 @@ fn signs_that_nobody_meant_stay_as_typed() {
         "snake_case_names and _private_name",
         "__init__.py, __main__ and _config_.yml",
         "2*3*4, a * b * c, 2**3**4 and x**2 + y**2",
+        "**61*0301234567**20#",
+        "**004*+4930123**5# or **12**34",
         "長さ*幅*高さ",
         "*.txt and *.md",
         "*.txt,*.md or *.*",

@@ -313,8 +313,8 @@ impl HistoryBuilder {
 
         let waited = match wait.result() {
             WaitResult::Answered | WaitResult::Expired => to_span(wait.open_duration),
-            WaitResult::Abandoned => to_span(wait.left_after),
-            WaitResult::LeftMessage | WaitResult::CallBack => Millis::ZERO,
+            WaitResult::Abandoned | WaitResult::LeftMessage => to_span(wait.left_after),
+            WaitResult::CallBack => Millis::ZERO,
             // The router of the replay decides anew whether the chat overflows.
             WaitResult::Moved if chat.is_new => {
                 chat.moved_since = moved_since.or(Some(start));
@@ -335,7 +335,7 @@ impl HistoryBuilder {
             arrival,
             chat: self.build_chat(event, &wait.language, prefix),
             waited,
-            has_left: wait.result() == WaitResult::Abandoned,
+            has_left: wait.result() == WaitResult::Abandoned || wait.left_after.is_some(),
             responses,
             ..PastVisit::default()
         };
@@ -347,10 +347,12 @@ impl HistoryBuilder {
             make_asynchronous(&mut visit.chat, Some(*presence_ms));
         } else if visit.chat.channel.or_empty() == EMAIL_CHANNEL {
             make_asynchronous(&mut visit.chat, None);
-        } else if !matches!(
-            wait.result(),
-            WaitResult::LeftMessage | WaitResult::CallBack
-        ) {
+        } else if visit.has_left
+            || !matches!(
+                wait.result(),
+                WaitResult::LeftMessage | WaitResult::CallBack
+            )
+        {
             self.patience.add(waited, visit.has_left);
         }
         self.open_chat(event).visit = self.push_visit(visit);

@@ -4,6 +4,7 @@
 //! - A visitor gives up once a wait outlasts their patience.
 //! - An agent works on all their chats at once, and each further chat slows all of them down.
 //! - An agent who pauses finishes their chats first, and then rests.
+//! - An agent turns to mail while they have a slot to spare. Offers stand for that choice.
 
 mod people;
 #[cfg(test)]
@@ -362,6 +363,7 @@ impl Simulator<'_> {
                 resume: None,
                 grace_ms: GRACE_MS,
                 available: false,
+                pulls_mail: false,
             });
         }
 
@@ -449,7 +451,12 @@ impl Simulator<'_> {
                 note,
                 take_back: false,
             },
-            Act::End => Command::EndChat { agent, epoch, chat },
+            Act::End => Command::EndChat {
+                agent,
+                epoch,
+                chat,
+                last_seen: None,
+            },
             Act::FinishWrapUp => Command::FinishWrapUp { agent, epoch, chat },
             Act::Schedule(delay, command) => return self.plan_command(self.now + delay, *command),
         };
@@ -467,6 +474,7 @@ impl Simulator<'_> {
             by_email: false,
             page_url: String::new(),
             guessed_topic: None,
+            last_seen: None,
         })
     }
 }

@@ -257,6 +257,7 @@ fn write_figures(
 
             let mut line = describe_line(period, range, key, group_by);
             append_metrics(&mut line, &metrics);
+            append_outcomes_and_messages(&mut line, &metrics);
             let (names, cells): (Vec<String>, Vec<_>) = line.into_iter().unzip();
             let names: Vec<_> = names.iter().map(String::as_str).collect();
             if text.is_empty() {
@@ -387,6 +388,32 @@ fn append_metrics(line: &mut ExportLine, m: &api::ReportMetrics) {
         ("translated_in_time_percent", m.translated_in_time),
     ];
     line.extend(shares.map(|(name, share)| (name.to_owned(), round_cell(share))));
+}
+
+fn append_outcomes_and_messages(line: &mut ExportLine, m: &api::ReportMetrics) {
+    let messages = m.messages.unwrap_or_default();
+    let counts = [
+        ("timed_out", m.timed_out),
+        ("dismissed", m.dismissed),
+        ("spam", m.spam),
+        ("messages_received", messages.received),
+        ("messages_answered", messages.answered),
+    ];
+    line.extend(counts.map(|(name, count)| (name.to_owned(), count.into())));
+
+    let level = round_cell(messages.service_level);
+    line.push(("messages_service_level_percent".to_owned(), level));
+
+    let durations = [
+        ("messages_speed_of_answer", messages.speed_of_answer),
+        ("messages_first_response", messages.first_response),
+        ("messages_next_response", messages.next_response),
+        ("messages_handle_time", messages.handle_time),
+        ("messages_resolution_time", messages.resolution_time),
+    ];
+    for (name, summary) in durations {
+        append_duration(line, name, summary);
+    }
 }
 
 fn append_duration(line: &mut ExportLine, name: &str, summary: Option<api::DurationSummary>) {

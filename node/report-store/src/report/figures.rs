@@ -200,6 +200,9 @@ fn omit_shares_of_people(report: &mut api::GetReportResponse, filter: &api::Repo
         metrics.language_service_level = None;
         metrics.translated_in_time = None;
         metrics.abandonment = None;
+        if let Some(messages) = &mut metrics.messages {
+            messages.service_level = None;
+        }
     }
 }
 

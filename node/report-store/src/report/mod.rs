@@ -7,14 +7,17 @@
 mod agent_time;
 mod csv;
 mod demand;
+mod dismissals;
 mod export;
 mod figures;
 mod first_answer;
 pub(crate) mod invitations;
 mod period;
+mod ratings;
 mod record;
 mod scan;
 mod selection;
+mod service;
 mod tally;
 #[cfg(test)]
 mod tests;
@@ -71,6 +74,11 @@ pub(crate) const SCHEMA: &str = "
         tags TEXT NOT NULL DEFAULT '',
         went_quiet INTEGER NOT NULL DEFAULT 0,
         transferred INTEGER NOT NULL DEFAULT 0, -- Unlike `transfers`, it ignores leaving a bot.
+        previous TEXT NOT NULL DEFAULT '', -- The visitor's chat that this one repeats.
+        dismissed INTEGER NOT NULL DEFAULT 0, -- True if it is spam or got no reply: no repetition.
+        message INTEGER NOT NULL DEFAULT 0, -- True if a person handled it as a message.
+        bounced INTEGER NOT NULL DEFAULT 0, -- True if it seemed resolved, until its answer failed.
+        returned INTEGER NOT NULL DEFAULT 0, -- True if a failed answer began it: no first contact.
         PRIMARY KEY (at, number)
     ) WITHOUT ROWID;
     CREATE INDEX arrivals_by_chat ON arrivals (chat);
@@ -86,6 +94,9 @@ pub(crate) const SCHEMA: &str = "
         own_language INTEGER, -- Null unless an agent answered a visitor with a known language.
         first_answer INTEGER, -- Null unless this is the first wait of a visitor with a language.
         late_at INTEGER, -- An open wait is overdue after this. Null if that is not known yet.
+        missed INTEGER NOT NULL, -- True if the wait has ended, and lowers the service level.
+        left_unanswered INTEGER NOT NULL,
+        message INTEGER NOT NULL,
         chat TEXT NOT NULL,
         PRIMARY KEY (at, number)
     ) WITHOUT ROWID;
@@ -111,6 +122,8 @@ pub(crate) const SCHEMA: &str = "
         next_responses TEXT, -- A JSON array of durations.
         left_unanswered INTEGER NOT NULL,
         assist INTEGER NOT NULL,
+        message INTEGER NOT NULL,
+        dismissed INTEGER NOT NULL, -- True if it counts in no figure but `left_unanswered`.
         chat TEXT NOT NULL,
         PRIMARY KEY (at, number)
     ) WITHOUT ROWID;
@@ -118,6 +131,15 @@ pub(crate) const SCHEMA: &str = "
     CREATE VIEW handled_chats AS
         SELECT chat, queue, agent, bot, assist, at AS started_at, at + duration AS ended_at
         FROM handlings JOIN labels ON labels.id = label;
+
+    CREATE TABLE dismissals (
+        at INTEGER NOT NULL,
+        number INTEGER NOT NULL,
+        label INTEGER NOT NULL,
+        spam INTEGER NOT NULL,
+        chat TEXT NOT NULL,
+        PRIMARY KEY (at, number)
+    ) WITHOUT ROWID;
 
     CREATE TABLE review_scores (
         at INTEGER NOT NULL, -- The chat's arrival.
@@ -168,6 +190,7 @@ pub(crate) fn delete_facts(transaction: &Transaction, before: i64) -> Result<(),
         "waits",
         "offers",
         "handlings",
+        "dismissals",
         "review_scores",
         "agent_spans",
     ];

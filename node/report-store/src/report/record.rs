@@ -8,7 +8,10 @@ use meridian_proto::time::{Duration, ToMillis as _};
 use rusqlite::{OptionalExtension as _, Params, Transaction, params};
 
 use super::agent_time::{AgentStateChange, change_agent_state};
+use super::dismissals::{record_dismissal, revoke_answer, skip_dismissed};
 use super::first_answer::{FirstAnswer, judge_wait, record_lost_answer, replace_awaited_answer};
+use super::ratings::{record_answer, record_review};
+use super::service::is_miss;
 use super::strip_subtags;
 use super::topics::relabel_chat;
 
@@ -22,9 +25,16 @@ pub(super) struct ChatTraits {
     topic: String,
 }
 
+impl ChatTraits {
+    /// Guesses whether the chat is a message, for the events of releases that did not say.
+    fn is_message(&self) -> bool {
+        !matches!(self.channel.as_str(), WEB_CHANNEL | "")
+    }
+}
+
 /// One transaction, with the memory that saves most of its look-ups.
-struct EventBatch<'a> {
-    tx: &'a Transaction<'a>,
+pub(super) struct EventBatch<'a> {
+    pub tx: &'a Transaction<'a>,
     /// The ids of labels without an agent, by traits, queue, language and region.
     labels: BTreeMap<(ChatTraits, [String; 3]), i64>,
     /// The traits of each chat that this batch has seen.
@@ -49,11 +59,9 @@ pub(crate) fn record_events(tx: &Transaction, events: &[api::Event]) -> rusqlite
                 batch.waits.insert(wait.start_number, (event, wait));
             }
             Some(Fact::WaitEnded(wait)) => record_wait(batch, event, wait)?,
-            Some(Fact::ReplyOverdue(overdue)) if overdue.agent.is_none() => {
-                record_overdue(batch, event)?;
-            }
+            Some(Fact::ReplyOverdue(overdue)) => record_overdue(batch, event, overdue)?,
             Some(Fact::OfferEnded(offer)) => record_offer(batch, event, offer)?,
-            Some(Fact::HandlingStarted(handling)) => {
+            Some(Fact::HandlingStarted(handling)) if !handling.mail => {
                 let agent = handling.agent.as_ref();
                 change_agent_state(tx, event, agent, AgentStateChange::TookChat)?;
             }
@@ -140,7 +148,7 @@ fn find_traits(batch: &mut EventBatch, event: &api::Event) -> rusqlite::Result<C
 }
 
 /// Returns the label of a fact about a chat.
-fn intern_chat_label(
+pub(super) fn intern_chat_label(
     batch: &mut EventBatch,
     event: &api::Event,
     language: &str,
@@ -173,7 +181,10 @@ fn to_nullable_column(duration: Option<Duration>) -> Option<i64> {
 /// Returns the arrival time and language of an event's chat.
 ///
 /// Falls back to the event's time if the arrival is past its retention.
-fn find_arrival(tx: &Transaction, event: &api::Event) -> rusqlite::Result<(i64, String)> {
+pub(super) fn find_arrival(
+    tx: &Transaction,
+    event: &api::Event,
+) -> rusqlite::Result<(i64, String)> {
     let sql = "SELECT at, language FROM arrivals JOIN labels ON labels.id = label WHERE chat = ?";
     let mut statement = tx.prepare_cached(sql)?;
     let found = statement.query_row([&event.chat_id], |row| Ok((row.get(0)?, row.get(1)?)));
@@ -196,27 +207,40 @@ fn record_arrival(
     };
     batch.traits.insert(event.chat_id.clone(), traits);
 
+    // A follow-up is no repeated contact by the visitor.
+    let previous = if start.previous_chat_id.is_empty() || start.follow_up {
+        String::new()
+    } else {
+        skip_dismissed(batch.tx, &start.previous_chat_id)?
+    };
     let label = intern_chat_label(batch, event, language, &start.region_id, None)?;
     execute(
         batch.tx,
-        "INSERT INTO arrivals (at, number, label, known, chat) VALUES (?, ?, ?, ?, ?)",
+        "INSERT INTO arrivals (at, number, label, known, previous, returned, chat)
+        VALUES (?, ?, ?, ?, ?, ?, ?)",
         params![
             at,
             event.number.cast_signed(),
             label,
             start.known_visitor,
+            previous,
+            start.after_failed_delivery,
             event.chat_id
         ],
     )?;
 
-    // A follow-up is no repeated contact by the visitor.
-    if start.previous_chat_id.is_empty() || start.follow_up {
+    if start.after_failed_delivery {
+        let sql = "UPDATE arrivals SET resolution = NULL, bounced = TRUE
+            WHERE chat = ? AND resolution NOT NULL";
+        return execute(batch.tx, sql, [&start.previous_chat_id]);
+    }
+    if previous.is_empty() {
         return Ok(());
     }
     execute(
         batch.tx,
         "UPDATE arrivals SET repeated_at = coalesce(repeated_at, ?) WHERE chat = ?",
-        params![at, start.previous_chat_id],
+        params![at, previous],
     )
 }
 
@@ -251,7 +275,9 @@ fn record_wait(
     let agent = agent.as_ref();
     let label = intern_chat_label(batch, event, &wait.language, &wait.region_id, agent)?;
 
-    let is_live = find_traits(batch, event)?.channel == WEB_CHANNEL;
+    let is_live = !wait
+        .message
+        .unwrap_or(find_traits(batch, event)?.is_message());
     let first_answer = judge_wait(batch.tx, &event.chat_id, wait, at, is_live)?;
 
     // A customer who was overdue before causes no second `reply_overdue` in their next line. The
@@ -265,11 +291,12 @@ fn record_wait(
         batch.tx,
         "INSERT INTO waits
         (at, number, label, result, in_target, duration, open_duration, own_language, chat, late_at,
-            first_answer)
-        VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11)
+            first_answer, missed, left_unanswered, message)
+        VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13, ?14)
         ON CONFLICT DO UPDATE
         SET label = ?3, result = ?4, in_target = ?5, duration = ?6, open_duration = ?7,
-            own_language = ?8, late_at = ?10, first_answer = ?11",
+            own_language = ?8, late_at = ?10, first_answer = ?11, missed = ?12,
+            left_unanswered = ?13",
         params![
             at,
             number,
@@ -281,13 +308,31 @@ fn record_wait(
             wait.own_language,
             event.chat_id,
             is_timed.then(|| at + to_column(wait.target)),
-            first_answer
+            first_answer,
+            is_miss(wait),
+            wait.result() == api::WaitResult::Dismissed,
+            !is_live
         ],
     )
 }
 
-/// Marks a chat's open wait as overdue, unless its time is known already.
-fn record_overdue(batch: &mut EventBatch, event: &api::Event) -> rusqlite::Result<()> {
+/// Turns an acceptance without a reply into a miss, and marks an open wait as overdue.
+fn record_overdue(
+    batch: &mut EventBatch,
+    event: &api::Event,
+    overdue: &api::ReplyOverdue,
+) -> rusqlite::Result<()> {
+    if overdue.first_reply {
+        let sql = "UPDATE waits SET in_target = FALSE, missed = TRUE
+            WHERE chat = ?1 AND number = (
+                SELECT max(number) FROM waits WHERE chat = ?1 AND in_target
+            )";
+        execute(batch.tx, sql, [&event.chat_id])?;
+    }
+    if overdue.first_reply || overdue.agent.is_some() {
+        return Ok(());
+    }
+
     let mut unwritten = batch.waits.values().copied();
     let start = unwritten.find(|(start, _)| start.chat_id == event.chat_id);
     if let Some((start, wait)) = start {
@@ -332,9 +377,16 @@ fn record_handling(
     handling: &api::ChatHandling,
 ) -> rusqlite::Result<()> {
     let agent = handling.agent.as_ref();
-    change_agent_state(batch.tx, event, agent, AgentStateChange::ReleasedChat)?;
+    if !handling.mail {
+        change_agent_state(batch.tx, event, agent, AgentStateChange::ReleasedChat)?;
+    }
 
-    if FirstAnswer::is_lost_by(handling) && find_traits(batch, event)?.channel == WEB_CHANNEL {
+    let was_left = handling.first_answer && handling.wait_number == 0;
+    let is_remote = find_traits(batch, event)?.is_message();
+    if handling.dismissed {
+        revoke_answer(batch.tx, &event.chat_id, handling)?;
+    }
+    if FirstAnswer::is_lost_by(handling) && !is_remote {
         record_lost_answer(batch.tx, &event.chat_id)?;
     }
 
@@ -346,8 +398,8 @@ fn record_handling(
         batch.tx,
         "INSERT OR REPLACE INTO handlings
         (at, number, label, result, duration, first_reply, next_responses, left_unanswered, assist,
-            chat)
-        VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+            message, dismissed, chat)
+        VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
         params![
             handling.started_at.to_millis(),
             handling.start_number.cast_signed(),
@@ -358,6 +410,8 @@ fn record_handling(
             (by_person && !responses.is_empty()).then(|| format!("{responses:?}")),
             by_person && handling.left_unanswered,
             handling.assist,
+            handling.message.unwrap_or(is_remote || was_left),
+            handling.dismissed,
             event.chat_id
         ],
     )
@@ -408,7 +462,11 @@ fn record_close(
     execute(
         batch.tx,
         "UPDATE arrivals SET label = ?, resolution = ?, known = known OR ?, ended_at = at + ?,
-            survey = ?, reason = ?, transfers = ?, tags = ?, went_quiet = ?
+            survey = ?, reason = ?, transfers = ?, tags = ?, went_quiet = ?,
+            message = EXISTS (
+                SELECT 1 FROM handlings AS own
+                WHERE own.chat = arrivals.chat AND own.message
+            )
         WHERE (at, number) = (SELECT at, number FROM arrivals WHERE chat = ?)",
         params![
             label,
@@ -424,6 +482,11 @@ fn record_close(
         ],
     )?;
 
+    if close.dismissal_reason() != api::DismissalReason::Unspecified {
+        let agent = close.dismissed_by.as_ref();
+        let label = intern_chat_label(batch, event, &close.language, "", agent)?;
+        record_dismissal(batch.tx, event, close, label)?;
+    }
     if close.first_response.is_none() {
         return Ok(());
     }
@@ -435,55 +498,5 @@ fn record_close(
             ORDER BY at + first_reply LIMIT 1
         )",
         params![to_nullable_column(close.first_response), event.chat_id],
-    )
-}
-
-fn record_answer(
-    batch: &mut EventBatch,
-    event: &api::Event,
-    answer: &api::SurveyAnswered,
-) -> rusqlite::Result<()> {
-    let sql = match answer.kind() {
-        api::SurveyKind::Csat => "UPDATE arrivals SET csat = ?, label = ? WHERE chat = ?",
-        api::SurveyKind::Nps => "UPDATE arrivals SET nps = ?, label = ? WHERE chat = ?",
-        api::SurveyKind::Ces => "UPDATE arrivals SET ces = ?, label = ? WHERE chat = ?",
-        _ => return Ok(()),
-    };
-
-    // An answer can precede the close, which otherwise names the chat's last agent.
-    let agent = answer.agent.as_ref();
-    let answered = intern_chat_label(batch, event, &answer.language, &answer.region_id, agent)?;
-    let find = "SELECT label FROM arrivals WHERE chat = ? AND ended_at IS NOT NULL";
-    let mut find = batch.tx.prepare_cached(find)?;
-    let closed = find.query_row([&event.chat_id], |row| row.get(0));
-    let label: i64 = closed.optional()?.unwrap_or(answered);
-
-    execute(batch.tx, sql, params![answer.score, label, event.chat_id])
-}
-
-fn record_review(
-    batch: &mut EventBatch,
-    event: &api::Event,
-    review: &api::ChatReviewed,
-) -> rusqlite::Result<()> {
-    let Some(agent) = &review.agent else {
-        return Ok(());
-    };
-
-    let (at, language) = find_arrival(batch.tx, event)?;
-    let label = intern_chat_label(batch, event, &language, "", Some(agent))?;
-    execute(
-        batch.tx,
-        "INSERT OR REPLACE INTO review_scores (at, label, score, failed, hand_picked, chat, agent)
-        VALUES (?, ?, ?, ?, ?, ?, ?)",
-        params![
-            at,
-            label,
-            review.score,
-            review.failed,
-            review.hand_picked,
-            event.chat_id,
-            agent.agent_id
-        ],
     )
 }

@@ -5,6 +5,7 @@ use rusqlite::{Connection, Row, params_from_iter};
 
 use super::period::{HourSlot, ReportPeriod};
 use super::selection::filter_labels;
+use super::service::{HandlingFact, WaitFact};
 use super::tally::{ArrivalFact, ReportFact};
 use crate::QueueScope;
 
@@ -17,9 +18,10 @@ pub(super) struct FactTable {
 
 pub(super) const WAITS: FactTable = FactTable {
     name: "waits",
-    columns: "result, in_target, duration, open_duration, own_language, late_at, first_answer",
+    columns: "result, in_target, duration, open_duration, own_language, late_at, first_answer,
+        missed, left_unanswered, message",
     read: |row| {
-        Ok(ReportFact::Wait {
+        Ok(ReportFact::Wait(WaitFact {
             result: read_enum(row, 2)?,
             in_target: row.get(3)?,
             duration: row.get(4)?,
@@ -27,16 +29,20 @@ pub(super) const WAITS: FactTable = FactTable {
             own_language: row.get(6)?,
             late_at: row.get(7)?,
             first_answer: row.get(8)?,
-        })
+            missed: row.get(9)?,
+            left_unanswered: row.get(10)?,
+            message: row.get(11)?,
+        }))
     },
 };
 
 /// All tables with facts about chats.
-pub(super) const FACT_TABLES: [FactTable; 6] = [
+pub(super) const FACT_TABLES: [FactTable; 7] = [
     FactTable {
         name: "arrivals",
-        columns: "resolution, known, ended_at, repeated_at, survey, csat, nps, ces, went_quiet,
-            transferred",
+        columns:
+            "resolution, known AND NOT returned, ended_at, repeated_at, survey, csat, nps, ces,
+            went_quiet, transferred, reason, message, bounced",
         read: |row| {
             Ok(ReportFact::Arrival(ArrivalFact {
                 resolution: row.get(2)?,
@@ -49,6 +55,9 @@ pub(super) const FACT_TABLES: [FactTable; 6] = [
                 ces: row.get(9)?,
                 went_quiet: row.get(10)?,
                 transferred: row.get(11)?,
+                reason: read_enum(row, 12)?,
+                message: row.get(13)?,
+                bounced: row.get(14)?,
             }))
         },
     },
@@ -60,21 +69,34 @@ pub(super) const FACT_TABLES: [FactTable; 6] = [
     },
     FactTable {
         name: "handlings",
-        columns: "result, duration, first_reply, first_response, left_unanswered",
+        columns: "result, duration, first_reply, first_response, left_unanswered, message,
+            dismissed",
         read: |row| {
-            Ok(ReportFact::Handling {
+            Ok(ReportFact::Handling(HandlingFact {
                 result: read_enum(row, 2)?,
                 duration: row.get(3)?,
                 first_reply: row.get(4)?,
                 first_response: row.get(5)?,
                 left_unanswered: row.get(6)?,
-            })
+                message: row.get(7)?,
+                dismissed: row.get(8)?,
+            }))
         },
     },
     FactTable {
         name: "handlings CROSS JOIN json_each(next_responses) AS response",
-        columns: "response.value",
-        read: |row| Ok(ReportFact::NextResponse(row.get(2)?)),
+        columns: "response.value, message",
+        read: |row| {
+            Ok(ReportFact::NextResponse {
+                duration: row.get(2)?,
+                message: row.get(3)?,
+            })
+        },
+    },
+    FactTable {
+        name: "dismissals",
+        columns: "spam",
+        read: |row| Ok(ReportFact::Dismissal { spam: row.get(2)? }),
     },
     FactTable {
         name: "review_scores",

@@ -89,30 +89,39 @@ fn locate_figure(figure: ReportFigure, now: i64) -> Vec<(&'static str, String)> 
     let open = WaitResult::Unspecified as i32;
     let answered = WaitResult::Answered as i32;
     let abandoned = WaitResult::Abandoned as i32;
-    let first_contact = "fact.known AND fact.resolution IS NOT NULL";
-    let repeated = format!("ifnull(fact.repeated_at <= fact.ended_at + {REPEAT_WINDOW_MS}, 0)");
+    let missed = format!("(fact.missed OR fact.late_at < {now})");
+    let first_contact =
+        "fact.known AND NOT fact.returned AND (fact.resolution NOT NULL OR fact.bounced)";
+    let repeated = format!(
+        "ifnull(fact.bounced OR fact.repeated_at <= fact.ended_at + {REPEAT_WINDOW_MS}, 0)"
+    );
 
     let place = match figure {
         Unspecified => {
-            let tables = ["arrivals", "waits", "offers", "handlings", "review_scores"];
+            let tables = [
+                "arrivals",
+                "waits",
+                "offers",
+                "handlings",
+                "dismissals",
+                "review_scores",
+            ];
             return tables.map(|table| (table, "TRUE".to_owned())).into();
         }
-        LeftUnanswered => {
-            let dismissed = format!("fact.result = {}", WaitResult::Dismissed as i32);
-            let handlings = ("handlings", "fact.left_unanswered".to_owned());
-            return vec![handlings, ("waits", dismissed)];
-        }
+        LeftUnanswered => return locate_waits_and_handlings("fact.left_unanswered"),
+        Messages => return locate_waits_and_handlings("fact.message"),
         Chats => ("arrivals", "TRUE".to_owned()),
         Received => ("waits", "TRUE".to_owned()),
         Answered => ("waits", format!("fact.result = {answered}")),
         AnsweredInTarget => ("waits", "fact.in_target".to_owned()),
-        MissedTarget => (
-            "waits",
-            format!(
-                "(fact.result IN ({answered}, {abandoned}) AND NOT fact.in_target
-                OR fact.late_at < {now})"
-            ),
+        MissedTarget => ("waits", format!("{missed} AND NOT fact.message")),
+        MessagesMissedTarget => ("waits", format!("{missed} AND fact.message")),
+        TimedOut => (
+            "arrivals",
+            format!("fact.reason = {}", api::CloseReason::TimedOut as i32),
         ),
+        Dismissed => ("dismissals", "NOT fact.spam".to_owned()),
+        Spam => ("dismissals", "fact.spam".to_owned()),
         Abandoned => ("waits", format!("fact.result = {abandoned}")),
         FlowedOut => (
             "waits",
@@ -126,7 +135,10 @@ fn locate_figure(figure: ReportFigure, now: i64) -> Vec<(&'static str, String)> 
             FirstAnswer::InOtherLanguage,
         ]),
         TranslatedInTime => locate_first_answers(&[FirstAnswer::Translated]),
-        Handled => ("handlings", "NOT labels.bot".to_owned()),
+        Handled => (
+            "handlings",
+            "NOT labels.bot AND NOT fact.dismissed".to_owned(),
+        ),
         NextResponse => ("handlings", "fact.next_responses NOT NULL".to_owned()),
         WentQuiet => ("arrivals", "fact.went_quiet".to_owned()),
         Transferred => ("arrivals", "fact.transferred".to_owned()),
@@ -149,6 +161,11 @@ fn locate_figure(figure: ReportFigure, now: i64) -> Vec<(&'static str, String)> 
     vec![place]
 }
 
+fn locate_waits_and_handlings(condition: &str) -> Vec<(&'static str, String)> {
+    let tables = ["waits", "handlings"];
+    tables.map(|table| (table, condition.to_owned())).into()
+}
+
 fn locate_first_answers(answers: &[FirstAnswer]) -> (&'static str, String) {
     let numbers: Vec<_> = answers.iter().map(|a| (*a as i32).to_string()).collect();
     let condition = format!("fact.first_answer IN ({})", numbers.join(", "));
@@ -161,6 +178,9 @@ fn locate_offers(result: OfferResult) -> (&'static str, String) {
 
 fn locate_bot_results(results: &[HandlingResult]) -> (&'static str, String) {
     let numbers: Vec<_> = results.iter().map(|r| (*r as i32).to_string()).collect();
-    let condition = format!("labels.bot AND fact.result IN ({})", numbers.join(", "));
+    let condition = format!(
+        "labels.bot AND NOT fact.dismissed AND fact.result IN ({})",
+        numbers.join(", ")
+    );
     ("handlings", condition)
 }

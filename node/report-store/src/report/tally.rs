@@ -2,11 +2,12 @@
 
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::{HandlingResult, OfferResult, SurveyKind, WaitResult};
-use meridian_proto::time::{ToMillis as _, to_duration};
+use meridian_proto::time::ToMillis as _;
 
 use super::REPEAT_WINDOW_MS;
 use super::first_answer::FirstAnswer;
 use super::selection::{BOT_HANDOVERS, BOT_LEFT};
+use super::service::{DurationSamples, HandlingFact, ServiceTally, WaitFact, is_miss};
 
 /// The quantile of the normal distribution for a 95 % range.
 const Z: f64 = 1.96;
@@ -15,25 +16,17 @@ const Z: f64 = 1.96;
 #[derive(Clone, Copy, Debug)]
 pub(super) enum ReportFact {
     Arrival(ArrivalFact),
-    Wait {
-        result: WaitResult,
-        in_target: bool,
-        duration: i64,
-        open_duration: i64,
-        own_language: Option<bool>,
-        late_at: Option<i64>,
-        first_answer: Option<FirstAnswer>,
-    },
+    Wait(WaitFact),
     Offer(OfferResult),
-    Handling {
-        result: HandlingResult,
-        duration: i64,
-        first_reply: Option<i64>,
-        first_response: Option<i64>,
-        left_unanswered: bool,
-    },
+    Handling(HandlingFact),
     /// A customer's wait for one of a person's later replies.
-    NextResponse(i64),
+    NextResponse {
+        duration: i64,
+        message: bool,
+    },
+    Dismissal {
+        spam: bool,
+    },
     Review {
         score: u32,
         failed: bool,
@@ -58,6 +51,9 @@ pub(super) struct ArrivalFact {
     pub ces: Option<u32>,
     pub went_quiet: bool,
     pub transferred: bool,
+    pub reason: api::CloseReason,
+    pub message: bool,
+    pub bounced: bool,
 }
 
 /// The facts of one row of a report, or of its totals.
@@ -65,13 +61,9 @@ pub(super) struct ArrivalFact {
 pub(super) struct ReportTally {
     /// The figures that are plain counts.
     counts: api::ReportMetrics,
-    speed_of_answer: DurationSamples,
-    speed_of_answer_while_open: DurationSamples,
-    first_response: DurationSamples,
-    agent_first_response: DurationSamples,
-    next_response: DurationSamples,
-    handle_time: DurationSamples,
-    resolution_time: DurationSamples,
+    live: ServiceTally,
+    /// `None` until a message counts.
+    messages: Option<Box<ServiceTally>>,
     bot_time: DurationSamples,
     first_contact_resolved: u32,
     /// The answered waits with known languages, and those of them in the visitor's own.
@@ -98,68 +90,35 @@ impl ReportTally {
         let counts = &mut self.counts;
         match fact {
             ReportFact::Arrival(arrival) => self.add_arrival(arrival, bot, now),
-            ReportFact::Wait {
-                result,
-                in_target,
-                duration,
-                open_duration,
-                own_language,
-                late_at,
-                first_answer,
-            } => {
-                counts.language_visitors +=
-                    u32::from(first_answer.is_some_and(FirstAnswer::is_judged));
-                self.in_time_in_language +=
-                    u32::from(first_answer == Some(FirstAnswer::InLanguage));
-                self.in_time_translated += u32::from(first_answer == Some(FirstAnswer::Translated));
-
-                counts.received += 1;
-                counts.left_unanswered += u32::from(result == WaitResult::Dismissed);
-                match result {
-                    WaitResult::Unspecified => {
-                        counts.waiting += 1;
-                        counts.overdue += u32::from(late_at.is_some_and(|at| at < now));
-                    }
-                    WaitResult::Abandoned => counts.abandoned += 1,
-                    WaitResult::Answered => {
-                        counts.answered += 1;
-                        counts.answered_in_target += u32::from(in_target);
-                        self.known_language += u32::from(own_language.is_some());
-                        self.own_language += u32::from(own_language == Some(true));
-                        self.speed_of_answer.add(Some(duration));
-                        self.speed_of_answer_while_open.add(Some(open_duration));
-                    }
-                    _ => counts.flowed_out += 1,
-                }
-            }
+            ReportFact::Wait(wait) => self.add_wait(wait, now),
             ReportFact::Offer(result) => {
                 counts.offers += 1;
                 counts.offers_declined += u32::from(result == OfferResult::Declined);
                 counts.offers_missed += u32::from(result == OfferResult::Missed);
             }
-            ReportFact::Handling {
+            ReportFact::Handling(handling) if handling.dismissed => {
+                counts.left_unanswered += u32::from(handling.left_unanswered);
+            }
+            ReportFact::Handling(HandlingFact {
                 result, duration, ..
-            } if bot => {
+            }) if bot => {
                 self.bot_time.add(Some(duration));
                 counts.bot_solved += u32::from(result == HandlingResult::Solved);
                 counts.bot_left += u32::from(BOT_LEFT.contains(&result));
                 counts.bot_handed_over += u32::from(BOT_HANDOVERS.contains(&result));
                 counts.bot_failed += u32::from(result == HandlingResult::Requeued);
             }
-            ReportFact::Handling {
-                duration,
-                first_reply,
-                first_response,
-                left_unanswered,
-                ..
-            } => {
-                counts.left_unanswered += u32::from(left_unanswered);
+            ReportFact::Handling(handling) => {
+                counts.left_unanswered += u32::from(handling.left_unanswered);
                 counts.handled += 1;
-                self.handle_time.add(Some(duration));
-                self.agent_first_response.add(first_reply);
-                self.first_response.add(first_response);
+                self.select_service(handling.message).add_handling(handling);
             }
-            ReportFact::NextResponse(duration) => self.next_response.add(Some(duration)),
+            ReportFact::NextResponse { duration, message } => {
+                let service = self.select_service(message);
+                service.next_response.add(Some(duration));
+            }
+            ReportFact::Dismissal { spam: true } => counts.spam += 1,
+            ReportFact::Dismissal { spam: false } => counts.dismissed += 1,
             ReportFact::Review {
                 score,
                 failed,
@@ -174,13 +133,50 @@ impl ReportTally {
         }
     }
 
+    fn select_service(&mut self, message: bool) -> &mut ServiceTally {
+        if message {
+            return self.messages.get_or_insert_default().as_mut();
+        }
+        &mut self.live
+    }
+
+    fn add_wait(&mut self, wait: WaitFact, now: i64) {
+        self.select_service(wait.message).add_wait(wait, now);
+
+        let counts = &mut self.counts;
+        let first_answer = wait.first_answer;
+        counts.language_visitors += u32::from(first_answer.is_some_and(FirstAnswer::is_judged));
+        self.in_time_in_language += u32::from(first_answer == Some(FirstAnswer::InLanguage));
+        self.in_time_translated += u32::from(first_answer == Some(FirstAnswer::Translated));
+
+        counts.received += 1;
+        counts.left_unanswered += u32::from(wait.left_unanswered);
+        counts.overdue += u32::from(wait.is_overdue(now));
+        match wait.result {
+            WaitResult::Unspecified => counts.waiting += 1,
+            WaitResult::Abandoned => counts.abandoned += 1,
+            WaitResult::Answered => {
+                counts.answered += 1;
+                counts.answered_in_target += u32::from(wait.in_target);
+                self.known_language += u32::from(wait.own_language.is_some());
+                self.own_language += u32::from(wait.own_language == Some(true));
+            }
+            _ => counts.flowed_out += 1,
+        }
+    }
+
     fn add_arrival(&mut self, chat: ArrivalFact, bot: bool, now: i64) {
         self.counts.chats += 1;
         self.counts.resolved += u32::from(chat.resolution.is_some());
         self.counts.went_quiet += u32::from(chat.went_quiet);
         self.counts.transferred += u32::from(chat.transferred);
-        self.resolution_time.add(chat.resolution);
+        self.counts.timed_out += u32::from(chat.reason == api::CloseReason::TimedOut);
+        if chat.resolution.is_some() {
+            let service = self.select_service(chat.message);
+            service.resolution_time.add(chat.resolution);
+        }
 
+        self.counts.first_contact_chats += u32::from(chat.known && chat.bounced);
         if chat.known && chat.resolution.is_some() {
             let deadline = chat.ended_at.unwrap_or_default() + REPEAT_WINDOW_MS;
             self.counts.first_contact_chats += 1;
@@ -203,26 +199,17 @@ impl ReportTally {
     /// Computes the figures.
     pub fn into_metrics(self) -> api::ReportMetrics {
         let counts = self.counts;
-        let judged = counts.answered + counts.abandoned + counts.overdue;
         let busy = self.busy_ms as f64;
 
         api::ReportMetrics {
-            service_level: compute_share(counts.answered_in_target, judged),
+            messages: self.messages.map(|tally| tally.into_message_metrics()),
             language_service_level: compute_share(
                 self.in_time_in_language,
                 counts.language_visitors,
             ),
             translated_in_time: compute_share(self.in_time_translated, counts.language_visitors),
-            abandonment: compute_share(counts.abandoned, counts.received),
             transfer_rate: compute_share(counts.transferred, counts.chats),
             own_language: compute_share(self.own_language, self.known_language),
-            speed_of_answer: self.speed_of_answer.summarize(),
-            speed_of_answer_while_open: self.speed_of_answer_while_open.summarize(),
-            first_response: self.first_response.summarize(),
-            agent_first_response: self.agent_first_response.summarize(),
-            next_response: self.next_response.summarize(),
-            handle_time: self.handle_time.summarize(),
-            resolution_time: self.resolution_time.summarize(),
             bot_time: self.bot_time.summarize(),
             occupancy: compute_share(busy, busy + self.idle_ms as f64),
             concurrency: (busy > 0.0).then(|| self.chat_ms as f64 / busy),
@@ -236,7 +223,7 @@ impl ReportTally {
             ces: self.ces.summarize_share(),
             sampled_reviews: self.sampled_reviews.summarize(),
             picked_reviews: self.picked_reviews.summarize(),
-            ..counts
+            ..self.live.into_live_metrics(&counts)
         }
     }
 }
@@ -247,7 +234,7 @@ impl ReportTally {
 pub fn tally_waits<'a>(waits: impl IntoIterator<Item = &'a api::ChatWait>) -> api::ReportMetrics {
     let mut tally = ReportTally::default();
     for wait in waits {
-        let fact = ReportFact::Wait {
+        let fact = WaitFact {
             result: wait.result(),
             in_target: wait.within_target,
             duration: wait.duration.to_millis().cast_signed(),
@@ -255,8 +242,11 @@ pub fn tally_waits<'a>(waits: impl IntoIterator<Item = &'a api::ChatWait>) -> ap
             own_language: wait.own_language,
             late_at: None,
             first_answer: None,
+            missed: is_miss(wait),
+            left_unanswered: wait.result() == WaitResult::Dismissed,
+            message: wait.message(),
         };
-        tally.add(fact, false, 0);
+        tally.add_wait(fact, 0);
     }
     tally.into_metrics()
 }
@@ -265,40 +255,6 @@ pub fn tally_waits<'a>(waits: impl IntoIterator<Item = &'a api::ChatWait>) -> ap
 pub(super) fn compute_share<T: Into<f64>>(part: T, whole: T) -> Option<f64> {
     let whole = whole.into();
     (whole > 0.0).then(|| 100.0 * part.into() / whole)
-}
-
-/// All cases of a duration, in milliseconds. The percentiles saturate at 49 days.
-#[derive(Default)]
-struct DurationSamples {
-    samples: Vec<u32>,
-    sum: u64,
-}
-
-impl DurationSamples {
-    fn add(&mut self, duration: Option<i64>) {
-        if let Some(duration) = duration {
-            self.samples.push(duration.try_into().unwrap_or(u32::MAX));
-            self.sum = self.sum.saturating_add(duration.unsigned_abs());
-        }
-    }
-
-    fn summarize(mut self) -> Option<api::DurationSummary> {
-        let count = self.samples.len() as u64;
-        let mean = self.sum.saturating_add(count / 2).checked_div(count)?;
-
-        Some(api::DurationSummary {
-            count: count as u32,
-            mean: to_duration(mean),
-            median: to_duration(self.find_percentile(50)),
-            p90: to_duration(self.find_percentile(90)),
-        })
-    }
-
-    /// Returns the nearest rank, which is always one of the cases.
-    fn find_percentile(&mut self, percent: usize) -> u64 {
-        let rank = (self.samples.len() * percent).div_ceil(100);
-        (*self.samples.select_nth_unstable(rank - 1).1).into()
-    }
 }
 
 #[derive(Clone, Copy, Default)]

@@ -6,6 +6,8 @@ use meridian_core::state::State;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Histogram, Meter};
 
+use super::label_kind;
+
 pub(super) struct MessageInstruments {
     messages: Counter<u64>,
     responses: Histogram<f64>,
@@ -71,7 +73,11 @@ impl MessageInstruments {
         };
         self.responses.record(
             ms.as_millis() as f64 / 1_000.0,
-            &[queue(), KeyValue::new("turn", turn)],
+            &[
+                queue(),
+                KeyValue::new("turn", turn),
+                label_kind(chat.is_live()),
+            ],
         );
     }
 }

@@ -95,8 +95,8 @@ pub fn install_instruments(meter: &Meter) {
         ),
         waits: seconds(
             "meridian.chat.wait",
-            "Time from a visitor's arrival to the first answer, by queue. Equal on all replicas: \
-             do not sum across nodes.",
+            "Time from a visitor's arrival to the first answer, by queue and kind: live or \
+             backlog. Equal on all replicas: do not sum across nodes.",
             &WAIT_BUCKETS,
         ),
         answers: meter
@@ -260,7 +260,7 @@ pub fn observe_answers(state: &State, events: &[Event]) {
         let queue = KeyValue::new("queue", answer.queue.to_owned());
         m.waits.record(
             answer.wait_ms as f64 / 1_000.0,
-            std::slice::from_ref(&queue),
+            &[queue.clone(), label_kind(answer.is_live)],
         );
         let labels = [
             queue,
@@ -278,11 +278,17 @@ pub fn observe_messages(state: &State, outcome: &Outcome) {
     }
 }
 
+/// Returns the label that keeps live chats apart from messages, which take hours.
+fn label_kind(is_live: bool) -> KeyValue {
+    KeyValue::new("kind", if is_live { "live" } else { "backlog" })
+}
+
 /// A wait that a person answered.
 #[derive(Debug, PartialEq, Eq)]
 struct AnsweredWait<'a> {
     queue: &'a str,
     wait_ms: u64,
+    is_live: bool,
     /// True if the wait was within the queue's target.
     in_time: bool,
     /// The match between the agent's languages and the visitor's preferred one.
@@ -305,6 +311,7 @@ fn answered_waits<'a>(
         Some(AnsweredWait {
             queue: wait.queue.as_str(),
             wait_ms: end.duration_ms.to_u64(),
+            is_live: wait.is_message != Some(true),
             in_time: end.within_target,
             language: match apart {
                 None | Some(Some(0)) => "exact",

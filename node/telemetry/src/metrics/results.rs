@@ -75,7 +75,14 @@ const COUNTERS: [(Operation, &str, &str, &[&str]); 9] = [
         Operation::EmailReceive,
         "meridian.email.received",
         "Emails that mail servers passed to this node",
-        &["stored", "duplicate", "ignored", "refused", "postponed"],
+        &[
+            "stored",
+            "duplicate",
+            "held",
+            "ignored",
+            "refused",
+            "postponed",
+        ],
     ),
     (
         Operation::BotCall,

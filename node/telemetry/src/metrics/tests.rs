@@ -46,6 +46,7 @@ fn the_first_answer_of_a_chat_is_measured_once() {
     let outcome = state.apply(&first);
     let answers: Vec<_> = answered_waits(&state, &outcome.events).collect();
     let expected = AnsweredWait {
+        is_live: true,
         queue: "q",
         wait_ms: 50_000,
         // Above the queue's target of 46 s.

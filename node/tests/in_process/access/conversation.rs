@@ -4,6 +4,7 @@ mod actions;
 mod contacts;
 mod desk;
 mod events;
+mod figures;
 mod formatting;
 mod inbox;
 mod invitations;
@@ -179,8 +180,13 @@ impl AuthFixture {
     }
 
     async fn log_in(&self, id: &'static str) -> AgentLogin {
+        self.open_agent_session(id, false).await
+    }
+
+    async fn open_agent_session(&self, id: &'static str, pulls_mail: bool) -> AgentLogin {
         let hello = Hello {
             agent_id: id.into(),
+            pulls_mail,
             ..Default::default()
         };
         let mut client = AgentServiceClient::new(self.channel.clone());

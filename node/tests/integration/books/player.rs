@@ -167,7 +167,10 @@ impl TeamPlayer {
             }
             Step::VisitorConfirms => return self.send_message(chat_id, None, "solved").await,
             Step::VisitorRates => return self.rate_chat(chat_id).await,
-            Step::End => Action::EndChat(api::EndChat { chat_id }),
+            Step::End => Action::EndChat(api::EndChat {
+                chat_id,
+                last_seen_number: None,
+            }),
             Step::Transfer(line) => Action::TransferChat(api::TransferChat {
                 chat_id,
                 to: Some(api::transfer_chat::To::QueueId(line.format_id(&self.team))),

@@ -54,6 +54,7 @@ impl Desktop {
             resume_epoch: resume,
             grace_period: to_nonzero_duration(u64::from(grace_ms)),
             available: false,
+            pulls_mail: false,
         };
         // Use a unique request id, so that this is not a retry of an earlier or fixture session.
         let number = HELLOS.fetch_add(1, Ordering::Relaxed);

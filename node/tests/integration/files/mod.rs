@@ -6,6 +6,7 @@ mod correspondents;
 mod delivery;
 mod disaster;
 mod email;
+mod held;
 mod letters;
 mod recipients;
 mod replies;
@@ -15,6 +16,7 @@ pub mod smtp;
 mod support;
 mod survey;
 mod transcripts;
+mod undelivered;
 mod unverified;
 mod verification;
 

@@ -401,7 +401,10 @@ async fn start_ended_chat(cluster: &mut PublicCluster) -> Participant {
 
     cluster
         .anna
-        .send_action(Action::EndChat(EndChat { chat_id }))
+        .send_action(Action::EndChat(EndChat {
+            chat_id,
+            last_seen_number: None,
+        }))
         .await;
     assert_eq!(cluster.anna.reply().await.code, 0);
     visitor

@@ -345,7 +345,10 @@ impl MeridianAgent {
                         Some(PendingAgentRequest::Accept(_, topic)) if topic == LASTING_TOPIC => {}
                         Some(PendingAgentRequest::Accept(chat_id, topic)) => {
                             let sequence = self
-                                .send_action(Action::EndChat(api::EndChat { chat_id }))
+                                .send_action(Action::EndChat(api::EndChat {
+                                    chat_id,
+                                    last_seen_number: None,
+                                }))
                                 .await?;
                             self.pending
                                 .insert(sequence, PendingAgentRequest::End(topic));

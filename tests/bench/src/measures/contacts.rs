@@ -249,6 +249,7 @@ impl ParkingAgent {
         let park = api::SetPending {
             chat_id,
             snooze_until: None,
+            last_seen_number: None,
         };
         self.perform_action(Action::SetPending(park)).await
     }

@@ -123,6 +123,7 @@ impl ScriptPlayer {
 
                 let end = pb::EndChat {
                     chat_id: chat.id.clone(),
+                    last_seen_number: None,
                 };
                 self.perform_action(Action::EndChat(end)).await?;
             }

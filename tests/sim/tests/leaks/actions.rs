@@ -410,7 +410,10 @@ impl Player {
         let mut request = self.build_request(step, false, json!({"note": text}));
 
         let moved = if step.person.is_agent() {
-            self.join_chat(step, label).await?;
+            // A chat that she has parked can be transferred without an owner.
+            if self.random.random() {
+                self.join_chat(step, label).await?;
+            }
             request["queueId"] = queue.id().into();
             let transfer = json!({"transferChat": request});
             self.act_as_agent(step, transfer).await?
@@ -431,6 +434,10 @@ impl Player {
         let ended = if !acts_as_staff(step) {
             let method = "VisitorService/LeaveChat";
             self.write(step, method, request).await?
+        } else if step.person.is_agent() && self.random.random_bool(0.2) {
+            request["reason"] = "DISMISSAL_REASON_NO_REPLY_NEEDED".into();
+            let dismissal = json!({"dismissChat": request});
+            self.act_as_agent(step, dismissal).await?
         } else if step.person.is_agent() {
             self.join_chat(step, label).await?;
             self.act_as_agent(step, json!({"endChat": request})).await?

@@ -10,6 +10,7 @@ mod methods;
 mod model;
 mod mutants;
 mod node;
+mod pile;
 mod player;
 mod reads;
 mod steps;

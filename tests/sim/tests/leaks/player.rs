@@ -316,7 +316,7 @@ impl Player {
 }
 
 /// Returns the step under which a person opens streams before the sequence begins.
-fn build_first_step(person: Person) -> Step {
+pub fn build_first_step(person: Person) -> Step {
     Step {
         number: 0,
         person,

@@ -19,7 +19,10 @@ const DUE_MS: u32 = 60_000;
 pub(crate) fn next_action(chat: &Chat) -> Option<Action> {
     let chat_id = chat.chat_id.clone();
     match chat.phase() {
-        ChatPhase::Active => Some(Action::EndChat(EndChat { chat_id })),
+        ChatPhase::Active => Some(Action::EndChat(EndChat {
+            chat_id,
+            last_seen_number: None,
+        })),
         ChatPhase::WrapUp => Some(Action::FinishWrapUp(FinishWrapUp { chat_id })),
         _ => None,
     }
@@ -72,6 +75,7 @@ pub(crate) fn optional_action(chat: &Chat, agents: u64, random: &mut ChaCha8Rng)
         5..8 => Action::SetPending(SetPending {
             chat_id,
             snooze_until: None,
+            last_seen_number: None,
         }),
         8..10 => {
             // The cluster's time may differ from the agent's, so the chat's own times are the base.
@@ -82,6 +86,7 @@ pub(crate) fn optional_action(chat: &Chat, agents: u64, random: &mut ChaCha8Rng)
             Action::SetPending(SetPending {
                 chat_id,
                 snooze_until: to_timestamp(base + random.random_range(3_000..15_000)),
+                last_seen_number: None,
             })
         }
         _ => return None,

@@ -318,7 +318,10 @@ impl WorkloadAgent {
     fn bogus_action(&mut self) -> Option<Action> {
         let chat_id = self.harness.random_recent_chat(&mut self.random)?;
         Some(match self.random.random_range(0..4) {
-            0 => Action::EndChat(EndChat { chat_id }),
+            0 => Action::EndChat(EndChat {
+                chat_id,
+                last_seen_number: None,
+            }),
             1 => Action::FinishWrapUp(FinishWrapUp { chat_id }),
             2 => Action::DeclineOffer(DeclineOffer {
                 chat_id,

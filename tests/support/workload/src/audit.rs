@@ -278,6 +278,7 @@ fn check_single_owner(chat_id: &str, events: &[ChatEvent]) -> anyhow::Result<()>
             | ChatEventKind::Reassigned
             | ChatEventKind::Ended
             | ChatEventKind::Pending
+            | ChatEventKind::Requeued
             | ChatEventKind::ShiftEnded
             | ChatEventKind::Escalated => owner = None,
             _ => {}

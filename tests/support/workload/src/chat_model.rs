@@ -25,15 +25,15 @@ pub enum ChatOp {
     Assigned(String),
     /// The cluster ends it.
     Ended,
-    /// A visitor's message returns a chat in wrap-up to this agent and accepted offer.
+    /// A message or a failed delivery returns a chat in wrap-up to this agent and accepted offer.
     Resumed(String, u64),
     /// An agent accepts an offer.
     Accept(String, u64),
     /// An agent declines an offer.
     Decline(String, u64),
-    /// The owner ends the conversation.
+    /// The owner ends the conversation, or the last owner closes a pending chat.
     End(String),
-    /// The owner transfers or escalates the chat, or makes it pending.
+    /// An agent transfers or escalates the chat, or makes it pending. No colleague may own it.
     Transfer(String),
     /// The owner finishes wrap-up.
     Finish(String),
@@ -91,6 +91,8 @@ pub(crate) struct ChatModel {
     offer: Option<(Vec<String>, u64)>,
     /// The owner and the number of the accepted offer, or 0 if there was no offer.
     owner: Option<(String, u64)>,
+    /// The agent who owned the chat last.
+    last_owner: Option<String>,
     over: bool,
     /// The bot that has the chat in wrap-up.
     closing_bot: Option<String>,
@@ -109,6 +111,7 @@ impl ChatModel {
                 Phase::Active { agent } => Some((agent.to_string(), chat.assignment)),
                 _ => None,
             },
+            last_owner: chat.answered_by.as_ref().map(name),
             over: matches!(chat.phase, Phase::WrapUp { .. } | Phase::Closed(_)),
             closing_bot: match &chat.phase {
                 Phase::WrapUp { agent, .. } if is_bot(agent) => Some(agent.to_string()),
@@ -196,6 +199,8 @@ impl SequentialSpec for ChatModel {
                 again || free && self.is_offered(agent, *assignment)
             }
             ChatOp::Decline(agent, assignment) => free && self.is_offered(agent, *assignment),
+            ChatOp::End(agent) if free => self.last_owner.as_ref() == Some(agent),
+            ChatOp::Transfer(_) if free => true,
             ChatOp::End(agent) | ChatOp::Transfer(agent) => {
                 self.owner.as_ref().is_some_and(|(owner, _)| owner == agent)
             }
@@ -212,7 +217,11 @@ impl SequentialSpec for ChatModel {
         match op {
             ChatOp::Offered { to, assignment } => self.offer = Some((to.clone(), *assignment)),
             ChatOp::Withdrawn | ChatOp::Decline(..) => self.offer = None,
-            ChatOp::Requeued | ChatOp::Transfer(_) => self.owner = None,
+            ChatOp::Requeued | ChatOp::Transfer(_) => {
+                if let Some((agent, _)) = self.owner.take() {
+                    self.last_owner = Some(agent);
+                }
+            }
             ChatOp::Assigned(agent) => (self.owner, self.offer) = (Some((agent.clone(), 0)), None),
             ChatOp::Accept(agent, number) => {
                 (self.owner, self.offer) = (Some((agent.clone(), *number)), None);
@@ -242,6 +251,17 @@ mod tests {
             ..ChatModel::default()
         };
         chat.ops_to_reach(&offered).iter().all(|op| chat.invoke(op))
+    }
+
+    #[test]
+    fn only_the_last_owner_ends_a_pending_chat() {
+        let mut chat = ChatModel::default();
+        assert!(chat.invoke(&ChatOp::Assigned("a0".to_owned())));
+        assert!(!chat.invoke(&ChatOp::Transfer("a1".to_owned())));
+        assert!(chat.invoke(&ChatOp::Transfer("a0".to_owned())));
+
+        assert!(!chat.invoke(&ChatOp::End("a1".to_owned())));
+        assert!(chat.invoke(&ChatOp::End("a0".to_owned())));
     }
 
     #[test]

@@ -389,9 +389,14 @@ impl CheckerState {
                 }
             }
             Command::ClaimDeliveries(ids) => {
-                let chats = ids.iter().map(|id| id.chat.to_string());
-                for chat in chats.filter(|chat| !self.acknowledged.erased().contains(chat)) {
-                    self.claims.insert(chat, Instant::now());
+                let erased = self.acknowledged.erased();
+                for id in ids.iter().filter(|id| !erased.contains(id.chat.as_str())) {
+                    // The chat that a failed answer starts has its predecessor's address, and the
+                    // erasure of that one chat leaves it alone.
+                    let chat = event.state.chats().get(&id.chat);
+                    let previous = chat.and_then(|chat| chat.visit.previous_chat.as_ref());
+                    let admitted = previous.unwrap_or(&id.chat);
+                    self.claims.insert(admitted.to_string(), Instant::now());
                 }
             }
             _ => {}

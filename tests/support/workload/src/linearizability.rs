@@ -61,6 +61,8 @@ pub struct LinearizabilityChecker {
     /// Invoked operations, by actor and request id.
     keys: BTreeMap<(String, String), (u64, String, ChatOp)>,
     last_key: u64,
+    /// The applied requests to end a chat, by actor and request id.
+    ends: BTreeSet<(String, String)>,
     /// Chats that can no longer change.
     closed: BTreeSet<ChatId>,
     /// The current state of each chat according to the log.
@@ -127,6 +129,19 @@ impl LinearizabilityChecker {
     pub fn record_applied(&mut self, command: &StampedCommand, granted: bool, state: &State) {
         let asked = ChatOp::from_command(&command.command);
         let asked = asked.filter(|_| granted && command.request_id.is_some());
+
+        // An end that crosses a failed delivery is undone within its command, so the states before
+        // and after it are equal.
+        if let Some((chat, op @ ChatOp::End(_))) = &asked
+            && let Some(request) = command.request_id.clone()
+            && self.ends.insert((command.actor.to_string(), request))
+            && let Some(after) = state.chats().get(&ChatId::from(chat.as_str()))
+            && after.active_agent().is_some()
+            && let Some(model) = self.current.get_mut(chat)
+        {
+            model.invoke(op);
+        }
+
         let mut carried = BTreeMap::new();
         for chat in state.chats().values() {
             // Under load, most chats are closed.

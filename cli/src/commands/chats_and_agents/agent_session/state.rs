@@ -54,8 +54,13 @@ impl AgentConsole {
     /// Returns actions that end the chats that are due.
     pub(super) fn end_due_chats(&mut self, now: Instant) -> Vec<Action> {
         let due = self.end_times.extract_if(.., |_, at| *at <= now);
-        due.map(|(chat_id, _)| Action::EndChat(api::EndChat { chat_id }))
-            .collect()
+        due.map(|(chat_id, _)| {
+            Action::EndChat(api::EndChat {
+                chat_id,
+                last_seen_number: None,
+            })
+        })
+        .collect()
     }
 
     fn handle_welcome(&mut self, welcome: &api::Welcome, now: Instant) -> Vec<Action> {

@@ -48,6 +48,7 @@ impl<'a> AgentSessionStream<'a> {
             resume_epoch: 0,
             grace_period: to_nonzero_duration(u64::from(grace_ms)),
             available: false,
+            pulls_mail: false,
         };
         let streams = open_session(&context.cluster, &hello).await?;
         Ok(Self {

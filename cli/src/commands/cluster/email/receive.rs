@@ -31,6 +31,7 @@ pub async fn receive_email(context: &Context) -> Result<(), CliError> {
         .print_document(&response, || match response.result() {
             api::EmailResult::Automatic => "ignored an automatic email".to_owned(),
             api::EmailResult::Refused => format!("ignored the email: {}", response.reason),
+            api::EmailResult::Held => "held the email as spam, for review".to_owned(),
             api::EmailResult::Duplicate => format!("chat {chat} has this email already"),
             _ => format!("added the email to chat {chat}"),
         })

@@ -13,6 +13,7 @@ pub(crate) struct ReadyRow {
     pub load: u32,
     /// Queues in which the agent has reached their chat limit, sorted.
     pub full: Vec<QueueId>,
+    pub pulls_mail: bool,
     /// True if the agent's working day is about to end.
     pub shift_ending: bool,
     pub idle_since: UtcTime,
@@ -31,10 +32,10 @@ pub(crate) struct AgentOrderings {
 /// strategy that takes turns, and otherwise 1 for an ending shift.
 pub(crate) type ReadyKey = (u64, UtcTime, AgentId);
 
-/// The available agents of a group, bucketed by load and full queues.
+/// The available agents of a group, bucketed by load, full queues and whether they pull mail.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AvailableAgents {
-    buckets: BTreeMap<(u32, Vec<QueueId>), LoadBucket>,
+    buckets: BTreeMap<(u32, Vec<QueueId>, bool), LoadBucket>,
     count: usize,
 }
 
@@ -74,7 +75,7 @@ impl ReadyRow {
 
 impl AvailableAgents {
     pub fn insert(&mut self, agent: &AgentId, row: &ReadyRow, orders: AgentOrderings) {
-        let key = (row.load, row.full.clone());
+        let key = (row.load, row.full.clone(), row.pulls_mail);
         let group = self.buckets.entry(key).or_default();
         let [idle, turn, pass] = row.keys(agent);
         group.idle.insert(idle);
@@ -88,7 +89,7 @@ impl AvailableAgents {
     }
 
     pub fn remove(&mut self, agent: &AgentId, row: &ReadyRow) {
-        let key = (row.load, row.full.clone());
+        let key = (row.load, row.full.clone(), row.pulls_mail);
         let Some(group) = self.buckets.get_mut(&key) else {
             return;
         };
@@ -118,15 +119,16 @@ impl AvailableAgents {
         strategy: Strategy,
         load_max: u32,
         queue: &QueueId,
+        is_mail: bool,
         mut allowed: impl FnMut(&AgentId) -> bool,
     ) -> GroupMatch {
         let mut best: Option<(u32, &ReadyKey)> = None;
         let mut any_capacity = false;
-        for ((load, full), group) in &self.buckets {
+        for ((load, full, pulls_mail), group) in &self.buckets {
             if *load > load_max {
                 break;
             }
-            if full.contains(queue) {
+            if full.contains(queue) || is_mail && *pulls_mail {
                 continue;
             }
             let by_load = matches!(strategy, Strategy::LeastOccupied | Strategy::MostSkilled);

@@ -41,7 +41,7 @@ use crate::state::Chat;
 use crate::state::index::available_agents::{AgentOrderings, AvailableAgents, ReadyRow};
 use crate::state::index::estimates::EstimateCache;
 
-/// Added to the sort key of a chat that yields to present visitors. It is far above any time.
+/// Added to the sort key of mail. It is far above any time.
 pub(crate) const BACKLOG_KEY_OFFSET: i64 = 1 << 60;
 
 /// A timer of the state machine.
@@ -67,8 +67,6 @@ pub(crate) enum Deadline {
     Guess(ChatId),
     /// A chat reaches its maximum wait, or a chat of the backlog expires.
     MaxWait(ChatId),
-    /// A chat of the backlog passes its target.
-    Backlog(ChatId),
     /// A pending chat times out, or its snooze ends.
     Pending(ChatId),
     /// A closed chat leaves the state.
@@ -110,7 +108,7 @@ pub(crate) struct Index {
     pub deadlines: Deadlines,
     pub holdings: BTreeMap<AgentId, Holding>,
     pub counts: BTreeMap<QueueId, QueueCounts>,
-    /// Chats with an agent, by the minute since 1970 in which their handling began.
+    /// Chats in an agent's slot, by the minute since 1970 in which their handling began.
     pub conversations: BTreeMap<QueueId, BTreeMap<i64, OpenConversations>>,
     /// Waiting chats of present visitors, by the start of their wait.
     pub arrivals: BTreeMap<QueueId, BTreeSet<(UtcTime, ChatId)>>,
@@ -236,6 +234,8 @@ pub(crate) struct AgentRow {
 pub(crate) struct ChatRow {
     /// The group, step and sort key of a chat in line.
     pub chat_group: Option<(ChatGroupId, usize, i64)>,
+    /// The slots that the chat takes of each holder.
+    pub slots: u32,
     pub deadlines: Box<[(UtcTime, Deadline)]>,
 }
 
@@ -286,8 +286,7 @@ impl Index {
     pub(crate) fn queue_at_work(&self, queue: &QueueId) -> usize {
         self.at_work.get(queue).copied().unwrap_or(0)
     }
-    /// Returns the number of chats in line, including those past the maximum wait. Excludes chats
-    /// that yield to present visitors.
+    /// Returns the number of chats in line, including those past the maximum wait. Excludes mail.
     pub(crate) fn line_length(&self, queue: &QueueId) -> u32 {
         let backlog_start = (BACKLOG_KEY_OFFSET / 2, ChatId::default());
         let order = self.order.get(queue).filter(|order| !order.is_empty());
@@ -295,7 +294,7 @@ impl Index {
     }
     /// Returns the waiting chats of the chat's queue whose visitors are as present as its own.
     pub(crate) fn arrivals_mut(&mut self, chat: &Chat) -> &mut BTreeSet<(UtcTime, ChatId)> {
-        let queues = if chat.visitor_present() && chat.overdue_since.is_none() {
+        let queues = if chat.visitor_present() {
             &mut self.arrivals
         } else {
             &mut self.backlog
@@ -365,7 +364,6 @@ impl Deadline {
             | Self::NextStep(c)
             | Self::Reoffer(c)
             | Self::MaxWait(c)
-            | Self::Backlog(c)
             | Self::Pending(c)
             | Self::Lease(c)
             | Self::Target(c)

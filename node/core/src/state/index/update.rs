@@ -84,6 +84,7 @@ impl State {
         let ready = (at_work && load < room).then(|| ReadyRow {
             load,
             full: self.full_queues(agent),
+            pulls_mail: self.pulls_mail(id),
             shift_ending: !agent.overtime
                 && self
                     .agent_schedule(&agent.config)
@@ -121,7 +122,9 @@ impl State {
             if let Some(new) = &ready {
                 agent_group.ready.insert(id, new, index.orders);
                 // Less free capacity cannot enable a new match.
-                let more = |old: &ReadyRow| new.load < old.load || new.full != old.full;
+                let more = |old: &ReadyRow| {
+                    new.load < old.load || new.full != old.full || new.pulls_mail != old.pulls_mail
+                };
                 if row.ready.as_ref().is_none_or(more) {
                     self.work.agent_groups.insert(row.agent_group);
                     let held = index.held.get(id).into_iter().flatten();
@@ -239,7 +242,8 @@ impl State {
         let queues = agent.config.queues.iter();
         let bounded = queues.filter_map(|s| Some((&s.queue, s.max_chats?)));
         let held = |queue: &QueueId| {
-            let held = self.held_chats(&agent.config.id);
+            let id = &agent.config.id;
+            let held = self.held_chats(id).filter(|c| self.slots_taken(c, id) > 0);
             held.filter(|c| c.via.as_ref() == Some(queue)).count()
         };
         let full = bounded.filter(|(queue, max)| held(queue) >= max.get() as usize);

@@ -14,7 +14,7 @@ use crate::state::{Chat, EntityKey, State};
 
 impl Index {
     /// Increments or decrements the queue's count for the chat's phase.
-    fn update_counts(&mut self, chat: &Chat, up: bool) {
+    fn update_counts(&mut self, chat: &Chat, slots: u32, up: bool) {
         let counts = self.counts.entry(chat.queue.clone()).or_default();
         let count = match &chat.phase {
             Phase::Waiting | Phase::Offered { .. } if chat.is_handover() => &mut counts.handovers,
@@ -24,12 +24,12 @@ impl Index {
             Phase::Active { .. } => &mut counts.active,
             Phase::WrapUp { .. } => &mut counts.wrap_up,
             Phase::Deferred { .. } => &mut counts.deferred,
-            Phase::Pending { .. } => &mut counts.pending,
+            Phase::Parked { .. } => &mut counts.pending,
             Phase::Escalated { .. } => &mut counts.escalated,
             Phase::Closed(_) => return,
         };
         *count = if up { *count + 1 } else { *count - 1 };
-        if matches!(chat.phase, Phase::Active { .. } | Phase::WrapUp { .. }) {
+        if chat.agent().is_some() && slots > 0 {
             self.update_conversations(chat, up);
         }
     }
@@ -64,8 +64,14 @@ impl State {
             staff_queue = chat.details.email_by_staff.then(|| chat.queue.clone());
             let agent = chat.active_agent().cloned();
             let page = chat.page;
+            let queue = chat.queue.clone();
             change(chat);
             chat.index = self.meta.index;
+            if chat.queue != queue
+                && let Some(clock) = &mut chat.conversation.clock
+            {
+                clock.forget_staffed_target();
+            }
             if chat.page != page {
                 let effect = Effect::PageChanged { chat: id.clone() };
                 self.work.effects.push(effect);
@@ -122,7 +128,7 @@ impl State {
         };
 
         let index = &mut self.index;
-        index.update_counts(chat, false);
+        index.update_counts(chat, row.slots, false);
         for deadline in &row.deadlines {
             index.deadlines.remove(deadline);
         }
@@ -150,7 +156,7 @@ impl State {
         let holders = chat.holders().to_vec();
         for agent in &holders {
             if let Some(holding) = index.holdings.get_mut(agent) {
-                holding.load -= chat.weight;
+                holding.load -= row.slots;
                 holding.chats.remove(id);
                 if holding.chats.is_empty() {
                     index.holdings.remove(agent);
@@ -193,7 +199,7 @@ impl State {
             Phase::Offered { until, .. } => deadlines.push((*until, Deadline::Offer(id.clone()))),
             Phase::WrapUp { until, .. } => deadlines.push((*until, Deadline::WrapUp(id.clone()))),
             Phase::Deferred { due, .. } => deadlines.push((*due, Deadline::Due(id.clone()))),
-            Phase::Pending { due, .. } => deadlines.push((*due, Deadline::Pending(id.clone()))),
+            Phase::Parked { due } => deadlines.push((*due, Deadline::Pending(id.clone()))),
             Phase::Escalated { due, .. } => deadlines.push((*due, Deadline::Escalated(id.clone()))),
             Phase::Closed(_) => {
                 let until = self.eviction_time(&chat);
@@ -218,10 +224,9 @@ impl State {
                 deadlines.push((turn.due, Deadline::Turn(id.clone())));
             }
         }
-        if let Some(due) = chat.backlog_due {
-            deadlines.push((due, Deadline::Backlog(id.clone())));
-        }
 
+        let owner = chat.agent();
+        let slots = owner.map_or(chat.weight, |owner| self.slots_taken(&chat, owner));
         let waits = chat.in_line();
         let chat_group = waits.then(|| self.join_chat_group(id, &mut deadlines));
         let index = &mut self.index;
@@ -232,11 +237,11 @@ impl State {
             late.insert(id.clone());
         }
 
-        index.update_counts(&chat, true);
+        index.update_counts(&chat, slots, true);
         let holders = chat.holders().to_vec();
         for agent in &holders {
             let holding = index.holdings.entry(agent.clone()).or_default();
-            holding.load += chat.weight;
+            holding.load += slots;
             holding.chats.insert(id.clone());
         }
         if let Some(agent) = chat.parked_by() {
@@ -262,6 +267,7 @@ impl State {
         }
         let row = ChatRow {
             chat_group,
+            slots,
             deadlines: deadlines.into_boxed_slice(),
         };
         index.chats.insert(id.clone(), Box::new(row));

@@ -30,11 +30,16 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
             digest: Stored::from_stored(received.digest, "receive_message.digest")?,
             content: read_record(received.content)?,
         })),
+        Wire::ReturnAnswer(returned) => Command::ReturnAnswer(read_record(returned)?),
         Wire::RecordChannelReceipt(receipt) => Command::RecordChannelReceipt(read_record(receipt)?),
         Wire::RecordFeedback(new) => quality::read_feedback(new)?,
         Wire::ResumeChat(a) => Command::TakeChat { agent: agent(a.agent), epoch: a.epoch, chat: id(a.chat), resume_only: true },
         Wire::TakeChat(a) => Command::TakeChat { agent: agent(a.agent), epoch: a.epoch, chat: id(a.chat), resume_only: false },
         Wire::LoseSession(a) => Command::LoseSession {
+            agent: agent(a.agent),
+            epoch: a.epoch,
+        },
+        Wire::TakeNextMail(a) => Command::TakeNextMail {
             agent: agent(a.agent),
             epoch: a.epoch,
         },
@@ -117,7 +122,7 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
         Wire::RemoveMessage(removal) => conversation::read_removal(removal)?,
         Wire::SetIgnoredEmail(c) => Command::SetIgnoredEmail {
             id: c.id,
-            email: c.email.map(read_ignored_email).map(Box::new),
+            email: c.email.map(|line| read_ignored_email(line, c.held)).transpose()?.map(Box::new),
         },
         Wire::ReportHookRound(round) => Command::ReportHookRound(read_record(round)?),
         Wire::ClaimDeliveries(c) => Command::ClaimDeliveries(read_record(c.ids)?),

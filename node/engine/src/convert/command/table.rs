@@ -2,24 +2,26 @@
 
 /// Matches every command: those of this table, and the others with the given arms.
 ///
-/// A row names a variant, its message in the log, and its fields.
+/// A row names a variant, its message in the log, and its fields. A field in brackets is one that
+/// only other commands with that message use.
 macro_rules! match_command {
     ($direction:ident $value:ident { $($arms:tt)* }) => {
         expand_command_table! {
             $direction $value { $($arms)* }
             LeaveChat(ChatRef) { chat }
             ChooseLanguage(ChooseLanguage) { chat, language, resolved, inferred }
-            OpenSession(OpenSession) { agent, node, resume, grace_ms, available }
+            OpenSession(OpenSession) { agent, node, resume, grace_ms, available, pulls_mail }
             NodeLost(NodeLost) { node }
             SetPresence(SetPresence) { agent, epoch, presence, overtime }
             DeclineOffer(AnswerOffer) { agent, epoch, chat, assignment, reason }
-            EndChat(SessionRef) { agent, epoch, chat }
-            FinishWrapUp(SessionRef) { agent, epoch, chat }
-            PostponeHandover(SessionRef) { agent, epoch, chat }
+            EndChat(SessionRef) { agent, epoch, chat, last_seen }
+            DismissChat(DismissChat) { agent, epoch, chat, reason, last_seen }
+            FinishWrapUp(SessionRef) { agent, epoch, chat } [last_seen]
+            PostponeHandover(SessionRef) { agent, epoch, chat } [last_seen]
             VisitorSeen(VisitorRef) { chat, node }
             VisitorGone(VisitorRef) { chat, node }
             RequestCallBack(RequestCallBack) { chat, at }
-            SetPending(SetPending) { agent, epoch, chat, snooze_until }
+            SetPending(SetPending) { agent, epoch, chat, snooze_until, last_seen }
             SetTags(SetTags) { agent, epoch, chat, tags }
             CloseChat(CloseChat) { chat, reason }
             FailTurn(FailTurn) { chat, turn, reason }
@@ -27,7 +29,8 @@ macro_rules! match_command {
             RestoreBot(RestoreBot) { agent }
             SendVerificationCode(SendVerificationCode) { chat }
             VerifyEmail(VerifyEmail) { chat, index, is_correct }
-            BounceEmail(BounceEmail) { chat, copies }
+            BounceEmail(BounceEmail) { chat, copies, reason }
+            DiscardHeldEmails(DiscardHeldEmails) { ids }
             EmailTranscript(EmailTranscript) { chat, address }
             ClaimHook(ClaimHook) { hook }
             ReplayHook(ReplayHook) { hook, from }
@@ -54,18 +57,19 @@ macro_rules! match_command {
 macro_rules! expand_command_table {
     (
         write $command:ident { $($arms:tt)* }
-        $($variant:ident($message:ident) { $($field:ident),* })*
+        $($variant:ident($message:ident) { $($field:ident),* } $([$unused:ident])?)*
     ) => {
         match $command {
             $(Command::$variant { $($field),* } => Wire::$variant(log::$message {
                 $($field: Stored::to_stored($field),)*
+                $($unused: None,)?
             }),)*
             $($arms)*
         }
     };
     (
         read $wire:ident { $($arms:tt)* }
-        $($variant:ident($message:ident) { $($field:ident),* })*
+        $($variant:ident($message:ident) { $($field:ident),* } $([$unused:ident])?)*
     ) => {
         match $wire {
             $(Wire::$variant(stored) => Command::$variant {

@@ -16,6 +16,7 @@ use meridian_core::model::quality::Grade;
 use meridian_core::model::reason::{Affinity, CandidateVerdict, DecisionReason};
 use meridian_core::model::session::SignInMethod;
 use meridian_core::model::timeline::EventKind;
+use meridian_core::model::turn::DismissalReason;
 use meridian_core::model::{
     AssistPurpose, ChatOutcome, DeferralReason, Party, Presence, SupervisionMode,
 };
@@ -61,8 +62,11 @@ fn stored_numbers_never_change() {
     pin_numbers!(CandidateVerdict: Chosen = 1, Eligible = 2, Refused = 3);
     pin_numbers!(ChannelNotice: OutOfHours = 1, Busy = 2, HandOver = 3);
     pin_numbers!(ChannelProgress: Sent = 1, Delivered = 2, Read = 3, Failed = 4, Reacted = 5);
-    pin_numbers!(ChatOutcome: Answered = 1, Abandoned = 2, Unanswered = 3, Dismissed = 4);
+    pin_numbers! {
+        ChatOutcome: Answered = 1, Abandoned = 2, Unanswered = 3, Dismissed = 4, TimedOut = 5,
+    }
     pin_numbers!(DeferralReason: Closed = 1, MaxWait = 2, CallBack = 3);
+    pin_numbers!(DismissalReason: NoReplyNeeded = 1, Spam = 2);
     pin_numbers!(EditKind: Added = 1, Replaced = 2, Removed = 3);
     pin_numbers!(EmailKind: Unread = 0, Transcript = 1, Verification = 2, SignIn = 3, Survey = 4);
     pin_numbers! {
@@ -125,7 +129,7 @@ fn stored_numbers_never_change() {
         Declined = 12, Named = 13, Affinity = 14, Step = 15, Bot = 16, Hop = 17, Rank = 18,
         Language = 19, OnlyFreeAgent = 20, Region = 21, MissingSkills = 22, SkillGap = 23, Sun = 24,
         Turn = 25, Share = 26, Occupancy = 27, Idle = 28, Id = 29, LastSlot = 50, OneSource = 110,
-        ShiftLeft = 400, FewestLanguages = 401, TimeZone = 402, Topic = 403,
+        ShiftLeft = 400, FewestLanguages = 401, TimeZone = 402, Topic = 403, PullsMail = 51,
     }
     for number in 0..=3 {
         let reason = read_reason(6, &[number], String::new()).expect("a known number");

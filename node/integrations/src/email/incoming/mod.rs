@@ -8,6 +8,7 @@ mod mime;
 mod quotes;
 mod reports;
 pub(crate) mod sender;
+mod spam;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -22,7 +23,7 @@ use meridian_identity::credentials::widget_tokens::LINK_TOKEN_PREFIX;
 use sha2::{Digest as _, Sha256};
 
 use self::mime::{MimePart, MimeReader};
-pub(crate) use self::reports::FailedRecipients;
+pub(crate) use self::reports::{FailedRecipients, NO_ANSWER_HEADER};
 use self::sender::SenderHeaders;
 use super::reply_address::SIGNATURE_LETTERS;
 use crate::attachment_store::file_type::clean_file_name;
@@ -64,7 +65,7 @@ pub struct IncomingFile {
 }
 
 /// A received email.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct IncomingEmail {
     /// Identifies the email across repeated deliveries. It is valid as a sender id.
     pub(crate) id: String,
@@ -90,6 +91,12 @@ pub struct IncomingEmail {
     pub(crate) bounced_reply_to: Option<String>,
     /// For a report of a failed delivery: the recipients that it names.
     pub(crate) failed_recipients: FailedRecipients,
+    /// For a report of a failed delivery: the reason, for the staff.
+    pub(crate) bounce_reason: String,
+    /// True if a mail server has marked it as spam.
+    pub(crate) is_spam: bool,
+    /// For an email that the staff has released: the messages for the files that were held with it.
+    pub(crate) released_files: Option<Vec<MessageContent>>,
     /// The new text.
     pub text: String,
     /// The text of the earlier email.
@@ -129,6 +136,11 @@ impl IncomingEmail {
             is_report,
             forwarded_from: String::new(),
             bounced_reply_to: bounce.as_ref().map(|bounce| bounce.reply_to.clone()),
+            bounce_reason: bounce
+                .as_ref()
+                .map_or_else(String::new, |bounce| bounce.reason.clone()),
+            is_spam: spam::is_marked(&message),
+            released_files: None,
             failed_recipients: bounce.map(|bounce| bounce.recipients).unwrap_or_default(),
             from,
             sender_check: SenderCheck::Unchecked,

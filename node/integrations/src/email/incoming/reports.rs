@@ -5,6 +5,9 @@ use mail_parser::Message;
 use super::mime::MimePart;
 use super::split_addresses;
 
+/// Marks a survey, a transcript or a code. Its report copies the header, and fails no answer.
+pub(crate) const NO_ANSWER_HEADER: &str = "X-Meridian-Notice";
+
 /// Parts of the subjects of reports.
 const SUBJECT_WORDS: [&str; 4] = ["deliver", "fail", "returned", "error"];
 /// Phrases of the reports that announce no failure: delays, successes, receipts and complaints.
@@ -41,6 +44,7 @@ pub(super) struct BounceReport {
     /// The `Reply-To` of the email that failed.
     pub(super) reply_to: String,
     pub(super) recipients: FailedRecipients,
+    pub(super) reason: String,
 }
 
 /// Returns true for a report of a failure, a delay, a delivery or a reading.
@@ -78,6 +82,10 @@ pub(super) fn read_bounce(
         .lines()
         .map(|line| line.trim_start_matches([' ', '\t', '>']));
     let report = lines.collect::<Vec<_>>().join("\n");
+    if report.contains(&format!("\n{}:", NO_ANSWER_HEADER.to_lowercase())) {
+        return None;
+    }
+
     let (notice, copy) = report.split_once("\nreply-to:")?;
     let actions = notice.split("\naction:").skip(1);
     let actions: Vec<_> = actions.map(str::trim_start).collect();
@@ -96,7 +104,24 @@ pub(super) fn read_bounce(
     has_failed.then(|| BounceReport {
         reply_to: address.to_owned(),
         recipients: list_failed_recipients(message, notice),
+        reason: describe_failure(notice),
     })
+}
+
+/// Describes a failure by its status code of RFC 3463. The prose around it is a stranger's text,
+/// and may name other people.
+fn describe_failure(notice: &str) -> String {
+    let words = notice.split(|c: char| !c.is_ascii_alphanumeric() && c != '.');
+    let codes = words.filter(|word| {
+        matches!(word.split('.').collect::<Vec<_>>()[..], ["4" | "5", subject, detail]
+            if word.len() <= 9 && subject.parse::<u8>().is_ok() && detail.parse::<u16>().is_ok())
+    });
+
+    // Many servers put a general code before the one that they were given.
+    match codes.min_by_key(|code| (code.ends_with(".0.0"), code.starts_with('4'))) {
+        Some(code) => format!("the email came back with the status {code}"),
+        None => "the email came back".to_owned(),
+    }
 }
 
 /// Takes the recipients from the fields of RFC 3464, from Exim's header, or else from the prose.
@@ -137,6 +162,21 @@ fn list_failed_recipients(message: &Message<'_>, notice: &str) -> FailedRecipien
 #[cfg(test)]
 mod tests {
     use crate::email::incoming::IncomingEmail;
+
+    #[test]
+    fn the_reason_is_the_most_exact_status_code() {
+        for (notice, end) in [
+            ("action: failed\nstatus: 5.1.1", "5.1.1"),
+            (
+                "status: 5.0.0\ndiagnostic-code: smtp; 552-5.2.2 full",
+                "5.2.2",
+            ),
+            ("host [5.9.1.20] gave up (#4.4.7)", "4.4.7"),
+            ("call 555 0100 to unlock kim@example.com", "came back"),
+        ] {
+            assert!(super::describe_failure(notice).ends_with(end), "{notice}");
+        }
+    }
 
     #[test]
     fn only_the_failed_recipients_are_named() {

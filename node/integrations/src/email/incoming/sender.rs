@@ -48,6 +48,8 @@ pub(crate) enum IgnoreReason {
     Blocked,
     /// Its sender or its chat has reached a limit.
     Limit,
+    /// A mail server has marked it as spam.
+    Spam,
     /// The cluster rejects it for another reason.
     Refused,
 }

@@ -1,6 +1,7 @@
 //! Marks an answer or its copy as failed when a mail server reports that it was not delivered.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use meridian_core::command::Command;
 use meridian_core::model::conversation::EntryList;
@@ -9,14 +10,18 @@ use meridian_core::state::Chat;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::rewrite::rewrite_closed_chat;
 use meridian_identity::address::parse_recipient;
+use tokio::time::timeout;
 use tonic::Status;
 
 use super::{EmailCaller, EmailHandler};
 use crate::email::incoming::{FailedRecipients, IncomingEmail};
 use crate::email::smtp::to_ascii_domain;
+use crate::undelivered::return_evicted_answer;
 
 /// Number of a chat's newest entries whose copies a report can name.
 const COPIED_ENTRIES_MAX: u32 = 200;
+/// Time for which a report waits for the result of its email.
+const RESULT_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl EmailHandler {
     /// Marks the recipients as failed that a report of a failed delivery names.
@@ -40,13 +45,26 @@ impl EmailHandler {
         let is_for_customer = is_vague || names_address(failed, &chat.details.email);
 
         if is_for_customer {
-            self.mark_failed(caller, &chat, Vec::new()).await?;
+            self.wait_mailed(&chat).await;
+            self.mark_failed(caller, &chat, Vec::new(), &email.bounce_reason)
+                .await?;
         }
         if copies.is_empty() {
             return Ok(is_for_customer);
         }
-        self.mark_failed(caller, &chat, copies).await?;
+        self.mark_failed(caller, &chat, copies, "").await?;
         Ok(true)
+    }
+
+    /// Waits for the results of a chat's emails. A nearby server's report may overtake them, and
+    /// the core would ignore it.
+    async fn wait_mailed(&self, chat: &Chat) {
+        let mut changes = self.driver.subscriptions().subscribe_outbox();
+        let is_mailing = || self.driver.state().is_mailing_answers(&chat.id);
+        let finished = async { while is_mailing() && changes.changed().await.is_ok() {} };
+
+        // The report may concern an earlier email, so it counts after a timeout too.
+        let _ = timeout(RESULT_TIMEOUT, finished).await;
     }
 
     /// Returns the newest copy that has left for each failed recipient.
@@ -91,8 +109,19 @@ impl EmailHandler {
         caller: &EmailCaller,
         chat: &Chat,
         copies: Vec<CopyId>,
+        reason: &str,
     ) -> Result<(), Status> {
+        let command = Command::BounceEmail {
+            chat: chat.id.clone(),
+            copies: copies.clone(),
+            reason: reason.to_owned(),
+        };
+        self.write(caller, RequestKey::default(), command).await?;
+
         // A mail server may try for days, long after the chat has left the state.
+        if copies.is_empty() {
+            return_evicted_answer(&self.driver, &chat.id, reason, Chat::has_unread_mail).await?;
+        }
         let fail = |chat: &mut Chat| {
             let conversation = &mut chat.conversation;
             conversation.copies.add_failures(&copies);
@@ -100,12 +129,9 @@ impl EmailHandler {
                 conversation.mailed.sent = conversation.mailed.sent.and(Some(false));
             }
         };
-        if !rewrite_closed_chat(&self.driver, &chat.id, fail).await? {
-            let chat = chat.id.clone();
-            let command = Command::BounceEmail { chat, copies };
-            self.write(caller, RequestKey::default(), command).await?;
-        }
-        Ok(())
+        rewrite_closed_chat(&self.driver, &chat.id, fail)
+            .await
+            .map(drop)
     }
 }
 

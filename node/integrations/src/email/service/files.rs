@@ -4,7 +4,6 @@ use meridian_core::ids::ChatId;
 use meridian_core::limits::{BATCH_MESSAGES_MAX, MESSAGE_BYTES_MAX};
 use meridian_core::model::access::Digest;
 use meridian_core::model::conversation::{EntryList, MessageContent};
-use meridian_core::state::Chat;
 use meridian_rpc::text::truncate_text;
 use meridian_runtime::blocking::block_in_place;
 use sha2::{Digest as _, Sha256};
@@ -12,8 +11,8 @@ use tonic::Status;
 
 use super::{EmailCaller, EmailHandler};
 use crate::attachment_store::FileRefusal;
-use crate::email::choose_words;
 use crate::email::incoming::IncomingFile;
+use crate::email::words::Words;
 
 /// Number of refused files that are listed by name.
 const REFUSED_NAMES_MAX: usize = 20;
@@ -29,13 +28,14 @@ impl EmailHandler {
     pub(super) async fn add_files(
         &self,
         caller: &EmailCaller,
-        chat: &Chat,
+        chat: &ChatId,
+        words: &Words,
         mut messages: Vec<MessageContent>,
         mut files: Vec<IncomingFile>,
     ) -> Result<Vec<MessageContent>, Status> {
         let mut digests = Vec::new();
         if files.iter().any(|file| file.is_inline) {
-            digests = self.list_mailed_digests(&chat.id).await?;
+            digests = self.list_mailed_digests(chat).await?;
         }
         files.sort_by_key(|file| (file.is_inline, is_icon(file)));
 
@@ -58,12 +58,7 @@ impl EmailHandler {
                 }
                 Some(store) => {
                     store
-                        .store_received(
-                            &chat.id,
-                            caller.origin.budget_scope,
-                            file.name,
-                            file.content,
-                        )
+                        .store_received(chat, caller.origin.budget_scope, file.name, file.content)
                         .await?
                 }
             };
@@ -80,7 +75,7 @@ impl EmailHandler {
         }
 
         if !refused.is_empty() {
-            messages.push(self.describe_refused(chat, &refused));
+            messages.push(describe_refused(words, &refused));
         }
         Ok(messages)
     }
@@ -95,23 +90,22 @@ impl EmailHandler {
         let digests = mailed.filter_map(|entry| Some(entry.content?.attachment?.sha256));
         Ok(digests.collect())
     }
+}
 
-    fn describe_refused(&self, chat: &Chat, names: &[String]) -> MessageContent {
-        let words = choose_words(&self.driver.state(), chat);
-        let listed = names.iter().take(REFUSED_NAMES_MAX);
-        let lines = listed.map(|name| {
-            format!(
-                "[{}]",
-                words.format("file_refused", &[("name", name.as_str())])
-            )
-        });
+fn describe_refused(words: &Words, names: &[String]) -> MessageContent {
+    let listed = names.iter().take(REFUSED_NAMES_MAX);
+    let lines = listed.map(|name| {
+        format!(
+            "[{}]",
+            words.format("file_refused", &[("name", name.as_str())])
+        )
+    });
 
-        let mut text = lines.collect::<Vec<_>>().join("\n");
-        if names.len() > REFUSED_NAMES_MAX {
-            text += &format!("\n[+{}]", names.len() - REFUSED_NAMES_MAX);
-        }
-        truncate_text(&text, MESSAGE_BYTES_MAX).as_str().into()
+    let mut text = lines.collect::<Vec<_>>().join("\n");
+    if names.len() > REFUSED_NAMES_MAX {
+        text += &format!("\n[+{}]", names.len() - REFUSED_NAMES_MAX);
     }
+    truncate_text(&text, MESSAGE_BYTES_MAX).as_str().into()
 }
 
 fn is_icon(file: &IncomingFile) -> bool {

@@ -6,7 +6,7 @@ use meridian_admission::access::Principal;
 use meridian_core::command::Command;
 use meridian_core::ids::OrEmpty;
 use meridian_core::limits::EMAIL_HEADER_BYTES_MAX;
-use meridian_core::model::email::IgnoredEmail;
+use meridian_core::model::ignored::{HeldEmail, IgnoredEmail};
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::convert::email::ignored_email_to_api;
 use meridian_proto::livechat::v1::ListIgnoredEmailsResponse;
@@ -37,7 +37,22 @@ impl IgnoreNotice {
                 subject: mask_excerpt(&email.subject, EMAIL_HEADER_BYTES_MAX),
                 reason: String::new(),
                 count: 0,
+                held: None,
             },
+        }
+    }
+
+    /// Returns the command that holds the email as spam.
+    pub(super) fn to_hold_command(&self, held: HeldEmail) -> Command {
+        let reason: &str = IgnoreReason::Spam.into();
+        let record = IgnoredEmail {
+            reason: reason.to_owned(),
+            held: Some(held.into()),
+            ..self.record.clone()
+        };
+        Command::SetIgnoredEmail {
+            id: self.id.clone(),
+            email: Some(Box::new(record)),
         }
     }
 }
@@ -69,6 +84,7 @@ impl EmailHandler {
         let state = self.driver.state();
         let name = principal.audit_name(String::new());
         let mut records: Vec<_> = state.ignored_emails().values().collect();
+        records.retain(|record| record.releasable().is_none());
         records.retain(|record| principal.supervises_queue(&state, &name, record.queue.or_empty()));
         records.sort_by_key(|record| Reverse(record.at));
 

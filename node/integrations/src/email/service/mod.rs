@@ -2,6 +2,7 @@
 
 mod bounce;
 mod files;
+mod held;
 mod ignored;
 mod limits;
 mod receive;
@@ -30,7 +31,9 @@ use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_proto::livechat::v1::email_service_server::{EmailService, EmailServiceServer};
 use meridian_proto::livechat::v1::{
-    ListIgnoredEmailsRequest, ListIgnoredEmailsResponse, ReceiveEmailRequest, ReceiveEmailResponse,
+    DiscardHeldEmailsRequest, DiscardHeldEmailsResponse, ListHeldEmailsRequest,
+    ListHeldEmailsResponse, ListIgnoredEmailsRequest, ListIgnoredEmailsResponse,
+    ReceiveEmailRequest, ReceiveEmailResponse, ReleaseHeldEmailRequest, ReleaseHeldEmailResponse,
 };
 use meridian_rpc::protocol::{EMAIL_BYTES_MAX, EMAIL_PATH};
 use meridian_rpc::status::{overloaded, permission_denied, reject_status};
@@ -283,5 +286,41 @@ impl EmailService for EmailHandler {
     ) -> Result<Response<ListIgnoredEmailsResponse>, Status> {
         self.driver.wait_linearizable().await?;
         Ok(Response::new(self.list_ignored(&principal_of(&request))))
+    }
+
+    async fn list_held_emails(
+        &self,
+        request: Request<ListHeldEmailsRequest>,
+    ) -> Result<Response<ListHeldEmailsResponse>, Status> {
+        let caller = EmailCaller::from_request(&request);
+        let request = request.into_inner();
+        self.begin_review(&caller, &request.agent_id).await?;
+
+        let listed = self.list_held(&caller.principal, &request.agent_id);
+        Ok(Response::new(listed))
+    }
+
+    async fn release_held_email(
+        &self,
+        request: Request<ReleaseHeldEmailRequest>,
+    ) -> Result<Response<ReleaseHeldEmailResponse>, Status> {
+        let caller = EmailCaller::from_request(&request);
+        let request = request.into_inner();
+        self.begin_review(&caller, &request.agent_id).await?;
+
+        let chat_id = self.release_held(&caller, request).await?;
+        Ok(Response::new(ReleaseHeldEmailResponse { chat_id }))
+    }
+
+    async fn discard_held_emails(
+        &self,
+        request: Request<DiscardHeldEmailsRequest>,
+    ) -> Result<Response<DiscardHeldEmailsResponse>, Status> {
+        let caller = EmailCaller::from_request(&request);
+        let request = request.into_inner();
+        self.begin_review(&caller, &request.agent_id).await?;
+
+        self.discard_held(&caller, request).await?;
+        Ok(Response::new(DiscardHeldEmailsResponse {}))
     }
 }

@@ -12,6 +12,7 @@ use meridian_engine::contacts::inheritance::Heir;
 use meridian_engine::contacts::{THREAD_CHATS_MAX, continue_chat, continue_contact, list_chats};
 use meridian_engine::convert::command::RequestKey;
 use meridian_identity::address::{normalize_address, remove_tag};
+use meridian_language::find_own_words;
 use meridian_proto::livechat::v1::{EmailResult, ReceiveEmailResponse};
 use meridian_rpc::status::{
     StatusReason, conflict, invalid, overloaded, reject_status, status_with_reason,
@@ -24,11 +25,11 @@ use super::ignored::IgnoreNotice;
 use super::refusal::{choose_refusal, is_chat_gone, is_overdue};
 use super::support::{EXCERPT_BYTES_MAX, EntryPoint};
 use super::{EmailCaller, EmailHandler};
+use crate::email::choose_words;
 use crate::email::excerpt::mask_excerpt;
 use crate::email::incoming::head::EmailHead;
 use crate::email::incoming::sender::{EmailAuthor, IgnoreReason};
 use crate::email::incoming::{IncomingEmail, IncomingError, split_into_messages};
-use crate::email::question::extract_question;
 use crate::email::reply_address::{ReplyClaim, ReplyThread};
 use crate::language::revise_language;
 
@@ -57,6 +58,7 @@ impl EmailHandler {
             Ok(EmailResult::Automatic) => "ignored",
             Ok(EmailResult::Duplicate) => "duplicate",
             Ok(EmailResult::Refused) => "refused",
+            Ok(EmailResult::Held) => "held",
             Ok(_) => "stored",
             Err(_) => "postponed",
         };
@@ -120,6 +122,10 @@ impl EmailHandler {
         mut author: EmailAuthor,
     ) -> Result<ReceiveEmailResponse, Status> {
         let entry_point = entry_point.ok_or_else(unknown_address)?;
+        let is_proven = author.envelope.is_proven_from(&author.address);
+        if is_proven && self.driver.state().is_sender_blocked(&author.address) {
+            return Err(reject_status(&Reject::Blocked));
+        }
         if let Some(chat) = &entry_point.chat {
             check_sender(&self.driver.state(), &chat.id, &continue_contact(chat))
                 .map_err(|blocked| reject_status(&blocked))?;
@@ -170,8 +176,9 @@ impl EmailHandler {
                 by_email: true,
                 ..continue_chat(self.driver.new_id().into(), last, entry_point.queue)
             };
+            new.visit.sender_verified &= is_proven;
             Heir::Holder(last).fill_record(&self.driver.state(), &mut new);
-            let question = extract_question(&email.text);
+            let question = find_own_words(&email.text);
             new.guessed_topic = self.topics.guess_first(&new, &question).await;
             self.start_next_chat(caller, new).await?
         } else {
@@ -279,13 +286,20 @@ impl EmailHandler {
 
         // A chat's first email was matched when the chat started.
         let guessed_topic = if chat.conversation.last_visitor_number > 0 {
-            let question = extract_question(&email.text);
+            let question = find_own_words(&email.text);
             self.topics.guess_next(&chat.id, &question).await
         } else {
             None
         };
 
-        let mut messages = self.add_files(caller, chat, messages, email.files).await?;
+        let words = choose_words(&self.driver.state(), chat);
+        let mut messages = self
+            .add_files(caller, &chat.id, &words, messages, email.files)
+            .await?;
+        if let Some(files) = email.released_files {
+            self.copy_held_files(&email.id, &chat.id, &files).await?;
+            messages.extend(files);
+        }
         for message in &mut messages {
             message.proof = VisitorProof::Email;
             message.envelope = Some(Box::new(author.envelope.clone()));
@@ -301,6 +315,7 @@ impl EmailHandler {
             by_email: true,
             page_url: String::new(),
             guessed_topic,
+            last_seen: None,
         });
 
         match self.write(caller, RequestKey::default(), command).await {
@@ -348,7 +363,7 @@ fn clear_blocked_source(state: &State, new: &mut NewChat) {
 /// Returns the messages of an email's text. Rejects an email that does not fit one batch.
 pub(super) fn divide_text(email: &IncomingEmail) -> Result<Vec<MessageContent>, Status> {
     let messages = split_into_messages(&email.text, &email.quoted_text);
-    if messages.is_empty() && email.files.is_empty() {
+    if messages.is_empty() && email.files.is_empty() && email.released_files.is_none() {
         return Err(invalid(
             "message",
             "has neither text nor files; write your message into its body",
@@ -393,6 +408,7 @@ mod tests {
             target: BlockTarget {
                 visitor: Some("eve".into()),
                 source: SourceDigest::new(7),
+                sender: None,
             },
             duration_ms: Millis::DAY,
             ..NewBlock::default()

@@ -13,12 +13,14 @@ use meridian_core::ids::{
 use meridian_core::model::contact::ContactDetails;
 use meridian_core::model::conversation::VisitContext;
 use meridian_core::state::{Chat, State};
-use meridian_engine::contacts::list_chats;
+use meridian_engine::contacts::{list_address_chats, list_chats};
 use meridian_engine::convert::api::parse_visitor_languages;
 use meridian_engine::convert::command::RequestKey;
 use meridian_identity::address::remove_tag;
+use meridian_language::find_own_words;
 use meridian_proto::livechat::v1::{EmailResult, ReceiveEmailResponse};
 use meridian_rpc::status::reject_status;
+use meridian_time::UtcTime;
 use tonic::Status;
 
 use super::receive::{divide_text, respond};
@@ -27,22 +29,36 @@ use crate::email::EMAIL_CHANNEL;
 use crate::email::excerpt::mask_excerpt;
 use crate::email::incoming::IncomingEmail;
 use crate::email::incoming::sender::EmailAuthor;
-use crate::email::question::extract_question;
 use crate::language::infer_language;
 
 /// Maximum size of the start of an email that an offer shows.
 pub(super) const EXCERPT_BYTES_MAX: usize = 500;
+/// Number of a sender's closed chats that are searched for a survey or a letter.
+pub(super) const SENDER_CHATS_MAX: usize = 5;
 
 /// The place at which an email's new chat starts.
 pub(super) struct EntryPoint {
     pub(super) queue: QueueId,
     /// The other queues to which a topic may move the chat.
     topic_queues: Vec<QueueId>,
-    language: Option<Language>,
+    pub(super) language: Option<Language>,
     /// The support address; empty for a reply address, which is a secret.
     pub(super) address: String,
     /// The chat of a valid reply address.
     pub(super) chat: Option<Arc<Chat>>,
+}
+
+impl EntryPoint {
+    /// Returns the entry point of a queue that no support address leads to.
+    pub(super) fn from_queue(queue: QueueId, chat: Option<Arc<Chat>>) -> Self {
+        Self {
+            queue,
+            topic_queues: Vec::new(),
+            language: None,
+            address: String::new(),
+            chat,
+        }
+    }
 }
 
 impl EmailHandler {
@@ -87,13 +103,7 @@ impl EmailHandler {
         }
 
         let queue = choose_queue(&state, &caller.principal, chat.as_deref());
-        Ok(queue.map(|queue| EntryPoint {
-            queue,
-            topic_queues: Vec::new(),
-            language: None,
-            address: String::new(),
-            chat,
-        }))
+        Ok(queue.map(|queue| EntryPoint::from_queue(queue, chat)))
     }
 
     /// Stores an email once: in the open chat of its thread, or as the start of a new chat.
@@ -115,6 +125,11 @@ impl EmailHandler {
             }
         }
 
+        let is_stranger = entry_point.chat.is_none() && referenced.is_none();
+        if email.is_spam && is_stranger && !self.answers_own_letter(&email).await? {
+            return Box::pin(self.hold_email(caller, entry_point, email, author)).await;
+        }
+
         let known = referenced
             .as_ref()
             .map_or("", |chat| &chat.visit.email_subject);
@@ -125,7 +140,7 @@ impl EmailHandler {
 
         // An earlier delivery may have failed after it started the chat.
         let started = chats.iter().find(|chat| !chat.is_closed()).cloned();
-        if started.is_none() {
+        if started.is_none() && email.released_files.is_none() {
             self.limits.admit_question(&email, &author.envelope)?;
         }
         let chat = match started.or(referenced) {
@@ -133,8 +148,11 @@ impl EmailHandler {
             None => {
                 let id = self.driver.new_id().into();
                 let mut new = describe_chat(id, contact, entry_point, &email, &author)?;
+                if new.visit.sender_verified {
+                    new.profile.survey_mailed_at = self.find_last_survey(&author.address).await?;
+                }
                 infer_language(&self.driver, &mut new, &email.text);
-                let question = extract_question(&email.text);
+                let question = find_own_words(&email.text);
                 new.guessed_topic = self.topics.guess_first(&new, &question).await;
 
                 // Simultaneous deliveries share the request id, and therefore the chat.
@@ -144,6 +162,13 @@ impl EmailHandler {
         };
         self.store_email(caller, &chat, messages, email, author)
             .await
+    }
+
+    /// Returns the time of the last survey that a verified sender's chats have caused.
+    async fn find_last_survey(&self, sender: &str) -> Result<Option<UtcTime>, Status> {
+        let chats = list_address_chats(&self.driver, sender, SENDER_CHATS_MAX).await?;
+        let own = chats.iter().filter(|chat| chat.verified_sender().is_some());
+        Ok(own.filter_map(|chat| chat.profile.survey_mailed_at).max())
     }
 
     /// Returns the open chat that an earlier email of the same thread and sender has started.
@@ -232,6 +257,7 @@ fn describe_chat(
             email_subject: author.envelope.subject.clone(),
             email_message_id: non_empty(email.message_id.as_str()),
             email_from: non_empty(author.envelope.from.as_str()),
+            sender_verified: author.envelope.is_proven_from(&author.address),
             ..VisitContext::default()
         }),
         by_email: true,

@@ -15,7 +15,10 @@ fn list_missed(store: &TestStore) -> String {
 }
 
 /// Builds the store after `edit` has seen each fact, with its chat.
-fn build_edited_store(day: &mut EventScript, edit: impl Fn(&str, &mut Fact)) -> TestStore {
+pub(super) fn build_edited_store(
+    day: &mut EventScript,
+    edit: impl Fn(&str, &mut Fact),
+) -> TestStore {
     let mut events = day.take_events();
     for event in &mut events {
         edit(&event.chat_id, event.fact.as_mut().unwrap());

@@ -2,6 +2,7 @@
 
 mod call_records;
 mod first_answers;
+mod outcomes;
 mod replies;
 mod script;
 mod spreadsheets;

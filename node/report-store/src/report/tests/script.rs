@@ -239,6 +239,7 @@ impl ChatScript<'_> {
 
         chat.script.parts += 1;
         let start = api::ChatHandling {
+            wait_number: chat.script.parts - 1,
             start_number: chat.script.parts,
             started_at: chat.script.to_time(chat.now),
             agent: Some(agent),
@@ -264,6 +265,23 @@ impl ChatScript<'_> {
     pub fn tag(mut self, tag: &str) -> Self {
         self.close.tags.push(tag.to_owned());
         self
+    }
+
+    /// Closes a chat that had no reply. If a handling has just ended, the dismissal ended it.
+    pub fn dismiss(mut self, agent: &str, reason: api::DismissalReason) {
+        let last = self.script.events.last_mut().and_then(|e| e.fact.as_mut());
+        if let Some(Fact::HandlingEnded(handling)) = last {
+            handling.dismissed = true;
+            handling.first_reply = None;
+        }
+
+        self.push(Fact::ChatClosed(api::ChatClosed {
+            reason: api::CloseReason::Dismissed.into(),
+            dismissal_reason: reason.into(),
+            dismissed_by: Some(build_agent(agent)),
+            first_response: None,
+            ..self.close.clone()
+        }));
     }
 
     pub fn close(mut self, survey: SurveyKind) -> Self {

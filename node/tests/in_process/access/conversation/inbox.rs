@@ -1,6 +1,7 @@
 //! Tests the inbox: its lists, and what a colleague may do with a chat that is not theirs.
 
-use meridian_core::command::ConfigChange;
+use meridian_core::command::{ConfigChange, NewChat};
+use meridian_core::model::WantedLanguage;
 use meridian_proto::livechat::v1::inbox_service_client::InboxServiceClient;
 
 use super::*;
@@ -56,6 +57,7 @@ impl InboxCopy {
             waiting,
             pending,
             all,
+            ..
         } = self.counts;
 
         let previews = Vec::from_iter(previews).join(", ");
@@ -323,4 +325,57 @@ async fn the_staff_sees_readable_chats_of_the_same_address_and_opens_a_closed_on
     assert_eq!(update.chat.expect("a chat").phase(), ChatPhase::Closed);
     assert_eq!(update.messages.expect("messages").entries[0].text, "closed");
     fixture.node.stop().await;
+}
+
+/// Returns the waiting mails in anna's inbox, those that she can pull, and the overdue ones.
+async fn count_mail(fixture: &AuthFixture) -> [u32; 3] {
+    let request = ask_for(InboxList::Unspecified, "anna");
+    let counts = InboxCopy::open(fixture, "of-anna", request).await.counts;
+
+    assert_eq!(counts.newest_mail_at.is_some(), counts.next_mail > 0);
+    [counts.mail, counts.next_mail, counts.overdue_mail]
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_agent_pulls_the_mail_that_her_inbox_counts() {
+    let fixture = AuthFixture::with_bank(&["--calls-per-second=999"]).await;
+    let anna = fixture.open_agent_session("anna", true).await;
+    for (id, queue) in [("m0", "bank"), ("m1", "q"), ("m2", "q")] {
+        let start = Command::StartChat(NewChat {
+            chat: id.into(),
+            queue: queue.into(),
+            languages: vec![WantedLanguage {
+                language: "en".into(),
+                weight: 1_000,
+            }],
+            topic: id.into(),
+            by_email: true,
+            ..NewChat::default()
+        });
+        let driver = fixture.node.driver();
+        driver.write_as_node(start).await.expect("a chat");
+    }
+    assert_eq!(count_mail(&fixture).await, [2, 2, 0]);
+
+    // A retry names the same mail, and takes no second one.
+    let desk = fixture.json_caller("agent", anna.to_staff());
+    let next = |id: &str| json!({"message": {"requestId": id, "takeNextMail": {}}});
+    for _ in 0..2 {
+        assert_eq!(desk.call_ok(ACT, next("one")).await["chatId"], "m1");
+    }
+    assert_eq!(count_mail(&fixture).await, [1, 1, 0]);
+
+    let writer = fixture.json_caller("agent", json!({"chatId": "m1", "staff": anna.to_staff()}));
+    writer.call_ok(SEND, message_body(1, &["done"])).await;
+    fixture.skip_time(5 * 3_600_000).await;
+    assert_eq!(count_mail(&fixture).await, [1, 1, 1]);
+    assert_eq!(desk.call_ok(ACT, next("two")).await["chatId"], "m2");
+    assert!(desk.call_ok(ACT, next("three")).await["chatId"].is_null());
+    assert_eq!(count_mail(&fixture).await, [0, 0, 0]);
+
+    // Signing off parks the mail that she left open, and it stays in Mine.
+    anna.perform_action(&fixture, json!({"signOff": {}})).await;
+    let mine = InboxCopy::open(&fixture, "of-anna", ask_for(InboxList::Mine, "anna")).await;
+    assert_eq!(mine.describe(), "[done] 1 1 0 2");
+    assert!(mine.rows["m1"].chat.as_ref().is_some_and(|chat| chat.mail));
 }

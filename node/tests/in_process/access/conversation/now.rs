@@ -87,13 +87,13 @@ fn filter_queue(queue: &str) -> WatchNowRequest {
 }
 
 /// Advances the cluster time in steps. One jump is an outage, which counts against no owner.
-async fn pass_time(fixture: &AuthFixture, seconds: u32) {
+pub(super) async fn pass_time(fixture: &AuthFixture, seconds: u32) {
     for _ in 0..seconds {
         fixture.skip_time(1_000).await;
     }
 }
 
-async fn put_queue(fixture: &AuthFixture, queue: Value) {
+pub(super) async fn put_queue(fixture: &AuthFixture, queue: Value) {
     let id = uuid::Uuid::now_v7().to_string();
     let request = json!({"requestId": id, "put": {"queues": [queue]}});
     let operator = fixture.json_caller("operator", json!({}));
@@ -129,6 +129,12 @@ async fn now_gives_each_late_chat_its_reason_and_then_sends_only_changes() {
         (&unstaffed, NeedReason::NoAgent),
     ])
     .await;
+    // The customer is late a minute before the owner's silence makes the acceptance a miss.
+    let started = tokio::time::Instant::now();
+    while now.figures.answered_in_target > 0 {
+        assert!(started.elapsed() < TIMEOUT, "{:?}", now.figures);
+        now.read_update().await.expect("an update");
+    }
     let figures = now.figures;
     let customers = figures.customers.expect("customers");
     assert_eq!((customers.in_line, customers.with_silent_owner), (3, 1));

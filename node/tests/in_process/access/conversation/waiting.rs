@@ -31,7 +31,7 @@ async fn a_question_outlives_its_page_and_returns_to_its_agent() {
     let queue = &queues["queues"][0];
     assert_eq!(
         json!([queue["waiting"], queue["backlog"], queue["abandoned"]]),
-        json!([null, 1, 1])
+        json!([null, 1, null])
     );
 
     let mut anna = fixture.log_in("anna").await;

@@ -138,6 +138,7 @@ fn play_chat(day: i64, messages: usize) -> anyhow::Result<(Chat, Vec<EntryRow>)>
             page_url: String::new(),
             messages: vec!["text".into(); messages],
             guessed_topic: None,
+            last_seen: None,
         }),
         Command::LeaveChat { chat: "c".into() },
     ];

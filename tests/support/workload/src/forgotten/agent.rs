@@ -97,7 +97,11 @@ impl NeglectfulAgent {
             }
             Event::Offer(offer) => {
                 let chat = offer.chat?;
-                if !chat.assist_of.is_empty() {
+                if chat.assist_of.is_empty() {
+                    self.world.edit(&chat.chat_id, |record| {
+                        record.ownerless_since.get_or_insert_with(Instant::now);
+                    });
+                } else {
                     self.world.edit(&chat.assist_of, |c| c.is_offered = true);
                 }
 
@@ -219,6 +223,7 @@ impl OwnedChat {
         let reply = (self.ownership.clone(), Instant::now());
         self.world.edit(&self.id, |record| {
             record.replies.insert(number, reply);
+            record.ownerless_since = None;
             record.is_offered = false;
         });
     }

@@ -29,7 +29,7 @@ pub enum Signal {
     Waits,
     /// The owner is warned.
     Warned,
-    /// Now shows the silent owner.
+    /// Now shows the owner of a customer who is late. A new owner does not reset that time.
     Reported,
     /// A colleague has an offer.
     Offered,
@@ -60,6 +60,8 @@ pub(super) struct ChatRecord {
     pub(super) need: NeedReason,
     /// True if a colleague got an offer since the last reply or change of owner.
     pub(super) is_offered: bool,
+    /// The first offer since the last reply that sought an owner for a chat without one.
+    pub(super) ownerless_since: Option<Instant>,
     wrong_since: BTreeMap<Signal, Instant>,
 }
 
@@ -129,6 +131,10 @@ impl ChatRecord {
             None => (Some(owner.since), REPLY_TIMEOUT),
         };
         let has_owed = |time: Duration| owed_from.is_some_and(|from| from.elapsed() >= time);
+        let mut wait_starts = [asked, self.ownerless_since, owed_from]
+            .into_iter()
+            .flatten();
+        let is_late = wait_starts.any(|from| from.elapsed() >= REPLY_TIMEOUT * 2 / 3);
         let is_quiet = asked.is_none() && own_reply.is_some_and(|r| r.1.elapsed() >= offer_after);
 
         let shows_wait = self.shown.customer_wait.as_ref().is_some_and(|wait| {
@@ -146,7 +152,7 @@ impl ChatRecord {
                 has_owed(REPLY_TIMEOUT * 2 / 3),
                 shows_warning,
             ),
-            (Signal::Reported, has_owed(REPLY_TIMEOUT), is_reported),
+            (Signal::Reported, is_late, is_reported),
             (Signal::Offered, has_owed(offer_after), self.is_offered),
             (Signal::QuietForOwner, is_quiet, shows_quiet),
             (Signal::QuietOnNow, is_quiet, is_quiet_on_now),

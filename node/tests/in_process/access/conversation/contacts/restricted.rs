@@ -1,7 +1,7 @@
 //! Tests that the staff outside a restricted queue neither changes it nor learns its secrets.
 
 use meridian_core::command::Command;
-use meridian_core::model::email::IgnoredEmail;
+use meridian_core::model::ignored::{HeldEmail, IgnoredEmail};
 
 use super::*;
 
@@ -205,5 +205,50 @@ async fn supervisors_see_only_the_ignored_email_of_their_queues() {
             .await;
         assert_eq!(listed["emails"].as_array().unwrap().len(), count, "{key}");
     }
+    fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_the_people_of_a_queue_review_its_held_email() {
+    const LIST: &str = "EmailService/ListHeldEmails";
+    let fixture = start_bank().await;
+    for queue in ["bank", "q"] {
+        let held = HeldEmail {
+            text: "Hello".into(),
+            ..HeldEmail::default()
+        };
+        let email = IgnoredEmail {
+            at: fixture.node.driver().now(),
+            queue: Some(queue.into()),
+            held: Some(held.into()),
+            ..IgnoredEmail::default()
+        };
+        let command = Command::SetIgnoredEmail {
+            id: queue.into(),
+            email: Some(Box::new(email)),
+        };
+        fixture.node.driver().write_as_node(command).await.unwrap();
+    }
+
+    fixture.put_key("ann", AccessRole::Agent, "anna").await;
+    for (key, agent, count) in [("ann", "anna", 1), ("sue", "", 1), ("sam", "", 2)] {
+        let caller = fixture.json_caller(key, json!({"agentId": agent}));
+        let listed = caller.call_ok(LIST, json!({})).await;
+        assert_eq!(listed["emails"].as_array().unwrap().len(), count, "{key}");
+
+        let released = caller
+            .try_call("EmailService/ReleaseHeldEmail", json!({"emailId": "bank"}))
+            .await;
+        assert_eq!(released.is_ok(), key == "sam", "{key}");
+        caller
+            .call_ok(
+                "EmailService/DiscardHeldEmails",
+                json!({"emailIds": ["bank"]}),
+            )
+            .await;
+    }
+
+    let impostor = fixture.json_caller("sue", json!({"agentId": "anna"}));
+    assert_eq!(impostor.call_rejected(LIST, json!({})).await, DENIED);
     fixture.node.stop().await;
 }
