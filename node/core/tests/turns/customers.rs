@@ -1,0 +1,149 @@
+//! Customers who write by mail or on the page, ask again, say thanks and leave.
+
+use meridian_core::command::{Command, NewChat};
+use meridian_core::ids::ChatId;
+use meridian_core::limits::LEASE_DEFAULT_MS;
+use meridian_core::model::WantedLanguage;
+use meridian_core::model::conversation::Participant;
+use meridian_core::model::email::EMAIL_CHANNEL;
+use meridian_time::{Millis, UtcTime};
+use rand::RngExt as _;
+use rand_chacha::ChaCha8Rng;
+
+use crate::hours::Department;
+use crate::ledger::DebtKind;
+use crate::office::{Helpdesk, NODE, draw_seconds};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Medium {
+    Mail,
+    Page,
+}
+
+pub struct Customer {
+    pub chat: ChatId,
+    pub medium: Medium,
+    /// The team that the agents mean to serve her.
+    pub department: Department,
+    /// Decides all that happens in her chat, so that she is the same on a day without mail.
+    pub random: ChaCha8Rng,
+    pub arrived_at: UtcTime,
+    pub accepted_at: Option<UtcTime>,
+    pub first_reply_at: Option<UtcTime>,
+    /// True if an agent wrote the last message.
+    pub has_answer: bool,
+    pub further_questions: u32,
+    /// The time at which she leaves the page; `None` = she is not on it.
+    leaves_at: Option<UtcTime>,
+    pub has_wrong_address: bool,
+}
+
+impl Customer {
+    pub fn is_on_page(&self) -> bool {
+        self.leaves_at.is_some()
+    }
+}
+
+impl Helpdesk {
+    pub fn find_customer(&mut self, chat: &ChatId) -> &mut Customer {
+        self.customers.get_mut(chat).expect("a known customer")
+    }
+
+    pub fn admit_customer(&mut self, medium: Medium, mut random: ChaCha8Rng) {
+        let name = format!("{medium:?}-{}", self.customers.len()).to_lowercase();
+        let chat = ChatId::from(name.as_str());
+        let by_email = medium == Medium::Mail;
+        let customer = Customer {
+            chat: chat.clone(),
+            medium,
+            department: Department::Support,
+            arrived_at: self.now,
+            accepted_at: None,
+            first_reply_at: None,
+            has_answer: false,
+            further_questions: random.random_range(if by_email { 0..2 } else { 0..5 }),
+            leaves_at: None,
+            has_wrong_address: by_email && random.random_bool(self.mishap_share),
+            random,
+        };
+        self.customers.insert(chat.clone(), customer);
+        self.add_debt(&chat, DebtKind::Question, self.now);
+
+        let mut new = NewChat {
+            chat: chat.clone(),
+            queue: Department::Support.id().into(),
+            languages: vec![WantedLanguage {
+                language: "en".into(),
+                weight: 1000,
+            }],
+            topic: "Where is my parcel?".into(),
+            channel: by_email.then(|| EMAIL_CHANNEL.into()),
+            lease_ms: (!by_email).then_some(LEASE_DEFAULT_MS),
+            by_email,
+            ..NewChat::default()
+        };
+        new.details.email = format!("{name}@mail.example");
+        self.require(Command::StartChat(new));
+
+        if !by_email {
+            self.stay_on_page(&chat, Millis::from_mins(10));
+            self.require(Command::VisitorSeen { chat, node: NODE });
+        }
+    }
+
+    /// Lets a visitor leave after some time, unless a later call changes her mind.
+    fn stay_on_page(&mut self, chat: &ChatId, time: Millis) {
+        let until = self.now + time;
+        self.find_customer(chat).leaves_at = Some(until);
+
+        let chat = chat.clone();
+        self.plan(until, move |office| {
+            let leaves_at = &mut office.find_customer(&chat).leaves_at;
+            if leaves_at.take_if(|at| *at == until).is_some() && office.is_open(&chat) {
+                office.require(Command::VisitorGone { chat, node: NODE });
+            }
+        });
+    }
+
+    /// Sends a customer's message, if her chat is still open. One without a debt says thanks.
+    pub fn write_as_customer(&mut self, chat: &ChatId, debt: Option<DebtKind>) {
+        if !self.is_open(chat) {
+            return;
+        }
+
+        let customer = self.find_customer(chat);
+        customer.has_answer = false;
+        let by_email = !customer.is_on_page();
+        self.send_message(chat, Participant::VISITOR, by_email, None);
+        if let Some(kind) = debt {
+            self.add_debt(chat, kind, self.now);
+        }
+    }
+
+    /// Plans a customer's reaction to an agent's message. She never chases a promise.
+    pub fn react_to_reply(&mut self, chat: &ChatId, is_answer: bool) {
+        let customer = self.find_customer(chat);
+        if customer.has_wrong_address {
+            return;
+        }
+
+        let is_on_page = customer.is_on_page();
+        let asks = is_answer && customer.further_questions > 0;
+        customer.further_questions -= u32::from(asks);
+        let random = &mut customer.random;
+        let thanks = is_answer && random.random_bool(0.3);
+        let pause = draw_seconds(random, if is_on_page { 15..90 } else { 600..86_400 });
+        let lingers = asks || random.random_bool(0.3);
+        let stay = draw_seconds(random, if lingers { 600..1_200 } else { 5..120 });
+
+        if is_on_page {
+            self.stay_on_page(chat, stay);
+        }
+        if asks || thanks {
+            let chat = chat.clone();
+            self.plan(self.now + pause, move |office| {
+                office.write_as_customer(&chat, asks.then_some(DebtKind::Question));
+            });
+        }
+    }
+}
