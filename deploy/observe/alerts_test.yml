@@ -416,6 +416,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'meridian_region_unattended{meridian_cluster="c", meridian_node="1", region="eu"}', values: '0x4 1x5'}
+    alert_rule_test:
+      - {alertname: MeridianOfficeUnattended, eval_time: 4m}
+      - alertname: MeridianOfficeUnattended
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: warning, meridian_cluster: c, region: eu}
+            exp_annotations:
+              summary: Customers wait, and nobody is signed on in the open region eu
+              runbook_url: docs/operate/runbooks/office-unattended.md
+
+  - interval: 1m
+    input_series:
       - {series: 'meridian_queue_service_level_ratio{meridian_cluster="c", meridian_node="1", queue="sales"}', values: '0.7x20'}
       - {series: 'meridian_queue_service_level_target_ratio{meridian_cluster="c", meridian_node="1", queue="sales"}', values: '0.8x20'}
       # This queue has no target.
