@@ -93,7 +93,7 @@ export function drawFigures(board) {
     ),
     drawFigure(
       formatPercent(board.serviceLevel),
-      join(t("serviceLevel"), promise),
+      join(t("recentLevel"), promise),
       rateServiceLevel(board),
     ),
     drawFigure(

@@ -57,13 +57,17 @@ export const formatQueue = (id = "") => findName("queues", id) ?? formatId(id);
 export const formatRegion = (id = "") => findName("regions", id) ?? formatId(id);
 
 /** @param {Api.Wallboard} board @param {Api.WallboardRegion} region */
-export function describeRegion(board, { regionId, closed, agentsStaffed = 0, opensAt, timeZone }) {
+export function describeRegion(
+  board,
+  { regionId, closed, unattended, agentsStaffed = 0, opensAt, timeZone },
+) {
   const nodes = board.nodes?.filter((node) => node.regionId === regionId) ?? [];
   const staff = t("atWork", { count: agentsStaffed });
   if (nodes.length && nodes.every((node) => node.unreachable)) {
     return { tone: "now", text: `▲ ${t("unreachable")} · ${staff}` };
   }
   if (closed) return { tone: "now", text: `▲ ${t("closed")}` };
+  if (unattended) return { tone: "now", text: `▲ ${t("unattended")}` };
   if (agentsStaffed) return { tone: "", text: staff };
   return { tone: "soft", text: opensAt ? formatOpening(board, opensAt, timeZone) : staff };
 }

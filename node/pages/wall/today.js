@@ -11,16 +11,28 @@ const { dl, h2, p, section } = tags;
 
 const POLL_MS = 15_000;
 
+/** Rounds down, as the node does for the last half hour. @param {number} [level] */
+const formatLevel = (level) => formatPercent(level && Math.floor(level));
+
 /** @param {Api.ReportMetrics} totals */
-function drawTotals({ received, answered, abandoned, serviceLevel, speedOfAnswer, csat }) {
+function drawTotals({
+  received,
+  answered,
+  abandoned,
+  serviceLevel,
+  speedOfAnswer,
+  messages,
+  csat,
+}) {
   const speed = speedOfAnswer ? drawWait(parseDuration(speedOfAnswer.mean)) : "–";
   return dl(
     {},
     drawFigure(formatCount(received), t("received")),
     drawFigure(formatCount(answered), t("answered")),
     drawFigure(formatCount(abandoned), t("abandoned")),
-    drawFigure(formatPercent(serviceLevel), t("serviceLevel")),
+    drawFigure(formatLevel(serviceLevel), t("liveInTime")),
     drawFigure(speed, t("speedOfAnswer")),
+    messages && drawFigure(formatLevel(messages.serviceLevel), t("messagesInTime")),
     drawFigure(formatPercent(csat?.score), t("csat")),
   );
 }

@@ -1,7 +1,9 @@
 // The saved replies, which agents insert and the answer bot offers.
+import { h } from "preact";
 import { call } from "../../shared/api.js";
 import { tags } from "../../shared/elements.js";
 import { renderBadge, renderPageHead } from "../../desk/kit/kit.js";
+import { MarkdownPreview, listSigns } from "../../desk/markdown.js";
 import { t as desk } from "../../desk/text.js";
 import { renderFailure, useLoad } from "../load.js";
 import { REPLY_VARIABLES, confirmRemoval, openEditor } from "../people/editor.js";
@@ -21,13 +23,25 @@ import { t } from "../people/text.js";
 
 const { bdi, div, input, label, main, p } = tags;
 
+/** Shows the formatting to the author, because the answer bot asks nobody. @param {string} text */
+function renderPreview(text) {
+  return div(
+    { class: "format-choice" },
+    p({ class: "soft small" }, desk("sentFormatted")),
+    h(MarkdownPreview, { text }),
+    p({ class: "soft small" }, desk("keepSigns")),
+  );
+}
+
 /** Renders a saved reply in one language. @param {Draft} version @param {Draft} reply */
 function renderVersion(version, reply) {
   const title = { required: Boolean(reply.public), maxLength: 80 };
+  const text = String(version.text ?? "").trim();
   return [
     renderInput(t("replyTitle"), version, "title", title),
     renderLanguage(version, version === reply ? t("defaultLanguage") : undefined),
     renderTextArea(t("text"), version, "text", { required: true }),
+    listSigns(text) && renderPreview(text),
     renderTextArea(t("phrasings"), version, "phrasings"),
   ];
 }

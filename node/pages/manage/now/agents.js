@@ -125,7 +125,7 @@ function describeSoleLanguages({ agents, regions, figures }, id) {
 
 /** @param {NowView} view @param {Api.NowRegion} region @param {Api.NowAgent[]} agents */
 function renderRegion(view, region, agents) {
-  const { regionId, timeZone, open, emergencyClosed, agentsAtWork } = region;
+  const { regionId, timeZone, open, emergencyClosed, unattended, agentsAtWork } = region;
   const members = agents.filter((agent) => agent.regionId === regionId);
   const hint = !agentsAtWork && describeSoleLanguages(view, regionId);
   return div(
@@ -141,6 +141,7 @@ function renderRegion(view, region, agents) {
       emergencyClosed && renderBadge(t("closed"), "now"),
       span({ class: "far soft small" }, h(Ticking, { read: () => describeHours(region) })),
     ),
+    unattended && p({}, renderBadge(t("unattended"), "now")),
     members.length > 0 && ul({}, members.map(renderAgent)),
     hint && p({ class: "soft small" }, hint),
   );

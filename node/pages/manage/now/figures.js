@@ -84,7 +84,7 @@ function renderServiceLevel(figures) {
   const time = formatWait(SERVICE_WINDOW_MS, { isRough: true });
   const urgency = isBelowGoal(figures) ? "now" : "";
   const goal = t(urgency ? "belowGoal" : "goal", { percent: formatPercent(serviceLevelTarget) });
-  return renderFigure(t("serviceLevel"), {
+  return renderFigure(joinParts(t("serviceLevel"), t("inLiveChat")), {
     value: total ? formatPercent(serviceLevel) : "–",
     urgency,
     aside: serviceLevelTarget && renderBadge(goal, urgency),

@@ -21,11 +21,14 @@ import {
   renderSectionHead,
 } from "../../desk/kit/kit.js";
 import { focusTitle, locatePage } from "../../desk/pages.js";
+import { useSteadyRows } from "../../desk/steady.js";
 import { t as desk, formatLanguage, formatMoment, joinParts } from "../../desk/text.js";
 import { formatSince, formatTarget } from "./figures.js";
+import { listLines } from "./lines.js";
 import { t } from "./text.js";
 
 /** @import { IconName } from "../../desk/kit/kit.js" */
+/** @import { Params } from "../../desk/pages.js" */
 /** @import { NowView } from "./stream.js" */
 /** @typedef {{ row: Api.ListedChat, need: Api.ChatNeed, view: NowView }} NeedProps */
 
@@ -94,10 +97,14 @@ function explainNeed({ row: { chat = {}, agentName: name = "" }, need, view }) {
     case "NEED_REASON_QUEUE_CLOSED":
       return ["lock", t("queueClosed"), moment ? t("opens", { time: moment }) : t("untilReopened")];
     case "NEED_REASON_OWNER_SILENT":
-      return ["message-square-off", t("ownerSilent"), describeSilence(chat, name)];
+      return [
+        "message-square-off",
+        t(chat.customerWait?.warnedAt ? "ownerSilent" : "noReplyYet"),
+        describeSilence(chat, name),
+      ];
     case "NEED_REASON_WENT_QUIET": {
       const quiet = t("quietFor", { time: formatSince(chat.quietSince) });
-      const title = t(chat.phase === "CHAT_PHASE_PENDING" ? "quietPending" : "quietOwned");
+      const title = t(chat.phase === "CHAT_PHASE_PENDING" ? "quietLeftOpen" : "quietOwned");
       return ["circle-pause", title, joinParts(name, quiet)];
     }
     default: {
@@ -136,18 +143,18 @@ function openAssign({ row: { chat = {} }, view }, /** @type {string} */ action) 
   });
 }
 
-/** @param {NeedProps} props @param {boolean} isFirst */
+/** @param {NeedProps & { hasLeft?: boolean }} props @param {boolean} isFirst */
 function renderRow(props, isFirst) {
   const { chat = {}, preview } = props.row;
   const name = nameVisitor(chat);
   const isOwned = chat.phase === "CHAT_PHASE_ACTIVE";
-  const list = isOwned ? "all" : chat.customerWait ? "waiting" : "pending";
+  const list = chat.customerWait && !isOwned ? "waiting" : "all";
   const label = desk(isOwned ? "reassign" : "assign");
   const facts = joinParts(formatLanguage(chat.languages?.[0]), queueName(chat.queueId));
   const text = stripDirection(chat.subject ?? preview?.text ?? chat.topic);
 
   return li(
-    { key: chat.chatId, class: "need" },
+    { key: chat.chatId, class: props.hasLeft ? "need has-left" : "need" },
     div({ class: "need-wait" }, h(Wait, { chat })),
     a(
       { class: "need-chat", href: locatePage("inbox", { list, chat: chat.chatId }) },
@@ -177,8 +184,9 @@ function moveFocus(event) {
   next.focus();
 }
 
-/** @param {{ view: NowView, queueId?: string }} props */
-export function Needs({ view, queueId }) {
+/** @param {{ view: NowView, params: Params }} props */
+export function Needs({ view, params }) {
+  const queueId = params.queue;
   const { needingAttention = 0, inTime } = view.figures;
   const isExpanded = useSignal(false);
   const rows = isExpanded.value ? view.chats : pickFirstRows(view.chats);
@@ -193,17 +201,21 @@ export function Needs({ view, queueId }) {
     else focusTitle();
   });
 
-  const items = rows.map((row, index) => {
-    const need = view.needs.find(({ chatId }) => chatId === row.chat?.chatId) ?? {};
-    return renderRow({ row, need, view }, !index);
-  });
+  const steady = useSteadyRows(
+    rows.map((row) => {
+      const key = row.chat?.chatId;
+      return { key, row, need: view.needs.find(({ chatId }) => chatId === key) ?? {}, view };
+    }),
+  );
+  const items = steady.rows.map((props, index) => renderRow(props, !index));
+  const lines = listLines(view, params);
   const toggle = {
     label: isExpanded.value ? t("showFewer") : t("showMore"),
     run: () => (isExpanded.value = !isExpanded.value),
   };
   const hasMore = view.chats.length > FIRST_ROWS;
   const aside = [
-    rows.length > 1 && span({ class: "need-order" }, t("longestFirst")),
+    rows.length > 1 && span({ class: "need-order" }, t("unansweredFirst")),
     hasMore && renderButton(toggle, "link"),
     hasMore && inTime && span({ "aria-hidden": true }, "·"),
     inTime && a({ class: "link", href: waitingList }, t("inTime", { number: inTime })),
@@ -211,10 +223,18 @@ export function Needs({ view, queueId }) {
   const allChats = locatePage("inbox", { list: "all", queue: queueId });
   return section(
     { "aria-labelledby": "now-needs" },
-    renderSectionHead(t("needsSomeone"), { id: "now-needs", count: needingAttention, aside }),
-    items.length
-      ? ul({ class: "needs", ref: list, onKeyDown: moveFocus }, items)
-      : renderEmpty("check", t("allInTime"), { text: t("allInTimeHint") }),
+    renderSectionHead(t("needsSomeone"), {
+      id: "now-needs",
+      count: needingAttention + lines.length,
+      aside,
+    }),
+    items.length > 0 &&
+      ul({ class: "needs", ref: list, onKeyDown: moveFocus, ...steady.props }, items),
+    lines.length > 0 && ul({ class: "need-lines" }, lines),
+    !needingAttention &&
+      !items.length &&
+      !lines.length &&
+      renderEmpty("check", t("allInTime"), { text: t("allInTimeHint") }),
     isExpanded.value &&
       needingAttention > rows.length &&
       p({ class: "now-more" }, a({ class: "link", href: allChats }, t("restInInbox"))),

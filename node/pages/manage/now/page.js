@@ -97,7 +97,7 @@ function renderView(view, params) {
     return renderEmpty("inbox", t("noQueues"), { text: t("noQueuesHint") });
   }
 
-  const work = div({}, h(Needs, { view, queueId: params.queue }), renderQueues(view.queues));
+  const work = div({}, h(Needs, { view, params }), renderQueues(view.queues));
   return [renderFigures(view), div({ class: "now-columns" }, work, renderAgents(view, params))];
 }
 

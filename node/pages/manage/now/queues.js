@@ -58,6 +58,7 @@ function openFigures(queue) {
     [t("backlog"), joinParts(formatNumber(backlog), backlog && formatSince(oldestBacklogAt))],
     [t("active"), formatNumber(queue.active)],
     [t("pending"), formatNumber((queue.pending ?? 0) + (queue.escalated ?? 0))],
+    [desk("leftOpen"), formatNumber(queue.leftOpen)],
     [t("speedOfAnswer"), formatLength(queue.averageSpeedOfAnswer)],
     [t("handleTime"), formatLength(queue.averageHandleTime)],
   ]);

@@ -16,13 +16,22 @@ import { isNowStale } from "../../desk/supervision.js";
  * @property {Api.QueueState[]} queues
  * @property {Api.NowRegion[]} regions
  * @property {Api.NowAgent[]} agents
+ * @property {Api.LeftOpenChats[]} leftOpen
  */
 
 /** A refused stream is retried after this time, because the right to read it may return. */
 const RETRY_MS = 15_000;
 
 /** @type {NowView} */
-const EMPTY = { figures: {}, chats: [], needs: [], queues: [], regions: [], agents: [] };
+const EMPTY = {
+  figures: {},
+  chats: [],
+  needs: [],
+  queues: [],
+  regions: [],
+  agents: [],
+  leftOpen: [],
+};
 
 /**
  * @template {{ removed?: boolean }} T
@@ -51,6 +60,7 @@ function applyUpdate(view, update) {
     queues: mergeItems(view.queues, update.queues, "queueId"),
     regions: mergeItems(view.regions, update.regions, "regionId"),
     agents: mergeItems(view.agents, update.agents, "agentId"),
+    leftOpen: mergeItems(view.leftOpen, update.leftOpen, "agentId"),
   };
 }
 

@@ -15,6 +15,7 @@ import {
   renderButton,
   renderChoices,
 } from "../../desk/controls.js";
+import { FormatChoice, Formatting } from "../../desk/markdown.js";
 import { locatePage } from "../../desk/pages.js";
 import { readLowRatings } from "../../desk/quality.js";
 import {
@@ -93,11 +94,19 @@ function renderTemplates(templates) {
   return fieldset({}, legend({}, t("chooseTemplate")), renderChoices("text", labels));
 }
 
-function renderMessageField() {
+/** @param {Formatting} formatting */
+function renderMessageField(formatting) {
   /** The browser accepts spaces in a required field. @param {{ currentTarget: HTMLTextAreaElement }} event */
   const onChange = ({ currentTarget }) => (currentTarget.value = currentTarget.value.trim());
-  const field = textarea({ name: "text", dir: "auto", rows: 5, required: true, onChange });
-  return label({ class: "field" }, t("message"), field);
+  const field = textarea({
+    name: "text",
+    dir: "auto",
+    rows: 5,
+    required: true,
+    onChange,
+    onInput: ({ currentTarget }) => (formatting.text.value = currentTarget.value),
+  });
+  return [label({ class: "field" }, t("message"), field), h(FormatChoice, { formatting })];
 }
 
 /** @param {{ draft: Draft }} props */
@@ -141,15 +150,15 @@ export async function openFollowUp(chatId) {
 
   const draft = new Draft(deskText, () => fileOptions.value);
   const takesFiles = !needsTemplate && !!fileOptions.value.maxAttachmentBytes;
-  const format = needsTemplate ? undefined : "TEXT_FORMAT_MARKDOWN";
+  const formatting = new Formatting(signal(""));
   openForm(t("followUp"), {
     fields: [
       renderCustomer(chat),
-      needsTemplate ? renderTemplates(templates) : renderMessageField(),
+      needsTemplate ? renderTemplates(templates) : renderMessageField(formatting),
       takesFiles && h(FileField, { draft }),
       renderDelivery(delivery, chat),
     ],
     action: t("send"),
-    submit: ({ text }) => sendFollowUp({ chatId, text, format }, draft),
+    submit: ({ text }) => sendFollowUp({ chatId, text, format: formatting.format }, draft),
   });
 }

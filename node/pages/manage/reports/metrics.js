@@ -83,6 +83,15 @@ function defineReviews(field) {
   };
 }
 
+/**
+ * Reads a metric from the figures of messages, which have the same names.
+ * @param {Metric} metric
+ * @returns {Metric}
+ */
+function forMessages(metric) {
+  return { ...metric, read: ({ messages = {} }, statistic) => metric.read(messages, statistic) };
+}
+
 export const METRICS = {
   chats: defineCount("chats", "CHATS"),
   received: defineCount("received", "RECEIVED"),
@@ -93,6 +102,9 @@ export const METRICS = {
   waiting: defineCount("waiting", ""),
   leftUnanswered: defineCount("leftUnanswered", "LEFT_UNANSWERED", -1),
   wentQuiet: defineCount("wentQuiet", "WENT_QUIET", -1),
+  timedOut: defineCount("timedOut", "TIMED_OUT", -1),
+  dismissed: defineCount("dismissed", "DISMISSED"),
+  spam: defineCount("spam", "SPAM"),
   transferred: defineCount("transferred", "TRANSFERRED", -1),
   transferRate: defineShare("transferRate", "TRANSFERRED", -1),
   serviceLevel: defineShare("serviceLevel", "MISSED_TARGET", 1),
@@ -107,6 +119,13 @@ export const METRICS = {
   nextResponse: defineDuration("nextResponse", "NEXT_RESPONSE"),
   handleTime: defineDuration("handleTime", "HANDLED", 0),
   resolutionTime: defineDuration("resolutionTime", "RESOLVED"),
+  messagesReceived: forMessages(defineCount("received", "MESSAGES")),
+  messagesServiceLevel: forMessages(defineShare("serviceLevel", "MESSAGES_MISSED_TARGET", 1)),
+  messagesSpeedOfAnswer: forMessages(defineDuration("speedOfAnswer", "MESSAGES")),
+  messagesFirstResponse: forMessages(defineDuration("firstResponse", "MESSAGES")),
+  messagesNextResponse: forMessages(defineDuration("nextResponse", "MESSAGES")),
+  messagesHandleTime: forMessages(defineDuration("handleTime", "MESSAGES", 0)),
+  messagesResolutionTime: forMessages(defineDuration("resolutionTime", "MESSAGES")),
   handled: defineCount("handled", "HANDLED"),
   resolved: defineCount("resolved", "RESOLVED"),
   occupancy: defineShare("occupancy", "HANDLED"),
@@ -160,17 +179,56 @@ export const TABS = /** @satisfies {Record<string, MetricName[]>} */ ({
     "handleTime",
     "resolutionTime",
   ],
-  volume: ["chats", "transferred", "transferRate", "received", "answeredInTarget", "resolved"],
-  work: ["handled", "occupancy", "concurrency", "offers", "offersDeclined", "offersMissed"],
+  messages: [
+    "messagesReceived",
+    "messagesServiceLevel",
+    "messagesSpeedOfAnswer",
+    "messagesFirstResponse",
+    "messagesNextResponse",
+    "messagesHandleTime",
+    "messagesResolutionTime",
+  ],
+  volume: [
+    "chats",
+    "transferred",
+    "transferRate",
+    "received",
+    "answeredInTarget",
+    "resolved",
+    "timedOut",
+  ],
+  work: [
+    "handled",
+    "occupancy",
+    "concurrency",
+    "offers",
+    "offersDeclined",
+    "offersMissed",
+    "dismissed",
+    "spam",
+  ],
   quality: ["csat", "nps", "ces", "firstContactResolution", "sampledReviews", "pickedReviews"],
   bots: ["botSolved", "botLeft", "botHandedOver", "botFailed", "botTime", "botCsat"],
 });
 
 export const METRIC_NAMES = /** @type {MetricName[]} */ (Object.keys(METRICS));
 
+/** The metrics that leave messages out. */
+const LIVE_METRICS = ["serviceLevel", "abandonment", ...TABS.times];
+
+/**
+ * Names a metric, and marks those of live chat if the report also has messages.
+ * @param {MetricName} name
+ * @param {Api.ReportMetrics} [totals]
+ */
+export function nameMetric(name, totals) {
+  const isMarked = totals?.messages && LIVE_METRICS.includes(name);
+  return isMarked ? t("ofLiveChat", { name: t(name) }) : t(name);
+}
+
 /** Names the chats of a figure. @param {string} figure */
 export function nameFigure(figure) {
-  if (figure === "MISSED_TARGET") return t("missedTarget");
+  if (figure.endsWith("MISSED_TARGET")) return t("missedTarget");
   if (figure === "MISSED_IN_LANGUAGE") return t("missedInLanguage");
   if (figure === "OTHER_LANGUAGE") return t("otherLanguage");
   if (figure === "REVIEWED") return t("reviewed");

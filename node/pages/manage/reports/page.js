@@ -14,7 +14,15 @@ import { HAS_DECIMAL_COMMA, StoreNotices, formatPercent, t as sharedText } from 
 import { drawOutcomes, drawTrend, listPoints } from "./charts.js";
 import { Demand } from "./demand.js";
 import { renderInvitations } from "./invitations.js";
-import { METRICS, METRIC_NAMES, TABS, formatValue, renderChange, t } from "./metrics.js";
+import {
+  METRICS,
+  METRIC_NAMES,
+  TABS,
+  formatValue,
+  nameMetric,
+  renderChange,
+  t,
+} from "./metrics.js";
 import { LOCAL_ZONE, ZONES, findToday, formatRange, listPresets } from "./period.js";
 import { DIMENSIONS, locateChats, nameGroup, parseSelection } from "./selection.js";
 import { ReportTable } from "./table.js";
@@ -37,6 +45,13 @@ const HEADLINES = [
   "speedOfAnswer",
   "handleTime",
   "csat",
+];
+/** @type {MetricName[]} */
+const MESSAGE_HEADLINES = [
+  "messagesReceived",
+  "messagesServiceLevel",
+  "messagesFirstResponse",
+  "messagesHandleTime",
 ];
 const STATISTICS = /** @type {const} */ (["mean", "median", "p90"]);
 const PERIODS = /** @type {(keyof ReturnType<typeof listPresets>)[]} */ (
@@ -171,7 +186,8 @@ function renderFilters({ apply, onSubmit, renderInput, renderSelect, renderQueue
  * @param {Statistic} statistic
  */
 function renderHeadlines({ totals = {}, previousTotals }, selection, statistic) {
-  const tiles = HEADLINES.map((name) => {
+  /** @param {MetricName} name */
+  function renderTile(name) {
     const metric = METRICS[name];
     const value = metric.read(totals, statistic);
     const before = previousTotals && metric.read(previousTotals, statistic);
@@ -179,7 +195,7 @@ function renderHeadlines({ totals = {}, previousTotals }, selection, statistic) 
     const translated = name === "languageServiceLevel" && totals.translatedInTime;
     const link = a(
       { href: locateChats(selection, metric.figure) },
-      span({ class: "soft" }, t(name)),
+      span({ class: "soft" }, nameMetric(name, totals)),
       b({ class: "figure" }, formatValue(metric, value)),
       small(
         {},
@@ -192,8 +208,13 @@ function renderHeadlines({ totals = {}, previousTotals }, selection, statistic) 
       ),
     );
     return li({}, link);
-  });
-  return ul({ class: "headlines" }, tiles);
+  }
+
+  return div(
+    { class: "headlines" },
+    ul({}, HEADLINES.map(renderTile)),
+    totals.messages && ul({}, MESSAGE_HEADLINES.map(renderTile)),
+  );
 }
 
 /** @param {string} title @param {ComponentChildren} tools @param {ComponentChildren[]} content */
@@ -216,7 +237,7 @@ function renderReport(
   const trends = renderSelect(
     "trend",
     t("figure"),
-    METRIC_NAMES.map((name) => [name, t(name)]),
+    METRIC_NAMES.map((name) => [name, nameMetric(name, timeline.totals)]),
   );
   const grouping = renderSelect(
     "by",

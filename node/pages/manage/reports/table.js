@@ -2,7 +2,7 @@
 import { useSignal } from "@preact/signals";
 import { tags } from "../../shared/elements.js";
 import { renderButton } from "../../desk/controls.js";
-import { METRICS, formatValue, renderChange, t } from "./metrics.js";
+import { METRICS, formatValue, nameMetric, renderChange, t } from "./metrics.js";
 import { formatKey, locateChats, nameGroup } from "./selection.js";
 
 /** @import { Params } from "../../desk/pages.js" */
@@ -60,7 +60,7 @@ export function ReportTable(props) {
     const arrow = name === sorted && span({ "aria-hidden": true }, sign > 0 ? " ▴" : " ▾");
     return th(
       { scope: "col", "aria-sort": name === sorted ? direction : undefined },
-      button({ type: "button", class: "quiet", onClick }, t(name), arrow),
+      button({ type: "button", class: "quiet", onClick }, nameMetric(name, report.totals), arrow),
     );
   }
 
