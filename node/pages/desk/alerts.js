@@ -70,10 +70,20 @@ export function keepRinging(/** @type {() => boolean} */ isUnanswered) {
  */
 export function notify(title, body, frequency = 880) {
   playSound(frequency);
+  return showNotification(title, { body });
+}
+
+/** Tells of mail without a sound. It replaces a notification with the same title. */
+export function notifyQuietly(/** @type {string} */ title) {
+  return showNotification(title, { tag: title, silent: true });
+}
+
+/** @param {string} title @param {NotificationOptions} options */
+function showNotification(title, options) {
   const isWatched = isVisible.peek() && document.hasFocus();
   if (isWatched || readNotificationState() !== "granted") return;
   try {
-    const notification = new Notification(title, { body });
+    const notification = new Notification(title, options);
     notification.onclick = () => focus();
     return notification;
   } catch {

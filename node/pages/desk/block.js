@@ -39,15 +39,21 @@ async function blockVisitor(chat, { days, reason, address }) {
   if (isSupervised) chat.finish();
 }
 
+/** Says which chats a block ends. Anybody can write another person's address into an email. */
+function describeReach(/** @type {DeskChat} */ { isEmail, customerId, original }) {
+  if (!isEmail || customerId) return t("blockHint");
+  return t(original.senderVerified ? "blockHintSender" : "blockHintThread");
+}
+
 /** @param {DeskChat} chat */
 export function openBlock(chat) {
   const lengths = BLOCK_DAYS.map((days) => [days, formatUnit(days, "day")]);
   const box = input({ type: "checkbox", name: "address", defaultChecked: true });
   openForm(t("blockQuestion", { name: chat.name }), {
     fields: [
-      p({}, t("blockHint")),
+      p({}, describeReach(chat)),
       renderChoices("days", Object.fromEntries(lengths)),
-      !chat.customerId && label({ class: "choice" }, box, t("blockAddress")),
+      !chat.customerId && !chat.isEmail && label({ class: "choice" }, box, t("blockAddress")),
       renderField(t("reason"), { name: "reason", maxLength: 80 }),
     ],
     action: t("endAndBlock"),

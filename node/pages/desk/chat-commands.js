@@ -1,13 +1,13 @@
 // The actions on a chat. Its header, the keys and the palette share these lists.
-import { openBlock } from "./block.js";
-import { closedChats, hasAgent, isPaused } from "./chats.js";
-import { openContact } from "./contact.js";
+import { closedChats, hasAgent, isLeftOpen, isPaused } from "./chats.js";
 import * as dialogs from "./dialogs.js";
+import { chooseAudience } from "./drafts.js";
 import { supervisorFeed } from "./feed.js";
 import * as later from "./later.js";
-import { fileOptions, findQueue, isSupervisor, setNoteMode } from "./state.js";
+import { fileOptions, findQueue, isSupervisor } from "./state.js";
 import { supervise } from "./supervision.js";
 import { t } from "./text.js";
+import { TURN_KEYS, findDelayed, listDismissals, setPending, snoozeChat } from "./turn.js";
 import * as work from "./work.js";
 
 /** @import { DeskChat } from "./chats.js" */
@@ -48,7 +48,7 @@ export const findPendingCommand = (chat) => ({
   label: t("waitForCustomer"),
   icon: "circle-pause",
   key: "W",
-  run: () => later.setPending(chat),
+  run: () => setPending(chat),
 });
 
 /** @param {DeskChat} chat @returns {Command} */
@@ -59,26 +59,55 @@ export const findEndCommand = (chat) => ({
   run: () => dialogs.openEnd(chat),
 });
 
+/** @param {DeskChat} chat @returns {Command} */
+const findSnoozeCommand = (chat) => ({
+  label: t("snooze"),
+  icon: "alarm-clock",
+  key: "S",
+  run: () => snoozeChat(chat),
+});
+
+/** @param {DeskChat} chat @returns {Command} */
+const findTransferCommand = (chat) => ({
+  label: t("transfer"),
+  icon: "arrow-right-left",
+  key: "H",
+  run: () => dialogs.openTransfer(chat),
+});
+
+/** Lists "No reply needed" and "Spam", if the team owes a message. @param {DeskChat} chat @returns {Command[]} */
+function listDismissCommands(chat) {
+  const isOwed = chat.state.value.status === "CHAT_STATUS_OPEN";
+  if (!isOwed || !(chat.isOwned || mayTake(chat))) return [];
+
+  const [noReply, spam] = listDismissals(() => {
+    if (chat.isOwned) chooseAudience(chat.id, "note");
+    return [{ chatId: chat.id, name: chat.name, lastSeenNumber: chat.seenNumber.value }];
+  });
+  const disabled = Boolean(findDelayed(chat.id));
+  return [
+    { ...noReply, icon: "check", keys: TURN_KEYS.noReplyNeeded, disabled },
+    { ...spam, icon: "mail-warning" },
+  ];
+}
+
 /** Lists the actions of the header. The main one comes last. @param {DeskChat} chat @returns {ChatCommand[]} */
 export function listChatCommands(chat) {
-  const { chatId, phase } = chat.state.value;
+  const { chatId, phase, mail } = chat.state.value;
   if (!phase || chat.isUnreadable.value) return [];
   if (isSupervising(chat)) return listSupervisorCommands(chat);
 
   if (chat.group === "wrapUp") {
     return [{ label: t("finishWrapUp"), icon: "check", key: "E", run: () => finishWrapUp(chat) }];
   }
-  if (chat.isOwned) {
+  const noReply = mail ? listDismissCommands(chat).slice(0, 1) : [];
+  if (chat.isOwned || (chat.isOwnPause && isLeftOpen(chat.state.value))) {
     return [
       findPendingCommand(chat),
-      { label: t("snooze"), icon: "alarm-clock", key: "S", run: () => later.openSnooze(chat) },
-      {
-        label: t("transfer"),
-        icon: "arrow-right-left",
-        key: "H",
-        run: () => dialogs.openTransfer(chat),
-      },
-      findEndCommand(chat),
+      findSnoozeCommand(chat),
+      findTransferCommand(chat),
+      { ...findEndCommand(chat), icon: noReply.length ? "message-square-off" : "check" },
+      ...noReply,
     ];
   }
   if (chat.isHeld) {
@@ -88,22 +117,30 @@ export function listChatCommands(chat) {
 
   const close = chat.gone.value ? [{ label: t("close"), key: "E", run: () => putAway(chat) }] : [];
   if (chat.isClosed) return [...(closedChats.value?.listCommands(chat) ?? []), ...close];
-  if (chat.gone.value || !chat.isOwnPause) return [...close, ...listTakeCommands(chat)];
+  if (chat.gone.value) return [...close, ...listTakeCommands(chat)];
+  if (!chat.isOwnPause) {
+    const transfer = noReply.length ? [findTransferCommand(chat)] : [];
+    return [...transfer, ...noReply, ...listTakeCommands(chat)];
+  }
 
   if (phase === "CHAT_PHASE_ESCALATED") {
     const take = listTakeCommands(chat).map((command) => ({ ...command, isPrimary: false }));
     return [...take, { label: t("resolve"), key: "E", run: () => later.openResolve(chat) }];
   }
-  return [{ label: t("resume"), key: "W", run: () => work.resumeChat(chat) }];
+  const resume = { label: t("resume"), key: "W", run: () => work.resumeChat(chat) };
+  return [findSnoozeCommand(chat), findEndCommand(chat), resume];
 }
 
 /** Lists the rarer actions, which share one button. @param {DeskChat} chat @returns {Command[]} */
 export function listMoreCommands(chat) {
+  const shown = listChatCommands(chat).map(({ label }) => label);
+  const dismissals = listDismissCommands(chat).filter(({ label }) => !shown.includes(label));
+  const run = async () => (await import("./block.js")).openBlock(chat);
   /** @type {Command[]} */
   const block = chat.permissions.blockVisitor
-    ? [{ label: t("endAndBlock"), icon: "ban", run: () => openBlock(chat) }]
+    ? [{ label: t("endAndBlock"), icon: "ban", run }]
     : [];
-  if (!chat.isOwned) return block;
+  if (!chat.isOwned) return [...dismissals, ...block];
   return [
     {
       label: t("askColleague"),
@@ -112,6 +149,7 @@ export function listMoreCommands(chat) {
       run: () => dialogs.openAskColleague(chat),
     },
     { label: t("escalate"), icon: "arrow-up", key: "X", run: () => later.openEscalate(chat) },
+    ...dismissals,
     ...block,
   ];
 }
@@ -129,7 +167,8 @@ const isInCharge = (chat) => chat.isHeld || chat.isOwnPause || isSupervising(cha
 /** @param {DeskChat} chat @returns {Command[]} */
 export function listContactCommands(chat) {
   if (!isInCharge(chat) || chat.state.value.assistOf) return [];
-  return [{ label: t("editContact"), icon: "pencil", key: "I", run: () => openContact(chat) }];
+  const run = async () => (await import("./contact.js")).openContact(chat);
+  return [{ label: t("editContact"), icon: "pencil", key: "I", run }];
 }
 
 /** @param {DeskChat} chat @returns {Command[]} */
@@ -139,17 +178,15 @@ export function listTagCommands(chat) {
     : [];
 }
 
-/** Removes a lost chat from the desk. A closed one has no use for its draft. */
+/** Removes a lost chat from the desk. A closed one has no use for its drafts. */
 function putAway(/** @type {DeskChat} */ chat) {
-  if (chat.isClosed) chat.draft.take();
+  if (chat.isClosed) for (const draft of chat.drafts.both) draft.clear();
   chat.remove();
 }
 
 /** Saves an unfinished note, and closes the chat. @param {DeskChat} chat */
 async function finishWrapUp(chat) {
-  // The permissions come on another stream than the phase, and may still allow a reply.
-  setNoteMode(chat.id, true);
-  await chat.sendDraft();
+  await chat.sendDraft(chat.drafts.note);
   await work.leaveChat(chat, { finishWrapUp: { chatId: chat.state.value.chatId } });
 }
 
@@ -167,7 +204,8 @@ export function listModeCommands(chat) {
 function listSupervisorCommands(chat) {
   const leave = chat.isHeld ? [{ label: t("leave"), key: "E", run: () => supervise(chat.id) }] : [];
   const label = t(hasAgent(chat.state.value) ? "reassign" : "assign");
-  const move = { label, key: "H", run: () => dialogs.openMove(chat, label) };
+  const isMail = chat.state.value.mail;
+  const move = { label, key: "H", run: () => dialogs.openMove(chat, label, { isMail }) };
   if (hasAgent(chat.state.value)) return [move, ...leave];
 
   const take = listTakeCommands(chat);

@@ -9,9 +9,10 @@ import { chats, isFromVisitor, messenger, selectedId } from "./chats.js";
 import { Composer } from "./composer.js";
 import { openDialog, renderButton, renderMenuTool, renderTool } from "./controls.js";
 import { Details } from "./details.js";
+import { Toast } from "./header.js";
 import { Offers } from "./inbox/offers.js";
 import { Wait, renderBadge, renderCount, renderEmpty, renderIcon } from "./kit/kit.js";
-import { Situation } from "./situation.js";
+import { SameSender, Situation } from "./situation.js";
 import { isNarrow, settings } from "./state.js";
 import { t } from "./text.js";
 import { Thread } from "./thread.js";
@@ -116,9 +117,11 @@ export function ChatView({ chat }) {
       renderHead(chat),
       isNarrow.value && h(Offers, {}),
       h(Situation, { chat, extra }),
+      isNarrow.value && h(Toast, {}),
+      h(SameSender, { chat }),
       h(Thread, { chat }),
       messenger.value && h(messenger.value.ReplyWindow, { chat }),
-      !(isArchive && chat.draft.isEmpty) && h(Composer, { chat }),
+      !(isArchive && chat.drafts.isEmpty) && h(Composer, { chat }),
     ),
     showsCustomer() && h(Details, { chat }),
   ];

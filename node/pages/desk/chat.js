@@ -3,8 +3,7 @@ import { signal } from "@preact/signals";
 import { call, retry } from "../shared/api.js";
 import { Conversation } from "../shared/conversation.js";
 import { queueName } from "../shared/names.js";
-import { parseTimestamp } from "../shared/time.js";
-import { isVisible, notify, playSound } from "./alerts.js";
+import { isVisible, notify, notifyQuietly, playSound } from "./alerts.js";
 import {
   chats,
   findChat,
@@ -17,11 +16,12 @@ import {
   selected,
   selectedId,
 } from "./chats.js";
-import { findDraft, releaseDraft } from "./drafts.js";
+import { findDrafts, releaseDrafts } from "./drafts.js";
 import { agentFeed, readTranscript, supervisorFeed } from "./feed.js";
-import { announce, checkSignIn, findAgentName, me, noteModeIds } from "./state.js";
+import { announce, checkSignIn, findAgentName, me } from "./state.js";
 import { joinParts, t, translateName } from "./text.js";
 
+/** @import { ChatDraft } from "./drafts.js" */
 /** @import { ChatFeed } from "./feed.js" */
 
 /** The limit of `SendMessagesRequest.messages`. */
@@ -53,6 +53,8 @@ export class DeskChat {
   savedLastNote = signal(false);
   /** The lines of the earlier chats that are shown, by chat id. */
   earlierLines = signal(/** @type {Record<string, Api.TranscriptLine[]>} */ ({}));
+  /** The number of the newest public entry that has been on screen. */
+  seenNumber = signal(0);
   /** True while this person's own action takes the chat off the desk. */
   leaving = false;
   /** True once that action has succeeded. The chat then stays only while it is selected. */
@@ -72,7 +74,7 @@ export class DeskChat {
   constructor(id, feed) {
     this.id = id;
     this.feed = feed;
-    this.draft = findDraft(id);
+    this.drafts = findDrafts(id);
     this.conversation = new Conversation(
       id,
       () => feed.open(),
@@ -145,7 +147,8 @@ export class DeskChat {
     if (!this.isOwned || !hasSilentOwner(state)) return "";
     const isPostponed =
       state.customerWait?.postponed && state.ownerSilence !== "OWNER_SILENCE_OVERDUE";
-    return isPostponed ? t("postponedHint") : translateName(state.ownerSilence ?? "");
+    if (isPostponed) return t("postponedHint");
+    return state.mail ? t("emailReturns") : translateName(state.ownerSilence ?? "");
   }
 
   get group() {
@@ -179,6 +182,12 @@ export class DeskChat {
     return this.group === "yours" && !this.state.value.assistOf;
   }
 
+  /** True for an unanswered mail that this agent has got, but has not opened yet. */
+  get isUnseenMail() {
+    const { mail, status } = this.state.value;
+    return this.isOwned && mail && status === "CHAT_STATUS_OPEN" && !this.seenNumber.value;
+  }
+
   get supervisionMode() {
     return this.state.value.supervisions?.find(({ actor }) => actor === me.value.actor)?.mode;
   }
@@ -200,15 +209,22 @@ export class DeskChat {
 
   /** A reply resumes a pending chat first. */
   get mayReply() {
+    // The permissions come on another stream than the phase, and may lag behind it.
+    if (this.group === "wrapUp") return false;
     return Boolean(this.permissions.sendMessages || this.permissions.resumeChat);
   }
 
   get writesNote() {
-    return noteModeIds.value.includes(this.id) || !this.mayReply;
+    return this.draft.isNote;
+  }
+
+  /** The draft that the field shows. */
+  get draft() {
+    return this.drafts[this.drafts.audience.value ?? (this.mayReply ? "reply" : "note")];
   }
 
   get hasUnsentWords() {
-    return !this.draft.isEmpty || this.hasUnsentMessages;
+    return !this.drafts.isEmpty || this.hasUnsentMessages;
   }
 
   get hasUnsentMessages() {
@@ -217,11 +233,6 @@ export class DeskChat {
 
   get messages() {
     return this.conversation.messages.entries.value.filter(isMessage);
-  }
-
-  /** The start of the customer's wait for a reply, or else 0. */
-  get waitingSince() {
-    return this.gone.value ? 0 : parseTimestamp(this.original.customerWait?.startedAt);
   }
 
   get unread() {
@@ -243,7 +254,7 @@ export class DeskChat {
   /** Forgets the entries and positions of a replaced cluster. The draft stays. */
   reset() {
     this.conversation.reset();
-    this.#readNumber.value = this.#readNoteNumber.value = 0;
+    this.#readNumber.value = this.#readNoteNumber.value = this.seenNumber.value = 0;
     this.earlierLines.value = {};
     this.transcript.value = this.#streamed.value = undefined;
     this.#hasStreamEnded = false;
@@ -254,20 +265,21 @@ export class DeskChat {
     if (!this.isFollowed) this.conversation.loadNewest().catch(checkSignIn);
   }
 
-  /** Queues the draft. Its text goes with the last file. An email leaves with all its files. */
-  async sendDraft() {
-    const internal = this.writesNote;
-    const content = this.draft.take();
+  /** Sends a draft. Its text goes with the last file. An email leaves with all its files. */
+  async sendDraft(/** @type {ChatDraft} */ draft, seen = this.seenNumber.value) {
+    const internal = draft.isNote;
+    const { format } = draft.formatting;
+    const content = draft.take();
     if (!content) return;
 
     const { conversation } = this;
-    const copies = internal ? [] : this.draft.copies.value;
+    const copies = internal ? [] : draft.copies.value;
     const together = this.isEmail && !internal ? BATCH_MESSAGES_MAX : 1;
     const [first, ...others] = content.files.slice(-together);
+    const options = { internal, lastSeenNumber: internal ? undefined : seen };
     for (const file of content.files.slice(0, -together))
-      conversation.send({ copies }, internal, file);
-    const format = "TEXT_FORMAT_MARKDOWN";
-    conversation.send({ text: content.text, format, copies }, internal, first, others);
+      conversation.send({ copies }, { ...options, file });
+    conversation.send({ text: content.text, format, copies }, { ...options, file: first, others });
     await conversation.flush();
     if (!this.isClosed || !this.mayWriteNotes) return;
 
@@ -280,6 +292,7 @@ export class DeskChat {
 
   /** Marks the chat as one that this person works on. @param {Api.Chat} state */
   hold(state) {
+    if (!this.isHeld && selectedId.value !== this.id) this.seenNumber.value = 0;
     if (!this.isHeld) this.statedPermissions.value = this.transcript.value = undefined;
     this.#isHeld.value = true;
     this.#hasStreamEnded = this.#isFinished = false;
@@ -311,7 +324,8 @@ export class DeskChat {
     if (isNews && this.silenceWarning && state.ownerSilence !== "OWNER_SILENCE_REPORTED") {
       // The open chat has the warning in its bar. Over another chat, it must name its customer.
       if (selected.value !== this) announce(joinParts(this.name, this.silenceWarning));
-      notify(this.silenceWarning, queueName(state.queueId));
+      if (state.mail) notifyQuietly(this.silenceWarning);
+      else notify(this.silenceWarning, queueName(state.queueId));
     }
   }
 
@@ -393,6 +407,11 @@ export class DeskChat {
 
   /** Calls attention to new messages. @param {boolean} isNews False for the first ones. */
   #alert(isNews) {
+    if (this.original.mail || this.isEmail) {
+      if (isNews) this.#notification = notifyQuietly(t("messageArrived"));
+      return;
+    }
+
     const isShown = selected.value === this && isVisible.value;
     if (!isShown) announce(t("newMessage", { name: this.name }));
 
@@ -425,17 +444,18 @@ export class DeskChat {
     setTimeout(() => (this.#isAfterwordOver.value = this.isClosed), AFTERWORD_MS);
 
     this.release();
-    if (wasWrapUp && !this.draft.isEmpty) this.#saveAfterPause();
+    if (wasWrapUp && !this.drafts.note.isEmpty) this.#saveAfterPause();
   }
 
   #saveAfterPause() {
-    const text = this.draft.text.value;
+    const { note } = this.drafts;
+    const text = note.text.value;
     setTimeout(async () => {
-      if (this.draft.isEmpty || !this.mayWriteNotes) return;
-      if (this.draft.text.value !== text) return this.#saveAfterPause();
+      if (note.isEmpty || !this.mayWriteNotes) return;
+      if (note.text.value !== text) return this.#saveAfterPause();
 
-      await this.sendDraft();
-      this.savedLastNote.value = !this.hasUnsentWords;
+      await this.sendDraft(note);
+      this.savedLastNote.value = note.isEmpty && !this.hasUnsentMessages;
     }, TYPING_PAUSE_MS);
   }
 
@@ -450,7 +470,7 @@ export class DeskChat {
     if (this.hasUnsentMessages) await this.conversation.flush();
     if (selectedId.value === this.id || this.hasUnsentMessages) return;
 
-    const isDone = this.#isFinished && this.gone.value && this.draft.isEmpty;
+    const isDone = this.#isFinished && this.gone.value && this.drafts.isEmpty;
     if (isDone || this.group === "opened") this.remove();
   }
 
@@ -460,7 +480,7 @@ export class DeskChat {
     const wasSelected = selected.value === this;
     chats.value = chats.value.filter((chat) => chat !== this);
     if (wasSelected) selectedId.value = "";
-    releaseDraft(this.id);
+    releaseDrafts(this.id);
     this.feed.open();
   }
 }

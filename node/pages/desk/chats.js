@@ -4,10 +4,9 @@
 // opened. It makes no sound, marks nothing as read, and leaves the desk when another is selected.
 import { batch, computed, effect, signal, untracked } from "@preact/signals";
 import { stripDirection } from "../shared/content.js";
-import { parseTimestamp } from "../shared/time.js";
-import { findDraft } from "./drafts.js";
+import { chooseAudience, findDrafts } from "./drafts.js";
 import { agentFeed, supervisorFeed } from "./feed.js";
-import { isSupervisor, me, setNoteMode } from "./state.js";
+import { isSupervisor, me } from "./state.js";
 import { formatNickname, t, translateName } from "./text.js";
 
 /** @typedef {import("./chat.js").DeskChat} DeskChat */
@@ -38,21 +37,16 @@ export function isLive({ customerWait, visitorPresent, reconnectTimeout, channel
   return Boolean(visitorPresent && channel !== "email" && (channel === "chat" || reconnectTimeout));
 }
 
-/** Puts live chats first, then the longest wait, then the longest silence. */
-function compareChats(/** @type {DeskChat} */ a, /** @type {DeskChat} */ b) {
-  const LAST = Number.MAX_VALUE;
-  return (
-    Number(isLive(b.original)) - Number(isLive(a.original)) ||
-    (a.waitingSince || LAST) - (b.waitingSince || LAST) ||
-    (parseTimestamp(a.original.quietSince) || LAST) -
-      (parseTimestamp(b.original.quietSince) || LAST)
-  );
-}
+/** @param {DeskChat} chat */
+const rankPace = (chat) => (isLive(chat.original) ? 0 : 1);
 
-/** The chats that this person holds or has just lost, by group and in the order of the inbox. */
+/**
+ * The chats that this person holds or has just lost, by group and with live chats first. Otherwise
+ * they keep the order in which they came, so that a message changes no chat's place.
+ */
 export const sortedChats = computed(() => {
-  const byWait = chats.value.toSorted(compareChats);
-  return GROUPS.flatMap((group) => byWait.filter((chat) => chat.group === group));
+  const byPace = chats.value.toSorted((a, b) => rankPace(a) - rankPace(b));
+  return GROUPS.flatMap((group) => byPace.filter((chat) => chat.group === group));
 });
 
 /** @param {string | undefined} id */
@@ -76,12 +70,9 @@ export function openChat(chatId, listed) {
   });
 }
 
-/**
- * Leaves note mode for a person who accepts, takes or joins a chat, unless they have begun a note.
- * Call it before the request. After the response, it could undo a choice of note mode.
- */
+/** Chooses Reply for a person who accepts, takes or joins a chat, unless they have begun a note. */
 export function prepareReply(/** @type {string} */ chatId) {
-  if (findDraft(chatId).isEmpty) setNoteMode(chatId, false);
+  if (findDrafts(chatId).note.isEmpty) chooseAudience(chatId, "reply");
 }
 
 /** Returns the id of the visitor's chat, also for an assist. @param {Api.Chat} chat */
@@ -98,9 +89,17 @@ export const nameVisitor = (chat) =>
 export const nameChannel = ({ channel = "chat" }) =>
   channel === "email" ? t("email") : channel !== "chat" && channel;
 
+/** True if the staff wrote last and chose nothing, and the customer has gone. @param {Api.Chat} chat */
+export const isLeftOpen = ({ phase, status }) =>
+  phase === "CHAT_PHASE_PENDING" && status === "CHAT_STATUS_REPLIED";
+
 /** @param {Api.Chat} chat */
-export const namePhase = ({ phase, snoozed }) =>
-  snoozed ? t("snoozed") : translateName(phase ?? "");
+export function namePhase(chat) {
+  if (isLeftOpen(chat)) return t("leftOpen");
+  return chat.status === "CHAT_STATUS_SNOOZED" && chat.phase === "CHAT_PHASE_PENDING"
+    ? t("snoozed")
+    : translateName(chat.phase ?? "");
+}
 
 /** Returns true if a chat is open, but needs no agent for now. @param {Api.Chat} chat */
 export const isPaused = ({ phase }) =>
@@ -143,8 +142,12 @@ effect(() => {
   const id = selectedId.value;
   untracked(() => {
     for (const chat of chats.value) {
-      if (chat.id !== id) chat.dismiss();
-      else if (chat.gone.value) chat.feed.open();
+      if (chat.id !== id) {
+        chat.drafts.putAside();
+        chat.dismiss();
+      } else if (chat.gone.value) {
+        chat.feed.open();
+      }
     }
   });
 });

@@ -4,9 +4,8 @@ import { reloadPage } from "../shared/api.js";
 import { isComposing } from "../shared/composer.js";
 import { tags } from "../shared/elements.js";
 import { signOut } from "../shared/session.js";
-import { openBlocks } from "./block.js";
 import * as chatCommands from "./chat-commands.js";
-import { nameVisitor, selected, selectedId, sortedChats } from "./chats.js";
+import { namePhase, nameVisitor, selected, selectedId, sortedChats } from "./chats.js";
 import {
   MODE_KEY,
   beginWithHash,
@@ -17,12 +16,14 @@ import {
 import { currentDialog, openDialog, openForm, openPicker } from "./controls.js";
 import * as dialogs from "./dialogs.js";
 import { removeDrafts } from "./drafts.js";
+import { listNextCommands } from "./inbox/pile.js";
 import { isMac, nameKeys } from "./kit/kit.js";
 import { runUnlessWord } from "./letters.js";
 import { findFormatAction } from "./markdown.js";
 import { listPageCommands, openPage, shownPage } from "./pages.js";
 import { attempt, isInField, isNarrow, me, settings } from "./state.js";
 import { joinParts, t } from "./text.js";
+import { TURN_KEYS, finishDelayed, listSendCommands } from "./turn.js";
 import * as work from "./work.js";
 
 /** @import { Command } from "./controls.js" */
@@ -30,7 +31,7 @@ import * as work from "./work.js";
 const { dd, dl, dt, input, label } = tags;
 
 /** A new offer ignores its keys for this long, because they were meant for something else. */
-const OFFER_GUARD_MS = 400;
+export const OFFER_GUARD_MS = 400;
 
 /** Accepts the first offer together with Ctrl, also in a field. */
 const ACCEPT_KEY = "O";
@@ -99,7 +100,11 @@ export const COMMANDS = {
     run: () => confirmStop(t("signOut"), stopAndSignOut),
   },
   search: { label: t("searchChats"), icon: "search", key: "F", run: focusSearch },
-  blocks: { label: t("blockedVisitors"), icon: "ban", run: openBlocks },
+  blocks: {
+    label: t("blockedVisitors"),
+    icon: "ban",
+    run: async () => (await import("./block.js")).openBlocks(),
+  },
   sessions: {
     label: t("sessions"),
     icon: "monitor",
@@ -119,7 +124,8 @@ export function listPresenceCommands() {
 }
 
 /** Asks first if chats would return to their queues. @param {string} action */
-function confirmStop(action, /** @type {() => unknown} */ submit) {
+async function confirmStop(action, /** @type {() => unknown} */ submit) {
+  await finishDelayed();
   if (work.phase.value !== "working" || !work.agentFeed.heldChats.length) return submit();
   openForm(action, { fields: tags.p({}, t("stopWarning")), action, submit });
 }
@@ -141,12 +147,14 @@ function listCommands() {
     chatCommands.listMoreCommands,
     findModeCommand,
     listComposerCommands,
+    listSendCommands,
     chatCommands.listContactCommands,
     chatCommands.listTagCommands,
     chatCommands.listTranscriptCommands,
   ];
   return [
     ...(chat ? lists.flatMap((list) => list(chat) ?? []) : []),
+    ...listNextCommands(),
     ...listPresenceCommands(),
     COMMANDS.search,
     ...listPageCommands(),
@@ -158,7 +166,7 @@ function listCommands() {
     })),
     ...work.pendingChats.value.map((state) => ({
       label: nameVisitor(state),
-      detail: joinParts(t("group_pending"), state.topic),
+      detail: joinParts(namePhase(state), state.topic),
       run: () => work.openPendingChat(state),
     })),
     COMMANDS.blocks,
@@ -179,6 +187,12 @@ function openHelp() {
     "Mod K": t("commands"),
     [`Ctrl ${MODE_KEY}`]: joinParts(t("note"), t("replyToVisitor")),
     [`Ctrl ${ACCEPT_KEY}`]: t("acceptWhileTyping"),
+    [TURN_KEYS.nextEmail]: t("nextEmail"),
+    "Mod Enter": t("sendOnly"),
+    [TURN_KEYS.sendAndWait]: t("sendAndWait"),
+    [TURN_KEYS.sendAndClose]: t("sendAndClose"),
+    [TURN_KEYS.sendAndRemind]: t("sendAndRemind"),
+    [TURN_KEYS.noReplyNeeded]: t("DISMISSAL_REASON_NO_REPLY_NEEDED"),
     "Alt ↑ ↓": t("nextChat"),
     Esc: t("leaveField"),
     R: t("reply"),
@@ -229,6 +243,13 @@ function nameKey({ key = "", code = "" }) {
   return /^[ -~]/.test(key) ? key.toUpperCase() : code.replace("Key", "");
 }
 
+/** Names a key with its modifiers, as in `Command.keys`. @param {KeyboardEvent} event */
+function nameChord(event) {
+  const { metaKey, ctrlKey, altKey, shiftKey, key } = event;
+  const modifiers = [(isMac ? metaKey : ctrlKey) && "Mod", altKey && "Alt", shiftKey && "Shift"];
+  return [...modifiers, key === "Enter" ? key : nameKey(event)].filter(Boolean).join(" ");
+}
+
 function findAnswerableOffer() {
   return performance.now() - offerShownAt < OFFER_GUARD_MS ? undefined : firstOffer.value;
 }
@@ -244,6 +265,16 @@ function findKeyAction(event) {
   }
   if (currentDialog.value) return;
 
+  const keys = nameChord(event);
+  if (Object.values(TURN_KEYS).includes(keys) && work.phase.value === "working") {
+    // Without its command, the key would open one of the browser's dialogs.
+    return () =>
+      event.repeat ||
+      listCommands()
+        .find((command) => command.keys === keys)
+        ?.run();
+  }
+
   // Alt comes first, because Windows reports AltGr, which types, as Ctrl with Alt.
   if (event.altKey) {
     const step = { ARROWDOWN: 1, ARROWUP: -1 }[key];
@@ -253,7 +284,9 @@ function findKeyAction(event) {
   if (event.ctrlKey || event.metaKey) {
     if (key === "K") return openPalette;
     // On a Mac, Ctrl with a letter moves the cursor.
-    return event.shiftKey || (isMac && event.ctrlKey) ? undefined : findFormatAction(key);
+    return event.shiftKey || (isMac && event.ctrlKey)
+      ? undefined
+      : findFormatAction(key, selected.value?.draft.formatting);
   }
 
   if (isInField() || event.repeat || !settings.letterKeys.value) return;

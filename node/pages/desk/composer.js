@@ -1,7 +1,4 @@
-// The field for messages and notes.
-//
-// The mode decides who reads the draft, so no text may switch it. Only a deliberate act leaves note
-// mode: its tab, its shortcut, the palette, or accepting or joining the chat.
+// The field for replies and notes. It shows one of a chat's two drafts, as drafts.js explains.
 import { effect, signal } from "@preact/signals";
 import { h } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
@@ -12,20 +9,24 @@ import {
   renderMessageField,
 } from "../shared/composer.js";
 import { tags } from "../shared/elements.js";
-import { hasAgent, selectedId } from "./chats.js";
+import { parseTimestamp } from "../shared/time.js";
+import { selected } from "./chats.js";
 import { currentDialog, openPicker, renderButton, renderTool } from "./controls.js";
+import { chooseAudience } from "./drafts.js";
 import { renderRecipients, renderSignature } from "./email.js";
-import { renderInkLabel, renderKeys, renderTabs } from "./kit/kit.js";
-import { listFormatCommands } from "./markdown.js";
+import { renderInkLabel, renderTabs } from "./kit/kit.js";
+import { FormatChoice, listFormatCommands, listSigns } from "./markdown.js";
 import { pasteLinks } from "./paste.js";
-import { attempt, directory, fileOptions, isInField, me, setNoteMode, settings } from "./state.js";
+import { attempt, directory, fileOptions, isInField, settings } from "./state.js";
 import { describeTranslation, formatLanguage, joinParts, t } from "./text.js";
-import { isAnswering, offers, resumeChat } from "./work.js";
+import { SendButtons, setPending } from "./turn.js";
+import { resumeChat } from "./work.js";
 
 /** @import { DeskChat } from "./chats.js" */
 /** @import { Command } from "./controls.js" */
+/** @import { Audience, ChatDraft } from "./drafts.js" */
 
-const { button, div, span } = tags;
+const { div, span } = tags;
 
 /** Switches the mode together with Ctrl. Alt would not do: with a letter, it types on a Mac. */
 export const MODE_KEY = "M";
@@ -43,6 +44,7 @@ const isPhone = signal(phoneScreen.matches);
 phoneScreen.addEventListener("change", ({ matches }) => (isPhone.value = matches));
 
 export const focusComposer = () => document.getElementById("composer")?.focus();
+const hasFocus = () => document.activeElement?.id === "composer";
 
 /** In release 0.1, a leading "#" switched the mode. Its writer may still expect that. */
 const startsWithHash = (/** @type {DeskChat} */ chat) => /^\s*#/.test(chat.draft.text.value);
@@ -53,41 +55,61 @@ export function beginWithHash(/** @type {DeskChat} */ chat) {
   focusComposer();
 }
 
-/** @param {DeskChat} chat @param {string} text */
-export function insertText(chat, text) {
-  chat.draft.text.value += text;
-  // A saved reply may arrive after the agent has opened another chat.
-  if (selectedId.value === chat.id) focusComposer();
+/** Inserts a text at the cursor, or at the end of a draft that the agent has left meanwhile. */
+export function insertText(/** @type {ChatDraft} */ draft, /** @type {string} */ text) {
+  const isShown = selected.value?.draft === draft;
+  if (isShown) focusComposer();
+
+  // No newer call lets the browser undo the insertion.
+  const isInserted = isShown && hasFocus() && document.execCommand("insertText", false, text);
+  if (!isInserted) draft.text.value += text;
+  // Saved replies are written in Markdown.
+  if (listSigns(text)) draft.formatting.isOn.value = true;
 }
 
 /** @param {DeskChat} chat */
 function pickSavedReply(chat) {
+  const { draft } = chat;
+  const fill = async (name = "") => (await import("./replies.js")).fetchReplyText(chat, name);
   const replies = (directory.value.savedReplies ?? []).map(
     ({ id: name = "", text = "", title }) => ({
       label: name,
       detail: text,
-      run: () =>
-        title || text.includes("{{")
-          ? import("./replies.js").then((module) => module.insertReply(chat, name))
-          : insertText(chat, text),
+      run: async () => insertText(draft, title || text.includes("{{") ? await fill(name) : text),
     }),
   );
   openPicker(t("savedReplies"), { list: () => replies });
 }
 
-/** @param {DeskChat} chat @param {boolean} toNote */
-function switchMode(chat, toNote) {
-  setNoteMode(chat.id, toNote);
+/** @param {DeskChat} chat @param {Audience} audience */
+function switchMode(chat, audience) {
+  chooseAudience(chat.id, audience);
   focusComposer();
+}
+
+/** True if this person may send to an audience now. @param {DeskChat} chat */
+const maySend = (chat, { isNote } = chat.draft) => (isNote ? chat.mayWriteNotes : chat.mayReply);
+
+/** True if a draft can be sent, or has something to read. @param {DeskChat} chat @param {ChatDraft} draft */
+const mayShow = (chat, draft) => maySend(chat, draft) || !draft.isEmpty;
+
+/**
+ * True if the field takes text. Once a chat is over, a begun reply can still be edited, but no new
+ * one can begin: it would be meant as a note, and the customer may yet return.
+ * @param {DeskChat} chat
+ */
+export function isWritable(chat) {
+  const isOver = chat.group === "wrapUp" || chat.group === "gone";
+  return chat.mayWriteNotes && (!isOver || mayShow(chat, chat.draft));
 }
 
 /** Returns the command that switches to the other mode, and is named after it. */
 export function findModeCommand(/** @type {DeskChat} */ chat) {
-  if (!chat.mayReply) return;
+  const other = chat.writesNote ? "reply" : "note";
+  if (!mayShow(chat, chat.drafts[other])) return;
 
-  const toNote = !chat.writesNote;
-  const label = t(toNote ? "note" : "replyToVisitor");
-  return { label, controlKey: MODE_KEY, run: () => switchMode(chat, toNote) };
+  const label = t(chat.writesNote ? "replyToVisitor" : "note");
+  return { label, controlKey: MODE_KEY, run: () => switchMode(chat, other) };
 }
 
 /** @param {DeskChat} chat */
@@ -98,7 +120,7 @@ function chooseFiles(chat) {
 
 /** @param {DeskChat} chat @returns {Command[]} */
 export function listComposerCommands(chat) {
-  if (!chat.mayWriteNotes) return [];
+  if (!isWritable(chat)) return [];
   /** @type {Command} */
   const replies = {
     label: t("savedReplies"),
@@ -114,33 +136,81 @@ export function listComposerCommands(chat) {
   ];
 }
 
-/** Sends the draft. A message takes a pending chat back first. @param {DeskChat} chat */
+/** Sends the shown draft. A reply takes a pending chat back first. @param {DeskChat} chat */
 async function send(chat) {
-  focusComposer();
-  if (chat.draft.isEmpty) return;
-
-  if (chat.isOwnPause && !chat.writesNote) await resumeChat(chat);
-
-  chat.sendDraft();
-}
-
-/** False for a draft that is blank or too long, and for a reply that may be meant as a note. */
-function isSendable(/** @type {DeskChat} */ chat) {
   const { draft } = chat;
-  const isDoubtful = startsWithHash(chat) && !chat.writesNote;
-  return (
-    chat.mayWriteNotes && !draft.isEmpty && !isDoubtful && !countExcess(draft.text.value.trim())
-  );
+  const seen = chat.seenNumber.value;
+  focusComposer();
+  if (draft.isEmpty) return;
+
+  if (chat.isOwnPause && !draft.isNote) await resumeChat(chat);
+
+  await chat.sendDraft(draft, seen);
 }
 
-/** Says that "#" switches nothing. A reply that starts with it needs this button to go out. */
-function renderHashWarning(/** @type {DeskChat} */ chat) {
-  const text = t(chat.writesNote ? "hashInNote" : "hashInReply", { keys: `Ctrl\u00a0${MODE_KEY}` });
+/** Sends without a choice, so a snoozed chat keeps its reminder. @param {DeskChat} chat */
+async function sendOnly(chat) {
+  const { snoozed, dueAt } = chat.state.value;
+  const hasReminder = snoozed && chat.isOwnPause && !chat.writesNote;
+  const seen = chat.seenNumber.value;
+
+  await send(chat);
+  if (hasReminder && !chat.hasUnsentMessages) await setPending(chat, parseTimestamp(dueAt), seen);
+}
+
+/** Sends the shown reply. Returns true once the node has stored it. @param {DeskChat} chat */
+export async function sendReply(chat) {
+  if (chat.writesNote || !isSendable(chat)) return false;
+
+  await send(chat);
+  return !chat.hasUnsentMessages;
+}
+
+/** False for a draft that is blank, too long or not previewed yet, or may be meant as a note. */
+export function isSendable(/** @type {DeskChat} */ chat) {
+  const { draft } = chat;
+  if (draft.formatting.awaitsPreview) return false;
+
+  const isDoubtful = startsWithHash(chat) && !chat.writesNote;
+  return maySend(chat) && !draft.isEmpty && !isDoubtful && !countExcess(draft.text.value.trim());
+}
+
+/** @param {string} text @param {(Command | false)[]} commands */
+function renderCaution(text, ...commands) {
   return div(
     { class: "row warning" },
     span({ class: "caution", role: "alert" }, text),
-    !chat.writesNote && renderButton({ label: t("sendAnyway"), run: () => send(chat) }),
+    commands.map((command) => command && renderButton(command)),
   );
+}
+
+/** Says why a reply does not go out, or that "#" switches nothing. @param {DeskChat} chat */
+function renderWarning(chat) {
+  const { drafts, mayReply, mayWriteNotes, writesNote } = chat;
+  const openNote = () => switchMode(chat, "note");
+  const move = {
+    label: t("makeNote"),
+    run() {
+      drafts.moveReplyToNote();
+      openNote();
+    },
+  };
+
+  if (mayReply) {
+    if (!startsWithHash(chat)) return;
+    if (writesNote) return renderCaution(t("hashInNote", { keys: `Ctrl\u00a0${MODE_KEY}` }));
+    return renderCaution(t("hashInReply"), move, {
+      label: t("sendAnyway"),
+      run: () => sendOnly(chat),
+    });
+  }
+
+  const isLoading = chat.group === "opened" && !chat.statedPermissions.value && !chat.isClosed;
+  if (isLoading) return;
+  if (!drafts.reply.isEmpty) return renderCaution(t("replyUnsent"), mayWriteNotes && move);
+
+  const write = { label: t("writeNote"), controlKey: MODE_KEY, run: openNote };
+  return mayWriteNotes && !isWritable(chat) && renderCaution(t("cannotReply"), write);
 }
 
 /** True if a plain Enter sends. An email has paragraphs, and a phone has no Shift Enter. */
@@ -150,9 +220,11 @@ const sendsOnEnter = (/** @type {DeskChat} */ chat) => !chat.isEmail && !isPhone
 function handleFieldKey(chat, event) {
   if (isComposing(event)) return;
   if (event.key === "Enter") {
+    // These keys send with a choice, and `commands.js` runs them.
+    if ((event.ctrlKey || event.metaKey) && (event.shiftKey || event.altKey)) return;
     if (!event.ctrlKey && !event.metaKey && (event.shiftKey || !sendsOnEnter(chat))) return;
     event.preventDefault();
-    return isSendable(chat) && attempt(() => send(chat));
+    return isSendable(chat) && attempt(() => sendOnly(chat));
   }
 
   if (event.key === "Escape") return document.getElementById("thread")?.focus();
@@ -175,20 +247,19 @@ function describeLanguage({ servedLanguage = "", translatedLanguage, languages =
 /** @param {DeskChat} chat */
 function renderModes(chat) {
   const isNote = chat.writesNote;
-  const keys = chat.mayReply ? `Ctrl ${MODE_KEY}` : undefined;
-  /** @type {import("./kit/kit.js").Tab[]} */
-  const tabs = [
-    {
-      label: t("replyTab"),
-      icon: "reply",
-      keys,
-      pressed: !isNote,
-      // It keeps its place. Otherwise it would appear under a pointer that aims at "Note".
-      disabled: !chat.mayReply,
-      run: () => switchMode(chat, false),
-    },
-    { label: t("note"), icon: "lock", keys, pressed: isNote, run: () => switchMode(chat, true) },
-  ];
+  const tabs = chat.drafts.both.map((draft) => {
+    const pressed = draft === chat.draft;
+    return /** @type {import("./kit/kit.js").Tab} */ ({
+      label: t(draft.isNote ? "note" : "replyTab"),
+      icon: draft.isNote ? "lock" : "reply",
+      keys: findModeCommand(chat) && `Ctrl ${MODE_KEY}`,
+      pressed,
+      mark: pressed || draft.isEmpty ? undefined : t("yourDraft"),
+      // It keeps its place. Otherwise "Reply" would appear under a pointer that aims at "Note".
+      disabled: !pressed && !mayShow(chat, draft),
+      run: () => switchMode(chat, draft.isNote ? "note" : "reply"),
+    });
+  });
   const isSaved = chat.isEmail && chat.draft.isSaved.value;
   const hint = joinParts(describeLanguage(chat.state.value), isSaved && t("draftSaved"));
   return div(
@@ -202,45 +273,24 @@ function renderModes(chat) {
 function renderToolbar(chat) {
   const label = t(chat.writesNote ? "addNote" : chat.isEmail ? "sendEmail" : "send");
   const keys = sendsOnEnter(chat) ? "Enter" : "Mod Enter";
-  // Accepting or taking a chat outranks sending.
-  const isPrimary = !offers.value.length && (chat.isHeld || chat.isOwnPause);
   return div(
     { class: "toolbar" },
     listComposerCommands(chat).map((command) => renderTool(command)),
-    !isPhone.value && listFormatCommands().map((command) => renderTool(command)),
+    !isPhone.value &&
+      listFormatCommands(chat.draft.formatting).map((command) => renderTool(command)),
     span({ class: "far" }),
-    !isPhone.value && span({ class: "soft small" }, renderKeys(keys), " ", t("keySends")),
-    button(
-      {
-        type: "button",
-        class: isPrimary ? "send primary" : "send",
-        disabled: !isSendable(chat),
-        onClick: () => attempt(() => send(chat)),
-      },
-      label,
-    ),
+    h(SendButtons, { chat, plain: { label, keys, run: () => sendOnly(chat) } }),
   );
 }
 
-/**
- * Keeps a field that has asked for a note in that mode. Otherwise a visitor who returns during the
- * wrap-up, or a transfer that comes back, would turn it into a reply as the agent starts to type.
- * @param {DeskChat} chat
- */
-function useLastingNoteMode(chat) {
-  const { text, files, isEmpty } = chat.draft;
-  const needsNote = chat.mayWriteNotes && !chat.mayReply;
-  const isMine = chat.state.value.agentId === me.value.agentId && hasAgent(chat.state.value);
-  const before = useRef({ text: text.value, files: files.value });
+/** Passes the focus on to the other draft's field. @param {ChatDraft} draft */
+function useFocusAtSwitch(draft) {
+  const hadFocus = hasFocus();
+  const before = useRef(draft);
   useLayoutEffect(() => {
-    const isEdited = before.current.text !== text.value || before.current.files !== files.value;
-    before.current = { text: text.value, files: files.value };
-
-    // A lost chat may return with the next session. A reply that is left untouched stays one.
-    const isExpected = isMine || isAnswering(chat.id);
-    const mayReturn = !chat.isHeld && !chat.isClosed && (isExpected || !isEmpty);
-    if (needsNote && (isEdited || !mayReturn)) setNoteMode(chat.id, true);
-  }, [needsNote, isMine, text.value, files.value]);
+    if (hadFocus && before.current !== draft) focusComposer();
+    before.current = draft;
+  }, [draft]);
 }
 
 /** Focuses the field of a chat that this person opens or gets. @param {DeskChat} chat */
@@ -279,11 +329,17 @@ function useFocusAtEnd({ group }) {
  * @param {{ chat: DeskChat }} props
  */
 export function Composer({ chat }) {
-  const { draft, mayWriteNotes: mayWrite } = chat;
-  const isNote = mayWrite && chat.writesNote;
+  const { draft, drafts } = chat;
+  const mayWrite = isWritable(chat);
+  const hasModes = chat.mayWriteNotes || !drafts.isEmpty;
+  const isNote = hasModes && draft.isNote;
   useFocusAtStart(chat);
   useFocusAtEnd(chat);
-  useLastingNoteMode(chat);
+  useFocusAtSwitch(draft);
+  // The draft with which a chat opens counts as chosen.
+  useLayoutEffect(() => {
+    if (hasModes) drafts.audience.value ??= isNote ? "note" : "reply";
+  });
 
   const hasSlashKey =
     settings.letterKeys.value && !isPhone.value && directory.value.savedReplies?.length;
@@ -291,13 +347,15 @@ export function Composer({ chat }) {
   const hint = isNote ? t("notesAreHidden") : prompt;
   const field = renderMessageField(
     draft,
-    { onType: () => chat.isHeld && chat.conversation.setTyping(isNote) },
+    { onType: () => chat.isHeld && maySend(chat) && chat.conversation.setTyping(isNote) },
     {
+      // In a shared element, Undo or an input method could carry text into the other draft.
+      key: draft.isNote ? "note" : "reply",
       id: "composer",
       readOnly: !mayWrite,
       enterkeyhint: sendsOnEnter(chat) ? "send" : "enter",
       "aria-label": t(isNote ? "note" : "message"),
-      placeholder: mayWrite ? hint : t("readOnly"),
+      placeholder: mayWrite ? hint : hasModes ? "" : t("readOnly"),
       onKeyDown: (event) => handleFieldKey(chat, event),
       onPasteCapture: pasteLinks,
     },
@@ -305,14 +363,16 @@ export function Composer({ chat }) {
   const isLetter = mayWrite && !isNote && chat.isEmail;
   return div(
     { class: `composer ${isNote ? "internal" : ""} ${isLetter ? "letter" : ""}` },
-    mayWrite && renderModes(chat),
+    hasModes && renderModes(chat),
     isLetter && renderRecipients(chat),
     suggester.value && h(suggester.value.Suggestions, { chat }),
     field,
     isLetter && renderSignature(),
+    mayWrite &&
+      h(FormatChoice, { key: draft, formatting: draft.formatting, onSwitch: focusComposer }),
     // A screen reader does not repeat the label of the field that has the focus.
     span({ class: "visually-hidden", "aria-live": "polite" }, t(isNote ? "note" : "message")),
-    chat.mayReply && startsWithHash(chat) && renderHashWarning(chat),
+    renderWarning(chat),
     renderDraftStatus(draft),
     mayWrite && renderToolbar(chat),
   );

@@ -22,6 +22,7 @@ import { t } from "./text.js";
  * @property {string} [person] A name whose face a picker shows in place of the icon.
  * @property {string} [detail]
  * @property {boolean} [pressed]
+ * @property {boolean} [disabled] Applies only to its button.
  */
 
 const { bdi, button, dialog, div, form, h2, input, label, p, span } = tags;
@@ -45,6 +46,7 @@ function describeButton(command) {
     .replaceAll(" ", "+");
   return {
     type: /** @type {const} */ ("button"),
+    disabled: command.disabled,
     "aria-pressed": command.pressed,
     "aria-keyshortcuts": shortcut || undefined,
     "data-keys": shortcut ? nameKeys(findKeys(command)) : undefined,

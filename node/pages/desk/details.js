@@ -12,6 +12,7 @@ import { listContactCommands, listTagCommands } from "./chat-commands.js";
 import { closedChats, hasAgent, nameChannel, namePhase, openChat } from "./chats.js";
 import { now } from "./clock.js";
 import { closeDialog, renderButton, renderIconButton, renderTool } from "./controls.js";
+import { hasProvenEmail } from "./email.js";
 import * as kit from "./kit/kit.js";
 import { setTags } from "./later.js";
 import { nameActor } from "./message.js";
@@ -107,11 +108,13 @@ function renderPage(/** @type {string} */ written) {
 }
 
 /** @param {DeskChat} chat */
-function renderEmail({ details: { email, emailVerified }, original }) {
+function renderEmail(chat) {
+  const { email, emailVerified } = chat.details;
   if (!email) return;
 
+  const isProven = emailVerified || chat.original.senderVerified || hasProvenEmail(chat);
   // A doubtful message clears the flag of any address, and has its own warning.
-  const isUnverified = !emailVerified && !original.hasUnverifiedMessage;
+  const isUnverified = !isProven && !chat.original.hasUnverifiedMessage;
   const label = kit.renderInkLabel(t("unverified"), "shield-alert");
   const mark = isUnverified && span({ title: t("unverifiedHint") }, label);
   return p({ class: "address" }, bdi({ class: "soft" }, stripDirection(email)), " ", mark);
@@ -226,7 +229,9 @@ function renderChatFacts(chat) {
   const { servedLanguage, languages = [], customerWait, callBackAt } = state;
   /** @param {Api.Timestamp | undefined} at */
   const formatAt = (at) => at && formatMoment(parseTimestamp(at), now.peek());
-  const phase = chat.isClosed ? closedChats.value?.nameCloseReason(state) : namePhase(state);
+  const outcome =
+    translateName(state.dismissalReason ?? "") || closedChats.value?.nameCloseReason(state);
+  const phase = chat.isClosed ? outcome : namePhase(state);
   const isOnlyLanguage = languages.length === 1 && servedLanguage === languages[0];
   const isAgent = chat.isHeld && chat.feed.getReader().agentId;
   return renderFacts([

@@ -8,24 +8,28 @@ import { readTranscript } from "./feed.js";
 import { announce, checkSignIn, directory, findQueue, readLiveDesk, sendCommand } from "./state.js";
 import { closeChat, moveChat } from "./supervision.js";
 import { formatLanguage, joinParts, t } from "./text.js";
+import { endChat } from "./turn.js";
 import { declineOffer, leaveChat, perform } from "./work.js";
 
 /** @import { DeskChat } from "./chats.js" */
 /** @import { DeskOffer } from "./work.js" */
 
-const renderNoteField = () => renderField(t("noteForNext"), { name: "note" });
+export const renderNoteField = () => renderField(t("noteForNext"), { name: "note" });
 
 /** @typedef {(colleague: Api.Colleague) => number} Ranking Lower comes first; Infinity = never. */
+/** @typedef {{ rank?: Ranking, isMail?: boolean }} Wishes Mail needs no free slot. */
 
 /**
  * Lists colleagues with room, skills, queues and regions.
  * @param {Api.GetDeskResponse} desk
- * @param {Ranking} rank
+ * @param {Wishes} wishes
  */
-function listDestinations({ colleagues = [], skills = [], queues = [], regionIds = [] }, rank) {
+function listDestinations({ colleagues = [], skills = [], queues = [], regionIds = [] }, wishes) {
+  const { rank = () => 0, isMail } = wishes;
   const free = colleagues
     .filter(({ presence }) => presence === "PRESENCE_AVAILABLE")
-    .filter((one) => (one.load ?? 0) < (one.capacity ?? 0) && rank(one) < Infinity)
+    .filter((one) => (isMail && !one.bot) || (one.load ?? 0) < (one.capacity ?? 0))
+    .filter((one) => rank(one) < Infinity)
     .sort((a, b) => rank(a) - rank(b));
   return [
     ...free.map(({ agentId, name = "", load = 0, capacity = 0, languages = [] }) => ({
@@ -58,9 +62,9 @@ function listDestinations({ colleagues = [], skills = [], queues = [], regionIds
 /**
  * @param {string} title
  * @param {(to: Api.Destination, title: string) => void} onPick
- * @param {Ranking} [rank]
+ * @param {Wishes} [wishes]
  */
-function pickDestination(title, onPick, rank = () => 0) {
+export function pickDestination(title, onPick, wishes = {}) {
   const found = signal(directory.value);
   let newestSearch = "";
   function onSearch(search = "") {
@@ -70,7 +74,7 @@ function pickDestination(title, onPick, rank = () => 0) {
     }, checkSignIn);
   }
   const list = () =>
-    listDestinations(found.value, rank).map((choice) => ({
+    listDestinations(found.value, wishes).map((choice) => ({
       ...choice,
       run: () => onPick(choice.to, joinParts(title, choice.label)),
     }));
@@ -80,21 +84,24 @@ function pickDestination(title, onPick, rank = () => 0) {
 
 /** @param {DeskChat} chat */
 export function openTransfer(chat) {
-  pickDestination(t("transfer"), (to, title) =>
+  const chatId = chat.id;
+  const isMail = chat.state.value.mail;
+  /** @param {Api.Destination} to @param {string} title */
+  function askForNote(to, title) {
+    const mayStay = chat.isOwned && chat.isVisitorPresent && !chat.isEmail;
     openForm(title, {
       fields: [
         renderNoteField(),
-        renderChoices("when", { accepted: t("transferWarm"), now: t("transferCold") }),
+        mayStay && renderChoices("when", { accepted: t("transferWarm"), now: t("transferCold") }),
       ],
       action: t("transfer"),
       submit: ({ note, when }) =>
-        when === "now"
-          ? leaveChat(chat, { transferChat: { chatId: chat.id, note, takeBack: true, ...to } })
-          : perform({
-              requestAssist: { chatId: chat.id, purpose: "ASSIST_PURPOSE_HANDOVER", note, to },
-            }),
-    }),
-  );
+        when === "accepted"
+          ? perform({ requestAssist: { chatId, purpose: "ASSIST_PURPOSE_HANDOVER", note, to } })
+          : leaveChat(chat, { transferChat: { chatId, note, takeBack: !isMail, ...to } }),
+    });
+  }
+  pickDestination(t("transfer"), askForNote, { isMail });
 }
 
 /** @param {DeskChat} chat */
@@ -117,9 +124,9 @@ export function openAskColleague(chat) {
 /**
  * @param {{ id: string }} chat
  * @param {string} action
- * @param {{ title?: string, rank?: Ranking }} [options]
+ * @param {Wishes & { title?: string }} [options]
  */
-export function openMove(chat, action, { title = action, rank } = {}) {
+export function openMove(chat, action, { title = action, ...wishes } = {}) {
   pickDestination(
     title,
     (to, formTitle) =>
@@ -128,15 +135,17 @@ export function openMove(chat, action, { title = action, rank } = {}) {
         action,
         submit: ({ note }) => moveChat({ chatId: chat.id, to, note }),
       }),
-    rank,
+    wishes,
   );
 }
 
 /** @param {DeskChat} chat */
 export function openEnd(chat) {
+  // The dialog hides a message that arrives behind it.
+  const seen = chat.seenNumber.value;
   openForm(t("endQuestion", { name: chat.name }), {
     action: t("end"),
-    submit: () => leaveChat(chat, { endChat: { chatId: chat.id } }),
+    submit: () => endChat(chat, seen),
   });
 }
 

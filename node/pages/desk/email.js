@@ -80,6 +80,42 @@ export function renderFailedCopies({ entry = {}, internal, failedCopies = [] }, 
 const listEnvelopes = (chat) =>
   chat.conversation.messages.entries.value.flatMap(({ envelope }) => envelope ?? []);
 
+/** Returns true if the mail server has proven an email from the customer's address. */
+export function hasProvenEmail(/** @type {DeskChat} */ chat) {
+  const address = chat.details.email?.toLowerCase();
+  const earlier = Object.values(chat.earlierLines.value).flat();
+  const lines = [...earlier, ...(chat.transcript.value ?? [])];
+  return [...listEnvelopes(chat), ...lines.map(({ entry }) => entry?.envelope)].some(
+    (one) => one?.senderCheck === "SENDER_CHECK_PASSED" && one.fromAddress === address,
+  );
+}
+
+/** Words the common status codes of RFC 3463. @param {string} reason */
+function explainStatus(reason) {
+  if (/\b5\.(1\.([0-36]|10)|2\.1|4\.4)\b/.test(reason)) return t("undeliveredAddress");
+  if (/\b[45]\.2\.2\b/.test(reason)) return t("undeliveredFull");
+  return /\b5\.(2\.3|3\.4)\b/.test(reason) && t("undeliveredLarge");
+}
+
+/** Says why a chat has come back, until a later answer is on its way. @param {DeskChat} chat */
+export function renderFailure(chat) {
+  const reason = findFailure(chat.original);
+  if (!reason) return;
+
+  return div(
+    { class: "undelivered", role: "status" },
+    p({ class: "now" }, t("undelivered"), " ", explainStatus(reason)),
+    p({ class: "soft small" }, bdi({}, stripDirection(reason))),
+  );
+}
+
+/** Returns the reason for a failed answer that no other has followed. @param {Api.Chat} chat */
+export function findFailure({ deliveryFailure, status, answerDelivery }) {
+  const isCurrent =
+    status === "CHAT_STATUS_OPEN" || /FAILED|UNDELIVERED/.test(answerDelivery ?? "");
+  return isCurrent && deliveryFailure;
+}
+
 /** Offers to make the sender of a forwarded email the customer. @param {DeskChat} chat */
 function renderForwardOffer(chat) {
   const address = listEnvelopes(chat).findLast((one) => one.forwardedFrom)?.forwardedFrom;

@@ -8,12 +8,13 @@ import { chats } from "./chats.js";
 import { clockOffset, now } from "./clock.js";
 import { COMMANDS, listPresenceCommands, openPalette } from "./commands.js";
 import { attachMenu, renderButton, renderTool } from "./controls.js";
+import { describeMail, overdueCount } from "./inbox/pile.js";
 import { findBreakEnd } from "./inbox/status.js";
 import { isListStale } from "./inbox/stream.js";
 import { Avatar, renderCount, renderIcon, renderLogo, renderPresence } from "./kit/kit.js";
 import { listPageCommands, shownPage } from "./pages.js";
 import { hasNewReview, lowRatings } from "./quality.js";
-import { announcement, isNarrow, isSupervisor, me, problem, settings } from "./state.js";
+import { isNarrow, isSupervisor, me, problem, setbacks, settings, toast } from "./state.js";
 import { supervisorFeed, isNowStale } from "./supervision.js";
 import { formatNumber, joinParts, t } from "./text.js";
 import { GRACE_MS, agent, agentFeed, brokenAt, offers, phase } from "./work.js";
@@ -69,10 +70,12 @@ function renderMutedNotice() {
   return renderNotice("soon", t("muted"), renderButton({ label: t("unmute"), run: unmute }));
 }
 
-/** Shows `announcement` on every page. */
+/**
+ * Shows the result of an action. It takes room of its own, so its place depends on the page. Screen
+ * readers get `announcement`, whose element outlasts a change of page.
+ */
 export function Toast() {
-  const text = announcement.value;
-  return div({ class: "toast", role: "status" }, text && p({ key: text }, text));
+  return toast.value && div({ class: "toast", "aria-hidden": true, "data-text": toast.value });
 }
 
 export function Notices() {
@@ -88,6 +91,15 @@ export function Notices() {
   );
 }
 
+/** Shows `setbacks`. They come unasked, so they stand below the page, where they move no row. */
+export function Setbacks() {
+  const notices = setbacks.value.map((text) => {
+    const run = () => (setbacks.value = setbacks.value.filter((other) => other !== text));
+    return renderNotice("soon", text, renderButton({ label: t("close"), run }));
+  });
+  return div({ class: "notices", "aria-live": "polite" }, notices);
+}
+
 /** Counts what awaits the person on a page, and says what that is. @param {string} name */
 function findNews(name) {
   if (name === "inbox") {
@@ -95,8 +107,9 @@ function findNews(name) {
     const text = joinParts(
       offers.value.length && t("newChat"),
       unread && t("unread", { count: unread }),
+      describeMail(),
     );
-    return { count: offers.value.length + unread, text };
+    return { count: offers.value.length + unread + overdueCount.value, text };
   }
   if (name !== "quality") return { count: 0, text: "" };
 

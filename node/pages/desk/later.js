@@ -1,6 +1,6 @@
-// The actions for chats that go on later: wait, snooze, escalate, and their tags.
+// The actions for chats that go on later: snooze, escalate, and their tags.
 import { tags } from "../shared/elements.js";
-import { toDuration, toTimestamp } from "../shared/time.js";
+import { toDuration } from "../shared/time.js";
 import { formatDuration, locale } from "../shared/words.js";
 import { now } from "./clock.js";
 import { openForm, openPicker, renderChoices, renderField } from "./controls.js";
@@ -15,11 +15,6 @@ const { fieldset, legend, p } = tags;
 const HOUR_MS = 3_600_000;
 const MORNING_HOUR = 9;
 
-/** Frees the slot. @param {DeskChat} chat @param {number} [untilMs] 0 = wait for the customer. */
-export function setPending(chat, untilMs = 0) {
-  return leaveChat(chat, { setPending: { chatId: chat.id, snoozeUntil: toTimestamp(untilMs) } });
-}
-
 /** Returns the morning of a later day, in the computer's time zone. @param {number} days */
 function findMorning(days) {
   const date = new Date(now.value);
@@ -32,22 +27,22 @@ function toFieldValue(ms) {
   return new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
 }
 
-/** @param {DeskChat} chat */
-function openSnoozeTime(chat) {
-  openForm(t("snooze"), {
+/** @param {string} title @param {(untilMs: number) => unknown} snooze */
+function openSnoozeTime(title, snooze) {
+  openForm(title, {
     fields: renderField(t("snoozeUntil"), {
       name: "until",
       type: "datetime-local",
       defaultValue: toFieldValue(findMorning(1)),
       required: true,
     }),
-    action: t("snooze"),
-    submit: ({ until }) => setPending(chat, new Date(until).getTime()),
+    action: title,
+    submit: ({ until }) => snooze(new Date(until).getTime()),
   });
 }
 
-/** @param {DeskChat} chat */
-export function openSnooze(chat) {
+/** @param {string} title @param {(untilMs: number) => unknown} snooze */
+export function openSnooze(title, snooze) {
   const relative = new Intl.RelativeTimeFormat(locale, { numeric: "auto" });
   const daysToMonday = 7 - ((new Date(now.value).getDay() + 6) % 7);
   const times = {
@@ -59,10 +54,10 @@ export function openSnooze(chat) {
   const presets = Object.entries(times).map(([text, ms]) => ({
     label: text[0].toLocaleUpperCase(locale) + text.slice(1),
     detail: formatDate(ms),
-    run: () => setPending(chat, ms),
+    run: () => snooze(ms),
   }));
-  const custom = { label: t("chooseTime"), run: () => openSnoozeTime(chat) };
-  openPicker(t("snooze"), { list: () => [...presets, custom] });
+  const custom = { label: t("chooseTime"), run: () => openSnoozeTime(title, snooze) };
+  openPicker(title, { list: () => [...presets, custom] });
 }
 
 /** @param {DeskChat} chat */

@@ -4,7 +4,7 @@
 // - A letter waits briefly. If another character follows, both go into the open chat's field.
 // - A slow typist's letter does run. The rest of that sentence is then dropped, wherever it lands.
 import { selected, selectedId } from "./chats.js";
-import { focusComposer } from "./composer.js";
+import { focusComposer, isWritable } from "./composer.js";
 import { announce, attempt, isInField } from "./state.js";
 import { t } from "./text.js";
 
@@ -17,7 +17,7 @@ const SENTENCE_MS = 1500;
 let waiting;
 /**
  * The sentence that may be under way. Only the field of `chatId` gets its words, and none does
- * after a command: that may have changed the chat, or turned a note into a reply.
+ * after a command: that may have changed the chat, or switched from Note to Reply.
  * @type {{ chatId?: string, isCut: boolean } | undefined}
  */
 let sentence;
@@ -63,7 +63,7 @@ function beginWord() {
   const { letter = "", chatId = "" } = takeWaiting() ?? {};
   continueSentence(chatId);
   const chat = selected.value;
-  if (chat?.id !== chatId || !chat.mayWriteNotes) return;
+  if (chat?.id !== chatId || !isWritable(chat)) return;
 
   const field = document.getElementById("composer");
   focusComposer();

@@ -13,10 +13,11 @@ import { handleKey } from "./commands.js";
 import { closeDialog, currentDialog } from "./controls.js";
 import { hasUnsavedDrafts } from "./drafts.js";
 import { confineFailure } from "./failure.js";
-import { Notices, Rail, Toast } from "./header.js";
+import { Notices, Rail, Setbacks, Toast } from "./header.js";
 import { Home } from "./inbox/home.js";
 import { Offers } from "./inbox/offers.js";
 import { ListPane } from "./inbox/pane.js";
+import { describeMail, followMail } from "./inbox/pile.js";
 import { followInbox } from "./inbox/stream.js";
 import { startTooltips } from "./kit/kit.js";
 import { guardWords } from "./letters.js";
@@ -29,8 +30,17 @@ import {
   SwitchScreen,
   renderScreen,
 } from "./screens.js";
-import { checkSignIn, isSupervisor, me, problem, refreshDesk, signedOut } from "./state.js";
+import {
+  announcement,
+  checkSignIn,
+  isSupervisor,
+  me,
+  problem,
+  refreshDesk,
+  signedOut,
+} from "./state.js";
 import { joinParts, t } from "./text.js";
+import { hasUnfinishedActions } from "./turn.js";
 import { closeSession, findSession, offers, phase, reconnectAfterSleep } from "./work.js";
 
 const REFRESH_MS = 30_000;
@@ -63,6 +73,7 @@ function renderPage() {
 function Desk() {
   useLayoutEffect(followAddress, []);
   useLayoutEffect(followInbox, []);
+  useLayoutEffect(followMail, []);
   useLayoutEffect(() => {
     addEventListener("keydown", guardWords, true);
     addEventListener("keydown", handleKey);
@@ -75,9 +86,15 @@ function Desk() {
   return tags.div(
     { class: selected.value ? "desk has-chat" : "desk" },
     h(Rail, {}),
-    tags.div({ class: "sheet" }, h(Notices, {}), renderPage()),
+    tags.div(
+      { class: "sheet" },
+      h(Notices, {}),
+      renderPage(),
+      h(Setbacks, {}),
+      shownPage.value !== "inbox" && h(Toast, {}),
+    ),
     shownPage.value !== "inbox" && tags.div({ class: "floating-offers" }, h(Offers, {})),
-    h(Toast, {}),
+    tags.p({ class: "visually-hidden", role: "status" }, announcement),
     currentDialog.value,
   );
 }
@@ -168,14 +185,18 @@ startClock((sleptMs) => {
 // A reload would mute the sounds until the next click, so a working agent keeps the old version.
 reloadOnNewVersion(() => phase.value !== "working" && !chats.value.length && !currentDialog.value);
 addEventListener("beforeunload", (event) => {
-  if (hasUnsavedDrafts() || chats.value.some((chat) => chat.hasUnsentMessages))
+  if (
+    hasUnsavedDrafts() ||
+    hasUnfinishedActions() ||
+    chats.value.some((chat) => chat.hasUnsentMessages)
+  )
     event.preventDefault();
 });
 signedOut.subscribe((cause) => cause && closeSession("idle"));
 effect(() => {
-  const count = chats.value.reduce((sum, chat) => sum + chat.unread, 0);
+  const count = chats.value.reduce((sum, chat) => sum + (chat.isUnseenMail ? 0 : chat.unread), 0);
   const news = offers.value.length ? t("newChat") : count && t("unread", { count });
-  document.title = joinParts(news, "Meridian");
+  document.title = joinParts(news, describeMail(), "Meridian");
 });
 
 // A link that is pasted into an open desk changes only the fragment.

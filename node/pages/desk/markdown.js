@@ -1,7 +1,121 @@
-// The buttons and keys that write Markdown's signs into the message field.
+// The formatting of a draft: its preview, and the buttons and keys that write Markdown's signs.
+//
+// No parser can tell the minus in "- 10.00 voucher" from a bullet. A draft is therefore sent as it
+// was typed, unless its writer asked for formatting and has the result in front of them.
+import { signal, useSignal } from "@preact/signals";
+import { h } from "preact";
+import { useLayoutEffect, useRef } from "preact/hooks";
+import { call, retry } from "../shared/api.js";
+import { countExcess } from "../shared/composer.js";
+import { Text } from "../shared/content.js";
+import { tags } from "../shared/elements.js";
+import { renderButton } from "./controls.js";
+import { checkSignIn } from "./state.js";
 import { t } from "./text.js";
 
+/** @import { Signal } from "@preact/signals" */
 /** @import { Command } from "./controls.js" */
+
+const { div, span } = tags;
+
+/** The signs that may be formatting. Only the node's parser knows whether they are. */
+const SIGNS = /[*`]+|~~|\b_|_\b|\]\(|^[ \t]*(?:-|[#>]+|\d+[.)])[ \t]/gm;
+const PREVIEW_DELAY_MS = 100;
+
+/** @param {string} text */
+export const listSigns = (text) => text.trim().match(SIGNS)?.join() ?? "";
+
+/** The choice to format one draft. It ends when the draft is empty. */
+export class Formatting {
+  isOn = signal(false);
+  /** The signs of the text that the preview last showed. */
+  shownSigns = signal("");
+
+  /** @param {Signal<string>} text */
+  constructor(text) {
+    this.text = text;
+    text.subscribe((value) => value || this.turnOff());
+  }
+
+  turnOff() {
+    this.isOn.value = false;
+  }
+
+  /** True if the draft has signs, and its writer wants them to format it. */
+  get isWanted() {
+    return this.isOn.value && !!listSigns(this.text.value);
+  }
+
+  /** True while the preview lacks a sign. Further words alone do not hold a message back. */
+  get awaitsPreview() {
+    return this.isWanted && this.shownSigns.value !== listSigns(this.text.value);
+  }
+
+  /** @returns {Api.TextFormat | undefined} */
+  get format() {
+    return this.isWanted && !this.awaitsPreview ? "TEXT_FORMAT_MARKDOWN" : undefined;
+  }
+}
+
+/**
+ * Shows a text as its reader will see it. One request is in flight at a time.
+ * @param {{ text: string, formatting?: Formatting }} props
+ */
+export function MarkdownPreview({ text, formatting }) {
+  const shown = useSignal({ source: "", text: "…" });
+  const newest = useRef(text);
+  newest.current = text;
+  const isStale = shown.value.source !== text && !countExcess(text);
+
+  useLayoutEffect(() => {
+    if (formatting) formatting.shownSigns.value = listSigns(shown.value.source);
+    if (!isStale) return;
+
+    let isCurrent = true;
+    async function load() {
+      const source = newest.current;
+      const parsed = isCurrent && (await call("PageService/PreviewMarkdown", { text: source }));
+      if (isCurrent) shown.value = { source, text: "", ...parsed };
+    }
+    /** @param {unknown} error */
+    function giveUp(error) {
+      if (isCurrent) formatting?.turnOff();
+      checkSignIn(error);
+    }
+
+    setTimeout(() => retry(load).catch(giveUp), shown.value.source ? PREVIEW_DELAY_MS : 0);
+    return () => (isCurrent = false);
+  }, [isStale, shown.value]);
+
+  return div(
+    { class: "formatted", role: "group", "aria-label": t("sentFormatted"), tabIndex: 0 },
+    h(Text, { ...shown.value, t, scale: 1000 }),
+  );
+}
+
+/**
+ * Says how a draft with signs will be sent, and offers the other way.
+ * @param {{ formatting: Formatting, onSwitch?: () => void }} props
+ */
+export function FormatChoice({ formatting, onSwitch }) {
+  const text = formatting.text.value.trim();
+  const isOn = formatting.isOn.value;
+  if (!listSigns(text)) return null;
+
+  function run() {
+    formatting.isOn.value = !isOn;
+    onSwitch?.();
+  }
+  return div(
+    { class: "format-choice" },
+    div(
+      { class: "row small" },
+      span({ class: "soft", role: "status" }, t(isOn ? "sentFormatted" : "sentAsTyped")),
+      renderButton({ label: t(isOn ? "keepAsTyped" : "useFormatting"), run }, "link"),
+    ),
+    isOn && h(MarkdownPreview, { text, formatting }),
+  );
+}
 
 const findField = () => /** @type {HTMLTextAreaElement} */ (document.getElementById("composer"));
 
@@ -77,19 +191,28 @@ function addLink() {
   replace({ start, end }, link, isLabelled ? [text.length + 3, 1] : [1, link.length - 1]);
 }
 
-/** @returns {Command[]} */
-export function listFormatCommands() {
+/** @param {Formatting} formatting @returns {Command[]} */
+export function listFormatCommands(formatting) {
+  /** @param {() => void} write */
+  const format = (write) => () => {
+    write();
+    formatting.isOn.value = formatting.text.value.search(SIGNS) >= 0;
+  };
   return [
-    { label: t("bold"), icon: "bold", keys: "Mod B", run: () => toggleSign("**") },
-    { label: t("italic"), icon: "italic", keys: "Mod I", run: () => toggleSign("_") },
-    { label: t("bulletList"), icon: "list", run: toggleList },
-    { label: t("addLink"), icon: "link", run: addLink },
-    { label: t("code"), icon: "code", run: () => toggleSign("`") },
+    { label: t("bold"), icon: "bold", keys: "Mod B", run: format(() => toggleSign("**")) },
+    { label: t("italic"), icon: "italic", keys: "Mod I", run: format(() => toggleSign("_")) },
+    { label: t("bulletList"), icon: "list", run: format(toggleList) },
+    { label: t("addLink"), icon: "link", run: format(addLink) },
+    { label: t("code"), icon: "code", run: format(() => toggleSign("`")) },
   ];
 }
 
-/** Returns what a letter does together with Ctrl or ⌘, while the field is in use. */
-export function findFormatAction(/** @type {string} */ letter) {
-  if (document.activeElement !== findField() || findField().readOnly) return;
-  return listFormatCommands().find(({ keys }) => keys === `Mod ${letter}`)?.run;
+/**
+ * Returns what a letter does together with Ctrl or ⌘, while the field is in use.
+ * @param {string} letter
+ * @param {Formatting} [formatting]
+ */
+export function findFormatAction(letter, formatting) {
+  if (!formatting || document.activeElement !== findField() || findField().readOnly) return;
+  return listFormatCommands(formatting).find(({ keys }) => keys === `Mod ${letter}`)?.run;
 }

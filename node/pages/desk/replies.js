@@ -22,9 +22,9 @@ async function fetchReplies(chat, wanted) {
 }
 
 /** @param {DeskChat} chat @param {string} replyId */
-export async function insertReply(chat, replyId) {
+export async function fetchReplyText(chat, replyId) {
   const [{ text = "" }] = await fetchReplies(chat, { replyId });
-  insertText(chat, text);
+  return text;
 }
 
 /** Returns the visitor's last own words, unless a person has answered them. @param {DeskChat} chat */
@@ -58,7 +58,7 @@ export function Suggestions({ chat }) {
     { class: "row suggestions", role: "group", "aria-label": t("suggestions") },
     span({ class: "soft", "aria-hidden": true }, t("suggestions")),
     replies.value.map(({ title, text = "" }) =>
-      button({ dir: "auto", title: text, onClick: () => insertText(chat, text) }, title),
+      button({ dir: "auto", title: text, onClick: () => insertText(chat.draft, text) }, title),
     ),
   );
 }

@@ -11,13 +11,15 @@ import {
   listPostponeCommands,
   mayTake,
 } from "./chat-commands.js";
-import { hasAgent, hasSilentOwner } from "./chats.js";
+import { chats, hasAgent, hasSilentOwner, isLeftOpen, openChat, prepareReply } from "./chats.js";
 import { now } from "./clock.js";
 import { focusComposer } from "./composer.js";
 import { renderButton } from "./controls.js";
+import { describeDelayed, listNextCommands, nextCount } from "./inbox/pile.js";
 import { rateWait, renderIcon } from "./kit/kit.js";
-import { findQueue, isSupervisor, me, setNoteMode } from "./state.js";
+import { findQueue, isNarrow, isSupervisor, me } from "./state.js";
 import { formatMoment, t } from "./text.js";
+import { findDelayed } from "./turn.js";
 import { hasRoom, phase as workPhase } from "./work.js";
 
 /** @import { DeskChat } from "./chats.js" */
@@ -37,11 +39,12 @@ const { div, p, span } = tags;
 const formatAt = (at) => formatMoment(parseTimestamp(at), now.peek());
 
 /** Explains why a chat has no agent for now. @param {Api.Chat} chat */
-function describePause({ phase, dueAt, snoozed, quietSince }) {
+function describePause(chat) {
+  const { phase, dueAt, snoozed } = chat;
   const time = formatAt(dueAt);
   if (phase === "CHAT_PHASE_ESCALATED") return t("escalatedHint", { time });
   if (phase !== "CHAT_PHASE_PENDING") return "";
-  return t(snoozed ? "snoozedHint" : quietSince ? "quietPendingHint" : "pendingHint", { time });
+  return t(snoozed ? "snoozedHint" : isLeftOpen(chat) ? "leftOpenHint" : "pendingHint", { time });
 }
 
 /** Says why this agent cannot take a chat that nobody holds, or else returns "". */
@@ -71,7 +74,7 @@ function describeOwned(chat) {
 
   if (quietSince) {
     const run = () => {
-      if (chat.draft.isEmpty) setNoteMode(chat.id, false);
+      prepareReply(chat.id);
       focusComposer();
     };
     const others = [findPendingCommand(chat), findEndCommand(chat)];
@@ -95,6 +98,8 @@ function describeHolder(chat) {
 
 /** @param {DeskChat} chat @returns {Situation | undefined} */
 function describeSituation(chat) {
+  const delayed = findDelayed(chat.id);
+  if (delayed) return { ...describeDelayed(delayed), icon: "check" };
   if (chat.savedLastNote.value) return { text: t("noteSaved"), icon: "check" };
   if (chat.group === "gone") return { text: `${t("chatGone")} ${explainNoTake(chat)}` };
   if (chat.group === "wrapUp") {
@@ -118,9 +123,12 @@ function Countdown({ endsAt }) {
 /** @param {{ chat: DeskChat, extra: ChatCommand[] }} props `extra` did not fit the header. */
 export function Situation({ chat, extra }) {
   const { text, icon = "info", tone = "", commands = [], endsAt } = describeSituation(chat) ?? {};
-  const buttons = [...commands, ...extra].map((command) =>
-    renderButton(command, command.isPrimary ? "primary" : ""),
-  );
+  // A narrow window hides the list, and Next with it.
+  const isDone = !chat.isOwned || findDelayed(chat.id);
+  const next = isNarrow.value && isDone && nextCount.value ? listNextCommands() : [];
+  /** @type {ChatCommand[]} */
+  const all = [...commands, ...next, ...extra];
+  const buttons = all.map((command) => renderButton(command, command.isPrimary ? "primary" : ""));
   // The status stays in the page while it is empty, so that screen readers announce its text.
   return div(
     { class: text || buttons.length ? `situation ${tone}` : "visually-hidden" },
@@ -129,4 +137,21 @@ export function Situation({ chat, extra }) {
     endsAt && h(Countdown, { endsAt }),
     buttons.length > 0 && div({ class: "row" }, buttons),
   );
+}
+
+/** Leads to the other mails that the agent has of the same sender. @param {{ chat: DeskChat }} props */
+export function SameSender({ chat }) {
+  const address = chat.state.value.contactDetails?.email;
+  const mails = chats.value.filter(({ id, isOwned, state: { value: state } }) => {
+    const isSame = state.senderVerified && state.contactDetails?.email === address;
+    return isSame && (id === chat.id || (isOwned && state.mail));
+  });
+  if (mails.length < 2 || !mails.includes(chat)) return null;
+
+  const next = mails[(mails.indexOf(chat) + 1) % mails.length];
+  const link = {
+    label: t("moreFromSender", { count: mails.length - 1 }),
+    run: () => openChat(next.id),
+  };
+  return div({ class: "situation same-sender" }, renderIcon("mails"), renderButton(link, "link"));
 }

@@ -11,10 +11,6 @@ import { t, translateName } from "./text.js";
 /** A command that is this old would surprise its sender, so retries end. */
 const COMMAND_PATIENCE_MS = 60_000;
 
-const STORED_NOTE_MODES = "desk.noteModes";
-/** The tab remembers the note mode of this many chats, far more than a desk holds. */
-const NOTE_MODES_MAX = 500;
-
 /** The fields that share the advice of another. @type {Record<string, string>} */
 const FIELD_ALIASES = { address: "email", outcome: "reason", attributes: "set_attributes" };
 
@@ -48,15 +44,29 @@ export const signedOut = signal(/** @type {{ error: string } | undefined} */ (un
 /** A problem that stays on screen until it is dismissed. */
 export const problem = signal("");
 
+/** Actions that came to nothing. Unlike `problem`, they outlast the agent's next action. */
+export const setbacks = signal(/** @type {string[]} */ ([]));
+
+/** @param {string} text */
+export function reportSetback(text) {
+  setbacks.value = [...new Set([...setbacks.value, text])].slice(-3);
+}
+
 /** The text of the polite status line. */
 export const announcement = signal("");
-let announcementTimer = 0;
+/** The announcement while it is on screen. Screen readers have it for longer. */
+export const toast = signal("");
+/** @type {number[]} */
+let announcementTimers = [];
 
 /** @param {string} text */
 export function announce(text) {
-  announcement.value = text;
-  clearTimeout(announcementTimer);
-  announcementTimer = setTimeout(() => (announcement.value = ""), 30_000);
+  announcement.value = toast.value = text;
+  for (const timer of announcementTimers) clearTimeout(timer);
+  announcementTimers = [
+    setTimeout(() => (toast.value = ""), 6000),
+    setTimeout(() => (announcement.value = ""), 30_000),
+  ];
 }
 
 /** Returns a switch that is on by default and kept in this browser. @param {string} name */
@@ -71,20 +81,6 @@ export const settings = {
   sounds: createSetting("desk.sounds"),
   customerPane: createSetting("desk.customerPane"),
 };
-
-/** The chats whose field is in note mode. The mode outlasts a reload, and a chat's removal. */
-export const noteModeIds = signal(
-  /** @type {string[]} */ (JSON.parse(sessionStorage.getItem(STORED_NOTE_MODES) ?? "[]")),
-);
-
-/** @param {string} chatId @param {boolean} isOn */
-export function setNoteMode(chatId, isOn) {
-  if (noteModeIds.peek().includes(chatId) === isOn) return;
-
-  const others = noteModeIds.peek().filter((id) => id !== chatId);
-  noteModeIds.value = isOn ? [...others, chatId].slice(-NOTE_MODES_MAX) : others;
-  sessionStorage.setItem(STORED_NOTE_MODES, JSON.stringify(noteModeIds.peek()));
-}
 
 /** Reads the caller, the cluster's time and the directory. */
 export async function refreshDesk() {

@@ -2,6 +2,7 @@
 import { signal } from "@preact/signals";
 import { call } from "../shared/api.js";
 import { findChat, prepareReply } from "./chats.js";
+import { chooseAudience } from "./drafts.js";
 import { agentFeed, supervisorFeed } from "./feed.js";
 import { me, sendCommand } from "./state.js";
 
@@ -25,19 +26,11 @@ export function restoreSupervised(chats) {
   }
 }
 
-/**
- * The chats in which this page last asked to join. A chat's state may lag behind the request, and a
- * second click must not undo a choice of note mode.
- */
-const joinedIds = new Set();
-
 /** Sets the mode, or stops supervising. @param {string} chatId @param {Api.SupervisionMode} [mode] */
 export async function supervise(chatId, mode) {
   const known = findChat(chatId);
-  const isJoin = mode === "SUPERVISION_MODE_BARGE";
-  if (isJoin && known?.supervisionMode !== mode && !joinedIds.has(chatId)) prepareReply(chatId);
-  if (isJoin) joinedIds.add(chatId);
-  else joinedIds.delete(chatId);
+  if (mode !== "SUPERVISION_MODE_BARGE") chooseAudience(chatId, "note");
+  else if (known?.supervisionMode !== mode) prepareReply(chatId);
 
   await known?.conversation.flush();
   const request = { supervisorId: me.value.name, chatId, mode };

@@ -9,7 +9,7 @@ export const t = await loadWords("desk");
 /** Translates a name from the API. Returns "" for a name without a text. @param {string} key */
 export function translateName(key) {
   try {
-    return t(/** @type {keyof Words} */ (key));
+    return t(/** @type {Parameters<typeof t>[0]} */ (key));
   } catch {
     return "";
   }

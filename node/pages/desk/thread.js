@@ -11,7 +11,7 @@ import { isFromVisitor, isMe, messenger } from "./chats.js";
 import { now } from "./clock.js";
 import { renderButton } from "./controls.js";
 import { findBody, isContinuation } from "./email-card.js";
-import { renderFailedCopies } from "./email.js";
+import { renderFailedCopies, renderFailure } from "./email.js";
 import { readTranscript } from "./feed.js";
 import { renderIcon } from "./kit/kit.js";
 import { formatEmailTime, isCard, nameAuthor, numberLine, renderLine } from "./message.js";
@@ -24,8 +24,11 @@ import { formatDate, joinParts, t, translateName } from "./text.js";
 
 const { bdi, button, div, p, span, strong } = tags;
 
+/** The newest message shows within this distance from the thread's end. */
+const END_MARGIN_PX = 60;
+
 /** The deliveries that need the agent's attention. @type {Record<string, string>} */
-const DELIVERY_TONES = {
+export const DELIVERY_TONES = {
   ANSWER_DELIVERY_FAILED: "now",
   ANSWER_DELIVERY_UNDELIVERED: "now",
   ANSWER_DELIVERY_NO_ADDRESS: "soon",
@@ -232,8 +235,14 @@ function renderOlderButton({ conversation, transcript }) {
 
 /** Returns the earlier chat that this one continues. @param {DeskChat} chat */
 function findContinued(chat) {
-  const newest = listEarlierChats(chat).at(0);
-  return newest?.chatId === chat.state.value.previousChatId ? newest : undefined;
+  return listEarlierChats(chat).find(({ chatId }) => chatId === chat.state.value.previousChatId);
+}
+
+/** Notes the entries as seen, unless they have arrived below a reader who has scrolled up. */
+function markSeen(/** @type {DeskChat} */ chat) {
+  // The reversed column counts its scrolling from the end.
+  const isAtEnd = (document.getElementById("thread")?.scrollTop ?? 0) > -END_MARGIN_PX;
+  if (isVisible.value && isAtEnd) chat.seenNumber.value = chat.conversation.messages.last;
 }
 
 /** @param {{ chat: DeskChat }} props */
@@ -259,6 +268,7 @@ export function Thread({ chat }) {
 
   useLayoutEffect(() => {
     if (isVisible.value) chat.markRead();
+    markSeen(chat);
   }, [messages.last, notes.last, isVisible.value, chat.isOwned]);
   useLayoutEffect(() => {
     // A long email shows from its start.
@@ -274,7 +284,14 @@ export function Thread({ chat }) {
   }, [continued?.chatId]);
 
   return div(
-    { id: "thread", class: "thread", tabIndex: 0, role: "group", "aria-label": t("conversation") },
+    {
+      id: "thread",
+      class: "thread",
+      tabIndex: 0,
+      role: "group",
+      "aria-label": t("conversation"),
+      onScroll: () => markSeen(chat),
+    },
     div(
       {},
       renderEarlierChats(chat),
@@ -282,6 +299,7 @@ export function Thread({ chat }) {
       h(Log, { chat, lines }),
       unsent.value.map((message) => renderUnsent(chat, message)),
       p({ class: "byline delivery", role: "status" }, delivery),
+      renderFailure(chat),
       p({ class: "byline typing" }, joinParts(...typing)),
     ),
   );

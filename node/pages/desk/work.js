@@ -3,16 +3,18 @@ import { batch, computed, signal } from "@preact/signals";
 import { ApiError, call, nodes, watch } from "../shared/api.js";
 import { queueName } from "../shared/names.js";
 import { parseTimestamp, toDuration } from "../shared/time.js";
-import { notify, requestNotifications } from "./alerts.js";
+import { notify, notifyQuietly, requestNotifications } from "./alerts.js";
 import {
   findChat,
   getConversationId,
   hasAgent,
   isPaused,
+  nameVisitor,
   openChat,
   prepareReply,
   selectedId,
 } from "./chats.js";
+import { chooseAudience } from "./drafts.js";
 import { agentFeed } from "./feed.js";
 import {
   announce,
@@ -21,9 +23,10 @@ import {
   me,
   problem,
   refreshDirectory,
+  reportSetback,
   sendCommand,
 } from "./state.js";
-import { t, translateName } from "./text.js";
+import { joinParts, t, translateName } from "./text.js";
 
 /** @import { DeskChat } from "./chats.js" */
 /** @typedef {Api.Offer & { chat: Api.Chat, notification?: Notification }} DeskOffer */
@@ -44,7 +47,7 @@ agentFeed.getWriter = getSession;
 agentFeed.hasSession = () => phase.value === "working";
 export { agentFeed };
 
-/** The agent's pending and escalated chats, the earliest deadline first. */
+/** The agent's pending, snoozed, escalated and left-open chats, the earliest deadline first. */
 export const pendingChats = computed(() =>
   (directory.value.pendingChats ?? []).toSorted(
     (a, b) => parseTimestamp(a.dueAt) - parseTimestamp(b.dueAt),
@@ -66,10 +69,6 @@ const answered = new WeakSet();
 
 /** @param {DeskOffer} offer */
 export const isAnswered = (offer) => answered.has(offer);
-
-/** True while the agent's answer to a chat's offer is in flight. @param {string} chatId */
-export const isAnswering = (chatId) =>
-  offers.value.some((offer) => isAnswered(offer) && getConversationId(offer.chat) === chatId);
 
 // A new session withdraws the offers.
 if (nodes) nodes.page.isBusy = () => offers.value.length > 0;
@@ -151,6 +150,7 @@ function buildHello() {
   return {
     agentId: me.value.agentId,
     resumeEpoch: epoch,
+    pullsMail: true,
     gracePeriod: toDuration(GRACE_MS),
     available: (opensAvailable && !isAwayLong()) || undefined,
   };
@@ -226,7 +226,9 @@ function handleWelcome({ epoch: newEpoch = "0", state = {}, chats = [] }) {
   offers.value.forEach(removeOffer);
   const held = new Set(chats.map(getConversationId));
   for (const chat of agentFeed.heldChats) if (!held.has(chat.id)) chat.release();
-  chats.forEach(handleChat);
+  chats
+    .toSorted((a, b) => parseTimestamp(a.answeredAt) - parseTimestamp(b.answeredAt))
+    .forEach(handleChat);
   agentFeed.open();
 
   const wanted = state.presence === "PRESENCE_BREAK" && wantedPresence;
@@ -238,6 +240,19 @@ function handleWelcome({ epoch: newEpoch = "0", state = {}, chats = [] }) {
   }
 }
 
+/** @param {Api.FailedTransfer} failure */
+async function reportFailedTransfer({ chatId, agentName: colleague }) {
+  // A transferred chat may have left the desk, and the agent's queues.
+  const request = { chatId, agentId: me.value.agentId };
+  const readName = async () =>
+    nameVisitor((await call("PageService/GetChatContext", request)).chat ?? {});
+  const name = findChat(chatId)?.name ?? (await readName().catch(() => ""));
+
+  const text = colleague ? t("transferDeclined", { colleague }) : t("transferFailed");
+  reportSetback(joinParts(name, text));
+  notifyQuietly(text);
+}
+
 /** @param {Api.AgentState} state */
 function handleState(state) {
   const { presence = "PRESENCE_OFFLINE", overtime } = state;
@@ -247,6 +262,14 @@ function handleState(state) {
   // The schedule may have changed.
   if (agent.value.presence && state.shiftChangesAt !== agent.value.shiftChangesAt) {
     refreshDirectory();
+  }
+  const failure = state.failedTransfer;
+  if (
+    agent.value.presence &&
+    failure &&
+    failure.failedAt !== agent.value.failedTransfer?.failedAt
+  ) {
+    reportFailedTransfer(failure);
   }
   agent.value = state;
   const isAtWork = presence === "PRESENCE_AVAILABLE" || presence === "PRESENCE_FINISHING";
@@ -263,7 +286,10 @@ function handleChat(state) {
     const isNew = known?.feed !== agentFeed || !known.isHeld;
     // The queue has accepted the chat for the agent.
     const isUnasked = isNew && !offer && (selectedId.value !== id || !document.hasFocus());
-    if (isUnasked && agent.value.presence) notify(t("newChat"), queueName(state.queueId));
+    if (isUnasked && agent.value.presence) {
+      if (state.mail) notifyQuietly(t("emailHanded"));
+      else notify(t("newChat"), queueName(state.queueId));
+    }
     agentFeed.put(state);
   } else if (known?.feed === agentFeed && known.state.value.chatId === state.chatId) {
     handleLoss(known, state);
@@ -287,9 +313,9 @@ export function openPendingChat(state) {
 /** True if the agent has the free slots that a chat needs. @param {DeskChat} chat */
 export function hasRoom(chat) {
   const { load = 0, capacity = 0 } = agent.value;
-  const { weight = 1, interrupting } = chat.state.value;
-  // Only the node knows the slots for chats that may interrupt.
-  return Boolean(interrupting) || load + weight <= capacity;
+  const { weight = 1, interrupting, mail } = chat.state.value;
+  // Only the node knows the slots for mail, and for chats that may interrupt.
+  return Boolean(mail || interrupting) || load + weight <= capacity;
 }
 
 /** Takes a pending chat back. @param {DeskChat} chat */
@@ -328,18 +354,23 @@ export function perform(action) {
  * @param {Api.AgentAction} action
  */
 export function leaveChat(chat, action) {
+  // Only a pending chat takes further replies. A dismissal has chosen before its delay.
+  if (!action.setPending && !action.dismissChat) chooseAudience(chat.id, "note");
   return releaseChat(chat, () => perform(action));
 }
 
 /** Runs a call that takes a chat off the desk. @param {DeskChat} chat @param {() => unknown} run */
 export async function releaseChat(chat, run) {
-  if (chat.leaving) return;
+  // A failed delivery takes a choice back at once, so that the desk sees no change of phase.
+  if (chat.leaving && !chat.state.value.deliveryFailure) return;
   const wasPending = chat.isOwnPause;
   chat.leaving = true;
   try {
     // A goodbye must arrive before the chat ends.
     await chat.conversation.flush();
     await run();
+    // A parked chat may keep its phase, and take another choice.
+    if (!chat.isHeld) chat.leaving = false;
     // The session's stream reports only the chats that the agent holds.
     if (wasPending) await refreshDirectory();
   } catch (error) {
@@ -371,7 +402,8 @@ export async function acceptOffer(offer, { stays = false } = {}) {
   const id = getConversationId(chat);
   // Selects first, so that the next keystrokes cannot reach another visitor.
   if (!stays) selectedId.value = id;
-  prepareReply(id);
+  if (chat.purpose === "ASSIST_PURPOSE_CONSULT") chooseAudience(id, "note");
+  else prepareReply(id);
 
   try {
     await answerOffer(offer, { acceptOffer: { chatId: chat.chatId, assignment } });

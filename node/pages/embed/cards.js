@@ -215,7 +215,7 @@ function drawWaiting() {
 const nameAddressLink = () => (panel.value?.email ? "byEmail" : "askAddress");
 
 export function drawState() {
-  const { phase, snoozed, dueAt } = chat.value;
+  const { phase, snoozed, leftOpen, dueAt } = chat.value;
   if (waiting.value.length) return;
   if (isBlocked.value)
     return drawStatement(drawEmblem("ban"), h2({}, t("blocked")), p({}, t("blockedHelp")));
@@ -228,7 +228,10 @@ export function drawState() {
   const time = dates.format(parseTimestamp(dueAt));
   const isEscalated = phase === "CHAT_PHASE_ESCALATED";
   const text = isEscalated ? t("escalated") : t(snoozed ? "snoozed" : "pending", { time });
-  return [p({ class: "aside" }, text), (isEscalated || snoozed) && drawCard(drawAddress())];
+  return [
+    p({ class: "aside" }, text),
+    (isEscalated || snoozed || leftOpen) && drawCard(drawAddress()),
+  ];
 }
 
 /**

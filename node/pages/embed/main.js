@@ -84,10 +84,10 @@ function drawTool(name, shape, onClick, style = "") {
 }
 
 function describePhase() {
-  const { phase, snoozed } = chat.value;
+  const { phase, snoozed, leftOpen } = chat.value;
   if (!phase) return isTeamAway.value && !outlook.value.botAvailable && t("away");
   if (ended.value) return t("ended");
-  if (phase === "CHAT_PHASE_PENDING" && !snoozed) return t("yourTurn");
+  if (phase === "CHAT_PHASE_PENDING" && !snoozed && !leftOpen) return t("yourTurn");
 
   return t(isInLine.value && !waitsForTeam.value ? "inLine" : "received");
 }

@@ -110,7 +110,7 @@ async function deliverWaiting() {
     // `StartChat` itself resumes a chat that another tab has started.
     if (!isIdentified() || isRunning(chat.value)) await identify();
     if (waiting.value.length && !isRunning(chat.value)) await requestChat();
-    for (const { text, file } of waiting.value) current.value?.store.send({ text }, false, file);
+    for (const { text, file } of waiting.value) current.value?.store.send({ text }, { file });
   } catch (error) {
     returnToDraft(waiting.value);
     if (!rejectField(ApiError.from(error))) report(error);
@@ -129,7 +129,7 @@ export function sendMessages(messages) {
     return (starting ??= deliverWaiting());
   }
 
-  for (const { text, file } of messages) current.value?.store.send({ text }, false, file);
+  for (const { text, file } of messages) current.value?.store.send({ text }, { file });
 }
 
 export async function sendDraft() {

@@ -77,10 +77,14 @@ export class Draft {
     const files = this.files.value;
     if (this.isEmpty || countExcess(text)) return;
 
+    this.clear();
+    return { text, files };
+  }
+
+  clear() {
     this.text.value = "";
     this.files.value = [];
     this.problem.value = "";
-    return { text, files };
   }
 
   /**

@@ -9,6 +9,7 @@ import { API, ApiError, call, createId, fetchChecked, retry } from "./api.js";
  * @property {boolean} internal
  * @property {File} [file] It is uploaded when the message has its turn.
  * @property {{ file: File, receipt?: string }[]} [enclosures] Further files of the same call.
+ * @property {number} [lastSeenNumber] The newest entry that the writer of a reply had seen.
  * @property {File} [lastUpload] The file that a refusal concerns.
  * @property {"sending" | "delayed" | "stored" | "failed"} state
  * @property {ApiError} [error]
@@ -107,14 +108,13 @@ export class Conversation {
   /**
    * Queues a message or a note. One call is in flight.
    * @param {Api.OutgoingMessage} message
-   * @param {boolean} [internal]
-   * @param {File} [file]
-   * @param {File[]} [others] Files that are stored together with it, so that they make one email.
+   * @param {{ internal?: boolean, file?: File, others?: File[], lastSeenNumber?: number }} [options]
+   *   `others` are files that are stored together with it, so that they make one email.
    */
-  send(message, internal = false, file, others = []) {
+  send(message, { internal = false, file, others = [], lastSeenNumber } = {}) {
     this.#typedAt = -Infinity;
     const enclosures = others.map((other) => ({ file: other }));
-    this.enqueue({ message, internal, file, enclosures, state: "sending" });
+    this.enqueue({ message, internal, file, enclosures, lastSeenNumber, state: "sending" });
   }
 
   /** Puts a message at the end of the queue, with its sequence if it has one. @param {Unsent} unsent */
@@ -229,9 +229,9 @@ export class Conversation {
       }
 
       timer = setTimeout(markDelayed, 2000);
-      const { senderId, sequence } = unsent;
+      const { senderId, sequence: firstSequence, lastSeenNumber } = unsent;
       const pageUrl = await this.findPageUrl();
-      const request = { senderId, firstSequence: sequence, messages, internal, pageUrl };
+      const request = { senderId, firstSequence, messages, internal, pageUrl, lastSeenNumber };
       const send = () =>
         call("ConversationService/SendMessages", { ...this.#caller(), ...request });
       const response = await retry(send, markDelayed);

@@ -1,6 +1,7 @@
 // The offers. They ring until the agent answers them.
 import { computed, effect } from "@preact/signals";
 import { h } from "preact";
+import { useLayoutEffect, useRef } from "preact/hooks";
 import { stripDirection } from "../../shared/content.js";
 import { tags } from "../../shared/elements.js";
 import { parseDuration, parseTimestamp } from "../../shared/time.js";
@@ -8,7 +9,7 @@ import { formatWait } from "../../shared/wait.js";
 import { keepRinging } from "../alerts.js";
 import { nameChannel, nameContact } from "../chats.js";
 import { now } from "../clock.js";
-import { listOfferCommands } from "../commands.js";
+import { OFFER_GUARD_MS, listOfferCommands } from "../commands.js";
 import { renderButton, renderTool } from "../controls.js";
 import { LocalTime } from "../details.js";
 import { findQueue } from "../state.js";
@@ -71,8 +72,15 @@ function OfferFacts({ chat }) {
   );
 }
 
-/** @param {{ offer: DeskOffer }} props */
-function OfferCard({ offer }) {
+/** @param {{ offer: DeskOffer, place: number }} props */
+function OfferCard({ offer, place }) {
+  // A card that takes the place of a row or of another offer ignores the click meant for that.
+  const card = useRef(/** @type {HTMLElement | null} */ (null));
+  useLayoutEffect(() => {
+    if (document.querySelector(".rows:hover, .offers:hover"))
+      card.current?.animate({ pointerEvents: ["none", "none"] }, OFFER_GUARD_MS);
+  }, [place]);
+
   const { chat } = offer;
   const [accept, decline] = listOfferCommands(offer);
   const name = nameContact(chat.contactDetails);
@@ -80,7 +88,7 @@ function OfferCard({ offer }) {
     p({ class: index < all.length - 1 ? "clipped soft" : "excerpt topic", dir: "auto" }, text),
   );
   return article(
-    { class: "offer", "aria-label": nameOffer(chat) },
+    { ref: card, class: "offer", "aria-label": nameOffer(chat) },
     h(Ring, { offer }),
     div(
       { class: "offer-text" },
@@ -104,6 +112,6 @@ export function Offers() {
   return div(
     { class: "offers" },
     div({ class: "visually-hidden", "aria-live": "assertive" }, spoken),
-    offers.value.map((offer) => h(OfferCard, { key: offer.chat.chatId, offer })),
+    offers.value.map((offer, place) => h(OfferCard, { key: offer.chat.chatId, offer, place })),
   );
 }

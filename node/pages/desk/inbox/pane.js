@@ -1,12 +1,13 @@
-// The inbox's list pane: the search, the tabs, the offers, one list, and the agent's status.
+// The inbox's list pane: the search, the tabs, one list, the offers, and the agent's status.
 import { signal, useSignal } from "@preact/signals";
 import { h } from "preact";
 import { useEffect, useLayoutEffect, useRef } from "preact/hooks";
 import { isComposing } from "../../shared/composer.js";
 import { tags } from "../../shared/elements.js";
 import { queueName } from "../../shared/names.js";
-import { findChat, selected, sortedChats } from "../chats.js";
+import { findChat, isLeftOpen, selected, sortedChats } from "../chats.js";
 import { attachMenu, renderButton, renderIconButton, renderTool } from "../controls.js";
+import { Toast } from "../header.js";
 import { renderEmpty, renderIcon, renderTabs } from "../kit/kit.js";
 import { directory, findAgentName, isNarrow, isSupervisor, me, problem } from "../state.js";
 import { t } from "../text.js";
@@ -21,6 +22,7 @@ import {
   showList,
 } from "./address.js";
 import { Offers } from "./offers.js";
+import { PileActions, PileHead, PileRow } from "./pile.js";
 import { DeskRow, ListedRow, Rows, listRows, renderByPace, renderSection } from "./rows.js";
 import { AlertHints, Status } from "./status.js";
 import { counts, identifyList, liveList, retryStream, streamError, useList } from "./stream.js";
@@ -139,12 +141,19 @@ function SearchField() {
 /** @param {Api.Chat} chat */
 const isInQueue = ({ queueId }) => !params.value.queue || queueId === params.value.queue;
 
+/** Lists the agent's chats without a slot. The list may lag behind one that is back on the desk. */
+const listParked = () =>
+  pendingChats.value.filter(
+    (chat) => isInQueue(chat) && !sortedChats.value.some(({ id }) => id === chat.chatId),
+  );
+
 function Tabs() {
   const own = sortedChats.value.filter((chat) => chat.isHeld && isInQueue(chat.original));
+  const mine = own.length + listParked().filter(isLeftOpen).length;
   const { owner } = params.value;
   const tabs = LISTS.map((list) => ({
     label: t(`list_${list}`),
-    count: list === "mine" ? own.length : counts.value && (counts.value[list] ?? 0),
+    count: list === "mine" ? mine : counts.value && (counts.value[list] ?? 0),
     pressed: !isSearching.value && list === currentList.value,
     run() {
       showsFilters.value = false;
@@ -165,9 +174,16 @@ function MyChats() {
   const own = sortedChats.value.filter((chat) => isInQueue(chat.original));
   const renderOwn = (/** @type {DeskChat} */ chat) => h(DeskRow, { key: chat.id, chat });
   const listGroup = (/** @type {string} */ group) => own.filter((chat) => chat.group === group);
-  const pending = pendingChats.value
-    .filter((chat) => isInQueue(chat) && !own.some(({ id }) => id === chat.chatId))
-    .map((chat) => h(ListedRow, { key: chat.chatId, listed: { chat } }));
+  const parked = listParked();
+  const leftOpen = parked.filter(isLeftOpen);
+  const pending = parked.filter((chat) => chat.status === "CHAT_STATUS_PENDING");
+  const snoozed = parked.filter((chat) => !leftOpen.includes(chat) && !pending.includes(chat));
+  /** @param {Api.Chat} chat */
+  const renderParked = (chat) => h(ListedRow, { key: chat.chatId, listed: { chat } });
+  const closeAll = {
+    label: t("closeAll"),
+    run: async () => (await import("./bulk.js")).openCloseAll(leftOpen),
+  };
   const hidden = sortedChats.value.length - own.length;
   const showAll = {
     label: t("inOtherQueues", { count: hidden }),
@@ -176,12 +192,14 @@ function MyChats() {
   return h(
     Rows,
     {},
-    renderByPace(listGroup("yours"), (chat) => chat.original, renderOwn),
+    renderByPace(listGroup("yours"), (chat) => chat.original, renderOwn, ""),
     /** @type {const} */ (["wrapUp", "supervised", "gone"]).map((group) =>
       renderSection(t(`group_${group}`), listGroup(group).map(renderOwn)),
     ),
-    renderSection(t("group_pending"), pending),
-    !own.length && !pending.length && p({ class: "soft nothing" }, t("empty_mine")),
+    renderSection(t("leftOpen"), leftOpen.map(renderParked), renderButton(closeAll, "link")),
+    renderSection(t("snoozed"), snoozed.map(renderParked)),
+    renderSection(t("group_pending"), pending.map(renderParked)),
+    !own.length && !parked.length && p({ class: "soft nothing" }, t("empty_mine")),
     hidden > 0 && renderButton(showAll, "more"),
     renderClosedLink(),
   );
@@ -214,7 +232,9 @@ function LiveChats({ request, showMore }) {
   function renderListed(listed) {
     const key = listed.chat?.chatId;
     const chat = findChat(key);
-    return chat?.isOwned ? h(DeskRow, { key, chat }) : h(ListedRow, { key, listed });
+    return chat?.isOwned
+      ? h(DeskRow, { key, chat })
+      : h(list === "waiting" ? PileRow : ListedRow, { key, listed });
   }
 
   return h(
@@ -253,19 +273,24 @@ export function ListPane() {
     return h(LiveChats, { request, showMore: pageSize < PAGE_SIZE_MAX ? grow : undefined });
   }
 
+  const showsPile = list === LIST_NAMES.waiting;
   // In a narrow window, the list is the whole page.
   return div(
     { class: "inbox", role: isNarrow.value ? "main" : "navigation", "aria-label": t("chats") },
     div({ class: "inbox-head" }, h1({}, t("page_inbox")), renderQueueMenu()),
-    isNarrow.value && [h(Status, {}), h(Offers, {})],
+    isNarrow.value && h(Status, {}),
     h(SearchField, {}),
     h(Tabs, {}),
-    !isNarrow.value && h(Offers, {}),
+    showsPile && h(PileHead, { isAtFoot: false }),
     div(
       { class: "inbox-list" },
       showsFilters.value && search.value && h(search.value.Filters, {}),
       renderList(),
     ),
+    h(Toast, {}),
+    h(Offers, {}),
+    h(PileActions, { showsPile }),
+    !showsPile && h(PileHead, { isAtFoot: true }),
     h(AlertHints, {}),
     !isNarrow.value && h(Status, {}),
   );

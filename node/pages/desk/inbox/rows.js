@@ -1,5 +1,5 @@
 // The rows of the inbox's lists, and their keys.
-import { h } from "preact";
+import { h, toChildArray } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
 import { stripDirection } from "../../shared/content.js";
 import { tags } from "../../shared/elements.js";
@@ -9,12 +9,21 @@ import { formatWait } from "../../shared/wait.js";
 import * as desk from "../chats.js";
 import { now } from "../clock.js";
 import { focusComposer } from "../composer.js";
-import { Avatar, Wait, renderCount, renderInkLabel, renderSectionHead } from "../kit/kit.js";
+import { findFailure } from "../email.js";
+import {
+  Avatar,
+  Wait,
+  renderBadge,
+  renderCount,
+  renderInkLabel,
+  renderSectionHead,
+} from "../kit/kit.js";
 import { findAgentName, isNarrow, me } from "../state.js";
+import { useSteadyRows } from "../steady.js";
 import { formatLanguage, formatMoment, joinParts, t } from "../text.js";
-import { describeDelivery } from "../thread.js";
+import { DELIVERY_TONES } from "../thread.js";
 
-/** @import { ComponentChildren } from "preact" */
+/** @import { ComponentChildren, VNode } from "preact" */
 /** @import { DeskChat } from "../chats.js" */
 
 const { bdi, button, div, section, span, strong } = tags;
@@ -34,6 +43,9 @@ export function renderDoubt(chat, preview) {
     renderInkLabel(t("unverified"), "shield-alert")
   );
 }
+
+/** Marks a chat that a failed answer has brought back. @param {Api.Chat} chat */
+const renderReturn = (chat) => findFailure(chat) && renderBadge(t("notDelivered"), "now");
 
 /** Names a chat's language and queue. @param {Api.Chat} chat */
 export function describeChat({ vip, languages = [], servedLanguage, queueId }) {
@@ -135,7 +147,7 @@ export function DeskRow({ chat }) {
     name: chat.name,
     channel: state.channel ?? "chat",
     time: endsAt ? h(TimeLeft, { endsAt }) : !chat.gone.value && h(Wait, { chat: state }),
-    doubt: renderDoubt(state),
+    doubt: renderReturn(state) || renderDoubt(state),
     ...renderNews(state, findPreview(chat)),
     facts: joinParts(describeChat(state), messenger || nameOtherChannel(state)),
     unread: chat.unread,
@@ -146,10 +158,20 @@ export function DeskRow({ chat }) {
 /** Says who has a chat, or why nobody does. @param {Api.ListedChat} listed */
 function describeHolder({ chat = {}, agentName }) {
   if (desk.hasAgent(chat)) return agentName;
+  if (chat.mail && chat.phase === "CHAT_PHASE_WAITING") return "";
   if (!desk.isPaused(chat)) return desk.namePhase(chat);
 
   const time = chat.dueAt && formatMoment(parseTimestamp(chat.dueAt), now.peek());
   return [desk.namePhase(chat), time && t("until", { time })].filter(Boolean).join(" ");
+}
+
+/** Marks an answer that has not reached its readers. The chat has the details. @param {Api.Chat} chat */
+function renderDeliveryFault({ answerDelivery, failedCopyCount }) {
+  if (answerDelivery === "ANSWER_DELIVERY_NO_ADDRESS") {
+    return span({ class: "wait" }, t("ANSWER_DELIVERY_UNREAD"));
+  }
+  if (DELIVERY_TONES[answerDelivery ?? ""]) return renderBadge(t("notDelivered"), "now");
+  return failedCopyCount && renderBadge(t("copyFailed"), "now");
 }
 
 /** A chat of a live list. @param {{ listed: Api.ListedChat }} props */
@@ -163,24 +185,26 @@ export function ListedRow({ listed }) {
     chatId,
     name: desk.nameVisitor(chat),
     channel: chat.channel ?? "chat",
-    time: h(Wait, { chat }),
-    doubt: renderDoubt(chat, preview),
+    time: (isPaused && renderDeliveryFault(chat)) || h(Wait, { chat }),
+    doubt: (!isPaused && renderReturn(chat)) || renderDoubt(chat, preview),
     ...renderNews(chat, preview, isOwners ? agentName : ""),
     facts: isPaused
-      ? joinParts(holder)
+      ? joinParts(agentName, holder)
       : joinParts(holder, describeChat(chat), nameOtherChannel(chat)),
-    extra: isPaused && [
-      agentName && span({ class: "small" }, joinParts(agentName, describeChat(chat))),
-      span({ class: "small" }, describeDelivery(chat.answerDelivery)),
-      Boolean(chat.failedCopyCount) && span({ class: "small now" }, t("copyFailed")),
-    ],
     open: () => desk.openChat(chatId, chat),
   });
 }
 
+/** @typedef {{ title: string, aside: ComponentChildren, rows: ComponentChildren[] }} SectionProps */
+
+/** @param {SectionProps} props */
+function Section({ title, aside, rows }) {
+  return section({}, renderSectionHead(title, { aside }), rows);
+}
+
 /** Draws a titled part of a list, unless it is empty. @param {string} title @param {ComponentChildren[]} rows */
-export function renderSection(title, rows, aside = "") {
-  return rows.length > 0 && section({ key: title }, renderSectionHead(title, { aside }), rows);
+export function renderSection(title, rows, /** @type {ComponentChildren} */ aside = "") {
+  return rows.length > 0 && h(Section, { title, aside, rows });
 }
 
 /**
@@ -190,11 +214,10 @@ export function renderSection(title, rows, aside = "") {
  * @param {(item: T) => Api.Chat} getChat
  * @param {(item: T) => ComponentChildren} render
  */
-export function renderByPace(items, getChat, render) {
+export function renderByPace(items, getChat, render, order = t("longestFirst")) {
   const live = items.filter((item) => desk.isLive(getChat(item)));
   const others = items.filter((item) => !desk.isLive(getChat(item)));
   const isMail = others.every((item) => getChat(item).channel === "email");
-  const order = t("longestFirst");
   return [
     renderSection(t("live"), live.map(render), order),
     renderSection(t(isMail ? "email" : "notLive"), others.map(render), live.length ? "" : order),
@@ -218,6 +241,38 @@ function moveFocus(event) {
   (next < 0 ? document.getElementById("inbox-search") : rows[next])?.focus();
 }
 
+/** Keeps the rows of a list's sections in place under the pointer. @param {ComponentChildren} children */
+function useSteadySections(children) {
+  const parts = /** @type {VNode<SectionProps>[]} */ (toChildArray(children));
+  const isSection = (/** @type {VNode<SectionProps>} */ part) => part.type === Section;
+  const steady = useSteadyRows(
+    parts
+      .filter(isSection)
+      .flatMap(({ props }) =>
+        /** @type {VNode[]} */ (props.rows).map((row) => ({ key: row.key, section: props, row })),
+      ),
+  );
+
+  /** @type {SectionProps[]} */
+  const sections = [];
+  for (const { key, section, row, hasLeft } of steady.rows) {
+    // The head's button must act on the section as it is now.
+    const { title } = section;
+    const { aside } = parts.find(({ props }) => props?.title === title)?.props ?? section;
+    if (sections.at(-1)?.title !== title) sections.push({ title, aside, rows: [] });
+    sections.at(-1)?.rows.push(div({ key, class: hasLeft ? "has-left" : undefined }, row));
+  }
+
+  const start = useRef(0);
+  if (parts.some(isSection)) start.current = parts.findIndex(isSection);
+  const others = parts.filter((part) => !isSection(part));
+  const drawn = sections.map((props) => h(Section, { key: props.title, ...props }));
+  return {
+    props: steady.props,
+    content: [others.slice(0, start.current), drawn, others.slice(start.current)],
+  };
+}
+
 /** Holds rows. A row keeps the focus when it moves. @param {{ children?: ComponentChildren }} props */
 export function Rows({ children }) {
   const box = useRef(/** @type {HTMLDivElement | null} */ (null));
@@ -228,5 +283,7 @@ export function Rows({ children }) {
     const rows = listRows();
     (rows.find((row) => row.dataset.chat === chatId) ?? rows[0])?.focus({ preventScroll: true });
   });
-  return div({ ref: box, class: "rows", onKeyDown: moveFocus }, children);
+
+  const { props, content } = useSteadySections(children);
+  return div({ ref: box, class: "rows", onKeyDown: moveFocus, ...props }, content);
 }

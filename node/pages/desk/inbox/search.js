@@ -25,7 +25,7 @@ import { renderButton } from "../controls.js";
 import { Wait, renderBadge, renderEmpty } from "../kit/kit.js";
 import { loadStyle } from "../pages.js";
 import { describeError, directory, findAgentName, isSupervisor, me } from "../state.js";
-import { formatLanguage, formatMoment, joinParts, t as deskText } from "../text.js";
+import { formatLanguage, formatMoment, joinParts, t as deskText, translateName } from "../text.js";
 import { FILTERS, changeInbox, currentList, params, showList } from "./address.js";
 import { translateNickname } from "./nickname.js";
 import { Rows, renderDoubt, renderRow } from "./rows.js";
@@ -43,7 +43,13 @@ const RECENT_MS = 180 * 86_400_000;
 const LEAD_IN = 24;
 
 const SOURCES = /** @type {const} */ (["MESSAGES", "NOTES", "TAGS", "COMMENT", "CONTACT"]);
-const REASONS = /** @type {const} */ (["ANSWERED", "ABANDONED", "UNANSWERED", "DISMISSED"]);
+const REASONS = /** @type {const} */ ([
+  "ANSWERED",
+  "ABANDONED",
+  "UNANSWERED",
+  "DISMISSED",
+  "TIMED_OUT",
+]);
 /** The choices of the rating filter: one rating, or the lowest and the highest. */
 const RATINGS = ["1-2", "4-5", "1-5", "1", "2", "3", "4", "5"];
 /** The parameters that come with a report's figure and have no field here. */
@@ -200,6 +206,8 @@ function formatAge(ms) {
 function renderHit(hit, names) {
   const { chatId = "", snippet = {}, rating = 0, comment, agentIds = [], language } = hit;
   const reason = REASONS.slice(1).find((name) => hit.closeReason === `CLOSE_REASON_${name}`);
+  const outcome =
+    translateName(hit.dismissalReason ?? "") || (reason && t(`CLOSE_REASON_${reason}`));
   const place = SOURCES.slice(1).find((name) => snippet.source === `TEXT_SOURCE_${name}`);
   const found = snippet.matched && snippet.number;
   const message = found ? `${place === "NOTES" ? -found : found}` : "";
@@ -211,7 +219,7 @@ function renderHit(hit, names) {
   const phase = namePhase(state?.phase ? state : hit);
   const marks = [
     !hit.closedAt && phase && renderBadge(phase, "accent"),
-    reason && renderBadge(t(`CLOSE_REASON_${reason}`)),
+    outcome && renderBadge(outcome),
     rating > 0 && renderRating(rating),
     ...(hit.tags ?? []).map((tag) => bdi({ class: "chip" }, tag)),
   ].filter(Boolean);

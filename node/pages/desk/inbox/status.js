@@ -11,12 +11,12 @@ import { COMMANDS, listPresenceCommands } from "../commands.js";
 import { attachMenu, openDialog, renderButton, renderIconButton } from "../controls.js";
 import { renderIcon, renderPresence } from "../kit/kit.js";
 import { directory, me, settings } from "../state.js";
-import { formatDate, joinParts, t } from "../text.js";
+import { formatMoment, joinParts, t } from "../text.js";
 import { agent, brokenAt, phase } from "../work.js";
 
 /** @import { Command } from "../controls.js" */
 
-const { button, circle, div, p, path, span, svg } = tags;
+const { bdi, button, circle, div, p, path, span, svg } = tags;
 
 const STORED_DISMISSAL = "desk.notificationHint";
 
@@ -58,26 +58,28 @@ function renderSun(done) {
   );
 }
 
+/** Draws a text that a narrow line may shorten. @param {string} text */
+const renderShort = (text, title = text) => bdi({ class: "clipped", title }, text);
+
+/** Names the next thing on the agent's schedule: a shift, a break, or the shift's end. */
 function Shift() {
   const { onShift, shiftChangesAt } = agent.value;
   const day = findSpan(directory.value.shifts);
   if (!day || now.value < day.from) {
-    const time = formatDate(parseTimestamp(shiftChangesAt));
+    const time = formatMoment(parseTimestamp(shiftChangesAt), now.value);
     const next = !onShift && shiftChangesAt && t("nextShift", { time });
-    return span({ class: "shift" }, joinParts(next, describeNextBreak(Infinity)));
+    return span({ class: "shift" }, renderShort(next || describeNextBreak(Infinity) || ""));
   }
 
   const { from, to } = day;
   const hours = `${t("shift")} ${formatTime(from)} – ${formatTime(to)}`;
   const leftMs = Math.ceil((to - now.value) / 60_000) * 60_000;
+  const left = t("timeLeft", { time: formatWait(leftMs, { isRough: true }) });
+  const pause = describeNextBreak(to);
   return div(
-    { class: "shift", role: "group", "aria-label": hours, "data-tooltip": hours },
+    { class: "shift", role: "group", "aria-label": hours },
+    renderShort(pause || left, joinParts(hours, left, pause)),
     renderSun((now.value - from) / (to - from)),
-    span(
-      {},
-      span({}, t("timeLeft", { time: formatWait(leftMs, { isRough: true }) })),
-      span({}, describeNextBreak(to)),
-    ),
   );
 }
 
@@ -85,8 +87,11 @@ export function Status() {
   if (!me.value.agentId) return null;
   if (phase.value !== "working") return div({ class: "status" }, renderButton(COMMANDS.startWork));
 
-  const { presence, load = 0, capacity = 0 } = agent.value;
+  const { presence, load = 0, capacity = 0, onShift, overtime } = agent.value;
   if (!presence) return div({ class: "status soft" }, t("connecting"));
+
+  // Off shift, the next shift needs the room.
+  const hasSlots = load > 0 || onShift || overtime;
   return div(
     { class: "status" },
     button(
@@ -94,7 +99,7 @@ export function Status() {
       renderPresence(brokenAt.value ? "PRESENCE_DISCONNECTED" : presence),
       renderIcon("chevron-down"),
     ),
-    span({ class: "soft small" }, t("slots", { load, capacity })),
+    hasSlots && span({ class: "soft small clipped" }, renderShort(t("slots", { load, capacity }))),
     h(Shift, {}),
   );
 }

@@ -5,6 +5,7 @@ import { restores, watch } from "../../shared/api.js";
 import { isVisible } from "../alerts.js";
 import { checkSignIn, isSupervisor, me } from "../state.js";
 import { restoreSupervised } from "../supervision.js";
+import { phase } from "../work.js";
 
 /** @import { ApiError } from "../../shared/api.js" */
 
@@ -35,8 +36,13 @@ const isRestored = signal(false);
 const wanted = signal("");
 
 const currentRequest = computed(() => {
+  // The counts tell a working agent of new mail, also on another page or in a hidden tab.
+  const background = phase.value === "working" ? "{}" : "";
+  if (!isVisible.value) return background;
+
   const isRestoring = isSupervisor.value && !isRestored.value;
-  return isRestoring ? JSON.stringify({ list: "INBOX_LIST_MINE", pageSize: 1000 }) : wanted.value;
+  if (isRestoring) return JSON.stringify({ list: "INBOX_LIST_MINE", pageSize: 1000 });
+  return wanted.value || background;
 });
 
 /** @param {Api.WatchInboxRequest} request */
@@ -73,12 +79,12 @@ export function useList(request) {
   useLayoutEffect(() => () => void (wanted.value = ""), []);
 }
 
-/** Runs the stream while the tab is visible. Returns a function that ends this. */
+/** Runs the stream while the desk needs it. Returns a function that ends this. */
 export function followInbox() {
   return effect(() => {
     // Each of these counters starts the stream anew.
     void [round.value, restores.value];
-    if (!currentRequest.value || !isVisible.value) return;
+    if (!currentRequest.value) return;
 
     const request = { ...JSON.parse(currentRequest.value), agentId: me.peek().agentId };
     return untracked(() => openStream(request));
