@@ -141,7 +141,7 @@ test.describe("the content of messengers' chats", () => {
     await office.deliver(telegram, telegram.buildWebhook({ sender, text: "Hello" }));
     await desk.accept("Hello");
     await desk.attach("label.txt");
-    await desk.say("Your **label**");
+    await desk.sayFormatted("Your **label**");
 
     const sent = await eventually(() => telegram.listSent(sender)[0] ?? assert.fail("not sent"));
     assert.equal(sent.caption, "Your label");

@@ -21,7 +21,7 @@ test.describe("the open chat", () => {
   }
 
   test("keeps a draft and its mode until its writer signs out", async () => {
-    const { desk, colleague } = await startChat("drafts", {
+    const { desk, visitor, colleague } = await startChat("drafts", {
       expectedErrors: /status of 40[13]/,
     });
     const { page } = desk;
@@ -32,7 +32,7 @@ test.describe("the open chat", () => {
       await desk.chooseMode(mode);
       await desk.field.fill(`Half a\n${mode}`);
       // The mode must come with the draft, also in a tab that never knew it.
-      await page.evaluate(() => sessionStorage.removeItem("desk.noteModes"));
+      await page.evaluate((id) => sessionStorage.removeItem(`desk.audience.${id}`), visitor.chatId);
       await page.reload();
       await desk.waitForThread(["Hello"]);
       const field = page.getByRole("textbox", { name, exact: true });
@@ -41,6 +41,9 @@ test.describe("the open chat", () => {
 
     await desk.say("Sent at last");
     await desk.waitForThread(["Hello", "Sent at last"]);
+    await desk.chooseMode("Reply");
+    await expect(desk.field).toHaveValue("Half a\nReply");
+    await desk.field.clear();
     assert.doesNotMatch(await readStorage(desk), /Half a|Sent at last/);
 
     await desk.field.fill("A secret");
@@ -154,6 +157,15 @@ test.describe("the open chat", () => {
     await desk.click(/And my voucher\?.*Unverified address/);
     await desk.waitForThread(["And my voucher?"]);
     assert.equal(await desk.field.inputValue(), "A draft that waits");
+  });
+
+  test("still owes an answer to a message that crosses a reply", async () => {
+    const { desk, visitor } = await startChat("crossing");
+    const cross = (route) => visitor.say("And my refund?").then(() => route.continue());
+    await desk.page.route(/SendMessages/, cross, { times: 1 });
+    await desk.say("Welcome");
+    await desk.waitForThread(["Hello", "And my refund?", "Welcome"]);
+    assert.equal((await visitor.read()).status, "CHAT_STATUS_OPEN");
   });
 
   test("says why a full agent cannot take a chat", async () => {

@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { inspect } from "./harness/browser.js";
 import { MailServer } from "./harness/mail.js";
 import { Office } from "./harness/office.js";
-import { test } from "./harness/test.js";
+import { expect, test } from "./harness/test.js";
 
 const HELP = "help@acme.example";
 const OLA = "Ola Nordmann <ola@example.com>";
@@ -45,9 +45,9 @@ test.describe("email at the desk", () => {
     const desk = await openDesk("mail");
     const first = { From: OLA, Cc: "pia@example.com", "Message-ID": "<1@example.com>" };
     await receive({ ...first, Subject: "Broken lamp" }, "It is in pieces.");
-    await desk.waitForText(/Broken lamp\s*It is in pieces/, desk.offer);
-    await desk.waitForText("Language unknown", desk.offer);
-    await desk.accept("Broken lamp");
+    await desk.showList("Waiting");
+    await desk.waitForText(/Broken lamp.*Language unknown/, desk.page.locator(".rows"));
+    await desk.takeMail("Broken lamp");
     await receive({ From: OLA, References: "<1@example.com>" }, "Forgot: order 7731");
     await desk.waitForText("Forgot: order 7731");
 
@@ -86,6 +86,53 @@ test.describe("email at the desk", () => {
     assert.ok(await copy.isChecked());
   });
 
+  test("holds spam, releases a mistake, and says how far a block reaches", async () => {
+    const desk = await openDesk("spam");
+    const spam = { "X-Spam-Flag": "YES" };
+    await receive({ ...spam, From: "win@evil.example", Subject: "You won" }, "Claim your prize");
+    await receive({ ...spam, From: "liv@example.com", Subject: "Free lamp?" }, "Is it free?");
+    await desk.showList("Waiting");
+    await desk.waitForText("2 held as spam");
+    await desk.click("Review");
+    await desk.click("Not spam", desk.dialog.locator("li", { hasText: "Is it free?" }));
+    await desk.waitForText("1 held as spam");
+    await inspect(desk.page, "desk-held", "dialog");
+    await desk.click("Delete as spam (1)");
+    await desk.submit();
+    await expect(desk.page.getByText("held as spam")).toHaveCount(0);
+
+    await desk.takeMail("Free lamp?");
+    await desk.waitForText("Sender verified");
+    await expect(desk.page.getByText("Unverified")).toHaveCount(0);
+    await desk.click("More");
+    await desk.pick("End and block");
+    await desk.waitForText("other verified chats close too", desk.dialog);
+    await desk.submit();
+
+    await receive({ ...withResult("fail"), From: "liv@example.com", Subject: "Forged" }, "Hello");
+    await desk.takeMail("Forged");
+    await desk.click("More");
+    await desk.pick("End and block");
+    await desk.waitForText("only this thread ends", desk.dialog);
+  });
+
+  test("returns a closed chat whose answer bounces, with the reason", async () => {
+    const desk = await openDesk("bounces");
+    await receive({ From: "tor@example.com", Subject: "Spare bulb" }, "Do you have one?");
+    await desk.takeMail("Spare bulb");
+    await desk.field.fill("It ships today.");
+    await desk.click("Send and close");
+    await desk.waitForText("This chat has closed");
+
+    const { headers } = await mail.waitForEmail("tor@example.com", /ships/);
+    const report = ["552 5.2.2 over quota", "", `Reply-To: ${headers["reply-to"]}`];
+    await receive({ From: "mailer-daemon@example.com" }, ...report);
+    await desk.openChat("Not delivered", "waiting");
+    await desk.waitForText("An answer did not reach the customer. The mailbox is full.");
+    await desk.waitForText("It ships today.", desk.page.locator(".earlier"));
+    await inspect(desk.page, "desk-bounce");
+  });
+
   test("shows the subject and a table, and loads no remote picture", async () => {
     const desk = await openDesk("tables");
     const requested = [];
@@ -96,7 +143,7 @@ test.describe("email at the desk", () => {
       "<table><tr><th>Item<th>Ordered<th>Billed<tr><td>Lamp<td>2<td>20",
       `<tr><td>Bulb E27|E14<td><td>${"1".repeat(60)}</table><p>Thanks</p>`,
     );
-    await desk.accept("Invoice 2088");
+    await desk.takeMail("Invoice 2088");
     await desk.page.getByRole("heading", { name: "Invoice 2088" }).waitFor();
 
     const card = desk.page.locator(".message.email");
@@ -130,7 +177,7 @@ test.describe("email at the desk", () => {
       { From, Subject: "Lamps", "Message-ID": "<2@example.com>" },
       "Are they in stock?",
     );
-    await desk.accept("Lamps");
+    await desk.takeMail("Lamps");
     await desk.page.keyboard.type("Dear Marta,\n\nThey are.");
     await desk.press("Control+Enter");
     const { text } = await mail.waitForEmail("marta@example.com", /They are/);
@@ -152,7 +199,7 @@ test.describe("email at the desk", () => {
   test("sends one signed letter with all its files, and a follow-up with another", async () => {
     const desk = await openDesk("files");
     await receive({ From: "ida@example.com", Subject: "Sizes" }, "Which are there?");
-    await desk.accept("Sizes");
+    await desk.takeMail("Sizes");
     const composer = desk.page.locator(".composer");
     await desk.waitForText(`From ${HELP}`, composer);
     await desk.waitForText("Bruno", composer);
@@ -170,7 +217,7 @@ test.describe("email at the desk", () => {
     }
 
     await attach(["small.txt", "medium.txt", "large.txt"], composer);
-    await desk.say("We have **three**.");
+    await desk.sayFormatted("We have **three**.");
     const letter = await mail.waitForEmail("ida@example.com", /^We have three\.\s+Bruno/);
     assert.deepEqual(letter.files, ["small.txt", "medium.txt", "large.txt"]);
     assert.match(letter.html, /<strong>three<\/strong>/);
@@ -180,7 +227,9 @@ test.describe("email at the desk", () => {
     await office.cluster.call("VisitorService/LeaveChat", { requestId: randomUUID(), chatId });
     await desk.click("Follow up");
     await desk.waitForText("It is emailed to ida@example.com at once.", desk.dialog);
-    await desk.dialog.getByLabel("Message").fill("There is a fourth.");
+    await desk.dialog.getByLabel("Message").fill("There is a **fourth**.");
+    await desk.click("Use formatting", desk.dialog);
+    await desk.dialog.locator(".formatted strong").waitFor();
     await attach(["huge.txt"], desk.dialog);
     await inspect(desk.page, "desk-email-follow-up", "dialog");
     await desk.submit();
@@ -202,7 +251,7 @@ test.describe("email at the desk", () => {
       "",
       "My parcel is late again.",
     );
-    await desk.accept("Late again");
+    await desk.takeMail("Late again");
     await desk.waitForText("My parcel is late again.", desk.page.getByRole("log"));
     await inspect(desk.page, "desk-email-forward", "#thread");
 

@@ -86,7 +86,7 @@ test.describe("conversations that go on for days", () => {
     await desk.waitForText("0 of 5 slots");
 
     await desk.page.reload();
-    await desk.click(/Where is my order\? Waiting for customer/);
+    await desk.click(/Where is my order\? Pending/);
     await desk.waitForText("Without a reply, the chat closes");
     await desk.waitForThread(["Where is my order?", "What is its number?"]);
     await inspect(desk.page, "desk-pending");
@@ -118,16 +118,13 @@ test.describe("conversations that go on for days", () => {
     await desk.page.getByRole("heading", { name: "Pending" }).waitFor({ state: "detached" });
   });
 
-  test("marks the backlog, and says whether an answer arrived", async () => {
+  test("takes the backlog, and says whether an answer arrived", async () => {
     const [agent] = await office.hire("backlog", ["Bruno Costa"]);
     const contactDetails = { name: "Ana Lima", email: "ana@shop.example" };
     const ana = await office.addBacklogChat("Can I get an invoice?", { contactDetails });
     await office.addBacklogChat("Do you ship to Peru?");
     const desk = await office.startWork(agent);
-    await desk.page.getByRole("article", { name: "Backlog" }).first().waitFor();
-    await desk.waitForText(/waits \d+[sm]/, desk.offer);
-
-    await desk.accept("an invoice");
+    await desk.takeMail("an invoice");
     await desk.waitForText("The customer has left the page");
     await desk.say("Yes. What is the order number?");
     await desk.waitForText("It will be emailed");
@@ -136,12 +133,13 @@ test.describe("conversations that go on for days", () => {
     await desk.waitForText("· read");
     await desk.page.getByText("It will be emailed").waitFor({ state: "detached" });
 
-    await desk.accept("to Peru");
+    await desk.takeMail("to Peru");
     await desk.say("We do.");
     await desk.waitForText("no address to email");
     await inspect(desk.page, "desk-no-address", "main.chat");
     await desk.click("Wait for customer");
-    await desk.click(/to Peru\? Waiting for customer .* no address to email/);
+    await desk.showList("Mine");
+    await desk.click(/Not read yet .*to Peru\? Pending/);
     await desk.click("Add tag");
     await desk.page.keyboard.type("shipping\n");
     await desk.waitForText("shipping", desk.page.getByRole("complementary"));
@@ -219,7 +217,7 @@ test.describe("conversations that go on for days", () => {
     const [agent] = await planLunch("14:00", "15:00");
     const desk = await office.startWork(agent, { timezoneId });
     const shift = desk.page.getByRole("group", { name: "Shift 08:00 – 18:00" });
-    assert.match(await shift.textContent(), / leftbreak at 14:00$/);
+    assert.equal(await shift.textContent(), "break at 14:00");
 
     await planLunch("11:00", "14:00");
     await desk.page.reload();

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { ScriptedAgent } from "./harness/agent.js";
-import { inspect } from "./harness/browser.js";
+import { inspect, savePictures } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
-import { test } from "./harness/test.js";
+import { expect, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 /** Waits until a chat has exactly these notes, and checks that its visitor reads none of them. */
@@ -36,6 +36,96 @@ test.describe("notes at the desk", () => {
     return { desk, visitor, type: (text) => desk.page.keyboard.type(text) };
   }
 
+  test("keeps a note's text and files out of the reply, even after Undo", async () => {
+    const { desk, visitor, type } = await startChat("apart");
+    await desk.chooseMode("Note");
+    await type("Fraud?");
+    await desk.press("Backspace");
+    await desk.attach("proof.txt");
+    await desk.waitForText("proof.txt");
+    await desk.press("Control+m", "Control+z", "Control+z", "Control+Shift+z");
+    await expect(desk.page.locator(".draft-file")).toHaveCount(0);
+    await type("Welcome\n");
+    visitor.said.push("Welcome");
+    await desk.press("Control+m", "Enter");
+    await expectNotes(desk, visitor, ["Fraud"]);
+  });
+
+  test("keeps a reply that can no longer be sent, until the agent makes it a note", async () => {
+    const { desk, visitor, type } = await startChat("unsent", { queue: { wrap_up: "10m" } });
+    await type("It ships");
+    await visitor.call("VisitorService/LeaveChat", { requestId: randomUUID() });
+    await desk.waitForText("Your reply was not sent");
+    await type(" today\n");
+    await expect(desk.field).toHaveValue("It ships today");
+    await inspect(desk.page, "desk-unsent-reply", ".composer");
+
+    await desk.click("Done");
+    await desk.waitForText("This chat has closed");
+    await type("She left\n");
+    await expectNotes(desk, visitor, ["She left"]);
+    await savePictures(desk.page, "desk-unsent-reply-note");
+    await desk.click("Make it a note");
+    await desk.press("Enter");
+    await expectNotes(desk, visitor, ["She left", "It ships today"]);
+  });
+
+  test("keeps the audience of a draft that release 0.2 stored", async () => {
+    const { desk, visitor } = await startChat("upgrade");
+    for (const name of ["Message", "Note"]) {
+      await desk.field.fill(`An old ${name}`);
+      await desk.page.evaluate(
+        ({ chatId, isNote }) => {
+          const key = `desk.draft.${chatId}`;
+          const stored = JSON.parse(localStorage[`${key}/reply`]);
+          localStorage.clear();
+          localStorage[key] = JSON.stringify({ ...stored, isNote });
+          sessionStorage.removeItem(`desk.audience.${chatId}`);
+        },
+        { chatId: visitor.chatId, isNote: name === "Note" },
+      );
+      await desk.page.reload();
+      await expect(desk.page.getByRole("textbox", { name })).toHaveValue(`An old ${name}`);
+    }
+  });
+
+  test("inserts a saved reply at the cursor, and a late one into its own draft", async () => {
+    const { desk, type } = await startChat("cursor");
+    await type("Hi.  Bye");
+    await desk.press(...Array(4).fill("ArrowLeft"));
+    await desk.click("Saved replies");
+    await desk.pick("wait");
+    await type("..");
+    await expect(desk.field).toHaveValue("Hi. One moment, please... Bye");
+
+    await office.cluster.apply({ saved_replies: [{ id: "late", title: "Late", text: "Fraud" }] });
+    await desk.page.reload();
+    await desk.chooseMode("Note");
+    await desk.page.route(/SuggestReplies/, async (route) => {
+      if (route.request().postDataJSON().replyId) await desk.chooseMode("Reply");
+      await route.continue();
+    });
+    await desk.click("Saved replies");
+    await desk.pick("late");
+    await desk.chooseMode("Note Your draft");
+    await expect(desk.field).toHaveValue("Fraud");
+  });
+
+  test("keeps the choice of Answer if the permissions come later", async () => {
+    await office.hire("early", []);
+    const visitor = await addChat("Answer me");
+    const desk = await office.signIn("sara", { role: "supervisor" });
+    const clicked = desk.page.waitForRequest(/SuperviseChat/);
+    const passAfter = (event) => (route) => event.then(() => route.continue());
+    await desk.page.route(/WatchStaffConversations/, passAfter(clicked));
+    await desk.page.route(/SuperviseChat/, passAfter(desk.page.locator(".modes").waitFor()));
+    await desk.openChat("Answer me", "waiting");
+    await desk.click("Answer");
+    await desk.field.fill("Here I am");
+    await desk.click("Send");
+    await visitor.waitForThread(["Answer me", "Here I am"]);
+  });
+
   test("keeps a note that starts with #", async () => {
     const { desk, visitor, type } = await startChat("hash");
     await desk.chooseMode("Note");
@@ -63,12 +153,13 @@ test.describe("notes at the desk", () => {
     assert.equal(await desk.field.inputValue(), "#rude");
     await desk.waitForText("# does not make a note");
     await inspect(desk.page, "desk-hash-reply", "main.chat");
-    await desk.press("Control+m", "Enter");
+    await desk.click("Make it a note");
+    await desk.press("Enter");
     await expectNotes(desk, visitor, ["#rude"]);
 
     await desk.press("Control+m");
     await type("#4411 has shipped");
-    await desk.press("Tab", "Enter");
+    await desk.press("Tab", "Tab", "Enter");
     await visitor.waitForThread(["Hello", "#4411 has shipped"]);
   });
 
@@ -76,7 +167,8 @@ test.describe("notes at the desk", () => {
     const { desk, visitor, type } = await startChat("blanks");
     await type(" #rude\n");
     assert.equal(await desk.field.inputValue(), " #rude");
-    await desk.press("Control+m", "Enter");
+    await desk.click("Make it a note");
+    await desk.press("Enter");
     await expectNotes(desk, visitor, ["#rude"]);
   });
 
@@ -173,7 +265,7 @@ test.describe("notes at the desk", () => {
 
   test("stays in note mode while a pending chat is out of sight", async () => {
     const { desk, visitor } = await startChat("pending");
-    const open = () => desk.click(/Hello Waiting for customer/);
+    const open = () => desk.click(/Hello Snoozed/);
     await desk.click("Wait for customer");
     await open();
     await desk.chooseMode("Note");
@@ -195,9 +287,8 @@ test.describe("notes at the desk", () => {
     // The supervisor aims at "Note" while the join is in flight, and clicks after it.
     const note = desk.page.getByRole("tab", { name: "Note", exact: true });
     const before = await note.boundingBox();
-    const joined = desk.page.waitForResponse(/SuperviseChat/);
     await desk.click("Join");
-    await (await joined).finished();
+    await desk.page.getByRole("button", { name: "Join", pressed: true }).waitFor();
     await desk.page.getByRole("tab", { name: "Reply", selected: true }).waitFor();
     assert.equal((await note.boundingBox()).x, before.x);
     await note.click();

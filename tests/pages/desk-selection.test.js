@@ -1,5 +1,6 @@
 // Only the agent chooses the chat that gets their words, and whether its customer reads them.
 import { randomUUID } from "node:crypto";
+import { savePictures } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
 import { expect, test } from "./harness/test.js";
 
@@ -110,7 +111,10 @@ test.describe("the selected chat", () => {
     await desk.waitForThread(["Hello"]);
     await moveChat(chat, { skills: { skills: [{ skill: "tax", level: 1 }] } });
     await desk.page.getByRole("button", { name: "Take chat" }).waitFor();
-    await expect(desk.field).toHaveAccessibleName("Note");
+    await expect(desk.field).toHaveAccessibleName("Message");
+    await expect(desk.field).not.toBeEditable();
+    await savePictures(desk.page, "desk-cannot-reply");
+    await desk.click("Write a note");
 
     await desk.searchField.focus();
     await moveChat(chat, { agentId: "returns-0" });

@@ -182,9 +182,9 @@ test.describe("text at the desk", () => {
     await office.hire("notes", ["Bruno"], { queue: { wrap_up: "10m" } });
     const second = await office.addChat("Hello again");
     await desk.accept("Hello again");
-    await desk.field.fill("Nothing to do");
     await desk.click("End chat");
     await desk.submit();
+    await desk.field.fill("Nothing to do");
     await desk.click("Done");
     await eventually(async () => assert.deepEqual(await listNotes(second), ["Nothing to do"]));
   });

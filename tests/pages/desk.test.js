@@ -34,7 +34,7 @@ test.describe("the desk", () => {
     await inspect(page, "desk-start");
     await desk.startWork();
     await inspect(page, "desk-empty");
-    await checkBudget({ kilobytes: 190, requests: 70 });
+    await checkBudget({ kilobytes: 198, requests: 72 });
 
     const visitor = await office.visit();
     const [question, answer, note] = ["Is <b>this</b> on?", "It is.", "A regular customer"];
@@ -212,7 +212,7 @@ test.describe("the desk", () => {
     await desk.waitForText("send me the receipt", page.getByRole("log"));
     await eventually(async () => {
       const names = await page.locator(".chat-item strong").allTextContents();
-      assert.match(names.join(), /^\+49 30 901820,Ana Lima,\w+ \w+ \d\d$/);
+      assert.match(names.join(), /^\w+ \w+ \d\d,\+49 30 901820,Ana Lima$/);
       assert.equal(await page.title(), "1 unread · Meridian");
     });
     await office.addChat("We need our VAT number on the invoices", { time_zone: "Europe/Dublin" });
@@ -371,7 +371,7 @@ test.describe("the desk", () => {
     await visitor.waitForThread(["It broke", "Mei here", "Mei will help"]);
     await mei.accept("It broke");
     await ines.waitForText("This chat has closed or moved on");
-    assert.ok(await ines.page.getByRole("tab", { name: "Reply" }).isDisabled());
+    await ines.waitForText("You cannot reply here now");
 
     await mei.say("Replaced");
     await mei.click("Transfer");

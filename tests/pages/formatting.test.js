@@ -4,7 +4,7 @@ import { ScriptedAgent } from "./harness/agent.js";
 import { inspect } from "./harness/browser.js";
 import { EXAMPLES, HOSTILE } from "./harness/corpus.js";
 import { Office } from "./harness/office.js";
-import { test } from "./harness/test.js";
+import { expect, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const MARKDOWN = "TEXT_FORMAT_MARKDOWN";
@@ -17,6 +17,8 @@ const CHAT_SIZE = 160;
 
 /** The only elements that a text may cause. */
 const TAGS = ["a", "blockquote", "code", "em", "li", "ol", "pre", "s", "strong", "ul"];
+
+const findPreview = ({ page }) => page.getByRole("group", { name: "Will be sent like this" });
 
 /** Lists the texts of a page's messages, with their elements, attributes and addresses. */
 function readTexts(target) {
@@ -81,7 +83,7 @@ test.describe("formatted messages", () => {
 
   test("carries an agent's formatting to the visitor, but not a visitor's", async () => {
     const { desk, visitor } = await startChat("main");
-    await desk.say(
+    await desk.sayFormatted(
       "I **refunded** it.\n- Your bank shows `RF-4471`.\n- See [billing](https://shop.test/b).\n\n" +
         "3. Keep snake_case_names, 2*3*4 and C:\\Users\\_me\\*.",
     );
@@ -106,6 +108,54 @@ test.describe("formatted messages", () => {
     await inspect(desk.page, "desk-formatted", "#thread");
   });
 
+  test("sends signs as typed, unless the agent has seen their formatting", async () => {
+    await office.cluster.apply({ saved_replies: [{ id: "sum", text: "- 5.00 **off**" }] });
+    const { desk, visitor } = await startChat("typed");
+    const newest = visitor.frame.locator("[role=log] .bubble .text").last();
+    async function insertReply() {
+      await desk.click("Saved replies");
+      await desk.page.getByRole("option", { name: "sum" }).click();
+    }
+
+    await test.step("a saved reply waits for its preview, also after a reload", async () => {
+      const request = new Promise((hold) => desk.page.route(/PreviewMarkdown/, hold, { times: 1 }));
+      await insertReply();
+      const held = await request;
+      await desk.field.press("Enter");
+      await expect(desk.field).toHaveValue("- 5.00 **off**");
+      await held.continue();
+      await expect(findPreview(desk)).toHaveText("5.00 off");
+      await inspect(desk.page, "desk-format-preview", ".composer");
+
+      await desk.page.reload();
+      await desk.page.locator(".composer .send").click();
+      await expect(newest.locator("li strong")).toHaveText("off");
+    });
+
+    await test.step("the next messages are plain again", async () => {
+      for (const text of ["- 10.00 voucher", "**61*0301234567**20#", "> 5 kg", "Dial *100* _x_"]) {
+        await desk.say(text);
+        await expect(newest).toHaveText(text);
+      }
+    });
+
+    await test.step("the agent can decline the formatting", async () => {
+      await insertReply();
+      await desk.click("Keep as typed");
+      await desk.press("Enter");
+      await expect(newest).toHaveText("- 5.00 **off**");
+    });
+
+    await test.step("the author of a saved reply sees it too", async () => {
+      const sam = await office.signIn("sam", { role: "supervisor" });
+      await sam.click("Answers");
+      await sam.click("sum");
+      await sam.page.getByRole("textbox", { name: "Text" }).fill("`- 5.00` **off**");
+      await expect(findPreview(sam)).toHaveText("- 5.00 off");
+      await inspect(sam.page, "answers-format-preview", "dialog");
+    });
+  });
+
   test("writes the signs by buttons and keys", async () => {
     const { desk, visitor } = await startChat("buttons");
     const rows = [
@@ -127,7 +177,9 @@ test.describe("formatted messages", () => {
     }
 
     // The address of the last row is selected, so typing or pasting replaces it.
-    await desk.page.keyboard.type("https://shop.test/it\n");
+    await desk.page.keyboard.type("https://shop.test/it");
+    await findPreview(desk).getByRole("link").waitFor();
+    await desk.press("Enter");
     const link = visitor.frame.getByRole("link", { name: "it", exact: true });
     assert.equal(await link.getAttribute("href"), "https://shop.test/it");
   });

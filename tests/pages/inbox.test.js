@@ -72,6 +72,7 @@ test.describe("the inbox", () => {
 
     await desk.press("Control+k");
     await page.keyboard.type("Take chat\n");
+    await page.getByRole("tab", { name: "Mine 1" }).waitFor();
     await page.getByRole("textbox", { name: "Message" }).and(page.locator(":focus")).waitFor();
     await page.keyboard.type("It ships today.\n");
     await pat.waitForThread([
@@ -139,7 +140,8 @@ test.describe("the inbox", () => {
       Object.defineProperty(document, "hidden", { value: true });
       document.dispatchEvent(new Event("visibilitychange"));
     });
-    await waitForStreams([]);
+    // The counts still tell of new mail.
+    await waitForStreams(["counts"]);
 
     await test.step("brings a supervisor's chats back after a reload", async () => {
       const sara = await office.signIn("sara", { role: "supervisor" });
@@ -319,7 +321,7 @@ test.describe("the inbox", () => {
     // A slow typist's first letter acts, but the rest runs no commands and reaches nobody.
     await desk.press("Escape", "w");
     await page.clock.runFor(400);
-    await desk.waitForText("Waiting for the customer");
+    await desk.waitForText("Snoozed until");
     await page.keyboard.type("as a fraud\n");
     await desk.waitForText("those words went nowhere");
     await page.clock.resume();

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { ScriptedAgent } from "./harness/agent.js";
 import { inspect } from "./harness/browser.js";
 import { findLayoutFaults } from "./harness/layout.js";
-import { Office } from "./harness/office.js";
-import { test } from "./harness/test.js";
+import { Office, planShift } from "./harness/office.js";
+import { expect, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const AGENTS = 60;
@@ -66,7 +66,7 @@ test.describe("the page Now", () => {
       const texts = await rows.allTextContents();
       assert.deepEqual(
         texts.map((text) => text.match(/Invoice|ランプ|Order/)[0]),
-        ["Invoice", "Invoice", "ランプ", ...Array(5).fill("Order")],
+        ["ランプ", ...Array(5).fill("Order"), "Invoice", "Invoice"],
       );
       await desk.waitForText(`${AGENTS} full`, findFigure("Free agents"));
       await inspect(page, "now-rush");
@@ -113,6 +113,60 @@ test.describe("the page Now", () => {
       // The chat's queue accepts for its agents.
       await eventually(async () => assert.equal((await first.read()).agentId, helpers[1]));
       await worst.waitFor({ state: "detached" });
+    });
+  });
+
+  test("has one line for an agent's forgotten chats, and one for an empty office", async () => {
+    const { cluster } = office;
+    const { schedules } = planShift("today", -1, 1);
+    const queue = { idle_warning: "0s", idle_timeout: "1s" };
+    const [id] = await office.hire("lamps", ["Ana Lima"], { queue, schedules });
+    const ana = await ScriptedAgent.signOn(cluster, id);
+    const chats = [];
+    for (const text of ["It is on its way.", "I will ask billing.", "Try another bulb."]) {
+      const chat = await office.addChat("My lamp");
+      await ana.accept();
+      await ana.say(text);
+      chats.push(chat);
+    }
+    const readPhases = () => Promise.all(chats.map(async (chat) => (await chat.read()).phase));
+    await expect.poll(readPhases).toEqual(Array(3).fill("CHAT_PHASE_PENDING"));
+    await cluster.call("AdminService/ApplyConfiguration", {
+      requestId: "leaves",
+      removeAgents: [id],
+    });
+
+    const desk = await office.signIn("sara", { role: "supervisor", viewport });
+    await desk.openAddress("now?queue=lamps");
+    const rows = desk.page.getByRole("region", { name: "Needs someone" }).getByRole("listitem");
+    await expect(rows).toHaveText([/Left open: 3/]);
+
+    await test.step("closes the ticked chats, unless their customer has written since", async () => {
+      await desk.click("Review");
+      await desk.dialog.getByRole("checkbox", { name: "I will ask billing." }).uncheck();
+      await inspect(desk.page, "now-left-open");
+      await chats[2].say("That did not help.");
+      await desk.submit();
+
+      expect(await readPhases()).toEqual([
+        "CHAT_PHASE_CLOSED",
+        "CHAT_PHASE_PENDING",
+        "CHAT_PHASE_WAITING",
+      ]);
+      await desk.waitForText("Left open: 1", rows);
+    });
+
+    await test.step("names an open office in which nobody has signed on", async () => {
+      const languages = [{ language: "en", level: "native" }];
+      await cluster.apply({
+        regions: [{ id: "oslo", name: "Oslo", time_zone: "Europe/Oslo", schedule: "today" }],
+        agents: [
+          { id: "ola", name: "Ola", region: "oslo", languages, queues: ["lamps"], capacity: 1 },
+        ],
+      });
+
+      await desk.waitForText("Nobody is signed on", rows);
+      await inspect(desk.page, "now-empty-office");
     });
   });
 });

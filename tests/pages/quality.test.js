@@ -113,7 +113,7 @@ test.describe("surveys and reviews", () => {
     await desk.click("Follow up");
     await desk.waitForText("This customer already has an open chat", desk.dialog);
     await desk.dialog.getByRole("link", { name: "All chats of this customer" }).click();
-    await desk.rows.filter({ hasText: /The lamp is back.*Waiting for customer/ }).waitFor();
+    await desk.rows.filter({ hasText: /The lamp is back.*Pending/ }).waitFor();
     await desk.showList("Mine");
     await desk.waitForText("The lamp is back", desk.rows);
 

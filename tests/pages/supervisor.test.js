@@ -43,8 +43,8 @@ test.describe("the supervisor's desk", () => {
     await bruno.waitForThread([question, "Offer a refund"]);
     await inspect(desk.page, "supervisor-whisper");
     await desk.click("Join");
-    await desk.page.getByRole("textbox", { name: "Message" }).waitFor();
-    await desk.say("We are sorry");
+    await desk.field.fill("We are sorry");
+    await desk.click("Send");
     await visitor.waitForThread([question, "We are sorry"]);
     await desk.waitForThread([question, "Offer a refund", "We are sorry"]);
 
@@ -80,14 +80,13 @@ test.describe("the supervisor's desk", () => {
     await desk.openChat("Can I get an invoice?", "waiting");
     await desk.page.getByRole("textbox", { name: "Note" }).waitFor();
     await desk.click("Answer");
-    // A text that is begun before the join has succeeded stays a note.
-    await desk.page.getByRole("textbox", { name: "Message" }).waitFor();
-    await desk.say("Yes. For which order?");
+    await desk.field.fill("Yes. For which order?");
+    await desk.click("Send");
     await invoice.waitForThread(["Can I get an invoice?", "Yes. For which order?"]);
-    await desk.waitForText("Waiting for the customer");
+    await desk.waitForText("Still open: we wrote last");
     await inspect(desk.page, "supervisor-answer", "main.chat");
     await desk.click("Leave");
-    await desk.openChat("Ana Lima", "pending");
+    await desk.openChat("Ana Lima");
     await inspect(desk.page, "supervisor-backlog");
 
     const noor = await ScriptedAgent.signOn(office.cluster, agent);

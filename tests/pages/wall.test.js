@@ -107,7 +107,7 @@ test.describe("the wallboard", () => {
     });
     await inspect(page, "wall");
     await page.keyboard.press("Alt+t");
-    await page.getByRole("row", { name: /^US .* 2 agents staffed 9/ }).waitFor();
+    await page.getByRole("row", { name: /^US .* 2 agents at work 9/ }).waitFor();
     await inspect(page, "wall-table");
     await checkBudget({ kilobytes: 86, requests: 25 });
   });

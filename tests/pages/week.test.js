@@ -123,14 +123,13 @@ test.describe("the week", () => {
       await desk.search("order 77");
       await desk.waitForText("Chats: 1");
       await savePictures(desk.page, "week-search");
-      await desk.click(/pat@.*order 77.*Carla.*Waiting for customer/);
+      await desk.click(/pat@.*order 77.*Carla.*Pending/);
       await desk.waitForText("It is order 77", desk.page.locator(".found"));
     }
 
     await colleague.waitForText("invoice.pdf");
     const summary = colleague.page.getByRole("region", { name: "This chat" });
-    for (const fact of ["Waiting for customer", "Carla"])
-      await colleague.waitForText(fact, summary);
+    for (const fact of ["Pending", "Carla"]) await colleague.waitForText(fact, summary);
     await savePictures(colleague.page, "week-found-chat");
     assert.match(await office.cluster.run("audit", "list"), /agent:diogo +read excerpts/);
     await colleague.page.close();
@@ -296,8 +295,9 @@ test.describe("the week", () => {
       await wall.close();
 
       chie = keepOpen(await startWork("chie", TOKYO));
-      await chie.accept("Do you ship to Iceland?");
-      await chie.accept("I need my invoice");
+      await chie.takeMail("Do you ship to Iceland?");
+      await chie.takeMail("I need my invoice");
+      await chie.showList("Mine");
       const live = await visit();
       await live.say("Are you there?");
       await chie.accept("Are you there?");
@@ -335,7 +335,10 @@ test.describe("the week", () => {
       await expect(chie.page.getByText("sending")).toHaveCount(0);
       // A timeout that the clock jumps over starts anew, as after an outage.
       await passMinutes(0.8);
-      await waitForChat("I need my invoice", { phase: "CHAT_PHASE_PENDING" });
+      await waitForChat("I need my invoice", {
+        phase: "CHAT_PHASE_PENDING",
+        status: "CHAT_STATUS_REPLIED",
+      });
       await passMinutes(5);
 
       const email = await mail.waitForEmail("pat@example.com", /order number/);
@@ -374,7 +377,7 @@ test.describe("the week", () => {
       await savePictures(page, "week-phone");
 
       carla = keepOpen(await startWork("carla", LISBON));
-      await carla.accept("Posso esperar");
+      await carla.takeMail("Posso esperar");
       await carla.say("Bom dia, aqui está a resposta.");
       await finishChat(carla, "Posso esperar");
       await carla.accept("I need my invoice");
@@ -430,8 +433,7 @@ test.describe("the week", () => {
       assert.match(replies[0].quotedText, /Shall I resend/);
 
       const diogo = await startWork("diogo", LISBON);
-      await diogo.waitForText("Yes, please.", diogo.offer);
-      await diogo.accept("I need my invoice");
+      await diogo.takeMail("Yes, please.");
       await diogo.waitForText("Yes, please.");
       await inspect(diogo.page, "week-reply-desk", "#thread");
       assert.equal(mail.emails.length, 2);

@@ -106,15 +106,31 @@ export class Desk {
     await this.waitForText(topic, this.page.getByRole("log"));
   }
 
+  /** Takes a waiting mail, by any text of its row. */
+  async takeMail(text) {
+    await this.openChat(text, "waiting");
+    await this.page.locator(".chat .primary:not(.composer *, .offer *)").click();
+    await this.page.locator(".composer .send-buttons [aria-haspopup]").waitFor();
+    await this.page.locator("[role=log] .message").first().waitFor();
+  }
+
   async say(text) {
     await this.field.fill(text);
     const isEmail = (await this.field.getAttribute("enterkeyhint")) === "enter";
     await this.field.press(isEmail ? "Control+Enter" : "Enter");
   }
 
+  /** Types Markdown, and sends it once its preview shows. */
+  async sayFormatted(text) {
+    await this.field.fill(text);
+    await this.click("Use formatting");
+    await this.page.locator(".composer .send:enabled").waitFor();
+    await this.field.press("Control+Enter");
+  }
+
   /** Chooses the tab "Reply" or "Note" above the field. */
   chooseMode(name) {
-    return this.page.locator(".composer").getByRole("tab", { name, exact: true }).click();
+    return this.page.locator(".composer").getByRole("tab", { name }).click();
   }
 
   /** Chooses from the menu in the chat's header. */

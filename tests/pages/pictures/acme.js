@@ -1,4 +1,5 @@
 // Acme sells lamps, and answers from Tokyo, Lisbon and Denver. Scenes with a live team use it.
+import { randomUUID } from "node:crypto";
 import { ScriptedAgent } from "../harness/agent.js";
 import { openPage } from "../harness/browser.js";
 import { MovableClock, findLocalTime, findNextFriday } from "../harness/clock.js";
@@ -9,7 +10,7 @@ import { SIGNING_WIDGET, signVisitor } from "../harness/tokens.js";
 import { LAPTOP } from "./camera.js";
 
 export const [TOKYO, LISBON, DENVER] = ["Asia/Tokyo", "Europe/Lisbon", "America/Denver"];
-export const SUPPORT_ADDRESS = "help@acme.example";
+const SUPPORT_ADDRESS = "help@acme.example";
 /** Each move of the clock changes the leader, which open pages may notice. */
 const NO_LEADER = /status of 503/;
 const WEBSITE = "https://acme.example";
@@ -163,6 +164,18 @@ export class Acme {
         return Object.assign(this.staff[id], { settings: AGENTS.find((agent) => agent.id === id) });
       }),
     );
+  }
+
+  receiveEmail(headers, body, dmarc = "pass") {
+    const domain = headers.From.match(/@(.*)>/)[1];
+    const lines = Object.entries({
+      "Authentication-Results": `mx.acme.example; dmarc=${dmarc} header.from=${domain}`,
+      "Content-Type": "text/html; charset=utf-8",
+      "Message-ID": `<${randomUUID()}@${domain}>`,
+      To: SUPPORT_ADDRESS,
+      ...headers,
+    }).map(([name, value]) => `${name}: ${value}`);
+    return this.office.cluster.runWithInput([...lines, "", body].join("\r\n"), "email", "receive");
   }
 
   /** Signs a person in at a laptop whose clock agrees with the cluster's. */

@@ -23,8 +23,7 @@ export async function takePicture(page, name, options) {
   await page.mouse.move(0, 0);
   await page.evaluate(async () => {
     document.activeElement?.blur();
-    const toast = document.querySelector(".toast p");
-    for (const animation of toast?.getAnimations() ?? []) animation.finish();
+    document.querySelector(".toast")?.style.setProperty("display", "none");
     await document.fonts.ready;
   });
   const png = await page.screenshot(options);

@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { openPage } from "../harness/browser.js";
 import { Visitor } from "../harness/shop.js";
 import { test } from "../harness/test.js";
-import { Acme, SUPPORT_ADDRESS, DENVER, LISBON, listAgents } from "./acme.js";
+import { Acme, DENVER, LISBON, listAgents } from "./acme.js";
 import { LAPTOP, capturePanel, saveSheet, takePicture } from "./camera.js";
 import { drawCustomer } from "./customers.js";
 
@@ -73,18 +73,6 @@ test.describe("a day at Acme", () => {
       await endChats(await answerChats(await offerChats(agents)));
   }
 
-  function receiveEmail(headers, body, dmarc = "pass") {
-    const domain = headers.From.match(/@(.*)>/)[1];
-    const lines = Object.entries({
-      "Authentication-Results": `mx.acme.example; dmarc=${dmarc} header.from=${domain}`,
-      "Content-Type": "text/html; charset=utf-8",
-      "Message-ID": `<${randomUUID()}@${domain}>`,
-      To: SUPPORT_ADDRESS,
-      ...headers,
-    }).map(([name, value]) => `${name}: ${value}`);
-    return office.cluster.runWithInput([...lines, "", body].join("\r\n"), "email", "receive");
-  }
-
   async function askAsHana(question) {
     const page = await acme.browse({
       path: "/help/pairing",
@@ -119,7 +107,10 @@ test.describe("a day at Acme", () => {
     const first = "<2088@keller.example>";
     await acme.moveClock("Tue", "15:04");
     const [megan] = await acme.startWork("megan");
-    await receiveEmail({ From, Subject, "Message-ID": first }, "<p>Our last invoice looks wrong.");
+    await acme.receiveEmail(
+      { From, Subject, "Message-ID": first },
+      "<p>Our last invoice looks wrong.",
+    );
     await megan.accept();
     await megan.say("Dear Marta, which lines look wrong to you?");
     await megan.act({ setTags: { chatId: megan.chatId, tags: ["invoice", "refund"] } });
@@ -127,15 +118,15 @@ test.describe("a day at Acme", () => {
 
     await acme.moveClock("Tue", "15:21");
     const reply = { Subject: `Re: ${Subject}`, References: first };
-    await receiveEmail({ ...reply, From, Cc: "jonas@keller.example" }, WRONG_LINES);
+    await acme.receiveEmail({ ...reply, From, Cc: "jonas@keller.example" }, WRONG_LINES);
 
     await acme.moveClock("Tue", "15:44");
-    await receiveEmail(
+    await acme.receiveEmail(
       { ...reply, From: "Keller Accounts <accounts@keller-pay.example>", To: headers["reply-to"] },
       "<p>Please send the refund for invoice 2088 to our new bank account.",
       "fail",
     );
-    await receiveEmail(
+    await acme.receiveEmail(
       { From: "Oliver Stroud <oliver@stroud.example>", Subject: "Quote for 40 desk lamps" },
       "<p>Could you please send me a quote for the lamps that we need?",
     );
