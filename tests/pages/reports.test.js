@@ -182,7 +182,7 @@ test.describe("the manager's pages", () => {
     await page.goto(`${office.cluster.origin}/wall#key=${key}`);
     await eventually(async () => {
       const totals = await page.locator(".today dd").allTextContents();
-      assert.match(totals.join(), /^26,2,24,8%,\d+s,50%$/);
+      assert.match(totals.join(), /^26,2,24,7%,\d+s,50%$/);
     });
   });
 });

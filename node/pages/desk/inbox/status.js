@@ -66,8 +66,8 @@ function Shift() {
   const { onShift, shiftChangesAt } = agent.value;
   const day = findSpan(directory.value.shifts);
   if (!day || now.value < day.from) {
-    const time = formatMoment(parseTimestamp(shiftChangesAt), now.value);
-    const next = !onShift && shiftChangesAt && t("nextShift", { time });
+    const startMs = onShift ? 0 : parseTimestamp(shiftChangesAt);
+    const next = startMs > 0 && t("nextShift", { time: formatMoment(startMs, now.value) });
     return span({ class: "shift" }, renderShort(next || describeNextBreak(Infinity) || ""));
   }
 
