@@ -310,7 +310,7 @@ pub struct ChatClosed {
     pub went_quiet: bool,
     /// The reason for which an agent closed the chat without a further message, if one did.
     pub dismissal_reason: Option<DismissalReason>,
-    /// That agent.
+    /// The agent who closed the chat without a further message, if one did.
     pub dismissed_by: Option<EventAgent>,
     /// The guessed topic.
     pub guess: Box<ChatGuess>,

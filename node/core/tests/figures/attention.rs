@@ -55,7 +55,7 @@ fn only_live_chats_with_a_real_answer_raise_the_live_figures() {
 }
 
 #[test]
-fn a_late_customer_needs_someone_whoever_owns_the_chat() {
+fn a_late_chat_needs_attention_with_any_owner() {
     let pass = "wait 100s; move c queue=other by=sue; accept ana c";
     for (script, expected) in [
         (format!("{CHAT}; {ANSWER}; {pass}"), false),
