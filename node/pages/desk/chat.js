@@ -6,8 +6,10 @@ import { queueName } from "../shared/names.js";
 import { isVisible, notify, notifyQuietly, playSound } from "./alerts.js";
 import {
   chats,
+  describeSilence,
   findChat,
-  hasSilentOwner,
+  guessPermissions,
+  hasMoved,
   isMe,
   isMessage,
   isPausedByMe,
@@ -19,7 +21,7 @@ import {
 import { findDrafts, releaseDrafts } from "./drafts.js";
 import { agentFeed, readTranscript, supervisorFeed } from "./feed.js";
 import { announce, checkSignIn, findAgentName, me } from "./state.js";
-import { joinParts, t, translateName } from "./text.js";
+import { joinParts, t } from "./text.js";
 
 /** @import { ChatDraft } from "./drafts.js" */
 /** @import { ChatFeed } from "./feed.js" */
@@ -143,12 +145,7 @@ export class DeskChat {
 
   /** The warning for an owner who is late with a reply, or else "". */
   get silenceWarning() {
-    const state = this.state.value;
-    if (!this.isOwned || !hasSilentOwner(state)) return "";
-    const isPostponed =
-      state.customerWait?.postponed && state.ownerSilence !== "OWNER_SILENCE_OVERDUE";
-    if (isPostponed) return t("postponedHint");
-    return state.mail ? t("emailReturns") : translateName(state.ownerSilence ?? "");
+    return this.isOwned ? describeSilence(this.state.value) : "";
   }
 
   get group() {
@@ -483,39 +480,6 @@ export class DeskChat {
     releaseDrafts(this.id);
     this.feed.open();
   }
-}
-
-/**
- * Stands in for the permissions before a stream's first update. It gives the field the right mode,
- * and leaves it to the node to reject the rest.
- * @param {DeskChat} chat
- * @returns {Api.ChatPermissions}
- */
-function guessPermissions({ group, state, supervisionMode, isOwnPause, isClosed }) {
-  if (group === "opened" && !isOwnPause) return {};
-  if (group === "gone" && !isClosed) return {};
-
-  const mode = group === "supervised" && supervisionMode;
-  if (mode === "SUPERVISION_MODE_MONITOR") return { blockVisitor: true };
-
-  const isAdvising =
-    mode === "SUPERVISION_MODE_WHISPER" || state.value.purpose === "ASSIST_PURPOSE_CONSULT";
-  return {
-    sendMessages: !isAdvising && group !== "wrapUp",
-    addNotes: true,
-    removeAnyMessage: true,
-    setTags: !mode,
-    blockVisitor: true,
-  };
-}
-
-/** @param {Api.Chat} before @param {Api.Chat} after */
-function hasMoved(before, after) {
-  return (
-    before.chatId !== after.chatId ||
-    before.phase !== after.phase ||
-    before.agentId !== after.agentId
-  );
 }
 
 /** Returns a text that changes whenever a chat's context does. @param {Api.Chat} chat */

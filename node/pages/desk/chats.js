@@ -119,6 +119,14 @@ export const isFromVisitor = (entry) => entry.author?.role === "AUTHOR_ROLE_VISI
 export const hasSilentOwner = ({ ownerSilence = "OWNER_SILENCE_UNSPECIFIED" }) =>
   ownerSilence !== "OWNER_SILENCE_UNSPECIFIED";
 
+/** Warns an owner who is late with a reply, or else returns "". @param {Api.Chat} chat */
+export function describeSilence(chat) {
+  if (!hasSilentOwner(chat)) return "";
+  const isPostponed = chat.customerWait?.postponed && chat.ownerSilence !== "OWNER_SILENCE_OVERDUE";
+  if (isPostponed) return t("postponedHint");
+  return chat.mail ? t("emailReturns") : translateName(chat.ownerSilence ?? "");
+}
+
 /** @param {Api.Chat} chat */
 export function hasAgent({ phase }) {
   return phase === "CHAT_PHASE_ACTIVE" || phase === "CHAT_PHASE_WRAP_UP";
@@ -127,6 +135,39 @@ export function hasAgent({ phase }) {
 /** @param {Api.Author} [author] */
 export function isMe({ role, id = "" } = {}) {
   return id === (role === "AUTHOR_ROLE_SUPERVISOR" ? me.value.actor : me.value.agentId);
+}
+
+/**
+ * Stands in for the permissions before a stream's first update. It gives the field the right mode,
+ * and leaves it to the node to reject the rest.
+ * @param {DeskChat} chat
+ * @returns {Api.ChatPermissions}
+ */
+export function guessPermissions({ group, state, supervisionMode, isOwnPause, isClosed }) {
+  if (group === "opened" && !isOwnPause) return {};
+  if (group === "gone" && !isClosed) return {};
+
+  const mode = group === "supervised" && supervisionMode;
+  if (mode === "SUPERVISION_MODE_MONITOR") return { blockVisitor: true };
+
+  const isAdvising =
+    mode === "SUPERVISION_MODE_WHISPER" || state.value.purpose === "ASSIST_PURPOSE_CONSULT";
+  return {
+    sendMessages: !isAdvising && group !== "wrapUp",
+    addNotes: true,
+    removeAnyMessage: true,
+    setTags: !mode,
+    blockVisitor: true,
+  };
+}
+
+/** True if a chat has another phase or agent. @param {Api.Chat} before @param {Api.Chat} after */
+export function hasMoved(before, after) {
+  return (
+    before.chatId !== after.chatId ||
+    before.phase !== after.phase ||
+    before.agentId !== after.agentId
+  );
 }
 
 effect(() => {
