@@ -85,6 +85,8 @@ pub fn find_opened_gaps(
         };
         let old = queue_coverage(&before.configuration, &before.schedules, stored)?;
         let new = queue_coverage(&after.configuration, &after.schedules, queue)?;
+        // A queue that gives up its own hours follows its people's, so its nights are no new gaps.
+        let hours = if new.open.is_none() { &new } else { &old };
 
         // If a queue lists its languages, check only those.
         for language in old
@@ -93,7 +95,7 @@ pub fn find_opened_gaps(
             .filter(|l| l.promised || queue.languages.is_empty())
         {
             let remaining = new.languages.iter().find(|l| l.label == language.label);
-            let known = before.list_gaps(&old, Some(language), window);
+            let known = before.list_gaps(hours, Some(language), window);
             let spans = subtract_spans(&after.list_gaps(&new, remaining, window), &known);
             opened.extend(spans.into_iter().map(|span| api::OpenedGap {
                 queue_id: queue.id.clone(),
