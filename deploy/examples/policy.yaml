@@ -91,7 +91,7 @@ schedules:
     name: Day shift
     time_zone: Etc/UTC
     week: [{days: [mon, tue, wed, thu, fri], from: "08:00", to: "16:00"}]
-    holidays: ["2026-12-25", "2027-12-25"]
+    holidays: ["2026-12-25", "2027-12-25", "2028-12-25", "2029-12-25", "2030-12-25"]
     exceptions: [{date: "2026-12-31", hours: [{from: "08:00", to: "13:00"}]}]
     breaks: [{days: [mon, tue, wed, thu, fri], from: "12:00", to: "12:30"}]
     closures: [{from: "2026-12-23T14:00", to: "2026-12-27T00:00", reason: stocktaking}]

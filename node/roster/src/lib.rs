@@ -1,6 +1,7 @@
 //! Calculations on a configuration that the node and the command line share.
 
 pub mod coverage;
+pub mod holidays;
 pub mod hours;
 pub mod opened_gaps;
 pub mod teams;

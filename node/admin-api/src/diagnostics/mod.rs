@@ -14,7 +14,6 @@ use meridian_engine::replay::ReplayCheck;
 use meridian_environment::dial::PeerDialer;
 use meridian_environment::tls::acme_status::AcmeStatus;
 use meridian_identity::credentials::operator_links::belongs_to_link;
-use meridian_maintenance::timers::days_left;
 use meridian_proto::livechat::v1::{Finding, Severity};
 use meridian_raft::{PingFailure, RaftGroup, Timing};
 use meridian_reports::StoreHealth;
@@ -29,6 +28,7 @@ mod bot_turns;
 mod deliveries;
 mod files;
 mod nodes;
+mod schedules;
 mod sources;
 mod store;
 mod time;
@@ -162,8 +162,9 @@ pub fn diagnose(state: &State, facts: &NodeFacts) -> Vec<Finding> {
     bot_turns::check_bots_respond(state, &mut found);
     bot_turns::check_people_behind_bots(state, &mut found);
     check_queue_languages(state, &mut found);
-    check_ended_schedules(state, &mut found);
-    check_horizons(state, &mut found);
+    schedules::check_ended_schedules(state, &mut found);
+    schedules::check_horizons(state, &mut found);
+    schedules::check_holidays(state, &mut found);
     nodes::check_session_nodes(state, facts, &mut found);
     nodes::check_voters_reachable(facts, &mut found);
     nodes::check_round_trips(facts, &mut found);
@@ -417,59 +418,6 @@ fn check_queue_languages(state: &State, found: &mut Vec<Finding>) {
                 "add an agent who does, or remove the language from the queue's `languages`",
             );
         }
-    }
-}
-
-/// Reports agents and queues whose schedule has no future hours.
-fn check_ended_schedules(state: &State, found: &mut Vec<Finding>) {
-    let now = state.meta().now;
-    let over = |id: &_| {
-        let schedule = state.schedules().get(id);
-        schedule.is_some_and(|s| s.spans.iter().all(|span| span.end <= now))
-    };
-    let idle = state
-        .agents()
-        .values()
-        .filter(|a| a.config.schedule.as_ref().is_some_and(over));
-    add_findings(
-        found,
-        (Severity::Warning, "agent"),
-        idle.map(|a| a.config.id.to_string()).collect(),
-        "their schedule has no shift left: they get offers only in overtime",
-        "give the agent another schedule, or the schedule more shifts",
-    );
-    let closed_for_good = state
-        .queues()
-        .values()
-        .filter(|q| q.schedule.as_ref().is_some_and(over));
-    add_findings(
-        found,
-        (Severity::Warning, "queue"),
-        closed_for_good.map(|q| q.id.to_string()).collect(),
-        "it never opens again: every chat is deferred",
-        "give the queue another schedule, or the schedule more hours",
-    );
-}
-
-/// Reports schedules whose horizon is near.
-fn check_horizons(state: &State, found: &mut Vec<Finding>) {
-    let now = state.meta().now;
-    for schedule in state.schedules().values() {
-        let Some(days) = days_left(schedule, now) else {
-            continue;
-        };
-        found.push(Finding {
-            severity: Severity::Warning.into(),
-            kind: "schedule".to_owned(),
-            id: schedule.id.to_string(),
-            problem: format!("its shifts are known for {days} more days"),
-            fix: match schedule.source.is_empty() {
-                true => "it was given as spans: apply it again with those of the coming months"
-                    .to_owned(),
-                false => "the leader should extend schedules every hour: see its log for the error"
-                    .to_owned(),
-            },
-        });
     }
 }
 

@@ -120,6 +120,31 @@ fn reports_voters_without_smtp_and_paused_deliveries() {
     assert_eq!(world.findings(), []);
 }
 
+#[test]
+fn warns_before_the_holidays_of_an_office_run_out() {
+    let put = |id: &str, holidays: &[&str]| {
+        let source = meridian_proto::livechat::v1::Schedule {
+            id: id.to_owned(),
+            holidays: holidays.iter().map(ToString::to_string).collect(),
+            ..Default::default()
+        };
+        ConfigChange::PutSchedule(Schedule {
+            id: id.into(),
+            source: prost::Message::encode_to_vec(&source),
+            ..schedule(300, 300)
+        })
+    };
+
+    // It is 15 January 2027.
+    let mut world = DiagnosticsFixture::new();
+    let old = ["2026-02-11", "2026-12-25"];
+    world.configure([put("office", &old), put("unused", &old)]);
+    world.assert_one_finding(Severity::Warning, "schedule office", "end with 2026-12-25");
+
+    world.configure([put("office", &["2026-02-11", "2026-12-25", "2027-02-11"])]);
+    assert_eq!(world.findings(), []);
+}
+
 /// Builds the result of a replay check.
 fn replay_result(same: Option<bool>, broken: Option<&str>) -> Option<Result<ReplayCheck, String>> {
     Some(Ok(ReplayCheck {
