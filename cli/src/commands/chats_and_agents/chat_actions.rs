@@ -94,24 +94,12 @@ pub struct ResolveEscalationArgs {
     outcome: String,
 }
 
-/// Arguments of `meridian chats estimate-wait`.
-#[derive(Debug, Args)]
-pub struct EstimateWaitArgs {
-    #[command(flatten)]
-    chat: StartChatArgs,
-    /// Visitor's IANA time zone, used to show the next opening time
-    #[arg(long, value_name = "ZONE", default_value = "")]
-    time_zone: String,
-}
-
 /// Shows the estimated wait for a new chat.
-pub(super) async fn estimate_wait(
-    context: &Context,
-    args: EstimateWaitArgs,
-) -> Result<(), CliError> {
+pub(super) async fn estimate_wait(context: &Context, args: StartChatArgs) -> Result<(), CliError> {
+    let chat = args.to_request();
     let request = api::EstimateWaitRequest {
-        chat: Some(args.chat.to_request()),
-        time_zone: args.time_zone,
+        time_zone: chat.time_zone.clone(),
+        chat: Some(chat),
     };
     let call = context.call(request, VisitorServiceClient::estimate_wait);
     let estimate = call.await?;

@@ -43,7 +43,7 @@ pub enum ChatsCommand {
     /// Start a chat as a visitor
     Start(StartChatArgs),
     /// Estimate the wait for a new chat, without starting one
-    EstimateWait(chat_actions::EstimateWaitArgs),
+    EstimateWait(StartChatArgs),
     /// Transfer a chat as a supervisor
     Move(chat_actions::MoveChatArgs),
     /// Close a chat as a supervisor
@@ -105,7 +105,7 @@ pub struct ExplainChatArgs {
     at_index: Option<u64>,
 }
 
-/// Arguments of `meridian chats start`.
+/// Arguments of `meridian chats start` and `meridian chats estimate-wait`.
 #[derive(Debug, Args)]
 pub struct StartChatArgs {
     /// Queue to join
@@ -122,6 +122,9 @@ pub struct StartChatArgs {
     /// Region of the visitor, for steps that look for the nearest agents
     #[arg(long, value_name = "ID", default_value = "", add = completers::region_ids())]
     region: String,
+    /// Visitor's IANA time zone, such as Asia/Tokyo; the nearest office is preferred
+    #[arg(long, value_name = "ZONE", value_parser = parse_time_zone)]
+    time_zone: Option<String>,
     /// Visitor id, stable across visits
     #[arg(long, value_name = "ID", default_value = "")]
     visitor: String,
@@ -184,6 +187,14 @@ pub(super) fn parse_skill(text: &str) -> Result<api::SkillLevel, String> {
         }),
         _ => Err("write it like billing:7, with a level of 1 to 10".to_owned()),
     }
+}
+
+/// Rejects a mistyped zone, which the node would silently ignore.
+fn parse_time_zone(text: &str) -> Result<String, String> {
+    if !text.is_empty() && meridian_calendar::zone(text).is_err() {
+        return Err("use an IANA time zone, such as Europe/Lisbon".to_owned());
+    }
+    Ok(text.to_owned())
 }
 
 /// Runs the command.
@@ -301,6 +312,7 @@ impl StartChatArgs {
             languages,
             accept_language,
             region_id: self.region.clone(),
+            time_zone: self.time_zone.clone().unwrap_or_default(),
             visitor_id: self.visitor.clone(),
             skills: self.skills.clone(),
             priority: self.priority,
