@@ -31,6 +31,7 @@ use meridian_engine::convert::time_fields::{read_duration, read_timestamp};
 use meridian_engine::convert::{api, view};
 use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
 use meridian_engine::language;
+use meridian_engine::prepare::attach_zone_distances;
 use meridian_engine::rewrite::record_feedback;
 use meridian_identity::credentials::{AccessRole, tokens};
 use meridian_integrations::Integrations;
@@ -476,7 +477,11 @@ impl VisitorService for VisitorHandler {
             check_anonymous_fields(&start)?;
         }
 
-        let (new, unreadable) = self.new_chat(start)?;
+        if start.time_zone.is_empty() {
+            start.time_zone = request.time_zone;
+        }
+        let (mut new, unreadable) = self.new_chat(start)?;
+        attach_zone_distances(&self.driver.state(), &mut new);
         let command = Command::StartChat(new);
         command.validate().map_err(|r| reject_status(&r))?;
         let Command::StartChat(new) = language::attach_resolved_tags(&self.driver.state(), command)

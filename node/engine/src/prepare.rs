@@ -1,6 +1,6 @@
 //! Prepares commands for the log: resolves language tags and time zones, and masks card numbers.
 
-use meridian_core::command::Command;
+use meridian_core::command::{Command, NewChat};
 use meridian_core::ids::RegionId;
 use meridian_core::model::access::Digest;
 use meridian_core::model::effect::Reject;
@@ -29,10 +29,8 @@ pub fn prepare_command(
     command.validate()?;
 
     let mut command = language::attach_resolved_tags(&replica.lock_state(), command);
-    if let Command::StartChat(new) = &mut command
-        && let Some(zone) = &new.visit.time_zone
-    {
-        new.visit.zone_distances = measure_zones(&replica.lock_state(), zone);
+    if let Command::StartChat(new) = &mut command {
+        attach_zone_distances(&replica.lock_state(), new);
     }
     let masked_digest = card_numbers::mask_command(&mut command, || replica.lock_state());
 
@@ -42,8 +40,22 @@ pub fn prepare_command(
     })
 }
 
+/// Measures how far each region's local time is from the visitor's. A visitor without a time zone
+/// has that of their region, if they name one.
+pub fn attach_zone_distances(state: &State, new: &mut NewChat) {
+    let region = new.region.as_ref().and_then(|id| state.regions().get(id));
+    let own = new.visit.time_zone.as_ref();
+
+    if let Some(zone) = own.or(region.map(|region| &region.time_zone)) {
+        new.visit.zone_distances = measure_zones(state, zone);
+    }
+}
+
 /// Returns the minutes between a zone's local time and each region's, the shorter way round the
 /// clock. Returns none if there is no choice of region.
+///
+/// The nearest region on the map comes first, because the core takes the first of equal ones as the
+/// visitor's region.
 fn measure_zones(state: &State, zone: &str) -> Vec<(RegionId, u32)> {
     const DAY_MINUTES: u32 = 24 * 60;
 
@@ -54,7 +66,13 @@ fn measure_zones(state: &State, zone: &str) -> Vec<(RegionId, u32)> {
         return Vec::new();
     };
 
-    let distances = state.regions().values().filter_map(|region| {
+    let mut regions = Vec::from_iter(state.regions().values());
+    regions.sort_by_cached_key(|region| {
+        let degrees = meridian_calendar::zone_distance(zone, &region.time_zone);
+        degrees.map_or(u32::MAX, |degrees| degrees.ceil() as u32)
+    });
+
+    let distances = regions.into_iter().filter_map(|region| {
         let apart = find_offset_minutes(state, &region.time_zone)?.abs_diff(own) % DAY_MINUTES;
         Some((region.id.clone(), apart.min(DAY_MINUTES - apart)))
     });
@@ -97,16 +115,18 @@ mod tests {
         prepare_command(&LocalReplica::new(Default::default()), command)
     }
 
-    #[test]
-    fn zones_are_measured_in_local_time_round_the_clock() {
-        const JANUARY_2026: i64 = 1_768_000_000_000;
+    const JANUARY_2026: i64 = 1_768_000_000_000;
+    const JULY_2026: i64 = 1_783_600_000_000;
+
+    /// Returns a state with offices in Sydney and Berlin.
+    fn build_offices(now: i64) -> State {
         let mut changes = vec![ConfigChange::PutSchedule(Schedule {
             id: "day".into(),
             spans: vec![Span {
-                start: UtcTime::from_millis(JANUARY_2026),
-                end: UtcTime::from_millis(JANUARY_2026 + 1_000),
+                start: UtcTime::from_millis(now),
+                end: UtcTime::from_millis(now + 1_000),
             }],
-            horizon: UtcTime::from_millis(JANUARY_2026 + 1_000),
+            horizon: UtcTime::from_millis(now + 1_000),
             zone_data: "test".into(),
             source: Vec::new(),
             offer_cutoff_ms: Millis::ZERO,
@@ -125,22 +145,44 @@ mod tests {
         let mut state = State::default();
         let configure = StampedCommand::new(
             1,
-            UtcTime::from_millis(JANUARY_2026),
+            UtcTime::from_millis(now),
             "",
             Command::Configure(changes),
         );
         assert!(state.apply(&configure).result.is_ok());
+        state
+    }
 
-        for (zone, ap, eu) in [
-            ("Asia/Tokyo", 120, 480),
-            ("Europe/Madrid", 600, 0),
-            ("Asia/Kolkata", 330, 270),
-            ("Pacific/Honolulu", 180, 660),
+    #[test]
+    fn zones_are_measured_in_local_time_round_the_clock() {
+        for (now, zone, expected) in [
+            (JANUARY_2026, "Asia/Tokyo", [("ap", 120), ("eu", 480)]),
+            (JULY_2026, "Asia/Tokyo", [("ap", 60), ("eu", 420)]),
+            (JANUARY_2026, "Europe/Madrid", [("eu", 0), ("ap", 600)]),
+            (JANUARY_2026, "Asia/Calcutta", [("eu", 270), ("ap", 330)]),
+            (JANUARY_2026, "Asia/Dhaka", [("eu", 300), ("ap", 300)]),
+            (JANUARY_2026, "Pacific/Honolulu", [("ap", 180), ("eu", 660)]),
         ] {
-            let expected = [(RegionId::from("ap"), ap), (RegionId::from("eu"), eu)];
-            assert_eq!(measure_zones(&state, zone), expected, "{zone}");
+            let expected = expected.map(|(id, minutes)| (RegionId::from(id), minutes));
+            assert_eq!(measure_zones(&build_offices(now), zone), expected, "{zone}");
         }
-        assert!(measure_zones(&state, "Europe/Atlantis").is_empty());
+        assert!(measure_zones(&build_offices(JULY_2026), "Europe/Atlantis").is_empty());
+    }
+
+    #[test]
+    fn a_region_stands_in_for_a_missing_zone() {
+        let state = build_offices(JANUARY_2026);
+        let mut new = NewChat {
+            region: Some("eu".into()),
+            ..NewChat::default()
+        };
+
+        attach_zone_distances(&state, &mut new);
+        assert_eq!(new.visit.zone_distances[0], (RegionId::from("eu"), 0));
+
+        new.visit.time_zone = Some("Australia/Sydney".into());
+        attach_zone_distances(&state, &mut new);
+        assert_eq!(new.visit.zone_distances[0], (RegionId::from("ap"), 0));
     }
 
     #[test]

@@ -70,11 +70,32 @@ impl State {
         }
         skills.sort_by(|a, b| a.skill.cmp(&b.skill));
         Preferences {
-            region,
+            region: region.or_else(|| self.derive_region(new, queue)),
             preferred_agent,
             skills,
             ignored,
         }
+    }
+
+    /// Returns the region whose local time is nearest to the visitor's, and the first of equals.
+    ///
+    /// If the queue keeps chats in their region, only regions with people in that queue count. The
+    /// chat could otherwise wait for an office that never answers it.
+    fn derive_region(&self, new: &NewChat, queue: &Queue) -> Option<RegionId> {
+        let is_serving = |region: &RegionId| {
+            let groups = self.index.queue_agent_groups.get(&queue.id);
+            groups.into_iter().flatten().any(|(group, id)| {
+                let members = &self.index.agent_groups[*id].members;
+                group.region == *region && !group.bot && !members.is_empty()
+            })
+        };
+
+        let distances = new.visit.zone_distances.iter();
+        distances
+            .filter(|(region, _)| self.regions.contains_key(region))
+            .filter(|(region, _)| !queue.routes_by_region() || is_serving(region))
+            .min_by_key(|(_, minutes)| *minutes)
+            .map(|(region, _)| region.clone())
     }
 
     /// Returns the highest level of a skill among agents reachable from a queue. Returns 0 if none

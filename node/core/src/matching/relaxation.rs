@@ -111,6 +111,11 @@ impl Queue {
         }
     }
 
+    /// Returns true if a step depends on the chat's region.
+    pub(crate) fn routes_by_region(&self) -> bool {
+        self.steps.iter().any(|step| step.nearest_regions.is_some())
+    }
+
     /// Returns the step that never ends.
     pub(crate) fn last_step(&self) -> &RelaxationStep {
         self.steps.last().unwrap_or_else(|| widest_step())

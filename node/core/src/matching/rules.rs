@@ -19,7 +19,7 @@ use crate::state::{Chat, State};
 impl State {
     pub(crate) fn chat_group_key(&self, chat: &Chat) -> ChatGroup {
         let queue = self.queues.get(&chat.queue);
-        let by_region = queue.is_some_and(|q| q.steps.iter().any(|s| s.nearest_regions.is_some()));
+        let by_region = queue.is_some_and(Queue::routes_by_region);
         let holds = queue.is_some_and(|q| {
             q.preferred_agent_timeout_ms > Millis::ZERO
                 || q.preferred_team_timeout_ms > Millis::ZERO

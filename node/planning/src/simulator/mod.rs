@@ -22,6 +22,7 @@ use meridian_core::model::event::{Event, Fact};
 use meridian_core::model::{DeferralReason, Phase, Presence};
 use meridian_core::state::State;
 use meridian_engine::language::attach_resolved_tags;
+use meridian_engine::prepare::attach_zone_distances;
 use meridian_time::{Millis, UtcTime};
 
 pub use self::people::*;
@@ -86,7 +87,10 @@ pub fn advance_state(state: &mut State, at: UtcTime) {
 
 fn stamp_command(state: &State, at: UtcTime, command: Command) -> StampedCommand {
     let meta = state.meta();
-    let command = attach_resolved_tags(state, command);
+    let mut command = attach_resolved_tags(state, command);
+    if let Command::StartChat(new) = &mut command {
+        attach_zone_distances(state, new);
+    }
     StampedCommand::new(meta.index + 1, meta.stamp_of(at), "simulator", command)
 }
 
