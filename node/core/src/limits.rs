@@ -176,7 +176,7 @@ pub const RECONNECT_MS: Millis = Millis::from_secs(10);
 pub const RESTARTED_TIMEOUT_MS_MAX: Millis = Millis::from_mins(15);
 /// Wait after which agents reserve capacity for a chat of several units.
 pub const HEAVY_WAITS_MS: Millis = Millis::from_secs(30);
-/// Time before the end of their working day in which an agent ranks behind equally suitable ones.
+/// Time before the end of their working day in which an agent ranks behind all eligible ones.
 pub const SHIFT_ENDING_MS: Millis = Millis::from_mins(10);
 /// Latest time a leader may stamp: the end of the year 9999. Later ones count as this.
 pub const TIME_MAX: UtcTime = UtcTime::from_millis(253_402_300_799_999);

@@ -122,7 +122,7 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
     prop_oneof![
         6 => (chat.clone(), 0..44u32, langs, 0..11u32, 0..4u32, 0..12u32, 0..4u32, 0..6u32).prop_map(|(c, n, l, p, w, s, v, id)| {
             let queue = ["a", "b", "a", "c"][n as usize % 4];
-            let more = ["", " vip", " channel=sms", " kind=sales", " region=eu", " region=us", " preferred_agent=a1", " lease=20s", " lease=5s topic=help", " lease=20s topic=help", " via=email channel=email topic=help"];
+            let more = ["", " vip zones=eu:0,us:360", " channel=sms", " kind=sales zones=eu:360,us:0", " region=eu", " region=us", " preferred_agent=a1", " lease=20s", " lease=5s topic=help", " lease=20s topic=help", " via=email channel=email topic=help"];
             let more = more[(n / 4) as usize % more.len()];
             let skill = if s < 9 { String::new() } else { format!(" skills=billing:{s}") };
             let guess = ["", " allow=a,b,c", " allow=a,b,c guess=bill", " allow=a,b,c guess=tob", " allow=a guess=toa", " allow=c guess=toc"][(p + s) as usize % 6];

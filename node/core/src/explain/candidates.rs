@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::ids::*;
 use crate::limits::CANDIDATES_MAX;
 use crate::matching::sun::SunOrder;
+use crate::matching::zone::find_distance;
 use crate::matching::{AgentRank, MatchContext};
 use crate::model::eligibility::{HoldScope, Ineligibility, RELATED};
 use crate::model::reason::{Candidate, DecisionReason};
@@ -44,6 +45,7 @@ impl State {
             return self.all_candidates(context, chosen, sun);
         }
         let mut eligible: Vec<AgentRank> = chosen.cloned().into_iter().collect();
+        eligible.extend(chosen.and_then(|chosen| self.sample_other_office(context, chosen, sun)));
         let mut rejected = Vec::with_capacity(CANDIDATES_MAX);
         let (agent_groups, more) = self.best_agent_groups(context);
         // Report "no other agent was free" only if it is certain.
@@ -52,7 +54,7 @@ impl State {
             let agent_group = &self.index.agent_groups[*id];
             let mut excluded = 0;
             for agent in agent_group.ready.iter() {
-                if chosen.is_some_and(|c| c.agent == *agent) {
+                if eligible.iter().any(|known| known.agent == *agent) {
                     continue;
                 }
                 if eligible.len() == ELIGIBLE_SAMPLE || excluded == MEMBER_SAMPLE {
@@ -110,6 +112,35 @@ impl State {
         }
         candidates.extend(rejected);
         candidates
+    }
+
+    /// Ranks a free agent of the nearest office in another time zone than the chosen one's. A
+    /// sample from the chosen agent's own office would hide why the chat went there.
+    fn sample_other_office(
+        &self,
+        context: &MatchContext,
+        chosen: &AgentRank,
+        sun: &SunOrder,
+    ) -> Option<AgentRank> {
+        let chat = context.chat;
+        if chat.visit.zone_distances.is_empty() {
+            return None;
+        }
+
+        let own = find_distance(chat, &self.agents.get(&chosen.agent)?.config.region);
+        let rows = context.open_routes();
+        let rows = rows.take_while(|row| row.entry.fit <= chosen.fit);
+        let others = rows.filter_map(|row| {
+            let group = &self.index.agent_groups[row.agent_group];
+            let agent = group.ready.iter().next()?;
+            let distance = find_distance(chat, &group.key.region);
+            (distance != own && row.entry.fit == chosen.fit).then_some((distance, row, agent))
+        });
+
+        let (_, row, agent) =
+            others.min_by_key(|(distance, _, agent)| (*distance, self.load(agent)))?;
+        self.evaluate_agent(context, row.agent_group, &[*row], agent, sun)
+            .ok()
     }
 
     /// Returns the sort key of a rejected agent in a sample; smaller is more informative.

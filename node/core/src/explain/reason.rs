@@ -63,6 +63,9 @@ fn deciding_reason(
     subject: &AgentRank,
 ) -> DecisionReason {
     let (fit, a, b) = (subject.fit, best.fit, other.fit);
+    if best.shift_ending != other.shift_ending {
+        return DecisionReason::ShiftLeft;
+    }
     if best.sticky != other.sticky {
         return DecisionReason::Affinity(chat.affinity().unwrap_or(Affinity::Last));
     }
@@ -90,8 +93,8 @@ fn deciding_reason(
     if a.skill_gap != b.skill_gap {
         return DecisionReason::SkillGap(fit.skill_gap);
     }
-    if best.shift_ending != other.shift_ending {
-        return DecisionReason::ShiftLeft;
+    if let Some(reason) = find_zone_reason(best, other) {
+        return reason;
     }
     if best.strategy_key != other.strategy_key {
         return match strategy {
@@ -107,11 +110,25 @@ fn deciding_reason(
     if best.sun != other.sun {
         return DecisionReason::Sun((subject.sun as u64).saturating_add(1));
     }
-    if best.zone_distance != other.zone_distance {
-        return DecisionReason::TimeZone;
-    }
     if best.idle_since != other.idle_since {
         return DecisionReason::Idle;
     }
     DecisionReason::Id
+}
+
+/// Returns the reason for which the zone's rank puts `best` first; `None` = the strategy decides.
+fn find_zone_reason(best: &AgentRank, other: &AgentRank) -> Option<DecisionReason> {
+    let (a, b) = (best.zone, other.zone);
+    let is_less_occupied = a.load < b.load && best.strategy_key < other.strategy_key;
+    if a == b || is_less_occupied {
+        return None;
+    }
+
+    Some(if a.distance < b.distance {
+        DecisionReason::TimeZone
+    } else if a.is_scarce != b.is_scarce {
+        DecisionReason::ScarceLanguage
+    } else {
+        DecisionReason::OfficeLoad
+    })
 }

@@ -40,7 +40,9 @@ mod rules;
 pub(crate) mod staffing;
 pub(crate) mod sun;
 mod translation;
+pub(crate) mod zone;
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
 use meridian_mutants::{self as mutants, Mutant};
@@ -50,6 +52,7 @@ use crate::ids::*;
 use crate::matching::languages::OtherLanguages;
 use crate::matching::relaxation::Conditions;
 use crate::matching::sun::SunOrder;
+use crate::matching::zone::{ZoneRank, ZoneSurvey};
 use crate::model::eligibility::{Fit, HoldScope, POSITION_WEIGHT, ResolvedStep};
 use crate::model::reason::DecisionReason;
 use crate::model::*;
@@ -60,11 +63,12 @@ use crate::state::{Chat, State};
 /// The rank of an eligible agent for a chat. Compared field by field; smaller is better.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct AgentRank {
+    /// True if the agent's working day is about to end, unless the chat returns to them.
+    pub shift_ending: bool,
     /// 0 = the agent the chat belongs to.
     pub sticky: u8,
     pub fit: Fit,
-    /// True if the agent's working day is about to end. False if the strategy takes turns.
-    pub shift_ending: bool,
+    pub zone: ZoneRank,
     /// The value that the strategy compares: occupancy in thousandths, idle start, turn or pass.
     pub strategy_key: u64,
     /// The agent's other languages, so that scarce speakers stay free. Zero if the strategy takes
@@ -72,8 +76,6 @@ pub(crate) struct AgentRank {
     pub languages: OtherLanguages,
     /// Place of the agent's region in sun order.
     pub sun: usize,
-    /// Minutes between the local times of the visitor and the agent's region.
-    pub zone_distance: u32,
     pub idle_since: UtcTime,
     pub agent: AgentId,
     /// The reachable queue through which the agent was found.
@@ -107,12 +109,26 @@ pub(crate) struct MatchContext<'a> {
     /// The current result of the step's dynamic conditions.
     pub conditions: Conditions,
     pub strategy: Strategy,
+    /// Filled when the first person is ranked; `None` = the customer's zone has no say.
+    zones: OnceCell<Option<ZoneSurvey>>,
 }
 
 impl MatchContext<'_> {
     /// Returns the eligible agent groups, best fit first.
     pub fn fits(&self) -> &[EligibleGroup] {
         &self.rows.fits[self.step]
+    }
+
+    /// Returns the routes that the step's conditions allow now, best fit first.
+    pub(crate) fn open_routes(&self) -> impl Iterator<Item = &EligibleGroup> {
+        self.fits()
+            .iter()
+            .take_while(|row| row.entry.fit.tier <= self.conditions.tier)
+            .filter(|row| self.conditions.allows(&row.entry))
+    }
+
+    fn takes_turns(&self) -> bool {
+        matches!(self.strategy, Strategy::RoundRobin | Strategy::Weighted)
     }
 
     /// Returns the routes of one agent group.
@@ -255,6 +271,7 @@ impl State {
             step,
             conditions: self.evaluate_conditions(rows, step),
             strategy: queue.map_or(Strategy::default(), |q| q.strategy),
+            zones: OnceCell::new(),
         }
     }
 
@@ -265,31 +282,18 @@ impl State {
         sun: &SunOrder,
         taken: &[AgentRank],
     ) -> MatchResult {
-        let conditions = &context.conditions;
-        // The chat's own agent beats every rank, if they are eligible and free.
-        if taken.is_empty()
-            && let Some(agent) = context.chat.first_choice_agent()
-            && let Some(agent_group) = self.index.agent_group_of(agent)
-        {
-            for row in context.routes_of(agent_group) {
-                if conditions.allows(&row.entry)
-                    && let Ok(best) = self.rank_agent(context, row, agent, sun)
-                {
-                    return MatchResult::Best(AgentRank { sticky: 0, ..best });
-                }
-            }
-        }
+        let own = self.rank_own_agent(context, sun);
+        let mut best = match own.filter(|own| !is_taken(taken, &own.agent)) {
+            Some(own) if !own.shift_ending => return MatchResult::Best(own),
+            own => own,
+        };
 
-        let mut best: Option<AgentRank> = None;
         let mut excluded = false;
-        for row in context.fits() {
-            // Rows are sorted by fit, which ranks before load. So no later row can win.
-            let is_outranked = best.as_ref().is_some_and(|b| b.fit < row.entry.fit);
-            if is_outranked || row.entry.fit.tier > conditions.tier {
+        for row in context.open_routes() {
+            // Rows are sorted by fit, so a later one can only beat an agent who is about to leave.
+            let beats_row = |best: &AgentRank| !best.shift_ending && best.fit < row.entry.fit;
+            if best.as_ref().is_some_and(beats_row) {
                 break;
-            }
-            if !conditions.allows(&row.entry) {
-                continue;
             }
 
             match self.find_best_in_group(context, row, sun, taken) {
@@ -310,6 +314,21 @@ impl State {
             None if excluded => MatchResult::AllExcluded,
             None => MatchResult::NoCapacity,
         }
+    }
+
+    /// Ranks the agent that a chat belongs to, if they are eligible and free.
+    fn rank_own_agent(&self, context: &MatchContext, sun: &SunOrder) -> Option<AgentRank> {
+        let agent = context.chat.first_choice_agent()?;
+        let rank = context
+            .routes_of(self.index.agent_group_of(agent)?)
+            .filter(|row| context.conditions.allows(&row.entry))
+            .find_map(|row| self.rank_agent(context, row, agent, sun).ok())?;
+
+        Some(AgentRank {
+            shift_ending: rank.shift_ending && !context.chat.returning,
+            sticky: 0,
+            ..rank
+        })
     }
 
     /// Returns the best agent of one group by one route.
@@ -365,7 +384,7 @@ impl State {
         strategy: Strategy,
         agent_group: AgentGroupId,
         load: u32,
-        (turn, idle_since, _): &ReadyKey,
+        (_, turn, idle_since, _): &ReadyKey,
     ) -> u64 {
         match strategy {
             Strategy::LeastOccupied | Strategy::MostSkilled => {
@@ -431,25 +450,21 @@ impl State {
         key: ReadyKey,
     ) -> AgentRank {
         let group = &self.index.agent_groups[row.agent_group].key;
-        // A strategy that takes turns must not skip scarce speakers or ending shifts.
-        let spares = !matches!(context.strategy, Strategy::RoundRobin | Strategy::Weighted);
         let strategy_key = self.strategy_key(context.strategy, row.agent_group, load, &key);
-        let (value, idle_since, agent) = key;
-        let mut distances = context.chat.visit.zone_distances.iter();
-        let distance = distances.find(|(region, _)| *region == group.region);
+        let (shift_ending, _, idle_since, agent) = key;
 
         AgentRank {
+            shift_ending,
             sticky: 1,
             fit: row.entry.fit,
-            shift_ending: spares && value > 0,
+            zone: self.rank_zone(context, group, strategy_key),
             strategy_key,
-            languages: if spares {
-                self.count_other_languages(context.chat, &group.languages)
-            } else {
+            languages: if context.takes_turns() {
                 OtherLanguages::default()
+            } else {
+                self.count_other_languages(context.chat, &group.languages)
             },
             sun: sun.get(&group.region).copied().unwrap_or(usize::MAX),
-            zone_distance: distance.map_or(u32::MAX, |(_, minutes)| *minutes),
             idle_since,
             agent,
             via: context.via(row).clone(),

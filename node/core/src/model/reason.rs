@@ -123,6 +123,10 @@ pub enum DecisionReason {
     FewestLanguages,
     /// Distance of their region's local time from the visitor's.
     TimeZone,
+    /// The other agent speaks a language that is short of free slots.
+    ScarceLanguage,
+    /// The other agent's office is clearly busier than the rest.
+    OfficeLoad,
     /// Round-robin order.
     Turn,
     /// Progress on the weighted share.
@@ -252,11 +256,13 @@ impl Candidate {
             DecisionReason::SkillGap(_) => DecisionRule::SkillLevel,
             DecisionReason::Sun(_) => DecisionRule::Sun,
             DecisionReason::ShiftLeft => DecisionRule::ShiftLeft,
-            DecisionReason::FewestLanguages => DecisionRule::FewestLanguages,
+            DecisionReason::FewestLanguages | DecisionReason::ScarceLanguage => {
+                DecisionRule::FewestLanguages
+            }
             DecisionReason::TimeZone => DecisionRule::TimeZone,
             DecisionReason::Turn => DecisionRule::Turn,
             DecisionReason::Share => DecisionRule::Share,
-            DecisionReason::Occupancy(_) => DecisionRule::Occupancy,
+            DecisionReason::Occupancy(_) | DecisionReason::OfficeLoad => DecisionRule::Occupancy,
             DecisionReason::Idle => DecisionRule::Idle,
             DecisionReason::Id => DecisionRule::Id,
         }
@@ -374,6 +380,10 @@ impl fmt::Display for Candidate {
             DecisionReason::Bot(false) => f.write_str("is a person"),
             DecisionReason::Hop(hops) => f.write_str(&describe_hops(*hops)),
             DecisionReason::Rank(rank) => write!(f, "is of rank {rank} in the queue"),
+            // Two agents may both speak another form, and the words must tell them apart.
+            DecisionReason::Language(near) if !chosen && near % POSITION_WEIGHT > 0 => {
+                write!(f, "{}, which fits less well", describe_language_rank(*near))
+            }
             DecisionReason::Language(near) => f.write_str(&describe_language_rank(*near)),
             DecisionReason::OnlyFreeAgent(near) => write!(
                 f,
@@ -395,7 +405,10 @@ impl fmt::Display for Candidate {
             DecisionReason::SkillGap(n) => {
                 write!(f, "is {n} short of the highest levels of the wanted skills")
             }
-            DecisionReason::Sun(place) => write!(f, "region is no. {place} in sun order"),
+            DecisionReason::Sun(_) => pick(
+                "their office has more of its day ahead",
+                "their office has less of its day ahead",
+            ),
             DecisionReason::ShiftLeft => {
                 pick("has more of their shift left", "their shift ends soon")
             }
@@ -404,8 +417,16 @@ impl fmt::Display for Candidate {
                 "is kept free for their other languages",
             ),
             DecisionReason::TimeZone => pick(
-                "region is nearer to the visitor's local time",
-                "region is farther from the visitor's local time",
+                "their office is nearer to the visitor's time zone",
+                "their office is farther from the visitor's time zone",
+            ),
+            DecisionReason::ScarceLanguage => pick(
+                "leaves a scarce speaker free",
+                "is one of the last free speakers of another language",
+            ),
+            DecisionReason::OfficeLoad => pick(
+                "their office is less busy",
+                "their office is busier than the others",
             ),
             DecisionReason::Turn => pick(
                 "was offered a chat least recently",
@@ -447,9 +468,9 @@ fn describe_language_rank(rank: u32) -> String {
         (DEFAULT_LANGUAGE.., _) => "speaks the default language".to_owned(),
         (TRANSLATED.., _) => format!("reaches {wanted} through machine translation"),
         (FALLBACK.., _) => "speaks a fallback language".to_owned(),
-        (RELATED.., _) => format!("speaks a language related to {wanted}, {apart} apart"),
+        (RELATED.., _) => format!("speaks a language related to {wanted}"),
         (_, 0) => format!("speaks {wanted}"),
-        _ => format!("speaks a form of {wanted}, {apart} apart"),
+        _ => format!("speaks another form of {wanted}"),
     }
 }
 

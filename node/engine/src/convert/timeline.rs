@@ -103,6 +103,8 @@ pub(super) fn write_reason(reason: &DecisionReason) -> (u32, Vec<u64>, &str) {
         DecisionReason::ShiftLeft => plain(400),
         DecisionReason::FewestLanguages => plain(401),
         DecisionReason::TimeZone => plain(402),
+        DecisionReason::ScarceLanguage => plain(410),
+        DecisionReason::OfficeLoad => plain(411),
         DecisionReason::Turn => plain(25),
         DecisionReason::Share => plain(26),
         DecisionReason::Occupancy(part) => with(27, *part),
@@ -156,6 +158,8 @@ pub(super) fn read_reason(number: u32, figures: &[u64], name: String) -> Option<
         400 => DecisionReason::ShiftLeft,
         401 => DecisionReason::FewestLanguages,
         402 => DecisionReason::TimeZone,
+        410 => DecisionReason::ScarceLanguage,
+        411 => DecisionReason::OfficeLoad,
         25 => DecisionReason::Turn,
         26 => DecisionReason::Share,
         27 => DecisionReason::Occupancy(first?),
@@ -191,7 +195,9 @@ mod tests {
         // The compiler checks that encoding is exhaustive. This checks decoding.
         assert_eq!(
             numbers,
-            (1..=29).chain([50, 51, 110, 400, 401, 402, 403]).collect()
+            (1..=29)
+                .chain([50, 51, 110, 400, 401, 402, 403, 410, 411])
+                .collect()
         );
         assert_eq!(read_reason(9, &[1, u64::MAX, 3], String::new()), None);
         assert_eq!(read_reason(2, &[], String::new()), None);

@@ -14,7 +14,7 @@ pub(crate) struct ReadyRow {
     /// Queues in which the agent has reached their chat limit, sorted.
     pub full: Vec<QueueId>,
     pub pulls_mail: bool,
-    /// True if the agent's working day is about to end.
+    /// True for a person whose working day is about to end.
     pub shift_ending: bool,
     pub idle_since: UtcTime,
     pub turn: u64,
@@ -28,9 +28,9 @@ pub(crate) struct AgentOrderings {
     pub pass: bool,
 }
 
-/// Sort key: a value, then the start of idle time, then the id. The value is the turn or pass for a
-/// strategy that takes turns, and otherwise 1 for an ending shift.
-pub(crate) type ReadyKey = (u64, UtcTime, AgentId);
+/// Sort key: an ending shift, a value, the start of idle time, then the id. The value is the turn
+/// or pass for a strategy that takes turns, and otherwise 0.
+pub(crate) type ReadyKey = (bool, u64, UtcTime, AgentId);
 
 /// The available agents of a group, bucketed by load, full queues and whether they pull mail.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -62,14 +62,14 @@ impl ReadyRow {
         let value = match strategy {
             Strategy::RoundRobin => self.turn,
             Strategy::Weighted => self.pass,
-            _ => u64::from(self.shift_ending),
+            _ => 0,
         };
-        (value, self.idle_since, agent.clone())
+        (self.shift_ending, value, self.idle_since, agent.clone())
     }
 
     fn keys(&self, agent: &AgentId) -> [ReadyKey; 3] {
-        let key = |first| (first, self.idle_since, agent.clone());
-        [u64::from(self.shift_ending), self.turn, self.pass].map(key)
+        let key = |value| (self.shift_ending, value, self.idle_since, agent.clone());
+        [0, self.turn, self.pass].map(key)
     }
 }
 
@@ -112,6 +112,14 @@ impl AvailableAgents {
         self.count == 0
     }
 
+    /// Returns the unused slots of all agents, each of whom has `capacity`.
+    pub fn count_free_slots(&self, capacity: u32) -> u64 {
+        let free = self.buckets.iter().map(|((load, ..), bucket)| {
+            u64::from(capacity.saturating_sub(*load)) * bucket.idle.len() as u64
+        });
+        free.sum()
+    }
+
     /// Returns the best agent with at most `load_max` load who is below their limit for `queue`.
     /// Reads each bucket only up to the first `allowed` agent.
     pub fn best(
@@ -134,12 +142,12 @@ impl AvailableAgents {
             let by_load = matches!(strategy, Strategy::LeastOccupied | Strategy::MostSkilled);
             // Buckets are sorted by load, so a later agent can only beat one whose shift is ending.
             let is_busier = by_load && best.is_some_and(|(least, _)| least < *load);
-            if is_busier && best.is_some_and(|(_, b)| b.0 == 0) {
+            if is_busier && best.is_some_and(|(_, b)| !b.0) {
                 break;
             }
             any_capacity = true;
-            if let Some(key) = group.sorted_by(strategy).iter().find(|key| allowed(&key.2))
-                && best.is_none_or(|(_, b)| if is_busier { key.0 < b.0 } else { key < b })
+            if let Some(key) = group.sorted_by(strategy).iter().find(|key| allowed(&key.3))
+                && best.is_none_or(|(_, b)| if is_busier { !key.0 } else { key < b })
             {
                 best = Some((*load, key));
             }
@@ -155,7 +163,7 @@ impl AvailableAgents {
     pub fn iter(&self) -> impl Iterator<Item = &AgentId> {
         self.buckets
             .values()
-            .flat_map(|g| g.idle.iter().map(|key| &key.2))
+            .flat_map(|g| g.idle.iter().map(|key| &key.3))
     }
 }
 

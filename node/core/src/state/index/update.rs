@@ -85,7 +85,8 @@ impl State {
             load,
             full: self.full_queues(agent),
             pulls_mail: self.pulls_mail(id),
-            shift_ending: !agent.overtime
+            shift_ending: !agent.config.bot
+                && !agent.overtime
                 && self
                     .agent_schedule(&agent.config)
                     .is_some_and(|s| s.day_ends_within(self.meta.now, SHIFT_ENDING_MS)),

@@ -129,6 +129,7 @@ fn stored_numbers_never_change() {
         Declined = 12, Named = 13, Affinity = 14, Step = 15, Bot = 16, Hop = 17, Rank = 18,
         Language = 19, OnlyFreeAgent = 20, Region = 21, MissingSkills = 22, SkillGap = 23, Sun = 24,
         Turn = 25, Share = 26, Occupancy = 27, Idle = 28, Id = 29, LastSlot = 50, OneSource = 110,
+        ScarceLanguage = 410, OfficeLoad = 411,
         ShiftLeft = 400, FewestLanguages = 401, TimeZone = 402, Topic = 403, PullsMail = 51,
     }
     for number in 0..=3 {
