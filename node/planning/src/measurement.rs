@@ -191,7 +191,10 @@ impl Measurement {
                 };
                 self.chats.insert(event.chat_id.clone(), chat);
             }
-            Some(Fact::WaitStarted(wait) | Fact::WaitEnded(wait)) => {
+            // A visitor who left a question has counted with their live wait.
+            Some(Fact::WaitStarted(wait) | Fact::WaitEnded(wait))
+                if wait.cause() != api::WaitCause::LeftMessage =>
+            {
                 self.count_wait(event, wait);
                 self.judge_visitor(event, wait);
             }

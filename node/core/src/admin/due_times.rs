@@ -86,7 +86,10 @@ impl State {
 
     fn move_wait_target(&mut self, id: &ChatId, change: &HoursChange) {
         let chat = &self.chats[id];
-        let late_at = chat.tracking.late_at().filter(|_| chat.is_asynchronous());
+        let late_at = chat
+            .tracking
+            .late_at()
+            .filter(|_| chat.tracking.waits_as_message());
         let moved = late_at.map(|at| change.move_first_late_time(at));
 
         if moved != late_at {

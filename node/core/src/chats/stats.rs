@@ -108,7 +108,7 @@ impl State {
         );
         let is_greeting = handling.agent.bot && is_passed_on;
         // So would messages and spam, and live visitors' estimates rest on that average.
-        if !is_greeting && handling.is_message != Some(true) && !end.dismissed {
+        if !is_greeting && !handling.is_message() && !end.dismissed {
             self.count_event(&handling.queue, StatsEvent::Handled { took });
         }
 

@@ -2,6 +2,7 @@
 
 use meridian_time::{Millis, UtcTime};
 
+use super::waits::EndedWait;
 use crate::ids::*;
 use crate::model::conversation::{Person, ResponseTimes};
 use crate::model::event::{Fact, HandlingEnd, HandlingResult, OfferEnded, OfferResult};
@@ -13,7 +14,7 @@ use crate::state::{Chat, State};
 impl State {
     /// Ends the handling of a former owner, and starts that of a new one. `wait` is the wait that
     /// has just ended.
-    pub(super) fn track_handling(&mut self, id: &ChatId, wait: Option<(u64, Millis)>) {
+    pub(super) fn track_handling(&mut self, id: &ChatId, wait: Option<EndedWait>) {
         let chat = &self.chats[id];
         // The agent who accepts a handover handles the parent chat instead.
         if chat.is_handover() {
@@ -32,14 +33,17 @@ impl State {
         }
     }
 
-    fn start_handling(&mut self, id: &ChatId, agent: &AgentId, wait: Option<(u64, Millis)>) {
+    fn start_handling(&mut self, id: &ChatId, agent: &AgentId, wait: Option<EndedWait>) {
         let chat = &self.chats[id];
         let agent = self.event_agent(agent);
         let assist = chat.assist.is_some();
         let is_person_owner = !agent.bot && !assist;
         let first_answer = is_person_owner && !chat.tracking.handled_by_person;
         // A visitor who left a message may be back by now, but has not waited all that time.
-        let was_left = first_answer && wait.is_none() && chat.tracking.person_awaited_at.is_some();
+        let was_left = match wait {
+            Some(wait) => wait.is_message,
+            None => first_answer && chat.tracking.person_awaited_at.is_some(),
+        };
         let clock = chat.conversation.clock.as_ref();
         let handling = OpenHandling {
             start_number: self.meta.last_event + 1,
@@ -50,11 +54,11 @@ impl State {
             language: chat.first_language().cloned(),
             region: chat.region.clone(),
             first_answer,
-            wait,
+            wait: wait.map(|wait| (wait.start_number, wait.duration_ms)),
             wrap_up_since: None,
             times: ResponseTimes::default(),
             next_responses_ms: Vec::new(),
-            is_message: Some(chat.is_asynchronous() || !chat.visitor_present() || was_left),
+            is_message: Some(!chat.is_live() || was_left),
             is_mail: chat.is_mail(),
             is_in_time: clock.is_some_and(|clock| clock.in_time_at.is_some()),
         };

@@ -1,14 +1,14 @@
 //! Starts and ends waits, and counts them in the live statistics.
 //!
-//! A wait lasts while a visitor expects an agent: on a page until they leave it, and by email or
-//! messenger until the answer. A call-back has none.
+//! A live wait lasts until its visitor leaves the page, and a message's wait until the answer. The
+//! question of a visitor who leaves has one after the other. A call-back has none.
 //!
 //! A wait beyond its target is a miss at once. The index counts it while it lasts, and the
 //! statistics from its end. It thus counts once, and never leaves the window while it lasts.
 //!
 //! This module alone judges a wait. The live statistics and the reports both count its verdict.
 
-use meridian_time::Millis;
+use meridian_time::{Millis, UtcTime};
 
 use crate::ids::*;
 use crate::matching::staffing::add_staffed_time;
@@ -21,25 +21,31 @@ use crate::model::turn::DismissalReason;
 use crate::model::*;
 use crate::state::{Chat, EntityKey, State};
 
+/// A wait that has just ended, for the handling that follows it.
+#[derive(Clone, Copy)]
+pub(super) struct EndedWait {
+    pub start_number: u64,
+    pub duration_ms: Millis,
+    pub is_message: bool,
+}
+
 impl State {
     /// Starts a wait of a chat that has entered a line, unless one is open.
-    ///
-    /// A visitor who has left the page waits for nothing. Their first request for a person still
-    /// counts as received, and flows out at once.
     pub(crate) fn start_wait(&mut self, id: &ChatId, cause: WaitCause) {
+        self.start_wait_since(id, cause, self.meta.now);
+    }
+
+    fn start_wait_since(&mut self, id: &ChatId, cause: WaitCause, since: UtcTime) {
         let chat = &self.chats[id];
-        let is_first = matches!(cause, WaitCause::Arrival | WaitCause::BotHandover)
-            || chat.visit.follow_up && chat.tracking.person_awaited_at.is_none();
-        let is_expected = chat.call_back.is_none() && (chat.visitor_waits() || is_first);
+        let is_expected = chat.call_back.is_none() && (chat.is_asynchronous() || !chat.may_rest());
         if chat.assist.is_some() || chat.tracking.wait.is_some() || !is_expected {
             return;
         }
 
         let queue = self.queues.get(&chat.queue);
-        let is_waiting = chat.visitor_waits();
-        let wait = OpenWait {
+        let mut wait = OpenWait {
             start_number: self.meta.last_event + 1,
-            since: self.meta.now,
+            since,
             cause,
             queue: chat.queue.clone(),
             language: chat.first_language().cloned(),
@@ -49,21 +55,34 @@ impl State {
             closed_ms: Millis::ZERO,
             late_at: None,
             is_late: false,
-            is_message: Some(chat.is_asynchronous()),
+            is_message: Some(!chat.is_live()),
         };
-        self.emit(id, &wait.queue, Fact::WaitStarted(wait.clone()));
-        self.count_live_event(id, &wait.queue, StatsEvent::Received);
-        self.edit_tracking(id, |tracking| tracking.wait = Some(Box::new(wait)));
+        self.edit_tracking(id, |tracking| tracking.wait = Some(Box::new(wait.clone())));
+        self.plan_late_time(id);
+        wait.late_at = self.chats[id].tracking.late_at();
 
-        if is_waiting {
-            self.plan_late_time(id);
-        } else {
-            self.end_wait(id, WaitResult::LeftMessage);
+        self.emit(id, &wait.queue, Fact::WaitStarted(wait.clone()));
+        if !wait.is_message() {
+            self.count_event(&wait.queue, StatsEvent::Received);
         }
     }
 
-    /// Ends a chat's wait if it is over. Returns its start number and its duration.
-    pub(super) fn track_wait(&mut self, id: &ChatId) -> Option<(u64, Millis)> {
+    /// Marks the open wait and the open handling of an earlier release as live or as a message's.
+    pub(crate) fn classify_old_tracking(&mut self, id: &ChatId) {
+        let is_message = !self.chats[id].is_live();
+
+        self.edit_tracking(id, |tracking| {
+            if let Some(wait) = &mut tracking.wait {
+                wait.is_message.get_or_insert(is_message);
+            }
+            if let Some(handling) = &mut tracking.handling {
+                handling.is_message.get_or_insert(is_message);
+            }
+        });
+    }
+
+    /// Ends a chat's wait if it is over.
+    pub(super) fn track_wait(&mut self, id: &ChatId) -> Option<EndedWait> {
         let chat = &self.chats[id];
         let wait = chat.tracking.wait.as_ref()?;
         let Some(result) = self.find_wait_result(chat, wait) else {
@@ -72,9 +91,12 @@ impl State {
             return None;
         };
 
+        let since = wait.since;
         let ended = self.end_wait(id, result);
-        if result == WaitResult::Moved {
-            self.start_wait(id, WaitCause::Transfer);
+        match result {
+            WaitResult::Moved => self.start_wait(id, WaitCause::Transfer),
+            WaitResult::LeftMessage => self.start_wait_since(id, WaitCause::LeftMessage, since),
+            _ => {}
         }
         ended
     }
@@ -92,7 +114,7 @@ impl State {
             Phase::Closed(_) => WaitResult::Abandoned,
             _ if chat.call_back.is_some() => WaitResult::CallBack,
             _ if chat.queue != wait.queue => WaitResult::Moved,
-            _ if chat.visitor_waits() => return None,
+            _ if wait.is_message() || chat.visitor_present() => return None,
             // Every visitor in line is told that they need not stay, so leaving abandons nothing.
             _ if has_asked => WaitResult::LeftMessage,
             _ => WaitResult::Abandoned,
@@ -123,11 +145,12 @@ impl State {
             return;
         };
 
+        let now = self.meta.now;
         let target_ms = wait.target_ms;
         let last_in_time = match self.queues.get(&wait.queue) {
             // Staffed hours are costly, so they are added only once.
-            Some(_) if chat.is_asynchronous() && wait.late_at.is_some() => return,
-            Some(queue) if chat.is_asynchronous() => {
+            Some(_) if wait.is_message() && wait.late_at.is_some() => return,
+            Some(queue) if wait.is_message() => {
                 Some(add_staffed_time(wait.since, target_ms, |window| {
                     self.staffed_spans(queue, window)
                 }))
@@ -137,7 +160,7 @@ impl State {
         };
         self.edit_tracking(id, |tracking| {
             if let Some(wait) = &mut tracking.wait {
-                wait.late_at = last_in_time.map(|at| at + Millis::ONE);
+                wait.late_at = last_in_time.map(|at| at.max(now) + Millis::ONE);
             }
         });
     }
@@ -166,10 +189,12 @@ impl State {
             return false;
         };
         // A live chat that was passed on is judged by its next wait.
-        if chat.active_agent().is_none() && !chat.is_asynchronous() {
+        if chat.active_agent().is_none() && chat.is_live() {
             return false;
         }
 
+        let handling = chat.tracking.handling.as_ref();
+        let was_live = handling.is_some_and(|handling| !handling.is_message());
         let queue = chat.queue.clone();
         self.edit_running_clock(id, |clock| clock.in_time_at = None);
         self.edit_tracking(id, |tracking| {
@@ -177,13 +202,15 @@ impl State {
                 handling.is_in_time = false;
             }
         });
-        self.count_live_event(id, &queue, StatsEvent::FirstReplyOverdue { accepted });
+        if was_live {
+            self.count_event(&queue, StatsEvent::FirstReplyOverdue { accepted });
+        }
         true
     }
 
     /// Takes an acceptance out of the statistics, because its agent has dismissed the chat.
     pub(super) fn revoke_answer(&mut self, id: &ChatId, handling: &OpenHandling) {
-        let Some((_, waited)) = handling.wait else {
+        let Some((_, waited)) = handling.wait.filter(|_| !handling.is_message()) else {
             return;
         };
 
@@ -194,15 +221,15 @@ impl State {
             in_target: handling.is_in_time,
             is_spam,
         };
-        self.count_live_event(id, &handling.queue, event);
+        self.count_event(&handling.queue, event);
         if is_spam {
             let since = handling.since - waited;
-            self.count_live_event(id, &handling.queue, StatsEvent::NotReceived { since });
+            self.count_event(&handling.queue, StatsEvent::NotReceived { since });
         }
     }
 
-    /// Ends a chat's open wait. Returns its start number and its duration.
-    fn end_wait(&mut self, id: &ChatId, result: WaitResult) -> Option<(u64, Millis)> {
+    /// Ends a chat's open wait.
+    fn end_wait(&mut self, id: &ChatId, result: WaitResult) -> Option<EndedWait> {
         let wait = self.edit_tracking(id, |tracking| tracking.wait.take())?;
         if result != WaitResult::Bot {
             self.edit_tracking(id, |tracking| {
@@ -212,7 +239,7 @@ impl State {
 
         let chat = &self.chats[id];
         let duration_ms = self.elapsed_ms(wait.since);
-        let open_ms = self.measure_open_time(chat, &wait);
+        let open_ms = self.measure_open_time(&wait);
         let agent = chat.active_agent();
         let person = agent.filter(|_| result == WaitResult::Answered);
         let is_timed_out = !chat.visitor_present() && chat.ended_by.is_none();
@@ -236,21 +263,32 @@ impl State {
         };
         self.count_wait(id, &wait, &end);
 
-        let start_number = wait.start_number;
+        let ended = EndedWait {
+            start_number: wait.start_number,
+            duration_ms,
+            is_message: wait.is_message(),
+        };
         self.emit(id, &wait.queue.clone(), Fact::WaitEnded(*wait, end));
-        Some((start_number, duration_ms))
+        Some(ended)
     }
 
     /// Returns the part of a wait that counts against its target.
-    fn measure_open_time(&self, chat: &Chat, wait: &OpenWait) -> Millis {
-        if chat.is_asynchronous()
+    fn measure_open_time(&self, wait: &OpenWait) -> Millis {
+        if wait.is_message()
             && let Some(queue) = self.queues.get(&wait.queue)
         {
             let window = Span {
                 start: wait.since,
                 end: self.meta.now,
             };
-            return self.measure_staffed_time(queue, window);
+            // The hours may have changed since the start. The due time has followed each change,
+            // so it decides on which side of the target the wait ends.
+            let staffed_ms = self.measure_staffed_time(queue, window);
+            return if wait.is_late {
+                staffed_ms.max(wait.target_ms + Millis::ONE)
+            } else {
+                staffed_ms.min(wait.target_ms)
+            };
         }
 
         let closed_ms = wait.closed_ms
@@ -297,17 +335,10 @@ impl State {
             }
             _ => None,
         };
-        if let Some(event) = event {
-            self.count_live_event(id, &wait.queue, event);
+        if let Some(event) = event.filter(|_| !wait.is_message()) {
+            self.count_event(&wait.queue, event);
         }
         self.edit_running_clock(id, |clock| clock.in_time_at = in_target.then_some(now));
-    }
-
-    /// Counts an event of a wait, unless its chat came by email or messenger.
-    fn count_live_event(&mut self, id: &ChatId, queue: &QueueId, event: StatsEvent) {
-        if !self.chats[id].is_asynchronous() {
-            self.count_event(queue, event);
-        }
     }
 
     /// Returns true if the agent is a bot.
@@ -328,14 +359,9 @@ impl Chat {
         dismissal.is_some_and(|dismissal| dismissal.reason == DismissalReason::Spam)
     }
 
-    /// Returns true unless the visitor has left the chat's page.
-    fn visitor_waits(&self) -> bool {
-        self.visitor_present() || self.is_asynchronous()
-    }
-
     /// Returns the time within which a person should answer the chat.
     fn wait_target_ms(&self, queue: &Queue) -> Millis {
-        if self.is_asynchronous() {
+        if !self.is_live() {
             return queue.backlog_target_ms;
         }
         queue.service_level_threshold_ms

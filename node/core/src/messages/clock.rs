@@ -72,6 +72,8 @@ impl State {
         }
 
         for id in self.list_open_chat_ids() {
+            self.classify_old_tracking(&id);
+
             // Release 0.1 kept the deadline of a silent owner in this field.
             if self.chats[&id].conversation.silence != OwnerSilence::None {
                 self.edit_conversation(&id, |c| c.idle_due = None);

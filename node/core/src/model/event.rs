@@ -129,6 +129,8 @@ pub enum WaitCause {
     Requeue = 4,
     /// The chat returned from pending or escalated.
     Return = 5,
+    /// The visitor asked and left the page, so their live wait goes on as a message's.
+    LeftMessage = 6,
 }
 
 /// The result of a wait. The numbers are those of the public API.

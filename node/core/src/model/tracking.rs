@@ -47,7 +47,7 @@ pub struct OpenWait {
     pub language: Option<Language>,
     /// The visitor's region; `None` = unknown.
     pub region: Option<RegionId>,
-    /// The queue's target at the start. Email and messengers have that of the backlog.
+    /// The queue's target at the start. A message has that of the backlog.
     pub target_ms: Millis,
     /// Start of the current deferral for a closed queue.
     pub closed_since: Option<UtcTime>,
@@ -57,7 +57,7 @@ pub struct OpenWait {
     pub late_at: Option<UtcTime>,
     /// True if the wait is beyond its target.
     pub is_late: bool,
-    /// True for email and messengers; `None` = the wait began before release 0.3.
+    /// True for mail and messengers; `None` = the wait began before release 0.3.
     pub is_message: Option<bool>,
 }
 
@@ -97,7 +97,26 @@ pub struct OpenHandling {
     pub is_in_time: bool,
 }
 
+impl OpenWait {
+    /// Returns true if the wait counts staffed hours, and stays out of the live statistics.
+    pub fn is_message(&self) -> bool {
+        self.is_message == Some(true)
+    }
+}
+
+impl OpenHandling {
+    /// Returns true if the handling stays out of the live statistics.
+    pub(crate) fn is_message(&self) -> bool {
+        self.is_message == Some(true)
+    }
+}
+
 impl ChatTracking {
+    /// Returns true if a message's wait is open.
+    pub(crate) fn waits_as_message(&self) -> bool {
+        self.wait.as_ref().is_some_and(|wait| wait.is_message())
+    }
+
     /// Returns the time at which the open wait will be beyond its target, if that is known.
     pub(crate) fn late_at(&self) -> Option<UtcTime> {
         self.wait.as_ref()?.late_at
@@ -106,7 +125,7 @@ impl ChatTracking {
     /// Returns the queue of a live chat's open wait, if that is beyond its target.
     pub(crate) fn late_queue(&self) -> Option<&QueueId> {
         let wait = self.wait.as_ref().filter(|wait| wait.is_late)?;
-        (wait.is_message != Some(true)).then_some(&wait.queue)
+        (!wait.is_message()).then_some(&wait.queue)
     }
 
     /// Shifts all times, so that a correction of the cluster's time changes no duration.

@@ -22,6 +22,7 @@ channel telegram q
 open ana";
 const MAIL: &str = "chat c q langs=en topic=help via=email";
 const TELEGRAM: &str = "receive c q Hello visitor=tg:1 langs=en";
+const SMS: &str = "chat c q langs=en channel=sms";
 const ANSWER: &str = "available ana; accept ana c";
 
 /// Plays the setup, then commands that are separated by semicolons.
@@ -51,6 +52,7 @@ fn mail_and_messengers_count_as_answered_with_their_waits() {
         (format!("{TELEGRAM}; wait 10s"), "10s", "10s", true),
         (format!("{MAIL}; wait 5h"), "5h", "5h", false),
         (format!("{TELEGRAM}; wait 5h"), "5h", "5h", false),
+        (format!("{SMS}; wait 2m"), "2m", "2m", true),
         // The night does not count against the target.
         (format!("wait 7h; {MAIL}; wait 18h"), "18h", "2h", true),
         (
@@ -122,16 +124,22 @@ fn a_follow_up_has_no_wait_no_response_time_and_no_survey() {
 }
 
 #[test]
-fn the_first_reply_to_a_follow_up_counts_as_received() {
+fn each_reply_to_a_follow_up_starts_a_wait() {
     let follow_up = "follow-up c q sorry by=@sam visitor=jo langs=en";
     let by_email = "say visitor c thanks via=email";
     let again = format!("{by_email}; {ANSWER}; say ana c fine; pending ana c; {by_email}");
 
-    for replies in ["say visitor c thanks", by_email, &again] {
+    for (replies, live, all) in [
+        ("say visitor c thanks", 1, 1),
+        (by_email, 0, 1),
+        (&again, 0, 2),
+    ] {
         let play = play(&format!("{follow_up}; {replies}"));
 
         let received = play.state.recent_stats(&"q".into()).received;
-        assert_eq!(received, 1, "{replies}");
+        let facts = play.unread_events.iter().map(|event| &event.fact);
+        let waits = facts.filter(|fact| matches!(fact, Fact::WaitStarted(_)));
+        assert_eq!((received, waits.count()), (live, all), "{replies}");
     }
 }
 

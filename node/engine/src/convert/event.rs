@@ -151,6 +151,10 @@ fn wait_to_api(wait: &OpenWait) -> api::ChatWait {
         region_id: wait.region.or_empty().into(),
         target: to_duration(wait.target_ms),
         message: wait.is_message,
+        late_at: wait
+            .late_at
+            .filter(|_| wait.is_message())
+            .and_then(to_timestamp),
         ..Default::default()
     }
 }

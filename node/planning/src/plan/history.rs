@@ -11,6 +11,7 @@ use std::ops::Range;
 
 use meridian_core::command::NewChat;
 use meridian_core::ids::{OrEmpty, non_empty};
+use meridian_core::limits::CHANNEL_DEFAULT;
 use meridian_core::model::conversation::VisitorProof;
 use meridian_core::model::language::UNDETERMINED;
 use meridian_core::model::{WantedLanguage, Workspace};
@@ -307,6 +308,13 @@ impl HistoryBuilder {
         let chat = self.open_chat(event);
         let responses = std::mem::take(&mut chat.responses);
         let moved_since = chat.moved_since.take();
+        // The handling of a left question becomes a visit of its own, which no figure counts.
+        let is_left = wait.cause() == api::WaitCause::LeftMessage
+            || wait.message() && chat.start.channel == CHANNEL_DEFAULT;
+        if is_left {
+            chat.visit = None;
+            return;
+        }
         if moved_since.is_none() && wait.cause() != api::WaitCause::Arrival {
             chat.first_queue.clone_from(&event.queue_id);
         }
@@ -343,6 +351,10 @@ impl HistoryBuilder {
             visit.chat.queue = queue;
         }
 
+        // A simulated visitor has no page, and is therefore live only on the default channel.
+        if wait.message == Some(false) {
+            visit.chat.channel = Some(CHANNEL_DEFAULT.into());
+        }
         if let Some(presence_ms) = self.messengers.get(visit.chat.channel.or_empty()) {
             make_asynchronous(&mut visit.chat, Some(*presence_ms));
         } else if visit.chat.channel.or_empty() == EMAIL_CHANNEL {

@@ -91,7 +91,7 @@ struct ChatExport<'a> {
 fn list_chat_columns() -> Vec<(&'static str, String)> {
     let answered = WaitResult::Answered as i32;
     let abandoned = WaitResult::Abandoned as i32;
-    let waits = "FROM waits WHERE chat = fact.chat";
+    let waits = "FROM waits WHERE chat = fact.chat AND NOT continued";
     let handlings = "FROM handlings JOIN labels AS own ON own.id = label WHERE chat = fact.chat";
 
     vec![

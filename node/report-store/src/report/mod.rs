@@ -97,6 +97,7 @@ pub(crate) const SCHEMA: &str = "
         missed INTEGER NOT NULL, -- True if the wait has ended, and lowers the service level.
         left_unanswered INTEGER NOT NULL,
         message INTEGER NOT NULL,
+        continued INTEGER NOT NULL DEFAULT 0, -- True if it went on as a message's wait.
         chat TEXT NOT NULL,
         PRIMARY KEY (at, number)
     ) WITHOUT ROWID;

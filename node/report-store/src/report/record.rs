@@ -280,13 +280,13 @@ fn record_wait(
         .unwrap_or(find_traits(batch, event)?.is_message());
     let first_answer = judge_wait(batch.tx, &event.chat_id, wait, at, is_live)?;
 
-    // A customer who was overdue before causes no second `reply_overdue` in their next line. The
-    // store does not know staffed hours, so it times only the chats of the web pages.
-    let is_passed_on = matches!(
-        wait.cause(),
-        api::WaitCause::Transfer | api::WaitCause::Requeue
-    );
-    let is_timed = is_passed_on && is_live && wait.result() == api::WaitResult::Unspecified;
+    if wait.cause() == api::WaitCause::LeftMessage {
+        let sql = "UPDATE waits SET continued = TRUE WHERE chat = ?1 AND number = (
+                SELECT max(number) FROM waits WHERE chat = ?1 AND number < ?2
+            )";
+        execute(batch.tx, sql, params![event.chat_id, number])?;
+    }
+
     execute(
         batch.tx,
         "INSERT INTO waits
@@ -307,13 +307,28 @@ fn record_wait(
             to_column(wait.open_duration),
             wait.own_language,
             event.chat_id,
-            is_timed.then(|| at + to_column(wait.target)),
+            find_late_time(wait, at, is_live),
             first_answer,
             is_miss(wait),
             wait.result() == api::WaitResult::Dismissed,
             !is_live
         ],
     )
+}
+
+/// Returns the time after which an open wait is overdue, if no event may say so. A customer who was
+/// overdue before causes no second `reply_overdue` in their next wait.
+fn find_late_time(wait: &api::ChatWait, at: i64, is_live: bool) -> Option<i64> {
+    use api::WaitCause::{LeftMessage, Requeue, Transfer};
+
+    let is_further = matches!(wait.cause(), Transfer | Requeue | LeftMessage);
+    if !is_further || wait.result() != api::WaitResult::Unspecified {
+        return None;
+    }
+    if is_live {
+        return Some(at + to_column(wait.target));
+    }
+    wait.late_at.map(|late_at| late_at.to_millis())
 }
 
 /// Turns an acceptance without a reply into a miss, and marks an open wait as overdue.

@@ -19,7 +19,7 @@ pub(super) struct FactTable {
 pub(super) const WAITS: FactTable = FactTable {
     name: "waits",
     columns: "result, in_target, duration, open_duration, own_language, late_at, first_answer,
-        missed, left_unanswered, message",
+        missed, left_unanswered, message, continued",
     read: |row| {
         Ok(ReportFact::Wait(WaitFact {
             result: read_enum(row, 2)?,
@@ -32,6 +32,7 @@ pub(super) const WAITS: FactTable = FactTable {
             missed: row.get(9)?,
             left_unanswered: row.get(10)?,
             message: row.get(11)?,
+            continued: row.get(12)?,
         }))
     },
 };

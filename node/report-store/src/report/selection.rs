@@ -111,7 +111,7 @@ fn locate_figure(figure: ReportFigure, now: i64) -> Vec<(&'static str, String)> 
         LeftUnanswered => return locate_waits_and_handlings("fact.left_unanswered"),
         Messages => return locate_waits_and_handlings("fact.message"),
         Chats => ("arrivals", "TRUE".to_owned()),
-        Received => ("waits", "TRUE".to_owned()),
+        Received => ("waits", "NOT fact.continued".to_owned()),
         Answered => ("waits", format!("fact.result = {answered}")),
         AnsweredInTarget => ("waits", "fact.in_target".to_owned()),
         MissedTarget => ("waits", format!("{missed} AND NOT fact.message")),
@@ -125,7 +125,7 @@ fn locate_figure(figure: ReportFigure, now: i64) -> Vec<(&'static str, String)> 
         Abandoned => ("waits", format!("fact.result = {abandoned}")),
         FlowedOut => (
             "waits",
-            format!("fact.result NOT IN ({open}, {answered}, {abandoned})"),
+            format!("NOT fact.continued AND fact.result NOT IN ({open}, {answered}, {abandoned})"),
         ),
         Waiting => ("waits", format!("fact.result = {open}")),
         OtherLanguage => ("waits", "NOT fact.own_language".to_owned()),

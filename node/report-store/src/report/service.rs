@@ -22,6 +22,7 @@ pub(super) struct WaitFact {
     pub missed: bool,
     pub left_unanswered: bool,
     pub message: bool,
+    pub continued: bool,
 }
 
 impl WaitFact {

@@ -149,6 +149,10 @@ impl ReportTally {
         self.in_time_in_language += u32::from(first_answer == Some(FirstAnswer::InLanguage));
         self.in_time_translated += u32::from(first_answer == Some(FirstAnswer::Translated));
 
+        // The wait of a left question counts in place of the live wait that it continues.
+        if wait.continued {
+            return;
+        }
         counts.received += 1;
         counts.left_unanswered += u32::from(wait.left_unanswered);
         counts.overdue += u32::from(wait.is_overdue(now));
@@ -245,6 +249,7 @@ pub fn tally_waits<'a>(waits: impl IntoIterator<Item = &'a api::ChatWait>) -> ap
             missed: is_miss(wait),
             left_unanswered: wait.result() == WaitResult::Dismissed,
             message: wait.message(),
+            continued: false,
         };
         tally.add_wait(fact, 0);
     }

@@ -311,7 +311,7 @@ fn answered_waits<'a>(
         Some(AnsweredWait {
             queue: wait.queue.as_str(),
             wait_ms: end.duration_ms.to_u64(),
-            is_live: wait.is_message != Some(true),
+            is_live: !wait.is_message(),
             in_time: end.within_target,
             language: match apart {
                 None | Some(Some(0)) => "exact",

@@ -53,3 +53,24 @@ fn a_chat_of_an_earlier_release_gets_a_clock_and_its_owner_the_whole_time() {
     assert_eq!(wait.started_at, asked);
     assert_eq!(wait.offer_at, Some(asked + Millis::from_mins(10)));
 }
+
+#[test]
+fn late_mail_of_an_earlier_release_leaves_the_live_service_level() {
+    let mut state = InvariantFixture::with_active_chat().state;
+    let mut chats = state.chats.values();
+    let chat = chats
+        .find(|chat| chat.tracking.wait.is_some())
+        .expect("a wait")
+        .clone();
+    state.edit_unindexed(&chat.id, |c| c.channel = "email".into());
+    state.edit_tracking(&chat.id, |tracking| {
+        tracking.wait.as_mut().expect("a wait").is_message = None;
+    });
+    state.on_wait_late(&chat.id);
+    assert_eq!(state.recent_stats(&chat.queue).missed, 1);
+
+    state.meta.has_clocks = false;
+    state.start_missing_clocks();
+
+    assert_eq!(state.recent_stats(&chat.queue).missed, 0);
+}

@@ -116,7 +116,10 @@ fn stored_numbers_never_change() {
     pin_numbers!(SupervisionMode: Monitor = 1, Whisper = 2, Barge = 3);
     pin_numbers!(SurveyKind: Csat = 1, Nps = 2, Ces = 3);
     pin_numbers!(VisitorProof: Other = 0, SignedIn = 1, Link = 2, Email = 3);
-    pin_numbers!(WaitCause: Arrival = 1, BotHandover = 2, Transfer = 3, Requeue = 4, Return = 5);
+    pin_numbers! {
+        WaitCause:
+        Arrival = 1, BotHandover = 2, Transfer = 3, Requeue = 4, Return = 5, LeftMessage = 6
+    }
     pin_numbers! {
         WaitResult:
         Answered = 1, Abandoned = 2, Bot = 3, Moved = 4, LeftMessage = 5, CallBack = 6, Expired = 7,

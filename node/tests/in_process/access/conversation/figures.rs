@@ -204,17 +204,14 @@ async fn check_report(fixture: &AuthFixture) {
         (m.service_level, m.abandoned),
         (Some(f64::from(SERVICE_LEVEL)), ABANDONED)
     );
-    // The wait of the visitor who has left flowed out, although her question is still mail.
-    assert_eq!(m.flowed_out, 1);
+    // The visitor who has left counts once, as mail.
+    assert_eq!((m.received, m.flowed_out), (11, 0));
     assert_eq!(
-        [m.waiting + 1, m.overdue + 1],
+        [m.waiting, m.overdue],
         [IN_LINE + MAIL, LATE_LIVE + LATE_MAIL]
     );
     let messages = m.messages.expect("messages");
-    assert_eq!(
-        (messages.received, messages.service_level),
-        (4, Some(200.0 / 3.0))
-    );
+    assert_eq!((messages.received, messages.service_level), (5, Some(50.0)));
 
     let queue = read_now(fixture, None).await.queues.remove(0);
     let speed = m.speed_of_answer.expect("a speed");
