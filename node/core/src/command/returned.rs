@@ -14,6 +14,8 @@ pub struct ReturnedAnswer {
     pub reason: String,
     /// The connection to the customer's messenger; `None` = the answer was an email.
     pub link: Option<ChannelLink>,
+    /// True if a failure has returned to the team before, so that this one is only counted.
+    pub is_repeated: bool,
 }
 
 impl ReturnedAnswer {

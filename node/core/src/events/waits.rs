@@ -354,7 +354,7 @@ impl Chat {
     }
 
     /// Returns true if an agent closed the chat as spam.
-    pub(super) fn is_spam(&self) -> bool {
+    pub(crate) fn is_spam(&self) -> bool {
         let dismissal = self.dismissal.as_ref();
         dismissal.is_some_and(|dismissal| dismissal.reason == DismissalReason::Spam)
     }

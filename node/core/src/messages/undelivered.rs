@@ -10,9 +10,8 @@ use crate::command::{Command, NewChat, ReturnedAnswer};
 use crate::ids::ChatId;
 use crate::model::channel::ChannelLink;
 use crate::model::effect::{Answer, Reject};
-use crate::model::event::WaitCause;
+use crate::model::event::{Fact, WaitCause};
 use crate::model::outbox::{DeliveryFailure, EmailKind};
-use crate::model::turn::DismissalReason;
 use crate::model::{PageState, Party};
 use crate::state::continuation::continue_chat;
 use crate::state::{Chat, State};
@@ -26,14 +25,9 @@ const DETAIL: &str = "an answer was not delivered";
 const UNSEEN_MS: Millis = Millis::from_secs(5);
 
 impl State {
-    /// Returns true if a failed answer brings a chat back. The chat may have left the state.
+    /// Returns true if the team cares about a chat's failed answer. It may have left the state.
     pub fn may_return_answer(&self, chat: &Chat) -> bool {
-        let dismissed_as = chat.dismissal.as_ref().map(|dismissal| &dismissal.reason);
-
-        chat.conversation.delivery_failure.is_none()
-            && chat.ended_by != Some(Party::Visitor)
-            && dismissed_as != Some(&DismissalReason::Spam)
-            && !self.is_chat_blocked(chat)
+        chat.ended_by != Some(Party::Visitor) && !chat.is_spam() && !self.is_chat_blocked(chat)
     }
 
     /// Notes a failed answer. Its chat returns after the command, which may still be changing it.
@@ -85,25 +79,45 @@ impl State {
         };
 
         let now = self.meta.now;
-        let failure = DeliveryFailure {
-            reason: reason.to_owned(),
-            unseen_until: chat.active_agent().map(|_| now + UNSEEN_MS),
-        };
-        self.edit_clock(id, |c| c.delivery_failure = Some(Box::new(failure)));
-        if !self.store_if_closed(id) {
-            return self.return_to_team(id, DETAIL);
+        let returned = chat
+            .is_closed()
+            .then(|| chat.describe_return(derive_chat_id(id, now), reason));
+        if chat.conversation.delivery_failure.is_none() {
+            let failure = DeliveryFailure {
+                reason: reason.to_owned(),
+                unseen_until: chat.active_agent().map(|_| now + UNSEEN_MS),
+            };
+            self.edit_clock(id, |c| c.delivery_failure = Some(Box::new(failure)));
+            if !self.store_if_closed(id) {
+                self.return_to_team(id, DETAIL);
+            }
         }
 
-        let returned = self.chats[id].describe_return(derive_chat_id(id, now), reason);
-        // Nobody is left to tell if the queue was deleted. The closed chat shows the failure.
-        let _ = self.return_closed_answer(&returned);
+        if let Some(returned) = returned {
+            // Nobody is left to tell if the queue was deleted. The closed chat shows the failure.
+            let _ = self.return_closed_answer(&returned);
+        }
     }
 
-    /// Brings a closed chat's failure to its customer's open chat, or starts a chat with it.
+    /// Tells the reports that a closed chat has resolved nothing, and continues it once.
     pub(crate) fn return_closed_answer(
         &mut self,
         returned: &ReturnedAnswer,
     ) -> Result<Answer, Reject> {
+        let answer = if returned.is_repeated {
+            Answer::Done
+        } else {
+            self.continue_failed_chat(returned)?
+        };
+
+        if let Some(closed) = &returned.new.visit.previous_chat {
+            self.emit(closed, &returned.new.queue, Fact::AnswerFailed);
+        }
+        Ok(answer)
+    }
+
+    /// Brings a closed chat's failure to its customer's open chat, or starts a chat with it.
+    fn continue_failed_chat(&mut self, returned: &ReturnedAnswer) -> Result<Answer, Reject> {
         let new = &returned.new;
         let open = match returned.link {
             // A messenger's customer has only one open chat.
@@ -187,6 +201,7 @@ impl Chat {
             new,
             reason: reason.to_owned(),
             link,
+            is_repeated: self.conversation.delivery_failure.is_some(),
         }
     }
 }

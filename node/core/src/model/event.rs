@@ -48,6 +48,8 @@ pub enum Fact {
     ChatClosed(ChatClosed),
     /// The record of a closed chat changed.
     ClosedChatUpdated,
+    /// An answer of a closed chat was not delivered.
+    AnswerFailed,
     /// A chat was erased.
     ChatErased,
     /// An agent's state changed, or a day passed.

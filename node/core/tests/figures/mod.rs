@@ -144,6 +144,23 @@ fn each_reply_to_a_follow_up_starts_a_wait() {
 }
 
 #[test]
+fn each_closed_chat_whose_answer_fails_is_reported() {
+    let fail = |id: &str| {
+        format!("accept ana {id}; say ana {id} done; end ana {id}; claim; report failed")
+    };
+    let chats = ["c", "000000000c"];
+    let play = play(&format!(
+        "available ana; {TELEGRAM}; {}",
+        chats.map(fail).join("; ")
+    ));
+
+    let events = play.unread_events.iter();
+    let failed = events.filter(|event| matches!(event.fact, Fact::AnswerFailed));
+    let failed = failed.filter_map(|event| Some(event.chat.as_ref()?.as_str()));
+    assert_eq!(Vec::from_iter(failed), chats);
+}
+
+#[test]
 fn an_answered_wait_names_the_language_served() {
     let translator = "translator add visitors=es agents=en";
     let cases = [

@@ -95,7 +95,7 @@ convert_record! {
 }
 
 convert_record! {
-    ReturnedAnswer as log::ReturnAnswer { reason, link }
+    ReturnedAnswer as log::ReturnAnswer { reason, link, is_repeated }
     write(returned) { new: Some(returned.new.to_stored()) }
     read(stored) { new: read_required(stored.new, "return_answer.new")? }
 }

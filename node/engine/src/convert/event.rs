@@ -79,7 +79,10 @@ fn fact_to_api(fact: &Fact) -> api::event::Fact {
             to_agent_id: transfer.to_agent.clone().unwrap_or_default().into(),
         }),
         Fact::ChatClosed(close) => Out::ChatClosed(close_to_api(close)),
-        Fact::ClosedChatUpdated => Out::ClosedChatUpdated(api::ClosedChatUpdated {}),
+        Fact::ClosedChatUpdated => Out::ClosedChatUpdated(api::ClosedChatUpdated::default()),
+        Fact::AnswerFailed => Out::ClosedChatUpdated(api::ClosedChatUpdated {
+            answer_failed: true,
+        }),
         Fact::ChatErased => Out::ChatErased(api::ChatErased {}),
         Fact::AgentChanged(state) => Out::AgentChanged(state_to_api(state)),
         Fact::SurveyAnswered(answer) => Out::SurveyAnswered(survey_to_api(answer)),

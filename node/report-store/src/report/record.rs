@@ -71,6 +71,11 @@ pub(crate) fn record_events(tx: &Transaction, events: &[api::Event]) -> rusqlite
                 record_final_topic(batch, event, close)?;
                 record_close(batch, event, close)?;
             }
+            Some(Fact::ClosedChatUpdated(update)) if update.answer_failed => {
+                let sql = "UPDATE arrivals SET resolution = NULL, bounced = TRUE
+                    WHERE chat = ? AND resolution NOT NULL";
+                execute(tx, sql, [&event.chat_id])?;
+            }
             Some(Fact::AgentChanged(state)) => {
                 let agent = state.agent.as_ref();
                 change_agent_state(tx, event, agent, AgentStateChange::Changed(state))?;
@@ -229,12 +234,7 @@ fn record_arrival(
         ],
     )?;
 
-    if start.after_failed_delivery {
-        let sql = "UPDATE arrivals SET resolution = NULL, bounced = TRUE
-            WHERE chat = ? AND resolution NOT NULL";
-        return execute(batch.tx, sql, [&start.previous_chat_id]);
-    }
-    if previous.is_empty() {
+    if previous.is_empty() || start.after_failed_delivery {
         return Ok(());
     }
     execute(

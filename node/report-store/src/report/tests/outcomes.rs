@@ -155,13 +155,20 @@ fn a_timeout_and_a_bounce_resolve_nothing() {
         (0, "forgotten", ""),
         (0, "bounced", ""),
         (HOUR, "returned", "bounced"),
+        (HOUR, "returned-in-vain", "bounced"),
     ] {
         let chat = day.start_chat(at, id, "q", "en").follow(previous);
         chat.answer(0, "ana", 60).close(Csat);
     }
+    for id in ["bounced", "returned-in-vain"] {
+        let update = api::ClosedChatUpdated {
+            answer_failed: true,
+        };
+        day.push(2 * HOUR, id, "q", Fact::ClosedChatUpdated(update));
+    }
 
     let store = build_edited_store(&mut day, |chat, fact| match fact {
-        Fact::ChatStarted(start) => start.after_failed_delivery = chat == "returned",
+        Fact::ChatStarted(start) => start.after_failed_delivery = chat.starts_with("returned"),
         Fact::ChatClosed(close) if chat == "forgotten" => {
             close.set_reason(api::CloseReason::TimedOut)
         }
