@@ -66,12 +66,19 @@ test.describe("the supervisor's desk", () => {
       office.addBacklogChat("Do you ship to Peru?"),
     ]);
     await office.addChat("Anybody here?");
-    const desk = await office.signIn("sam", { role });
+    const desk = await office.signIn("sam", { role, expectedErrors: /CloseChat/ });
     await desk.click("Actions for weekend");
     await desk.pick("Waiting chats");
     await desk.waitForText("Anybody here?", desk.rows);
 
     await desk.openChat("Buy followers", "waiting");
+    await desk.waitForText("Buy followers", desk.page.locator("#thread"));
+    await desk.click("Close chat");
+    await desk.dialog.getByLabel("Reason").fill("Spam");
+    await spam.say("Now at half price");
+    await desk.submit();
+    await desk.waitForText("has just written again");
+    await desk.waitForText("Now at half price", desk.page.locator("#thread"));
     await desk.click("Close chat");
     await desk.dialog.getByLabel("Reason").fill("Spam");
     await desk.submit();

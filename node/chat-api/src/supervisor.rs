@@ -578,6 +578,7 @@ impl SupervisorService for SupervisorHandler {
         let command = Command::CloseChat {
             chat: chat.clone(),
             reason: request.reason,
+            last_seen: request.last_seen_number,
         };
         let chat = self
             .write_chat_command(id, (&principal, &supervisor), origin, chat, command)

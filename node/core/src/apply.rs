@@ -257,7 +257,11 @@ impl State {
                 chat,
                 tags,
             } => self.set_tags(agent, *epoch, chat, tags),
-            Command::CloseChat { chat, reason } => self.close_for_supervisor(chat, reason, actor),
+            Command::CloseChat {
+                chat,
+                reason,
+                last_seen,
+            } => self.close_for_supervisor(chat, reason, *last_seen, actor),
             Command::Escalate {
                 agent,
                 epoch,

@@ -8,7 +8,7 @@ import { readTranscript } from "./feed.js";
 import { announce, checkSignIn, directory, findQueue, readLiveDesk, sendCommand } from "./state.js";
 import { closeChat, moveChat } from "./supervision.js";
 import { formatLanguage, joinParts, t } from "./text.js";
-import { endChat } from "./turn.js";
+import { endChat, reportCrossing } from "./turn.js";
 import { declineOffer, leaveChat, perform } from "./work.js";
 
 /** @import { DeskChat } from "./chats.js" */
@@ -151,10 +151,15 @@ export function openEnd(chat) {
 
 /** @param {DeskChat} chat */
 export function openCloseChat(chat) {
+  const shown = chat.seenNumber.value;
   openForm(t("closeQuestion", { name: chat.name }), {
     fields: renderField(t("reason"), { name: "reason", required: true }),
     action: t("closeChat"),
-    submit: ({ reason }) => closeChat(chat, reason),
+    submit({ reason }) {
+      // The dialog may have opened before the conversation had loaded.
+      const seen = shown || chat.seenNumber.value;
+      return reportCrossing(chat, seen, closeChat(chat, reason, seen));
+    },
   });
 }
 

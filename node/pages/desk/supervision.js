@@ -52,9 +52,9 @@ export async function moveChat(request) {
 }
 
 /** Closes a chat that has no agent. @param {DeskChat} chat @param {string} reason */
-export async function closeChat(chat, reason) {
+export async function closeChat(chat, reason, /** @type {number} */ lastSeenNumber) {
   await chat.conversation.flush();
-  const request = { supervisorId: me.value.name, chatId: chat.id, reason };
+  const request = { supervisorId: me.value.name, chatId: chat.id, reason, lastSeenNumber };
   await sendCommand((requestId) => call("SupervisorService/CloseChat", { requestId, ...request }));
   chat.finish();
 }

@@ -105,10 +105,16 @@ export async function actOnEach(chats, /** @type {DelayedAction["act"]} */ act) 
 /** @param {DeskChat} chat @param {number} seen */
 const hasWrittenSince = (chat, seen) => (chat.messages.findLast(isFromVisitor)?.number ?? 0) > seen;
 
-/** Performs a choice, and says so if a message has crossed it. @param {DeskChat} chat */
-async function choose(chat, /** @type {number} */ seen, /** @type {Api.AgentAction} */ action) {
+/** @param {DeskChat} chat @param {number} seen @param {Api.AgentAction} action */
+const choose = (chat, seen, action) => reportCrossing(chat, seen, leaveChat(chat, action));
+
+/**
+ * Awaits a choice. Says so and returns false if a message has crossed it.
+ * @param {DeskChat} chat @param {number} seen @param {Promise<unknown>} choice
+ */
+export async function reportCrossing(chat, seen, choice) {
   try {
-    await leaveChat(chat, action);
+    await choice;
     return true;
   } catch (error) {
     if (checkSignIn(error).reason !== "CONFLICT") throw error;

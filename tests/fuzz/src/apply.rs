@@ -535,6 +535,7 @@ impl ApplyFuzzer {
                 _ => Command::CloseChat {
                     chat,
                     reason: gen_text(source),
+                    last_seen: None,
                 },
             },
             52 => Command::Escalate {

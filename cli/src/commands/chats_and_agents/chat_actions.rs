@@ -139,6 +139,7 @@ pub(super) async fn close_chat(context: &Context, args: CloseChatArgs) -> Result
         supervisor_id: args.actor.name,
         chat_id: args.chat_id,
         reason: args.reason,
+        last_seen_number: None,
     };
     let call = context.call(request, SupervisorServiceClient::close_chat);
     chats::print_chat(context, call.await?.chat)

@@ -27,6 +27,7 @@ impl State {
         &mut self,
         id: &ChatId,
         reason: &str,
+        last_seen: Option<u32>,
         supervisor: &Actor,
     ) -> Result<Answer, Reject> {
         self.check_visitor_chat(id)?;
@@ -35,6 +36,7 @@ impl State {
                 chat: id.clone(),
             }));
         }
+        self.chats[id].check_seen(last_seen)?;
 
         let detail = match reason {
             "" => format!("by {supervisor}"),

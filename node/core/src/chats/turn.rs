@@ -235,7 +235,7 @@ impl Chat {
     }
 
     /// Rejects a choice that a message of the visitor has crossed.
-    fn check_seen(&self, last_seen: Option<u32>) -> Result<(), Reject> {
+    pub(super) fn check_seen(&self, last_seen: Option<u32>) -> Result<(), Reject> {
         if self.has_unseen_message(last_seen) {
             let chat = self.id.clone();
             return Err(Reject::Conflict(Conflict::UnseenMessage { chat }));

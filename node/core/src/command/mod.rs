@@ -329,6 +329,8 @@ pub enum Command {
         chat: ChatId,
         /// The reason, at most `limits::REASON_BYTES_MAX`.
         reason: String,
+        /// The newest public entry that the supervisor has seen; `None` = unchecked.
+        last_seen: Option<u32>,
     },
     /// The owner continues on an external channel. The chat stays open until it is resolved.
     Escalate {

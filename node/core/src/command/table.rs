@@ -118,7 +118,7 @@ define_columns! {
     Command::MoveChat { chat, to, note }                    [yes   yes   -     -     -     -  ]
         audit: format!("moved chat '{chat}' to {to}");
         mask: FreeText::in_chat(chat, vec![note]);
-    Command::CloseChat { chat, reason }                     [yes   yes   -     -     -     -  ]
+    Command::CloseChat { chat, reason, .. }                 [yes   yes   -     -     -     -  ]
         audit: format!("closed chat '{chat}'");
         mask: FreeText::in_chat(chat, vec![reason]);
     Command::BlockVisitor(new)                              [yes   yes   -     -     -     -  ]

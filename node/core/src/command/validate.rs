@@ -156,7 +156,7 @@ impl Command {
                 check_count("tags", tags.len(), 0, TAGS_MAX)?;
                 check_tags("tags", tags)
             }
-            Self::CloseChat { chat, reason } | Self::FailTurn { chat, reason, .. } => {
+            Self::CloseChat { chat, reason, .. } | Self::FailTurn { chat, reason, .. } => {
                 chat_id(chat)?;
                 check_length("reason", reason, 0, REASON_BYTES_MAX)
             }

@@ -377,6 +377,7 @@ impl Play {
             "close-chat" => Command::CloseChat {
                 chat: args.word(1).into(),
                 reason: args.words[2..].join(" "),
+                last_seen: args.named.get("seen").map(|n| n.parse().expect("a number")),
             },
             "silence" => return self.format_silence(args.word(1)),
             "whose" => return self.format_turn(args.word(1)),

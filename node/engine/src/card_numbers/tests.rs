@@ -498,6 +498,7 @@ fn masks_every_text_of_the_staff() {
         Command::CloseChat {
             chat: "c1".into(),
             reason: CARD.into(),
+            last_seen: None,
         },
         Command::FailTurn {
             chat: "c1".into(),

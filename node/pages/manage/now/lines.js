@@ -44,9 +44,8 @@ async function closeUnchanged({ chatId, lastSeenNumber }) {
   ]);
   if (newestNumber !== lastSeenNumber || chat?.status !== "CHAT_STATUS_REPLIED") return;
 
-  await sendCommand((requestId) =>
-    call("SupervisorService/CloseChat", { requestId, chatId, supervisorId: me.value.name }),
-  );
+  const close = { chatId, supervisorId: me.value.name, lastSeenNumber };
+  await sendCommand((requestId) => call("SupervisorService/CloseChat", { requestId, ...close }));
 }
 
 /** @param {Api.LeftOpenChats} line @param {Params} params */

@@ -298,6 +298,7 @@ impl Simulator<'_> {
             } => Command::CloseChat {
                 chat,
                 reason: "the queue is closed".to_owned(),
+                last_seen: None,
             },
             _ => Command::LeaveChat { chat },
         };

@@ -275,6 +275,7 @@ impl WorkloadSupervisor {
                 supervisor_id: SUPERVISOR.to_owned(),
                 chat_id: chat.chat_id,
                 reason: "solved".to_owned(),
+                last_seen_number: None,
             };
             if await_response(client.close_chat(request)).await.is_ok() {
                 self.check_acknowledgement(&request_id, started);

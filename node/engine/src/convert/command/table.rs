@@ -23,7 +23,7 @@ macro_rules! match_command {
             RequestCallBack(RequestCallBack) { chat, at }
             SetPending(SetPending) { agent, epoch, chat, snooze_until, last_seen }
             SetTags(SetTags) { agent, epoch, chat, tags }
-            CloseChat(CloseChat) { chat, reason }
+            CloseChat(CloseChat) { chat, reason, last_seen }
             FailTurn(FailTurn) { chat, turn, reason }
             RequestPerson(ChatRef) { chat }
             RestoreBot(RestoreBot) { agent }
