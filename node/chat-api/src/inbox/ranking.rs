@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use meridian_core::ids::{Actor, AgentId, ChatId, QueueId};
 use meridian_core::model::Phase;
+use meridian_core::model::ignored::HeldTotals;
 use meridian_core::state::{Chat, State};
 use meridian_engine::driver::Driver;
 use meridian_proto::livechat::v1::{InboxCounts, InboxList};
@@ -205,7 +206,7 @@ pub(super) struct ChatRanking {
     /// The ranking reflects every command up to this log index.
     pub(super) index: u64,
     pub(super) pile: MailPile,
-    held_emails: BTreeMap<QueueId, u32>,
+    held_emails: BTreeMap<QueueId, HeldTotals>,
     chats: Vec<RankedChat>,
     by_id: HashMap<ChatId, usize>,
     by_queue: BTreeMap<QueueId, QueueRanks>,
@@ -272,7 +273,8 @@ impl ChatRanking {
             pending: count(InboxList::Pending),
             all: count(InboxList::All),
             mail: queues.map(|queue| queue.mail).sum(),
-            held_emails: held.sum(),
+            held_nearly_full: held.clone().any(HeldTotals::is_nearly_full),
+            held_emails: held.map(|totals| totals.releasable).sum(),
             ..InboxCounts::default()
         }
     }

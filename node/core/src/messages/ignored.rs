@@ -5,9 +5,9 @@
 //! soon after a flood.
 //!
 //! The record of an email that is held as spam has its content too. Such records have their own
-//! limits, and become no chat, so no report counts them.
+//! limits, and become no chat, so no report counts them. Beyond those limits the node passes marked
+//! emails on as ordinary ones, because a customer's may be among them.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use meridian_time::Millis;
@@ -15,7 +15,9 @@ use meridian_time::Millis;
 use crate::ids::{OrEmpty, QueueId};
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::model::effect::{Answer, Reject};
-use crate::model::ignored::IgnoredEmail;
+use crate::model::ignored::{
+    HELD_EMAILS_MAX, HELD_FILE_BYTES_MAX, HELD_TEXT_BYTES_MAX, HeldTotals, IgnoredEmail,
+};
 use crate::state::{EntityKey, State};
 
 /// Maximum records of one queue and reason within an hour.
@@ -28,27 +30,45 @@ const CROWDED_RECORDS: usize = 2_000;
 const CROWDED_DAILY_RECORDS_MAX: usize = 5;
 /// Age at which the next archive run deletes a record.
 const IGNORED_KEPT_MS: Millis = Millis::from_days(30);
-/// Maximum held emails of one queue.
-const HELD_EMAILS_MAX: usize = 1_000;
-/// Maximum text of one queue's held emails, which is in memory. Long emails may use half of it.
-const HELD_TEXT_BYTES_MAX: usize = 4_000_000;
-/// Maximum size of the files of one queue's held emails.
-const HELD_FILE_BYTES_MAX: u64 = 500_000_000;
-/// Age until which a held email never gives way, so that a flood cannot prevent its review.
-const HELD_SAFE_MS: Millis = Millis::from_days(7);
 
 impl State {
-    /// Returns the number of emails that await a review in each queue that has any.
-    pub fn count_held_emails(&self) -> BTreeMap<QueueId, u32> {
-        let mut counts = BTreeMap::new();
+    /// Sums the held emails of each queue that has any.
+    pub fn count_held_emails(&self) -> BTreeMap<QueueId, HeldTotals> {
+        let mut queues: BTreeMap<QueueId, HeldTotals> = BTreeMap::new();
         for email in self.ignored_emails.values() {
-            if let Some(queue) = &email.queue
-                && email.releasable().is_some()
-            {
-                *counts.entry(queue.clone()).or_default() += 1;
+            if let (Some(queue), Some(held)) = (&email.queue, &email.held) {
+                let totals = queues.entry(queue.clone()).or_default();
+                totals.releasable += u32::from(email.releasable().is_some());
+                totals.emails += 1;
+                totals.text_bytes += held.text_bytes();
+                totals.file_bytes = totals.file_bytes.saturating_add(held.file_bytes);
             }
         }
-        counts
+        queues
+    }
+
+    /// Returns true if the email `id` is held already, or its queue has room for these sizes.
+    pub fn can_hold_email(
+        &self,
+        id: &str,
+        queue: &QueueId,
+        text_bytes: usize,
+        file_bytes: u64,
+    ) -> bool {
+        let known = self.ignored_emails.get(id);
+        if known.is_some_and(|known| known.held.is_some()) {
+            return true;
+        }
+
+        let totals = self.count_held_emails().remove(queue).unwrap_or_default();
+        let text_max = if text_bytes > MESSAGE_BYTES_MAX {
+            HELD_TEXT_BYTES_MAX / 2
+        } else {
+            HELD_TEXT_BYTES_MAX
+        };
+        totals.emails < HELD_EMAILS_MAX
+            && totals.text_bytes + text_bytes <= text_max
+            && totals.file_bytes.saturating_add(file_bytes) <= HELD_FILE_BYTES_MAX
     }
 
     /// Stores, counts or deletes a record. Rejects a held email if its queue has no room.
@@ -58,7 +78,15 @@ impl State {
         email: Option<&IgnoredEmail>,
     ) -> Result<Answer, Reject> {
         if let Some(email) = email {
-            self.make_room_to_hold(id, email)?;
+            if let (Some(queue), Some(held)) = (&email.queue, &email.held)
+                && !self.can_hold_email(id, queue, held.text_bytes(), held.file_bytes)
+            {
+                return Err(Reject::full(
+                    "held_emails",
+                    HELD_EMAILS_MAX as u64,
+                    Millis::ZERO,
+                ));
+            }
             self.store_ignored_email(id, email.clone());
         } else {
             self.remove_ignored_email(id);
@@ -100,57 +128,6 @@ impl State {
     fn remove_ignored_email(&mut self, id: &str) -> Option<IgnoredEmail> {
         self.work.dirty.push(EntityKey::IgnoredEmail(id.to_owned()));
         self.ignored_emails.remove(id)
-    }
-
-    /// Discards a queue's oldest held emails to make room for a new one. Rejects the new one if
-    /// recent emails fill the queue.
-    fn make_room_to_hold(&mut self, id: &str, email: &IgnoredEmail) -> Result<(), Reject> {
-        let is_held = self
-            .ignored_emails
-            .get(id)
-            .is_some_and(|known| known.held.is_some());
-        let Some(new) = email.held.as_deref().filter(|_| !is_held) else {
-            return Ok(());
-        };
-
-        let of_queue = self
-            .ignored_emails
-            .iter()
-            .filter(|(_, other)| other.queue == email.queue);
-        let mut others: Vec<_> = of_queue
-            .filter_map(|(id, other)| Some((id, other.at, other.held.as_deref()?)))
-            .collect();
-        others.sort_by_key(|(_, at, _)| Reverse(*at));
-
-        let mut text_bytes = new.text_bytes();
-        let mut file_bytes = new.file_bytes;
-        let text_max = if text_bytes > MESSAGE_BYTES_MAX {
-            HELD_TEXT_BYTES_MAX / 2
-        } else {
-            HELD_TEXT_BYTES_MAX
-        };
-        let mut surplus = Vec::new();
-        for ((id, at, held), count) in others.into_iter().zip(2_usize..) {
-            text_bytes += held.text_bytes();
-            file_bytes = file_bytes.saturating_add(held.file_bytes);
-            if count <= HELD_EMAILS_MAX
-                && text_bytes <= text_max
-                && file_bytes <= HELD_FILE_BYTES_MAX
-            {
-                continue;
-            }
-            if self.meta.now < at + HELD_SAFE_MS {
-                return Err(Reject::full(
-                    "held_emails",
-                    HELD_EMAILS_MAX as u64,
-                    Millis::ZERO,
-                ));
-            }
-            surplus.push(id.clone());
-        }
-
-        self.discard_held_emails(&surplus);
-        Ok(())
     }
 
     /// Returns true if an email gets a record of its own.
@@ -265,9 +242,21 @@ mod tests {
             assert_eq!(hold(&mut state, "q", 1, 0), count < HELD_EMAILS_MAX);
             assert!(hold(&mut state, "bank", text_bytes, file_bytes));
 
-            state.meta.now += HELD_SAFE_MS;
-            assert!(hold(&mut state, "q", text_bytes, file_bytes));
-            assert!(state.ignored_emails().values().any(|e| e.held.is_none()));
+            state.meta.now += Millis::from_days(29);
+            assert!(!hold(&mut state, "q", text_bytes, file_bytes));
+            assert!(state.ignored_emails().values().all(|e| e.held.is_some()));
+        }
+    }
+
+    #[test]
+    fn the_warning_comes_while_there_is_still_room() {
+        for (text_bytes, file_bytes, count) in [(1, 0, 800), (8_000, 0, 400), (1, 20_000_000, 20)] {
+            let mut state = State::default();
+            for held in 1..=count + 1 {
+                assert!(hold(&mut state, "q", text_bytes, file_bytes));
+                let totals = state.count_held_emails()[&QueueId::from("q")];
+                assert_eq!(totals.is_nearly_full(), held >= count);
+            }
         }
     }
 

@@ -12,6 +12,31 @@ use crate::model::validate::{CheckResult, check_count, check_length};
 
 /// Maximum held emails that are listed or discarded at once.
 pub const HELD_PAGE_MAX: usize = 100;
+/// Maximum held emails of one queue.
+pub(crate) const HELD_EMAILS_MAX: usize = 1_000;
+/// Maximum text of one queue's held emails, which is in memory. Long emails may use half of it.
+pub(crate) const HELD_TEXT_BYTES_MAX: usize = 4_000_000;
+/// Maximum size of the files of one queue's held emails.
+pub(crate) const HELD_FILE_BYTES_MAX: u64 = 500_000_000;
+
+/// The held emails of one queue.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct HeldTotals {
+    /// The emails that await a review.
+    pub releasable: u32,
+    pub(crate) emails: usize,
+    pub(crate) text_bytes: usize,
+    pub(crate) file_bytes: u64,
+}
+
+impl HeldTotals {
+    /// Returns true if four fifths of a limit are used.
+    pub fn is_nearly_full(&self) -> bool {
+        self.emails >= HELD_EMAILS_MAX / 5 * 4
+            || self.text_bytes >= HELD_TEXT_BYTES_MAX / 5 * 4
+            || self.file_bytes >= HELD_FILE_BYTES_MAX / 5 * 4
+    }
+}
 
 /// An email that reached no chat.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

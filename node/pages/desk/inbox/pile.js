@@ -118,7 +118,7 @@ export function followMail() {
  * @param {{ isAtFoot: boolean }} props
  */
 export function PileHead({ isAtFoot }) {
-  const { mail = 0, heldEmails = 0 } = counts.value ?? {};
+  const { mail = 0, heldEmails = 0, heldNearlyFull } = counts.value ?? {};
   if (isAtFoot && !nextCount.value) return null;
 
   const review = {
@@ -137,8 +137,9 @@ export function PileHead({ isAtFoot }) {
       ),
       heldEmails > 0 &&
         p(
-          { class: "soft small" },
+          { class: heldNearlyFull ? "now small" : "soft small" },
           t("heldCount", { count: heldEmails }),
+          heldNearlyFull && ` · ${t("heldNearlyFull")}`,
           " · ",
           renderButton(review, "link"),
         ),

@@ -59,6 +59,23 @@ async fn spam_is_held_until_its_release_but_a_reply_never_is() {
         f.post_spam("eve@evil.example", &by_id).await,
         "EMAIL_RESULT_HELD"
     );
+
+    check_full_list(&f).await;
+}
+
+/// Fills the room for long emails.
+async fn check_full_list(f: &FilesFixture) {
+    let long = format!("\n{}", "Buy this lamp today.\n".repeat(5_000));
+    for number in 0..30 {
+        let result = f
+            .post_spam(&format!("eve@spam{number}.example"), &long)
+            .await;
+        if result != "EMAIL_RESULT_HELD" {
+            assert_eq!(result, "EMAIL_RESULT_STORED");
+            return assert_eq!(f.list_held().await.len(), number + 1);
+        }
+    }
+    panic!("the list has no limit");
 }
 
 async fn check_discard_and_erasure(f: &FilesFixture) {

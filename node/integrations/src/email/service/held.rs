@@ -50,6 +50,18 @@ impl EmailHandler {
         }))
     }
 
+    /// Returns true if the email's queue has room to hold it.
+    pub(super) fn can_hold(&self, entry_point: &EntryPoint, email: &IncomingEmail) -> bool {
+        let text_bytes = email.text.len() + email.quoted_text.len();
+        let state = self.driver.state();
+        state.can_hold_email(
+            &email.id,
+            &entry_point.queue,
+            text_bytes,
+            sum_file_bytes(email),
+        )
+    }
+
     /// Stores an email with its files for review, once.
     pub(super) async fn hold_email(
         &self,
@@ -70,17 +82,14 @@ impl EmailHandler {
         let text_count = divide_text(&email)?.len() + 1;
         let head = EmailHead::from_email(&email);
         let notice = IgnoreNotice::new(&head, Some(entry_point), self.driver.now());
+        let file_bytes = sum_file_bytes(&email);
         let mut held = HeldEmail {
             envelope: author.envelope,
             name: author.name,
             address: author.address,
             text: email.text,
             quoted_text: email.quoted_text,
-            file_bytes: email
-                .files
-                .iter()
-                .map(|file| file.content.len() as u64)
-                .sum(),
+            file_bytes,
             files: Vec::new(),
         };
 
@@ -229,6 +238,11 @@ impl EmailHandler {
             store.sweep_chat(&ChatId::from(id)).await;
         }
     }
+}
+
+fn sum_file_bytes(email: &IncomingEmail) -> u64 {
+    let sizes = email.files.iter().map(|file| file.content.len() as u64);
+    sizes.sum()
 }
 
 /// Returns true if an email is held in a queue that a person serves or supervises. As in the inbox,
