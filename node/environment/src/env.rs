@@ -13,9 +13,9 @@ use std::task::{Context, Poll};
 
 use futures::{Stream, StreamExt as _};
 use meridian_connectors::http::HttpClient;
+use meridian_core::ids::generated::format_id;
 use meridian_runtime::clock::{Clock, WallClock};
 use meridian_storage::Storage;
-use meridian_time::UtcTime;
 use meridian_tls::Identity;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpSocket, TcpStream};
@@ -233,16 +233,8 @@ impl Environment {
     ///
     /// It has 23 characters of a-z and 0-9, the most that the routing core stores inline.
     pub fn new_id(&self) -> String {
-        let time = u128::from(self.clock.now().since(UtcTime::EPOCH).to_u64()) & ((1 << 45) - 1);
-        let bits = (time << 70)
-            | (u128::from(self.random.next()) << 6)
-            | u128::from(self.random.next() & 0x3f);
-        // Five bits a letter, without i, l, o and u, which are easily misread.
-        const LETTERS: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
-        (0..23)
-            .rev()
-            .map(|i| LETTERS[((bits >> (5 * i)) & 31) as usize] as char)
-            .collect()
+        let random = (u128::from(self.random.next()) << 6) | u128::from(self.random.next() & 0x3f);
+        format_id(self.clock.now(), random)
     }
 }
 
@@ -329,6 +321,7 @@ impl Random for SeededRandom {
 
 #[cfg(test)]
 mod tests {
+    use meridian_time::UtcTime;
 
     use super::*;
 

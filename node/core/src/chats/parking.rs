@@ -64,8 +64,12 @@ impl State {
     /// Takes a supervisor's message as the answer to a chat without an owner.
     pub(crate) fn on_supervisor_message(&mut self, id: &ChatId, by: &Person) {
         let chat = &self.chats[id];
-        if chat.agent().is_some() || chat.has_standing_promise() {
+        if chat.agent().is_some() {
             return;
+        }
+        if chat.has_standing_promise() {
+            // The chat stays where it is, but the message has moved its expiry, which is indexed.
+            return self.edit_chat(id, |_| {});
         }
 
         if chat.answered.is_none() {

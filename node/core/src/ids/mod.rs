@@ -24,6 +24,7 @@
 mod absent;
 mod actor;
 mod contact;
+pub mod generated;
 pub mod name;
 
 use std::fmt;

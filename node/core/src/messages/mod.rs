@@ -196,16 +196,7 @@ impl State {
         }
 
         if let Some(author) = author.filter(|_| list == EntryList::Public) {
-            // A supervisor's message moves the expiry of a waiting chat, which is indexed.
-            let moves_expiry = !by_visitor && self.chats[id].phase == Phase::Waiting;
-            if moves_expiry {
-                self.unindex_chat(id);
-            }
             self.track_message(id, &author, times);
-            if moves_expiry {
-                self.index_chat(id);
-            }
-
             if !by_visitor {
                 self.break_silence(id, &author);
                 self.restart_idle_time(id);

@@ -4,10 +4,11 @@
 //! chat, or else in a new one. This happens once, until the customer writes or gets another
 //! address: otherwise a dead mailbox would bring the chat back after every answer.
 
-use meridian_time::{Millis, UtcTime};
+use meridian_time::Millis;
 
 use crate::command::{Command, NewChat, ReturnedAnswer};
 use crate::ids::ChatId;
+use crate::ids::generated::derive_chat_id;
 use crate::model::channel::ChannelLink;
 use crate::model::effect::{Answer, Reject};
 use crate::model::event::{Fact, WaitCause};
@@ -204,23 +205,4 @@ impl Chat {
             is_repeated: self.conversation.delivery_failure.is_some(),
         }
     }
-}
-
-/// Returns the id of the chat that continues `closed`. The core has no randomness, so the id has
-/// the current time in the form of a node's ids, and then the random letters of the old one.
-fn derive_chat_id(closed: &ChatId, now: UtcTime) -> ChatId {
-    const LETTERS: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
-    const TIME_LETTERS: usize = 9;
-    const RANDOM_LETTERS: usize = 14;
-
-    let digits = (0..TIME_LETTERS)
-        .rev()
-        .map(|place| (now.as_millis() >> (5 * place)) & 31);
-    let mut id: String = digits
-        .map(|digit| char::from(LETTERS[digit as usize]))
-        .collect();
-
-    let old = closed.as_str();
-    id.extend(old.chars().skip(old.len().saturating_sub(RANDOM_LETTERS)));
-    id.into()
 }

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use meridian_core::command::Command;
-use meridian_core::ids::Actor;
+use meridian_core::ids::{Actor, ChatId};
 use meridian_telemetry::metrics;
 
 use super::{Driver, WriteError, WriteOrigin};
@@ -29,16 +29,11 @@ impl Driver {
         origin: &WriteOrigin,
         command: &Command,
     ) -> Result<(), WriteError> {
-        let Some(chat) = command.find_limited_chat() else {
-            return Ok(());
-        };
-        let is_known = self.state().requests().find(actor, &request.id).is_some();
-        if origin.budget_scope == BudgetScope::Exempt || is_known {
-            return Ok(());
+        let is_known = || self.state().requests().find(actor, &request.id).is_some();
+        match find_limit_key(origin, command) {
+            Some(key) if !is_known() => self.chat_changes.check_token(&key).map_err(reject_change),
+            _ => Ok(()),
         }
-
-        let key = (chat.clone(), command.name());
-        self.chat_changes.check_token(&key).map_err(reject_change)
     }
 
     /// Counts a visitor's change to a chat. Retries are free.
@@ -49,16 +44,19 @@ impl Driver {
         origin: &WriteOrigin,
         command: &Command,
     ) -> Result<(), WriteError> {
-        let Some(chat) = command.find_limited_chat() else {
-            return Ok(());
-        };
-        if origin.budget_scope == BudgetScope::Exempt || self.is_retry(request, actor) {
-            return Ok(());
+        match find_limit_key(origin, command) {
+            Some(key) if !self.is_retry(request, actor) => {
+                self.chat_changes.take_token(key).map_err(reject_change)
+            }
+            _ => Ok(()),
         }
-
-        let taken = self.chat_changes.take_token((chat.clone(), command.name()));
-        taken.map_err(reject_change)
     }
+}
+
+/// Returns the chat and the kind of change that a command counts for; `None` = it has no limit.
+fn find_limit_key(origin: &WriteOrigin, command: &Command) -> Option<(ChatId, &'static str)> {
+    let chat = command.find_limited_chat()?;
+    (origin.budget_scope != BudgetScope::Exempt).then(|| (chat.clone(), command.name()))
 }
 
 fn reject_change(delay: Duration) -> WriteError {

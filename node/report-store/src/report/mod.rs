@@ -37,6 +37,15 @@ const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
 /// Another chat of the visitor within this time means that the first did not resolve the matter.
 const REPEAT_WINDOW_MS: i64 = 7 * DAY_MS;
+/// The tables whose rows each have a time, a label and a chat.
+const CHAT_TABLES: [&str; 6] = [
+    "arrivals",
+    "waits",
+    "offers",
+    "handlings",
+    "dismissals",
+    "review_scores",
+];
 
 /// The tables of reports. Any change to this text makes each node rebuild its store.
 ///
@@ -186,17 +195,9 @@ pub(crate) const SCHEMA: &str = "
 
 /// Deletes the facts from before `before`, in UTC milliseconds.
 pub(crate) fn delete_facts(transaction: &Transaction, before: i64) -> Result<(), StoreError> {
-    let tables = [
-        "arrivals",
-        "waits",
-        "offers",
-        "handlings",
-        "dismissals",
-        "review_scores",
-        "agent_spans",
-    ];
+    let tables = CHAT_TABLES.into_iter().chain(["agent_spans"]);
     let mut deleted = 0;
-    for table in tables {
+    for table in tables.clone() {
         deleted += transaction.execute(&format!("DELETE FROM {table} WHERE at < ?"), [before])?;
     }
     deleted += transaction.execute(
@@ -208,7 +209,7 @@ pub(crate) fn delete_facts(transaction: &Transaction, before: i64) -> Result<(),
     }
 
     // An agent's id is personal data, so it goes with their last fact.
-    let used = tables.map(|table| format!("SELECT label FROM {table}"));
+    let used = Vec::from_iter(tables.map(|table| format!("SELECT label FROM {table}")));
     let sql = format!(
         "DELETE FROM labels WHERE id NOT IN ({} UNION SELECT label FROM agent_states)",
         used.join(" UNION ")

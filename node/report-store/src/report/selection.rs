@@ -7,7 +7,7 @@ use rusqlite::types::Value;
 
 use super::first_answer::FirstAnswer;
 use super::period::ReportPeriod;
-use super::{REPEAT_WINDOW_MS, strip_subtags};
+use super::{CHAT_TABLES, REPEAT_WINDOW_MS, strip_subtags};
 use crate::{QueueScope, SqlFragment, StoreError};
 
 /// The results of a bot's handling that count as left. Only the visitor can call a chat solved.
@@ -97,17 +97,7 @@ fn locate_figure(figure: ReportFigure, now: i64) -> Vec<(&'static str, String)> 
     );
 
     let place = match figure {
-        Unspecified => {
-            let tables = [
-                "arrivals",
-                "waits",
-                "offers",
-                "handlings",
-                "dismissals",
-                "review_scores",
-            ];
-            return tables.map(|table| (table, "TRUE".to_owned())).into();
-        }
+        Unspecified => return CHAT_TABLES.map(|table| (table, "TRUE".to_owned())).into(),
         LeftUnanswered => return locate_waits_and_handlings("fact.left_unanswered"),
         Messages => return locate_waits_and_handlings("fact.message"),
         Chats => ("arrivals", "TRUE".to_owned()),
