@@ -32,7 +32,7 @@ use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_server::{AgentService, AgentServiceServer};
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::*;
-use meridian_rpc::status::{invalid, stream_ended};
+use meridian_rpc::status::{invalid, permission_denied, stream_ended};
 use meridian_rpc::unboxing::{UnboxingStream, unbox_stream};
 use meridian_runtime::spawn_task;
 use meridian_telemetry::traces;
@@ -536,27 +536,43 @@ async fn execute_commands(
     }
 }
 
-/// Rejects the taking of a chat outside the queues of the caller's API key.
+/// Rejects an action that reaches for a chat outside the queues of the caller's API key. An agent
+/// can always let go of a chat that is theirs.
 fn check_key_covers(
     driver: &Driver,
     principal: &Principal,
     command: &Command,
 ) -> Result<(), Status> {
-    let Command::TakeChat {
-        chat,
-        resume_only: false,
-        ..
-    } = command
-    else {
-        return Ok(());
-    };
-
     let state = driver.state();
-    let queue = state.chats().get(chat).map_or("", |c| c.queue.as_str());
-    principal
-        .covers_queue(queue)
-        .then_some(())
-        .ok_or_else(foreign_chat)
+    let covers = |queue: &QueueId| principal.covers_queue(queue.as_str());
+
+    match command {
+        Command::TakeChat {
+            agent,
+            chat,
+            resume_only: false,
+            ..
+        }
+        | Command::DismissChat { agent, chat, .. }
+        | Command::TransferChat { agent, chat, .. } => {
+            let is_allowed = match state.chats().get(chat) {
+                Some(c) => covers(&c.queue) || c.agent().or(c.parked_by()) == Some(agent),
+                None => principal.queues.is_empty(),
+            };
+            is_allowed.then_some(()).ok_or_else(foreign_chat)
+        }
+        // The router chooses among all queues of the agent, and knows no keys.
+        Command::TakeNextMail { agent, .. } => {
+            let known = state.agents().get(agent);
+            if known.is_none_or(|known| known.config.queues.iter().all(|q| covers(&q.queue))) {
+                return Ok(());
+            }
+            Err(permission_denied(
+                "your key does not cover all queues that you serve; take an email from the list",
+            ))
+        }
+        _ => Ok(()),
+    }
 }
 
 fn error_reply(request_id: String, status: &Status) -> ActionReply {

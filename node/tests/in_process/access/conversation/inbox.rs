@@ -379,3 +379,36 @@ async fn an_agent_pulls_the_mail_that_her_inbox_counts() {
     assert_eq!(mine.describe(), "[done] 1 1 0 2");
     assert!(mine.rows["m1"].chat.as_ref().is_some_and(|chat| chat.mail));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_for_one_queue_does_not_reach_into_the_pile_of_another() {
+    let fixture = AuthFixture::with_bank(&[]).await;
+    let driver = fixture.node.driver();
+    fixture
+        .put_key("of-all", AccessRole::Supervisor, "anna")
+        .await;
+    let mut key = driver.state().keyring().api_keys()["of-all"].clone();
+    key.id = "of-bank".into();
+    key.queues = vec!["bank".into()];
+    driver
+        .write_as_node(Command::PutApiKey(key))
+        .await
+        .expect("a key");
+
+    let anna = log_in_for_break(&fixture, "anna").await;
+    let chat = fixture.open_chat(json!({})).await.chat_id();
+    let desk = fixture.json_caller("of-bank", anna.to_staff());
+    for (action, fields) in [
+        ("takeNextMail", json!({})),
+        ("takeChat", json!({"chatId": chat})),
+        ("transferChat", json!({"chatId": chat, "queueId": "bank"})),
+        (
+            "dismissChat",
+            json!({"chatId": chat, "reason": "DISMISSAL_REASON_SPAM"}),
+        ),
+    ] {
+        let request = json!({"message": {"requestId": action, action: fields}});
+        assert_eq!(desk.call_rejected(ACT, request).await, DENIED, "{action}");
+    }
+    fixture.node.stop().await;
+}
