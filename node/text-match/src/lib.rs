@@ -127,7 +127,10 @@ impl Matcher {
 
         let scores = self.rank_groups(question, meaning);
         let sure = choose_sure(&scores, meaning, destinations);
-        if sure.is_some() || split_words(question).len() <= SHORT_TEXT_WORDS_MAX {
+        // Even in a short email, another paragraph may be a banner or a footer that nobody knows.
+        let is_diluted =
+            question.contains("\n\n") || split_words(question).len() > SHORT_TEXT_WORDS_MAX;
+        if sure.is_some() || !is_diluted {
             return sure;
         }
 

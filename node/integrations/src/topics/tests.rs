@@ -96,3 +96,17 @@ fn a_wrapped_email_gets_the_language_and_topic_of_a_plain_one() {
     }
     assert!(worse.is_empty(), "{worse:#?}");
 }
+
+#[test]
+fn a_paragraph_that_no_cue_removes_does_not_hide_the_topic() {
+    let plain_topics = count_right_topics("¶\n\n§");
+
+    for wrapping in [
+        "¶\n\n§\n\nOut of office on Fridays. Working hours may differ from yours.",
+        "¶\n\n§\n\nApp version 4.2.1\nDevice Pixel 9, Android 16\nLocale en_GB",
+        "¶\n\nTämä viesti tuli organisaation ulkopuolelta. Älä avaa liitteitä.\n\n§",
+        "¶\n\nIT reminder: nobody from the helpdesk asks for your password.\n\n§",
+    ] {
+        assert_eq!(count_right_topics(wrapping), plain_topics, "{wrapping}");
+    }
+}

@@ -100,7 +100,8 @@ fn read_rows<'a>(lines: &[MailLine<'a>]) -> Vec<FormRow<'a>> {
     rows
 }
 
-/// Reads `Label: value`, a table's `| Label | value |`, or a known or bold label that stands alone.
+/// Reads `Label: value`, `label = value`, a table's `| Label | value |`, or a known or bold label
+/// that stands alone.
 fn split_field(line: &str) -> Option<(CueSet, &str)> {
     let whole = CueSet::read(line);
     let is_bold = line.starts_with('*') && line.ends_with('*') && !line.contains(COLONS);
@@ -110,7 +111,7 @@ fn split_field(line: &str) -> Option<(CueSet, &str)> {
 
     let (label, value) = match line.strip_prefix('|') {
         Some(cells) => cells.split_once('|')?,
-        None => line.split_once(COLONS)?,
+        None => line.split_once([':', '：', '='])?,
     };
     let cues = CueSet::read(label);
     let is_time_or_url = label.ends_with(|c: char| c.is_ascii_digit()) || value.starts_with("//");
