@@ -240,6 +240,13 @@ impl AuthFixture {
 
     /// Advances the cluster time, by at least the time that closed chats stay in memory.
     async fn skip_time(&self, ms: i64) {
+        self.advance_time(ms).await;
+
+        let state = self.node.driver().state();
+        assert!(state.chats().values().all(|chat| !chat.is_closed()));
+    }
+
+    async fn advance_time(&self, ms: i64) {
         let driver = self.node.driver();
         let later = driver.now() + Millis::new(ms);
         let tick = command::encode(
@@ -255,13 +262,6 @@ impl AuthFixture {
             .propose_batch(vec![tick])
             .await
             .expect("a commit");
-        assert!(
-            driver
-                .state()
-                .chats()
-                .values()
-                .all(|chat| !chat.is_closed())
-        );
     }
 }
 

@@ -65,6 +65,17 @@ impl FilesFixture {
             assert!(export.body.contains(&text), "{export:?}");
         }
     }
+
+    /// Checks that the team owes the open chat a reply, and that its customer has a clock.
+    async fn check_open_chat(&self) {
+        let listed = self.call("SupervisorService/ListChats", json!({})).await;
+        let [chat] = listed["chats"].as_array().unwrap().as_slice() else {
+            panic!("one chat is open: {listed}");
+        };
+
+        assert_eq!(chat["status"], "CHAT_STATUS_OPEN");
+        assert_eq!(chat["customerWait"]["startedAt"], chat["arrivedAt"]);
+    }
 }
 
 /// Starts a new cluster of one node, with a queue and Anna.
@@ -149,6 +160,7 @@ async fn check_data_directory(sample: &Path) {
 
     let f = FilesFixture::sign_on(dir.path(), spawn_server(dir.path(), &[])).await;
     f.check_sample_chats().await;
+    f.check_open_chat().await;
     check_defaults(&f.nodes[0]).await;
     assert_prints(&run_offline(&check), true, "can use the data");
 }

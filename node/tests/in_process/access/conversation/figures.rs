@@ -151,12 +151,16 @@ async fn check_now(fixture: &AuthFixture, needs: &[String]) {
     assert_eq!(forgotten.expect("chats").changed.len(), LEFT_OPEN as usize);
 }
 
-async fn check_wallboard(fixture: &AuthFixture) {
+async fn read_wallboard(fixture: &AuthFixture) -> Wallboard {
     let mut client = PageServiceClient::new(fixture.channel.clone());
     let stream = client
         .watch_wallboard(as_operator(WatchWallboardRequest {}))
         .await;
-    let board = read_until(&mut stream.expect("a stream").into_inner(), Some).await;
+    read_until(&mut stream.expect("a stream").into_inner(), Some).await
+}
+
+async fn check_wallboard(fixture: &AuthFixture) {
+    let board = read_wallboard(fixture).await;
 
     check_customers(board.customers);
     assert_eq!(
@@ -218,10 +222,17 @@ async fn check_report(fixture: &AuthFixture) {
     assert_eq!([speed.count, queue.answered], [2, 2]);
 }
 
-async fn check_metrics(fixture: &AuthFixture) {
+async fn read_metric(fixture: &AuthFixture, name: &str, label: &str) -> f64 {
     let address = fixture.node.metrics_listen.expect("an address");
     let page = curl(&[&format!("http://{address}/metrics")]).await.body;
 
+    let mut lines = page.lines();
+    let line = lines.find(|line| line.starts_with(name) && line.contains(label));
+    let (_, value) = line.and_then(|line| line.rsplit_once(' ')).expect(name);
+    value.parse().expect("a number")
+}
+
+async fn check_metrics(fixture: &AuthFixture) {
     for (name, label, expected) in [
         (
             "meridian_queue_service_level_ratio{",
@@ -240,10 +251,11 @@ async fn check_metrics(fixture: &AuthFixture) {
         ("meridian_chats{", "pending", PENDING.into()),
         ("meridian_chats{", "left_open", LEFT_OPEN.into()),
     ] {
-        let mut lines = page.lines();
-        let line = lines.find(|line| line.starts_with(name) && line.contains(label));
-        let (_, value) = line.and_then(|line| line.rsplit_once(' ')).expect(name);
-        assert_eq!(value.parse::<f64>(), Ok(expected), "{name}{label}");
+        assert_eq!(
+            read_metric(fixture, name, label).await,
+            expected,
+            "{name}{label}"
+        );
     }
 }
 
@@ -265,5 +277,33 @@ async fn all_views_of_a_mixed_day_agree() {
     check_inbox(&fixture).await;
     check_report(&fixture).await;
     check_metrics(&fixture).await;
+
+    fixture.advance_time(15 * 60_000).await;
+    wait_until("the forgotten chats time out", async || {
+        read_metric(&fixture, "meridian_chats_timed_out", "").await == f64::from(LEFT_OPEN)
+    })
+    .await;
+    fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn all_views_show_an_empty_office_until_somebody_signs_on() {
+    let fixture = AuthFixture::new(&["--metrics-listen=127.0.0.1:0"]).await;
+    let read_alarms = async || {
+        [
+            read_now(&fixture, None).await.regions[0].unattended,
+            read_wallboard(&fixture).await.regions[0].unattended,
+            read_metric(&fixture, "meridian_region_unattended", "").await > 0.0,
+        ]
+    };
+
+    receive_email(&fixture).await;
+    wait_until("all raise the alarm", async || {
+        read_alarms().await == [true; 3]
+    })
+    .await;
+
+    let _anna = fixture.log_in("anna").await;
+    wait_until("all clear it", async || read_alarms().await == [false; 3]).await;
     fixture.node.stop().await;
 }
