@@ -1,5 +1,6 @@
 // Nothing moves under the pointer, and nothing covers the agent's work.
 import { randomUUID } from "node:crypto";
+import { ScriptedAgent } from "./harness/agent.js";
 import { savePictures } from "./harness/browser.js";
 import { Office, planShift } from "./harness/office.js";
 import { expect, test } from "./harness/test.js";
@@ -81,6 +82,46 @@ test.describe("a steady desk", () => {
       await desk.press("Escape");
       await expect(rows).toHaveText([/Ben/, /Cem/]);
     }
+  });
+
+  test("moves no row for a warning bar, and no agent's tile on Now", async () => {
+    const ids = await office.hire("tiles", ["Ada", "Bruno", "Abel"]);
+    await addChat("Ana");
+    const desk = await office.signIn("sara", { role: "supervisor" });
+    const { page } = desk;
+    async function checkWarning(target) {
+      const checkPlace = await aimAt(target);
+      await page.evaluate(async () => {
+        const main = document.querySelector("script[src$='main.js']").src;
+        (await import(new URL("state.js", main))).problem.value = "Something failed.";
+      });
+      await desk.waitForText("Something failed.");
+      await checkPlace();
+      await savePictures(page, `desk-warning-${page.viewportSize().width}`);
+      await desk.click("Close", page.locator(".notice"));
+    }
+
+    await desk.openAddress("inbox?list=waiting&queue=tiles");
+    for (const width of [390, 1366]) {
+      await page.setViewportSize({ width, height: 720 });
+      await expect(page.locator(".rail.bottom")).toHaveCount(Number(width === 390));
+      await checkWarning(desk.rows);
+    }
+
+    const ada = await ScriptedAgent.signOn(office.cluster, ids[0]);
+    await ScriptedAgent.signOn(office.cluster, ids[1]);
+    await desk.openAddress("now?queue=tiles");
+    const tiles = page.locator(".agent");
+    await expect(tiles).toHaveText([/Ada/, /Bruno/]);
+    await checkWarning(tiles.first());
+
+    const checkTile = await aimAt(tiles.filter({ hasText: "Bruno" }));
+    await ScriptedAgent.signOn(office.cluster, ids[2]);
+    await ada.act({ setPresence: { presence: "PRESENCE_BREAK" } });
+    await expect(tiles).toHaveText([/Ada.*break/i, /Bruno/]);
+    await checkTile();
+    await desk.press("Escape");
+    await expect(tiles).toHaveText([/Abel/, /Bruno/, /Ada/]);
   });
 
   test("keeps the status on one line, also with long words", async () => {

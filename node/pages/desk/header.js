@@ -1,4 +1,4 @@
-// The rail, and the notices above the sheet.
+// The rail, and the notices of the sheet.
 import { h } from "preact";
 import { tags } from "../shared/elements.js";
 import { formatWait } from "../shared/wait.js";
@@ -78,6 +78,12 @@ export function Toast() {
   return toast.value && div({ class: "toast", "aria-hidden": true, "data-text": toast.value });
 }
 
+/** @param {string} text */
+function renderSetback(text) {
+  const run = () => (setbacks.value = setbacks.value.filter((other) => other !== text));
+  return renderNotice("soon", text, renderButton({ label: t("close"), run }));
+}
+
 export function Notices() {
   const skewMs = Math.round(Math.abs(clockOffset.value) / 60_000) * 60_000;
   const dismiss = { label: t("close"), run: () => (problem.value = "") };
@@ -88,16 +94,8 @@ export function Notices() {
     problem.value && renderNotice("now", problem.value, renderButton(dismiss)),
     skewMs >= WRONG_CLOCK_MS &&
       renderNotice("soon", t("wrongClock", { time: formatDuration(skewMs) })),
+    setbacks.value.map(renderSetback),
   );
-}
-
-/** Shows `setbacks`. They come unasked, so they stand below the page, where they move no row. */
-export function Setbacks() {
-  const notices = setbacks.value.map((text) => {
-    const run = () => (setbacks.value = setbacks.value.filter((other) => other !== text));
-    return renderNotice("soon", text, renderButton({ label: t("close"), run }));
-  });
-  return div({ class: "notices", "aria-live": "polite" }, notices);
 }
 
 /** Counts what awaits the person on a page, and says what that is. @param {string} name */

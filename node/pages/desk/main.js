@@ -13,7 +13,7 @@ import { handleKey } from "./commands.js";
 import { closeDialog, currentDialog } from "./controls.js";
 import { hasUnsavedDrafts } from "./drafts.js";
 import { confineFailure } from "./failure.js";
-import { Notices, Rail, Setbacks, Toast } from "./header.js";
+import { Notices, Rail, Toast } from "./header.js";
 import { Home } from "./inbox/home.js";
 import { Offers } from "./inbox/offers.js";
 import { ListPane } from "./inbox/pane.js";
@@ -90,7 +90,6 @@ function Desk() {
       { class: "sheet" },
       h(Notices, {}),
       renderPage(),
-      h(Setbacks, {}),
       shownPage.value !== "inbox" && h(Toast, {}),
     ),
     shownPage.value !== "inbox" && tags.div({ class: "floating-offers" }, h(Offers, {})),

@@ -11,8 +11,9 @@ const REST_MS = 15_000;
  * The list catches up once the pointer leaves or rests, or the person turns to the keyboard.
  * @template {{ key: unknown, section?: unknown }} Row
  * @param {Row[]} rows
+ * @param {{ delaysNew?: boolean }} [options] Set `delaysNew` if a new row cannot go to the end.
  */
-export function useSteadyRows(rows) {
+export function useSteadyRows(rows, { delaysNew } = {}) {
   const isAiming = useSignal(false);
   const shown = useRef(/** @type {(Row & { hasLeft?: boolean })[]} */ ([]));
   const timer = useRef(0);
@@ -37,7 +38,7 @@ export function useSteadyRows(rows) {
     unplaced.delete(before.key);
     return { ...(row ?? before), section: before.section, hasLeft: !row };
   });
-  shown.current = [...kept, ...unplaced.values()];
+  shown.current = delaysNew && isAiming.value ? kept : [...kept, ...unplaced.values()];
   return {
     rows: shown.current,
     props: { onPointerMove: hold, onWheel: hold, onPointerLeave: release },

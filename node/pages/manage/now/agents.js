@@ -8,12 +8,14 @@ import { now } from "../../desk/clock.js";
 import { attachMenu, renderTool } from "../../desk/controls.js";
 import { Avatar, Wait, renderBadge, renderIcon, renderSectionHead } from "../../desk/kit/kit.js";
 import { locatePage, openPage } from "../../desk/pages.js";
+import { useSteadyRows } from "../../desk/steady.js";
 import { formatLanguage, formatNumber, joinParts, translateName } from "../../desk/text.js";
 import { formatSince } from "./figures.js";
 import { Ticking, t } from "./text.js";
 
 /** @import { Params } from "../../desk/pages.js" */
 /** @import { NowView } from "./stream.js" */
+/** @typedef {{ key: string, region?: Api.NowRegion, agent?: Api.NowAgent, hasLeft?: boolean }} Place */
 
 const { a, bdi, div, h3, li, p, section, span, ul } = tags;
 
@@ -61,8 +63,8 @@ function describeStatus({ presence = "PRESENCE_OFFLINE", breakStartedAt, atWork,
   return joinParts(translateName(presence), isExpected && t("onShift"));
 }
 
-/** @param {Api.NowAgent} agent */
-function renderAgent(agent) {
+/** @param {Place} place */
+function renderAgent({ agent = {}, hasLeft }) {
   const { agentId, name = "", free, load = 0, languages = [], lateWait, breakDue, bot } = agent;
   const isAway = !agent.atWork || agent.presence !== "PRESENCE_AVAILABLE";
   const codes = [...new Set(languages.map(findLanguage))].join(" ").toUpperCase();
@@ -73,7 +75,7 @@ function renderAgent(agent) {
   const href = locatePage("inbox", { list: "all", owner: agentId });
 
   return li(
-    { key: agentId },
+    { key: agentId, class: hasLeft ? "has-left" : undefined },
     a(
       { class: free && !lateWait ? "agent is-free" : "agent", href },
       h(Avatar, { name, size: 28, kind: isAway ? "away" : undefined }),
@@ -123,10 +125,10 @@ function describeSoleLanguages({ agents, regions, figures }, id) {
   });
 }
 
-/** @param {NowView} view @param {Api.NowRegion} region @param {Api.NowAgent[]} agents */
-function renderRegion(view, region, agents) {
+/** @param {NowView} view @param {Api.NowRegion} region @param {Place[]} places */
+function renderRegion(view, region, places) {
   const { regionId, timeZone, open, emergencyClosed, unattended, agentsAtWork } = region;
-  const members = agents.filter((agent) => agent.regionId === regionId);
+  const members = places.filter(({ agent }) => agent && agent.regionId === regionId);
   const hint = !agentsAtWork && describeSoleLanguages(view, regionId);
   return div(
     { key: regionId, class: "region" },
@@ -144,6 +146,20 @@ function renderRegion(view, region, agents) {
     unattended && p({}, renderBadge(t("unattended"), "now")),
     members.length > 0 && ul({}, members.map(renderAgent)),
     hint && p({ class: "soft small" }, hint),
+  );
+}
+
+/** @param {{ view: NowView, regions: Api.NowRegion[], agents: Api.NowAgent[] }} props */
+function Regions({ view, regions, agents }) {
+  /** @type {Place[]} */
+  const places = [
+    ...regions.map((region) => ({ key: `region ${region.regionId}`, region })),
+    ...agents.map((agent) => ({ key: `agent ${agent.agentId}`, agent })),
+  ];
+  const { rows, props } = useSteadyRows(places, { delaysNew: true });
+  return div(
+    props,
+    rows.map(({ region }) => region && renderRegion(view, region, rows)),
   );
 }
 
@@ -184,7 +200,7 @@ export function renderAgents(view, params) {
   return section(
     { class: "now-agents", "aria-labelledby": "now-agents" },
     renderSectionHead(t("agents"), { id: "now-agents", count: agents.length, aside }),
-    regions.map((region) => renderRegion(view, region, agents)),
+    h(Regions, { key: params.presence, view, regions, agents }),
     !regions.length && p({ class: "now-more soft" }, t("noAgents")),
     view.figures.hasMoreAgents && p({ class: "now-more soft" }, t("moreAgents")),
   );

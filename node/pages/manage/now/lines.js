@@ -64,7 +64,7 @@ function renderLeftOpen({ agentId = "", agentName, count }, { queue, region }) {
 
   const href = locatePage("inbox", { list: "all", owner: agentId, queue });
   return li(
-    { key: `agent ${agentId}` },
+    { key: `agent ${agentId}`, class: "need-line" },
     h(Avatar, { name }),
     div(
       {},
@@ -83,7 +83,7 @@ function renderLeftOpen({ agentId = "", agentName, count }, { queue, region }) {
 function renderEmptyOffice({ regionId }, params) {
   const run = () => openPage("now", { ...params, presence: "PRESENCE_OFFLINE" });
   return li(
-    { key: `region ${regionId}`, class: "now" },
+    { key: `region ${regionId}`, class: "need-line now" },
     renderIcon("triangle-alert"),
     div(
       {},

@@ -1,6 +1,6 @@
 // The chats that need someone, each with its reason and one action.
 import { useSignal } from "@preact/signals";
-import { h } from "preact";
+import { cloneElement, h } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
 import { stripDirection } from "../../shared/content.js";
 import { tags } from "../../shared/elements.js";
@@ -143,7 +143,7 @@ function openAssign({ row: { chat = {} }, view }, /** @type {string} */ action) 
   });
 }
 
-/** @param {NeedProps & { hasLeft?: boolean }} props @param {boolean} isFirst */
+/** @param {NeedProps} props @param {boolean} isFirst */
 function renderRow(props, isFirst) {
   const { chat = {}, preview } = props.row;
   const name = nameVisitor(chat);
@@ -154,7 +154,7 @@ function renderRow(props, isFirst) {
   const text = stripDirection(chat.subject ?? preview?.text ?? chat.topic);
 
   return li(
-    { key: chat.chatId, class: props.hasLeft ? "need has-left" : "need" },
+    { key: chat.chatId, class: "need" },
     div({ class: "need-wait" }, h(Wait, { chat })),
     a(
       { class: "need-chat", href: locatePage("inbox", { list, chat: chat.chatId }) },
@@ -201,14 +201,22 @@ export function Needs({ view, params }) {
     else focusTitle();
   });
 
-  const steady = useSteadyRows(
-    rows.map((row) => {
-      const key = row.chat?.chatId;
-      return { key, row, need: view.needs.find(({ chatId }) => chatId === key) ?? {}, view };
-    }),
-  );
-  const items = steady.rows.map((props, index) => renderRow(props, !index));
+  const chats = rows.map((row) => {
+    const need = view.needs.find(({ chatId }) => chatId === row.chat?.chatId) ?? {};
+    return {
+      key: row.chat?.chatId,
+      draw: (isFirst = false) => renderRow({ row, need, view }, isFirst),
+    };
+  });
   const lines = listLines(view, params);
+  const steady = useSteadyRows([
+    ...chats,
+    ...lines.map((line) => ({ key: line.key, draw: () => line })),
+  ]);
+  const items = steady.rows.map(({ draw, hasLeft }, index) => {
+    const item = /** @type {import("preact").VNode<{ class?: string }>} */ (draw(!index));
+    return hasLeft ? cloneElement(item, { class: `${item.props.class} has-left` }) : item;
+  });
   const toggle = {
     label: isExpanded.value ? t("showFewer") : t("showMore"),
     run: () => (isExpanded.value = !isExpanded.value),
@@ -230,10 +238,8 @@ export function Needs({ view, params }) {
     }),
     items.length > 0 &&
       ul({ class: "needs", ref: list, onKeyDown: moveFocus, ...steady.props }, items),
-    lines.length > 0 && ul({ class: "need-lines" }, lines),
     !needingAttention &&
       !items.length &&
-      !lines.length &&
       renderEmpty("check", t("allInTime"), { text: t("allInTimeHint") }),
     isExpanded.value &&
       needingAttention > rows.length &&
