@@ -3,7 +3,7 @@ import { ScriptedAgent } from "./harness/agent.js";
 import { inspect } from "./harness/browser.js";
 import { findNoonZone } from "./harness/clock.js";
 import { Office, planShift } from "./harness/office.js";
-import { test } from "./harness/test.js";
+import { expect, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const HOUR_MS = 3_600_000;
@@ -82,6 +82,7 @@ test.describe("conversations that go on for days", () => {
     const visitor = await office.addChat("Where is my order?");
     await desk.accept("my order");
     await desk.say("What is its number?");
+    await expect(desk.rows.locator(".wait")).toHaveText("Open");
     await desk.click("Wait for customer");
     await desk.waitForText("0 of 5 slots");
 

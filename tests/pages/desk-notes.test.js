@@ -267,6 +267,8 @@ test.describe("notes at the desk", () => {
     const { desk, visitor } = await startChat("pending");
     const open = () => desk.click(/Hello Snoozed/);
     await desk.click("Wait for customer");
+    await desk.waitForText("Nobody has answered yet", desk.dialog);
+    await desk.pick("In 4 hours");
     await open();
     await desk.chooseMode("Note");
     await desk.goTo("Inbox");

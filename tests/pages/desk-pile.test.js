@@ -158,8 +158,8 @@ test.describe("the pile of mail, and whose turn it is", () => {
     await desk.takeMail("Ana");
 
     const choices = {
-      wait: () => desk.click("Wait for customer"),
       close: () => desk.press("Control+Alt+Enter"),
+      wait: () => desk.click("Wait for customer"),
       remind: () => desk.press("Control+s").then(() => desk.pick("In 4 hours")),
       dismiss: () => desk.press("Control+d").then(() => endDelays(desk)),
     };

@@ -18,7 +18,7 @@ const moveChat = (chat, to) =>
 /** The ways in which a chat stops being the agent's to answer. */
 const ENDINGS = {
   end: endChat,
-  wait: (desk) => desk.click("Wait for customer"),
+  wait: (desk) => desk.click("Wait for customer").then(() => desk.pick("In 4 hours")),
   async snooze(desk) {
     await desk.click("Snooze");
     await desk.pick("In 4 hours");

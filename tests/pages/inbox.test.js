@@ -295,6 +295,8 @@ test.describe("the inbox", () => {
     await desk.accept("I am next");
     const ana = await addChat("Ana", "Hello");
     await desk.accept("Hello");
+    await desk.say("Which order?");
+    await desk.waitForThread(["Hello", "Which order?"]);
     const offered = await addChat("Cem", "On offer");
     await desk.offer.waitFor();
     await desk.press("Control+m");
@@ -321,7 +323,7 @@ test.describe("the inbox", () => {
     // A slow typist's first letter acts, but the rest runs no commands and reaches nobody.
     await desk.press("Escape", "w");
     await page.clock.runFor(400);
-    await desk.waitForText("Snoozed until");
+    await desk.waitForText("Waiting for the customer");
     await page.keyboard.type("as a fraud\n");
     await desk.waitForText("those words went nowhere");
     await page.clock.resume();

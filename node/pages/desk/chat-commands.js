@@ -7,7 +7,7 @@ import * as later from "./later.js";
 import { fileOptions, findQueue, isSupervisor } from "./state.js";
 import { supervise } from "./supervision.js";
 import { t } from "./text.js";
-import { TURN_KEYS, findDelayed, listDismissals, setPending, snoozeChat } from "./turn.js";
+import { TURN_KEYS, findDelayed, listDismissals, snoozeChat, waitForCustomer } from "./turn.js";
 import * as work from "./work.js";
 
 /** @import { DeskChat } from "./chats.js" */
@@ -48,7 +48,7 @@ export const findPendingCommand = (chat) => ({
   label: t("waitForCustomer"),
   icon: "circle-pause",
   key: "W",
-  run: () => setPending(chat),
+  run: () => waitForCustomer(chat),
 });
 
 /** @param {DeskChat} chat @returns {Command} */

@@ -27,22 +27,22 @@ function toFieldValue(ms) {
   return new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
 }
 
-/** @param {string} title @param {(untilMs: number) => unknown} snooze */
-function openSnoozeTime(title, snooze) {
-  openForm(title, {
+/** @param {string} action @param {(untilMs: number) => unknown} snooze */
+function openSnoozeTime(action, snooze) {
+  openForm(action, {
     fields: renderField(t("snoozeUntil"), {
       name: "until",
       type: "datetime-local",
       defaultValue: toFieldValue(findMorning(1)),
       required: true,
     }),
-    action: title,
+    action,
     submit: ({ until }) => snooze(new Date(until).getTime()),
   });
 }
 
-/** @param {string} title @param {(untilMs: number) => unknown} snooze */
-export function openSnooze(title, snooze) {
+/** @param {string} action @param {(untilMs: number) => unknown} snooze */
+export function openSnooze(action, snooze, title = action) {
   const relative = new Intl.RelativeTimeFormat(locale, { numeric: "auto" });
   const daysToMonday = 7 - ((new Date(now.value).getDay() + 6) % 7);
   const times = {
@@ -56,7 +56,7 @@ export function openSnooze(title, snooze) {
     detail: formatDate(ms),
     run: () => snooze(ms),
   }));
-  const custom = { label: t("chooseTime"), run: () => openSnoozeTime(title, snooze) };
+  const custom = { label: t("chooseTime"), run: () => openSnoozeTime(action, snooze) };
   openPicker(title, { list: () => [...presets, custom] });
 }
 

@@ -146,6 +146,22 @@ export function snoozeChat(chat, title = t("snooze"), prepare = async () => true
   openSnooze(title, async (untilMs) => (await prepare()) && setPending(chat, untilMs, seen));
 }
 
+/**
+ * Gives the turn to the customer. A question without any answer stays the team's, and the node
+ * would snooze it for days, so the agent chooses the time.
+ * @param {DeskChat} chat
+ */
+export function waitForCustomer(chat) {
+  const { messages, conversation, state } = chat;
+  const hasAnswer =
+    conversation.unsent.value.some(({ internal }) => !internal) ||
+    messages.some((entry) => !isFromVisitor(entry) && entry.author?.role !== "AUTHOR_ROLE_BOT");
+  if (hasAnswer || state.value.status !== "CHAT_STATUS_OPEN") return setPending(chat);
+
+  const seen = chat.seenNumber.value;
+  openSnooze(t("snooze"), (untilMs) => setPending(chat, untilMs, seen), t("snoozeUnanswered"));
+}
+
 /** @param {SeenChat} seen @param {Api.DismissalReason} reason */
 async function dismissChat({ chatId, lastSeenNumber }, reason) {
   const action = { dismissChat: { chatId, reason, lastSeenNumber } };

@@ -123,7 +123,7 @@ export function Wait({ chat, wait = chat?.customerWait, isLong }) {
   }
 
   if (chat?.quietSince) return span({ class: "wait badge" }, renderIcon("moon"), t("wentQuiet"));
-  if (chat?.phase === "CHAT_PHASE_PENDING" && chat.status === "CHAT_STATUS_REPLIED") {
+  if (chat?.status === "CHAT_STATUS_REPLIED") {
     return span({ class: "wait" }, renderIcon("reply"), t("statusOpen"));
   }
   if (chat?.status === "CHAT_STATUS_SNOOZED") return null;
