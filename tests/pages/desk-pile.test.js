@@ -96,8 +96,11 @@ test.describe("the pile of mail, and whose turn it is", () => {
       await desk.accept(topic);
     }
     await desk.waitForText("2 of 2 slots");
-    await desk.click("Show more");
-    await expect(desk.rows).toHaveCount(60);
+    await expect(desk.rows).toHaveCount(50);
+    await page.getByLabel("Select Customer0").click();
+    await desk.click("Select all");
+    await desk.waitForText("60 selected");
+    await desk.click("Clear the selection");
     const before = await readCounted(desk);
     assert.ok(before.sounds > 0);
 
@@ -123,7 +126,11 @@ test.describe("the pile of mail, and whose turn it is", () => {
       await expect(title).not.toHaveText(previous);
       const subject = await title.textContent();
       await waitForLog(desk, `This is about: ${subject}.`);
-      if (n === 9) await desk.waitForText("2 more from this sender are with you");
+      if (n === 9) {
+        await desk.waitForText("2 more from this sender are with you");
+        await expect(page.locator(".other-chat bdi")).toHaveText([/^Order \d+$/, /^Order \d+$/]);
+      }
+      if (n === 11) await desk.waitForText("Pending", page.locator(".other-chat"));
 
       const [choose, result] = choices[n % choices.length];
       await page.keyboard.insertText("It ships today.");
@@ -192,6 +199,34 @@ test.describe("the pile of mail, and whose turn it is", () => {
     await desk.press("Control+d");
     await endDelays(desk);
     await desk.waitForText("No reply needed", page.getByRole("region", { name: "This chat" }));
+  });
+
+  test("takes and transfers the ticked mails", async () => {
+    const agents = await hire("several", ["Yui", "Mei"]);
+    const desk = await startWork(agents[0]);
+    await startWork(agents[1]);
+    const mails = {};
+    for (const name of ["Eva", "Finn", "Gus", "Hal", "Ivo"]) mails[name] = await addMail(name);
+    await desk.showList("Waiting");
+    async function actOn(names, action) {
+      for (const name of names) await desk.page.getByLabel(`Select ${name}`).check();
+      await desk.click(action, desk.page.locator(".selection"));
+    }
+
+    await actOn(["Eva", "Gus"], "Take");
+    await actOn(["Finn", "Hal"], "Transfer");
+    await desk.pick("Mei");
+    await desk.dialog.getByRole("textbox").fill("Your customers");
+    await desk.submit();
+    await desk.waitForText("Transfer · Mei · 2 emails");
+    await expectChat(mails.Finn, { phase: "CHAT_PHASE_WAITING" });
+    await endDelays(desk);
+
+    for (const chat of [mails.Finn, mails.Hal])
+      await expectChat(chat, { agentId: agents[1], note: "Your customers" });
+    await desk.showList("Mine");
+    await expect(desk.rows).toHaveText([/Eva|Gus/, /Eva|Gus/]);
+    await expect(desk.page.locator(".pile")).toHaveText(/^3 emails2 already with you/);
   });
 
   test("tells quietly of new, overdue and handed mail, and of a declined transfer", async () => {

@@ -23,7 +23,7 @@ test.describe("the page Now", () => {
     // Overdue email has waited longer than any visitor, and would fill the first screen.
     await office.hire("mail", [], { queue: { backlog_target: "1s" } });
     await Promise.all(
-      count(EMAILS).map((n) => office.addChat(`Invoice ${n}`, { channel: "email" })),
+      count(EMAILS).map((n) => office.addBacklogChat(`Invoice ${n}`, { channel: "email" })),
     );
 
     const queue = {
@@ -70,6 +70,12 @@ test.describe("the page Now", () => {
       );
       await desk.waitForText(`${AGENTS} full`, findFigure("Free agents"));
       await inspect(page, "now-rush");
+    });
+
+    await test.step("offers mail to agents whose slots are full", async () => {
+      await rows.filter({ hasText: "Invoice" }).first().getByRole("button").press("Enter");
+      await desk.waitForText(/^Agent \d/, desk.dialog);
+      await desk.press("Escape");
     });
 
     await test.step("fits a phone", async () => {
@@ -139,7 +145,11 @@ test.describe("the page Now", () => {
     const desk = await office.signIn("sara", { role: "supervisor", viewport });
     await desk.openAddress("now?queue=lamps");
     const rows = desk.page.getByRole("region", { name: "Needs someone" }).getByRole("listitem");
-    await expect(rows).toHaveText([/Left open: 3/]);
+    await expect(rows).toHaveText([/Former colleague · Left open: 3/]);
+    await rows.getByRole("link").click();
+    await expect(desk.rows).toHaveCount(3);
+    await expect(desk.page.locator(".inbox")).not.toContainText(id);
+    await desk.page.goBack();
 
     await test.step("closes the ticked chats, unless their customer has written since", async () => {
       await desk.click("Review");

@@ -161,12 +161,12 @@ function listCommands() {
     ...sortedChats.value.map(({ id, name, state }) => ({
       label: name,
       person: name,
-      detail: state.value.topic,
+      detail: state.value.subject ?? state.value.topic,
       run: () => (selectedId.value = id),
     })),
     ...work.pendingChats.value.map((state) => ({
       label: nameVisitor(state),
-      detail: joinParts(namePhase(state), state.topic),
+      detail: joinParts(namePhase(state), state.subject ?? state.topic),
       run: () => work.openPendingChat(state),
     })),
     COMMANDS.blocks,

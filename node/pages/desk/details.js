@@ -336,6 +336,8 @@ function renderTimeline(chat) {
 function renderOtherChat(other) {
   const { chatId = "", topic, queueId, arrivedAt, answeredByName, channel, unverified } = other;
   const date = formatMoment(parseTimestamp(arrivedAt), now.peek());
+  // The topic of an email has its subject, a blank line, and the start of its text.
+  const title = channel === "email" ? topic?.split("\n\n")[0] : topic;
   const onClick = () => {
     closeDialog();
     openChat(chatId);
@@ -345,7 +347,7 @@ function renderOtherChat(other) {
     kit.renderIcon(kit.findChannelIcon(channel)),
     span(
       {},
-      bdi({ class: "clipped" }, stripDirection(topic ?? queueName(queueId))),
+      bdi({ class: "clipped" }, stripDirection(title ?? queueName(queueId))),
       span({ class: "soft small" }, joinParts(date, namePhase(other), answeredByName)),
       other.answerDelivery !== "ANSWER_DELIVERY_READ" &&
         span({ class: "small" }, describeDelivery(other.answerDelivery)),
@@ -378,6 +380,11 @@ export function Details({ chat, isSheet }) {
   useEffect(() => {
     if (mayExplain) explainChat(chat).catch(checkSignIn);
   }, [chat, mayExplain, state.phase, state.agentId, state.queueId]);
+  useEffect(() => {
+    // The agent may just have finished another of this customer's chats.
+    const { earlierChats = [] } = chat.context.value;
+    if (earlierChats.some(({ phase }) => phase !== "CHAT_PHASE_CLOSED")) chat.refreshContext();
+  }, [chat]);
 
   const { waitReasons } = chat.explanation.value;
   const refresh = { label: t("refresh"), run: () => explainChat(chat) };

@@ -246,7 +246,7 @@ export function SendButtons({ chat, plain }) {
 
   const isMail = (chat.isEmail || wasMail.current) && choices.length > 0;
   const [main, ...others] = isMail
-    ? [...choices, { ...plain, label: t("sendOnly") }]
+    ? [...choices, { ...plain, label: t("sendOnly"), icon: /** @type {const} */ ("reply") }]
     : [plain, ...choices];
   // Accepting or taking a chat outranks sending.
   const look = !offers.value.length && (chat.isHeld || chat.isOwnPause) ? "primary" : "";

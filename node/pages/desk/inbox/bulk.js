@@ -1,6 +1,7 @@
 // The actions on several chats: on the ticked rows, and Close all. They load on demand.
-import { signal } from "@preact/signals";
+import { signal, useSignal } from "@preact/signals";
 import { h } from "preact";
+import { useLayoutEffect } from "preact/hooks";
 import { call, retry } from "../../shared/api.js";
 import { stripDirection } from "../../shared/content.js";
 import { tags } from "../../shared/elements.js";
@@ -11,7 +12,8 @@ import { checkSignIn } from "../state.js";
 import { t } from "../text.js";
 import { PARALLEL_CALLS, actOnEach, delayAction, listDismissals } from "../turn.js";
 import { agentFeed, perform } from "../work.js";
-import { listRowIds, tickRows, ticked } from "./pile.js";
+import { tickRows, ticked } from "./pile.js";
+import { liveList } from "./stream.js";
 
 /** @import { SeenChat } from "../turn.js" */
 
@@ -40,7 +42,24 @@ function openTransfer() {
   pickDestination(t("transfer"), askForNote, { isMail: true });
 }
 
-export function SelectionBar() {
+/** @param {{ showAll?: () => void }} props */
+export function SelectionBar({ showAll }) {
+  const { chats, hasMore } = liveList.value;
+  const ids = chats.map(({ chat }) => chat?.chatId ?? "");
+  /** The list's length when "Select all" asked for the rest; 0 = it waits for nothing. */
+  const shortLength = useSignal(0);
+  useLayoutEffect(() => {
+    if (!shortLength.value || (hasMore && ids.length <= shortLength.value)) return;
+    shortLength.value = 0;
+    tickRows(ids, true);
+  });
+
+  function selectAll() {
+    if (!hasMore || !showAll) return tickRows(ids, true);
+    shortLength.value = ids.length;
+    showAll();
+  }
+
   const title = t("selectedCount", { count: ticked.value.length });
   const take = () => actOnEach(takeTicked(), ({ chatId }) => perform({ takeChat: { chatId } }));
   const commands = [
@@ -53,12 +72,12 @@ export function SelectionBar() {
     div(
       { class: "row" },
       strong({ role: "status" }, title),
-      renderButton({ label: t("selectAll"), run: () => tickRows(listRowIds(), true) }, "quiet far"),
+      renderButton({ label: t("selectAll"), run: selectAll }, "quiet far"),
       renderIconButton("x", t("selectNone"), takeTicked),
     ),
     div(
       { class: "row" },
-      commands.map((command) => renderButton(command)),
+      commands.map((command) => renderButton({ ...command, disabled: shortLength.value > 0 })),
     ),
   );
 }

@@ -13,8 +13,10 @@ import { renderEmpty, renderKeys, renderPerson, renderSectionHead } from "../kit
 import { locatePage } from "../pages.js";
 import { checkSignIn, me, settings } from "../state.js";
 import { formatMoment, t } from "../text.js";
+import { TURN_KEYS } from "../turn.js";
 import { agent, pendingChats } from "../work.js";
 import { params } from "./address.js";
+import { nextCount } from "./pile.js";
 import { renderDoubt } from "./rows.js";
 
 const { a, bdi, div, main, section, span } = tags;
@@ -53,7 +55,7 @@ function renderRecentChat(hit) {
 
 function renderKeyHints() {
   const hints = [
-    ["Alt ↓", t("nextChat")],
+    nextCount.value ? [TURN_KEYS.nextEmail, t("nextEmail")] : ["Alt ↓", t("nextChat")],
     ["Mod K", t("commands")],
     ...(settings.letterKeys.value ? [["F", t("searchChats")]] : []),
   ];

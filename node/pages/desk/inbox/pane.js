@@ -209,7 +209,8 @@ function renderOwnerChip() {
   const { owner } = params.value;
   if (!owner) return;
 
-  const name = liveList.value.chats[0]?.agentName ?? findAgentName(owner);
+  const [first] = liveList.value.chats;
+  const name = first ? (first.agentName ?? t("formerAgent")) : findAgentName(owner);
   const remove = () => changeInbox({ owner: "", list: currentList.value });
   return span(
     { class: "chip" },
@@ -260,6 +261,7 @@ export function ListPane() {
   const pageSize = size.value.key === key ? size.value.pageSize : PAGE_SIZE;
   const request = { ...wanted, pageSize };
   const grow = () => (size.value = { key, pageSize: Math.min(2 * pageSize, PAGE_SIZE_MAX) });
+  const showAll = () => (size.value = { key, pageSize: PAGE_SIZE_MAX });
   const needsWaits = isSearching.value && search.value?.hasOpenHits.value;
   useList(needsWaits ? { list: LIST_NAMES.all, queueId, pageSize: PAGE_SIZE_MAX } : request);
 
@@ -289,7 +291,7 @@ export function ListPane() {
     ),
     h(Toast, {}),
     h(Offers, {}),
-    h(PileActions, { showsPile }),
+    h(PileActions, { showsPile, showAll: pageSize < PAGE_SIZE_MAX ? showAll : undefined }),
     !showsPile && h(PileHead, { isAtFoot: true }),
     h(AlertHints, {}),
     !isNarrow.value && h(Status, {}),

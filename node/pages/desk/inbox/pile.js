@@ -13,6 +13,7 @@ import { announce, findQueue, problem, refreshDirectory } from "../state.js";
 import { joinParts, t } from "../text.js";
 import { TURN_KEYS, cancelDelayed, delayedActions, findDelayed, finishDelayed } from "../turn.js";
 import { agent, pendingChats, perform, phase } from "../work.js";
+import { params } from "./address.js";
 import { ListedRow, listRows } from "./rows.js";
 import { counts, liveList } from "./stream.js";
 
@@ -118,14 +119,19 @@ export function followMail() {
  * @param {{ isAtFoot: boolean }} props
  */
 export function PileHead({ isAtFoot }) {
-  const { mail = 0, heldEmails = 0, heldNearlyFull } = counts.value ?? {};
+  const { mail = 0, nextMail = 0, heldEmails = 0, heldNearlyFull } = counts.value ?? {};
   if (isAtFoot && !nextCount.value) return null;
 
   const review = {
     label: t("reviewHeld"),
     run: async () => (await import("./held.js")).openHeldEmails(),
   };
-  const overdue = overdueCount.value;
+  // Next ignores the list's queue, and so do its counts.
+  const isFiltered = Boolean(params.value.queue);
+  const overdue = isFiltered && !isAtFoot ? 0 : overdueCount.value;
+  const own = nextCount.value - nextMail;
+  const scope =
+    isAtFoot && (isFiltered ? t("allQueues") : own > 0 && t("ownMailCount", { count: own }));
   return div(
     { class: isAtFoot ? "pile at-foot" : "pile", role: "group", "aria-label": t("email") },
     div(
@@ -135,7 +141,10 @@ export function PileHead({ isAtFoot }) {
         strong({}, t("emailCount", { count: isAtFoot ? nextCount.value : mail })),
         overdue > 0 && renderBadge(t("overdueCount", { count: overdue }), "now"),
       ),
-      heldEmails > 0 &&
+      // A third line would move the offers above.
+      scope && p({ class: "soft small" }, scope),
+      !scope &&
+        heldEmails > 0 &&
         p(
           { class: heldNearlyFull ? "now small" : "soft small" },
           t("heldCount", { count: heldEmails }),
@@ -162,7 +171,7 @@ function isTickable(chat = {}) {
 }
 
 /** Lists the chats in the order on screen. */
-export const listRowIds = () => listRows().map((row) => row.dataset.chat ?? "");
+const listRowIds = () => listRows().map((row) => row.dataset.chat ?? "");
 
 /** @param {string[]} ids @param {boolean} isOn */
 export function tickRows(ids, isOn) {
@@ -217,8 +226,11 @@ export function describeDelayed(action) {
   return { text: joinParts(label, subject), commands: [{ label: t("undo"), run }] };
 }
 
-/** Offers to undo the newest delayed action, and to act on the ticked rows. */
-export function PileActions({ showsPile = false }) {
+/**
+ * Offers to undo the newest delayed action, and to act on the ticked rows.
+ * @param {{ showsPile: boolean, showAll?: () => void }} props `showAll` loads the rest of the list.
+ */
+export function PileActions({ showsPile, showAll }) {
   // An action must not reach a row that is out of sight.
   const listed = showsPile ? liveList.value.chats : undefined;
   useLayoutEffect(() => {
@@ -234,6 +246,6 @@ export function PileActions({ showsPile = false }) {
       { class: undo ? "pile at-foot undo" : "", "aria-live": "polite" },
       undo && [p({}, undo.text), renderButton(undo.commands[0])],
     ),
-    ticked.value.length > 0 && bulk.value && h(bulk.value.SelectionBar, {}),
+    ticked.value.length > 0 && bulk.value && h(bulk.value.SelectionBar, { showAll }),
   ];
 }

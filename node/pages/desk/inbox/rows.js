@@ -180,6 +180,8 @@ export function ListedRow({ listed }) {
   const { chatId = "" } = chat;
   const isPaused = desk.isPaused(chat);
   const isOwners = preview?.agentId === (chat.agentId ?? chat.answeredBy);
+  // A parked chat lacks the name only if its agent was removed.
+  const formerName = isPaused ? t("formerAgent") : "";
   const holder = describeHolder(listed);
   return renderRow({
     chatId,
@@ -187,7 +189,7 @@ export function ListedRow({ listed }) {
     channel: chat.channel ?? "chat",
     time: (isPaused && renderDeliveryFault(chat)) || h(Wait, { chat }),
     doubt: (!isPaused && renderReturn(chat)) || renderDoubt(chat, preview),
-    ...renderNews(chat, preview, isOwners ? agentName : ""),
+    ...renderNews(chat, preview, isOwners ? (agentName ?? formerName) : ""),
     facts: isPaused
       ? joinParts(agentName, holder)
       : joinParts(holder, describeChat(chat), nameOtherChannel(chat)),

@@ -50,7 +50,7 @@ async function closeUnchanged({ chatId, lastSeenNumber }) {
 
 /** @param {Api.LeftOpenChats} line @param {Params} params */
 function renderLeftOpen({ agentId = "", agentName, count }, { queue, region }) {
-  const name = agentName ?? (agentId || t("supervisors"));
+  const name = agentName ?? (agentId ? desk("formerAgent") : t("supervisors"));
   async function review() {
     const { openCloseAll } = await import("../../desk/inbox/bulk.js");
     const request = { queueId: queue, regionId: region, leftOpenBy: agentId, pageSize: PAGE_SIZE };

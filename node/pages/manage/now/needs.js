@@ -140,6 +140,7 @@ function openAssign({ row: { chat = {} }, view }, /** @type {string} */ action) 
   openMove({ id: chat.chatId ?? "" }, action, {
     title: joinParts(action, nameVisitor(chat)),
     rank,
+    isMail: chat.mail,
   });
 }
 
