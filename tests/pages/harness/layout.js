@@ -145,7 +145,9 @@ export function findLayoutFaults() {
   for (const text of fields.map(findCutLabel).filter(Boolean))
     faults.add(`${quote(text)} is cut off`);
 
-  const filled = [...view.querySelectorAll("button.primary:enabled")].filter(isShown);
+  // A button and the arrow for its choices look like one.
+  const primary = "button.primary:enabled:not(.send-buttons > [aria-haspopup])";
+  const filled = [...view.querySelectorAll(primary)].filter(isShown);
   if (document.querySelector(".desk, .screen") && filled.length > 1)
     faults.add(
       `${filled.map((button) => quote(button.textContent)).join(" and ")} are both filled`,

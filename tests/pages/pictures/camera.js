@@ -9,13 +9,19 @@ const IMAGES = new URL("../../../docs/images/", import.meta.url);
 /** The options of `openPage` for a laptop with a sharp screen. */
 export const LAPTOP = { viewport: { width: 1366, height: 768 }, deviceScaleFactor: 1.5 };
 
-/** Saves a PNG as docs/images/NAME.png, with a palette to keep it small. */
-export function savePicture(name, png) {
-  // Compressing takes seconds, and would disconnect the pages if it ran during the scene.
-  process.once("exit", () => {
+const unsaved = new Map();
+
+// Compressing takes seconds, and would disconnect the pages if it ran during a scene.
+process.once("exit", () => {
+  for (const [name, png] of unsaved) {
     const small = execFileSync("pngquant", ["--nofs", "--strip", "--speed=1", "-"], { input: png });
     writeFileSync(new URL(`${name}.png`, IMAGES), small);
-  });
+  }
+});
+
+/** Saves a PNG as docs/images/NAME.png, with a palette to keep it small. */
+export function savePicture(name, png) {
+  unsaved.set(name, png);
 }
 
 /** Saves and returns the picture of a page. Fails on a warning bar, or on text that is cut off. */
