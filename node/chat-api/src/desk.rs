@@ -6,14 +6,16 @@
 use std::collections::BTreeSet;
 
 use meridian_admission::access::Principal;
-use meridian_core::ids::{AgentId, QueueId};
+use meridian_core::ids::{AgentId, ChatId, QueueId};
+use meridian_core::model::hold::Receiver;
 use meridian_core::model::{CloseTarget, Presence};
-use meridian_core::state::State;
+use meridian_core::state::{AgentState, State};
+use meridian_engine::convert::hold::hold_to_api;
 use meridian_engine::convert::view;
 use meridian_engine::convert::working_days::list_working_days;
 use meridian_engine::driver::Driver;
 use meridian_proto::livechat::v1::{
-    Colleague, DeskDigests, DeskQueue, GetDeskRequest, GetDeskResponse, SavedReply,
+    ChatHold, Colleague, DeskDigests, DeskQueue, GetDeskRequest, GetDeskResponse, SavedReply,
 };
 use meridian_proto::time::{to_duration, to_timestamp};
 use meridian_rpc::status::not_found;
@@ -68,6 +70,15 @@ pub(crate) fn read_desk(
         for queue in &mut desk.queues {
             add_waits(&state, queue);
         }
+    }
+    if !request.chat_id.is_empty() {
+        let state = driver.state();
+        desk.possible_holds = list_possible_holds(&state, principal, request);
+        desk.languages = state
+            .languages_spoken()
+            .into_iter()
+            .map(ToString::to_string)
+            .collect();
     }
     Ok(desk)
 }
@@ -161,7 +172,7 @@ fn list_colleagues(state: &State, request: &GetDeskRequest, now: UtcTime) -> Vec
     let agents = state.agents().iter().filter(|(id, agent)| {
         agent.presence != Presence::Offline
             && id.as_str() != request.agent_id
-            && (id.as_str().contains(&search) || agent.config.name.to_lowercase().contains(&search))
+            && matches_search(agent, &search)
     });
     let mut agents: Vec<_> = agents.collect();
     agents.sort_by_cached_key(|(id, agent)| {
@@ -191,6 +202,53 @@ fn list_colleagues(state: &State, request: &GetDeskRequest, now: UtcTime) -> Vec
             bot: agent.config.bot,
         });
     colleagues.collect()
+}
+
+/// Returns true if an agent's id or name contains a text in lower case.
+fn matches_search(agent: &AgentState, search: &str) -> bool {
+    agent.config.id.as_str().contains(search) || agent.config.name.to_lowercase().contains(search)
+}
+
+/// Lists the holds that a transfer of the request's chat can start. A chat that the caller cannot
+/// transfer has none, like an unknown one.
+fn list_possible_holds(
+    state: &State,
+    principal: &Principal,
+    request: &GetDeskRequest,
+) -> Vec<ChatHold> {
+    let caller = AgentId::from(request.agent_id.as_str());
+    let name = principal.audit_name(String::new());
+    let chat = state.chats().get(&ChatId::from(request.chat_id.as_str()));
+    let Some(chat) = chat.filter(|chat| {
+        let is_in_reach = chat.agent().or(chat.parked_by()) == Some(&caller)
+            || state.is_queue_member(&caller, &chat.queue)
+            || principal.supervises_queue(state, &name, chat.queue.as_str());
+        chat.can_wait() && is_in_reach && principal.covers_queue(chat.queue.as_str())
+    }) else {
+        return Vec::new();
+    };
+
+    let offices = state.regions().keys().cloned().map(Receiver::Office);
+    let teams = std::iter::once(Receiver::Speakers)
+        .chain(offices)
+        .filter_map(|receiver| state.plan_hold(chat, receiver, Some(&caller), state.meta().now));
+
+    let search = request.search.to_lowercase();
+    let mut agents: Vec<&AgentId> = state
+        .agents()
+        .iter()
+        .filter(|(id, agent)| **id != caller && matches_search(agent, &search))
+        .map(|(id, _)| id)
+        .collect();
+    agents.sort_by_cached_key(|id| !state.is_queue_member(id, &chat.queue));
+    let people = agents
+        .into_iter()
+        .filter_map(|id| state.plan_agent_hold(chat, id));
+
+    teams
+        .chain(people.take(COLLEAGUES_MAX))
+        .map(|hold| hold_to_api(state, &hold))
+        .collect()
 }
 
 /// Returns true if a saved reply is for a queue that the caller serves or supervises.

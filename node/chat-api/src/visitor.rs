@@ -647,6 +647,7 @@ impl VisitorService for VisitorHandler {
             language: language.map_err(|r| reject_status(&r))?,
             resolved: None,
             inferred: false,
+            doubtful: false,
         };
         let actor = Actor::new("chat", chat.as_str());
         self.driver.write(id, actor, origin, command).await?;

@@ -155,7 +155,8 @@ impl State {
                 language,
                 resolved,
                 inferred,
-            } => self.choose_language(chat, language, resolved.as_ref(), *inferred),
+                doubtful,
+            } => self.choose_language(chat, language, resolved.as_ref(), *inferred, *doubtful),
             Command::OpenSession {
                 agent,
                 node,
@@ -251,6 +252,13 @@ impl State {
             Command::PostponeHandover { agent, epoch, chat } => {
                 self.postpone_handover(agent, *epoch, chat)
             }
+            Command::CorrectLanguage {
+                agent,
+                epoch,
+                chat,
+                language,
+                resolved,
+            } => self.correct_language(agent, *epoch, chat, language, resolved.as_ref()),
             Command::SetTags {
                 agent,
                 epoch,
@@ -442,6 +450,7 @@ impl State {
                     self.index_chat(chat);
                 }
                 Deadline::Language(chat) => self.end_language_wait(chat),
+                Deadline::Hold(chat) => self.give_up_hold(chat, "did not take it in time"),
                 Deadline::Guess(chat) => self.check_guessed_queue(chat),
                 Deadline::MaxWait(chat) => self.on_max_wait(chat),
                 Deadline::Pending(chat) => self.on_pending_due(chat),

@@ -44,6 +44,8 @@ pub const STRIDE: u64 = 720_720_000;
 pub const SERVICE_MINUTES: i64 = 30;
 /// A visitor's full weight for a language.
 pub const LANGUAGE_WEIGHT_MAX: u32 = 1_000;
+/// The weight of a language that is only a guess. No chat waits for such a language.
+pub const LANGUAGE_WEIGHT_DOUBTFUL: u32 = 1;
 /// Maximum language tag length in bytes: the length that BCP 47 requires implementations to
 /// support.
 pub const LANGUAGE_BYTES_MAX: usize = 35;
@@ -56,6 +58,17 @@ pub const LANGUAGE_OVERDUE_MS: Millis = Millis::DAY;
 /// Time for which a chat waits for a language whose speakers are on shift or have no schedule: a
 /// long weekend.
 pub const LANGUAGE_WAIT_MS: Millis = Millis::from_days(4);
+/// An absent customer waits for a speaker whose shift starts within a day, not counting the days on
+/// which that office is closed.
+pub const HOLD_GAP_MS: Millis = Millis::DAY;
+/// Longest time from an absent customer's message to the shift for which it waits: a weekend.
+pub const HOLD_START_MS_MAX: Millis = Millis::from_hours(72);
+/// Longest wait in which a chat is held for anybody. Others then have days before it expires.
+pub const HOLD_MS_MAX: Millis = Millis::from_days(10);
+/// Longest wait in which a messenger's chat is held, because some allow replies only for a day.
+pub const MESSENGER_HOLD_MS_MAX: Millis = Millis::from_hours(12);
+/// The part of an agent's shift for which a chat waits if its snooze has ended before.
+pub const SNOOZE_HOLD_MS: Millis = Millis::HOUR;
 
 /// Maximum API keys. Guards against accidental creation, since the list is not paginated.
 pub const API_KEYS_MAX: usize = 1_000;

@@ -147,6 +147,8 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
             ScriptStep::Line(format!("{verb} {by} {c} {rest}"))
         }),
         2 => (chat.clone(), prop_oneof![Just("en"), Just("es"), Just("pt-PT"), Just("sv"), Just("es inferred")]).prop_map(|(c, l)| ScriptStep::Line(format!("choose {c} {l}"))),
+        1 => (agent.clone(), chat.clone(), prop_oneof![Just("en"), Just("es")]).prop_map(|(a, c, l)| ScriptStep::Line(format!("correct {a} {c} {l}"))),
+        2 => (agent.clone(), chat.clone(), prop_oneof![Just("agent=a1"), Just("agent=a2"), Just("region=eu"), Just("region=us")]).prop_map(|(a, c, to)| ScriptStep::Line(format!("transfer {a} {c} {to}"))),
         1 => prop_oneof![Just("es"), Just("pt"), Just("sv")].prop_map(|l| ScriptStep::Line(format!("workspace acme default_language={l} topics=bill/billing/,tob//b,toa/billing/a,toc/k1/c"))),
         1 => (chat.clone(), 0..7u32).prop_map(|(c, n)| ScriptStep::Line(format!("rate {c} {n}"))),
         2 => (chat.clone(), 1..4u64, 0..7usize).prop_map(|(c, node, n)| {

@@ -100,6 +100,13 @@ pub fn action_to_command(
             resume_only: false,
         },
         Action::TakeNextMail(_) => Command::TakeNextMail { agent, epoch },
+        Action::CorrectLanguage(c) => Command::CorrectLanguage {
+            agent,
+            epoch,
+            chat: ChatId::from(c.chat_id),
+            language: api::parse_tag("language", &c.language).map_err(|r| reject_status(&r))?,
+            resolved: None,
+        },
         Action::SetTags(t) => Command::SetTags {
             agent,
             epoch,

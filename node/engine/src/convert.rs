@@ -21,6 +21,7 @@ pub mod entry_view;
 pub mod event;
 pub mod formatting;
 pub mod history;
+pub mod hold;
 mod hooks;
 mod invitation;
 mod model;

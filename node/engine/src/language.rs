@@ -85,6 +85,9 @@ pub fn attach_resolved_tags(state: &State, mut command: Command) -> Command {
         }
         Command::ChooseLanguage {
             language, resolved, ..
+        }
+        | Command::CorrectLanguage {
+            language, resolved, ..
         } => *resolved = Some(&*language).filter(unknown).and_then(resolve_tag),
         Command::Configure(changes) => {
             let mut tags = BTreeSet::new();

@@ -1,10 +1,12 @@
 //! Infers the language of a chat by email or messenger, whose visitor sees no choice of languages.
 //!
 //! The visitor's own choice wins, then the contact's language, then the language of the text.
+//! An agent's correction is final.
 
 use meridian_connectors::channel::FORWARDED_ORIGIN;
 use meridian_core::command::{Command, NewChat};
 use meridian_core::ids::{Actor, ChatId, Language, QueueId};
+use meridian_core::limits::LANGUAGE_WEIGHT_DOUBTFUL;
 use meridian_core::model::conversation::{EntryList, MessageContent};
 use meridian_core::model::email::EMAIL_CHANNEL;
 use meridian_core::state::{Chat, State};
@@ -16,18 +18,26 @@ use tonic::Status;
 /// Number of a chat's first entries whose text can change its language.
 const ENTRIES_MAX: u32 = 10;
 
-/// Replaces the language of a chat that `text` starts, if a better one is known.
+/// A language that the staff noted, or that a text is in.
+struct FoundLanguage {
+    language: Language,
+    is_doubtful: bool,
+}
+
+/// Replaces the language of a chat that `text` starts, if a better one is known. Marks a language
+/// as doubtful unless the text or the staff confirms it.
 pub(crate) fn infer_language(driver: &Driver, new: &mut NewChat, text: &str) {
-    if let [wanted] = new.languages.as_mut_slice()
-        && let Some(better) = find_better(
-            driver,
-            &new.queue,
-            &wanted.language,
-            new.profile.language.as_ref(),
-            &[text],
-        )
-    {
-        wanted.language = better;
+    let [wanted] = new.languages.as_mut_slice() else {
+        return;
+    };
+
+    let noted = new.profile.language.as_ref();
+    let found = find_language(driver, &new.queue, &wanted.language, noted, &[text]);
+    if found.as_ref().is_none_or(|found| found.is_doubtful) {
+        wanted.weight = LANGUAGE_WEIGHT_DOUBTFUL;
+    }
+    if let Some(found) = found {
+        wanted.language = found.language;
     }
 }
 
@@ -61,16 +71,15 @@ async fn write_revision(
 
     let texts: Vec<_> = texts.iter().map(String::as_str).collect();
     let current = &chat.languages[0].language;
-    if let Some(language) = find_better(
-        driver,
-        &chat.queue,
-        current,
-        chat.profile.language.as_ref(),
-        &texts,
-    ) {
+    let noted = chat.profile.language.as_ref();
+    let needs_proof = chat.has_doubtful_language() && chat.in_line();
+    if let Some(found) = find_language(driver, &chat.queue, current, noted, &texts)
+        && (found.language != *current || needs_proof && !found.is_doubtful)
+    {
         let command = Command::ChooseLanguage {
             chat: id.clone(),
-            language,
+            language: found.language,
+            doubtful: found.is_doubtful,
             resolved: None,
             inferred: true,
         };
@@ -85,27 +94,32 @@ async fn write_revision(
 /// choice keeps the former language as the second.
 fn is_revisable(chat: &Chat) -> bool {
     let has_no_page = chat.channel.as_str() == EMAIL_CHANNEL || chat.conversation.channel.is_some();
-    has_no_page && !chat.is_closed() && chat.languages.len() == 1
+    has_no_page && !chat.is_closed() && chat.languages.len() == 1 && !chat.has_corrected_language()
 }
 
-/// Returns the `noted` language, or else the served language of `texts`, unless it is `current`.
-fn find_better(
+/// Returns the `noted` language, or else the served language of `texts`. Prefers the `current` tag.
+fn find_language(
     driver: &Driver,
     queue: &QueueId,
     current: &Language,
     noted: Option<&Language>,
     texts: &[&str],
-) -> Option<Language> {
-    let found = if let Some(noted) = noted {
-        noted.clone()
-    } else {
-        let detected = detect_language(texts)?;
-        let state = driver.state();
-        let mut tags = std::iter::once(current).chain(state.languages_spoken());
-        tags.find(|tag| detected.matches(tag.as_str()) && can_reach(&state, queue, tag))?
-            .clone()
-    };
-    (found != *current).then_some(found)
+) -> Option<FoundLanguage> {
+    if let Some(noted) = noted {
+        return Some(FoundLanguage {
+            language: noted.clone(),
+            is_doubtful: false,
+        });
+    }
+
+    let detected = detect_language(texts)?;
+    let state = driver.state();
+    let mut tags = std::iter::once(current).chain(state.languages_spoken());
+    let tag = tags.find(|tag| detected.matches(tag.as_str()) && can_reach(&state, queue, tag))?;
+    Some(FoundLanguage {
+        language: tag.clone(),
+        is_doubtful: detected.is_doubtful,
+    })
 }
 
 /// Returns the visitor's own words. A button's label, a placeholder and a forward have none.

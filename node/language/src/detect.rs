@@ -22,14 +22,18 @@ const CONFIDENCE_MIN: f64 = 0.3;
 
 /// A language without its region and script, which detection cannot tell.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DetectedLanguage(String);
+pub struct DetectedLanguage {
+    tag: String,
+    /// True if the text is short, and the two detectors disagree on it.
+    pub is_doubtful: bool,
+}
 
 impl DetectedLanguage {
     /// Returns true if a canonical tag names a form of this language.
     pub fn matches(&self, tag: &str) -> bool {
         match tag.split('-').next() {
-            Some("no" | "nn") => self.0 == "nb",
-            primary => primary == Some(self.0.as_str()),
+            Some("no" | "nn") => self.tag == "nb",
+            primary => primary == Some(self.tag.as_str()),
         }
     }
 }
@@ -51,7 +55,11 @@ pub fn detect_language(messages: &[&str]) -> Option<DetectedLanguage> {
     }
 
     let language = detect_words(&sample)?;
-    canonical(language.code()).ok().map(DetectedLanguage)
+    Some(DetectedLanguage {
+        tag: canonical(language.code()).ok()?,
+        is_doubtful: sample.len() < SAMPLE_BYTES_ENOUGH
+            && whatlang::detect_lang(&sample) != Some(language),
+    })
 }
 
 /// Returns the first question of the opening, or else its first statement or fragment.
@@ -145,8 +153,21 @@ mod tests {
     }
 
     #[test]
+    fn only_a_short_text_on_which_the_detectors_disagree_is_doubtful() {
+        let is_doubtful =
+            |text: &str| detect_language(&[text]).is_some_and(|found| found.is_doubtful);
+
+        assert!(!is_doubtful(ENGLISH));
+        assert!(!is_doubtful("注文番号12345の商品がまだ届いていません。"));
+        assert!(is_doubtful("Can I get a refund for a broken lamp please"));
+    }
+
+    #[test]
     fn a_language_matches_all_its_forms() {
-        let norwegian = DetectedLanguage("nb".to_owned());
+        let norwegian = DetectedLanguage {
+            tag: "nb".to_owned(),
+            is_doubtful: false,
+        };
         for tag in ["nb", "nb-NO", "no", "nn"] {
             assert!(norwegian.matches(tag), "{tag}");
         }

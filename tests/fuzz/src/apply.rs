@@ -485,6 +485,7 @@ impl ApplyFuzzer {
                 language: source.choose(&LANGUAGES).into(),
                 resolved: source.once_in(2).then(|| gen_language(source)),
                 inferred: source.once_in(2),
+                doubtful: false,
             },
             48 => gen_feedback(source, chat),
             49 => Command::VisitorSeen {

@@ -86,6 +86,23 @@ pub fn render_chat(chat: &api::Chat, clock: &DisplayClock, paint: Painter) -> St
     text
 }
 
+/// Says for whom a chat is held, and until when.
+fn format_hold(hold: &api::ChatHold, clock: &DisplayClock) -> String {
+    format!(
+        "{}, scheduled from {}; others get it from {}",
+        name_receiver(hold),
+        clock.format_local(hold.expected_at.to_millis()),
+        clock.format_local_and_relative(hold.ends_at.to_millis())
+    )
+}
+
+fn name_receiver(hold: &api::ChatHold) -> String {
+    non_empty(&hold.agent_name)
+        .or_else(|| non_empty(&hold.agent_id))
+        .or_else(|| non_empty(&hold.region_id).map(|id| format!("region {id}")))
+        .unwrap_or_else(|| format!("a speaker of {}", hold.language))
+}
+
 /// Returns the labels and values of the optional fields that are set.
 fn list_optional_fields(chat: &api::Chat, clock: &DisplayClock) -> Vec<(&'static str, String)> {
     let due =
@@ -113,6 +130,11 @@ fn list_optional_fields(chat: &api::Chat, clock: &DisplayClock) -> Vec<(&'static
             (chat.position != 0).then(|| chat.position.to_string()),
         ),
         ("due", due),
+        (
+            "waits for",
+            chat.hold.as_ref().map(|hold| format_hold(hold, clock)),
+        ),
+        ("missed by", chat.missed_hold.as_ref().map(name_receiver)),
         ("vip", chat.vip.then(|| "yes".to_owned())),
         ("channel", other_channel(chat).map(str::to_owned)),
         ("kind", non_empty(&chat.kind)),

@@ -237,6 +237,30 @@ Candidates now, closest first
     }
 
     #[test]
+    fn says_for_whom_a_chat_waits() {
+        let hold = api::ChatHold {
+            language: "ja".to_owned(),
+            expected_at: to_timestamp(1_020_000),
+            ends_at: to_timestamp(1_060_000),
+            ..Default::default()
+        };
+        let held = api::Chat {
+            hold: Some(hold),
+            ..chat()
+        };
+        let clock = DisplayClock {
+            now_ms: 1_000_000,
+            time_zone: TimeZone::UTC,
+        };
+        let paint = Painter::new(crate::output::ColorMode::Never, false);
+
+        let text = render_chat(&held, &clock, paint);
+        let line = "waits for  a speaker of ja, scheduled from 1970-01-01T00:17:00+00:00; \
+                    others get it from 1970-01-01T00:17:40+00:00";
+        assert!(text.contains(line), "{text}");
+    }
+
+    #[test]
     fn lists_closest_candidates_and_counts_the_rest() {
         let candidate = |i: usize, rule: &str| api::Candidate {
             agent_id: format!("a{i}"),

@@ -586,6 +586,7 @@ fn is_last_owner(chat: &Chat, agent: &AgentId) -> bool {
         | EventKind::Pending
         | EventKind::CallBackRequested
         | EventKind::TopicGuessed
+        | EventKind::HoldEnded
         | EventKind::Escalated
         | EventKind::Overdue
         | EventKind::Resumed => None,

@@ -2,6 +2,7 @@
 
 use meridian_core::explain::shortage::Shortage;
 use meridian_core::model::Phase;
+use meridian_core::model::hold::Receiver;
 use meridian_core::state::{Chat, State};
 use meridian_proto::livechat::v1::{ChatNeed, NeedReason};
 use meridian_proto::time::to_timestamp;
@@ -28,6 +29,15 @@ pub(super) fn explain_need(state: &State, chat: &Chat, now: UtcTime) -> Option<C
 }
 
 fn explain_line(state: &State, chat: &Chat) -> ChatNeed {
+    if chat.missed_receiver().is_some() {
+        return describe_need(NeedReason::HoldMissed, None);
+    }
+    if let Some(hold) = chat.active_hold()
+        && hold.filter.receiver != Receiver::Speakers
+    {
+        return describe_need(NeedReason::Held, None);
+    }
+
     let queue = state.queues().get(&chat.queue);
     if let Some(closed) = queue.filter(|queue| !state.queue_open(queue)) {
         return describe_need(NeedReason::QueueClosed, state.next_opening(closed));

@@ -57,14 +57,13 @@ impl State {
         self.work.configured |= count_requested_changes(changes) > 0;
         if !changes.is_empty() {
             self.update_indexes(changes, &rescheduled, languages_changed);
-            self.move_due_times(hours.unwrap_or_default());
+            let has_queues = changes
+                .iter()
+                .any(|c| matches!(c, ConfigChange::PutQueue(_)));
+            if let Some(hours) = hours {
+                self.follow_hours(hours, has_queues);
+            }
             self.update_called_bots(changes);
-        }
-        if changes
-            .iter()
-            .any(|c| matches!(c, ConfigChange::PutQueue(_)))
-        {
-            self.track_all_customers();
         }
         for change in changes {
             if let ConfigChange::PutRoster(RosterEntry::Absence(absence)) = change {

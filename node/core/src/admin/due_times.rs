@@ -1,4 +1,4 @@
-//! Moves due times when the staffed hours change.
+//! Moves due times when the staffed hours change, and when a hold starts or ends.
 //!
 //! Each chat keeps the staffed time that it had left. Counting again from the start of its wait
 //! would apply the new hours to the past: a new weekend shift would make Monday's mail overdue, and
@@ -8,13 +8,21 @@ use std::collections::BTreeMap;
 
 use meridian_time::{Millis, UtcTime};
 
+use crate::chats::hold::HoldInputs;
 use crate::ids::*;
 use crate::limits::CHAT_AGE_MS_MAX;
+use crate::matching::staffing::add_staffed_time;
+use crate::model::eligibility::ChatGroup;
+use crate::model::hold::Hold;
 use crate::model::{Queue, Span};
-use crate::state::{QueueCounts, State};
+use crate::state::{Chat, QueueCounts, State};
 
-/// The coming staffed hours of each queue that has open chats.
-pub(super) type ComingHours = BTreeMap<QueueId, Vec<Span>>;
+/// The hours on which due times and holds depend.
+pub(super) struct ComingHours {
+    /// The staffed hours of each queue that has open chats.
+    queues: BTreeMap<QueueId, Vec<Span>>,
+    holds: BTreeMap<ChatGroup, HoldInputs>,
+}
 
 /// A queue's staffed hours from `now` on. All hours count after the last span.
 struct HoursChange {
@@ -24,13 +32,18 @@ struct HoursChange {
 }
 
 impl State {
-    /// Records the hours before a change, for [`Self::move_due_times`].
+    /// Records the hours before a change, for [`Self::follow_hours`].
     pub(super) fn record_coming_hours(&self) -> ComingHours {
-        self.queues
+        let queues = self
+            .queues
             .values()
             .filter(|queue| self.queue_counts(&queue.id) != QueueCounts::default())
-            .map(|queue| (queue.id.clone(), self.list_coming_spans(queue)))
-            .collect()
+            .map(|queue| (queue.id.clone(), self.list_coming_spans(queue)));
+
+        ComingHours {
+            queues: queues.collect(),
+            holds: self.record_hold_inputs(),
+        }
     }
 
     fn list_coming_spans(&self, queue: &Queue) -> Vec<Span> {
@@ -41,8 +54,42 @@ impl State {
         self.staffed_spans(queue, window)
     }
 
+    /// Brings due times and holds in line with the hours after a change.
+    pub(super) fn follow_hours(&mut self, recorded: ComingHours, has_new_targets: bool) {
+        self.move_due_times(recorded.queues);
+        if has_new_targets {
+            self.track_all_customers();
+        }
+        self.update_holds(&recorded.holds);
+    }
+
+    /// Replaces a chat's hold, and moves its due times to the hours that count from now on.
+    pub(crate) fn replace_hold(&mut self, id: &ChatId, hold: Hold) {
+        let now = self.meta.now;
+        let before = self.list_target_spans(&self.chats[id]);
+        self.edit_chat(id, |c| c.hold = Some(Box::new(hold)));
+        let after = self.list_target_spans(&self.chats[id]);
+
+        let change = HoursChange { now, before, after };
+        self.move_clock(id, &change);
+        self.move_wait_target(id, &change);
+    }
+
+    /// Lists the next hours that count for a chat, for the length of one target.
+    fn list_target_spans(&self, chat: &Chat) -> Vec<Span> {
+        let Some(queue) = self.queues.get(&chat.queue) else {
+            return Vec::new();
+        };
+
+        let start = self.meta.now;
+        let end = add_staffed_time(start, queue.backlog_target_ms, |window| {
+            self.counted_spans(chat, queue, window)
+        });
+        self.counted_spans(chat, queue, Span { start, end })
+    }
+
     /// Moves the due times in the queues whose hours have changed. Reads no chat if none have.
-    pub(super) fn move_due_times(&mut self, recorded: ComingHours) {
+    fn move_due_times(&mut self, recorded: BTreeMap<QueueId, Vec<Span>>) {
         let now = self.meta.now;
         let changes = recorded.into_iter().filter_map(|(id, before)| {
             let after = self.list_coming_spans(self.queues.get(&id)?);
@@ -58,6 +105,11 @@ impl State {
         let chats = self.chats.values();
         let affected = chats.filter_map(|chat| Some((chat.id.clone(), changes.get(&chat.queue)?)));
         for (id, change) in affected.collect::<Vec<_>>() {
+            let held = self.chats[&id]
+                .hold
+                .as_ref()
+                .map(|hold| change.apply_hold(hold));
+            let change = held.as_ref().unwrap_or(change);
             self.move_clock(&id, change);
             self.move_wait_target(&id, change);
         }
@@ -103,6 +155,19 @@ impl State {
 }
 
 impl HoursChange {
+    /// Returns the change as it affects a chat with a hold.
+    fn apply_hold(&self, hold: &Hold) -> Self {
+        let window = Span {
+            start: self.now,
+            end: hold.until,
+        };
+        Self {
+            now: self.now,
+            before: hold.replace_hours(&self.before, window),
+            after: hold.replace_hours(&self.after, window),
+        }
+    }
+
     /// Returns the time that is as many staffed hours away as `at` was.
     fn move_time(&self, at: UtcTime) -> UtcTime {
         let spans = self.before.iter();

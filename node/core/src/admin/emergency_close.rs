@@ -76,7 +76,7 @@ impl State {
             .dirty
             .push(EntityKey::EmergencyClose(target.clone()));
         self.work.configured = true;
-        self.move_due_times(hours);
+        self.follow_hours(hours, false);
         self.on_emergency_close_changed(target);
         Ok(Answer::Done)
     }

@@ -52,6 +52,7 @@ impl State {
             Deadline::NextStep(_)
             | Deadline::Reoffer(_)
             | Deadline::Language(_)
+            | Deadline::Hold(_)
             | Deadline::Guess(_)
             | Deadline::MaxWait(_)
             | Deadline::Target(_) => None,

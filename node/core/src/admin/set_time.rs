@@ -62,6 +62,9 @@ impl Chat {
             shift_time(&mut turn.opened_at, by);
             shift_time(&mut turn.due, by);
         }
+        if let Some(hold) = &mut self.hold {
+            hold.move_times(by);
+        }
         if let Some(awaited) = &mut self.language.awaited {
             shift_time(&mut awaited.until, by);
         }

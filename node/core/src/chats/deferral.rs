@@ -144,7 +144,7 @@ impl State {
             if self.chats[id].visitor_present() && !self.has_bot_out_of_hours(id) {
                 self.defer(id, DeferralReason::Closed);
             }
-            return;
+            return self.update_hold(id);
         };
         let mut moved = self.new_event(EventKind::Overflowed, None, "");
         self.edit_chat(id, |c| {
@@ -154,6 +154,7 @@ impl State {
                 c.push_event(moved);
             }
         });
+        self.update_hold(id);
     }
 
     /// Rejects a chat that exceeds the capacity of every reachable agent. Accepts any weight if

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use meridian_time::UtcTime;
 
 use crate::ids::*;
-use crate::limits::{CHAT_LANGUAGES_MAX, LANGUAGE_WEIGHT_MAX};
+use crate::limits::{CHAT_LANGUAGES_MAX, LANGUAGE_WEIGHT_DOUBTFUL, LANGUAGE_WEIGHT_MAX};
 use crate::model::conflict::Conflict;
 use crate::model::effect::{Answer, Reject};
 use crate::model::language::ResolvedLanguage;
@@ -23,20 +23,10 @@ impl State {
         language: &Language,
         resolved: Option<&ResolvedLanguage>,
         inferred: bool,
+        doubtful: bool,
     ) -> Result<Answer, Reject> {
-        self.check_visitor_chat(id)?;
-        if matches!(
-            self.chats[id].phase,
-            Phase::WrapUp { .. } | Phase::Closed(_)
-        ) {
-            return Err(Reject::Conflict(Conflict::LanguageAfterEnd {
-                chat: id.clone(),
-            }));
-        }
+        self.prepare_language_change(id, resolved)?;
 
-        if resolved.is_some_and(|resolved| self.store_language(resolved)) {
-            self.rebuild_chat_groups();
-        }
         let awaited = self.plan_language_wait(&self.chats[id], &[], language);
         let awaited = awaited.filter(|_| !inferred);
         let is_expected = awaited.is_some();
@@ -50,9 +40,12 @@ impl State {
         let event = self.new_event(EventKind::LanguageChanged, None, &detail);
         self.edit_chat(id, |c| {
             if inferred {
-                c.languages.clear();
+                c.forget_languages();
             }
             c.prefer_language(language);
+            if doubtful {
+                c.languages[0].weight = LANGUAGE_WEIGHT_DOUBTFUL;
+            }
             // After a shift's end, a language without expected speakers does not change the wait.
             if is_expected || !c.language.shift_ended {
                 c.language.awaited = awaited;
@@ -65,13 +58,75 @@ impl State {
         if is_expected || (inferred && suits_owner) {
             self.leave_unsuitable_agents(id, language);
         }
+        Ok(self.finish_language_change(id))
+    }
+
+    /// Replaces the languages of a chat that an agent owns or may take. An owner keeps the chat.
+    pub(crate) fn correct_language(
+        &mut self,
+        agent: &AgentId,
+        epoch: Epoch,
+        id: &ChatId,
+        language: &Language,
+        resolved: Option<&ResolvedLanguage>,
+    ) -> Result<Answer, Reject> {
+        self.check_session(agent, epoch)?;
+        let chat = self.chat(id)?;
+        let is_owner = chat.active_agent() == Some(agent);
+        if !is_owner {
+            self.check_may_take(chat, agent)?;
+        }
+        self.prepare_language_change(id, resolved)?;
+
+        let spoken = self
+            .find_spoken_form(agent, language)
+            .filter(|_| is_owner)
+            .cloned();
+        let detail = format!("corrected to '{language}'");
+        let event = self.new_event(EventKind::LanguageChanged, Some(agent), &detail);
+        self.edit_chat(id, |c| {
+            c.forget_languages();
+            c.prefer_language(language);
+            c.language.awaited = None;
+            c.language.served = spoken.or(c.language.served.take());
+            c.push_event(event);
+        });
+        Ok(self.finish_language_change(id))
+    }
+
+    /// Checks that a chat's language can still change, and stores the new tag's locale data.
+    fn prepare_language_change(
+        &mut self,
+        id: &ChatId,
+        resolved: Option<&ResolvedLanguage>,
+    ) -> Result<(), Reject> {
+        self.check_visitor_chat(id)?;
+        if matches!(
+            self.chats[id].phase,
+            Phase::WrapUp { .. } | Phase::Closed(_)
+        ) {
+            return Err(Reject::Conflict(Conflict::LanguageAfterEnd {
+                chat: id.clone(),
+            }));
+        }
+
+        if resolved.is_some_and(|resolved| self.store_language(resolved)) {
+            self.rebuild_chat_groups();
+        }
+        Ok(())
+    }
+
+    /// Brings a chat's translation and its hold in line with its new language.
+    fn finish_language_change(&mut self, id: &ChatId) -> Answer {
         if self.chats[id].active_agent().is_some() {
             // The agent keeps the chat, so their load does not change.
             self.unindex_chat(id);
             self.update_translation(id);
             self.index_chat(id);
         }
-        Ok(self.chat_answer(id))
+
+        self.update_hold(id);
+        self.chat_answer(id)
     }
 
     /// Takes a chat from the agents who cannot go on in the chosen language.
@@ -134,6 +189,21 @@ impl Chat {
     pub(crate) fn language_deadline(&self) -> Option<UtcTime> {
         let awaited = self.language.awaited.as_ref()?;
         (!self.is_closed()).then_some(awaited.until)
+    }
+
+    /// Returns true if an agent has corrected the language, so that no detection may change it.
+    pub fn has_corrected_language(&self) -> bool {
+        self.events
+            .iter()
+            .any(|event| event.kind == EventKind::LanguageChanged && event.agent.is_some())
+    }
+
+    /// Drops languages that were wrong. The chat must not return to its last agent in one of them.
+    fn forget_languages(&mut self) {
+        self.languages.clear();
+        if self.active_agent().is_none() {
+            self.language.served = None;
+        }
     }
 
     /// Moves a language to the front of the visitor's languages.

@@ -8,6 +8,7 @@ mod contact;
 mod deferral;
 mod escalation;
 mod guess;
+pub(crate) mod hold;
 mod invitation;
 mod language_choice;
 mod parking;
@@ -110,6 +111,7 @@ impl State {
             last_agent: continued.or_else(|| self.last_agent(queue, new.visitor.as_ref()?)),
             returning: false,
             region_hold: None,
+            hold: None,
             // An invitation promises a person, and an email has no button that asks for one.
             people_only: new.visit.invitation.is_some() || new.by_email,
             bot: ChatBotState::default(),

@@ -99,6 +99,7 @@ impl State {
         match self.chats[id].conversation.turn {
             Turn::Snoozed | Turn::Owed => {
                 self.start_new_wait(id, EventKind::Returned, "the snooze ended");
+                self.hold_after_snooze(id);
             }
             Turn::Theirs => self.end_conversation(id, None, "the visitor did not reply"),
             Turn::Replied { .. } => self.end_conversation(id, None, "it was left open"),

@@ -11,8 +11,9 @@ use crate::matching::AgentRank;
 use crate::model::conflict::Conflict;
 use crate::model::conversation::{EntryKind, Person};
 use crate::model::effect::{Answer, Reject};
+use crate::model::hold::{Hold, Receiver};
 use crate::model::reason::{Candidate, DecisionReason};
-use crate::model::timeline::EventKind;
+use crate::model::timeline::{EventKind, TimelineEvent};
 use crate::model::turn::{FailedTransfer, Turn};
 use crate::model::validate::{check_count, unknown_object};
 use crate::model::*;
@@ -101,6 +102,35 @@ impl State {
         })
     }
 
+    /// Validates the target of a transfer. An absent customer can also wait for an agent who is not
+    /// at work.
+    fn resolve_transfer(
+        &self,
+        id: &ChatId,
+        to: &TransferTo,
+        from: Option<&AgentId>,
+    ) -> Result<ResolvedTarget, Reject> {
+        let chat = &self.chats[id];
+        if let Some(other) = to.agent()
+            && Some(other) != from
+            && self.plan_agent_hold(chat, other).is_some()
+        {
+            let place = Some(chat.queue.clone());
+            return Ok(ResolvedTarget::Queue { place });
+        }
+
+        self.resolve_target(id, to, from)
+    }
+
+    /// Plans the hold that a transfer to an agent would start. One who is at work needs none.
+    pub fn plan_agent_hold(&self, chat: &Chat, agent: &AgentId) -> Option<Hold> {
+        if self.index.at_work(agent) {
+            return None;
+        }
+
+        self.plan_hold(chat, Receiver::Agent(agent.clone()), None, self.meta.now)
+    }
+
     fn resolve_agent_target(
         &self,
         chat: &Chat,
@@ -158,6 +188,24 @@ impl State {
         }
     }
 
+    /// Routes a transferred chat. That of an absent customer waits for the named agent or office.
+    fn route_transfer(
+        &mut self,
+        id: &ChatId,
+        to: &TransferTo,
+        destination: ResolvedTarget,
+        by: &dyn fmt::Display,
+    ) {
+        self.route_to_target(id, destination, by);
+
+        let receiver = match to {
+            TransferTo::Agent(agent) if self.chats[id].in_line() => Receiver::Agent(agent.clone()),
+            TransferTo::Region(to) => Receiver::Office(to.region.clone()),
+            _ => return,
+        };
+        self.hold_chat(id, receiver, self.meta.now);
+    }
+
     pub(crate) fn transfer_chat(
         &mut self,
         agent: &AgentId,
@@ -176,10 +224,10 @@ impl State {
             self.check_active_owner(agent, epoch, id)?;
         }
         self.check_visitor_chat(id)?;
-        let destination = self.resolve_target(id, to, Some(agent))?;
+        let destination = self.resolve_transfer(id, to, Some(agent))?;
 
         self.release_for_transfer(id, agent, to, note, take_back);
-        self.route_to_target(id, destination, agent);
+        self.route_transfer(id, to, destination, agent);
         Ok(self.chat_answer(id))
     }
 
@@ -192,18 +240,10 @@ impl State {
         note: &str,
         take_back: bool,
     ) {
-        let now = self.meta.now;
-        let was_parked = self.chats[id].is_parked();
-        self.end_all_assists(id, "the chat was transferred");
         let event = self.new_event(EventKind::Transferred, Some(agent), &format!("to {to}"));
-        let until = now + self.exclusion_period(&self.chats[id]);
-        self.emit_transfer(id, to.queue(), to.agent());
-        self.reset_to_waiting(id, event, |c| {
-            if was_parked {
-                c.begin_wait(now);
-            }
-            c.leave_line();
-            to.apply_to(c);
+        let until = self.meta.now + self.exclusion_period(&self.chats[id]);
+
+        self.release_to_target(id, to, event, "the chat was transferred", |c| {
             c.note = note.to_owned();
             if take_back {
                 c.last_agent = Some(agent.clone());
@@ -211,7 +251,37 @@ impl State {
                 c.transferred_by = Some((agent.clone(), until));
             }
         });
-        self.reset_idle_time(Some(agent));
+    }
+
+    /// Takes a chat from all who have or await it, and gives it the requirements of a target.
+    fn release_to_target(
+        &mut self,
+        id: &ChatId,
+        to: &TransferTo,
+        event: TimelineEvent,
+        why: &str,
+        change: impl FnOnce(&mut Chat),
+    ) {
+        let now = self.meta.now;
+        let was_parked = self.chats[id].is_parked();
+        let from = event.agent.clone();
+        self.end_all_assists(id, why);
+        self.withdraw_all(id, EventKind::OfferWithdrawn, why, false);
+        self.end_hold(id);
+
+        self.emit_transfer(id, to.queue(), to.agent());
+        self.reset_to_waiting(id, event, |c| {
+            if was_parked {
+                c.begin_wait(now);
+            }
+            if let Some(hold) = &mut c.hold {
+                hold.missed = None;
+            }
+            c.leave_line();
+            to.apply_to(c);
+            change(c);
+        });
+        self.reset_idle_time(from.as_ref());
     }
 
     /// Returns the open handover that a chat's owner asked for.
@@ -239,9 +309,9 @@ impl State {
 
         // The request was admitted, so a line that has filled since is no obstacle.
         let place = self.nearest_open_queue_id(&self.chats[id].queue);
-        let destination = self.resolve_target(id, &to, Some(&owner));
+        let destination = self.resolve_transfer(id, &to, Some(&owner));
         let destination = destination.unwrap_or(ResolvedTarget::Queue { place });
-        self.route_to_target(id, destination, &owner);
+        self.route_transfer(id, &to, destination, &owner);
     }
 
     /// Tells a chat's owner that nobody took over. The visitor still expects a colleague, so the
@@ -258,6 +328,7 @@ impl State {
     }
 
     /// Tells the sender if the offer that `agent` declined or missed was a transfer to them.
+    /// The chat then waits for them no longer.
     pub(crate) fn on_offer_refused(&mut self, id: &ChatId, agent: &AgentId) {
         let chat = &self.chats[id];
         if let Some(sender) = chat.find_offer_sender()
@@ -265,6 +336,12 @@ impl State {
         {
             let sender = AgentId::from(sender);
             self.report_failed_transfer(id, &sender, Some(agent.clone()));
+        }
+
+        if self.chats[id].is_handed_to(agent) {
+            self.give_up_hold(id, "did not accept it");
+        } else {
+            self.update_hold(id);
         }
     }
 
@@ -293,26 +370,16 @@ impl State {
             }));
         }
         let from = chat.active_agent().cloned();
-        let was_parked = chat.is_parked();
-        let destination = self.resolve_target(id, to, from.as_ref())?;
-        self.end_all_assists(id, "the chat was moved");
-        self.withdraw_all(id, EventKind::OfferWithdrawn, "the chat was moved", false);
+        let destination = self.resolve_transfer(id, to, from.as_ref())?;
+
         let detail = format!("by {supervisor} to {to}");
         let event = self.new_event(EventKind::Moved, from.as_ref(), &detail);
-        let now = self.meta.now;
-        self.emit_transfer(id, to.queue(), to.agent());
-        self.reset_to_waiting(id, event, |c| {
-            if was_parked {
-                c.begin_wait(now);
-            }
-            to.apply_to(c);
+        self.release_to_target(id, to, event, "the chat was moved", |c| {
             if !note.is_empty() {
                 c.note = note.to_owned();
             }
-            c.leave_line();
         });
-        self.reset_idle_time(from.as_ref());
-        self.route_to_target(id, destination, supervisor);
+        self.route_transfer(id, to, destination, supervisor);
         Ok(self.chat_answer(id))
     }
 

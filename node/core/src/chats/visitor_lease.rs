@@ -122,7 +122,8 @@ impl State {
                 self.park_chat(id, &Person::Agent(agent), "the visitor is gone")
             }
             Phase::Waiting | Phase::Offered { .. } | Phase::Deferred { .. } if has_asked => {
-                self.join_backlog(id)
+                self.join_backlog(id);
+                self.update_hold(id);
             }
             Phase::Waiting
             | Phase::Offered { .. }

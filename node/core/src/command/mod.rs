@@ -111,6 +111,8 @@ pub enum Command {
         resolved: Option<ResolvedLanguage>,
         /// True if the text or the staff told it. It replaces the others, and the owner stays.
         inferred: bool,
+        /// True if the inferred language is only a guess, for which the chat must not wait.
+        doubtful: bool,
     },
     /// Opens an agent session on a node. Its new epoch fences all older ones.
     ///
@@ -311,6 +313,19 @@ pub enum Command {
         epoch: Epoch,
         /// The active chat.
         chat: ChatId,
+    },
+    /// An agent corrects the language of a chat that they own or may take.
+    CorrectLanguage {
+        /// The agent.
+        agent: AgentId,
+        /// The session's epoch.
+        epoch: Epoch,
+        /// The chat.
+        chat: ChatId,
+        /// The customer's language.
+        language: Language,
+        /// The tag's locale data, if the proposer's state lacked it.
+        resolved: Option<ResolvedLanguage>,
     },
     /// The owner or the last agent replaces the chat's tags.
     SetTags {

@@ -90,6 +90,7 @@ define_columns! {
     Command::EndChat { .. }                                 [-     -     -     -     -     -  ]
     Command::DismissChat { .. }                             [-     -     -     -     -     -  ]
     Command::FinishWrapUp { .. }                            [-     -     -     -     -     -  ]
+    Command::CorrectLanguage { .. }                         [-     -     -     -     -     -  ]
     Command::SetTags { chat, tags, .. }                     [-     yes   -     -     -     -  ]
         mask: FreeText::in_chat(chat, tags.iter_mut().collect());
     Command::TransferChat { chat, note, .. }                [-     yes   -     -     -     -  ]

@@ -148,6 +148,20 @@ impl Command {
                 chat_id(chat)?;
                 check_range("node", *node, 1, u64::MAX)
             }
+            Self::CorrectLanguage {
+                agent,
+                chat,
+                language,
+                resolved,
+                ..
+            } => {
+                id("agent_id", agent.as_str())?;
+                chat_id(chat)?;
+                check_length("language", language.as_str(), 2, LANGUAGE_BYTES_MAX)?;
+                resolved
+                    .iter()
+                    .try_for_each(|r| check_resolved(r, "resolved"))
+            }
             Self::SetTags {
                 agent, chat, tags, ..
             } => {

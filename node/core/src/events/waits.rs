@@ -152,7 +152,7 @@ impl State {
             Some(_) if wait.is_message() && wait.late_at.is_some() => return,
             Some(queue) if wait.is_message() => {
                 Some(add_staffed_time(wait.since, target_ms, |window| {
-                    self.staffed_spans(queue, window)
+                    self.counted_spans(chat, queue, window)
                 }))
             }
             _ if wait.closed_since.is_some() => None,
@@ -239,7 +239,7 @@ impl State {
 
         let chat = &self.chats[id];
         let duration_ms = self.elapsed_ms(wait.since);
-        let open_ms = self.measure_open_time(&wait);
+        let open_ms = self.measure_open_time(chat, &wait);
         let agent = chat.active_agent();
         let person = agent.filter(|_| result == WaitResult::Answered);
         let is_timed_out = !chat.visitor_present() && chat.ended_by.is_none();
@@ -273,7 +273,7 @@ impl State {
     }
 
     /// Returns the part of a wait that counts against its target.
-    fn measure_open_time(&self, wait: &OpenWait) -> Millis {
+    fn measure_open_time(&self, chat: &Chat, wait: &OpenWait) -> Millis {
         if wait.is_message()
             && let Some(queue) = self.queues.get(&wait.queue)
         {
@@ -283,7 +283,7 @@ impl State {
             };
             // The hours may have changed since the start. The due time has followed each change,
             // so it decides on which side of the target the wait ends.
-            let staffed_ms = self.measure_staffed_time(queue, window);
+            let staffed_ms = self.measure_counted_time(chat, queue, window);
             return if wait.is_late {
                 staffed_ms.max(wait.target_ms + Millis::ONE)
             } else {

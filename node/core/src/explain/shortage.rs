@@ -28,7 +28,11 @@ impl State {
         let rows = &self.index.chat_groups[chat_group];
         let conditions = self.evaluate_conditions(rows, step);
         let is_staffed = rows.fits[step].iter().any(|row| {
-            conditions.allows(&row.entry) && self.index.agent_groups[row.agent_group].at_work > 0
+            conditions.allows(&row.entry)
+                && rows
+                    .held_for(step, row)
+                    .is_none_or(|agent| self.index.at_work(agent))
+                && self.index.agent_groups[row.agent_group].at_work > 0
         });
         if is_staffed {
             return None;

@@ -35,7 +35,9 @@ impl State {
         let next_shift = self.next_shift(rows).known_time();
         Some(WaitExplanation {
             rules,
-            next_step: self.next_step(chat, rows, step),
+            next_step: self
+                .next_step(chat, rows, step)
+                .filter(|_| chat.active_hold().is_none()),
             next_shift,
         })
     }

@@ -1,6 +1,6 @@
 //! Invariant 18: no language is a dead end, unless the queue's own steps make it one.
 
-use crate::limits::{LANGUAGE_HORIZON_MS, LANGUAGE_OVERDUE_MS};
+use crate::limits::{HOLD_MS_MAX, LANGUAGE_HORIZON_MS, LANGUAGE_OVERDUE_MS};
 use crate::model::Queue;
 use crate::state::index::{ChatGroupRows, Deadline};
 use crate::state::{Chat, State};
@@ -9,13 +9,15 @@ use crate::state::{Chat, State};
 pub(super) fn check_no_dead_end(state: &State) -> Result<(), String> {
     for chat in state.chats.values() {
         check_wait_ends(state, chat)?;
+        check_hold_ends(state, chat)?;
     }
 
     for rows in &state.index.chat_groups {
-        // A wait for one language has a deadline instead.
+        // A hold, or a wait for one language, has a deadline instead.
         if let Some(queue) = state.queues.get(&rows.key.queue)
             && let Some((_, id)) = rows.waiting.iter().flatten().next()
             && !rows.key.language_fixed
+            && rows.key.hold_filter.is_none()
             && is_dead_end(state, queue, rows)
         {
             return Err(format!(
@@ -39,6 +41,19 @@ fn check_wait_ends(state: &State, chat: &Chat) -> Result<(), String> {
             "18: chat '{}' waits for '{}' without end",
             chat.id, awaited.language
         ));
+    }
+    Ok(())
+}
+
+/// Checks that a chat's hold has a deadline within the longest hold.
+fn check_hold_ends(state: &State, chat: &Chat) -> Result<(), String> {
+    let Some(hold) = chat.hold.as_ref().filter(|hold| hold.is_open) else {
+        return Ok(());
+    };
+
+    let deadline = (hold.until, Deadline::Hold(chat.id.clone()));
+    if hold.until > state.meta.now + HOLD_MS_MAX || !state.index.deadlines.contains(&deadline) {
+        return Err(format!("18: chat '{}' is held without end", chat.id));
     }
     Ok(())
 }

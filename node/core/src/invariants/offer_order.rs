@@ -90,6 +90,8 @@ fn could_have_taken(state: &State, chat: &Chat, agent: &AgentId, at: UtcTime) ->
     then.unwrap_or(0) == step
         // The slot may have been kept for another source.
         && !chat.visit.crowded
+// The command may have changed the people for whom the chat is held.
+&& (chat.hold.is_none() || chat.index < state.meta.index)
         && is_always_allowed(state, (chat_group, step), agent)
         && !chat
             .exclusions

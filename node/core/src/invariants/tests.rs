@@ -17,6 +17,7 @@ use self::command_checks::{check_command_fencing, check_unchanged_by_rejection};
 use super::{TransitionChecker, check};
 use crate::command::{Command, ConfigChange, NewChat, StampedCommand};
 use crate::ids::*;
+use crate::model::hold::{Hold, HoldFilter, Receiver};
 use crate::model::language::AwaitedLanguage;
 use crate::model::timeline::EventKind;
 use crate::model::*;
@@ -512,6 +513,26 @@ fn languages() {
         InvariantFixture::with_active_chat(),
         endless,
         "18: chat 'second' waits for 'fr' without end",
+    );
+
+    let held = |state: &mut State| {
+        chat_mut(state, "second").hold = Some(Box::new(Hold {
+            filter: HoldFilter {
+                receiver: Receiver::Speakers,
+                language: None,
+            },
+            since: Default::default(),
+            until: crate::limits::TIME_MAX,
+            hours: Vec::new(),
+            is_open: true,
+            missed: None,
+        }));
+        state.reindex();
+    };
+    assert_violation(
+        InvariantFixture::with_active_chat(),
+        held,
+        "18: chat 'second' is held without end",
     );
 }
 

@@ -331,6 +331,12 @@ impl State {
     /// Builds the index rows of an empty chat group.
     fn build_chat_group_rows(&self, key: ChatGroup) -> ChatGroupRows {
         let steps = self.resolve_steps(&key);
+        // A chat may be handed to an agent of another queue.
+        let receiver = key
+            .sole_receiver()
+            .and_then(|agent| self.index.agent_group_of(agent));
+        let receiver = receiver.map(|id| (self.index.agent_groups[id].key.clone(), id));
+
         let mut fits = Vec::new();
         for step in &steps {
             let reach = step
@@ -338,7 +344,8 @@ impl State {
                 .iter()
                 .filter_map(|r| self.index.queue_agent_groups.get(&r.queue))
                 .flatten();
-            let agent_groups: BTreeSet<&(Arc<AgentGroup>, AgentGroupId)> = reach.collect();
+            let agent_groups: BTreeSet<&(Arc<AgentGroup>, AgentGroupId)> =
+                reach.chain(&receiver).collect();
             let mut fitting = Vec::new();
             for (b, agent_group) in agent_groups {
                 let entries = self.eligibilities(&key, step, b).unwrap_or_default();

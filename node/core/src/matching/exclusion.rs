@@ -19,6 +19,7 @@ impl State {
 
         excludes(&chat.exclusions, agent, now)
             || (was_owner && self.others_at_work(chat, agent))
+            || chat.is_held_from(agent)
             || self.takes_part_in_parent(chat, agent)
             || self.fills_with_one_source(chat, agent)
     }

@@ -35,6 +35,7 @@ mod languages;
 mod offer;
 pub mod pile;
 mod priority;
+pub(crate) mod receivers;
 pub(crate) mod relaxation;
 mod rules;
 pub(crate) mod staffing;
@@ -199,7 +200,10 @@ impl State {
         match self.find_best_agent(&context, sun, &[]) {
             MatchResult::Best(chosen) => {
                 let detail = self.offer_detail(&context, &chosen);
-                let candidates = self.collect_candidates(&context, Some(&chosen), sun);
+                let candidates = match context.chat.explain_handing(&chosen.agent) {
+                    Some(named) => vec![named],
+                    None => self.collect_candidates(&context, Some(&chosen), sun),
+                };
                 let to = self.offer_recipients(&context, chosen, sun);
                 self.make_offer(chat, &to, &detail, candidates);
             }
@@ -410,7 +414,7 @@ impl State {
         let room = agent_group.key.load_limit(chat.interrupting);
         let weight = chat.weight;
 
-        if self.is_pulled_by(chat, agent) {
+        if self.is_pulled_by(chat, agent) && !chat.is_handed_to(agent) {
             return Err(DecisionReason::PullsMail);
         }
         let Some(ready) = self.index.ready_row(agent) else {

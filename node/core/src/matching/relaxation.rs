@@ -149,6 +149,21 @@ impl State {
             }
         };
         let default_language = self.default_language_in_use(chat_group);
+        if let Some(agent) = chat_group.sole_receiver() {
+            let tier = Tier {
+                step: queue.effective_steps().len() - 1,
+                only: HoldScope::Agent(agent.clone()),
+                translated: false,
+                specialists: false,
+            };
+            return vec![ResolvedStep {
+                after: Millis::ZERO,
+                tiers: vec![tier],
+                reach: reach[..1].to_vec(),
+                default_language,
+            }];
+        }
+
         let translatable = self.is_translatable(chat_group);
         let lapse = queue.guess_lapse(chat_group);
 

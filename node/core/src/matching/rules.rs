@@ -30,9 +30,12 @@ impl State {
             .filter(|t| t.hold_ms > Millis::ZERO);
         let owner = chat.first_choice_agent();
         let owner = owner.filter(|_| holds || chat.returning).cloned();
-        let held = match toward {
-            Some(toward) => Some(HoldTarget::Region(toward)),
-            None => owner.map(HoldTarget::Agent),
+        let hold_filter = chat.active_hold().map(|hold| hold.filter.clone());
+        let receiver = hold_filter.as_ref().and_then(|f| f.receiver.agent());
+        let held = match (receiver, toward) {
+            (Some(agent), _) => Some(HoldTarget::Agent(agent.clone())),
+            (None, Some(toward)) => Some(HoldTarget::Region(toward)),
+            (None, None) => owner.map(HoldTarget::Agent),
         };
         ChatGroup {
             queue: chat.queue.clone(),
@@ -49,6 +52,7 @@ impl State {
                 .collect(),
             guessed_skill: chat.guess.skill.clone(),
             held,
+            hold_filter,
             min_hold_ms: chat.return_hold_ms(),
             backlog: chat.is_mail(),
             people_only: chat.people_only,
@@ -69,6 +73,10 @@ impl State {
         if agent_group.bot && chat_group.people_only {
             return Err(Ineligibility::Bot);
         }
+        if let Some(filter) = &chat_group.hold_filter {
+            self.check_hold_filter(filter, agent_group)?;
+        }
+
         let mut entries: Vec<Eligibility> = Vec::new();
         let mut misfit = Ineligibility::Held;
         for (tier, rule) in resolved.tiers.iter().enumerate() {
@@ -89,6 +97,13 @@ impl State {
                 HoldScope::Region(region) if *region != agent_group.region => continue,
                 _ => {}
             }
+            if chat_group.sole_receiver().is_some() {
+                return Ok(vec![Eligibility {
+                    fit: Fit::default(),
+                    reach: 0,
+                }]);
+            }
+
             let step = self
                 .queues
                 .get(&chat_group.queue)

@@ -8,8 +8,8 @@ use meridian_time::{Millis, UtcTime};
 use crate::ids::*;
 use crate::limits::CHAT_AGE_MS_MAX;
 use crate::model::*;
-use crate::state::State;
 use crate::state::index::AgentGroupRows;
+use crate::state::{Chat, State};
 
 /// A schedule and a region that agents share. `None` = no schedule.
 pub(crate) type Shift<'a> = (Option<&'a ScheduleId>, &'a RegionId);
@@ -29,9 +29,19 @@ impl State {
         merge_spans(spans)
     }
 
-    /// Returns the total length of the queue's [`Self::staffed_spans`] within `window`.
-    pub(crate) fn measure_staffed_time(&self, queue: &Queue, window: Span) -> Millis {
+    /// Returns the times within `window` that count against a chat's target. They are the staffed
+    /// hours of its queue, or those of the people for whom it is held.
+    pub(crate) fn counted_spans(&self, chat: &Chat, queue: &Queue, window: Span) -> Vec<Span> {
         let staffed = self.staffed_spans(queue, window);
+        match &chat.hold {
+            Some(hold) => hold.replace_hours(&staffed, window),
+            None => staffed,
+        }
+    }
+
+    /// Returns the total length of a chat's [`Self::counted_spans`] within `window`.
+    pub(crate) fn measure_counted_time(&self, chat: &Chat, queue: &Queue, window: Span) -> Millis {
+        let staffed = self.counted_spans(chat, queue, window);
         staffed.iter().map(|s| s.end.abs_diff(s.start)).sum()
     }
 
@@ -83,7 +93,7 @@ impl State {
     }
 
     /// Returns the part of `window` after the target's emergency close. It may be empty.
-    fn skip_emergency_close(&self, target: &CloseTarget, window: Span) -> Span {
+    pub(super) fn skip_emergency_close(&self, target: &CloseTarget, window: Span) -> Span {
         let close = self.emergency_closes.get(target);
         Span {
             start: close.map_or(window.start, |close| close.until.max(window.start)),
@@ -94,7 +104,7 @@ impl State {
     /// Returns a schedule's spans, clipped to `window`. No schedule means the whole window.
     ///
     /// With `until_cutoff`, each working day ends at the schedule's offer cutoff.
-    fn spans_within(
+    pub(super) fn spans_within(
         &self,
         schedule: Option<&ScheduleId>,
         window: Span,

@@ -64,7 +64,7 @@ impl State {
     }
 
     /// Returns true if a translator covers the queue and one of the languages of a chat group.
-    pub(super) fn is_translatable(&self, chat_group: &ChatGroup) -> bool {
+    pub(crate) fn is_translatable(&self, chat_group: &ChatGroup) -> bool {
         let extra = &chat_group.extra_languages;
         self.translators_of(&chat_group.queue).any(|translator| {
             let tags = &translator.visitor_languages;

@@ -104,6 +104,15 @@ impl State {
     }
 
     fn start_clock(&mut self, id: &ChatId, since: UtcTime) {
+        // A hold that is over belongs to an earlier wait.
+        if self.chats[id]
+            .hold
+            .as_ref()
+            .is_some_and(|hold| !hold.is_open)
+        {
+            self.edit_unindexed(id, |c| c.hold = None);
+        }
+
         let clock = CustomerClock {
             wait: CustomerWait {
                 started_at: since,
@@ -161,8 +170,8 @@ impl State {
         clock.follow_presence(chat.counts_staffed_hours(), queue.reply_timeout_ms, now);
         if !keeps_due_time {
             clock.wait.target_ms = target_ms;
-            clock.wait.soon_at = self.add_counted_time(&clock, queue, target_ms * 3 / 4);
-            clock.wait.late_at = self.add_counted_time(&clock, queue, target_ms);
+            clock.wait.soon_at = self.add_counted_time(chat, &clock, queue, target_ms * 3 / 4);
+            clock.wait.late_at = self.add_counted_time(chat, &clock, queue, target_ms);
         }
 
         let silence = self.plan_stages(chat, queue, &mut clock);
@@ -175,6 +184,7 @@ impl State {
     /// Returns the time at which `length` of a wait has counted against its target.
     pub(super) fn add_counted_time(
         &self,
+        chat: &Chat,
         clock: &CustomerClock,
         queue: &Queue,
         length: Millis,
@@ -184,7 +194,9 @@ impl State {
         }
 
         let since = clock.wait.started_at;
-        add_staffed_time(since, length, |window| self.staffed_spans(queue, window))
+        add_staffed_time(since, length, |window| {
+            self.counted_spans(chat, queue, window)
+        })
     }
 
     /// Counts a person's reply as a next response, unless it is the first or answers no message.
@@ -201,7 +213,9 @@ impl State {
             end: self.meta.now,
         };
         let waited_ms = match self.queues.get(&chat.queue) {
-            Some(queue) if wait.counts_staffed_hours => self.measure_staffed_time(queue, window),
+            Some(queue) if wait.counts_staffed_hours => {
+                self.measure_counted_time(chat, queue, window)
+            }
             _ => window.end.since(window.start),
         };
         self.edit_tracking(id, |tracking| {

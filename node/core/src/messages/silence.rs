@@ -122,7 +122,7 @@ impl State {
                 target_ms
             };
             let end = add_staffed_time(owned, kept_ms, |span| self.staffed_spans(queue, span));
-            let two_thirds = self.add_counted_time(clock, queue, target_ms * 2 / 3);
+            let two_thirds = self.add_counted_time(chat, clock, queue, target_ms * 2 / 3);
             warn_at = warn_at.max(two_thirds.min(clock.wait.soon_at));
             report_at = report_at.max(clock.wait.late_at);
             offer_at = offer_at.max(end).max(report_at);

@@ -7,6 +7,7 @@ use meridian_time::{Millis, UtcTime};
 
 use crate::ids::*;
 use crate::limits::{CHAT_LANGUAGES_MAX, LANGUAGE_DISTANCE_MAX};
+use crate::model::hold::HoldFilter;
 use crate::model::language::ResolvedLanguage;
 use crate::model::*;
 
@@ -43,12 +44,21 @@ pub(crate) struct ChatGroup {
     pub guessed_skill: Option<SkillId>,
     /// The agent or region that the chats are held for, if any.
     pub held: Option<HoldTarget>,
+    /// The only agents who may get the chats, even while none of them is at work.
+    pub hold_filter: Option<HoldFilter>,
     /// Minimum time for which the chats are held for an agent.
     pub min_hold_ms: Millis,
     /// True if the chats are mail.
     pub backlog: bool,
     /// True if bots are excluded.
     pub people_only: bool,
+}
+
+impl ChatGroup {
+    /// Returns the only agent who may get the chats, whatever their queues, languages and skills.
+    pub(crate) fn sole_receiver(&self) -> Option<&AgentId> {
+        self.hold_filter.as_ref()?.receiver.agent()
+    }
 }
 
 /// The agent or region that a chat group is held for.

@@ -93,4 +93,6 @@ pub enum EventKind {
     Resumed = 29,
     /// The visitor's words matched a topic, or a topic changed its queue.
     TopicGuessed = 91,
+    /// The people for whom it was held did not take it.
+    HoldEnded = 930,
 }

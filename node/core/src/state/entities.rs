@@ -17,6 +17,7 @@ use crate::model::certificate::RevokedCertificates;
 use crate::model::contact::{ContactDetails, ContactProfile};
 use crate::model::conversation::{Conversation, VisitContext};
 use crate::model::event::AgentStatus;
+use crate::model::hold::Hold;
 use crate::model::hooks::HookCursor;
 use crate::model::ignored::IgnoredEmail;
 use crate::model::language::{ChatLanguage, ResolvedLanguage};
@@ -227,6 +228,8 @@ pub struct Chat {
     pub returning: bool,
     /// The region to try first.
     pub region_hold: Option<RegionHold>,
+    /// The newest hold in an absent customer's wait, if any.
+    pub hold: Option<Box<Hold>>,
     /// True if bots are excluded for good, as after a hand-over or a request for a person.
     pub people_only: bool,
     /// The turns of the chat's bot.

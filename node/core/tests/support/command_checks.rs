@@ -172,6 +172,7 @@ fn session_of(command: &Command) -> Option<(&AgentId, Epoch)> {
         | Command::SetPending { agent, epoch, .. }
         | Command::TakeChat { agent, epoch, .. }
         | Command::TakeNextMail { agent, epoch }
+        | Command::CorrectLanguage { agent, epoch, .. }
         | Command::SetTags { agent, epoch, .. }
         | Command::PostponeHandover { agent, epoch, .. }
         | Command::FinishWrapUp { agent, epoch, .. }

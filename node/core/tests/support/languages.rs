@@ -40,6 +40,34 @@ impl Play {
         lines
     }
 
+    /// Says for whom a chat is held, when it is due, and whether it shows on Now.
+    pub(super) fn format_hold(&self, chat: &str) -> Vec<String> {
+        let chat = &self.state.chats()[&chat.into()];
+        let mut parts = vec![match chat.active_hold() {
+            Some(hold) => format!(
+                "for {} until {}",
+                hold.filter.receiver,
+                format_time(hold.until)
+            ),
+            None => "not held".to_owned(),
+        }];
+
+        let language = chat
+            .active_hold()
+            .and_then(|hold| hold.filter.language.as_ref());
+        parts.extend(language.map(|language| format!("in {language}")));
+        let wait = self.state.find_customer_wait(chat);
+        parts.extend(wait.map(|wait| format!("due at {}", format_time(wait.late_at))));
+        parts.extend(
+            chat.missed_receiver()
+                .map(|missed| format!("missed by {missed}")),
+        );
+        if self.state.needs_someone(chat, self.now) {
+            parts.push("on Now".to_owned());
+        }
+        vec![format!("  {}", parts.join(", "))]
+    }
+
     /// Lists a queue's staffed hours from now until `end`.
     pub(super) fn format_staffed_spans(&self, queue: &str, end: UtcTime) -> Vec<String> {
         let queue = &self.state.queues()[&queue.into()];

@@ -220,6 +220,17 @@ impl Play {
                 let (agent, epoch) = self.epoch(&args);
                 Command::TakeNextMail { agent, epoch }
             }
+            "held" => return self.format_hold(args.word(1)),
+            "correct" => {
+                let (agent, epoch) = self.epoch(&args);
+                Command::CorrectLanguage {
+                    agent,
+                    epoch,
+                    chat: args.word(2).into(),
+                    language: args.word(3).into(),
+                    resolved: None,
+                }
+            }
             "pile" => return self.format_pile(args.word(1)),
             "lose" => {
                 let (agent, epoch) = self.epoch(&args);
@@ -296,6 +307,7 @@ impl Play {
                 language: args.word(2).into(),
                 resolved: resolve_language(args.word(2)),
                 inferred: args.words.contains(&"inferred"),
+                doubtful: args.words.contains(&"doubtful"),
             },
             "rate" | "resolve-rating" | "review" => self.parse_feedback(&args),
             "quality" => return self.format_quality(args.word(1)),

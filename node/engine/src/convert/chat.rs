@@ -138,6 +138,7 @@ convert_record! {
         returning,
         tags,
         call_back,
+        hold,
         supervisions,
         dismissal,
     }

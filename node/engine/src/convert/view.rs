@@ -22,6 +22,7 @@ use meridian_time::{Millis, UtcTime};
 
 use super::contact::{details_to_api, staff_details_to_api};
 use super::entry_view::format_picture_url;
+use super::hold::{hold_to_api, receiver_to_api};
 use super::working_days::find_shift_change;
 use crate::waiting_customers::{count_by_queue, count_left_open};
 
@@ -144,6 +145,8 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         response_times: response_times_to_api(&c.conversation.times),
         owner_silence: silence_to_api(c.conversation.silence).into(),
         customer_wait: state.find_customer_wait(c).map(customer_wait_to_api),
+        hold: c.active_hold().map(|hold| hold_to_api(state, hold)),
+        missed_hold: c.missed_receiver().map(|r| receiver_to_api(state, r)),
         quiet_since: to_timestamp(c.quiet_since()),
         status: super::turn::status_to_api(c).into(),
         dismissal_reason: c.dismissal.as_ref().map_or(0, |d| d.reason as i32),

@@ -35,10 +35,16 @@ impl Player {
         let pause = json!({"setPresence": {"presence": "PRESENCE_BREAK"}});
         self.act_as_agent(&rita, pause).await?;
 
-        for name in ["takeNextMail", "dismissChat", "transferChat"] {
+        for name in [
+            "takeNextMail",
+            "dismissChat",
+            "correctLanguage",
+            "transferChat",
+        ] {
             let id = self.add_restricted_mail().await?;
             let fields = match name {
                 "dismissChat" => json!({"chatId": id, "reason": "DISMISSAL_REASON_SPAM"}),
+                "correctLanguage" => json!({"chatId": id, "language": "en"}),
                 "transferChat" => json!({"chatId": id, "queueId": Queue::Open.id()}),
                 _ => json!({}),
             };

@@ -63,6 +63,8 @@ pub(crate) enum Deadline {
     Reoffer(ChatId),
     /// A chat stops waiting for one language.
     Language(ChatId),
+    /// The hold of an absent customer's chat ends.
+    Hold(ChatId),
     /// A chat that a guess has moved checks the staff of its queue.
     Guess(ChatId),
     /// A chat reaches its maximum wait, or a chat of the backlog expires.
@@ -373,7 +375,7 @@ impl Deadline {
             | Self::Escalated(c)
             | Self::Evict(c) => c == id,
             // The chat needs another deadline, because these leave its phase unchanged.
-            Self::Language(_) | Self::Guess(_) => false,
+            Self::Language(_) | Self::Hold(_) | Self::Guess(_) => false,
             Self::Shift(_)
             | Self::Grace(_)
             | Self::Visitor(_)

@@ -66,6 +66,7 @@ impl State {
             let page = chat.page;
             let queue = chat.queue.clone();
             change(chat);
+            chat.settle_hold();
             chat.index = self.meta.index;
             if chat.queue != queue
                 && let Some(clock) = &mut chat.conversation.clock
@@ -213,6 +214,9 @@ impl State {
         }
         if let Some(at) = chat.guess_deadline(self.meta.now) {
             deadlines.push((at, Deadline::Guess(id.clone())));
+        }
+        if let Some(hold) = chat.hold.as_ref().filter(|hold| hold.is_open) {
+            deadlines.push((hold.until, Deadline::Hold(id.clone())));
         }
         if let Some(until) = chat.language_deadline() {
             deadlines.push((until, Deadline::Language(id.clone())));

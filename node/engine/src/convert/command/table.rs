@@ -9,7 +9,8 @@ macro_rules! match_command {
         expand_command_table! {
             $direction $value { $($arms)* }
             LeaveChat(ChatRef) { chat }
-            ChooseLanguage(ChooseLanguage) { chat, language, resolved, inferred }
+            ChooseLanguage(ChooseLanguage) { chat, language, resolved, inferred, doubtful }
+            CorrectLanguage(CorrectLanguage) { agent, epoch, chat, language, resolved }
             OpenSession(OpenSession) { agent, node, resume, grace_ms, available, pulls_mail }
             NodeLost(NodeLost) { node }
             SetPresence(SetPresence) { agent, epoch, presence, overtime }
