@@ -65,14 +65,15 @@ test.describe("an empty cluster", () => {
     await desk.click("Add a queue");
     await fill("Name", "Support");
     await desk.submit();
-    await page.getByRole("combobox", { name: "Opening hours" }).selectOption("Always open");
+    await page
+      .getByRole("combobox", { name: "Opening hours" })
+      .selectOption("Whenever its people work");
     await save();
     await waitForSteps(3);
     await inspect(page, "first-steps");
 
     await desk.click("Add several people");
     await dialog.getByLabel("Names and email addresses").fill(PEOPLE);
-    await dialog.getByRole("combobox", { name: "Schedule" }).selectOption("Office hours");
     await desk.click("Save", dialog);
     await desk.click("Copy all", dialog);
     await eventually(async () => {

@@ -191,6 +191,7 @@ test.describe("the layout", () => {
 
     for (const section of [
       "queues",
+      "offices",
       "hours",
       "widget",
       "invitations",

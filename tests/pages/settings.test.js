@@ -101,6 +101,7 @@ test.describe("the settings", () => {
     const forms = [
       ["queues", "sales"],
       ["queues", "support"],
+      ["offices", "eu"],
       ["hours", "day"],
       ["widget"],
       ["invitations"],
@@ -172,6 +173,59 @@ test.describe("the settings", () => {
     assert.match(await settings.readReview(), /Wrap-up 45 secs 30 secs/);
     await desk.submit();
     assert.equal(await show(), original);
+  });
+
+  test("adds, changes and removes an office, and keeps what the file has set", async () => {
+    const original = await read();
+    const settings = await signIn("olga");
+    const { desk, dialog, page } = settings;
+    const remove = () => desk.click("Remove", page.locator(".page-head"));
+
+    async function save() {
+      await settings.review();
+      await settings.save();
+    }
+
+    async function moveAna(from) {
+      await desk.click("Move people here");
+      await dialog.getByLabel(`Ana · ${from}`).check();
+      await desk.submit();
+    }
+
+    await settings.open("offices", "us");
+    await desk.click("Add an office");
+    await dialog.getByLabel("Name", { exact: true }).fill("Tokyo");
+    await desk.submit();
+    await settings.find("Name").fill("Seoul");
+    await settings.find("Time zone").selectOption("Asia/Seoul");
+    await desk.click("Add a closure");
+    await desk.click("Review and save");
+    await desk.waitForText("Enter a start and an end.");
+    assert.match(page.url(), /section=offices/);
+    await desk.click(/^Remove/, page.getByRole("group", { name: "Closures" }));
+    await save();
+
+    const { regions, schedules } = await read();
+    const hours = schedules.find(({ id }) => id === "tokyo");
+    assert.deepEqual([hours.name, hours.timeZone], ["Seoul hours", "Asia/Seoul"]);
+    assert.deepEqual(regions.find(({ id }) => id === "tokyo").neighbors, ["eu", "us"]);
+
+    await moveAna("Europe");
+    await desk.waitForText("Sales is open only in the hours of Europe");
+    await remove();
+    await desk.waitForText("need another office first: Ana.", dialog);
+    await desk.press("Escape");
+    await settings.open("offices", "eu");
+    await moveAna("Seoul");
+
+    await desk.waitForText("Nobody works in Seoul");
+    await settings.open("offices", "tokyo");
+    await remove();
+    await desk.click("Undo");
+    await settings.bar.waitFor({ state: "detached" });
+    await remove();
+    await save();
+    assert.deepEqual(await read(), original);
   });
 
   test("loses nothing when two people save at once", async () => {

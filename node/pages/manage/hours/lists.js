@@ -6,8 +6,9 @@ import { formatDuration, locale } from "../../shared/words.js";
 import { renderButton, renderTool } from "../../desk/controls.js";
 import { loadStyle } from "../../desk/pages.js";
 import { joinParts } from "../../desk/text.js";
-import { DAYS, t as people, toLocalTime } from "../people/text.js";
-import { DAY_MINUTES, measureShift, t } from "./text.js";
+import { DAYS, formatDay, t as people } from "../people/text.js";
+import { t } from "./text.js";
+import { DAY_MINUTES, findHolidaysEnd, measureShift, toLocalTime } from "./time.js";
 
 /** @import { ComponentChildren } from "preact" */
 
@@ -173,8 +174,14 @@ function DatedList({ field, className, today, findEnd, renderFields, add }) {
 }
 
 /** @param {string} [timeZone] */
-function findToday(timeZone) {
+export function findToday(timeZone) {
   return toLocalTime(Date.now(), timeZone || "UTC").slice(0, 10);
+}
+
+/** Words the warning of holidays that run out, if they do. @param {string[]} holidays @param {string} [timeZone] */
+export function describeHolidaysEnd(holidays = [], timeZone) {
+  const last = findHolidaysEnd(holidays, findToday(timeZone));
+  return last && t("holidaysEnd", { date: formatDay(last) });
 }
 
 /** @param {ListField<string>} field @param {string} [timeZone] */
@@ -190,7 +197,11 @@ export function renderHolidays(field, timeZone) {
     ];
   }
   const add = renderAdd(field, people("addHoliday"), "");
-  return h(DatedList, { field, className: "holidays", today, findEnd: String, renderFields, add });
+  const warning = describeHolidaysEnd(field.entries, timeZone);
+  return [
+    h(DatedList, { field, className: "holidays", today, findEnd: String, renderFields, add }),
+    warning && p({ class: "soon" }, warning),
+  ];
 }
 
 /** @param {ListField<Api.ScheduleClosure>} field @param {string} [timeZone] */

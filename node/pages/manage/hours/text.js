@@ -4,16 +4,6 @@ import { loadWords, locale } from "../../shared/words.js";
 /** @type {import("../../shared/words.js").Translate<typeof import("../../words/manage/en.json")["hours"]>} */
 export const t = await loadWords("manage", { section: "hours" });
 
-export const DAY_MINUTES = 24 * 60;
-
-/** Returns a shift's start and length in minutes. @param {Api.WeeklyShift} shift */
-export function measureShift({ from = "", to = "" }) {
-  /** @param {string} time */
-  const parse = (time) => Number(time.slice(0, 2)) * 60 + Number(time.slice(3, 5));
-  const length = (parse(to) - parse(from) + DAY_MINUTES) % DAY_MINUTES || DAY_MINUTES;
-  return { start: parse(from), length };
-}
-
 /** Formats two local dates or times, as the API writes them. */
 export function formatPeriod(from = "", to = from) {
   const hasTime = from.includes("T");

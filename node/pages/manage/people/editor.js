@@ -31,7 +31,7 @@ import { formatSpan, nameLanguage, nameZone, t } from "./text.js";
 const { div, li, p, ul } = tags;
 
 const GAPS_SHOWN = 4;
-const READER_ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
+export const READER_ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
 
 export const REPLY_VARIABLES = "{{visitor_name}}, {{agent_name}}, {{workspace_name}}";
 

@@ -84,7 +84,7 @@ export function renderSelect(text, draft, key, choices, { required, write } = {}
  * @param {string} key
  * @param {string[][]} choices Pairs of a value and its label.
  */
-function renderChecks(text, draft, key, choices, isRequired = true) {
+export function renderChecks(text, draft, key, choices, isRequired = true) {
   /** @type {string[]} */
   const chosen = draft[key] ?? [];
   const boxes = choices.map(([value, name]) => {

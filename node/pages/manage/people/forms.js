@@ -15,6 +15,7 @@ import {
   suggestShift,
 } from "../hours/lists.js";
 import { t as hours } from "../hours/text.js";
+import { fromLocalTime, toLocalTime } from "../hours/time.js";
 import { HAS_LINKS, findAccount, isOperator, renderAddress, welcomePerson } from "./access.js";
 import { confirmRemoval, openEditor } from "./editor.js";
 import {
@@ -30,8 +31,8 @@ import {
   renderSkills,
   renderTimeZone,
 } from "./fields.js";
-import { createTeamMove, findBreakTeam } from "./teams.js";
-import { fromLocalTime, nameZone, t, toLocalTime } from "./text.js";
+import { createTeamMove, findBreakTeam, findOfficeHours, moveToOffice } from "./teams.js";
+import { nameZone, t } from "./text.js";
 
 /** @import { PeopleView } from "./access.js" */
 /** @import { Draft } from "./draft.js" */
@@ -77,7 +78,9 @@ export function renderSettings({ roster }, draft, isTeam = false) {
   return [
     div(
       { class: "pair" },
-      renderSelect(t("region"), draft, "region", regions),
+      renderSelect(t("region"), draft, "region", regions, {
+        write: (id) => moveToOffice(roster, draft, id),
+      }),
       renderInput(t("capacity"), draft, "capacity", capacity),
     ),
     renderSelect(t("schedule"), draft, "schedule", [["", t("noSchedule")], ...schedules]),
@@ -95,10 +98,11 @@ export function dropUnserved(draft) {
 }
 
 /** Returns the settings of a new person or team. @param {Api.GetRosterResponse} roster */
-export function createDraft({ regions = [], queueIds = [] }) {
+export function createDraft(roster, region = roster.regions?.[0]?.id) {
+  const { queueIds = [] } = roster;
   const languages = [{ language: "en", level: "LANGUAGE_LEVEL_FLUENT" }];
   const queues = queueIds.length === 1 ? queueIds : [];
-  return { region: regions[0]?.id, capacity: 3, queues, languages };
+  return { region, schedule: findOfficeHours(roster, region), capacity: 3, queues, languages };
 }
 
 /** Derives an id from a name, as far as it has Latin letters. */
@@ -180,6 +184,8 @@ export function editPerson(view, agent) {
 export function addOneself(view, title) {
   /** @type {Draft} */
   const draft = { ...createDraft(view.roster), id: me.value.name, name: me.value.displayName };
+  // The first chat is a trial, which must work at any hour.
+  delete draft.schedule;
   openEditor(title, view, {
     draft,
     renderFields: () => [

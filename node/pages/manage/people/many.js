@@ -86,13 +86,13 @@ function findProblem(people) {
   return long && t("onePerLine");
 }
 
-/** @param {PeopleView} view */
-export async function addManyPeople(view) {
+/** @param {PeopleView} view @param {string} [regionId] */
+export async function addManyPeople(view, regionId) {
   const { roster } = view;
   const all = roster.supervisesAll ? {} : await call("AdminService/GetConfiguration", {});
   const hiddenIds = all.configuration?.agents?.map(({ id = "" }) => id) ?? [];
   /** @type {Draft} */
-  const draft = createDraft(roster);
+  const draft = createDraft(roster, regionId);
   const pasted = { text: "" };
   const listAll = () => planPeople(view, pasted.text, hiddenIds);
   const listNew = () => listAll().filter(({ isKnown }) => !isKnown);

@@ -8,6 +8,7 @@ import { openPicker, renderButton } from "../../desk/controls.js";
 import { renderBadge, renderIcon, renderPageHead, renderPerson } from "../../desk/kit/kit.js";
 import { locatePage } from "../../desk/pages.js";
 import { formatNumber, joinParts, t as desk } from "../../desk/text.js";
+import { toLocalTime } from "../hours/time.js";
 import { renderFailure, useLoad } from "../load.js";
 import {
   HAS_LINKS,
@@ -30,15 +31,7 @@ import {
 import { addManyPeople, chooseRecipients, listUninvited } from "./many.js";
 import { listQueues, renderAdd, renderLink, renderName, renderTable } from "./table.js";
 import { findBreakTeam } from "./teams.js";
-import {
-  formatDay,
-  formatShifts,
-  formatSpan,
-  nameLanguage,
-  nameZone,
-  t,
-  toLocalTime,
-} from "./text.js";
+import { formatDay, formatShifts, formatSpan, nameLanguage, nameZone, t } from "./text.js";
 
 /** @import { PeopleView } from "./access.js" */
 /** @import { RosterView } from "./editor.js" */

@@ -1,4 +1,4 @@
-// The settings that a person takes from their team.
+// The settings that a person takes from their team and their office.
 
 /** @import { Draft } from "./draft.js" */
 
@@ -20,6 +20,25 @@ const NEEDED = ["region", "schedule", "capacity", "queues", "languages"];
 export function findBreakTeam(roster, scheduleId = "") {
   const [, teamId, number] = scheduleId.match(/^(.*)\.break-(\d+)$/) ?? [];
   return roster.teams?.find(({ id, breaks = [] }) => id === teamId && +number <= breaks.length);
+}
+
+/** Returns an office's schedule, if the reader may choose it. @param {Api.GetRosterResponse} roster */
+export function findOfficeHours({ regions, schedules }, regionId = "") {
+  const office = regions?.find(({ id }) => id === regionId);
+  return schedules?.find(({ id }) => id === office?.schedule)?.id;
+}
+
+/**
+ * Moves the draft of a person or a team. It exchanges the office's hours, but keeps any others.
+ * @param {Api.GetRosterResponse} roster
+ * @param {Draft} draft
+ * @param {string} regionId
+ */
+export function moveToOffice(roster, draft, regionId) {
+  const [old, next] = [draft.region, regionId].map((id) => findOfficeHours(roster, id));
+  const own = findBreakTeam(roster, draft.schedule)?.schedule ?? draft.schedule;
+  if (own === old && next && next !== old) draft.schedule = next;
+  draft.region = regionId;
 }
 
 /** @param {Draft} one @param {Draft} other @param {string[]} keys */
@@ -69,6 +88,9 @@ export function createTeamMove(roster, person, isNew) {
 
     following = following.filter((keys) => isEqual(person, given, keys));
     const taken = following.filter(([key]) => team[key] || !NEEDED.includes(key));
+    if (!team.schedule && taken.flat().includes("region")) {
+      for (const draft of [person, given]) moveToOffice(roster, draft, team.region);
+    }
     for (const key of taken.flat()) {
       given[key] = team[key];
       person[key] = structuredClone(team[key]);

@@ -1,13 +1,14 @@
 // The texts and formats of the team editor.
 import { formatCity, parseTimestamp } from "../../shared/time.js";
 import { loadWords, locale } from "../../shared/words.js";
+import { WEEKDAYS } from "../hours/time.js";
 
 /** @type {import("../../shared/words.js").Translate<typeof import("../../words/manage/en.json")["people"]>} */
 export const t = await loadWords("manage", { section: "people" });
 
 /** The names of the weekdays, by their ids in the API. 1 January 2024 was a Monday. */
 export const DAYS = Object.fromEntries(
-  ["mon", "tue", "wed", "thu", "fri", "sat", "sun"].map((id, index) => [
+  WEEKDAYS.map((id, index) => [
     id,
     new Date(2024, 0, 1 + index).toLocaleDateString(locale, { weekday: "short" }),
   ]),
@@ -78,18 +79,4 @@ export function formatSpan({ startsAt, endsAt }, timeZone) {
     timeZone,
   });
   return format.formatRange(parseTimestamp(startsAt), parseTimestamp(endsAt));
-}
-
-/** Returns a time as YYYY-MM-DDTHH:MM in a zone. @param {number} ms @param {string} timeZone */
-export function toLocalTime(ms, timeZone) {
-  return new Date(ms).toLocaleString("sv", { timeZone }).replace(" ", "T").slice(0, 16);
-}
-
-/** Returns the instant of a local time in a zone. @param {string} local @param {string} timeZone */
-export function fromLocalTime(local, timeZone) {
-  const wanted = Date.parse(`${local}Z`);
-  /** @param {number} ms */
-  const correct = (ms) => ms + wanted - Date.parse(`${toLocalTime(ms, timeZone)}Z`);
-  // The second step covers a change of the zone's offset between the guess and the result.
-  return correct(correct(wanted));
 }

@@ -15,7 +15,8 @@ import {
   suggestBreak,
   suggestShift,
 } from "../hours/lists.js";
-import { DAY_MINUTES, formatPeriod, measureShift, t } from "../hours/text.js";
+import { formatPeriod, t } from "../hours/text.js";
+import { DAY_MINUTES, listRuns, measureShift } from "../hours/time.js";
 import { useLoad } from "../load.js";
 import { listZoneChoices } from "../people/fields.js";
 import { DAYS, formatDay, formatShifts, nameZone, t as people } from "../people/text.js";
@@ -79,13 +80,14 @@ function markMinutes(shifts = []) {
 }
 
 /** Draws the open periods of one day as bars. @param {boolean[]} minutes */
-function renderBars(minutes) {
-  return minutes.flatMap((isOpen, start) => {
-    if (!isOpen || minutes[start - 1]) return [];
-    const end = [...minutes, false].indexOf(false, start);
-    const percent = (length = 0) => `${(100 * length) / DAY_MINUTES}%`;
-    return span({ style: { insetInlineStart: percent(start), inlineSize: percent(end - start) } });
-  });
+export function renderBars(minutes, className = "") {
+  const percent = (length = 0) => `${(100 * length) / minutes.length}%`;
+  return listRuns(minutes).map(({ start, end }) =>
+    span({
+      class: className,
+      style: { insetInlineStart: percent(start), inlineSize: percent(end - start) },
+    }),
+  );
 }
 
 /** Draws the week, in which a mistyped time stands out. @param {Api.Schedule} schedule */
@@ -110,13 +112,13 @@ function renderWeek({ week, breaks }) {
 }
 
 /** Lists the queues, regions, teams and people that use a schedule. @param {string} id @param {Api.GetRosterResponse} [roster] */
-function listUsers(id, roster) {
+export function listUsers(id, roster) {
   /** @param {{ id?: string, name?: string, schedule?: string }[]} objects */
   const pick = (objects = []) =>
     objects.filter(({ schedule }) => schedule === id).map((user) => user.name ?? user.id ?? "");
   return [
     { label: settings("queues"), names: pick(listObjects("queue")) },
-    { label: t("regions"), names: pick(listObjects("region")) },
+    { label: settings("offices"), names: pick(listObjects("region")) },
     { label: people("teams"), names: pick(roster?.teams) },
     { label: people("people"), names: pick(roster?.agents) },
   ].filter(({ names }) => names.length);
@@ -132,10 +134,25 @@ function renderUsers(users) {
 }
 
 /** @param {string} id */
-function renderRows(id) {
+function renderNameAndZone(id) {
+  const name = findSetting("schedule", id).at("name");
+  const zone = findSetting("schedule", id).at("timeZone");
+  return [
+    renderRow(
+      { label: settings("name"), setting: name },
+      renderText(settings("name"), name, { placeholder: id, maxLength: 128 }),
+    ),
+    renderRow(
+      { label: people("timeZone"), hint: t("zoneHint"), setting: zone },
+      renderSelect(people("timeZone"), zone, listZoneChoices(zone.saved ?? zone.value)),
+    ),
+  ];
+}
+
+/** Draws the rows of a schedule's week and dates. @param {string} id */
+export function renderHours(id) {
   const schedule = findSetting("schedule", id);
-  const [name, zone, week, breaks, holidays, closures] = [
-    "name",
+  const [zone, week, breaks, holidays, closures] = [
     "timeZone",
     "week",
     "breaks",
@@ -146,14 +163,6 @@ function renderRows(id) {
   const lists = { holidays: bindList(holidays), closures: bindList(closures) };
 
   return [
-    renderRow(
-      { label: settings("name"), setting: name },
-      renderText(settings("name"), name, { placeholder: id, maxLength: 128 }),
-    ),
-    renderRow(
-      { label: people("timeZone"), hint: t("zoneHint"), setting: zone },
-      renderSelect(people("timeZone"), zone, listZoneChoices(zone.saved ?? zone.value)),
-    ),
     renderRow(
       { label: t("week"), hint: t("weekHint"), setting: week },
       renderShifts(bindList(week), t("addHours"), suggestShift(shifts)),
@@ -204,7 +213,7 @@ function View({ params }) {
       aside: renderWeek(schedule.value),
     },
     // Each schedule has its own folded dates and its own import.
-    div({ key: id }, renderRows(id), renderUsers(users)),
+    div({ key: id }, renderNameAndZone(id), renderHours(id), renderUsers(users)),
   );
 }
 

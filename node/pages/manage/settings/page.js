@@ -31,13 +31,15 @@ import { section as email } from "./email.js";
 import { section as history } from "./history.js";
 import { section as hours } from "./hours.js";
 import { section as invitations } from "./invitations.js";
+import { section as offices } from "./offices.js";
+import { locateForm } from "./problems.js";
 import { section as queues } from "./queues.js";
 import { section as start } from "./start.js";
 import { t } from "./text.js";
 import { section as topics } from "./topics.js";
 import { readHistory } from "./versions.js";
 import { section as widget } from "./widget.js";
-import { findSection, listLines, sections } from "./wording.js";
+import { listLines, sections } from "./wording.js";
 
 /** @import { FunctionComponent } from "preact" */
 /** @import { ApiError } from "../../shared/api.js" */
@@ -54,6 +56,9 @@ import { findSection, listLines, sections } from "./wording.js";
  * @property {(place: { kind: string, id: string, field: string }, error: ApiError) => string | undefined} [explain]
  *   Words the node's rejection of a field, such as `origins`.
  * @property {(error: ApiError) => Problem | undefined} [locate] Claims a rejection that names another field.
+ * @property {(place: { kind: string, id: string, field: string }) => string | undefined} [findHost]
+ *   Returns the object whose form also has this field of another section.
+ * @property {(id: string) => void} [restore] Brings back what was removed together with an object.
  * @property {() => boolean} [isShown]
  */
 
@@ -72,6 +77,7 @@ const INVITATION_FIELDS = "invitations|quietPages|reinvite|uninvited";
 const SECTIONS = [
   { ...start, name: "start", label: t("start"), icon: "flag" },
   { ...queues, name: "queues", label: t("queues"), icon: "layers", shows: /^queue\./ },
+  { ...offices, name: "offices", label: t("offices"), icon: "globe", shows: /^region\./ },
   { ...hours, name: "hours", label: t("hours"), icon: "clock", shows: /^schedule\./ },
   {
     ...widget,
@@ -101,7 +107,8 @@ sections.push(...SECTIONS);
 
 /** @param {SectionEntry} section */
 function countChanges(section) {
-  return listLines(changes.value.filter((change) => findSection(change) === section)).length;
+  const own = changes.value.filter((change) => locateForm(change).section === section.name);
+  return listLines(own).length;
 }
 
 /** A narrow window has no room for the list. @param {SectionEntry[]} shown @param {SectionEntry} current */

@@ -1,5 +1,5 @@
 // Finds the field that the node has rejected, and leads the reader to it.
-import { openPage } from "../../desk/pages.js";
+import { currentPage, openPage } from "../../desk/pages.js";
 import { t as desk } from "../../desk/text.js";
 import { t as people } from "../people/text.js";
 import { splitPath } from "./changes.js";
@@ -40,7 +40,7 @@ function parsePath(field) {
 export function checkNames() {
   /** @param {{ id: string, name?: string }} object */
   const fold = ({ id, name = id }) => name.trim().toLowerCase();
-  return /** @type {const} */ (["queue", "schedule", "topic"]).flatMap((kind) =>
+  return /** @type {const} */ (["queue", "region", "schedule", "topic"]).flatMap((kind) =>
     listObjects(kind).flatMap((object, _, all) => {
       const setting = findSetting(kind, object.id).at("name");
       if (!setting.isChanged) return [];
@@ -73,11 +73,18 @@ export function locateRejection(error) {
   return { setting, text: text ?? t("invalid") };
 }
 
+/** Returns the address of a field's form. The open section wins if two have the field. @param {{ kind: string, id: string, field: string }} place */
+export function locateForm(place) {
+  const { section } = currentPage.value.params;
+  const host = sections.find(({ name }) => name === section)?.findHost?.(place);
+  return host ? { section, id: host } : { section: findSection(place)?.name, id: place.id };
+}
+
 /** Shows errors at their fields, and moves the focus to the first. @param {Problem[]} found */
 export function showProblems(found) {
   problems.value = found;
   const place = splitPath(found[0].setting.path);
-  openPage("settings", { section: findSection(place)?.name, id: place.id });
+  openPage("settings", locateForm(place));
   requestAnimationFrame(() => {
     const error = document.querySelector(".settings-rows .error");
     const control = error?.parentElement?.querySelector("[aria-invalid=true]");

@@ -51,6 +51,7 @@ function renderRemovals() {
       const setting = new Setting(change.path);
       function run() {
         setting.undo();
+        findSection(change)?.restore?.(change.id);
         showObject(change.id);
       }
       return div(

@@ -1,7 +1,8 @@
 // The 168 hours of a plan's week, in the local times of its offices.
 import { regionName } from "../../shared/names.js";
 import { parseTimestamp } from "../../shared/time.js";
-import { DAYS, formatDays, toLocalTime } from "../people/text.js";
+import { toLocalTime } from "../hours/time.js";
+import { DAYS, formatDays } from "../people/text.js";
 
 /**
  * @typedef {object} LocalHour
