@@ -222,10 +222,6 @@ impl Measurement {
         } else if self.period.contains(&start) && self.scope.contains(&event.queue_id) {
             let mut wait = wait.clone();
             wait.message = wait.message.or(self.is_live(&event.chat_id).map(|is| !is));
-            // Simulated visitors leave no messages, so all who lost patience count alike.
-            if wait.left_after.is_some() {
-                wait.set_result(api::WaitResult::Abandoned);
-            }
             self.waits.insert(wait.start_number, wait);
         }
     }

@@ -309,6 +309,7 @@ fn draw_visit(dice: &Dice, number: usize, arrival: UtcTime, language: &str) -> V
             ..NewChat::default()
         },
         patience: Some(PATIENCE.draw(dice)),
+        leaves_question: false,
         responses: responses.collect(),
         tasks: VecDeque::from([Task::new(WORK.draw(dice), Act::End)]),
     }

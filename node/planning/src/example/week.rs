@@ -53,6 +53,7 @@ pub(super) fn plan_week(state: State, node: NodeId, until: UtcTime) -> ExampleWe
             arrival: visit.arrival,
             chat: visit.to_new_chat(name_chat(index)),
             patience: Some(visit.patience),
+            leaves_question: false,
             responses: (0..4).map(|_| draw_response(&dice)).collect(),
             tasks: VecDeque::new(),
         })),

@@ -107,6 +107,8 @@ pub struct Behaviour {
     pub slowdown: f64,
     /// The longest wait of a live visitor.
     pub patience: LogNormal,
+    /// Of the visitors who give up, the share who leave their question; 0 to 1.
+    pub question_share: f64,
     /// Typical responses to offers. It is not empty.
     pub responses: Vec<OfferResponse>,
     /// The agents' pauses and missed days.
@@ -139,6 +141,7 @@ impl Default for Behaviour {
         Self {
             slowdown: SLOWDOWN_DEFAULT,
             patience: PATIENCE_DEFAULT,
+            question_share: 0.0,
             responses: delays.map(OfferResponse::Accept).collect(),
             habits: Habits::default(),
         }
@@ -146,6 +149,11 @@ impl Default for Behaviour {
 }
 
 impl Behaviour {
+    /// Draws whether a visitor who gives up leaves their question.
+    pub(crate) fn draw_leaves_question(&self, dice: &Dice) -> bool {
+        self.question_share > 0.0 && dice.draw_fraction() <= self.question_share
+    }
+
     /// Returns the share of their scheduled time in which agents are at work, 0 to 1.
     pub fn compute_availability(&self) -> f64 {
         self.habits.compute_availability()
@@ -333,6 +341,7 @@ impl Forecast {
             arrival: span.start + dice.draw_millis(Millis::ZERO..span.end - span.start),
             chat: chat.clone(),
             patience: stream.is_live.then(|| self.behaviour.patience.draw(dice)),
+            leaves_question: self.behaviour.draw_leaves_question(dice),
             responses: self.behaviour.draw_responses(dice).into(),
             tasks: dice.pick(&stream.work).to_tasks().into(),
         }

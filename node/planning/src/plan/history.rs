@@ -2,8 +2,8 @@
 //!
 //! Each wait for a person is one visit, at its recorded time and in its recorded queue. A transfer
 //! is thus a visit of its own, and the time with bots is left out. A first wait that overflowed is
-//! one visit with its sequel. Work that followed no wait, such as an assist, joins the backlog and
-//! is not counted.
+//! one visit with its sequel, and so is a question that was left in an open queue with its answer.
+//! Other work that followed no wait, such as an assist, joins the backlog and is not counted.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::num::NonZeroU32;
@@ -60,6 +60,8 @@ pub(super) struct PastVisit {
     waited: Millis,
     /// True if the visitor's patience ended the wait.
     has_left: bool,
+    /// True if the visitor then left their question.
+    has_left_question: bool,
     responses: Vec<OfferResponse>,
     handlings: Vec<Handling>,
     /// True if an agent passed the chat on, so that its handlings are not whole chats.
@@ -71,6 +73,11 @@ pub(super) struct PastVisit {
 impl PastVisit {
     fn is_asynchronous(&self) -> bool {
         self.chat.visit.proof == VisitorProof::Email
+    }
+
+    /// Returns true if the visitor left a question that nobody has handled yet.
+    fn is_open_question(&self) -> bool {
+        self.has_left_question && self.handlings.is_empty()
     }
 
     /// Returns the work that followed the wait; `None` if there was none.
@@ -149,6 +156,11 @@ impl History {
         } else {
             Some(self.behaviour.patience.draw_above(dice, past.waited))
         };
+        let leaves_question = if past.has_left {
+            past.has_left_question
+        } else {
+            self.behaviour.draw_leaves_question(dice)
+        };
         let drawn = self.behaviour.draw_responses(dice);
 
         // A visitor who left would have made as much work as any other.
@@ -159,6 +171,7 @@ impl History {
             arrival: past.arrival,
             chat: past.chat.clone(),
             patience,
+            leaves_question,
             responses: past.responses.iter().copied().chain(drawn).collect(),
             tasks: work.to_tasks().into(),
         }
@@ -283,6 +296,10 @@ impl HistoryBuilder {
                 .push(OfferResponse::Accept(Millis::ZERO));
         }
 
+        let leavers = visits.iter().filter(|visit| visit.has_left).count();
+        let questions = visits.iter().filter(|visit| visit.has_left_question);
+        behaviour.question_share = questions.count() as f64 / leavers.max(1) as f64;
+
         let record = &history.attendance;
         let habits = record.measure_habits(current, record.statuses.keys());
         behaviour.habits = habits.unwrap_or_default();
@@ -308,11 +325,14 @@ impl HistoryBuilder {
         let chat = self.open_chat(event);
         let responses = std::mem::take(&mut chat.responses);
         let moved_since = chat.moved_since.take();
-        // The handling of a left question becomes a visit of its own, which no figure counts.
+        // The wait of a left question is no visit. Only its handling makes work.
         let is_left = wait.cause() == api::WaitCause::LeftMessage
             || wait.message() && chat.start.channel == CHANNEL_DEFAULT;
         if is_left {
-            chat.visit = None;
+            let visit = chat
+                .visit
+                .filter(|index| self.history.visits[*index].is_open_question());
+            self.open_chat(event).visit = visit;
             return;
         }
         if moved_since.is_none() && wait.cause() != api::WaitCause::Arrival {
@@ -349,6 +369,11 @@ impl HistoryBuilder {
         };
         if let Some(queue) = asked {
             visit.chat.queue = queue;
+        }
+        if visit.has_left && wait.result() == WaitResult::LeftMessage {
+            visit.has_left_question = true;
+            // The chat kept its place until the `reconnect_timeout`, and reports count that too.
+            visit.waited = to_span(wait.duration) + (start - arrival);
         }
 
         // A simulated visitor has no page, and is therefore live only on the default channel.
@@ -416,9 +441,13 @@ impl HistoryBuilder {
         let at = UtcTime::from_millis(event.occurred_at.to_millis());
         let chat = self.open_chat(event);
         let is_handover = chat.released_at == at;
+        let latest = chat.visit.filter(|index| {
+            let visit = &self.history.visits[*index];
+            handling.wait_number != 0 || is_handover || visit.is_open_question()
+        });
 
-        let visit = if chat.visit.is_some() && (handling.wait_number != 0 || is_handover) {
-            chat.visit
+        let visit = if latest.is_some() {
+            latest
         } else {
             let mut chat = self.build_chat(event, &handling.language, UNCOUNTED_PREFIX);
             make_asynchronous(&mut chat, None);

@@ -91,6 +91,11 @@ impl Script for Recorder {
 /// Plays the period with agents whom a second chat slows by half. Each misses one hour. Japanese
 /// visitors come in the first half. Every 20th English visitor writes an email.
 fn record(team: &[&str], chats: usize) -> Recorder {
+    record_with_questions(team, chats, 0)
+}
+
+/// Plays the period like [`record`]. Of ten visitors who give up, `askers` leave their question.
+fn record_with_questions(team: &[&str], chats: usize, askers: usize) -> Recorder {
     let dice = Dice::new(7);
     let draw = |median, sigma| LogNormal { median, sigma }.draw(&dice);
     let visits = (0..chats).map(|number| {
@@ -115,6 +120,7 @@ fn record(team: &[&str], chats: usize) -> Recorder {
                 ..NewChat::default()
             },
             patience: (!by_email).then(|| draw(90_000.0, 0.8)),
+            leaves_question: number % 10 < askers,
             responses: VecDeque::from([OfferResponse::Accept(draw(4_000.0, 0.5))]),
             tasks: [Task::new(draw(300_000.0, 0.4), Act::End)].into(),
         }
@@ -144,8 +150,12 @@ fn record(team: &[&str], chats: usize) -> Recorder {
 }
 
 fn run_plan(setup: api::PlanSetup, chats: usize) -> Result<api::Plan, PlanError> {
+    replay(setup, record(&TEAM, chats))
+}
+
+fn replay(setup: api::PlanSetup, recorder: Recorder) -> Result<api::Plan, PlanError> {
     let mut planner = Planner::new(setup)?.with_runs(2);
-    for event in record(&TEAM, chats).events {
+    for event in recorder.events {
         planner.add_event(&event);
     }
 
@@ -323,4 +333,16 @@ fn unanswered_emails_count_as_left_for_later() {
 
     let unanswered = run_plan(setup, 250).unwrap().unanswered.unwrap();
     assert_eq!((unanswered.replayed(), unanswered.planned()), (0.0, 4.4));
+}
+
+#[test]
+fn a_left_question_is_not_abandoned_and_makes_work_once() {
+    let team = &TEAM[..3];
+    let plan = replay(build_setup(team), record_with_questions(team, 300, 10)).unwrap();
+    let abandoned = plan.abandonment.unwrap();
+    let left = plan.unanswered.unwrap();
+
+    assert_eq!((abandoned.was(), abandoned.replayed()), (0.0, 0.0));
+    assert!(left.was() > 10.0, "{left:?}");
+    assert_near(left.replayed(), left.was(), 1.0);
 }

@@ -164,6 +164,7 @@ impl World {
                     ..NewChat::default()
                 },
                 patience: Some(draw_exponential(&dice, PATIENCE_S)),
+                leaves_question: false,
                 responses: [].into(),
                 tasks: [Task::new(draw_exponential(&dice, WORK_S), Act::End)].into(),
             };

@@ -1,11 +1,13 @@
 //! Plays visitors and agents against the routing core, in virtual time.
 //!
 //! The core makes every decision. The simulator knows only how people behave:
-//! - A visitor gives up once a wait outlasts their patience.
+//! - A visitor gives up once a wait outlasts their patience, and may leave their question.
 //! - An agent works on all their chats at once, and each further chat slows all of them down.
 //! - An agent who pauses finishes their chats first, and then rests.
-//! - An agent turns to mail while they have a slot to spare. Offers stand for that choice.
+//! - An agent pulls one mail at a time, while they have a slot to spare. It takes no slot, but
+//!   slows their chats down like another chat.
 
+mod mail;
 mod people;
 #[cfg(test)]
 mod tests;
@@ -52,6 +54,7 @@ pub fn simulate(
         open_waits: BTreeSet::new(),
         agenda: BTreeMap::new(),
         planned: 0,
+        is_pile_check_planned: false,
     };
     for change in people.presence {
         simulator.plan(change.at, Action::ChangePresence(change));
@@ -63,6 +66,7 @@ pub fn simulate(
 
     while let Some(action) = simulator.take_next_action(until) {
         simulator.perform(action);
+        simulator.plan_pile_check();
     }
 }
 
@@ -106,6 +110,8 @@ enum Action {
     StartRest(AgentId),
     EndPause(AgentId),
     FinishTask(AgentId),
+    CheckPile,
+    PullMail(AgentId),
     Execute(Box<Command>),
 }
 
@@ -141,6 +147,7 @@ struct Simulator<'a> {
     open_waits: BTreeSet<u64>,
     agenda: BTreeMap<AgendaKey, Action>,
     planned: usize,
+    is_pile_check_planned: bool,
 }
 
 impl Simulator<'_> {
@@ -185,6 +192,8 @@ impl Simulator<'_> {
             }
             Action::RestorePresence(agent) => self.restore_presence(agent),
             Action::FinishTask(agent) => self.finish_task(agent),
+            Action::CheckPile => self.check_pile(),
+            Action::PullMail(agent) => self.pull_mail(agent),
             Action::Execute(command) => self.execute(*command),
         }
     }
@@ -246,6 +255,7 @@ impl Simulator<'_> {
                 } else if worker.visits.is_empty() {
                     self.start_rest(agent);
                 }
+                self.plan(self.now, Action::PullMail(agent.clone()));
                 self.plan_next_finish(agent);
             }
             (Fact::AgentChanged(changed), _)
@@ -291,6 +301,7 @@ impl Simulator<'_> {
 
     /// Ends a visitor's wait. In a closed queue it flows out, as a left message does.
     fn give_up(&mut self, chat: ChatId) {
+        let leaves_question = self.visits[self.visit_by_chat[&chat]].leaves_question;
         let command = match self.state.chats()[&chat].phase {
             Phase::Deferred {
                 why: DeferralReason::Closed,
@@ -300,6 +311,7 @@ impl Simulator<'_> {
                 reason: "the queue is closed".to_owned(),
                 last_seen: None,
             },
+            _ if leaves_question => self.build_question(chat, true),
             _ => Command::LeaveChat { chat },
         };
         self.execute(command);
@@ -368,7 +380,7 @@ impl Simulator<'_> {
                 resume: None,
                 grace_ms: GRACE_MS,
                 available: false,
-                pulls_mail: false,
+                pulls_mail: true,
             });
         }
 
@@ -439,9 +451,12 @@ impl Simulator<'_> {
         let command = match act {
             Act::Say(text) => {
                 let person = Person::Agent(agent);
-                self.build_message(chat, Participant { person, epoch }, &text)
+                let by = Participant { person, epoch };
+                Command::SendMessages(self.build_message(chat, by, &text))
             }
-            Act::Hear(text) => self.build_message(chat, Participant::VISITOR, &text),
+            Act::Hear(text) => {
+                Command::SendMessages(self.build_message(chat, Participant::VISITOR, &text))
+            }
             Act::Tag(tag) => Command::SetTags {
                 agent,
                 epoch,
@@ -468,8 +483,8 @@ impl Simulator<'_> {
         self.execute(command);
     }
 
-    fn build_message(&self, chat: ChatId, by: Participant, text: &str) -> Command {
-        Command::SendMessages(MessageBatch {
+    fn build_message(&self, chat: ChatId, by: Participant, text: &str) -> MessageBatch {
+        MessageBatch {
             chat,
             by,
             list: EntryList::Public,
@@ -480,6 +495,6 @@ impl Simulator<'_> {
             page_url: String::new(),
             guessed_topic: None,
             last_seen: None,
-        })
+        }
     }
 }

@@ -37,6 +37,8 @@ pub struct Visit {
     pub chat: NewChat,
     /// The longest wait for an agent, in ms; `None` = the visitor never gives up.
     pub patience: Option<Millis>,
+    /// True if a visitor who gives up leaves their question, which becomes mail.
+    pub leaves_question: bool,
     /// The responses to the chat's offers, in order. Further offers are accepted at once.
     pub responses: VecDeque<OfferResponse>,
     /// The remaining work. It stays with the chat when the owner changes.

@@ -95,6 +95,7 @@ fn build_visit(chat: &str, arrival: i64, effort: i64) -> Visit {
             ..NewChat::default()
         },
         patience: Some(Millis::from_secs(60)),
+        leaves_question: false,
         responses: VecDeque::new(),
         tasks: [Task::new(effort * Millis::SECOND, Act::End)].into(),
     }
@@ -201,4 +202,48 @@ fn a_missed_or_declined_offer_goes_to_a_colleague() {
         visit.responses = [response, OfferResponse::Accept(Millis::from_secs(3))].into();
         assert_eq!(play(1, vec![visit], &presence).lines[0], expected);
     }
+}
+
+fn build_mail(chat: &str, arrival: i64, effort: i64) -> Visit {
+    let mut visit = build_visit(chat, arrival, effort);
+    visit.chat.by_email = true;
+    visit.chat.topic = "Hello".into();
+    visit.patience = None;
+    visit
+}
+
+#[test]
+fn an_agent_pulls_one_mail_at_a_time_and_it_takes_no_slot() {
+    let visits = vec![
+        build_mail("a", 0, 100),
+        build_mail("b", 1, 100),
+        build_visit("c", 130, 20),
+    ];
+    let notes = play(1, visits, &[(0, "ben", Presence::Available)]);
+
+    let expected = [
+        "120 a Answered",
+        "130 c Answered",
+        "160 c Completed by ben",
+        "230 a Completed by ben",
+        "230 b Answered",
+        "330 b Completed by ben",
+    ];
+    assert_eq!(notes.lines, expected);
+}
+
+#[test]
+fn a_left_question_becomes_mail() {
+    let mut visits = vec![build_visit("a", 0, 100), build_visit("b", 10, 50)];
+    visits[1].leaves_question = true;
+    let notes = play(1, visits, &[(0, "ben", Presence::Available)]);
+
+    let expected = [
+        "70 b LeftMessage",
+        "100 a Completed by ben",
+        "100 b Answered",
+        "150 b Completed by ben",
+    ];
+    assert_eq!(notes.lines[1..], expected);
+    assert_eq!(notes.measurement.tally_all().abandoned, 0);
 }

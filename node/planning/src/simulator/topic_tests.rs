@@ -228,6 +228,7 @@ fn draw_visits(seed: u64, scenario: Scenario) -> (Vec<Visit>, Vec<Question>) {
                 ..NewChat::default()
             },
             patience: (!scenario.is_patient).then_some(patience),
+            leaves_question: false,
             responses: VecDeque::from([OfferResponse::Accept(ACCEPTANCE); 2]),
             tasks: VecDeque::new(),
         };
