@@ -1,9 +1,11 @@
 //! Compares routing policies on the same simulated visitors. docs/internals/routing-quality.md
 //! describes the model.
 //!
-//! Usage: `quality [ORGANISATIONS [DAYS]]`. Prints a Markdown table for each target.
+//! Usage: `quality [ORGANISATIONS [DAYS]]`. Prints Markdown: a table for the week of a global
+//! team, and one for each target of live chat alone. `DAYS` applies to the latter.
 
 mod organisation;
+mod week;
 
 use meridian_planning::chance::Dice;
 use meridian_planning::measurement::Measurement;
@@ -60,6 +62,11 @@ fn main() {
     let mut numbers = std::env::args().filter_map(|argument| argument.parse().ok());
     let organisations: u64 = numbers.next().unwrap_or(20);
     let days = numbers.next().unwrap_or(5) as i64;
+
+    println!("## A week of a global team");
+    week::print_table(organisations);
+
+    println!("\n## Live chat alone");
     println!("{organisations} organisations of {days} days each. Figures are in percent.");
 
     for (target_s, note) in [(46, ", the default"), (30, "")] {

@@ -30,12 +30,12 @@ pub const SHIFT_SLOTS: usize = 17;
 pub const BREAK_SLOTS: Range<usize> = 6..11;
 
 const AGENTS_PER_OFFICE: usize = 25;
-const CAPACITY: u32 = 3;
+pub const CAPACITY: u32 = 3;
 /// The work, as a share of what full agents could finish.
 const LOAD: f64 = 0.88;
-const NOISE: f64 = 0.1;
+pub const NOISE: f64 = 0.1;
 /// The mean is six minutes.
-const WORK: LogNormal = LogNormal {
+pub const WORK: LogNormal = LogNormal {
     median: 300_700.0,
     sigma: 0.6,
 };
@@ -48,20 +48,20 @@ const PATIENCE: LogNormal = LogNormal {
     sigma: 1.0,
 };
 /// The relative number of arrivals in each local hour.
-const DEMAND: [f64; 24] = [
+pub const DEMAND: [f64; 24] = [
     2., 1., 1., 1., 1., 2., 3., 5., 8., 10., 11., 11., 10., 10., 11., 11., 10., 9., 8., 7., 6., 5.,
     4., 3.,
 ];
 
-struct Office {
-    region: &'static str,
+pub struct Office {
+    pub region: &'static str,
     time_zone: &'static str,
     utc_offset_hours: usize,
     /// The first languages of 20 visitors, or of 20 agents.
     languages: &'static [(&'static str, usize)],
 }
 
-const OFFICES: [Office; 3] = [
+pub const OFFICES: [Office; 3] = [
     Office {
         region: "ap",
         time_zone: "Asia/Singapore",
@@ -83,7 +83,7 @@ const OFFICES: [Office; 3] = [
 ];
 
 impl Office {
-    fn list_languages(&self) -> Vec<&'static str> {
+    pub fn list_languages(&self) -> Vec<&'static str> {
         let shares = self.languages.iter();
         shares.flat_map(|(tag, n)| vec![*tag; *n]).collect()
     }
@@ -146,7 +146,7 @@ fn plan_shifts(dice: &Dice) -> Vec<Shift> {
 }
 
 /// Draws one to three languages: one of the office, mostly English, and sometimes one more.
-fn draw_spoken(dice: &Dice, office: &Office) -> Vec<api::SpokenLanguage> {
+pub fn draw_spoken(dice: &Dice, office: &Office) -> Vec<api::SpokenLanguage> {
     let mut tags = vec![dice.pick(&office.list_languages())];
     if dice.draw_chance(85) {
         tags.push("en");
@@ -289,7 +289,7 @@ pub fn draw_visits(dice: &Dice, start: UtcTime, days: i64) -> Vec<Visit> {
     visits
 }
 
-fn draw_visit(dice: &Dice, number: usize, arrival: UtcTime, language: &str) -> Visit {
+pub fn draw_visit(dice: &Dice, number: usize, arrival: UtcTime, language: &str) -> Visit {
     let mut tags = vec![(language, 1_000)];
     if language != "en" && dice.draw_chance(60) {
         tags.push(("en", 800));

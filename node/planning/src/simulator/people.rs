@@ -78,12 +78,14 @@ impl Task {
 pub enum Act {
     /// The owner writes.
     Say(String),
-    /// The visitor writes.
+    /// The visitor writes, unless they have left.
     Hear(String),
     /// The owner tags the chat.
     Tag(String),
     /// The owner transfers the chat, with a note.
     Transfer(TransferTo, String),
+    /// The owner waits for the customer, who writes again at the next such time of day in UTC.
+    AwaitReply(Millis),
     /// The owner ends the chat.
     End,
     /// The owner finishes the wrap-up.

@@ -247,3 +247,22 @@ fn a_left_question_becomes_mail() {
     assert_eq!(notes.lines[1..], expected);
     assert_eq!(notes.measurement.tally_all().abandoned, 0);
 }
+
+#[test]
+fn a_customer_writes_again_at_their_time_of_day() {
+    let mut mail = build_mail("a", 0, 10);
+    for act in [
+        Act::AwaitReply(Millis::from_secs(600)),
+        Act::Say("Which order?".into()),
+    ] {
+        mail.tasks.push_front(Task::new(Millis::SECOND, act));
+    }
+    let notes = play(1, vec![mail], &[(0, "ben", Presence::Available)]);
+
+    let expected = [
+        "122 a Pending by ben",
+        "720 a Answered",
+        "730 a Completed by ben",
+    ];
+    assert_eq!(notes.lines[1..], expected);
+}
