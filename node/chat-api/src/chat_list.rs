@@ -17,7 +17,7 @@ use meridian_time::UtcTime;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-use crate::preview::{PreviewAuthors, find_newest_message, read_preview};
+use crate::preview::{PreviewAuthors, find_newest_message, read_handover_summary, read_preview};
 
 /// Time after which an unchanged stream gets an empty update. Clients expect one within 15 s.
 pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(13);
@@ -136,7 +136,8 @@ impl ChatRows {
         // A list is of use without one preview. The next build of the row reads it again.
         let source = preview.is_ok().then_some(source);
 
-        let row = describe_chat(&self.driver.state(), chat, preview.unwrap_or_default());
+        let mut row = describe_chat(&self.driver.state(), chat, preview.unwrap_or_default());
+        row.handover_summary = read_handover_summary(self.driver.history(), chat).await;
         CachedRow {
             row: match old {
                 Some(old) if *old.row == row => old.row.clone(),
@@ -171,6 +172,7 @@ fn describe_chat(state: &State, chat: &Chat, preview: Option<MessagePreview>) ->
         chat: Some(describe_steady_chat(state, chat)),
         preview,
         agent_name: owner.map(|a| a.config.name.clone()).unwrap_or_default(),
+        handover_summary: String::new(),
     }
 }
 
@@ -254,8 +256,8 @@ mod tests {
                     chat_id: id.into(),
                     ..Default::default()
                 }),
-                preview: None,
                 agent_name: agent.into(),
+                ..Default::default()
             })
         });
         let update = list.replace_rows(rows.collect(), has_more)?;

@@ -34,19 +34,33 @@ pub(crate) async fn read_preview(
         return Ok(None);
     }
 
-    let entries = read_public_entries(history, &chat.id, newest, newest).await?;
+    let entries = read_entries(history, &chat.id, EntryList::Public, newest, newest).await?;
     if let Some(preview) = find_preview(&entries, &chat.details, authors) {
         return Ok(Some(preview));
     }
 
     let first = newest.saturating_sub(EARLIER_ENTRIES_MAX) + 1;
-    let entries = read_public_entries(history, &chat.id, first, newest).await?;
+    let entries = read_entries(history, &chat.id, EntryList::Public, first, newest).await?;
     let mut preview = find_preview(&entries, &chat.details, authors);
     // The later messages were removed, so the reader has missed nothing.
     if let (Some(preview), PreviewAuthors::All) = (&mut preview, authors) {
         preview.number = newest;
     }
     Ok(preview)
+}
+
+/// Reads the summary of a chat that is being handed over; empty = none. It is a note, and so is for
+/// human staff only.
+pub(crate) async fn read_handover_summary(history: &HistoryReader, chat: &Chat) -> String {
+    let number = chat.handover().summary_number;
+    if number == 0 || chat.handover().from.is_none() {
+        return String::new();
+    }
+
+    // An offer or a row is of use without it.
+    let notes = read_entries(history, &chat.id, EntryList::Internal, number, number).await;
+    let content = notes.ok().and_then(|mut notes| notes.pop()?.content);
+    content.map(|content| content.text).unwrap_or_default()
 }
 
 /// Returns the preview of the last entry that has one, and is by one of `authors`.
@@ -75,16 +89,17 @@ pub(crate) fn find_newest_message(chat: &Chat) -> u32 {
         .max(conversation.last_staff_number)
 }
 
-async fn read_public_entries(
+async fn read_entries(
     history: &HistoryReader,
     chat: &ChatId,
+    list: EntryList,
     first: u32,
     last: u32,
 ) -> Result<Vec<ConversationEntry>, HistoryError> {
-    match history.read_buffered_entries(chat, EntryList::Public, first..=last) {
+    match history.read_buffered_entries(chat, list, first..=last) {
         Some(entries) => Ok(entries),
         // Boxed to keep every stream's future small.
-        None => Box::pin(history.read_entries(chat, EntryList::Public, first..=last)).await,
+        None => Box::pin(history.read_entries(chat, list, first..=last)).await,
     }
 }
 

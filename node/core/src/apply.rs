@@ -44,6 +44,7 @@ use crate::model::conflict::Conflict;
 use crate::model::conversation::{EntryRow, StaffResponse};
 use crate::model::effect::{Answer, Effect, Reject};
 use crate::model::event::Event;
+use crate::model::handover::HandoverNotes;
 use crate::model::nodes::LeadershipPin;
 use crate::model::validate::check_length;
 use crate::state::index::Deadline;
@@ -249,6 +250,24 @@ impl State {
                 resume_only,
             } => self.take_chat(agent, *epoch, chat, *resume_only),
             Command::TakeNextMail { agent, epoch } => self.take_next_mail(agent, *epoch),
+            Command::DecideHandover {
+                agent,
+                epoch,
+                chat,
+                choice,
+                summary,
+                draft,
+                sender,
+            } => {
+                let notes = HandoverNotes {
+                    summary,
+                    draft,
+                    sender,
+                };
+                self.decide_handover(agent, *epoch, chat, *choice, &notes)
+            }
+            Command::MarkTyping { agent, epoch, chat } => self.mark_typing(agent, *epoch, chat),
+            Command::ExtendShift { agent, epoch } => self.extend_shift(agent, *epoch),
             Command::PostponeHandover { agent, epoch, chat } => {
                 self.postpone_handover(agent, *epoch, chat)
             }
@@ -463,6 +482,7 @@ impl State {
                 Deadline::Customer(chat) => self.on_customer_deadline(chat),
                 Deadline::Idle(chat) if overdue => self.restart_idle_time(chat),
                 Deadline::Idle(chat) => self.on_idle_deadline(chat),
+                Deadline::Stay(chat) => self.end_stay(chat),
                 Deadline::Turn(chat) => self.expire_turn(chat, overdue),
                 Deadline::Escalated(chat) => self.requeue_overdue(chat),
                 Deadline::Reopen(target) => self.reopen(target),
@@ -484,6 +504,7 @@ impl State {
         // Handovers come last, because colleagues' shifts may start or end at the same time.
         for (schedule, at) in changed_schedules {
             self.start_shift_handovers(&schedule, at);
+            self.drop_past_extension(&schedule);
         }
         self.match_waiting_chats();
     }

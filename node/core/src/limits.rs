@@ -191,6 +191,17 @@ pub const RESTARTED_TIMEOUT_MS_MAX: Millis = Millis::from_mins(15);
 pub const HEAVY_WAITS_MS: Millis = Millis::from_secs(30);
 /// Time before the end of their working day in which an agent ranks behind all eligible ones.
 pub const SHIFT_ENDING_MS: Millis = Millis::from_mins(10);
+/// The rest of their day that a colleague needs to take a live chat over, so that it changes hands
+/// only once.
+pub const TAKEOVER_LEFT_MS_MIN: Millis = Millis::from_mins(30);
+/// Time by which an agent can move the end of their day in one step.
+pub const SHIFT_EXTENSION_MS: Millis = Millis::from_mins(30);
+/// Time for which typing keeps a chat with an owner whose day ends.
+pub const TYPING_STAY_MS: Millis = Millis::from_mins(2);
+/// Time that one log entry about typing covers. A chat may stay this much longer.
+pub const TYPING_MARK_MS: Millis = Millis::from_secs(15);
+/// Maximum time after the day's end by which a chat's hand-over is put off.
+pub const LATE_STAY_MS_MAX: Millis = Millis::from_mins(15);
 /// Latest time a leader may stamp: the end of the year 9999. Later ones count as this.
 pub const TIME_MAX: UtcTime = UtcTime::from_millis(253_402_300_799_999);
 /// Default time for which an agent is excluded from a chat they declined, missed or transferred.

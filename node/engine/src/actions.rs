@@ -4,6 +4,7 @@ use meridian_core::command::{Command, TransferTo};
 use meridian_core::ids::*;
 use meridian_core::limits::{ESCALATION_MS, PATIENCE_MS};
 use meridian_core::model::effect::Answer;
+use meridian_core::model::handover::HandoverChoice;
 use meridian_core::model::turn::DismissalReason;
 use meridian_core::model::{self, Escalation};
 use meridian_proto::livechat::v1::agent_action::Action;
@@ -80,6 +81,17 @@ pub fn action_to_command(
             epoch,
             chat: ChatId::from(a.chat_id),
         },
+        Action::DecideHandover(d) => Command::DecideHandover {
+            agent,
+            epoch,
+            chat: ChatId::from(d.chat_id),
+            choice: HandoverChoice::from_repr(d.choice as usize)
+                .ok_or_else(|| invalid("choice", "is unknown; give HAND_OVER, FINISH or KEEP"))?,
+            summary: d.summary,
+            draft: d.draft,
+            sender: d.sender_id,
+        },
+        Action::ExtendShift(_) => Command::ExtendShift { agent, epoch },
         Action::SetPending(p) => Command::SetPending {
             agent,
             epoch,

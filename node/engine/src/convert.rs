@@ -20,6 +20,7 @@ pub mod entity;
 pub mod entry_view;
 pub mod event;
 pub mod formatting;
+pub mod handover;
 pub mod history;
 pub mod hold;
 mod hooks;

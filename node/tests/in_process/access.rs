@@ -282,7 +282,10 @@ async fn each_method_allows_only_its_roles() {
                 let may = role == AccessRole::Operator || roles.contains(&role);
                 // An agent's search and inbox need a personal key, which has their queues.
                 let is_personal = role == AccessRole::Agent
-                    && matches!(method.name(), "SearchChats" | "WatchInbox");
+                    && matches!(
+                        method.name(),
+                        "SearchChats" | "WatchInbox" | "GetHandoverPlan"
+                    );
                 let key = if is_personal {
                     "of-anna"
                 } else {

@@ -115,7 +115,7 @@ async fn any_browser_reaches_an_english_speaker_and_is_told_so() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn slow_a_visitor_chooses_a_language_when_the_shift_ends() {
+async fn slow_a_visitor_chooses_a_language_when_the_agent_goes_home() {
     let dir = tempfile::tempdir().expect("a directory");
     let nodes = start_cluster(dir.path()).await;
     let now = jiff::Timestamp::now().as_millisecond();
@@ -134,8 +134,16 @@ async fn slow_a_visitor_chooses_a_language_when_the_shift_ends() {
     let updates = visitor.watch_chat(watch).await.expect("a stream");
     let mut updates = updates.into_inner();
 
+    let shift_end = anna.next_event(|event| match event {
+        server_message::Event::State(state) if !state.on_shift => Some(()),
+        _ => None,
+    });
+    shift_end.await.expect("the shift ends");
+    anna.send_action(agent_action::Action::SignOff(SignOff {}))
+        .await;
+
     let asked = wait_for_chat(&mut updates, |chat| chat.language_choice_needed).await;
-    assert_eq!((&*asked.agent_name, &*asked.language), ("anna", "pt-PT"));
+    assert_eq!(asked.phase(), ChatPhase::Waiting);
     assert_eq!(
         list_options(&asked.language_options),
         [("pt-PT", false, monday), ("en", true, 0)]

@@ -39,7 +39,12 @@ pub fn format_entry(line: &api::TranscriptLine, clock: &DisplayClock, paint: Pai
     let list = if line.internal { 'n' } else { '#' };
     let text = match entry.kind() {
         EntryKind::Message if line.internal => {
-            paint.warn(&format!("{author} (note): {}", format_content(entry)))
+            let kind = match entry.note_kind() {
+                api::NoteKind::Unspecified => "note",
+                api::NoteKind::Summary => "note, summary",
+                api::NoteKind::Draft => "note, unsent draft",
+            };
+            paint.warn(&format!("{author} ({kind}): {}", format_content(entry)))
         }
         EntryKind::Message => format!("{}: {}", paint.bold(&author), format_content(entry)),
         EntryKind::Removal if entry.author.is_none() => {
@@ -49,6 +54,10 @@ pub fn format_entry(line: &api::TranscriptLine, clock: &DisplayClock, paint: Pai
         EntryKind::Translation => {
             let number = entry.translated_number;
             format!("translation of #{number}{}", format_translation(entry))
+        }
+        EntryKind::Joined if let Some(handover) = &entry.shift_handover => {
+            let from = printable(&handover.from_name);
+            format!("{author} took over from {from}, whose shift ended")
         }
         EntryKind::Joined => format!("{author} joined"),
         EntryKind::Left => format!("{author} left"),

@@ -89,7 +89,11 @@ const SERVICES: &[(&str, Methods)] = &[
     ("livechat.v1.HistoryService", &[("SearchChats", AGENTS)]),
     (
         "livechat.v1.InboxService",
-        &[("WatchInbox", AGENTS), ("WatchNow", SUPERVISORS)],
+        &[
+            ("WatchInbox", AGENTS),
+            ("WatchNow", SUPERVISORS),
+            ("GetHandoverPlan", AGENTS),
+        ],
     ),
     (
         "livechat.v1.ContactService",

@@ -44,7 +44,7 @@ use tracing::{Instrument as _, Span};
 
 use self::sent_state::SentState;
 use crate::drain::DrainTimer;
-use crate::preview::{PreviewAuthors, read_preview};
+use crate::preview::{PreviewAuthors, read_handover_summary, read_preview};
 
 /// Default grace period of a session, in ms.
 const DEFAULT_GRACE_MS: Millis = Millis::from_secs(15);
@@ -403,7 +403,7 @@ impl StreamSession {
 
         for mut event in events {
             if let Event::Offer(offer) = &mut event {
-                offer.preview = read_offer_preview(&self.driver, offer).await;
+                add_offer_texts(&self.driver, &self.agent, offer).await;
             }
 
             let span = self.offer_span(&event);
@@ -490,18 +490,33 @@ impl StreamSession {
     }
 }
 
-/// Reads the visitor's newest message from this replica. An assist shows that of its original chat.
-async fn read_offer_preview(driver: &Driver, offer: &Offer) -> Option<MessagePreview> {
-    let offered = offer.chat.as_ref()?;
+/// Adds the visitor's newest message and a hand-over's summary, from this replica. An assist shows
+/// those of its original chat.
+async fn add_offer_texts(driver: &Driver, agent: &AgentId, offer: &mut Offer) {
+    let Some(offered) = &offer.chat else {
+        return;
+    };
     let id = match offered.assist_of.as_str() {
         "" => ChatId::from(offered.chat_id.as_str()),
         original => ChatId::from(original),
     };
-    let chat = driver.state().chats().get(&id).cloned()?;
+    let chat = driver.state().chats().get(&id).cloned();
+    let Some(chat) = chat else {
+        return;
+    };
 
     // An offer is of use without its preview.
     let preview = read_preview(driver.history(), &chat, PreviewAuthors::Visitor).await;
-    preview.ok().flatten()
+    offer.preview = preview.ok().flatten();
+
+    let is_person = driver
+        .state()
+        .agents()
+        .get(agent)
+        .is_some_and(|a| !a.config.bot);
+    if is_person && offered.shift_handover.is_some() {
+        offer.handover_summary = read_handover_summary(driver.history(), &chat).await;
+    }
 }
 
 /// Writes a session's commands in order and sends each reply. Sends `None` after a sign-off.
@@ -554,6 +569,7 @@ fn check_key_covers(
             ..
         }
         | Command::DismissChat { agent, chat, .. }
+        | Command::DecideHandover { agent, chat, .. }
         | Command::TransferChat { agent, chat, .. } => {
             let is_allowed = match state.chats().get(chat) {
                 Some(c) => covers(&c.queue) || c.agent().or(c.parked_by()) == Some(agent),

@@ -85,8 +85,9 @@ impl SentState {
                         chat: Some(view::agent_chat_to_api(state, chat, agent)),
                         assignment: chat.assignment,
                         expires_at: to_timestamp(until),
-                        // The session reads it later, without the state's lock.
+                        // The session reads these later, without the state's lock.
                         preview: None,
+                        handover_summary: String::new(),
                     }));
                 }
             } else {

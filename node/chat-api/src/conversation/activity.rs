@@ -81,6 +81,27 @@ impl ActivityBatcher {
     }
 }
 
+/// Tells the core that an owner is typing, if the end of their day would take the chat otherwise.
+pub(super) async fn keep_with_typist(driver: &Driver, chat: &Chat, by: Participant) {
+    let Person::Agent(agent) = by.person else {
+        return;
+    };
+    let now = driver.now();
+    if !driver.state().needs_typing_mark(chat, &agent, now) {
+        return;
+    }
+
+    let mark = Command::MarkTyping {
+        agent,
+        epoch: by.epoch,
+        chat: chat.id.clone(),
+    };
+    // The next notice comes within seconds, and tries again.
+    if let Err(error) = driver.write_as_node(mark).await {
+        tracing::debug!(chat = %chat.id, %error, "failed to record typing");
+    }
+}
+
 async fn propose_marks(driver: Arc<Driver>, mut pending: mpsc::Receiver<PendingMark>) {
     let mut batch = Vec::new();
     while pending.recv_many(&mut batch, READ_MARKS_MAX).await > 0 {

@@ -221,7 +221,9 @@ impl ConversationService for ConversationHandler {
             .authorize_write(&self.driver, &request.chat_id.into(), list)
             .await?;
         self.activity
-            .announce_typing(&self.driver, &chat, caller.participant, list);
+            .announce_typing(&self.driver, &chat, caller.participant.clone(), list);
+        activity::keep_with_typist(&self.driver, &chat, caller.participant).await;
+
         let newest_number = chat.conversation.public_count;
         Ok(Response::new(SetTypingResponse { newest_number }))
     }

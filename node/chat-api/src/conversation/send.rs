@@ -244,15 +244,11 @@ fn build_content(
     });
     Ok(MessageContent {
         text: message.text,
-        spans: Vec::new(),
-        translation: None,
-        choices: Vec::new(),
         choice_id: non_empty(message.choice_id),
-        quoted_text: String::new(),
-        channel_marks: None,
         envelope: envelope.map(Box::new),
         proof,
         attachment,
+        ..MessageContent::default()
     })
 }
 

@@ -16,6 +16,7 @@
 //! - A sorted index in the core. Every message would pay for it, also on nodes without a desk.
 //! - Waking streams at each change. The work would grow with the product of desks and commands.
 
+mod handover;
 mod pile;
 mod ranking;
 mod reader;
@@ -34,8 +35,8 @@ use meridian_engine::driver::{Driver, WriteError};
 use meridian_engine::pagination::parse_page_size;
 use meridian_proto::livechat::v1::inbox_service_server::{InboxService, InboxServiceServer};
 use meridian_proto::livechat::v1::{
-    ChatListUpdate, InboxCounts, InboxList, InboxUpdate, NowUpdate, WatchInboxRequest,
-    WatchNowRequest,
+    ChatListUpdate, GetHandoverPlanRequest, HandoverPlan, InboxCounts, InboxList, InboxUpdate,
+    NowUpdate, WatchInboxRequest, WatchNowRequest,
 };
 use meridian_rpc::status::invalid;
 use tokio::time::{Instant, sleep_until};
@@ -131,6 +132,15 @@ impl InboxService for InboxHandler {
             Ok::<_, Status>(Some((update, watch)))
         });
         Ok(Response::new(updates.boxed()))
+    }
+
+    async fn get_handover_plan(
+        &self,
+        request: Request<GetHandoverPlanRequest>,
+    ) -> Result<Response<HandoverPlan>, Status> {
+        let principal = principal_of(&request);
+        let plan = handover::read_plan(&self.driver, principal, request.into_inner().agent_id);
+        plan.await.map(Response::new)
     }
 
     type WatchNowStream = BoxStream<'static, Result<NowUpdate, Status>>;

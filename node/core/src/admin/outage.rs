@@ -19,7 +19,7 @@
 use meridian_time::{Millis, UtcTime};
 
 use crate::ids::{AgentId, ChatId};
-use crate::limits::{RECONNECT_MS, RESTARTED_TIMEOUT_MS_MAX};
+use crate::limits::{RECONNECT_MS, RESTARTED_TIMEOUT_MS_MAX, TYPING_STAY_MS};
 use crate::model::{PageState, Phase};
 use crate::state::State;
 use crate::state::index::Deadline;
@@ -36,6 +36,7 @@ impl State {
             Deadline::Grace(agent) => self.postpone_grace(agent),
             Deadline::Lease(chat) => self.postpone_lease(chat),
             Deadline::Idle(chat) => self.postpone_idle_time(chat),
+            Deadline::Stay(chat) => self.postpone_stay(chat),
             Deadline::Customer(chat) => self.postpone_silence(chat),
             Deadline::Offer(chat) | Deadline::WrapUp(chat) | Deadline::Pending(chat) => {
                 self.postpone_phase(chat)
@@ -101,6 +102,14 @@ impl State {
         let due = self.restarted_deadline(self.idle_period(id)?)?;
 
         self.edit_conversation(id, |c| c.idle_due = Some(due));
+        Some(due)
+    }
+
+    /// Postpones the hand-over of a chat whose owner was typing. Returns the new time, if any.
+    fn postpone_stay(&mut self, id: &ChatId) -> Option<UtcTime> {
+        let due = self.restarted_deadline(TYPING_STAY_MS)?;
+
+        self.edit_handover(id, |handover| handover.stays_until = Some(due));
         Some(due)
     }
 

@@ -77,6 +77,9 @@ impl Chat {
         if let PageState::Disconnected(until) = &mut self.page {
             shift_time(until, by);
         }
+        if let Some(handover) = &mut self.conversation.handover {
+            shift_time(&mut handover.stays_until, by);
+        }
         if let Some(link) = &mut self.conversation.channel {
             shift_time(&mut link.visitor_wrote_at, by);
         }

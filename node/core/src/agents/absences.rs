@@ -1,11 +1,12 @@
-//! Gives each agent with absences a personal schedule, so that routing needs no rule for them.
+//! Gives each agent with absences or a longer day a personal schedule, so that routing needs no
+//! rule for them.
 
 use std::collections::BTreeSet;
 
 use crate::command::ConfigChange;
 use crate::ids::*;
 use crate::model::roster::{PERSONAL_PREFIX, RosterEntry, RosterKind, build_personal_schedule};
-use crate::model::{Agent, Schedule, Span};
+use crate::model::{Agent, Schedule, Span, merge_spans};
 use crate::state::State;
 use crate::state::index::{Deadline, move_deadline};
 
@@ -39,7 +40,8 @@ impl State {
             end: absence.ends_at,
         });
         let absences: Vec<Span> = absences.collect();
-        let Some(agent) = self.agents.get(id).filter(|_| !absences.is_empty()) else {
+        let agent = self.agents.get(id);
+        let Some(agent) = agent.filter(|a| !absences.is_empty() || a.extension.is_some()) else {
             return;
         };
         let usual = agent
@@ -47,13 +49,36 @@ impl State {
             .schedule
             .as_ref()
             .and_then(|id| self.schedules.get(id));
-        let new = build_personal_schedule(id.as_str(), usual, &absences);
+        let mut new = build_personal_schedule(id.as_str(), usual, &absences);
+        if let Some(extension) = agent.extension {
+            new.spans.push(extension);
+            new.spans = merge_spans(new.spans);
+        }
 
         let due = &mut self.index.deadlines;
         move_deadline(due, None, new.next_change(now), || {
             Deadline::Shift(new.id.clone())
         });
         self.index.personal_schedules.insert(id.clone(), new);
+    }
+
+    /// Sets the time that an agent adds to their working day.
+    pub(crate) fn set_extension(&mut self, id: &AgentId, extension: Option<Span>) {
+        self.edit_agent(id, |a| a.extension = extension);
+        self.assign_group(id);
+    }
+
+    /// Drops the extension of a personal schedule whose next work has begun. Until then it says
+    /// when the last day ended.
+    pub(crate) fn drop_past_extension(&mut self, schedule: &ScheduleId) {
+        let id = schedule.as_str().strip_prefix(PERSONAL_PREFIX);
+        if let Some(id) = id.map(AgentId::from)
+            && let Some(agent) = self.agents.get(&id)
+            && agent.extension.is_some_and(|s| s.end <= self.meta.now)
+            && self.on_shift(agent)
+        {
+            self.set_extension(&id, None);
+        }
     }
 
     /// Returns the agents whose personal schedule the pending `changes` affect.

@@ -160,6 +160,9 @@ impl State {
 
     /// Sets the agent offline and releases all their chats.
     pub(crate) fn sign_off(&mut self, id: &AgentId, detail: &str) {
+        let now = self.meta.now;
+        let is_day_ending = self.find_departure(id, now).is_ending() && !self.is_bot(id);
+
         self.stop_work(id);
         self.edit_agent(id, |a| {
             a.presence = Presence::Offline;
@@ -185,6 +188,9 @@ impl State {
                 }
                 _ if self.find_requested_handover(&chat).is_some() => self.finish_handover(&chat),
                 _ if held.may_rest() => self.park_chat(&chat, &Person::Agent(id.clone()), detail),
+                _ if is_day_ending || held.find_handover_choice(now).is_some() => {
+                    self.leave_for_the_day(&chat, id, detail)
+                }
                 _ => {
                     self.end_all_assists(&chat, detail);
                     let event = self.new_event(EventKind::AgentLost, Some(id), detail);

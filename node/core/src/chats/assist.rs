@@ -90,7 +90,7 @@ impl State {
                 PATIENCE_DEFAULT_MS,
             ));
         }
-        if params.purpose.takes_over() && self.handover_pending(id) {
+        if params.purpose.takes_over() && self.find_requested_handover(id).is_some() {
             return Err(Reject::Conflict(Conflict::HandoverPending {
                 chat: id.clone(),
             }));
@@ -122,6 +122,15 @@ impl State {
                 agent: other.clone(),
             }));
         }
+        // The owner knows better than the end of her day who should get the chat.
+        if params.purpose.takes_over()
+            && let Some(request) = self.find_shift_handover(id)
+        {
+            self.withdraw_silently(&request);
+            self.remove_assist(&request);
+            self.edit_conversation(id, |c| c.handover = None);
+        }
+
         let assist = self.start_assist(params, to, agent);
         if self.chats.contains_key(&assist) {
             return Ok(self.chat_answer(&assist));

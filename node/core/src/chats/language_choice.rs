@@ -49,6 +49,7 @@ impl State {
             // After a shift's end, a language without expected speakers does not change the wait.
             if is_expected || !c.language.shift_ended {
                 c.language.awaited = awaited;
+                c.language.shift_ended &= c.active_agent().is_some();
             }
             c.push_event(event);
         });
@@ -163,6 +164,7 @@ impl State {
         let event = self.new_event(EventKind::LanguageChanged, None, detail);
         self.edit_chat(id, |c| {
             c.language.awaited = None;
+            c.language.shift_ended = false;
             c.push_event(event);
         });
     }

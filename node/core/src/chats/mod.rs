@@ -15,6 +15,7 @@ mod parking;
 mod preference;
 mod quality;
 mod shift_end;
+mod shift_plan;
 mod source;
 mod stats;
 mod tags;

@@ -12,6 +12,7 @@ use meridian_time::{Millis, UtcTime};
 use crate::ids::*;
 use crate::limits::{RETURN_HOLD_ABSENT_MS, RETURN_HOLD_MS};
 use crate::model::conversation::{EntryKind, Person};
+use crate::model::handover::HandoverChoice;
 use crate::model::timeline::EventKind;
 use crate::model::turn::Turn;
 use crate::model::*;
@@ -52,6 +53,7 @@ impl State {
         self.edit_chat(id, |c| {
             c.phase = Phase::Parked { due };
             c.conversation.turn = turn;
+            c.conversation.handover = None;
             c.handling_since = None;
             c.leave_line();
             c.push_event(event);
@@ -109,14 +111,24 @@ impl State {
     /// Puts a pending or escalated chat at the end of the line, for its last agent first.
     pub(crate) fn start_new_wait(&mut self, id: &ChatId, kind: EventKind, detail: &str) {
         let now = self.meta.now;
+        let chat = &self.chats[id];
+        let is_handed_over = chat.handover().from.is_some();
+        // A customer who writes again does not wait for the agent who kept the snooze.
+        let is_kept = chat.conversation.turn == Turn::Snoozed
+            && chat.find_handover_choice(now) == Some(HandoverChoice::Keep);
+        let keeper = chat.answered_by.clone().filter(|_| is_kept);
+
         let event = self.new_event(kind, None, detail);
         self.reset_to_waiting(id, event, |c| {
             c.begin_wait(now);
-            c.last_agent.clone_from(&c.answered_by);
+            c.last_agent = c.answered_by.clone().filter(|_| !is_handed_over);
             c.returning = c.last_agent.is_some();
         });
 
         self.enqueue_or_defer(id, self.nearest_open_queue_id(&self.chats[id].queue));
+        if let Some(keeper) = keeper {
+            self.hold_until_return(id, &keeper);
+        }
     }
 }
 
@@ -133,6 +145,7 @@ impl Chat {
     /// Forgets the holds and exclusions that apply only in line.
     pub(crate) fn leave_line(&mut self) {
         self.returning = false;
+        self.language.shift_ended = false;
         self.exclusions.clear();
         self.transferred_by = None;
     }

@@ -48,6 +48,7 @@ impl TransferTo {
         chat.guess.record_transfer();
         // The staff may pass a chat to agents with other languages.
         chat.language.awaited = None;
+        chat.conversation.handover = None;
         match self {
             Self::Queue(queue) => chat.queue = queue.clone(),
             Self::Agent(_) => {}
@@ -345,7 +346,12 @@ impl State {
         }
     }
 
-    fn report_failed_transfer(&mut self, id: &ChatId, sender: &AgentId, named: Option<AgentId>) {
+    pub(super) fn report_failed_transfer(
+        &mut self,
+        id: &ChatId,
+        sender: &AgentId,
+        named: Option<AgentId>,
+    ) {
         let failure = FailedTransfer {
             chat: id.clone(),
             agent: named,

@@ -5,7 +5,7 @@
 //! | waits, and a message is owed | joins the backlog; closes if the visitor asked nothing |
 //! | waits only because its agent was lost | is parked with that agent |
 //! | is being handed over at its agent's request | is transferred |
-//! | is active after its agent's day | joins the backlog if a message is owed, or is parked |
+//! | is active after its agent's day | follows the [plan](super::shift_plan) for mail, or is parked |
 //! | is active, and a message is owed | stays with its agent; ends if the visitor asked nothing |
 //! | is active otherwise | is parked after a grace |
 
@@ -107,10 +107,10 @@ impl State {
         if has_asked && self.find_requested_handover(id).is_some() {
             return self.finish_handover(id);
         }
-        let is_leaving = |owner: &&AgentId| self.is_day_over(owner) || self.handover_pending(id);
+        let is_leaving = |owner: &&AgentId| self.is_owner_leaving(chat, owner);
         let leaving_owner = chat.active_agent().filter(is_leaving);
         if has_asked && let Some(owner) = leaving_owner.cloned() {
-            return self.release_absent_chat(id, &owner);
+            return self.apply_plan(id, &owner);
         }
 
         match chat.phase {

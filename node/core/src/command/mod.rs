@@ -32,6 +32,7 @@ use crate::model::conversation::{
     Attachment, EntryRow, MessageBatch, Participant, ReadMark, VisitContext,
 };
 use crate::model::copies::CopyId;
+use crate::model::handover::HandoverChoice;
 use crate::model::hooks::HookRound;
 use crate::model::ignored::IgnoredEmail;
 use crate::model::invitation::{InvitationCohort, InvitationCounts};
@@ -300,6 +301,39 @@ pub enum Command {
     },
     /// An agent takes the waiting mail that suits them best. The answer names it, if there is any.
     TakeNextMail {
+        /// The agent.
+        agent: AgentId,
+        /// The session's epoch.
+        epoch: Epoch,
+    },
+    /// An agent decides what becomes of a chat when they leave.
+    DecideHandover {
+        /// The agent.
+        agent: AgentId,
+        /// The session's epoch.
+        epoch: Epoch,
+        /// The chat.
+        chat: ChatId,
+        /// The decision.
+        choice: HandoverChoice,
+        /// A note for the next agent; empty = none.
+        summary: String,
+        /// The agent's unsent text, which becomes a note; empty = none.
+        draft: String,
+        /// The sender id of the notes. It makes a repeat harmless, also in a later session.
+        sender: String,
+    },
+    /// The owner is typing at the end of their day; see [`crate::state::State::needs_typing_mark`].
+    MarkTyping {
+        /// The agent.
+        agent: AgentId,
+        /// The session's epoch.
+        epoch: Epoch,
+        /// The active chat.
+        chat: ChatId,
+    },
+    /// An agent works [`crate::limits::SHIFT_EXTENSION_MS`] longer.
+    ExtendShift {
         /// The agent.
         agent: AgentId,
         /// The session's epoch.

@@ -75,6 +75,7 @@ define_columns! {
     Command::OpenSession { .. }                             [-     -     -     -     -     -  ]
     Command::LoseSession { .. }                             [-     -     -     -     -     -  ]
     Command::CloseSession { .. }                            [-     -     -     -     -     -  ]
+    Command::ExtendShift { .. }                             [-     -     -     -     -     -  ]
     Command::SetPresence { .. }                             [-     -     -     -     -     -  ]
 
     // Agents' chats                                         audit mask  limit store start wake
@@ -86,6 +87,9 @@ define_columns! {
         audit: format!("took chat '{chat}'");
     Command::SetPending { .. }                              [-     -     -     -     -     -  ]
     Command::TakeNextMail { .. }                            [-     -     -     -     -     -  ]
+    Command::DecideHandover { chat, summary, draft, .. }    [-     yes   -     -     -     -  ]
+        mask: FreeText::in_chat(chat, vec![summary, draft]);
+    Command::MarkTyping { .. }                              [-     -     -     -     -     -  ]
     Command::PostponeHandover { .. }                        [-     -     -     -     -     -  ]
     Command::EndChat { .. }                                 [-     -     -     -     -     -  ]
     Command::DismissChat { .. }                             [-     -     -     -     -     -  ]

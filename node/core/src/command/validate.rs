@@ -86,6 +86,7 @@ impl Command {
             }
             Self::LoseSession { agent, .. }
             | Self::CloseSession { agent, .. }
+            | Self::ExtendShift { agent, .. }
             | Self::TakeNextMail { agent, .. }
             | Self::SetPresence { agent, .. } => id("agent_id", agent.as_str()),
             Self::AcceptOffer { agent, chat, .. }
@@ -94,9 +95,25 @@ impl Command {
             | Self::SetPending { agent, chat, .. }
             | Self::TakeChat { agent, chat, .. }
             | Self::PostponeHandover { agent, chat, .. }
+            | Self::MarkTyping { agent, chat, .. }
             | Self::FinishWrapUp { agent, chat, .. } => {
                 id("agent_id", agent.as_str())?;
                 chat_id(chat)
+            }
+            Self::DecideHandover {
+                agent,
+                chat,
+                summary,
+                draft,
+                sender,
+                ..
+            } => {
+                id("agent_id", agent.as_str())?;
+                chat_id(chat)?;
+                check_length("summary", summary, 0, TEXT_BYTES_MAX)?;
+                check_length("draft", draft, 0, MESSAGE_BYTES_MAX)?;
+                let has_notes = !summary.is_empty() || !draft.is_empty();
+                check_length("sender_id", sender, has_notes.into(), ID_BYTES_MAX)
             }
             Self::DeclineOffer {
                 agent,

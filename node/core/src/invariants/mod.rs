@@ -61,6 +61,7 @@ fn check_entities(state: &State, pairs_max: usize) -> Result<(usize, usize), Str
     matched::check_mail_is_silent(state)?;
     load::check_loads(state)?;
     owner::check_assists(state)?;
+    owner::check_handovers(state)?;
     answers::check_answers(state)?;
     fencing::check_offline_agents(state)?;
     deadlines::check_deadlines(state)?;

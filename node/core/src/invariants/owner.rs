@@ -27,3 +27,23 @@ pub(super) fn check_assists(state: &State) -> Result<(), String> {
     }
     Ok(())
 }
+
+/// Checks that a hand-over concerns only the chat's last owner, and that one in progress has its
+/// request.
+pub(super) fn check_handovers(state: &State) -> Result<(), String> {
+    for chat in state.chats.values().filter(|chat| !chat.is_closed()) {
+        let handover = chat.handover();
+        let is_active = chat.active_agent().is_some();
+        let problem = if handover.stays_until.is_some() && !is_active {
+            "stays with an owner whom it has left"
+        } else if handover.from.is_some() && handover.from != chat.answered_by {
+            "is handed over by an agent who did not own it last"
+        } else if handover.from.is_some() && is_active && !state.handover_pending(&chat.id) {
+            "is being handed over, and nobody is asked"
+        } else {
+            continue;
+        };
+        return Err(format!("1: chat '{}' {problem}", chat.id));
+    }
+    Ok(())
+}

@@ -237,6 +237,27 @@ fn owners() {
 }
 
 #[test]
+fn handovers() {
+    for (from, problem) in [
+        (
+            "anna",
+            "1: chat 'first' is being handed over, and nobody is asked",
+        ),
+        (
+            "bela",
+            "1: chat 'first' is handed over by an agent who did not own it last",
+        ),
+    ] {
+        let mark = |state: &mut State| {
+            state.edit_handover(&"first".into(), |handover| {
+                handover.from = Some(from.into())
+            });
+        };
+        assert_violation(InvariantFixture::with_active_chat(), mark, problem);
+    }
+}
+
+#[test]
 fn loads() {
     let two = |state: &mut State| {
         chat_mut(state, "second").phase = active("anna");

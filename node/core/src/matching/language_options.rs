@@ -180,7 +180,7 @@ impl State {
     /// Returns false if a chat certainly has no choice. Most chats thus need no scan of agents.
     fn may_have_choice(&self, chat: &Chat) -> bool {
         if chat.language.shift_ended {
-            return true;
+            return !chat.is_closed();
         }
         if let Some((group, step)) = self.index.chat_group_of(&chat.id) {
             let first_speakers = &self.index.estimates.first_speakers;

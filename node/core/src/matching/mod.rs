@@ -28,7 +28,7 @@
 //! `docs/internals/routing.md` has the reasons for single rules.
 
 pub mod chat_groups;
-mod default_language;
+pub(crate) mod default_language;
 mod exclusion;
 pub mod language_options;
 mod languages;

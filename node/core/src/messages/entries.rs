@@ -7,6 +7,7 @@ use meridian_mutants::{self as mutants, Mutant};
 use crate::ids::*;
 use crate::model::channel::ChannelNotice;
 use crate::model::conversation::*;
+use crate::model::handover::HandoverNames;
 use crate::model::{AssistPurpose, Phase};
 use crate::state::index::{Deadline, move_deadline};
 use crate::state::{EntityKey, State};
@@ -101,6 +102,11 @@ impl State {
             EntryKind::HandedOver
         };
 
+        // An agent who takes her own chat back has handed nothing over.
+        let is_back = chat.active_agent() == chat.handover().from.as_ref();
+        let handover = self.describe_handover(chat).filter(|_| !is_back);
+        self.reset_handover(id);
+
         // The visitor owes no answer until the next agent has written.
         self.edit_conversation(id, |c| {
             c.idle_due = None;
@@ -115,14 +121,28 @@ impl State {
                 if self.is_bot(&agent) {
                     self.notify_channel(id, ChannelNotice::HandOver);
                 }
-                self.announce(id, leaving, Some(Person::Agent(agent)));
+                self.announce_owner(id, leaving, agent, handover.clone());
             }
         }
         if let Some(agent) = self.chats[id].active_agent().cloned() {
             self.edit_conversation(id, |c| c.turn.clear_quiet());
             self.start_silence(id, &agent);
-            self.announce(id, EntryKind::Joined, Some(Person::Agent(agent)));
+            self.announce_owner(id, EntryKind::Joined, agent, handover);
         }
+    }
+
+    fn announce_owner(
+        &mut self,
+        id: &ChatId,
+        kind: EntryKind,
+        agent: AgentId,
+        handover: Option<HandoverNames>,
+    ) {
+        let entry = ConversationEntry {
+            handover: handover.map(Box::new),
+            ..self.new_entry(kind, Some(&Person::Agent(agent)))
+        };
+        self.append_entry(id, EntryList::Public, entry);
     }
 
     /// Changes a conversation. It is cheaper than `edit_chat`, because few indexes depend on it.
@@ -136,9 +156,11 @@ impl State {
         };
         let before = chat.conversation.idle_due;
         let customer_before = chat.conversation.customer_due();
+        let stay_before = chat.conversation.handover_due();
         let result = change(&mut chat.conversation);
         let after = chat.conversation.idle_due;
         let customer_after = chat.conversation.customer_due();
+        let stay_after = chat.conversation.handover_due();
         chat.index = self.meta.index;
         if chat.awaits_translation() {
             self.index.untranslated.insert(id.clone());
@@ -151,6 +173,9 @@ impl State {
         let deadlines = &mut self.index.deadlines;
         move_deadline(deadlines, customer_before, customer_after, || {
             Deadline::Customer(id.clone())
+        });
+        move_deadline(deadlines, stay_before, stay_after, || {
+            Deadline::Stay(id.clone())
         });
         self.work.dirty.push(EntityKey::Chat(id.clone()));
         result

@@ -4,7 +4,7 @@ use meridian_time::Millis;
 
 use crate::ids::*;
 use crate::limits::ABSENT_GRACE_MS;
-use crate::model::conversation::{EntryKind, Person};
+use crate::model::conversation::EntryKind;
 use crate::model::turn::Turn;
 use crate::state::State;
 
@@ -37,7 +37,7 @@ impl State {
                 self.finish_handover(id);
             }
             Some(agent) if chat.conversation.idle_ends => {
-                self.park_chat(id, &Person::Agent(agent), "the visitor did not answer");
+                self.set_aside(id, &agent, "the visitor did not answer");
             }
             Some(_) => {
                 self.announce(id, EntryKind::IdleWarning, None);

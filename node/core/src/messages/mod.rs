@@ -5,6 +5,7 @@ mod clock;
 mod email;
 mod entries;
 mod follow_up;
+mod handover;
 mod idle;
 mod ignored;
 mod outbox;

@@ -16,6 +16,7 @@ use crate::model::contact::ContactDetails;
 use crate::model::copies::CopyResults;
 use crate::model::customer_wait::CustomerClock;
 use crate::model::email::Envelope;
+use crate::model::handover::{ChatHandover, HandoverNames, NoteKind};
 use crate::model::outbox::{DeliveryFailure, MailedAnswers};
 use crate::model::translation::Translation;
 use crate::model::turn::Turn;
@@ -68,6 +69,8 @@ pub struct ConversationEntry {
     pub sequence: u32,
     /// True if the message came by email.
     pub by_email: bool,
+    /// Set if the owner changed because a working day ended.
+    pub handover: Option<Box<HandoverNames>>,
 }
 
 impl ConversationEntry {
@@ -223,6 +226,8 @@ pub struct MessageContent {
     pub envelope: Option<Box<Envelope>>,
     /// The proof with which a visitor wrote it.
     pub proof: VisitorProof,
+    /// The part that a note plays in a hand-over.
+    pub note_kind: NoteKind,
 }
 
 impl MessageContent {
@@ -416,6 +421,8 @@ pub struct Conversation {
     pub silence: OwnerSilence,
     /// The agents who lost the chat because they did not write.
     pub silent_owners: Vec<AgentId>,
+    /// The chat's part in the end of its agent's day; `None` = it has none.
+    pub handover: Option<Box<ChatHandover>>,
     /// Response times.
     pub times: ResponseTimes,
     /// Recent senders, least recently used first.

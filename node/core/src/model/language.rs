@@ -55,7 +55,7 @@ pub struct ChatLanguage {
     pub served: Option<Language>,
     /// The only language in which the chat is offered, until an agent accepts it.
     pub awaited: Option<AwaitedLanguage>,
-    /// True if the owner's shift ended and no agent could take the chat over.
+    /// True if the last owner's shift ended with no speaker at work, until the visitor chooses.
     pub shift_ended: bool,
     /// From the visitor's language to the served one, if that agent needs a translator.
     pub translation: Option<Box<LanguagePair>>,

@@ -18,6 +18,7 @@ pub mod effect;
 pub mod eligibility;
 pub mod email;
 pub mod event;
+pub mod handover;
 pub mod hold;
 pub mod hooks;
 pub mod ignored;

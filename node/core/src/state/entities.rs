@@ -128,6 +128,8 @@ pub struct AgentState {
     /// True if the agent takes chats off shift too, until they sign off or choose a presence
     /// without it.
     pub overtime: bool,
+    /// The time that the agent has added to their last working day, if any.
+    pub extension: Option<Span>,
     /// Time the agent last accepted, released or declined a chat. The longest idle agent is
     /// preferred. A new agent has been idle since the epoch.
     pub idle_since: UtcTime,

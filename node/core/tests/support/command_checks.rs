@@ -175,6 +175,9 @@ fn session_of(command: &Command) -> Option<(&AgentId, Epoch)> {
         | Command::CorrectLanguage { agent, epoch, .. }
         | Command::SetTags { agent, epoch, .. }
         | Command::PostponeHandover { agent, epoch, .. }
+        | Command::DecideHandover { agent, epoch, .. }
+        | Command::MarkTyping { agent, epoch, .. }
+        | Command::ExtendShift { agent, epoch }
         | Command::FinishWrapUp { agent, epoch, .. }
         | Command::TransferChat { agent, epoch, .. }
         | Command::RequestAssist { agent, epoch, .. }

@@ -4,6 +4,7 @@ use meridian_core::apply::Outcome;
 use meridian_core::command::{Command, FollowUp};
 use meridian_core::ids::{AgentId, ChatId};
 use meridian_core::model::conversation::*;
+use meridian_core::model::handover::NoteKind;
 use meridian_time::UtcTime;
 
 use super::objects::{Args, parse_chat};
@@ -149,10 +150,16 @@ fn format_entry(list: EntryList, entry: &ConversationEntry) -> String {
         Some(Person::Supervisor(actor)) => format!(" @{actor}"),
     };
     let body = match (&entry.content, entry.kind) {
+        (Some(content), _) if content.note_kind != NoteKind::Plain => {
+            format!("{:?} '{}'", content.note_kind, content.text)
+        }
         (Some(content), _) => format!("'{}'", content.text),
         (None, EntryKind::Message) => "(removed)".into(),
         (None, EntryKind::Removal) => format!("removed {}", entry.removed_number),
         (None, EntryKind::Translation) => format!("translated {}", entry.translated_number),
+        (None, kind) if let Some(names) = &entry.handover => {
+            format!("{kind:?}: {}", super::handover::format_names(names))
+        }
         (None, kind) => format!("{kind:?}"),
     };
     let translation = entry

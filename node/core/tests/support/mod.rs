@@ -5,6 +5,7 @@ mod channels;
 pub mod command_checks;
 mod contacts;
 mod events;
+mod handover;
 mod hooks;
 mod languages;
 mod messages;
@@ -391,6 +392,9 @@ impl Play {
                 reason: args.words[2..].join(" "),
                 last_seen: args.named.get("seen").map(|n| n.parse().expect("a number")),
             },
+            "type" if !self.is_typing_logged(&args) => return vec!["  not logged".to_owned()],
+            "decide" | "type" | "longer" => self.parse_handover(&args),
+            "sheet" => return self.format_sheet(args.word(1)),
             "silence" => return self.format_silence(args.word(1)),
             "whose" => return self.format_turn(args.word(1)),
             "told" => return self.format_failed_transfer(args.word(1)),

@@ -58,6 +58,7 @@ convert_record! {
         sender,
         sequence,
         by_email,
+        handover,
     }
     write(entry) {
         author: entry.author.as_ref().map(|author| write_person(&author.person)),
@@ -83,6 +84,7 @@ convert_record! {
         quoted_text,
         channel_marks,
         proof,
+        note_kind,
         attachment,
     }
     write(content) { envelope: content.envelope.as_deref().map(envelope_to_api) }
@@ -222,6 +224,7 @@ convert_record! {
         quiet_due,
         silence,
         silent_owners,
+        handover,
         transcript_emails,
         other_addresses,
         former_recipients,

@@ -11,6 +11,7 @@ use meridian_proto::time::to_timestamp;
 use super::channel::marks_to_api;
 use super::email::envelope_to_api;
 use super::formatting::spans_to_api;
+use super::handover::names_to_api;
 use super::translation::translation_to_api;
 use crate::images::format_image_url;
 
@@ -45,6 +46,8 @@ pub fn entry_to_api(entry: ConversationEntry, reader: &Person) -> api::Conversat
         quoted_text: content.quoted_text,
         channel_marks: content.channel_marks.map(|marks| marks_to_api(*marks)),
         by_email: entry.by_email,
+        shift_handover: entry.handover.map(|names| names_to_api(*names, is_staff)),
+        note_kind: content.note_kind as i32,
         envelope: envelope.map(envelope_to_api),
         proof: if is_staff { content.proof as i32 } else { 0 },
         attachment: content.attachment.map(attachment_to_api),

@@ -174,6 +174,7 @@ convert_record! {
         excess,
         missed_at,
         overtime,
+        extension,
         turn,
         pass,
         working_since,

@@ -10,6 +10,7 @@ use meridian_core::model::bot::AfterTurn;
 use meridian_core::model::channel::ChannelProgress;
 use meridian_core::model::conversation::{EntryKind, OwnerSilence, ScanVerdict, VisitorProof};
 use meridian_core::model::event::WaitCause;
+use meridian_core::model::handover::{HandoverChoice, NoteKind};
 use meridian_core::model::outbox::{AttemptResult, EmailKind};
 use meridian_core::model::session::SignInMethod;
 use meridian_core::model::turn::DismissalReason;
@@ -219,7 +220,7 @@ macro_rules! convert_numbered {
 convert_numbered!(u32: AccountRole, AfterTurn, AttemptResult, ChannelProgress);
 convert_numbered!(u32: EmailKind, EntryKind, OwnerSilence, ScanVerdict);
 convert_numbered!(u32: DismissalReason, SignInMethod, Style);
-convert_numbered!(i32: Presence, VisitorProof, WaitCause);
+convert_numbered!(i32: HandoverChoice, NoteKind, Presence, VisitorProof, WaitCause);
 
 impl<const N: usize> Stored<Vec<u8>> for [u8; N] {
     fn to_stored(&self) -> Vec<u8> {

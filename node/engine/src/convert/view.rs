@@ -137,6 +137,9 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         subject: c.visit.email_subject.clone(),
         turn: c.bot.turn.map(super::bot::turn_to_api),
         note: c.note.clone(),
+        shift_handover: state
+            .describe_handover(c)
+            .map(|names| super::handover::names_to_api(names, true)),
         time_zone: c.visit.time_zone.or_empty().into(),
         page_url: c.visit.page_url.clone(),
         latest_page_url: c.visit.latest_page_url.clone(),

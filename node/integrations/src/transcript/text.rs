@@ -5,6 +5,7 @@ use jiff::{SignedDuration, Timestamp};
 use meridian_core::ids::OrEmpty;
 use meridian_core::model::conversation::*;
 use meridian_core::model::email::SenderCheck;
+use meridian_core::model::handover::NoteKind;
 use meridian_time::Millis;
 
 use super::direction::{isolate_line, replace_controls};
@@ -78,7 +79,12 @@ fn describe_entry(line: &MergedEntry, for_staff: bool) -> String {
         name += &format!(" (not delivered to {addresses})");
     }
     if line.list == EntryList::Internal {
-        name.insert_str(0, "[note] ");
+        let mark = match line.entry.content.as_ref().map(|content| content.note_kind) {
+            Some(NoteKind::Summary) => "[note, summary] ",
+            Some(NoteKind::Draft) => "[note, unsent draft] ",
+            Some(NoteKind::Plain) | None => "[note] ",
+        };
+        name.insert_str(0, mark);
     }
     if let Some(ms) = line.response_ms {
         name += &format!(" (after {})", format_seconds(ms));

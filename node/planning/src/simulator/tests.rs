@@ -39,10 +39,10 @@ impl Script for Notes {
     }
 }
 
-/// Returns a state in which Ana's shift ends after 100 s, and Ben's after an hour.
+/// Returns a state in which Ana's shift ends after 700 s, and Ben's after an hour.
 fn build_state(capacity: u32) -> State {
     let mut config = api::Configuration::default();
-    for (id, seconds) in [("ana", 100), ("ben", 3_600)] {
+    for (id, seconds) in [("ana", 700), ("ben", 3_600)] {
         config.schedules.push(api::Schedule {
             id: id.into(),
             spans: vec![api::UtcSpan::from_millis(
@@ -155,9 +155,9 @@ fn a_handover_passes_on_the_remaining_work() {
         (0, "ana", Presence::Available),
         (50, "ben", Presence::Available),
     ];
-    let notes = play(1, vec![build_visit("a", 0, 250)], &presence);
+    let notes = play(1, vec![build_visit("a", 0, 850)], &presence);
 
-    let expected = ["100 a Transferred by ana", "250 a Completed by ben"];
+    let expected = ["700 a Transferred by ana", "850 a Completed by ben"];
     assert_eq!(notes.lines[1..], expected);
 }
 

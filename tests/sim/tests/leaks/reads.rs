@@ -132,6 +132,8 @@ impl Player {
     pub async fn watch_lists(&mut self, step: &Step, mut request: Value) -> anyhow::Result<()> {
         if step.person.is_agent() {
             request["agentId"] = step.person.id().into();
+            let own = json!({"agentId": step.person.id()});
+            self.call(step, "InboxService/GetHandoverPlan", own).await?;
         } else {
             // The queues have short targets, so an unanswered chat appears here within seconds.
             let filter = json!({"queueId": request["queueId"].as_str().unwrap_or_default()});

@@ -88,6 +88,8 @@ pub(crate) enum Deadline {
     Customer(ChatId),
     /// The visitor has not answered for too long.
     Idle(ChatId),
+    /// A chat has stayed for its time after the end of its owner's day.
+    Stay(ChatId),
     /// A bot has not answered its turn.
     Turn(ChatId),
     /// An escalated chat was not resolved in time.
@@ -128,7 +130,7 @@ pub(crate) struct Index {
     /// Chats by the node that their visitor's page is connected to.
     pub pages: BTreeMap<NodeId, BTreeSet<ChatId>>,
     pub by_schedule: BTreeMap<ScheduleId, BTreeSet<AgentId>>,
-    /// The working hours of each agent who has absences.
+    /// The working hours of each agent who has absences, or works longer.
     pub personal_schedules: BTreeMap<AgentId, crate::model::Schedule>,
     pub agent_group_ids: BTreeMap<Arc<AgentGroup>, AgentGroupId>,
     pub agent_groups: Vec<AgentGroupRows>,
@@ -371,6 +373,7 @@ impl Deadline {
             | Self::Target(c)
             | Self::Customer(c)
             | Self::Idle(c)
+            | Self::Stay(c)
             | Self::Turn(c)
             | Self::Escalated(c)
             | Self::Evict(c) => c == id,

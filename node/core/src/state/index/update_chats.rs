@@ -288,11 +288,13 @@ fn list_moving_deadlines(chat: &Chat) -> impl Iterator<Item = (UtcTime, Deadline
     let idle = chat.conversation.idle_due;
     let customer = chat.conversation.customer_due();
     let target = chat.tracking.late_at();
+    let stay = chat.conversation.handover_due();
 
     let deadlines = [
         idle.map(|at| (at, Deadline::Idle(id.clone()))),
         customer.map(|at| (at, Deadline::Customer(id.clone()))),
         target.map(|at| (at, Deadline::Target(id.clone()))),
+        stay.map(|at| (at, Deadline::Stay(id.clone()))),
     ];
     deadlines.into_iter().flatten()
 }

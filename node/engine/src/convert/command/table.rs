@@ -19,6 +19,9 @@ macro_rules! match_command {
             DismissChat(DismissChat) { agent, epoch, chat, reason, last_seen }
             FinishWrapUp(SessionRef) { agent, epoch, chat } [last_seen]
             PostponeHandover(SessionRef) { agent, epoch, chat } [last_seen]
+            DecideHandover(DecideHandover) { agent, epoch, chat, choice, summary, draft, sender }
+            MarkTyping(SessionRef) { agent, epoch, chat } [last_seen]
+            ExtendShift(ExtendShift) { agent, epoch }
             VisitorSeen(VisitorRef) { chat, node }
             VisitorGone(VisitorRef) { chat, node }
             RequestCallBack(RequestCallBack) { chat, at }
