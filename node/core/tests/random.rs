@@ -141,6 +141,7 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
         4 => agent.clone().prop_map(|a| ScriptStep::Line(format!("available {a}"))),
         1 => (agent.clone(), prop_oneof![Just("break"), Just("finishing"), Just("lose"), Just("close"), Just("offline")]).prop_map(|(a, p)| ScriptStep::Line(format!("{p} {a}"))),
         1 => (1..4u64).prop_map(|n| ScriptStep::Line(format!("nodelost {n}"))),
+        3 => (agent.clone(), 0..30usize).prop_map(|(a, n)| ScriptStep::Line(format!("leaving {a} {n}"))),
         6 => who.prop_map(|(a, _, n)| ScriptStep::Line(format!("held {a} {n}"))),
         3 => (chat.clone(), prop_oneof![Just("visitor"), Just("@script"), agent.clone()], 0..10usize).prop_map(|(c, by, n)| {
             let (verb, rest) = [("say", "hi"), ("say", "hi via=email"), ("say", "hi ho seq=1"), ("say", "hi seq=3"), ("note", "psst"), ("unsay", "number=2"), ("read", "number=2"), ("say", "hi guess=bill"), ("say", "hi guess=tob"), ("say", "hi guess=toa")][n];
@@ -208,6 +209,10 @@ fn expand_line(state: &State, line: &str) -> Vec<String> {
         return next_agent_action(state, agent, n.parse().expect("number"))
             .into_iter()
             .collect();
+    }
+    if let Some(rest) = line.strip_prefix("leaving ") {
+        let (agent, n) = rest.split_once(' ').expect("two words");
+        return list_leaving_actions(state, agent, n.parse().expect("number"));
     }
     if let Some(rest) = line.strip_prefix("free ") {
         let (agent, n) = rest.split_once(' ').expect("two words");
@@ -283,6 +288,29 @@ fn next_agent_action(state: &State, agent: &str, n: u64) -> Option<String> {
     })
 }
 
+/// Returns an action on each of the agent's chats. For some `n`, their day ends within a minute.
+fn list_leaving_actions(state: &State, agent: &str, n: usize) -> Vec<String> {
+    let mut lines = Vec::new();
+    if n >= 15 {
+        let end = state.meta().now.as_millis() + 20_000;
+        lines.push(format!(
+            "absence left-{agent} {agent} {end}ms {}ms",
+            end + 36_000_000
+        ));
+    }
+
+    let id = agent.into();
+    let chats = state.held_chats(&id).chain(state.parked_chats(&id));
+    lines.extend(chats.zip(n..).map(|(chat, n)| match n % 5 {
+        0 => format!("decide {agent} {} pass summary=psst sender=s{n}", chat.id),
+        1 => format!("decide {agent} {} finish", chat.id),
+        2 => format!("decide {agent} {} keep", chat.id),
+        3 => format!("type {agent} {}", chat.id),
+        _ => format!("longer {agent}"),
+    }));
+    lines
+}
+
 /// Returns an action, selected by `n`, on a pending or escalated chat.
 fn next_parked_action(state: &State, chat: usize, n: &str) -> Option<String> {
     let chats = state.chats().values();
@@ -334,6 +362,8 @@ fn check_fencing(before: &State, line: &str, output: &[String]) -> Result<(), St
         "take",
         "next",
         "postpone",
+        "decide",
+        "longer",
         "tags",
         "transfer",
         "ask",
@@ -530,7 +560,7 @@ proptest! {
     #[ignore = "slow"]
     fn slow_corrected_clock_matches_accurate_clock(steps in prop::collection::vec(arbitrary_step(), 1..200), corrected in 0..200usize) {
         // User-chosen times do not shift, so skip commands that depend on them.
-        let chosen = |line: &str| ["schedule", "absence", "clock", "emergency-close queue", "settime"].iter().any(|word| line.starts_with(word));
+        let chosen = |line: &str| ["schedule", "absence", "leaving", "clock", "emergency-close queue", "settime"].iter().any(|word| line.starts_with(word));
         let (mut right, mut wrong) = (Play::default(), Play::default());
         right.now = UtcTime::from_millis(100 * 3_600_000);
         wrong.now = right.now + CLOCK_ERROR_MS;

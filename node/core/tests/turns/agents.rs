@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use meridian_core::command::{Command, ConfigChange};
 use meridian_core::ids::{AgentId, ChatId, Epoch};
 use meridian_core::model::effect::Answer;
+use meridian_core::model::handover::HandoverChoice;
 use meridian_core::model::{Agent, LanguageLevel, Level, Presence};
 use meridian_time::{Millis, UtcTime};
 use rand::RngExt as _;
@@ -87,6 +88,10 @@ impl Helpdesk {
         });
         for shift in department.list_shifts() {
             self.plan(shift.start, move |office| office.sign_on(who));
+            if habit == Habit::Erratic {
+                let banner_at = shift.end - Millis::from_mins(8);
+                self.plan(banner_at, move |office| office.confirm_sheet(who));
+            }
             self.plan(shift.end, move |office| office.go_home(who));
         }
     }
@@ -111,8 +116,37 @@ impl Helpdesk {
         }
     }
 
+    /// Lets an agent confirm the hand-over sheet. She hands over more than it preselects.
+    fn confirm_sheet(&mut self, who: usize) {
+        let agent = self.clerks[who].id.clone();
+        let Some(epoch) = self.clerks[who].epoch else {
+            return;
+        };
+
+        for mut row in self.state.plan_handover(&agent, self.now).rows {
+            if self.random.random_bool(0.3) {
+                row.choice = HandoverChoice::HandOver;
+            }
+            self.ledger
+                .count(format!("chose {:?} on the sheet", row.choice));
+            self.require(Command::DecideHandover {
+                agent: agent.clone(),
+                epoch,
+                chat: row.chat,
+                choice: row.choice,
+                summary: "Some words".into(),
+                draft: String::new(),
+                sender: format!("sheet{}", self.state.meta().index),
+            });
+        }
+    }
+
     /// Lets an agent sign off or shut her laptop, whatever she is doing.
     fn go_home(&mut self, who: usize) {
+        if self.clerks[who].habit == Habit::Erratic && self.random.random() {
+            self.confirm_sheet(who);
+        }
+
         let clerk = &mut self.clerks[who];
         let Some(epoch) = clerk.epoch.take() else {
             return;

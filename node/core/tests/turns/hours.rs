@@ -69,7 +69,7 @@ impl Department {
                 zone_data: String::new(),
                 source: Vec::new(),
                 offer_cutoff_ms: Millis::ZERO,
-                handover_ms: None,
+                handover_ms: Some(Millis::from_mins(2)),
                 requeue_on_timeout: false,
             }),
             ConfigChange::PutRegion(Region {

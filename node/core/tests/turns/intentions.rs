@@ -36,7 +36,10 @@ impl Helpdesk {
 
         let view = self.read_chat(who, epoch, chat);
         self.ledger.settle_debts(chat);
-        self.find_customer(chat).department = self.clerks[who].department;
+        // A chat that is on its way to Billing keeps that team's hours. A promise is her own.
+        if intention == Promise || !self.has_asked_billing(chat) {
+            self.find_customer(chat).department = self.clerks[who].department;
+        }
 
         // A transfer names no last entry, because the next agent reads the whole chat anyway.
         let may_cross = !matches!(intention, Transfer | HandOver);
@@ -166,12 +169,22 @@ impl Helpdesk {
         }
     }
 
+    fn has_asked_billing(&self, chat: &ChatId) -> bool {
+        let request = Some((chat.clone(), AssistPurpose::Handover));
+        self.state.assists_of(chat).any(|c| c.assist == request)
+    }
+
     fn pass_to_billing(&mut self, view: ChatView, kind: DebtKind) {
         let ChatView {
             agent, epoch, chat, ..
         } = view;
         self.find_customer(&chat).department = Department::Billing;
         self.add_debt(&chat, kind, self.now);
+
+        // The visitor may have written again while her first request is open.
+        if kind == DebtKind::Handover && self.has_asked_billing(&chat) {
+            return;
+        }
 
         let to = TransferTo::Queue(Department::Billing.id().into());
         let note = String::new();

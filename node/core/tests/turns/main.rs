@@ -44,6 +44,8 @@ fn everything_owed_reaches_a_person_or_now() {
         "forgot a chat",
         "went home with a chat",
         "closed a chat in Mine",
+        "chose HandOver on the sheet",
+        "chose Keep on the sheet",
         "was told of a failed handover",
         "a crossing message kept its chat open",
         "a bounce came after the close",

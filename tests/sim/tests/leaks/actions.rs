@@ -261,6 +261,15 @@ impl Player {
             self.join_chat(step, label).await?;
         }
         let (id, text) = self.invent_in_chat(step, kind);
+        if kind == SecretKind::Note && step.person.is_agent() && self.random.random() {
+            let fields = json!({
+                "choice": "HANDOVER_CHOICE_HAND_OVER", "summary": text, "draft": text,
+                "senderId": self.new_id(),
+            });
+            let request = self.build_request(step, false, fields);
+            let decided = self.act_as_agent(step, json!({"decideHandover": request}));
+            return Ok(decided.await?.map(|_| self.add_entry(step, label, id)));
+        }
         let mut message = json!({"text": text});
 
         if kind == SecretKind::File {

@@ -1,6 +1,7 @@
 //! Tests contacts, identities and threads over the wire.
 
 mod abuse;
+mod handover;
 mod identity;
 mod inheritance;
 mod links;
