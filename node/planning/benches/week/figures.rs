@@ -85,6 +85,10 @@ pub struct WeekRecord<'a> {
 }
 
 impl Script for WeekRecord<'_> {
+    fn confirms_handover(&self, agent: &AgentId) -> bool {
+        self.members[agent].confirms_handover
+    }
+
     fn observe(&mut self, stamped: StampedCommand, outcome: &Outcome) {
         if let (Command::SendMessages(batch), Ok(_)) = (&stamped.command, &outcome.result)
             && let Person::Agent(agent) = &batch.by.person

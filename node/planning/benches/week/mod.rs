@@ -108,7 +108,11 @@ impl Policy {
     }
 
     fn play(self, seed: u64) -> Vec<Figure> {
-        let team = GlobalTeam::draw(seed);
+        let mut team = GlobalTeam::draw(seed);
+        for member in &mut team.members {
+            member.confirms_handover &= self == Self::Meridian;
+        }
+
         let state = build_state(&self.build_config(&team), WEEK.start);
         let customers = team.customers.iter();
         let people = People {

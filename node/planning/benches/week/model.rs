@@ -106,6 +106,8 @@ pub struct Member {
     pub office: usize,
     pub languages: Vec<api::SpokenLanguage>,
     pub shifts: Vec<Range<UtcTime>>,
+    /// False if the agent ignores the hand-over sheet, or has none.
+    pub confirms_handover: bool,
 }
 
 impl Member {
@@ -178,6 +180,7 @@ impl GlobalTeam {
             office,
             languages: draw_spoken(dice, &OFFICES[office]),
             shifts,
+            confirms_handover: number % 4 < 2,
         });
     }
 

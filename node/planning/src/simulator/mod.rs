@@ -6,7 +6,9 @@
 //! - An agent who pauses finishes their chats first, and then rests.
 //! - An agent pulls one mail at a time, while they have a slot to spare. It takes no slot, but
 //!   slows their chats down like another chat.
+//! - An agent who leaves finishes the chats that the core does not pass on.
 
+mod leaving;
 mod mail;
 mod people;
 #[cfg(test)]
@@ -57,6 +59,9 @@ pub fn simulate(
         is_pile_check_planned: false,
     };
     for change in people.presence {
+        if change.presence == Presence::Offline {
+            simulator.plan_leaving(&change.agent, change.at);
+        }
         simulator.plan(change.at, Action::ChangePresence(change));
     }
     for visit in 0..simulator.visits.len() {
@@ -110,6 +115,9 @@ enum Action {
     StartRest(AgentId),
     EndPause(AgentId),
     FinishTask(AgentId),
+    ConfirmHandover(AgentId),
+    /// The desk reports the typing of an agent who wants to sign off at this time.
+    ReportTyping(AgentId, UtcTime),
     CheckPile,
     PullMail(AgentId),
     Execute(Box<Command>),
@@ -192,6 +200,8 @@ impl Simulator<'_> {
             }
             Action::RestorePresence(agent) => self.restore_presence(agent),
             Action::FinishTask(agent) => self.finish_task(agent),
+            Action::ConfirmHandover(agent) => self.confirm_handover(&agent),
+            Action::ReportTyping(agent, end) => self.report_typing(agent, end),
             Action::CheckPile => self.check_pile(),
             Action::PullMail(agent) => self.pull_mail(agent),
             Action::Execute(command) => self.execute(*command),

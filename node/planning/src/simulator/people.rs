@@ -127,6 +127,11 @@ pub trait Script {
     /// Adjusts the remaining tasks of the visit with this index when an agent takes it.
     fn plan_tasks(&mut self, _index: usize, _visit: &mut Visit, _agent: &Agent) {}
 
+    /// Returns true if an agent confirms the hand-over sheet before signing off. Others ignore it.
+    fn confirms_handover(&self, _agent: &AgentId) -> bool {
+        false
+    }
+
     /// Receives each command with its outcome.
     fn observe(&mut self, command: StampedCommand, outcome: &Outcome);
 }

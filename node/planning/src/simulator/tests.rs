@@ -266,3 +266,21 @@ fn a_customer_writes_again_at_their_time_of_day() {
     ];
     assert_eq!(notes.lines[1..], expected);
 }
+
+#[test]
+fn an_agent_who_is_typing_finishes_after_the_shift() {
+    let presence = [
+        (0, "ana", Presence::Available),
+        (50, "ben", Presence::Available),
+        (700, "ana", Presence::Offline),
+    ];
+    let mut visit = build_visit("a", 0, 0);
+    visit
+        .tasks
+        .push_front(Task::new(Millis::from_secs(850), Act::Say("Done.".into())));
+
+    assert_eq!(
+        play(1, vec![visit], &presence).lines[1..],
+        ["850 a Completed by ana"]
+    );
+}
