@@ -1,5 +1,5 @@
 // The actions on a chat. Its header, the keys and the palette share these lists.
-import { closedChats, hasAgent, isLeftOpen, isPaused } from "./chats.js";
+import { closedChats, hasAgent, isLeftOpen, isLive, isPaused } from "./chats.js";
 import * as dialogs from "./dialogs.js";
 import { chooseAudience } from "./drafts.js";
 import { supervisorFeed } from "./feed.js";
@@ -172,6 +172,14 @@ export function listContactCommands(chat) {
 }
 
 /** @param {DeskChat} chat @returns {Command[]} */
+export function listLanguageCommands(chat) {
+  // A visitor on the page chooses their own language.
+  if (isLive(chat.state.value) || !(chat.isOwned || mayTake(chat))) return [];
+  const run = async () => (await import("./contact.js")).openLanguages(chat);
+  return [{ label: t("correctLanguage"), run }];
+}
+
+/** @param {DeskChat} chat @returns {Command[]} */
 export function listTagCommands(chat) {
   return chat.permissions.setTags
     ? [{ label: t("addTag"), icon: "plus", key: "L", run: () => later.openAddTag(chat) }]
@@ -204,8 +212,7 @@ export function listModeCommands(chat) {
 function listSupervisorCommands(chat) {
   const leave = chat.isHeld ? [{ label: t("leave"), key: "E", run: () => supervise(chat.id) }] : [];
   const label = t(hasAgent(chat.state.value) ? "reassign" : "assign");
-  const isMail = chat.state.value.mail;
-  const move = { label, key: "H", run: () => dialogs.openMove(chat, label, { isMail }) };
+  const move = { label, key: "H", run: () => dialogs.openMove(chat.state.value, label) };
   if (hasAgent(chat.state.value)) return [move, ...leave];
 
   const take = listTakeCommands(chat);

@@ -1,11 +1,12 @@
-// The form that edits the customer's record.
+// The form that edits the customer's record, and the choice of a chat's language.
 import { useSignal } from "@preact/signals";
 import { h } from "preact";
 import { call } from "../shared/api.js";
 import { tags } from "../shared/elements.js";
-import { openForm, renderButton, renderField } from "./controls.js";
+import { openForm, openPicker, renderButton, renderField } from "./controls.js";
 import { readLiveDesk, sendCommand } from "./state.js";
 import { formatLanguage, t } from "./text.js";
+import { perform } from "./work.js";
 
 /** @import { DeskChat } from "./chats.js" */
 
@@ -94,4 +95,15 @@ export async function openContact(chat, proposed) {
     action: t("save"),
     submit,
   });
+}
+
+/** Lets the agent correct a chat's language to one that the team serves. @param {DeskChat} chat */
+export async function openLanguages(chat) {
+  const { languages = [] } = await readLiveDesk("", chat.id);
+  const choices = languages.map((language) => ({
+    label: formatLanguage(language),
+    run: () => perform({ correctLanguage: { chatId: chat.id, language } }),
+  }));
+  choices.sort((a, b) => a.label.localeCompare(b.label));
+  openPicker(t("correctLanguage"), { list: () => choices });
 }

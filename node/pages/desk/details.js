@@ -8,7 +8,7 @@ import { tags } from "../shared/elements.js";
 import { queueName } from "../shared/names.js";
 import { formatCity, parseTimestamp } from "../shared/time.js";
 import { formatDuration, formatTime } from "../shared/words.js";
-import { listContactCommands, listTagCommands } from "./chat-commands.js";
+import { listContactCommands, listLanguageCommands, listTagCommands } from "./chat-commands.js";
 import { closedChats, hasAgent, nameChannel, namePhase, openChat } from "./chats.js";
 import { now } from "./clock.js";
 import { closeDialog, renderButton, renderIconButton, renderTool } from "./controls.js";
@@ -136,6 +136,7 @@ function renderCustomer(chat) {
   const { language, attributes = {} } = chat.context.value.contact ?? {};
   const known = [language ?? [], languages].flat().filter((tag) => tag !== "und");
   const spoken = new Set(known.map(formatLanguage));
+  const [correction] = listLanguageCommands(chat);
   const hasPage = !chat.isClosed && !chat.isRemote;
   const presence = hasPage && t(chat.isVisitorPresent ? "present" : "absent");
   const { name, phone, email } = chat.details;
@@ -159,7 +160,11 @@ function renderCustomer(chat) {
         phone !== chat.name && phone && bdi({ dir: "ltr" }, stripDirection(phone)),
       ),
       timeZone && h(CustomerClock, { timeZone }),
-      renderTrait("languages", [...spoken].join(", ")),
+      renderTrait(
+        "languages",
+        [...spoken].join(", ") || (correction && t("unknownLanguage")),
+        correction && renderButton(correction, "link"),
+      ),
       renderTrust(chat),
       renderTrait("user", customerId && bdi({}, customerId), t("customerId")),
       pageUrl

@@ -3,32 +3,63 @@ import { signal } from "@preact/signals";
 import { call } from "../shared/api.js";
 import { tags } from "../shared/elements.js";
 import { queueName, regionName } from "../shared/names.js";
+import { parseTimestamp } from "../shared/time.js";
+import { now } from "./clock.js";
 import { openForm, openPicker, renderChoices, renderField } from "./controls.js";
 import { readTranscript } from "./feed.js";
 import { announce, checkSignIn, directory, findQueue, readLiveDesk, sendCommand } from "./state.js";
 import { closeChat, moveChat } from "./supervision.js";
-import { formatLanguage, joinParts, t } from "./text.js";
+import { formatLanguage, formatMoment, joinParts, t } from "./text.js";
 import { endChat, reportCrossing } from "./turn.js";
 import { declineOffer, leaveChat, perform } from "./work.js";
 
+/** @import { ComponentChildren } from "preact" */
+/** @import { Command } from "./controls.js" */
 /** @import { DeskChat } from "./chats.js" */
 /** @import { DeskOffer } from "./work.js" */
 
 export const renderNoteField = () => renderField(t("noteForNext"), { name: "note" });
 
 /** @typedef {(colleague: Api.Colleague) => number} Ranking Lower comes first; Infinity = never. */
-/** @typedef {{ rank?: Ranking, isMail?: boolean }} Wishes Mail needs no free slot. */
+/** @typedef {{ rank?: Ranking, chat?: Api.Chat }} Wishes `chat` is the one that changes hands. */
+/** @typedef {(to: Api.Destination, title: string, hint: ComponentChildren) => void} OnPick */
+/** @typedef {Omit<Command, "run"> & { to: Api.Destination, hold?: Api.ChatHold }} Choice */
+
+/** @param {Api.Timestamp | undefined} at */
+const formatAt = (at) => formatMoment(parseTimestamp(at), now.peek());
+
+/** Says when the receiver of a hold is next at work. @param {Api.ChatHold} hold */
+function describeStart({ expectedAt, agentId }) {
+  // The desk's clock lags by up to a tick.
+  const isLater = parseTimestamp(expectedAt) > now.peek() + 60_000;
+  return isLater ? t("atWorkFrom", { time: formatAt(expectedAt) }) : agentId && t("awayNow");
+}
+
+/** Lists the speakers and the absent colleagues for whom a chat can wait. @param {Api.ChatHold[]} holds @returns {Choice[]} */
+function listReceivers(holds, queueId = "") {
+  return holds
+    .filter((hold) => hold.agentId || (queueId && !hold.regionId))
+    .map((hold) => {
+      const { agentId, agentName: name = agentId ?? "" } = hold;
+      if (agentId) return { label: name, person: name, to: { agentId }, hold };
+
+      const label = t("anySpeaker", { language: formatLanguage(hold.language) });
+      return { label, icon: "languages", to: { queueId }, hold };
+    });
+}
 
 /**
- * Lists colleagues with room, skills, queues and regions.
+ * Lists colleagues with room, skills, queues and regions, and then those who are not at work.
  * @param {Api.GetDeskResponse} desk
  * @param {Wishes} wishes
+ * @returns {Choice[]}
  */
-function listDestinations({ colleagues = [], skills = [], queues = [], regionIds = [] }, wishes) {
-  const { rank = () => 0, isMail } = wishes;
+function listDestinations(desk, { rank = () => 0, chat }) {
+  const { colleagues = [], skills = [], queues = [], regionIds = [], possibleHolds = [] } = desk;
   const free = colleagues
     .filter(({ presence }) => presence === "PRESENCE_AVAILABLE")
-    .filter((one) => (isMail && !one.bot) || (one.load ?? 0) < (one.capacity ?? 0))
+    .filter((one) => !possibleHolds.some(({ agentId }) => agentId === one.agentId))
+    .filter((one) => (chat?.mail && !one.bot) || (one.load ?? 0) < (one.capacity ?? 0))
     .filter((one) => rank(one) < Infinity)
     .sort((a, b) => rank(a) - rank(b));
   return [
@@ -50,18 +81,23 @@ function listDestinations({ colleagues = [], skills = [], queues = [], regionIds
       to: { queueId },
       icon: /** @type {const} */ ("layers"),
     })),
-    ...regionIds.map((id) => ({
-      label: regionName(id),
-      detail: t("region"),
-      icon: /** @type {const} */ ("map-pin"),
-      to: { region: { regionId: id } },
-    })),
+    ...regionIds.map((regionId) => {
+      const hold = possibleHolds.find((one) => one.regionId === regionId);
+      return {
+        label: regionName(regionId),
+        detail: joinParts(t("region"), !hold && possibleHolds.length > 0 && t("nobodyDue")),
+        icon: /** @type {const} */ ("map-pin"),
+        to: { region: { regionId } },
+        hold,
+      };
+    }),
+    ...listReceivers(possibleHolds, chat?.queueId),
   ];
 }
 
 /**
  * @param {string} title
- * @param {(to: Api.Destination, title: string) => void} onPick
+ * @param {OnPick} onPick
  * @param {Wishes} [wishes]
  */
 export function pickDestination(title, onPick, wishes = {}) {
@@ -69,15 +105,21 @@ export function pickDestination(title, onPick, wishes = {}) {
   let newestSearch = "";
   function onSearch(search = "") {
     newestSearch = search;
-    readLiveDesk(search).then((desk) => {
+    readLiveDesk(search, wishes.chat?.chatId).then((desk) => {
       if (search === newestSearch) found.value = desk;
     }, checkSignIn);
   }
   const list = () =>
-    listDestinations(found.value, wishes).map((choice) => ({
-      ...choice,
-      run: () => onPick(choice.to, joinParts(title, choice.label)),
-    }));
+    listDestinations(found.value, wishes).map(({ hold, ...choice }) => {
+      const start = hold && describeStart(hold);
+      const hint =
+        hold && tags.p({ class: "soft" }, t("holdHint", { time: formatAt(hold.endsAt) }));
+      return {
+        ...choice,
+        detail: joinParts(choice.detail, start),
+        run: () => onPick(choice.to, joinParts(title, choice.label), hint),
+      };
+    });
   onSearch();
   openPicker(title, { list, onSearch });
 }
@@ -85,12 +127,13 @@ export function pickDestination(title, onPick, wishes = {}) {
 /** @param {DeskChat} chat */
 export function openTransfer(chat) {
   const chatId = chat.id;
-  const isMail = chat.state.value.mail;
-  /** @param {Api.Destination} to @param {string} title */
-  function askForNote(to, title) {
+  const takeBack = Boolean(chat.state.value.visitorPresent || chat.state.value.callBackAt);
+  /** @type {OnPick} */
+  function askForNote(to, title, hint) {
     const mayStay = chat.isOwned && chat.isVisitorPresent && !chat.isEmail;
     openForm(title, {
       fields: [
+        hint,
         renderNoteField(),
         mayStay && renderChoices("when", { accepted: t("transferWarm"), now: t("transferCold") }),
       ],
@@ -98,10 +141,10 @@ export function openTransfer(chat) {
       submit: ({ note, when }) =>
         when === "accepted"
           ? perform({ requestAssist: { chatId, purpose: "ASSIST_PURPOSE_HANDOVER", note, to } })
-          : leaveChat(chat, { transferChat: { chatId, note, takeBack: !isMail, ...to } }),
+          : leaveChat(chat, { transferChat: { chatId, note, takeBack, ...to } }),
     });
   }
-  pickDestination(t("transfer"), askForNote, { isMail });
+  pickDestination(t("transfer"), askForNote, { chat: chat.state.value });
 }
 
 /** @param {DeskChat} chat */
@@ -122,20 +165,20 @@ export function openAskColleague(chat) {
 }
 
 /**
- * @param {{ id: string }} chat
+ * @param {Api.Chat} chat
  * @param {string} action
- * @param {Wishes & { title?: string }} [options]
+ * @param {{ rank?: Ranking, title?: string }} [options]
  */
-export function openMove(chat, action, { title = action, ...wishes } = {}) {
+export function openMove(chat, action, { title = action, rank } = {}) {
   pickDestination(
     title,
-    (to, formTitle) =>
+    (to, formTitle, hint) =>
       openForm(formTitle, {
-        fields: renderNoteField(),
+        fields: [hint, renderNoteField()],
         action,
-        submit: ({ note }) => moveChat({ chatId: chat.id, to, note }),
+        submit: ({ note }) => moveChat({ chatId: chat.chatId, to, note }),
       }),
-    wishes,
+    { rank, chat },
   );
 }
 

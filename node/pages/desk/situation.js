@@ -16,6 +16,7 @@ import { now } from "./clock.js";
 import { focusComposer } from "./composer.js";
 import { renderButton } from "./controls.js";
 import { describeDelayed, listNextCommands, nextCount } from "./inbox/pile.js";
+import { describeHold } from "./inbox/rows.js";
 import { rateWait, renderIcon } from "./kit/kit.js";
 import { findQueue, isNarrow, isSupervisor, me } from "./state.js";
 import { formatMoment, t } from "./text.js";
@@ -93,6 +94,7 @@ function describeHolder(chat) {
   const name = chat.nameAgent(state.agentId);
   if (hasAgent(state)) return t(hasSilentOwner(state) ? "heldBySilent" : "heldBy", { name });
   if (state.phase === "CHAT_PHASE_OFFERED") return t("offeredTo", { name });
+  if (state.hold) return describeHold(state.hold);
   return describePause(state) || (isFree(state) ? t("heldByNobody") : "");
 }
 

@@ -122,8 +122,8 @@ async function readDesk(request) {
 }
 
 /** Reads the desk's data with the colleagues at work and the queues' waits, which change often. */
-export function readLiveDesk(search = "") {
-  return readDesk({ agentId: me.peek().agentId, search, live: true });
+export function readLiveDesk(search = "", /** @type {string | undefined} */ chatId = undefined) {
+  return readDesk({ agentId: me.peek().agentId, search, live: true, chatId });
 }
 
 /** @param {string | undefined} agentId */

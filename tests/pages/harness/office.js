@@ -41,7 +41,8 @@ export class Desk {
     const [option, item, choice] = ["option", "menuitem", "menuitemradio"].map((role) =>
       this.dialog.getByRole(role, { name }),
     );
-    return option.or(item).or(choice).click();
+    // A transfer also lists the absent namesakes of earlier tests, after those at work.
+    return option.or(item).or(choice).first().click();
   }
 
   /** Opens a page by its button in the rail. */

@@ -26,10 +26,10 @@ function takeTicked() {
 }
 
 function openTransfer() {
-  /** @param {Api.Destination} to @param {string} title */
-  function askForNote(to, title) {
+  /** @type {import("../dialogs.js").OnPick} */
+  function askForNote(to, title, hint) {
     openForm(title, {
-      fields: renderNoteField(),
+      fields: [hint, renderNoteField()],
       action: t("transfer"),
       submit: ({ note }) =>
         delayAction({
@@ -39,7 +39,9 @@ function openTransfer() {
         }),
     });
   }
-  pickDestination(t("transfer"), askForNote, { isMail: true });
+  // The first mail stands for all. Without a queue, the list has no entry for its language.
+  const chat = { chatId: ticked.value[0]?.chatId, mail: true };
+  pickDestination(t("transfer"), askForNote, { chat });
 }
 
 /** @param {{ showAll?: () => void }} props */

@@ -3,7 +3,7 @@ import { h, toChildArray } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
 import { stripDirection } from "../../shared/content.js";
 import { tags } from "../../shared/elements.js";
-import { queueName } from "../../shared/names.js";
+import { queueName, regionName } from "../../shared/names.js";
 import { parseTimestamp } from "../../shared/time.js";
 import { formatWait } from "../../shared/wait.js";
 import * as desk from "../chats.js";
@@ -51,6 +51,18 @@ const renderReturn = (chat) => findFailure(chat) && renderBadge(t("notDelivered"
 export function describeChat({ vip, languages = [], servedLanguage, queueId }) {
   const language = languages[0] === "und" ? "und" : (servedLanguage ?? languages[0]);
   return joinParts(vip && "VIP", language && formatLanguage(language), queueName(queueId));
+}
+
+/** Names the colleague or the office for which a chat is held. @param {Api.ChatHold} [hold] */
+export const nameReceiver = ({ agentName, agentId, regionId } = {}) =>
+  regionId ? regionName(regionId) : (agentName ?? agentId ?? "");
+
+/** Says for whom a chat waits, and until when. @param {Api.ChatHold} hold */
+export function describeHold(hold) {
+  const name = nameReceiver(hold);
+  const time = formatMoment(parseTimestamp(hold.endsAt), now.peek());
+  if (name) return t("waitsFor", { name, time });
+  return t("waitsForSpeaker", { language: formatLanguage(hold.language), time });
 }
 
 /** Names a messenger. The face's badge is enough for the website and email. @param {Api.Chat} chat */
@@ -193,6 +205,7 @@ export function ListedRow({ listed }) {
     facts: isPaused
       ? joinParts(agentName, holder)
       : joinParts(holder, describeChat(chat), nameOtherChannel(chat)),
+    extra: chat.hold && span({ class: "small hold-line" }, describeHold(chat.hold)),
     open: () => desk.openChat(chatId, chat),
   });
 }

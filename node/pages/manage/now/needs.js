@@ -12,6 +12,7 @@ import { nameVisitor } from "../../desk/chats.js";
 import { now } from "../../desk/clock.js";
 import { renderButton } from "../../desk/controls.js";
 import { openMove } from "../../desk/dialogs.js";
+import { describeHold, nameReceiver } from "../../desk/inbox/rows.js";
 import {
   Avatar,
   Wait,
@@ -92,6 +93,12 @@ function explainNeed({ row: { chat = {}, agentName: name = "" }, need, view }) {
       const language = formatLanguage(need.language);
       return ["languages", t("noSpeaker", { language }), nextShift ?? t("noShiftAhead")];
     }
+    case "NEED_REASON_HELD":
+      return ["hourglass", t("notTakenYet"), chat.hold ? describeHold(chat.hold) : ""];
+    case "NEED_REASON_HOLD_MISSED": {
+      const title = t("notTakenBy", { name: nameReceiver(chat.missedHold) });
+      return ["arrow-right-left", title, t("backInQueue", { queue })];
+    }
     case "NEED_REASON_NO_FIT":
       return ["ban", t("noFit"), t("noFitHint")];
     case "NEED_REASON_QUEUE_CLOSED":
@@ -137,10 +144,9 @@ function openAssign({ row: { chat = {} }, view }, /** @type {string} */ action) 
     const speaks = languages.some((tag) => findLanguage(tag) === wanted);
     return (speaks ? 0 : 2) + (serves ? 0 : 1);
   }
-  openMove({ id: chat.chatId ?? "" }, action, {
+  openMove(chat, action, {
     title: joinParts(action, nameVisitor(chat)),
     rank,
-    isMail: chat.mail,
   });
 }
 
