@@ -52,7 +52,8 @@ class Sequence {
       reload: [open],
       openOther: [...others, ...others],
       openNext: owned,
-      end: owned,
+      // A second end has no wrap-up, so the chat would leave the sequence.
+      end: open.wasEnded ? [] : owned,
       accept: [...offered, ...offered, ...offered],
       offer: offered.length || chats.length === CHATS_MAX ? [] : [undefined, undefined, undefined],
       message: [...this.listChats("mine", "ended"), ...this.listChats("ended")],
@@ -161,7 +162,7 @@ class Sequence {
   async end(chat) {
     await this.desk.click("End chat", this.page.locator(".chat-head"));
     await this.desk.submit();
-    Object.assign(chat, { state: "ended", audience: "note" });
+    Object.assign(chat, { state: "ended", audience: "note", wasEnded: true });
     await this.settle();
   }
 
