@@ -18,7 +18,7 @@
 
 use std::collections::BTreeSet;
 
-use meridian_time::UtcTime;
+use meridian_time::{Millis, UtcTime};
 
 use crate::ids::*;
 use crate::limits::TIME_MAX;
@@ -53,7 +53,7 @@ struct MailRank {
     lacks_slot: bool,
     /// False for the agent's own customer, whose hold would end behind a long pile.
     is_for_anyone: bool,
-    /// The due time, less the head start of the mail's priority.
+    /// The due time, less the head starts of the mail's priority and of a rare language.
     due: UtcTime,
     misfit: (u32, u8),
     waiting_since: UtcTime,
@@ -144,7 +144,37 @@ impl State {
             }
             rank
         });
-        ranks.take(COMPARED_MAILS_MAX).min()
+        let mut best = ranks.take(COMPARED_MAILS_MAX).min()?;
+        best.due -= self
+            .find_language_head_start(&best, agent)
+            .unwrap_or_default();
+        Some(best)
+    }
+
+    /// Returns the head start of a mail whose language the agent speaks, if at most half of the
+    /// people at work do.
+    ///
+    /// After a weekend, the only Japanese speaker would otherwise help with the older English mail
+    /// until her own fell due, and went to colleagues who cannot read it.
+    fn find_language_head_start(&self, mail: &MailRank, agent: &AgentId) -> Option<Millis> {
+        let chat = &self.chats[&mail.chat];
+        let language = chat.first_language()?;
+        let own = &self.index.agent_groups[self.index.agent_group_of(agent)?];
+        if !self.speaks_language(&own.key, language) {
+            return None;
+        }
+
+        let mut people = 0;
+        let mut speakers = 0;
+        for group in self.agent_groups_of(&mail.via).filter(|g| !g.key.bot) {
+            people += group.at_work;
+            if self.speaks_language(&group.key, language) {
+                speakers += group.at_work;
+            }
+        }
+
+        let queue = self.queues.get(&chat.queue)?;
+        (2 * speakers <= people).then_some(queue.backlog_target_ms)
     }
 
     /// Ranks a chat for an agent; `None` = it is no mail that they may pull.

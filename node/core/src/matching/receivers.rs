@@ -61,7 +61,7 @@ impl State {
         }
     }
 
-    fn speaks_language(&self, group: &AgentGroup, language: &Language) -> bool {
+    pub(super) fn speaks_language(&self, group: &AgentGroup, language: &Language) -> bool {
         group.languages.iter().any(|(tag, level)| {
             *level >= Level::Working && self.form_distance(&[], language, tag).is_some()
         })
