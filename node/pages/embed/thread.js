@@ -48,12 +48,12 @@ export function nameAuthor({ name = t("supervisor"), role } = {}) {
 }
 
 /** @param {Line} line */
-function isShown({ entry: { kind, number }, item }) {
+function isShown({ entry: { kind, number, shiftHandover }, item }) {
   if (kind === "ENTRY_KIND_MESSAGE") return true;
   // The header tells the end of the newest chat, and a warning is obsolete once something follows.
   if (kind === "ENTRY_KIND_CLOSED") return item !== current.value;
   if (kind === "ENTRY_KIND_IDLE_WARNING") return number === item.store.messages.last;
-  if (kind === "ENTRY_KIND_HANDED_OVER") return isTransfer(item, Number(number));
+  if (kind === "ENTRY_KIND_HANDED_OVER") return !shiftHandover && isTransfer(item, Number(number));
   return String(kind) in EVENTS;
 }
 
@@ -68,6 +68,22 @@ function isTransfer({ store, info }, number) {
   return kind !== "ENTRY_KIND_SHIFT_ENDED" && kind !== "ENTRY_KIND_BOT_FAILED" && !isEscalation;
 }
 
+/**
+ * Tells of the colleague who has taken over. Offices come only with `show_team`.
+ * @param {Api.ShiftHandover} handover @param {string} next
+ */
+function drawHandover({ fromName = "", fromRegionName: from, toRegionName: to }, next) {
+  const isAbroad = from && to && from !== to;
+  const colleague = isAbroad ? t("nameInCity", { name: next, city: to }) : next;
+  // The placeholder without a value stays, and marks the place of the bold name.
+  const text = t(isAbroad ? "dayEndedIn" : "dayEnded", { name: fromName, city: from ?? "" });
+  const parts = text.split("{next}");
+  return p(
+    {},
+    parts.map((part, index) => [index > 0 && tags.strong({}, colleague), part]),
+  );
+}
+
 /** @param {Line} line @param {Line | undefined} next */
 function drawLine({ entry, item, ms }, next) {
   const { number = 0, kind, author } = entry;
@@ -78,6 +94,13 @@ function drawLine({ entry, item, ms }, next) {
   const isEmail = mine && entry.byEmail;
   const name = mine ? t("you") : nameAuthor(author);
   const time = formatTime(ms);
+  if (entry.shiftHandover)
+    return div(
+      { key, class: "handover" },
+      drawIcon("sunset"),
+      drawHandover(entry.shiftHandover, name),
+    );
+
   const isBotLeaving = kind === "ENTRY_KIND_HANDED_OVER" && author?.role === "AUTHOR_ROLE_BOT";
   const event = isBotLeaving ? "botLeft" : EVENTS[String(kind)];
   if (event) return small({ key, class: "event" }, span({}, t(event, { name, time })));
