@@ -51,7 +51,7 @@ test.describe("the open chat", () => {
     const left = await page.evaluate(() => ({ ...localStorage }));
     await desk.press("Control+k");
     await desk.pick("Sign out");
-    await desk.dialog.locator(".primary").click();
+    await desk.page.locator(".handover").getByRole("button", { name: "Sign out" }).click();
     await page.getByLabel("Access key").waitFor();
     assert.doesNotMatch(await eventually(() => readStorage(desk)), /A secret/);
 

@@ -184,7 +184,7 @@ test.describe("conversations that go on for days", () => {
     assert.equal((await mei.accept()).chatId, chatId);
   });
 
-  test("tells the served language, and that nobody can take over", async () => {
+  test("tells the served language, and leaves a chat that nobody can take over", async () => {
     const [agent] = await office.hire("shifts", ["Ines"], planShift("long", -6, 1));
     const desk = await office.startWork(agent);
     await office.addChat("Bonjour", { languages: ["fr"] });
@@ -199,8 +199,15 @@ test.describe("conversations that go on for days", () => {
       await office.hire("shifts", ["Ines"], ending);
       assert.ok(Date.now() < Date.parse(schedule.spans[0].ends_at), "the schedule came too late");
     });
-    await desk.waitForText("nobody can take over");
-    await inspect(desk.page, "desk-shift-ended");
+    await desk.waitForText("You are off shift");
+    await desk.click("Available");
+    await desk.pick("Stop work");
+    await desk.waitForText("No colleague can take it in time");
+    assert.equal(await desk.page.locator(".shift-end").count(), 0);
+    await desk.click("Finish my chats first");
+    await desk.waitForPresence("FINISHING");
+    await desk.say("Goodbye");
+    await desk.waitForThread(["Bonjour", "Goodbye"]);
   });
 
   test("does not take lunch for the end of the shift", async () => {

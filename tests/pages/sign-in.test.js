@@ -156,7 +156,7 @@ test.describe("signing in at the desk with a key", () => {
 
     await desk.click("Kim");
     await desk.pick("Sign out");
-    await desk.click("Sign out", desk.dialog);
+    await desk.click("Sign out", desk.page.locator(".handover"));
     await desk.page.getByLabel("Access key").waitFor();
     const { chat } = await visitor.call("SupervisorService/GetChat");
     assert.equal(chat.phase, "CHAT_PHASE_WAITING");

@@ -232,8 +232,12 @@ test.describe("the week", () => {
       const ben = await startWork("ben", DENVER);
       await moveClock("Fri", "16:00", LISBON);
 
-      await bruno.waitForText("Your shift has ended, and nobody can take over");
+      await bruno.waitForText("You are off shift");
+      await bruno.click("Available");
+      await bruno.pick("Stop work");
+      await bruno.waitForText(/Nobody .* speaks .*Portuguese/);
       await savePictures(bruno.page, "week-shift-end-desk");
+      await bruno.click("Stop work");
       await visitors[0].waitForText(/turno/);
       await inspect(visitors[0].frame, "week-shift-end-widget");
 

@@ -16,6 +16,7 @@ import { SameSender, Situation } from "./situation.js";
 import { isNarrow, settings } from "./state.js";
 import { t } from "./text.js";
 import { Thread } from "./thread.js";
+import { handover } from "./work.js";
 
 /** @import { DeskChat } from "./chats.js" */
 
@@ -26,11 +27,12 @@ const wideWindow = matchMedia("(width >= 70rem)");
 const isWide = signal(wideWindow.matches);
 wideWindow.addEventListener("change", ({ matches }) => (isWide.value = matches));
 
-const showsCustomer = () => isWide.value && settings.customerPane.value;
+const fitsCustomer = () => isWide.value && !handover.value?.isOpen.value;
+const showsCustomer = () => fitsCustomer() && settings.customerPane.value;
 
 /** @param {DeskChat} chat */
 function showCustomer(chat) {
-  if (isWide.value) settings.customerPane.value = true;
+  if (fitsCustomer()) settings.customerPane.value = true;
   else openDialog(t("customer"), h(Details, { chat, isSheet: true }));
 }
 
@@ -61,7 +63,11 @@ function renderTitle(chat) {
 function renderActions(/** @type {DeskChat} */ chat) {
   const commands = listChatCommands(chat);
   const about = { label: t("aboutVisitor"), run: () => showCustomer(chat) };
-  const folded = isNarrow.value ? [...commands.filter((one) => !one.isPrimary), about] : [];
+  const tools = commands.filter((command) => command.icon && command !== commands.at(-1));
+  const buttons = commands.filter((command) => !tools.includes(command));
+  const isTight = isNarrow.value || handover.value?.isOpen.value;
+  const foldable = isNarrow.value ? commands.filter((one) => !one.isPrimary) : tools;
+  const folded = isTight ? [...foldable, about] : [];
   const more = renderMenuTool(t("more"), () => [
     ...folded.map((command) => ({ ...command, icon: undefined })),
     ...listTranscriptCommands(chat),
@@ -69,14 +75,12 @@ function renderActions(/** @type {DeskChat} */ chat) {
   ]);
   if (isNarrow.value) return more;
 
-  const tools = commands.filter((command) => command.icon && command !== commands.at(-1));
-  const buttons = commands.filter((command) => !tools.includes(command));
   return div(
     { class: "actions" },
-    tools.map((command) => renderTool(command)),
+    !isTight && tools.map((command) => renderTool(command)),
     more,
     buttons.map((command) => renderButton(command, command.isPrimary ? "primary" : "")),
-    !showsCustomer() && renderTool({ ...about, icon: "panel-right-open" }),
+    !isTight && !showsCustomer() && renderTool({ ...about, icon: "panel-right-open" }),
   );
 }
 

@@ -135,12 +135,18 @@ export class DeskChat {
     return Boolean(this.state.value.visitorPresent || this.state.value.assistOf);
   }
 
-  /** True if this agent's shift has ended, and nobody could take the chat over. */
-  get isStranded() {
-    const last = this.conversation.messages.entries.value.findLast(
-      ({ kind }) => kind === "ENTRY_KIND_SHIFT_ENDED" || kind === "ENTRY_KIND_JOINED",
+  /** The hand-over that brought the chat to this agent, with its summary, until they reply. */
+  get receivedHandover() {
+    const entries = this.conversation.messages.entries.value;
+    const own = entries.findLast(({ author }) => isMe(author));
+    const [before, joined] = entries.filter(({ kind }) => kind === "ENTRY_KIND_JOINED").slice(-2);
+    if (!this.isOwned || !own?.shiftHandover || own !== joined) return undefined;
+
+    const note = this.conversation.notes.entries.value.findLast(
+      ({ noteKind, afterNumber = 0 }) =>
+        noteKind === "NOTE_KIND_SUMMARY" && afterNumber >= (before.number ?? 0),
     );
-    return this.isOwned && last?.kind === "ENTRY_KIND_SHIFT_ENDED";
+    return { ...own.shiftHandover, summary: note?.text };
   }
 
   /** The warning for an owner who is late with a reply, or else "". */

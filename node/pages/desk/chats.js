@@ -85,6 +85,14 @@ export const nameContact = ({ name, email, phone } = {}) => stripDirection(name 
 export const nameVisitor = (chat) =>
   nameContact(chat.contactDetails) || formatNickname(chat.contactId ?? getConversationId(chat));
 
+/** Names the agent who has handed a chat over, with their office. @param {Api.ShiftHandover} handover */
+export const nameSender = ({ fromName: name = "", fromRegionName: office }) =>
+  office ? t("nameInOffice", { name, office }) : name;
+
+/** @param {Api.ShiftHandover} [handover] */
+export const describeOrigin = (handover) =>
+  handover && t("fromColleague", { name: nameSender(handover) });
+
 /** Names a chat's channel, unless that is the website. @param {Api.Chat} chat */
 export const nameChannel = ({ channel = "chat" }) =>
   channel === "email" ? t("email") : channel !== "chat" && channel;

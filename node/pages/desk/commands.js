@@ -118,15 +118,20 @@ export function listPresenceCommands() {
   if (work.phase.value !== "working") return me.value.agentId ? [COMMANDS.startWork] : [];
   const { takeChats, takeBreak, drain, stopWork } = COMMANDS;
   const { presence } = work.agent.value;
-  if (presence === "PRESENCE_AVAILABLE") return [takeBreak, drain, stopWork];
-  if (presence === "PRESENCE_FINISHING") return [takeChats, { ...takeBreak, key: "" }, stopWork];
-  return [takeChats, stopWork];
+  const exits = [...(work.handover.value?.listCommands() ?? []), stopWork];
+  if (presence === "PRESENCE_AVAILABLE") return [takeBreak, drain, ...exits];
+  if (presence === "PRESENCE_FINISHING") return [takeChats, { ...takeBreak, key: "" }, ...exits];
+  return [takeChats, ...exits];
 }
 
-/** Asks first if chats would return to their queues. @param {string} action */
+/** Lets the agent decide first what becomes of their chats. @param {string} action */
 async function confirmStop(action, /** @type {() => unknown} */ submit) {
   await finishDelayed();
-  if (work.phase.value !== "working" || !work.agentFeed.heldChats.length) return submit();
+  const hasChats = work.agentFeed.heldChats.length + work.pendingChats.value.length > 0;
+  if (work.phase.value !== "working" || !hasChats) return submit();
+
+  const handover = await work.loadHandover();
+  if (handover) return handover.planExit({ label: action, run: submit });
   openForm(action, { fields: tags.p({}, t("stopWarning")), action, submit });
 }
 

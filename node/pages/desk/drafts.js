@@ -21,6 +21,8 @@ import { t } from "./text.js";
  */
 
 const PREFIX = "desk.draft.";
+/** The unconfirmed hand-over counts as a draft, so that a sign-out removes its summaries. */
+export const HANDOVER_KEY = `${PREFIX}handover`;
 const AUDIENCE_PREFIX = "desk.audience.";
 /** A forgotten draft must not keep a customer's data in the browser for good. */
 const KEPT_MS = 7 * 86_400_000;
@@ -29,7 +31,7 @@ const KEPT_MS = 7 * 86_400_000;
 const drafts = new Map();
 
 /** @param {string} key @returns {StoredDraft | undefined} */
-function readStored(key) {
+export function readStored(key) {
   try {
     const stored = JSON.parse(localStorage.getItem(key) ?? "");
     const isCurrent = stored.actor === me.peek().actor && Date.now() - stored.savedAt < KEPT_MS;
@@ -118,7 +120,7 @@ class DraftPair {
  * @param {string} key
  * @param {Omit<StoredDraft, "actor" | "savedAt">} content
  */
-function store(key, content) {
+export function store(key, content) {
   try {
     localStorage.removeItem(key);
     if (!content.text.trim()) return false;

@@ -17,7 +17,7 @@ import { hasNewReview, lowRatings } from "./quality.js";
 import { isNarrow, isSupervisor, me, problem, setbacks, settings, toast } from "./state.js";
 import { supervisorFeed, isNowStale } from "./supervision.js";
 import { formatNumber, joinParts, t } from "./text.js";
-import { GRACE_MS, agent, agentFeed, brokenAt, offers, phase } from "./work.js";
+import { GRACE_MS, agent, agentFeed, brokenAt, handover, offers, phase } from "./work.js";
 
 /** @import { ComponentChildren } from "preact" */
 /** @import { Command } from "./controls.js" */
@@ -56,7 +56,7 @@ function renderPresenceNotice() {
     return renderNotice("now", t("notResponding"), renderButton(COMMANDS.takeChats));
   }
   if (presence !== "PRESENCE_AVAILABLE") return;
-  if (!onShift && !overtime) {
+  if (!onShift && !overtime && !handover.value?.isDue.value) {
     const breakEnd = findBreakEnd();
     const text = breakEnd ? t("plannedBreak", { time: formatTime(breakEnd) }) : t("offShiftNotice");
     return renderNotice("soon", text, renderButton(COMMANDS.overtime));
@@ -90,6 +90,7 @@ export function Notices() {
   return div(
     { class: "notices", "aria-live": "polite" },
     renderOutage() || renderPresenceNotice(),
+    handover.value?.isDue.value && h(handover.value.Banner, {}),
     renderMutedNotice(),
     problem.value && renderNotice("now", problem.value, renderButton(dismiss)),
     skewMs >= WRONG_CLOCK_MS &&

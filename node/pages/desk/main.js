@@ -33,6 +33,7 @@ import {
 import {
   announcement,
   checkSignIn,
+  isNarrow,
   isSupervisor,
   me,
   problem,
@@ -41,7 +42,7 @@ import {
 } from "./state.js";
 import { joinParts, t } from "./text.js";
 import { hasUnfinishedActions } from "./turn.js";
-import { closeSession, findSession, offers, phase, reconnectAfterSleep } from "./work.js";
+import { closeSession, findSession, handover, offers, phase, reconnectAfterSleep } from "./work.js";
 
 const REFRESH_MS = 30_000;
 
@@ -63,10 +64,16 @@ function renderChat() {
   return isOpening ? renderScreen(t("connecting")) : h(Home, {});
 }
 
+function renderPanes() {
+  const plan = handover.value?.isOpen.value && h(handover.value.Sheet, {});
+  if (plan && isNarrow.value && !selected.value) return plan;
+  return [h(ListPane, {}), renderChat(), !isNarrow.value && plan];
+}
+
 /** Draws the sheet's content. The inbox has its panes side by side. */
 function renderPage() {
   const name = shownPage.value;
-  if (name === "inbox") return tags.div({ class: "panes" }, h(ListPane, {}), renderChat());
+  if (name === "inbox") return tags.div({ class: "panes" }, renderPanes());
   return confineFailure(name, h(LazyPage, currentPage.value));
 }
 

@@ -5,14 +5,14 @@ import { Conversation } from "../shared/conversation.js";
 import { tags } from "../shared/elements.js";
 import { parseTimestamp } from "../shared/time.js";
 import { formatTime } from "../shared/words.js";
-import { closedChats, isFromVisitor, isMe, messenger } from "./chats.js";
+import { closedChats, isFromVisitor, isMe, messenger, nameSender } from "./chats.js";
 import { now } from "./clock.js";
 import { openForm, renderIconButton } from "./controls.js";
 import { isContinuation, renderEmailHead, renderEmailText } from "./email-card.js";
 import { describeDoubt, describeProof, renderFailedCopies } from "./email.js";
 import { Avatar, renderIcon, renderInkLabel } from "./kit/kit.js";
 import { attempt } from "./state.js";
-import { formatMoment, joinParts, t } from "./text.js";
+import { formatMoment, joinParts, t, translateName } from "./text.js";
 
 /** @import { DeskChat } from "./chats.js" */
 /**
@@ -84,26 +84,35 @@ const isFollowedBy = (entry, next, kind) =>
  * @param {Api.ConversationEntry} [next]
  */
 function findTakeover(entry, next) {
-  if (!entry || !isFollowedBy(entry, next, "ENTRY_KIND_JOINED")) return;
+  if (!entry || next?.shiftHandover || !isFollowedBy(entry, next, "ENTRY_KIND_JOINED")) return;
   if (entry.kind === "ENTRY_KIND_REPLACED") return "replacedBy";
   return entry.kind === "ENTRY_KIND_HANDED_OVER" ? "handedOverTo" : undefined;
+}
+
+/** Words either entry of a hand-over at a shift's end. @param {Api.ConversationEntry} entry */
+function describeShiftHandover({ kind, author, shiftHandover = {} }, /** @type {string} */ next) {
+  const name = nameSender(shiftHandover);
+  if (kind !== "ENTRY_KIND_JOINED") return t("shiftHandover", { name });
+  return t(isMe(author) ? "shiftHandoverToYou" : "shiftHandoverTo", { name, next });
 }
 
 /** @param {Place} place */
 function renderEvent({ chat, line, previous, next }) {
   const { entry = {} } = line;
-  const { kind } = entry;
+  const { kind, shiftHandover } = entry;
   if (!kind || kind === "ENTRY_KIND_UNSPECIFIED" || kind === "ENTRY_KIND_MESSAGE") return;
   if (kind === "ENTRY_KIND_REMOVAL" || kind === "ENTRY_KIND_TRANSLATION") return;
   if (findTakeover(previous?.entry, entry)) return;
+  if (kind === "ENTRY_KIND_HANDED_OVER" && next?.entry?.shiftHandover) return;
   if (kind === "ENTRY_KIND_ENDED" && isFollowedBy(entry, next?.entry, "ENTRY_KIND_CLOSED")) return;
 
   const name = nameAuthor(chat, entry.author);
   const takeover = findTakeover(entry, next?.entry);
-  const text = takeover
+  const plain = takeover
     ? t(takeover, { name, next: nameAuthor(chat, next?.entry?.author) })
     : t(kind, { name });
-  const icon = EVENT_ICONS[kind];
+  const text = shiftHandover ? describeShiftHandover(entry, name) : plain;
+  const icon = shiftHandover ? "sunset" : EVENT_ICONS[kind];
   const time = chat.isEmail ? formatEmailTime(entry) : formatEntryTime(entry);
   return p(
     { key: numberLine(line), class: "event" },
@@ -191,11 +200,15 @@ const joinNodes = (parts) => parts.map((part, index) => [index > 0 && " · ", pa
 function renderNote(place, name) {
   const { chat, line } = place;
   const { entry = {} } = line;
-  const time = chat.isEmail ? formatEmailTime(entry) : formatEntryTime(entry);
+  // A summary may stand below the date of a later day.
+  const clock = entry.noteKind
+    ? formatMoment(parseTimestamp(entry.createdAt), now.peek())
+    : formatEntryTime(entry);
+  const time = chat.isEmail ? formatEmailTime(entry) : clock;
   return [
     div(
       { class: "note-head" },
-      renderInkLabel(t("privateNote")),
+      renderInkLabel(translateName(entry.noteKind ?? "") || t("privateNote")),
       span({ class: "hint" }, t("hiddenFromCustomer")),
       renderRemoveButton(place),
       span({}, bdi({}, isMe(entry.author) ? t("you") : name), " · ", time),

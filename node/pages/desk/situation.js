@@ -58,7 +58,7 @@ function explainNoTake(/** @type {DeskChat} */ chat) {
 
 /** @param {DeskChat} chat @returns {Situation | undefined} */
 function describeOwned(chat) {
-  const { ownerSilence, customerWait, quietSince } = chat.state.value;
+  const { ownerSilence, customerWait, quietSince, shiftHandover } = chat.state.value;
   if (chat.silenceWarning) {
     const isOverdue = ownerSilence === "OWNER_SILENCE_OVERDUE";
     // The bar has the colour of the wait above it, unless the owner has asked for more time.
@@ -71,7 +71,7 @@ function describeOwned(chat) {
       commands: listPostponeCommands(chat),
     };
   }
-  if (chat.isStranded) return { text: t("nobodyTakesOver"), icon: "sunset", tone: "soon" };
+  if (shiftHandover) return { text: t("handoverOffered"), icon: "sunset" };
 
   if (quietSince) {
     const run = () => {

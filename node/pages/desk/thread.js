@@ -65,13 +65,30 @@ function findWanted(/** @type {string} */ chatId) {
   return (chat === chatId && Number(message)) || 0;
 }
 
+/**
+ * Moves a hand-over's notes down to the line at which the colleague joins, and begins to read.
+ * @param {Api.TranscriptLine[]} lines
+ */
+function placeSummaries(lines) {
+  const placed = lines.map((line, index) => {
+    const joined = line.entry?.noteKind
+      ? lines.findIndex(({ entry }, other) => other > index && entry?.kind === "ENTRY_KIND_JOINED")
+      : -1;
+    return { line, at: lines[joined]?.entry?.shiftHandover ? joined + 0.5 : index };
+  });
+  return placed.sort((first, second) => first.at - second.at).map(({ line }) => line);
+}
+
 /** Renders lines, with a date above each day. An email has its own date. */
 function renderLines(
   /** @type {DeskChat} */ chat,
   /** @type {string} */ chatId,
-  /** @type {Api.TranscriptLine[]} */ lines,
+  /** @type {Api.TranscriptLine[]} */ stored,
 ) {
+  const lines = placeSummaries(stored);
   const times = lines.map(({ entry }) => parseTimestamp(entry?.createdAt));
+  // A moved summary begins no day.
+  times.forEach((ms, index) => (times[index] = Math.max(ms, times[index - 1] ?? 0)));
   const wanted = findWanted(chatId);
   return lines.flatMap((line, index) => [
     !chat.isEmail && renderDate(times[index], times[index - 1] ?? 0, now.peek()),

@@ -5,6 +5,7 @@ import { queueName } from "../shared/names.js";
 import { parseTimestamp, toDuration } from "../shared/time.js";
 import { notify, notifyQuietly, requestNotifications } from "./alerts.js";
 import {
+  describeOrigin,
   findChat,
   getConversationId,
   hasAgent,
@@ -42,6 +43,16 @@ export const offers = signal(/** @type {DeskOffer[]} */ ([]));
 
 /** The computer's time at which the stream broke; 0 = connected. */
 export const brokenAt = signal(0);
+
+/** The module for the hand-over, once the agent has a shift or stops work. */
+export const handover = signal(
+  /** @type {typeof import("./handover/sheet.js") | undefined} */ (undefined),
+);
+
+/** Returns nothing if the files are gone, as after an upgrade or the failure of the page's node. */
+export async function loadHandover() {
+  return (handover.value ??= await import("./handover/sheet.js").catch(() => undefined));
+}
 
 agentFeed.getWriter = getSession;
 agentFeed.hasSession = () => phase.value === "working";
@@ -197,7 +208,9 @@ function handleMessage({ welcome, state, offer, offerWithdrawn, chat, fenced }) 
 }
 
 /** Says why a chat is on offer. @param {Api.Chat} chat */
-export function nameOffer({ purpose, answeredAt, arrivedAt, waitingSince, backlog }) {
+export function nameOffer(chat) {
+  const { purpose, answeredAt, arrivedAt, waitingSince, backlog, shiftHandover } = chat;
+  if (shiftHandover) return joinParts(describeOrigin(shiftHandover), t("shiftEnded"));
   if (purpose) return translateName(purpose);
   if (answeredAt && waitingSince !== arrivedAt) return t("returningChat");
   if (backlog) return t("backlog");
@@ -263,6 +276,8 @@ function handleState(state) {
   if (agent.value.presence && state.shiftChangesAt !== agent.value.shiftChangesAt) {
     refreshDirectory();
   }
+  // By the shift's end, the files might be gone.
+  if (state.shiftChangesAt) loadHandover();
   const failure = state.failedTransfer;
   if (
     agent.value.presence &&

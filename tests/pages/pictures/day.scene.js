@@ -136,10 +136,10 @@ test.describe("a day at Acme", () => {
   /** Starts Hana's chat in Lisbon. The end of Tiago's shift hands it to Megan in Denver. */
   async function playHandover() {
     const { tiago, megan } = staff;
-    await acme.moveClock("Tue", "15:54");
+    await acme.moveClock("Tue", "15:48");
     const hana = await askAsHana(PROBLEM);
     const { chatId } = tiago;
-    await acme.moveClock("Tue", "15:56");
+    await acme.moveClock("Tue", "15:50");
     await tiago.say("", { messages: [{ text: RESET, format: "TEXT_FORMAT_MARKDOWN" }] });
     await tiago.say(NOTE, { internal: true });
     await tiago.act({ setTags: { chatId, tags: ["pairing", "arc-lamp"] } });

@@ -15,7 +15,7 @@ import { LocalTime } from "../details.js";
 import { findQueue } from "../state.js";
 import { describeTranslation, formatNumber, joinParts, t } from "../text.js";
 import { isAnswered, nameOffer, offers } from "../work.js";
-import { describeChat, describePreview, renderDoubt } from "./rows.js";
+import { describeChat, describePreview, renderDoubt, renderSummary } from "./rows.js";
 
 /** @import { DeskOffer } from "../work.js" */
 
@@ -87,18 +87,27 @@ function OfferCard({ offer, place }) {
   const texts = listTexts(offer).map((text, index, all) =>
     p({ class: index < all.length - 1 ? "clipped soft" : "excerpt topic", dir: "auto" }, text),
   );
+  const title = strong({}, nameOffer(chat));
+  const head = chat.shiftHandover
+    ? [p({}, title), name && p({ class: "clipped" }, bdi({}, name))]
+    : p({ class: "clipped" }, title, name && [" · ", bdi({}, name)]);
   return article(
-    { ref: card, class: "offer", "aria-label": nameOffer(chat) },
+    {
+      ref: card,
+      class: chat.shiftHandover ? "offer handed" : "offer",
+      "aria-label": nameOffer(chat),
+    },
     h(Ring, { offer }),
     div(
       { class: "offer-text" },
-      p({ class: "clipped" }, strong({}, nameOffer(chat)), name && [" · ", bdi({}, name)]),
+      head,
       renderDoubt(chat, offer.preview),
-      texts,
+      !offer.handoverSummary && texts,
       chat.note && p({ class: "excerpt" }, `${t("note")}: `, bdi({}, chat.note)),
     ),
     span({ class: "row" }, renderButton(accept, "primary"), renderTool({ ...decline, icon: "x" })),
     h(OfferFacts, { chat }),
+    renderSummary(offer.handoverSummary),
   );
 }
 
@@ -106,7 +115,11 @@ export function Offers() {
   // The cards count down, so a separate text announces them.
   const spoken = offers.value.map((offer) => {
     const doubt = renderDoubt(offer.chat, offer.preview) && t("unverified");
-    const text = joinParts(nameOffer(offer.chat), doubt, listTexts(offer).at(-1));
+    const text = joinParts(
+      nameOffer(offer.chat),
+      doubt,
+      offer.handoverSummary ?? listTexts(offer).at(-1),
+    );
     return p({ key: offer.chat.chatId }, text);
   });
   return div(

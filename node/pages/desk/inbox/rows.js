@@ -15,6 +15,7 @@ import {
   Wait,
   renderBadge,
   renderCount,
+  renderIcon,
   renderInkLabel,
   renderSectionHead,
 } from "../kit/kit.js";
@@ -46,6 +47,22 @@ export function renderDoubt(chat, preview) {
 
 /** Marks a chat that a failed answer has brought back. @param {Api.Chat} chat */
 const renderReturn = (chat) => findFailure(chat) && renderBadge(t("notDelivered"), "now");
+
+/** Shows the summary of the agent who has handed a chat over. @param {string} [text] */
+export function renderSummary(text) {
+  if (!text) return;
+  return span(
+    { class: "private-summary" },
+    renderIcon("lock"),
+    span({ class: "visually-hidden" }, `${t("NOTE_KIND_SUMMARY")}: `),
+    bdi({ class: "excerpt" }, stripDirection(text)),
+  );
+}
+
+/** Marks a lost chat whose reply did not go out. @param {DeskChat} chat */
+function renderUnsentMark({ drafts, hasUnsentMessages }) {
+  return (hasUnsentMessages || !drafts.reply.isEmpty) && renderBadge(t("unsentReply"), "soon");
+}
 
 /** Names a chat's language and queue. @param {Api.Chat} chat */
 export function describeChat({ vip, languages = [], servedLanguage, queueId }) {
@@ -131,7 +148,7 @@ function TimeLeft({ endsAt }) {
  * in the other direction would be clipped at its start.
  * @param {Api.Chat} chat @param {Api.MessagePreview} [preview] @param {string} [author]
  */
-function renderNews({ subject, topic }, preview, author) {
+export function renderNews({ subject, topic }, preview, author) {
   if (subject || !preview) return { text: stripDirection(subject || topic) };
 
   const writer = describePreview({ ...preview, text: "" }, author);
@@ -154,14 +171,21 @@ export function DeskRow({ chat }) {
   const state = chat.original;
   const endsAt = chat.group === "wrapUp" && chat.context.value.wrapUpEndsAt;
   const messenger = chat.channel && desk.messenger.value?.nameMessenger(chat.channel);
+  const wait = chat.gone.value ? renderUnsentMark(chat) : h(Wait, { chat: state });
+  const handover = chat.receivedHandover;
   return renderRow({
     chatId: chat.id,
     name: chat.name,
     channel: state.channel ?? "chat",
-    time: endsAt ? h(TimeLeft, { endsAt }) : !chat.gone.value && h(Wait, { chat: state }),
+    time: endsAt ? h(TimeLeft, { endsAt }) : wait,
     doubt: renderReturn(state) || renderDoubt(state),
     ...renderNews(state, findPreview(chat)),
-    facts: joinParts(describeChat(state), messenger || nameOtherChannel(state)),
+    facts: joinParts(
+      desk.describeOrigin(handover),
+      describeChat(state),
+      messenger || nameOtherChannel(state),
+    ),
+    extra: renderSummary(handover?.summary),
     unread: chat.unread,
     open: () => desk.openChat(chat.id),
   });
@@ -203,9 +227,17 @@ export function ListedRow({ listed }) {
     doubt: (!isPaused && renderReturn(chat)) || renderDoubt(chat, preview),
     ...renderNews(chat, preview, isOwners ? (agentName ?? formerName) : ""),
     facts: isPaused
-      ? joinParts(agentName, holder)
-      : joinParts(holder, describeChat(chat), nameOtherChannel(chat)),
-    extra: chat.hold && span({ class: "small hold-line" }, describeHold(chat.hold)),
+      ? joinParts(chat.shiftHandover ? t("ASSIST_PURPOSE_SHIFT_HANDOVER") : agentName, holder)
+      : joinParts(
+          holder,
+          !desk.hasAgent(chat) && desk.describeOrigin(chat.shiftHandover),
+          describeChat(chat),
+          nameOtherChannel(chat),
+        ),
+    extra: [
+      chat.hold && span({ class: "small hold-line" }, describeHold(chat.hold)),
+      renderSummary(listed.handoverSummary),
+    ],
     open: () => desk.openChat(chatId, chat),
   });
 }

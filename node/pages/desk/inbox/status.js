@@ -46,7 +46,7 @@ function describeNextBreak(shiftEndMs) {
 }
 
 /** Draws the sun on its arc. @param {number} done The share of the shift that has passed. */
-function renderSun(done) {
+export function renderSun(done) {
   const angle = Math.PI * done;
   const arc = { d: "M4 18a16 14 0 0 1 32 0", pathLength: 1 };
   return svg(
@@ -67,11 +67,21 @@ function Shift() {
   const day = findSpan(directory.value.shifts);
   if (!day || now.value < day.from) {
     const startMs = onShift ? 0 : parseTimestamp(shiftChangesAt);
+    const until =
+      onShift &&
+      shiftChangesAt &&
+      !agent.value.overtime &&
+      t("until", { time: formatMoment(parseTimestamp(shiftChangesAt), now.value) });
     const next = startMs > 0 && t("nextShift", { time: formatMoment(startMs, now.value) });
-    return span({ class: "shift" }, renderShort(next || describeNextBreak(Infinity) || ""));
+    return span(
+      { class: "shift" },
+      renderShort(next || until || describeNextBreak(Infinity) || ""),
+    );
   }
 
-  const { from, to } = day;
+  // An agent who works longer has moved the end.
+  const { from } = day;
+  const to = Math.max(day.to, onShift ? parseTimestamp(shiftChangesAt) : 0);
   const hours = `${t("shift")} ${formatTime(from)} – ${formatTime(to)}`;
   const leftMs = Math.ceil((to - now.value) / 60_000) * 60_000;
   const left = t("timeLeft", { time: formatWait(leftMs, { isRough: true }) });
