@@ -569,6 +569,7 @@ fn check_key_covers(
             ..
         }
         | Command::DismissChat { agent, chat, .. }
+        | Command::CorrectLanguage { agent, chat, .. }
         | Command::DecideHandover { agent, chat, .. }
         | Command::TransferChat { agent, chat, .. } => {
             let is_allowed = match state.chats().get(chat) {

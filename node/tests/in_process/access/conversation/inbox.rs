@@ -401,6 +401,7 @@ async fn a_key_for_one_queue_does_not_reach_into_the_pile_of_another() {
     for (action, fields) in [
         ("takeNextMail", json!({})),
         ("takeChat", json!({"chatId": chat})),
+        ("correctLanguage", json!({"chatId": chat, "language": "de"})),
         ("transferChat", json!({"chatId": chat, "queueId": "bank"})),
         (
             "dismissChat",
