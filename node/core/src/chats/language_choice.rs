@@ -200,6 +200,18 @@ impl Chat {
             .any(|event| event.kind == EventKind::LanguageChanged && event.agent.is_some())
     }
 
+    /// Ends a wait for a language that a shift's end began, and the visitor did not choose. An
+    /// absent customer gets a [hold](super::hold) instead, whose limits are shorter.
+    pub(super) fn drop_unchosen_wait(&mut self) {
+        let mut kinds = self.events.iter().map(|event| event.kind);
+        let last = kinds.rfind(|k| matches!(k, EventKind::Accepted | EventKind::LanguageChanged));
+
+        if self.language.shift_ended || last == Some(EventKind::Accepted) {
+            self.language.awaited = None;
+            self.language.shift_ended = false;
+        }
+    }
+
     /// Drops languages that were wrong. The chat must not return to its last agent in one of them.
     fn forget_languages(&mut self) {
         self.languages.clear();

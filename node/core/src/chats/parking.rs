@@ -100,6 +100,7 @@ impl State {
     pub(crate) fn on_pending_due(&mut self, id: &ChatId) {
         match self.chats[id].conversation.turn {
             Turn::Snoozed | Turn::Owed => {
+                self.plan_ending_snooze(id);
                 self.start_new_wait(id, EventKind::Returned, "the snooze ended");
                 self.hold_after_snooze(id);
             }

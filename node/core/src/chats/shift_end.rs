@@ -74,6 +74,14 @@ impl State {
         }
     }
 
+    /// Applies the plan to a snooze that ends after its agent's day. She may have set it since.
+    pub(super) fn plan_ending_snooze(&mut self, id: &ChatId) {
+        let agent = self.chats[id].parked_by().cloned();
+        if let Some(agent) = agent.filter(|agent| self.is_day_over(agent)) {
+            self.apply_plan(id, &agent);
+        }
+    }
+
     /// Returns true if the agent's working day is over, and their schedule hands chats over.
     /// Overtime extends the day.
     fn is_day_over(&self, id: &AgentId) -> bool {
@@ -133,6 +141,7 @@ impl State {
     pub(crate) fn set_aside(&mut self, id: &ChatId, owner: &AgentId, detail: &str) {
         if self.handover_pending(id) && self.is_handover_confirmed(&self.chats[id]) {
             self.release_at_shift_end(id, owner, EventKind::ShiftOver, SHIFT_ENDED);
+            self.keep_from_leaver(id, owner);
         } else {
             self.park_chat(id, &Person::Agent(owner.clone()), detail);
         }
@@ -187,8 +196,18 @@ impl State {
             }
         } else if row.due_at.is_some() {
             self.release_owner(id, agent, EventKind::ShiftOver, SHIFT_ENDED);
+            self.keep_from_leaver(id, agent);
         } else if !self.handover_pending(id) {
             self.request_shift_handover(agent, id, row.region);
+        }
+    }
+
+    /// Keeps a chat in line from the agent who handed it over, for her last minutes. She would get
+    /// it back at once if her colleague's shift has yet to start.
+    fn keep_from_leaver(&mut self, id: &ChatId, agent: &AgentId) {
+        let until = self.find_departure(agent, self.meta.now).leaves_at;
+        if until > self.meta.now && self.chats[id].in_line() {
+            self.edit_chat(id, |c| c.exclusions.push((agent.clone(), until)));
         }
     }
 
@@ -338,9 +357,11 @@ impl State {
         let chat = &self.chats[id];
         if chat.active_agent() == Some(agent) && chat.may_rest() {
             self.release_at_shift_end(id, agent, EventKind::ShiftOver, SHIFT_ENDED);
+            self.keep_from_leaver(id, agent);
         } else if chat.is_parked_with(agent) && chat.is_left_open() {
             self.edit_handover(id, |handover| handover.from = Some(agent.clone()));
             self.start_new_wait(id, EventKind::Returned, SHIFT_ENDED);
+            self.keep_from_leaver(id, agent);
         }
     }
 

@@ -92,6 +92,7 @@ impl State {
         let event = self.new_event(EventKind::VisitorGone, None, "");
         self.edit_chat(id, |c| {
             c.page = PageState::Absent;
+            c.drop_unchosen_wait();
             c.push_event(event);
         });
         if self.chats[id].is_mail() {
