@@ -8,8 +8,8 @@ export class ScriptedAgent {
   #offers = [];
   #isWorking = true;
 
-  static async signOn(cluster, agentId) {
-    const agent = Object.assign(new ScriptedAgent(), { cluster, staff: { agentId } });
+  static async signOn(cluster, agentId, { pullsMail } = {}) {
+    const agent = Object.assign(new ScriptedAgent(), { cluster, pullsMail, staff: { agentId } });
     agent.#keepSession();
     await eventually(() => assert.ok(agent.staff.epoch, `${agentId} has no session`));
     await agent.act({ setPresence: { presence: "PRESENCE_AVAILABLE", overtime: true } });
@@ -26,6 +26,7 @@ export class ScriptedAgent {
       const hello = {
         agentId: this.staff.agentId,
         resumeEpoch: this.staff.epoch,
+        pullsMail: this.pullsMail,
         gracePeriod: "120s",
       };
       try {

@@ -92,7 +92,6 @@ const CONFIGURATION = {
     name: "Acme",
     break_after: "0s",
     tags: ["pairing", "arc-lamp", "invoice", "refund"],
-    support_addresses: [{ address: SUPPORT_ADDRESS, queue: "billing" }],
     widgets: [WIDGET],
   },
   regions: [
@@ -115,14 +114,14 @@ const CONFIGURATION = {
   agents: AGENTS,
 };
 
-/** Acme's cluster for the enclosing suite. Its clock starts next week, at a time in Lisbon. */
+/** Acme's cluster for the enclosing suite. Its clock starts next week, at a local time. */
 export class Acme {
   #friday = findNextFriday();
   /** The agents who have signed on, by id. */
   staff = {};
 
-  constructor({ size, day, time }) {
-    this.clock = new MovableClock(this.#findTime(day, time));
+  constructor({ size, day, time, zone, mailQueue = "billing" }) {
+    this.clock = new MovableClock(this.#findTime(day, time, zone));
     this.mail = new MailServer();
     this.office = new Office({
       size,
@@ -134,11 +133,13 @@ export class Acme {
         "--attachments=attachments",
       ],
     });
-    test.beforeAll(() => this.office.cluster.apply(CONFIGURATION));
+    const support_addresses = [{ address: SUPPORT_ADDRESS, queue: mailQueue }];
+    const workspace = { ...CONFIGURATION.workspace, support_addresses };
+    test.beforeAll(() => this.office.cluster.apply({ ...CONFIGURATION, workspace }));
   }
 
-  #findTime(day, time) {
-    return findLocalTime(this.#friday, DAYS.indexOf(day), time, LISBON);
+  #findTime(day, time, zone = LISBON) {
+    return findLocalTime(this.#friday, DAYS.indexOf(day), time, zone);
   }
 
   /** Moves the clock forward, unless a slow machine has passed the instant. Needs three nodes. */
@@ -146,9 +147,9 @@ export class Acme {
     if (instant > this.clock.now() + 1000) await this.clock.advanceTo(this.office.cluster, instant);
   }
 
-  /** Moves the clock to a time in Lisbon. */
-  moveClock(day, time) {
-    return this.advanceTo(this.#findTime(day, time));
+  /** Moves the clock to a local time, by default in Lisbon. */
+  moveClock(day, time, zone) {
+    return this.advanceTo(this.#findTime(day, time, zone));
   }
 
   passSeconds(seconds) {

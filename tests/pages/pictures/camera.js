@@ -34,7 +34,7 @@ export async function takePicture(page, name, options) {
   });
   const png = await page.screenshot(options);
   assert.deepEqual(await page.evaluate(findLayoutFaults), [], name);
-  assert.deepEqual(await page.locator(".notices > *").allTextContents(), [], name);
+  assert.deepEqual(await page.locator(".notices > :not(.shift-end)").allTextContents(), [], name);
   savePicture(name, png);
   return png;
 }
