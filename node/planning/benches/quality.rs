@@ -61,13 +61,14 @@ fn print_row(title: &str, rows: &[[f64; 4]], is_change: bool) {
 fn main() {
     let mut numbers = std::env::args().filter_map(|argument| argument.parse().ok());
     let organisations: u64 = numbers.next().unwrap_or(20);
-    let days = numbers.next().unwrap_or(5) as i64;
+    let days = numbers.next().unwrap_or(1) as i64;
 
     println!("## A week of a global team");
     week::print_table(organisations);
 
     println!("\n## Live chat alone");
-    println!("{organisations} organisations of {days} days each. Figures are in percent.");
+    let hours = 24 * days;
+    println!("{organisations} organisations of {hours} hours each. Figures are in percent.");
 
     for (target_s, note) in [(46, ", the default"), (30, "")] {
         let queues = [
