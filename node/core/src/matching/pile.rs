@@ -210,6 +210,11 @@ impl State {
             context.conditions.allows(&row.entry) && held_for.is_none_or(|only| only == agent)
         })?;
 
+        // Mail can be held for a colleague outside its queue. They get it once they are at work.
+        if !self.is_queue_member(agent, context.via(&route)) {
+            return None;
+        }
+
         let is_kept =
             self.is_excluded(chat, agent) || self.has_better_colleague(context, agent, &route);
         (!is_kept).then_some(route)
