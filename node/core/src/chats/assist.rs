@@ -79,8 +79,12 @@ impl State {
         let id = params.chat;
         self.check_active_owner(agent, epoch, id)?;
         self.check_visitor_chat(id)?;
-        // An absent visitor needs no company, and can wait for a team that is offline.
-        if params.purpose == AssistPurpose::Handover && !self.chats[id].visitor_present() {
+        // An absent visitor needs no company, and can wait for a team that is offline. A
+        // messenger's customer can wait for one too.
+        let chat = &self.chats[id];
+        if params.purpose == AssistPurpose::Handover
+            && (!chat.visitor_present() || self.is_receiver_away(chat, params.to, agent))
+        {
             return self.transfer_chat(agent, epoch, id, params.to, params.note, false);
         }
         if self.assists_of(id).count() >= ASSISTS_MAX {

@@ -15,8 +15,8 @@
 //! | the agent whose snooze ended | the same | the first hour of the shift |
 //! | an agent or office that it was handed to | a week | `backlog_target` |
 //!
-//! A hold binds only the router, and only while the customer is absent. A visitor who chooses to
-//! wait for a language does so on the page too; see [`super::language_choice`].
+//! A hold binds only the router, and only while the customer is absent or uses a messenger. A
+//! visitor who chooses to wait for a language does so on the page; see [`super::language_choice`].
 //!
 //! # Rejected alternatives
 //! - Slower relaxation steps for mail. They count waiting time, and know nothing of shifts.
@@ -48,12 +48,12 @@ pub(crate) struct HoldInputs {
 }
 
 impl State {
-    /// Holds a chat in the backlog for an agent or an office, whose hours count from `from`.
+    /// Holds a waiting chat for an agent or an office, whose hours count from `from`.
     /// Returns false if they are not expected in time.
     pub(crate) fn hold_chat(&mut self, id: &ChatId, receiver: Receiver, from: UtcTime) -> bool {
         let chat = &self.chats[id];
         let hold = self.plan_hold(chat, receiver, chat.find_sender(), from);
-        let Some(hold) = hold.filter(|_| chat.in_backlog()) else {
+        let Some(hold) = hold.filter(|_| chat.can_be_held()) else {
             return false;
         };
 
@@ -69,15 +69,10 @@ impl State {
         }
     }
 
-    /// Plans the hold of a chat in the backlog anew. Without another receiver, it waits for its
-    /// language.
+    /// Plans the hold of a waiting chat anew. Without another receiver, it waits for its language.
     pub(crate) fn update_hold(&mut self, id: &ChatId) {
         let now = self.meta.now;
-        let Some(chat) = self
-            .chats
-            .get(id)
-            .filter(|c| c.in_backlog() && c.can_wait())
-        else {
+        let Some(chat) = self.chats.get(id).filter(|c| c.can_be_held()) else {
             return;
         };
 
@@ -85,7 +80,12 @@ impl State {
             .active_hold()
             .filter(|hold| hold.filter.receiver != Receiver::Speakers);
         let receiver = old.map_or(Receiver::Speakers, |hold| hold.filter.receiver.clone());
-        let mut new = self.plan_hold(chat, receiver, chat.find_sender(), now);
+        // A chat that was kept for tomorrow must not count the rest of today after all.
+        let old_start = old.and_then(|hold| hold.find_start(now));
+        let day_end = receiver.agent().map(|agent| self.skip_rest_of_day(agent));
+        let from = day_end.filter(|_| day_end <= old_start).unwrap_or(now);
+
+        let mut new = self.plan_hold(chat, receiver, chat.find_sender(), from);
         if let Some(old) = old {
             let left_ms = old
                 .hours
@@ -409,12 +409,25 @@ impl State {
 }
 
 impl Chat {
-    /// Returns true if the customer is absent, and expects no call.
+    /// Returns true if the customer is absent or uses a messenger, and expects no call.
     pub fn can_wait(&self) -> bool {
-        !self.visitor_present() && self.call_back.is_none() && !self.is_closed()
+        let is_on_page = self.visitor_present() && self.conversation.channel.is_none();
+        !is_on_page && self.call_back.is_none() && !self.is_closed()
     }
 
-    /// Returns the hold that binds the router now. It rests while the customer is present.
+    /// Returns true if the chat needs an agent, and its customer can wait for the right one.
+    pub(super) fn can_be_held(&self) -> bool {
+        self.needs_agent() && self.can_wait()
+    }
+
+    fn needs_agent(&self) -> bool {
+        matches!(
+            self.phase,
+            Phase::Waiting | Phase::Offered { .. } | Phase::Deferred { .. }
+        )
+    }
+
+    /// Returns the hold that binds the router now. It rests while the customer is on the page.
     pub fn active_hold(&self) -> Option<&Hold> {
         self.hold
             .as_deref()
@@ -472,10 +485,7 @@ impl Chat {
     /// Closes the hold of a chat that has left the line. Its hours still count, so that taking a
     /// chat does not change its due time.
     pub(crate) fn settle_hold(&mut self) {
-        let waits = matches!(
-            self.phase,
-            Phase::Waiting | Phase::Offered { .. } | Phase::Deferred { .. }
-        );
+        let waits = self.needs_agent();
         if let Some(hold) = self.hold.as_mut().filter(|_| !waits) {
             hold.is_open = false;
             hold.missed = None;

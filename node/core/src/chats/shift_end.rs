@@ -151,18 +151,24 @@ impl State {
     pub(super) fn hold_until_return(&mut self, id: &ChatId, agent: &AgentId) {
         let now = self.meta.now;
         let chat = &self.chats[id];
-        if !chat.in_backlog() || self.is_bot(agent) || self.index.at_work(agent) {
+        if !chat.can_be_held() || self.is_bot(agent) || self.index.at_work(agent) {
             return;
         }
 
         // Only a hold's hours count against the target, and leaving early must not put a due time
         // off. So the rest of her day counts, unless a colleague would then get the chat after all.
-        let back_at = self.find_departure(agent, now).assume_return();
+        let departure = self.find_departure(agent, now);
+        let back_at = departure.assume_return();
         let wait = self.find_customer_wait(chat);
         let colleague = self.find_next_colleague(chat, None, agent, now);
         let would_go = wait.is_some_and(|wait| wait.late_at < back_at)
             && colleague.is_some_and(|(start, _)| start < back_at);
-        let from = if would_go { back_at } else { now };
+        let from = match departure.back_at {
+            _ if !would_go => now,
+            // Hours that count only from her return would hide a leave before it.
+            Some(_) => self.skip_rest_of_day(agent).min(back_at),
+            None => back_at,
+        };
         self.hold_chat(id, Receiver::Agent(agent.clone()), from);
     }
 

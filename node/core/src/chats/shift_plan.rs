@@ -56,6 +56,14 @@ impl State {
         }
     }
 
+    /// Returns the end of an agent's current working day, or the present time if there is none.
+    pub(super) fn skip_rest_of_day(&self, agent: &AgentId) -> UtcTime {
+        let now = self.meta.now;
+        let hours = self.find_agent_hours(agent);
+        let end = hours.and_then(|hours| hours.find_day_end(now));
+        end.map_or(now, |end| end.max(now))
+    }
+
     /// Plans one chat; `None` = it is not the agent's, or needs no decision.
     pub(super) fn plan_row(
         &self,

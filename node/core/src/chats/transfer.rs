@@ -132,6 +132,24 @@ impl State {
         self.plan_hold(chat, Receiver::Agent(agent.clone()), None, self.meta.now)
     }
 
+    /// Plans the hold that a transfer within the chat's queue would start.
+    fn plan_transfer_hold(&self, chat: &Chat, to: &TransferTo, sender: &AgentId) -> Option<Hold> {
+        let receiver = match to {
+            TransferTo::Agent(agent) => return self.plan_agent_hold(chat, agent),
+            TransferTo::Region(to) => Receiver::Office(to.region.clone()),
+            TransferTo::Queue(queue) if *queue == chat.queue => Receiver::Speakers,
+            TransferTo::Queue(_) | TransferTo::Skills(_) => return None,
+        };
+        self.plan_hold(chat, receiver, Some(sender), self.meta.now)
+    }
+
+    /// Returns true if a transfer would hold the chat for people who cannot accept it now.
+    pub(super) fn is_receiver_away(&self, chat: &Chat, to: &TransferTo, sender: &AgentId) -> bool {
+        let now = self.meta.now;
+        self.plan_transfer_hold(chat, to, sender)
+            .is_some_and(|hold| to.agent().is_some() || hold.find_start(now) > Some(now))
+    }
+
     fn resolve_agent_target(
         &self,
         chat: &Chat,
@@ -227,7 +245,9 @@ impl State {
         self.check_visitor_chat(id)?;
         let destination = self.resolve_transfer(id, to, Some(agent))?;
 
-        self.release_for_transfer(id, agent, to, note, take_back);
+        // Taking back spares a present visitor a wait, but would undo a messenger's hold.
+        let is_held = chat.visitor_present() && self.plan_transfer_hold(chat, to, agent).is_some();
+        self.release_for_transfer(id, agent, to, note, take_back && !is_held);
         self.route_transfer(id, to, destination, agent);
         Ok(self.chat_answer(id))
     }
