@@ -26,7 +26,7 @@ const findRow = ({ page }, text) => page.locator(".handover-row", { hasText: tex
 const findBanner = ({ page }) => page.locator(".shift-end");
 
 test.describe("the hand-over", () => {
-  const office = new Office({ size: 3, nodeUrls: true });
+  const office = new Office({ size: 3, nodeUrls: true, flags: () => ["--attachments=files"] });
 
   /** Gives a queue one agent in each office, with these shifts. Only Yui speaks Japanese. */
   async function setShifts(queueId, shifts, widget) {
@@ -84,6 +84,13 @@ test.describe("the hand-over", () => {
     await expect(findRow(yui, "It blinks")).toContainText("Lisbon speaks English");
     await expect(findRow(yui, "ランプ")).toContainText("Nobody at work in Lisbon speaks Japanese");
     await expect(findRow(yui, "Forty")).toContainText(/Due .* Your draft goes with it/);
+
+    await yui.field.fill("Long ".repeat(4000));
+    await yui.attach("manual.txt");
+    await expect(findRow(yui, "It blinks")).toContainText(/too long .* files stay behind/);
+    await yui.page.getByRole("button", { name: "manual.txt" }).click();
+    await yui.field.fill("");
+
     await findRow(yui, "Forty").getByRole("textbox").fill("Offer a discount");
     await findRow(yui, "It blinks").getByRole("textbox").fill("Never sent");
     await yui.press("Shift+Tab", "ArrowLeft");

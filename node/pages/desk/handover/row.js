@@ -5,6 +5,7 @@ import { parseTimestamp } from "../../shared/time.js";
 import { formatTime } from "../../shared/words.js";
 import { findChat, isPaused, namePhase, nameVisitor, openChat } from "../chats.js";
 import { now } from "../clock.js";
+import { findDrafts } from "../drafts.js";
 import { renderNews } from "../inbox/rows.js";
 import { Avatar, Wait, renderIcon } from "../kit/kit.js";
 import { t as desk, formatLanguage, formatMoment, joinParts } from "../text.js";
@@ -52,6 +53,17 @@ function explainRow({ reason = "HANDOVER_REASON_UNSPECIFIED", chat, live, ...row
   }
 }
 
+/** Says which parts of the drafts go with a chat, and which stay behind. @param {Row} row */
+function describeDrafts(row) {
+  const { both } = findDrafts(row.id);
+  const hasText = both.some(({ text }) => text.value.trim());
+  const hasFiles = both.some(({ files }) => files.value.length);
+  return joinParts(
+    hasText && t(listTravellingDrafts(row).length ? "draftTravels" : "draftTooLong"),
+    hasFiles && t("filesStay"),
+  );
+}
+
 /** @param {Row} row */
 function renderReason(row) {
   if (row.hasLeft) return t("hasLeft");
@@ -59,7 +71,7 @@ function renderReason(row) {
   const isUnderWay = row.decided && row.choice === HAND_OVER;
   const reason = joinParts(
     isUnderWay ? t("underWay") : explainRow(row),
-    listTravellingDrafts(row).length && t("draftTravels"),
+    findChoice(row) === HAND_OVER && describeDrafts(row),
   );
   const pace = row.live ? desk("live") : row.dueAt && describeTime("due", row.dueAt);
   return [pace && `${pace} · `, strong({}, reason)];
