@@ -93,6 +93,8 @@ test.describe("the hand-over", () => {
 
     await findRow(yui, "Forty").getByRole("textbox").fill("Offer a discount");
     await findRow(yui, "It blinks").getByRole("textbox").fill("Never sent");
+    await yui.press("Alt+ArrowUp", "Control+m", "Control+Shift+Enter");
+    await expect(findRow(yui, "It blinks").getByRole("textbox")).toBeFocused();
     await yui.press("Shift+Tab", "ArrowLeft");
     await yui.page.keyboard.type("astray");
     await expect(yui.field).toHaveValue("");

@@ -34,7 +34,7 @@ const { dd, dl, dt, input, label } = tags;
 export const OFFER_GUARD_MS = 400;
 
 /** Accepts the first offer together with Ctrl, also in a field. */
-const ACCEPT_KEY = "O";
+export const ACCEPT_KEY = "O";
 
 /** These keys open a field or a list, in which further typing does no harm. They act at once. */
 const INSTANT_KEYS = "RFSHCL/#?";

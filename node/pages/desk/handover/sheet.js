@@ -9,8 +9,10 @@ import { formatTime, locale } from "../../shared/words.js";
 import { notifyQuietly } from "../alerts.js";
 import { findChat, isLeftOpen, selected } from "../chats.js";
 import { now } from "../clock.js";
+import { ACCEPT_KEY } from "../commands.js";
 import { isSendable } from "../composer.js";
 import { renderButton, renderIconButton } from "../controls.js";
+import { openCloseAll } from "../inbox/bulk.js";
 import { Offers } from "../inbox/offers.js";
 import { ListedRow } from "../inbox/rows.js";
 import { renderSun } from "../inbox/status.js";
@@ -40,6 +42,12 @@ const { bdi, button, div, h1, h2, p, section, span, strong, ul } = tags;
 await loadStyle("../desk/handover/handover.css");
 
 export { isOpen };
+
+/**
+ * The keys for the palette and for an offer also work in the sheet. The desk's other keys would
+ * send the open chat's reply, or move the cursor there in the middle of a private summary.
+ */
+const SHARED_KEYS = ["K", ACCEPT_KEY];
 
 /** "Stop work" or "Sign out", if one of them has opened the sheet. */
 const exit = signal(/** @type {Command | undefined} */ (undefined));
@@ -166,7 +174,7 @@ function AnsweredChats() {
   if (!chats.length) return null;
 
   const onClick = () => (isExpanded.value = !isExpanded.value);
-  const run = async () => (await import("../inbox/bulk.js")).openCloseAll(chats);
+  const run = () => openCloseAll(chats);
   return div(
     { class: "handover-answered" },
     div(
@@ -245,8 +253,11 @@ function Foot() {
 /** @param {KeyboardEvent} event */
 function onKeyDown(event) {
   if (event.key === "Escape" && !isComposing(event)) closeSheet();
-  // The desk would put a word that misses the summary's field into the reply.
-  if (!event.ctrlKey && !event.metaKey && !event.altKey) event.stopPropagation();
+
+  const isShared =
+    (event.ctrlKey || event.metaKey) &&
+    SHARED_KEYS.some((key) => event.key.toUpperCase() === key || event.code === `Key${key}`);
+  if (!isShared) event.stopPropagation();
 }
 
 export function Sheet() {
