@@ -149,6 +149,22 @@ test.describe("the desk", () => {
     await page.getByRole("heading", { name: "My reviews" }).waitFor();
   });
 
+  test("keeps the button Close while a closed chat's other actions load", async () => {
+    const [agentId] = await office.hire("closing", ["Bruno"]);
+    const desk = await office.startWork(agentId);
+    const requested = new Promise((resolve) => desk.page.route("**/closed.js", resolve));
+    await office.addChat("Goodbye");
+    await desk.accept("Goodbye");
+    await desk.click("End chat");
+    await desk.submit();
+
+    const close = desk.page.getByRole("button", { name: "Close", exact: true });
+    const button = await close.elementHandle();
+    await (await requested).continue();
+    await desk.page.getByRole("button", { name: "Follow up" }).waitFor();
+    assert.equal(await button.textContent(), "Close");
+  });
+
   test("loads older messages", async () => {
     const [bruno] = await office.hire("long", ["Bruno Costa"]);
     const visitor = await office.addChat("Hello");

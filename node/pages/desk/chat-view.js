@@ -1,6 +1,6 @@
 // The selected chat: its header, its situation, the thread and the field, beside its customer.
 import { signal } from "@preact/signals";
-import { h } from "preact";
+import { Fragment, h } from "preact";
 import { acceptDrops } from "../shared/composer.js";
 import { stripDirection } from "../shared/content.js";
 import { tags } from "../shared/elements.js";
@@ -79,7 +79,14 @@ function renderActions(/** @type {DeskChat} */ chat) {
     { class: "actions" },
     !isTight && tools.map((command) => renderTool(command)),
     more,
-    buttons.map((command) => renderButton(command, command.isPrimary ? "primary" : "")),
+    // The keys count from the end, so that Close stays itself when Follow up loads before it.
+    buttons.map((command, index) =>
+      h(
+        Fragment,
+        { key: buttons.length - index },
+        renderButton(command, command.isPrimary ? "primary" : ""),
+      ),
+    ),
     !isTight && !showsCustomer() && renderTool({ ...about, icon: "panel-right-open" }),
   );
 }
