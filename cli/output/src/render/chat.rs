@@ -86,7 +86,7 @@ pub fn render_chat(chat: &api::Chat, clock: &DisplayClock, paint: Painter) -> St
     text
 }
 
-/// Says for whom a chat is held, and until when.
+/// Describes the receiver and the end of a hold.
 fn format_hold(hold: &api::ChatHold, clock: &DisplayClock) -> String {
     format!(
         "{}, scheduled from {}; others get it from {}",

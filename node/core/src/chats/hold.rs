@@ -2,7 +2,7 @@
 //!
 //! # Problem
 //! The relaxation steps take seconds, because a visitor waits at their screen. Mail would thus go
-//! to whoever is awake, a quarter of an hour before its language's office opens.
+//! to any agent at work, a quarter of an hour before its language's office opens.
 //!
 //! # Idea
 //! A [`Hold`] keeps a chat in line for people who need not be at work. It stores their next

@@ -40,7 +40,7 @@ impl Play {
         lines
     }
 
-    /// Says for whom a chat is held, when it is due, and whether it shows on Now.
+    /// Describes a chat's hold and due time, and whether it shows on Now.
     pub(super) fn format_hold(&self, chat: &str) -> Vec<String> {
         let chat = &self.state.chats()[&chat.into()];
         let mut parts = vec![match chat.active_hold() {
