@@ -16,4 +16,6 @@ lint:
 breaking:
   # This also forbids deleting a field. A build rejects stored records with fields that it lacks.
   use: [PACKAGE]
+  # Releases up to 0.2.0 had no `go_package`.
+  except: [FILE_SAME_GO_PACKAGE]
   ignore: [proto/buf]
