@@ -4,11 +4,10 @@ use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use crate::commands::Context;
 use crate::commands::chats_and_agents::{agents, chats, emergency_close, queues, report, top};
-use crate::commands::cluster::{
-    self, backup, bots, channels, deliveries, deploy, email, hooks, wait,
-};
-use crate::commands::command_line::{completion, context, man};
+use crate::commands::cluster::{self, backup, deploy};
+use crate::commands::command_line::{completion, context, man, wait};
 use crate::commands::configuration::{apply, config, coverage, plan, schedules, topics};
+use crate::commands::integrations::{bots, channels, deliveries, email, hooks};
 use crate::commands::security::{accounts, audit, certs, keys, visitors};
 use crate::commands::testing::{demo, drill, load, trial};
 use crate::commands::troubleshooting::{doctor, support};

@@ -18,7 +18,7 @@ const EXAMPLES_MAX: usize = 3;
 const WIDTH_MAX: usize = 100;
 
 /// The headings of `meridian --help`, with their commands.
-const GROUPS: [(&str, &[&str]); 7] = [
+const GROUPS: [(&str, &[&str]); 8] = [
     (
         "Chats and agents",
         &["top", "chats", "agents", "queues", "report", "emergency"],
@@ -27,19 +27,10 @@ const GROUPS: [(&str, &[&str]); 7] = [
         "Configuration",
         &["apply", "plan", "config", "topics", "schedules", "coverage"],
     ),
+    ("Cluster", &["deploy", "cluster", "backup"]),
     (
-        "Cluster",
-        &[
-            "deploy",
-            "cluster",
-            "backup",
-            "email",
-            "channels",
-            "hooks",
-            "bots",
-            "deliveries",
-            "wait",
-        ],
+        "Integrations",
+        &["email", "channels", "hooks", "bots", "deliveries"],
     ),
     ("Troubleshooting", &["doctor", "support-bundle"]),
     (
@@ -47,7 +38,10 @@ const GROUPS: [(&str, &[&str]); 7] = [
         &["accounts", "certs", "keys", "audit", "visitors"],
     ),
     ("Testing", &["try", "demo", "load", "drill"]),
-    ("Command line", &["context", "options", "completion", "man"]),
+    (
+        "Command line",
+        &["context", "wait", "options", "completion", "man"],
+    ),
 ];
 
 const ROOT_TEMPLATE: &str = "{before-help}{about}\n\n{usage-heading} {usage}{after-help}";

@@ -21,7 +21,7 @@ use clap::CommandFactory as _;
 pub use meridian_output::{error, json, output, render, time};
 
 use crate::cli::Cli;
-use crate::commands::cluster::email::receive;
+use crate::commands::integrations::email::receive;
 use crate::error::CliError;
 use crate::output::{Format, Output};
 

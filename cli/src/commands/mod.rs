@@ -5,6 +5,7 @@ pub mod chats_and_agents;
 pub mod cluster;
 pub mod command_line;
 pub mod configuration;
+pub mod integrations;
 pub mod security;
 pub mod testing;
 pub mod troubleshooting;

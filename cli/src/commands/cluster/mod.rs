@@ -2,19 +2,13 @@
 
 pub mod backup;
 mod barrier;
-pub mod bots;
-pub mod channels;
-pub mod deliveries;
 pub mod deploy;
-pub mod email;
-pub mod hooks;
 pub(super) mod leader_faults;
 pub(super) mod nodes;
 mod replace_pods;
 mod restore;
 mod set_time;
 mod upgrade;
-pub mod wait;
 
 use clap::{Args, Subcommand};
 use futures::future::join_all;

@@ -1,4 +1,4 @@
-//! `meridian cluster join-token`, `drain` and `rebuild`.
+//! `meridian cluster join-token`, `drain` and `rebuild`, and the readiness of nodes.
 
 use std::time::{Duration, Instant};
 
@@ -9,6 +9,9 @@ use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::drain_nodes_request::Target;
 use meridian_proto::time::{ToMillis as _, to_nonzero_duration, to_timestamp};
 use serde::Serialize;
+use tonic_health::pb::HealthCheckRequest;
+use tonic_health::pb::health_check_response::ServingStatus;
+use tonic_health::pb::health_client::HealthClient;
 
 use crate::args::ActorArgs;
 use crate::commands::{Context, confirm, new_request_id};
@@ -244,4 +247,21 @@ pub(crate) async fn send_drain_request(
 ) -> Result<Vec<api::Member>, CliError> {
     let call = context.call(request.clone(), AdminServiceClient::drain_nodes);
     Ok(call.await?.members)
+}
+
+/// Describes the first endpoint that fails the gRPC health check, which needs no credentials.
+///
+/// # Errors
+/// Fails if an endpoint is unreachable.
+pub(crate) async fn find_unready(context: &Context) -> Result<Option<String>, CliError> {
+    for (endpoint, node) in context.cluster.per_endpoint() {
+        // An empty service name checks the whole node.
+        let call = node.call(HealthCheckRequest::default(), HealthClient::check);
+        if call.await?.value.status() != ServingStatus::Serving {
+            return Ok(Some(format!(
+                "{endpoint} is not ready; see `meridian cluster status` for the reason"
+            )));
+        }
+    }
+    Ok(None)
 }

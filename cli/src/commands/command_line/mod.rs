@@ -3,3 +3,4 @@
 pub mod completion;
 pub mod context;
 pub mod man;
+pub mod wait;

@@ -8,9 +8,8 @@ use super::ssh::{RemoteScript, SshTarget};
 use crate::client::ClusterClient;
 use crate::commands::Context;
 use crate::commands::cluster::barrier::should_serve;
-use crate::commands::cluster::{
-    collect_status, failure_reason, fetch_all_statuses, fetch_status, wait,
-};
+use crate::commands::cluster::nodes::find_unready;
+use crate::commands::cluster::{collect_status, failure_reason, fetch_all_statuses, fetch_status};
 use crate::credentials::CredentialArgs;
 use crate::error::CliError;
 use crate::output::Output;
@@ -97,7 +96,7 @@ pub async fn wait_for_certificates(
 }
 
 async fn check_ready(context: &Context) -> Result<(), CliError> {
-    match wait::find_unready(context).await? {
+    match find_unready(context).await? {
         Some(problem) => Err(CliError::Failed(problem)),
         None => Ok(()),
     }

@@ -6,9 +6,6 @@ use std::time::Duration;
 
 use clap::{Subcommand, ValueEnum};
 use meridian_proto::livechat::v1 as api;
-use tonic_health::pb::HealthCheckRequest;
-use tonic_health::pb::health_check_response::ServingStatus;
-use tonic_health::pb::health_client::HealthClient;
 
 use crate::args::ConsistencyArgs;
 use crate::commands::chats_and_agents::agents::{self, PresenceArg};
@@ -258,7 +255,7 @@ async fn check_cluster(
     state: ClusterCondition,
 ) -> Result<(bool, String), CliError> {
     if state == ClusterCondition::Ready {
-        return Ok(match find_unready(context).await? {
+        return Ok(match cluster::nodes::find_unready(context).await? {
             Some(problem) => (false, problem),
             None => (true, "every endpoint is ready".to_owned()),
         });
@@ -287,23 +284,6 @@ async fn check_cluster(
         (_, 0) => (false, "there is no leader".to_owned()),
         (_, id) => (true, format!("node {id} leads")),
     })
-}
-
-/// Describes the first endpoint that fails the gRPC health check, which needs no credentials.
-///
-/// # Errors
-/// Fails if an endpoint is unreachable.
-pub(super) async fn find_unready(context: &Context) -> Result<Option<String>, CliError> {
-    for (endpoint, node) in context.cluster.per_endpoint() {
-        // An empty service name checks the whole node.
-        let call = node.call(HealthCheckRequest::default(), HealthClient::check);
-        if call.await?.value.status() != ServingStatus::Serving {
-            return Ok(Some(format!(
-                "{endpoint} is not ready; see `meridian cluster status` for the reason"
-            )));
-        }
-    }
-    Ok(None)
 }
 
 #[cfg(test)]
