@@ -23,7 +23,7 @@ use tower::{Service, ServiceExt as _};
 /// The name under which the health service reports the node as a whole.
 const WHOLE_NODE: &str = "";
 
-/// Reflection (v1 and v1alpha) of the public API and health.
+/// Reflection (v1 and v1alpha) of the public API, its error details and health.
 ///
 /// Built once per process: parsing descriptors dominates startup, and simulated nodes start often.
 static REFLECTION: LazyLock<RouteTable> =
@@ -149,6 +149,8 @@ fn describe_services() -> tonic_reflection::server::Builder<'static> {
     tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(meridian_proto::FILE_DESCRIPTOR_SET)
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
+        // No proto imports `google.rpc`, but clients such as grpcurl need it for error details.
+        .register_encoded_file_descriptor_set(tonic_types::pb::FILE_DESCRIPTOR_SET)
 }
 
 /// Keeps the gRPC health status of each service up to date. Runs until the node stops.

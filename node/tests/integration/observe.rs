@@ -350,6 +350,38 @@ async fn reflection_lists_only_the_public_api() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn reflection_describes_error_details() {
+    use tonic_reflection::pb::v1::ServerReflectionRequest;
+    use tonic_reflection::pb::v1::server_reflection_client::ServerReflectionClient;
+    use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
+    use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
+
+    let fixture = SingleNodeFixture::start().await;
+    let mut client = ServerReflectionClient::new(fixture.channel.clone());
+
+    for name in [
+        "ErrorInfo",
+        "BadRequest",
+        "ResourceInfo",
+        "QuotaFailure",
+        "RetryInfo",
+    ] {
+        let symbol = format!("google.rpc.{name}");
+        let request = ServerReflectionRequest {
+            host: String::new(),
+            message_request: Some(MessageRequest::FileContainingSymbol(symbol)),
+        };
+        let call = client.server_reflection_info(tokio_stream::once(request));
+        let mut responses = call.await.expect(name).into_inner();
+        let response = responses.message().await.expect(name);
+
+        let found = response.and_then(|response| response.message_response);
+        let is_described = matches!(found, Some(MessageResponse::FileDescriptorResponse(_)));
+        assert!(is_described, "{name}: {found:?}");
+    }
+}
+
 /// Lists the services with each version of the reflection API.
 mod reflected {
     use super::*;
