@@ -165,6 +165,20 @@ test.describe("the desk", () => {
     assert.equal(await button.textContent(), "Close");
   });
 
+  test("stops work when an operator signs the agent off", async () => {
+    const [agentId] = await office.hire("forgotten", ["Bruno"]);
+    const desk = await office.startWork(agentId);
+    await office.addChat("Anybody there?");
+    await desk.accept("Anybody there?");
+
+    const request = { requestId: randomUUID(), agentId };
+    await office.cluster.call("SupervisorService/SignOffAgent", request);
+    await desk.waitForText("Hello, Bruno");
+
+    await desk.startWork();
+    await desk.accept("Anybody there?");
+  });
+
   test("loads older messages", async () => {
     const [bruno] = await office.hire("long", ["Bruno Costa"]);
     const visitor = await office.addChat("Hello");

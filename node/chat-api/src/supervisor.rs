@@ -9,7 +9,9 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use meridian_admission::access::Principal;
 use meridian_admission::access::redaction::{redact_chat, redact_event};
 use meridian_admission::registry::Registry;
-use meridian_admission::request::{origin_of, principal_of, request_key, wait_consistent};
+use meridian_admission::request::{
+    audit_actor, origin_of, principal_of, request_key, wait_consistent,
+};
 use meridian_core::command::Command;
 use meridian_core::explain::wait::WaitExplanation;
 use meridian_core::ids::*;
@@ -360,6 +362,35 @@ impl SupervisorService for SupervisorHandler {
             agent: Some(view::agent_state_to_api(&state, agent)),
             log_index: state.meta().index,
         }))
+    }
+
+    async fn sign_off_agent(
+        &self,
+        request: Request<SignOffAgentRequest>,
+    ) -> Result<Response<SignOffAgentResponse>, Status> {
+        let origin = origin_of(&request);
+        let principal = principal_of(&request);
+        let request = request.into_inner();
+        let id = request_key(&request.request_id, &request)?;
+        let actor = audit_actor(&principal, request.actor)?;
+        let agent = AgentId::from(request.agent_id);
+
+        // A lagging replica would miss the agent's newest chats.
+        self.driver.wait_linearizable().await?;
+        let held: Vec<ChatId> = self
+            .driver
+            .state()
+            .held_chats(&agent)
+            .map(|chat| chat.id.clone())
+            .collect();
+
+        let command = Command::SignOffAgent { agent };
+        self.driver.write(id, actor, origin, command).await?;
+
+        let state = self.driver.state();
+        let chats = held.iter().filter_map(|id| state.chats().get(id));
+        let chats = chats.map(|chat| view::chat_to_api(&state, chat)).collect();
+        Ok(Response::new(SignOffAgentResponse { chats }))
     }
 
     async fn list_queues(

@@ -284,6 +284,7 @@ impl State {
                 chat,
                 tags,
             } => self.set_tags(agent, *epoch, chat, tags),
+            Command::SignOffAgent { agent } => self.sign_off_by_operator(agent),
             Command::CloseChat {
                 chat,
                 reason,

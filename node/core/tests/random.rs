@@ -139,7 +139,7 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
         3 => (agent.clone(), 1..4u64, 0..5u64, prop_oneof![Just(""), Just(" pulls")]).prop_map(|(a, n, r, p)| ScriptStep::Line(format!("open {a} node={n} resume={r} grace=5s{p}"))),
         3 => agent.clone().prop_map(|a| ScriptStep::Line(format!("next {a}"))),
         4 => agent.clone().prop_map(|a| ScriptStep::Line(format!("available {a}"))),
-        1 => (agent.clone(), prop_oneof![Just("break"), Just("finishing"), Just("lose"), Just("close"), Just("offline")]).prop_map(|(a, p)| ScriptStep::Line(format!("{p} {a}"))),
+        1 => (agent.clone(), prop_oneof![Just("break"), Just("finishing"), Just("lose"), Just("close"), Just("sign-off"), Just("offline")]).prop_map(|(a, p)| ScriptStep::Line(format!("{p} {a}"))),
         1 => (1..4u64).prop_map(|n| ScriptStep::Line(format!("nodelost {n}"))),
         3 => (agent.clone(), 0..30usize).prop_map(|(a, n)| ScriptStep::Line(format!("leaving {a} {n}"))),
         6 => who.prop_map(|(a, _, n)| ScriptStep::Line(format!("held {a} {n}"))),

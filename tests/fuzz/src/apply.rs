@@ -426,6 +426,7 @@ impl ApplyFuzzer {
                 note: gen_text(source),
             },
             43 => Command::LoseSession { agent, epoch },
+            44 if source.once_in(3) => Command::SignOffAgent { agent },
             44 => Command::CloseSession { agent, epoch },
             45 => Command::NodeLost {
                 node: gen_node_id(source),

@@ -110,6 +110,8 @@ const SERVICES: &[(&str, Methods)] = &[
         &[
             ("ListAgents", READERS),
             ("GetAgent", READERS),
+            // An agent may hold chats of queues that a supervisor does not supervise.
+            ("SignOffAgent", OPERATORS_ONLY),
             ("ListQueues", READERS),
             ("ListChats", READERS),
             ("GetChat", READERS),

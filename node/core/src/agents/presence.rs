@@ -158,6 +158,19 @@ impl State {
         Ok(Answer::Done)
     }
 
+    pub(crate) fn sign_off_by_operator(&mut self, id: &AgentId) -> Result<Answer, Reject> {
+        if self.agent(id)?.called {
+            return Err(invalid(
+                "agent_id",
+                format!("the cluster calls bot '{id}', so it has no session"),
+                "remove it from the workspace's bots instead",
+            ));
+        }
+
+        self.sign_off(id, "an operator signed the agent off");
+        Ok(Answer::Done)
+    }
+
     /// Sets the agent offline and releases all their chats.
     pub(crate) fn sign_off(&mut self, id: &AgentId, detail: &str) {
         let now = self.meta.now;

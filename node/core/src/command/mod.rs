@@ -332,6 +332,11 @@ pub enum Command {
         /// The active chat.
         chat: ChatId,
     },
+    /// An operator signs an agent off, whichever session they have.
+    SignOffAgent {
+        /// The agent.
+        agent: AgentId,
+    },
     /// An agent works [`crate::limits::SHIFT_EXTENSION_MS`] longer.
     ExtendShift {
         /// The agent.

@@ -126,6 +126,8 @@ define_columns! {
     Command::CloseChat { chat, reason, .. }                 [yes   yes   -     -     -     -  ]
         audit: format!("closed chat '{chat}'");
         mask: FreeText::in_chat(chat, vec![reason]);
+    Command::SignOffAgent { agent }                         [yes   -     -     -     -     -  ]
+        audit: format!("signed agent '{agent}' off");
     Command::BlockVisitor(new)                              [yes   yes   -     -     -     -  ]
         audit: describe_block(new);
         mask: FreeText::in_workspace(vec![&mut new.reason]);

@@ -232,7 +232,9 @@ impl Command {
             }
             Self::AnswerTurn(answer) => answer.validate(),
             Self::RequestPerson { chat } => chat_id(chat),
-            Self::RestoreBot { agent } => id("agent_id", agent.as_str()),
+            Self::RestoreBot { agent } | Self::SignOffAgent { agent } => {
+                id("agent_id", agent.as_str())
+            }
             Self::SendVerificationCode { chat } | Self::VerifyEmail { chat, .. } => chat_id(chat),
             Self::ReturnAnswer(returned) => returned.validate(),
             Self::DiscardHeldEmails { ids } => {

@@ -387,6 +387,9 @@ impl Play {
             "end" | "dismiss" | "pending" | "resume" | "take" | "postpone" | "tags" => {
                 self.parse_follow_up(&args)
             }
+            "sign-off" => Command::SignOffAgent {
+                agent: args.word(1).into(),
+            },
             "close-chat" => Command::CloseChat {
                 chat: args.word(1).into(),
                 reason: args.words[2..].join(" "),

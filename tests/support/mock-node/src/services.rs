@@ -428,6 +428,13 @@ impl SupervisorService for MockServices {
         }))
     }
 
+    async fn sign_off_agent(
+        &self,
+        _: Request<SignOffAgentRequest>,
+    ) -> MockResult<SignOffAgentResponse> {
+        not_mocked()
+    }
+
     async fn list_queues(&self, _: Request<ListQueuesRequest>) -> MockResult<ListQueuesResponse> {
         self.record_request()?;
         Ok(Response::new(ListQueuesResponse {

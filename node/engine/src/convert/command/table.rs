@@ -28,6 +28,7 @@ macro_rules! match_command {
             SetPending(SetPending) { agent, epoch, chat, snooze_until, last_seen }
             SetTags(SetTags) { agent, epoch, chat, tags }
             CloseChat(CloseChat) { chat, reason, last_seen }
+            SignOffAgent(SignOffAgent) { agent }
             FailTurn(FailTurn) { chat, turn, reason }
             RequestPerson(ChatRef) { chat }
             RestoreBot(RestoreBot) { agent }
