@@ -93,7 +93,7 @@ pub enum CliCommand {
     /// Fail over the live cluster, measure the impact, and undo it
     #[command(subcommand)]
     Drill(drill::DrillCommand),
-    /// List and inspect agents, or work as one
+    /// List, inspect and sign off agents, or work as one
     Agents(agents::AgentsCommand),
     /// List and inspect queues
     Queues(queues::QueuesCommand),

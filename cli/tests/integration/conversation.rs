@@ -243,3 +243,20 @@ async fn a_new_session_takes_the_chat_over() {
     second.wait_for_text(", 1 open chat").await;
     assert!(first.expect_exit(1).await.1.contains("took over"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sign_off_releases_the_chat_and_is_audited() {
+    let cluster = TeamCluster::start(&["eu"]).await;
+    let chat = cluster.start_chat().await;
+    let agent = cluster.accept_chat(0).await;
+
+    let printed = cluster.run_cli("agents sign-off bruno --actor maria").await;
+    let expected = format!("signed bruno off, and released 1 chat\nchat {chat} is waiting");
+    assert!(printed.starts_with(&expected), "{printed}");
+    assert!(agent.expect_exit(1).await.1.contains("was signed off"));
+
+    let audit = cluster.run_cli("audit list").await;
+    let is_record =
+        |line: &str| line.contains("maria") && line.contains("signed agent 'bruno' off");
+    assert!(audit.lines().any(is_record), "{audit}");
+}

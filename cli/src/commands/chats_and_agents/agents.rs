@@ -6,11 +6,13 @@ use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceCl
 use tonic::Streaming;
 
 use super::agent_work;
-use crate::args::{ConsistencyArgs, WatchArgs};
+use crate::args::{ActorArgs, ConsistencyArgs, WatchArgs};
 use crate::client::NodeResponse;
-use crate::commands::{Context, pagination, watch};
+use crate::commands::{Context, new_request_id, pagination, watch};
 use crate::completers;
 use crate::error::CliError;
+use crate::output::pluralize;
+use crate::render::summarize_chat;
 
 const AFTER_HELP: &str = "\
 Agents are part of the configuration:
@@ -33,6 +35,12 @@ enum AgentsSubcommand {
     List(ListAgentsArgs),
     /// Show one agent
     Show(ShowAgentArgs),
+    /// Sign an agent off, and pass their chats on
+    ///
+    /// Withdraws their offers, and returns the chats that need an agent to their places in line.
+    /// Prints what became of each chat. The audit log records the sign-off. The agent may sign on
+    /// again; `meridian accounts delete` ends their access.
+    SignOff(SignOffArgs),
     /// Sign on as an agent and accept every offer, for testing
     ///
     /// Prints each offer, and ends each chat after --talk. Ctrl-C or SIGTERM signs off. To write to
@@ -65,6 +73,15 @@ struct ShowAgentArgs {
     read: ConsistencyArgs,
 }
 
+#[derive(Debug, Args)]
+struct SignOffArgs {
+    /// Agent id
+    #[arg(add = completers::agent_ids())]
+    agent_id: String,
+    #[command(flatten)]
+    actor: ActorArgs,
+}
+
 /// An agent's presence, as a command-line value.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 #[value(rename_all = "snake_case")]
@@ -92,6 +109,7 @@ pub async fn run(context: &Context, command: AgentsCommand) -> Result<(), CliErr
     let list = match command.verb {
         Some(AgentsSubcommand::List(list)) => list,
         Some(AgentsSubcommand::Show(show)) => return show_agent(context, show).await,
+        Some(AgentsSubcommand::SignOff(args)) => return sign_off_agent(context, args).await,
         Some(AgentsSubcommand::Work(args)) => return agent_work::run(context, args).await,
         None => command.list,
     };
@@ -124,6 +142,29 @@ async fn show_agent(context: &Context, show: ShowAgentArgs) -> Result<(), CliErr
         return watch::stream_table(context, open, keep).await;
     }
     context.output.print_object(&agent)
+}
+
+async fn sign_off_agent(context: &Context, args: SignOffArgs) -> Result<(), CliError> {
+    let request = api::SignOffAgentRequest {
+        request_id: new_request_id(),
+        agent_id: args.agent_id.clone(),
+        actor: args.actor.name,
+    };
+    let call = context.call(request, SupervisorServiceClient::sign_off_agent);
+    let response = call.await?;
+
+    if context.output.only_ids() {
+        return context.output.print_list(&response.chats);
+    }
+    context.output.print_document(&response, || {
+        let count = pluralize(response.chats.len(), "chat");
+        let mut lines = vec![format!(
+            "signed {} off, and released {count}",
+            args.agent_id
+        )];
+        lines.extend(response.chats.iter().map(summarize_chat));
+        lines.join("\n")
+    })
 }
 
 /// Fetches one agent.

@@ -33,7 +33,8 @@ pub(super) struct AgentSessionStream<'a> {
     hello: api::Hello,
     streams: SessionStreams,
     reopening: Option<PendingStreams<'a>>,
-    fenced: bool,
+    /// The reason that the session must not resume.
+    end_reason: Option<&'static str>,
 }
 
 impl<'a> AgentSessionStream<'a> {
@@ -56,13 +57,17 @@ impl<'a> AgentSessionStream<'a> {
             hello,
             streams,
             reopening: None,
-            fenced: false,
+            end_reason: None,
         })
     }
 
-    /// Returns the next event. Fails after [`Event::Fenced`]. Cancel safe.
+    /// Returns the next event. Fails after an event that ends the session. Cancel safe.
     pub async fn next_event(&mut self) -> Result<Event, CliError> {
-        while !self.fenced {
+        loop {
+            if let Some(reason) = self.end_reason {
+                return Err(CliError::Failed(reason.to_owned()));
+            }
+
             if let Some(reopening) = &mut self.reopening {
                 let reopened = reopening.await;
                 self.reopening = None;
@@ -79,7 +84,7 @@ impl<'a> AgentSessionStream<'a> {
                     if let Event::Welcome(welcome) = &event {
                         self.hello.resume_epoch = welcome.epoch;
                     }
-                    self.fenced = matches!(event, Event::Fenced(_));
+                    self.end_reason = find_end_reason(&event);
                     return Ok(event);
                 }
                 StreamItem::Ended(why) => {
@@ -93,9 +98,6 @@ impl<'a> AgentSessionStream<'a> {
                 }
             }
         }
-        Err(CliError::Failed(
-            "another session of this agent took over".to_owned(),
-        ))
     }
 
     /// True unless the session is waiting for a new stream.
@@ -127,6 +129,17 @@ impl<'a> AgentSessionStream<'a> {
             let note = "the sign-off was not confirmed; the session ends after its grace period";
             self.context.output.print_note(note);
         }
+    }
+}
+
+/// Returns the reason if the event ends the session for good.
+fn find_end_reason(event: &Event) -> Option<&'static str> {
+    match event {
+        Event::Fenced(_) => Some("another session of this agent took over"),
+        Event::State(agent) if agent.presence() == api::Presence::Offline => {
+            Some("the agent was signed off")
+        }
+        _ => None,
     }
 }
 
