@@ -15,6 +15,7 @@ use meridian_core::limits::TIME_MAX;
 use meridian_core::model::access::{ApiKey, Secret};
 use meridian_core::model::block::{BlockTarget, NewBlock};
 use meridian_core::model::conversation::{Participant, Person};
+use meridian_core::model::handover::HandoverChoice;
 use meridian_core::model::nodes::JoinToken;
 use meridian_core::model::*;
 use meridian_core::state::{Chat, EntityKey, State};
@@ -401,7 +402,24 @@ impl ApplyFuzzer {
                 chat,
                 last_seen: None,
             },
-            37 => Command::PostponeHandover { agent, epoch, chat },
+            37 => match source.below(6) {
+                0 => Command::PostponeHandover { agent, epoch, chat },
+                1 => Command::ExtendShift { agent, epoch },
+                2 => Command::MarkTyping { agent, epoch, chat },
+                _ => Command::DecideHandover {
+                    agent,
+                    epoch,
+                    chat,
+                    choice: source.choose(&[
+                        HandoverChoice::HandOver,
+                        HandoverChoice::Finish,
+                        HandoverChoice::Keep,
+                    ]),
+                    summary: gen_text(source),
+                    draft: gen_text(source),
+                    sender: source.choose(&["s1", "s2", ""]).to_owned(),
+                },
+            },
             38 => Command::FinishWrapUp { agent, epoch, chat },
             39..41 => Command::TransferChat {
                 agent,
