@@ -172,6 +172,20 @@ impl State {
             Command::LoseSession { agent, epoch } => self.lose_session(agent, *epoch),
             Command::CloseSession { agent, epoch } => self.close_session(agent, *epoch),
             Command::NodeLost { node } => self.node_lost(*node),
+            Command::OpenTeamSession {
+                team,
+                instance,
+                node,
+                grace_ms,
+            } => self.open_team_session(team, instance, *node, *grace_ms),
+            Command::LoseTeamSession { team, epoch } => self.lose_team_session(team, *epoch),
+            Command::SetTeamPresence {
+                team,
+                instance,
+                agent,
+                presence,
+                overtime,
+            } => self.set_team_presence(team, instance, agent, *presence, *overtime),
             Command::SetPresence {
                 agent,
                 epoch,

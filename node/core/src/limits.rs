@@ -175,6 +175,12 @@ pub const WEIGHT_MAX: u32 = 100;
 /// Range of a lost session's grace: from a page reload to longer than a visitor would wait.
 pub const GRACE_MS: (Millis, Millis) = (Millis::SECOND, Millis::from_mins(10));
 
+/// Range of the grace of a team's backend. Its people go on working in their own helpdesk.
+pub const TEAM_GRACE_MS: (Millis, Millis) = (Millis::SECOND, Millis::DAY);
+
+/// Number of earlier instances of a team's backend that stay fenced. An older one counts as new.
+pub const FENCED_INSTANCES_MAX: usize = 64;
+
 /// Default number of consecutive missed offers that marks an agent as not responding. One or two
 /// may be accidental.
 pub const MAX_MISSED_OFFERS_DEFAULT: u32 = 3;

@@ -303,6 +303,7 @@ fn concerns_outbox(key: &EntityKey) -> bool {
         | EntityKey::Stats(_)
         | EntityKey::EmergencyClose(_)
         | EntityKey::Block(_)
+        | EntityKey::TeamSession(_)
         | EntityKey::ApiKey(_)
         | EntityKey::RevokedCertificates(_)
         | EntityKey::TokenSecret

@@ -133,6 +133,32 @@ fn round_trip_command(stamped: &StampedCommand) -> StampedCommand {
     }
 }
 
+/// Generates a command of a team's backend.
+fn gen_backend_command(source: &mut FuzzInput<'_>, agent: AgentId) -> Command {
+    let team = source.choose(&["red", "red", "blue", ""]).to_owned();
+    let instance = source.choose(&["one", "one", "two"]).to_owned();
+
+    match source.below(5) {
+        0 | 1 => Command::OpenTeamSession {
+            team,
+            instance,
+            node: gen_node_id(source),
+            grace_ms: Millis::from(source.choose(&TIMES)),
+        },
+        2 => Command::LoseTeamSession {
+            team,
+            epoch: source.choose(&[1, 2]),
+        },
+        _ => Command::SetTeamPresence {
+            team,
+            instance,
+            agent,
+            presence: source.choose(&[Presence::Available, Presence::Break, Presence::Offline]),
+            overtime: source.once_in(3),
+        },
+    }
+}
+
 /// Checks that the reply and history records round-trip.
 fn check_outcome_round_trip(outcome: &Outcome) {
     let reply = commands::encode_reply(&outcome.result);
@@ -362,7 +388,8 @@ impl ApplyFuzzer {
             })),
             0..8 => Command::StartChat(gen_new_chat(source)),
             9..14 => gen_conversation_command(source, chat, agent, epoch),
-            14..18 => Command::OpenSession {
+            17 => gen_backend_command(source, agent),
+            14..17 => Command::OpenSession {
                 agent,
                 node: gen_node_id(source),
                 resume: NonZeroU64::new(if source.once_in(2) { epoch } else { 0 }),

@@ -64,6 +64,7 @@ impl State {
                 self.follow_hours(hours, has_queues);
             }
             self.update_called_bots(changes);
+            self.release_former_members();
         }
         for change in changes {
             if let ConfigChange::PutRoster(RosterEntry::Absence(absence)) = change {

@@ -5,3 +5,4 @@ mod breaks;
 mod groups;
 mod load;
 mod presence;
+mod team_session;

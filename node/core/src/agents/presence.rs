@@ -118,7 +118,7 @@ impl State {
     }
 
     /// Marks a session as lost. Offers are requeued immediately, and chats when the grace ends.
-    fn mark_session_lost(&mut self, id: &AgentId) {
+    pub(super) fn mark_session_lost(&mut self, id: &AgentId) {
         let now = self.meta.now;
         self.edit_agent(id, |a| {
             // An agent who was not responding resumes on a break.
@@ -224,13 +224,7 @@ impl State {
         presence: Presence,
         overtime: bool,
     ) -> Result<Answer, Reject> {
-        if !matches!(
-            presence,
-            Presence::Available | Presence::Break | Presence::Finishing
-        ) {
-            let fix = "give available, break or finishing";
-            return Err(invalid("presence", "cannot be chosen", fix));
-        }
+        check_choosable(presence)?;
         self.check_session(id, epoch)?;
         if presence == Presence::Break {
             self.check_break_allowed(id)?;
@@ -261,4 +255,16 @@ impl State {
             self.withdraw_offer(&chat, id, detail);
         }
     }
+}
+
+/// Rejects a presence that only the cluster sets.
+pub(super) fn check_choosable(presence: Presence) -> Result<(), Reject> {
+    if !matches!(
+        presence,
+        Presence::Available | Presence::Break | Presence::Finishing
+    ) {
+        let fix = "give available, break or finishing";
+        return Err(invalid("presence", "cannot be chosen", fix));
+    }
+    Ok(())
 }

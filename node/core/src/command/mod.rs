@@ -153,6 +153,37 @@ pub enum Command {
         /// The node.
         node: NodeId,
     },
+    /// Gives a team's backend a new stream, and resumes its members' sessions there.
+    OpenTeamSession {
+        /// The team's id.
+        team: String,
+        /// The run of the backend. A new one fences the one before it.
+        instance: String,
+        /// The node that holds the stream.
+        node: NodeId,
+        /// Time for which the members keep their chats without a stream.
+        grace_ms: Millis,
+    },
+    /// The stream of a team's backend broke; the grace of its members begins.
+    LoseTeamSession {
+        /// The team's id.
+        team: String,
+        /// The stream's epoch; an older one changes nothing.
+        epoch: Epoch,
+    },
+    /// A team's backend chooses a member's presence, which also signs them on.
+    SetTeamPresence {
+        /// The team's id.
+        team: String,
+        /// The run of the backend.
+        instance: String,
+        /// The member.
+        agent: AgentId,
+        /// Available, on a break, or finishing.
+        presence: Presence,
+        /// True if the member also takes chats off shift.
+        overtime: bool,
+    },
     /// The agent chooses a presence.
     SetPresence {
         /// The agent.

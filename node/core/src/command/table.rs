@@ -75,6 +75,9 @@ define_columns! {
     Command::OpenSession { .. }                             [-     -     -     -     -     -  ]
     Command::LoseSession { .. }                             [-     -     -     -     -     -  ]
     Command::CloseSession { .. }                            [-     -     -     -     -     -  ]
+    Command::OpenTeamSession { .. }                         [-     -     -     -     -     -  ]
+    Command::LoseTeamSession { .. }                         [-     -     -     -     -     -  ]
+    Command::SetTeamPresence { .. }                         [-     -     -     -     -     -  ]
     Command::ExtendShift { .. }                             [-     -     -     -     -     -  ]
     Command::SetPresence { .. }                             [-     -     -     -     -     -  ]
 

@@ -84,6 +84,28 @@ impl Command {
                 check_range("node", *node, 1, u64::MAX)?;
                 check_millis("grace_period", *grace_ms, GRACE_MS)
             }
+            Self::OpenTeamSession {
+                team,
+                instance,
+                node,
+                grace_ms,
+            } => {
+                check_id("team", team)?;
+                id("instance_id", instance)?;
+                node_id(*node)?;
+                check_millis("grace_period", *grace_ms, TEAM_GRACE_MS)
+            }
+            Self::LoseTeamSession { team, .. } => check_id("team", team),
+            Self::SetTeamPresence {
+                team,
+                instance,
+                agent,
+                ..
+            } => {
+                check_id("team", team)?;
+                id("instance_id", instance)?;
+                id("agent_id", agent.as_str())
+            }
             Self::LoseSession { agent, .. }
             | Self::CloseSession { agent, .. }
             | Self::ExtendShift { agent, .. }

@@ -96,6 +96,10 @@ pub enum Conflict {
     // Agents and bots.
     #[error("queue '{queue}' needs {min_staff} at work; take the break when another is back")]
     BelowMinStaff { queue: QueueId, min_staff: u32 },
+    #[error("another copy of the backend now acts for team '{team}'; stop this copy")]
+    BackendReplaced { team: String },
+    #[error("this instance has not subscribed to team '{team}'; call SubscribeTeam first")]
+    BackendNotSubscribed { team: String },
     #[error("the cluster calls bot '{agent}'; remove it from the workspace's bots to connect it")]
     BotIsCalled { agent: AgentId },
     #[error("the cluster does not call agent '{agent}'; it must set its own presence")]

@@ -34,6 +34,7 @@ pub mod retention;
 pub mod roster;
 pub mod service_level;
 pub mod session;
+pub mod team_session;
 pub mod timeline;
 pub mod topic;
 pub mod tracking;

@@ -27,6 +27,7 @@ use crate::model::quality::QualityRecord;
 use crate::model::retention::ArchivePlan;
 use crate::model::roster::{RosterEntry, RosterKey};
 use crate::model::service_level::QueueStats;
+use crate::model::team_session::TeamSession;
 use crate::model::timeline::TimelineEvent;
 use crate::model::topic::ChatGuess;
 use crate::model::tracking::ChatTracking;
@@ -367,6 +368,8 @@ pub enum EntityKey {
     Account(String),
     /// [`IgnoredEmail`] by the email's digest.
     IgnoredEmail(String),
+    /// [`TeamSession`] by the team's id.
+    TeamSession(String),
 }
 
 /// One durable part of the state. Restoring from all of them gives the same state.
@@ -418,6 +421,8 @@ pub enum Entity {
     Account(String, Account),
     /// See [`EntityKey::IgnoredEmail`].
     IgnoredEmail(String, IgnoredEmail),
+    /// See [`EntityKey::TeamSession`].
+    TeamSession(TeamSession),
 }
 
 impl Chat {

@@ -31,6 +31,7 @@ use crate::model::ignored::IgnoredEmail;
 use crate::model::language::ResolvedLanguage;
 use crate::model::roster::Roster;
 use crate::model::service_level::Statistics;
+use crate::model::team_session::TeamSession;
 use crate::model::*;
 use crate::state::accounts::Accounts;
 use crate::state::blocks::Blocks;
@@ -66,6 +67,7 @@ pub struct State {
     pub(crate) hooks: HookCursors,
     pub(crate) keyring: Keyring,
     pub(crate) accounts: Accounts,
+    pub(crate) team_sessions: BTreeMap<String, TeamSession>,
     pub(crate) index: Index,
     pub(crate) work: PendingWork,
     /// A chat whose decisions record all candidates rather than a sample. Set only in a replay.
@@ -177,6 +179,7 @@ impl State {
                 Entity::Account(name, account) => {
                     drop(state.accounts.by_name.insert(name, account))
                 }
+                Entity::TeamSession(s) => drop(state.team_sessions.insert(s.team.clone(), s)),
                 Entity::TokenSecret(secret) => {
                     state.keyring.set_token_secret(secret, true);
                 }
@@ -226,6 +229,7 @@ impl State {
             EntityKey::RevokedCertificates(name) => {
                 Entity::RevokedCertificates(self.keyring.revoked_certificates().get(name)?.clone())
             }
+            EntityKey::TeamSession(id) => Entity::TeamSession(self.team_sessions.get(id)?.clone()),
             EntityKey::Account(name) => {
                 Entity::Account(name.clone(), self.accounts.by_name.get(name)?.clone())
             }
@@ -263,6 +267,7 @@ impl State {
         let people = self.keyring.revoked_sessions();
         add_keys(&mut keys, people, EntityKey::RevokedSessions);
         add_keys(&mut keys, self.accounts(), EntityKey::Account);
+        add_keys(&mut keys, &self.team_sessions, EntityKey::TeamSession);
         keys
     }
 

@@ -12,6 +12,7 @@ mod messages;
 mod objects;
 mod outbox;
 mod quality;
+mod team;
 mod topics;
 mod translation;
 mod waiting;
@@ -241,6 +242,7 @@ impl Play {
                 let (agent, epoch) = self.epoch(&args);
                 Command::CloseSession { agent, epoch }
             }
+            "backend" => return self.play_backend(&args),
             "nodelost" => Command::NodeLost {
                 node: args.word(1).parse().expect("a node"),
             },

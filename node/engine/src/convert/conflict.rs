@@ -84,6 +84,8 @@ convert_conflicts! {
     BotCannotAssist { agent },
     AssistsAlready { agent, chat },
     BelowMinStaff { queue, min_staff },
+    BackendReplaced { team },
+    BackendNotSubscribed { team },
     BotIsCalled { agent },
     AgentNotCalled { agent },
     TurnOver { turn, chat },

@@ -7,6 +7,7 @@ use meridian_core::model::CloseTarget;
 use meridian_core::model::access::Secret;
 use meridian_core::model::audit::AuditChain;
 use meridian_core::model::nodes::{JoinToken, NodeDrain};
+use meridian_core::model::team_session::TeamSession;
 use meridian_core::state::{
     AgentState, CachedRequest, Chat, Entity, EntityKey, LastAgent, Meta, Totals,
 };
@@ -55,6 +56,7 @@ pub fn encode_key(key: &EntityKey) -> Vec<u8> {
         EntityKey::RestoredKey(key) => (b'K', &key[..]),
         EntityKey::RevokedSessions(name) => (b'R', name.as_bytes()),
         EntityKey::Account(name) => (b'U', name.as_bytes()),
+        EntityKey::TeamSession(team) => (b'S', team.as_bytes()),
         EntityKey::IgnoredEmail(id) => (b'I', id.as_bytes()),
         EntityKey::Request(number) => return [&b"n"[..], &number.to_be_bytes()].concat(),
     };
@@ -129,6 +131,10 @@ convert_record! {
     }
 }
 
+convert_record! {
+    TeamSession as log::TeamSession { team, instance, fenced, epoch, node, grace_ms, members }
+}
+
 /// Encodes an entity.
 pub fn encode(entity: &Entity) -> Vec<u8> {
     use log::entity::Entity as Out;
@@ -161,6 +167,7 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
             ..cursor.to_stored()
         }),
         Entity::Delivery(id, delivery) => Out::Delivery(outbox::write_delivery(id, delivery)),
+        Entity::TeamSession(session) => Out::TeamSession(session.to_stored()),
         Entity::ApiKey(key) => Out::ApiKey(key.to_stored()),
         Entity::RevokedCertificates(revoked) => Out::RevokedCertificates(revoked.to_stored()),
         Entity::TokenSecret(secret) => Out::TokenSecret(secret.0.to_vec()),
@@ -222,6 +229,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
             Entity::HookCursor(cursor.hook.as_str().into(), read_record(cursor)?)
         }
         In::Delivery(delivery) => outbox::read_delivery(delivery)?,
+        In::TeamSession(session) => Entity::TeamSession(read_record(session)?),
         In::ApiKey(key) => Entity::ApiKey(read_record(key)?),
         In::RevokedCertificates(stored) => Entity::RevokedCertificates(read_record(stored)?),
         In::RestoredKey(key) => {

@@ -49,6 +49,7 @@ pub(super) fn pause_deliveries(
             | Entity::Stats(..)
             | Entity::EmergencyClose(..)
             | Entity::Block(..)
+            | Entity::TeamSession(_)
             | Entity::ApiKey(_)
             | Entity::RevokedCertificates(_)
             | Entity::TokenSecret(_)

@@ -66,6 +66,7 @@ fn remove_secret(key: &[u8], value: &[u8]) -> Option<StateRecord> {
         | Entity::Stats(..)
         | Entity::EmergencyClose(..)
         | Entity::Block(..)
+        | Entity::TeamSession(_)
         | Entity::Delivery(..)
         | Entity::HookCursor(..)
         | Entity::ApiKey(_)

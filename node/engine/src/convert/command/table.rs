@@ -13,6 +13,9 @@ macro_rules! match_command {
             CorrectLanguage(CorrectLanguage) { agent, epoch, chat, language, resolved }
             OpenSession(OpenSession) { agent, node, resume, grace_ms, available, pulls_mail }
             NodeLost(NodeLost) { node }
+            OpenTeamSession(OpenTeamSession) { team, instance, node, grace_ms }
+            LoseTeamSession(LoseTeamSession) { team, epoch }
+            SetTeamPresence(SetTeamPresence) { team, instance, agent, presence, overtime }
             SetPresence(SetPresence) { agent, epoch, presence, overtime }
             DeclineOffer(AnswerOffer) { agent, epoch, chat, assignment, reason }
             EndChat(SessionRef) { agent, epoch, chat, last_seen }
