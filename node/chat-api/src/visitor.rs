@@ -89,7 +89,7 @@ fn authorize_start(
             return Err(permission_denied("a chat token cannot start another chat"));
         }
         Scope::Anonymous => check_anonymous_fields(&request)?,
-        Scope::Any | Scope::One(_) | Scope::Widget(_) => {}
+        Scope::Any | Scope::One(_) | Scope::Team(_) | Scope::Widget(_) => {}
     }
     Ok(request)
 }

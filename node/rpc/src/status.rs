@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use meridian_core::model::conflict::Conflict;
 use meridian_core::model::effect::{MessageError, Reject};
 use meridian_raft::ReplayError;
 use meridian_time::Millis;
@@ -244,6 +245,9 @@ pub fn reject_status(reject: &Reject) -> Status {
                 d.set_error_info(StatusReason::SessionFenced.name(), DOMAIN, epoch);
             })
         }
+        Reject::Conflict(Conflict::BackendReplaced { .. }) => {
+            status_with_reason(StatusReason::SessionFenced, message)
+        }
         Reject::Conflict(_) => conflict(message),
         Reject::Blocked => status_with_reason(StatusReason::VisitorBlocked, message),
         Reject::Message(error, _) => status_with_reason(StatusReason::Message(*error), message),
@@ -372,8 +376,6 @@ pub fn permission_denied(message: impl Into<String>) -> Status {
 
 #[cfg(test)]
 mod tests {
-    use meridian_core::model::conflict::Conflict;
-
     use super::*;
 
     #[test]

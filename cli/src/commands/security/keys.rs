@@ -42,7 +42,8 @@ pub struct CreateKeyArgs {
     /// Role to grant
     #[arg(long, value_enum)]
     role: RoleArg,
-    /// Restrict the key to this agent or supervisor; by default it can act for any
+    /// Restrict the key to this agent or supervisor, or an agent key to team:ID; by default it
+    /// can act for any
     #[arg(
         long = "for",
         value_name = "ID",

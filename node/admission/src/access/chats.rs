@@ -49,7 +49,9 @@ impl Principal {
     pub fn check_may_issue_token(&self) -> Result<(), Status> {
         match self.scope {
             Scope::Widget(_) => Err(permission_denied("a widget cannot issue tokens")),
-            Scope::Any | Scope::One(_) | Scope::Chat(_) | Scope::Anonymous => Ok(()),
+            Scope::Any | Scope::One(_) | Scope::Team(_) | Scope::Chat(_) | Scope::Anonymous => {
+                Ok(())
+            }
         }
     }
 
@@ -231,7 +233,9 @@ impl ChatCaller {
     pub fn proof(&self) -> VisitorProof {
         match &self.principal.scope {
             Scope::Widget(access) => access.proof(),
-            Scope::Any | Scope::One(_) | Scope::Chat(_) | Scope::Anonymous => VisitorProof::Other,
+            Scope::Any | Scope::One(_) | Scope::Team(_) | Scope::Chat(_) | Scope::Anonymous => {
+                VisitorProof::Other
+            }
         }
     }
 
@@ -385,7 +389,7 @@ impl ChatCaller {
         let now = driver.now();
         let expires = match self.principal.scope {
             Scope::Chat(_) | Scope::Widget(_) => true,
-            Scope::Any | Scope::One(_) | Scope::Anonymous => false,
+            Scope::Any | Scope::One(_) | Scope::Team(_) | Scope::Anonymous => false,
         };
         let check = |state: &State, chat: &Chat| {
             require_access(self.may_read(state, chat, list))?;

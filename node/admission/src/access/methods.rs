@@ -63,6 +63,10 @@ const SERVICES: &[(&str, Methods)] = &[
         ],
     ),
     (
+        "livechat.v1.TeamService",
+        &[("SubscribeTeam", &[Agent]), ("PerformTeamAction", &[Agent])],
+    ),
+    (
         "livechat.v1.BotService",
         &[("AnswerTurn", AGENTS), ("RequestPerson", VISITORS)],
     ),
@@ -369,6 +373,7 @@ pub(super) fn is_stream(path: &str) -> bool {
         || [
             "Work",
             "Subscribe",
+            "SubscribeTeam",
             "CreateBackup",
             "ReadBackupPart",
             "ExportVisitor",

@@ -50,6 +50,8 @@ use crate::registry::Registry;
 
 /// Multiplies the rate limit for operators and for gateways, which serve many people.
 const GATEWAY_RATE_FACTOR: u32 = 100;
+/// Starts the subject of a key for a team's backend. No agent's id has a colon.
+const TEAM_SUBJECT_PREFIX: &str = "team:";
 
 /// The identities that a principal may act for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,6 +60,8 @@ pub enum Scope {
     Any,
     /// Only the named identity.
     One(String),
+    /// Only the members of this team, and only through `TeamService`.
+    Team(String),
     /// Only the visitor of this chat.
     Chat(ChatId),
     /// Only a widget's visitor with this proof.
@@ -105,7 +109,9 @@ impl Principal {
         match &self.scope {
             Scope::One(name) => name.clone(),
             _ if given.is_empty() => self.name.clone(),
-            Scope::Any | Scope::Chat(_) | Scope::Widget(_) | Scope::Anonymous => given,
+            Scope::Any | Scope::Team(_) | Scope::Chat(_) | Scope::Widget(_) | Scope::Anonymous => {
+                given
+            }
         }
     }
 
@@ -124,6 +130,7 @@ impl Principal {
                     "you are '{name}', and cannot work as another agent"
                 )))
             }
+            Scope::Team(team) => Err(outside_team(team)),
             // As an agent of another queue, it could read offers and transfer chats to its own.
             Scope::Any if !self.queues.is_empty() => Err(permission_denied(
                 "a key with --queue cannot work as any agent; create it with --for",
@@ -131,6 +138,22 @@ impl Principal {
             Scope::Any | Scope::One(_) | Scope::Chat(_) | Scope::Widget(_) | Scope::Anonymous => {
                 Ok(())
             }
+        }
+    }
+
+    /// Checks that the principal may act for every member of this team.
+    ///
+    /// # Errors
+    /// PERMISSION_DENIED.
+    pub fn check_team(&self, team: &str) -> Result<(), Status> {
+        match &self.scope {
+            Scope::Team(own) if own == team => Ok(()),
+            Scope::Team(own) => Err(outside_team(own)),
+            Scope::Any if self.queues.is_empty() => Ok(()),
+            _ if self.role == AccessRole::Operator => Ok(()),
+            _ => Err(permission_denied(
+                "this needs a team's key: meridian keys create NAME --role agent --for team:ID",
+            )),
         }
     }
 
@@ -147,6 +170,7 @@ impl Principal {
             Scope::One(name) if self.role == AccessRole::Node && *name != id.to_string() => Err(
                 permission_denied(format!("the join token is for node {name}, not node {id}")),
             ),
+            Scope::Team(team) => Err(outside_team(team)),
             Scope::Any | Scope::One(_) | Scope::Chat(_) | Scope::Widget(_) | Scope::Anonymous => {
                 Ok(())
             }
@@ -191,7 +215,10 @@ impl Principal {
         let scope = match (role, key.subject.as_deref()) {
             (AccessRole::Operator | AccessRole::Auditor, None) => Scope::One(key.id.clone()),
             (_, None) => Scope::Any,
-            (_, Some(one)) => Scope::One(one.to_owned()),
+            (_, Some(subject)) => match subject.strip_prefix(TEAM_SUBJECT_PREFIX) {
+                Some(team) if role == AccessRole::Agent => Scope::Team(team.to_owned()),
+                _ => Scope::One(subject.to_owned()),
+            },
         };
 
         let namespace = (role == AccessRole::Visitor).then(|| key_namespace(&key));
@@ -360,6 +387,13 @@ impl AccessControl {
             )));
         }
 
+        if let Scope::Team(team) = &principal.scope
+            && !path.starts_with("/livechat.v1.TeamService/")
+        {
+            metrics::observe_rejection("call", "role");
+            return Err(outside_team(team));
+        }
+
         if !anonymous {
             self.check_call_rate(&principal)?;
         } else if path == START_CHAT_PATH {
@@ -504,7 +538,8 @@ impl AccessControl {
 
     fn check_call_rate(&self, principal: &Principal) -> Result<(), Status> {
         // Operators also run load tests.
-        let many = principal.scope == Scope::Any || principal.role == AccessRole::Operator;
+        let many = matches!(principal.scope, Scope::Any | Scope::Team(_))
+            || principal.role == AccessRole::Operator;
         check_rate(
             &self.call_limits[usize::from(many)],
             (principal.role.as_str(), principal.name.clone()),
@@ -534,6 +569,12 @@ pub fn parse_bearer(value: &HeaderValue) -> Option<&str> {
     let (scheme, token) = value.to_str().ok()?.split_once(' ')?;
     // Schemes are case-insensitive (RFC 9110).
     scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
+}
+
+fn outside_team(team: &str) -> Status {
+    permission_denied(format!(
+        "this key may only call TeamService, for team '{team}'"
+    ))
 }
 
 fn missing_credentials() -> Status {

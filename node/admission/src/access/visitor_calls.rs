@@ -57,7 +57,7 @@ impl VisitorCallLimits {
                 "too many calls from your address; retry shortly (--calls-per-second)",
             )?,
             Scope::Chat(_) | Scope::Widget(_) => {}
-            Scope::Any | Scope::One(_) => return Ok(None),
+            Scope::Any | Scope::One(_) | Scope::Team(_) => return Ok(None),
         }
 
         self.open_calls.try_acquire(address).map(Some).map_err(|_| {

@@ -4,6 +4,7 @@
 //! actions as separate unary calls.
 
 mod sent_state;
+mod team;
 
 use std::num::NonZeroU64;
 use std::sync::Arc;
@@ -31,6 +32,7 @@ use meridian_engine::subscriptions::ChangeSignal;
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_server::{AgentService, AgentServiceServer};
 use meridian_proto::livechat::v1::server_message::Event;
+use meridian_proto::livechat::v1::team_service_server::TeamServiceServer;
 use meridian_proto::livechat::v1::*;
 use meridian_rpc::status::{invalid, permission_denied, stream_ended};
 use meridian_rpc::unboxing::{UnboxingStream, unbox_stream};
@@ -43,6 +45,7 @@ use tonic_types::StatusExt as _;
 use tracing::{Instrument as _, Span};
 
 use self::sent_state::SentState;
+use self::team::TeamHandler;
 use crate::drain::DrainTimer;
 use crate::preview::{PreviewAuthors, read_handover_summary, read_preview};
 
@@ -53,12 +56,15 @@ const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
 /// Number of messages buffered for a slow client before the stream blocks.
 const CHANNEL_CAPACITY: usize = 64;
 
-/// Serves `AgentService`.
+/// Serves `AgentService` and `TeamService`.
 pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
     let handler = AgentHandler {
         driver: context.driver.clone(),
     };
     registry.add_service(AgentServiceServer::new(handler));
+
+    let driver = context.driver.clone();
+    registry.add_service(TeamServiceServer::new(TeamHandler { driver }));
 }
 
 /// Implements `AgentService`.
@@ -142,12 +148,7 @@ impl AgentHandler {
         hello: Hello,
         messages: AgentActionStream,
     ) -> Result<Response<ServerMessageStream>, Status> {
-        if !self.driver.lifecycle().is_ready() {
-            return Err(WriteError::Starting.into());
-        }
-        if self.driver.drain_deadline().borrow().is_some() {
-            return Err(WriteError::Drained.into());
-        }
+        check_accepts_sessions(&self.driver)?;
         principal.check_agent(&hello.agent_id)?;
         let grace_ms = read_duration("grace_period", hello.grace_period, GRACE_MS)?;
 
@@ -174,6 +175,17 @@ impl AgentHandler {
             .map_err(|_| Status::internal("the session's task ended early"))??;
         Ok(Response::new(unbox_stream(receive)))
     }
+}
+
+/// Rejects a new session if the node is not ready, or is drained.
+fn check_accepts_sessions(driver: &Driver) -> Result<(), Status> {
+    if !driver.lifecycle().is_ready() {
+        return Err(WriteError::Starting.into());
+    }
+    if driver.drain_deadline().borrow().is_some() {
+        return Err(WriteError::Drained.into());
+    }
+    Ok(())
 }
 
 /// The request and channels of a session that is not open yet.

@@ -136,14 +136,14 @@ impl SentState {
     }
 }
 
-fn read_basis(state: &State) -> (u64, Millis) {
+pub(super) fn read_basis(state: &State) -> (u64, Millis) {
     (state.meta().version, state.meta().correction)
 }
 
 /// Returns true if a view is certainly current.
 ///
 /// Assists, deliveries and the names of supervisors change apart from the chat.
-fn is_current(sent: &Chat, state: &State, chat: &state::Chat) -> bool {
+pub(super) fn is_current(sent: &Chat, state: &State, chat: &state::Chat) -> bool {
     sent.log_index == chat.index
         && sent.assists.is_empty()
         && sent.supervisions.is_empty()

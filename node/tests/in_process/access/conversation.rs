@@ -16,6 +16,7 @@ mod search;
 mod session_records;
 mod sessions;
 mod streams;
+mod team;
 mod waiting;
 
 use meridian_engine::convert::command::{self, RequestKey};

@@ -106,7 +106,7 @@ impl SignIn {
             self.recorder.record_wallboard(&principal.name);
             return Ok((page.store_token(key, WALLBOARD_COOKIE_MS), NoContent).into_response());
         }
-        if !principal.role.is_staff() || principal.scope == Scope::Any {
+        if !principal.role.is_staff() || matches!(principal.scope, Scope::Any | Scope::Team(_)) {
             return Err(permission_denied(
                 "the desk needs a personal key: meridian keys create NAME --role agent --for ID",
             ));

@@ -1,0 +1,182 @@
+//! Tests a backend that acts for its whole team.
+
+use meridian_proto::livechat::v1::team_service_client::TeamServiceClient;
+
+use super::*;
+
+const ACT: &str = "TeamService/PerformTeamAction";
+const SUBSCRIBE: &str = "TeamService/SubscribeTeam";
+
+/// One run of the backend of the team `red`.
+struct BackendRun {
+    caller: JsonCaller,
+    updates: Streaming<TeamUpdate>,
+}
+
+impl BackendRun {
+    async fn subscribe(fixture: &AuthFixture, instance: &str) -> Self {
+        let request = SubscribeTeamRequest {
+            team: "red".into(),
+            instance_id: instance.into(),
+            grace_period: None,
+        };
+        let mut client = TeamServiceClient::new(fixture.channel.clone());
+        let response = client
+            .subscribe_team(with_token(request, Some("red")))
+            .await;
+
+        Self {
+            caller: fixture.json_caller("red", json!({"team": "red", "instanceId": instance})),
+            updates: response.expect("a stream").into_inner(),
+        }
+    }
+
+    async fn wait_member(&mut self, is_wanted: fn(&AgentState, &MemberWork) -> bool) -> MemberWork {
+        read_until(&mut self.updates, |update| {
+            let mut members = update.members.into_iter();
+            members.find(|work| is_wanted(work.state.as_ref().expect("a state"), work))
+        })
+        .await
+    }
+}
+
+/// Starts a node on which `anna` is in the team `red`, and `bruno` in `blue`.
+async fn start_with_teams() -> AuthFixture {
+    let fixture = AuthFixture::new(&[]).await;
+    fixture.put_key("red", AccessRole::Agent, "team:red").await;
+    put_member(&fixture, "anna", "red").await;
+    put_member(&fixture, "bruno", "blue").await;
+    fixture
+}
+
+async fn put_member(fixture: &AuthFixture, id: &str, team: &str) {
+    let agent = json!({
+        "id": id, "name": id, "team": team, "region": "eu", "queues": ["q"], "capacity": 1,
+        "languages": [{"language": "en", "level": "LANGUAGE_LEVEL_NATIVE"}],
+    });
+    let body = json!({"requestId": fixture.node.driver().new_id(), "put": {"agents": [agent]}});
+    let operator = fixture.json_caller("operator", json!({}));
+    operator
+        .call_ok("AdminService/ApplyConfiguration", body)
+        .await;
+}
+
+fn build_action(agent: &str, mut message: Value) -> Value {
+    message["requestId"] = uuid::Uuid::now_v7().to_string().into();
+    json!({"agentId": agent, "message": message})
+}
+
+fn build_sign_on(agent: &str) -> Value {
+    build_action(
+        agent,
+        json!({"setPresence": {"presence": "PRESENCE_AVAILABLE"}}),
+    )
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_second_backend_takes_over_the_owners_and_fences_the_first() {
+    let fixture = start_with_teams().await;
+    let mut first = BackendRun::subscribe(&fixture, "one").await;
+    first.caller.call_ok(ACT, build_sign_on("anna")).await;
+
+    let chat = fixture.open_chat(json!({})).await.chat_id();
+    let offered = first.wait_member(|_, work| !work.offers.is_empty()).await;
+    let offer = json!({"chatId": chat, "assignment": offered.offers[0].assignment});
+    let accept = build_action("anna", json!({"acceptOffer": offer}));
+    first.caller.call_ok(ACT, accept.clone()).await;
+
+    // The stream breaks, and the backend repeats its last call after it has reconnected.
+    drop(first);
+    let driver = fixture.node.driver();
+    wait_until("the grace begins", async || {
+        driver.state().sessions_of(1).count() == 0
+    })
+    .await;
+    let mut first = BackendRun::subscribe(&fixture, "one").await;
+    first.caller.call_ok(ACT, accept).await;
+
+    let mut second = BackendRun::subscribe(&fixture, "two").await;
+    let anna = second.wait_member(|_, _| true).await;
+    assert_eq!(anna.chats[0].chat_id, chat);
+    assert_eq!(anna.state.expect("a state").presence(), Presence::Available);
+
+    let ended = async {
+        while first.updates.message().await?.is_some() {}
+        Ok::<(), Status>(())
+    };
+    let ended = timeout(TIMEOUT, ended).await.expect("in time");
+    assert_eq!(error_code(ended), Code::Aborted);
+
+    let end = build_action("anna", json!({"endChat": {"chatId": chat}}));
+    for (method, body) in [(SUBSCRIBE, json!({})), (ACT, end.clone())] {
+        assert_eq!(
+            first.caller.call_rejected(method, body).await,
+            "SESSION_FENCED"
+        );
+    }
+    second.caller.call_ok(ACT, end).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn members_come_and_go_without_fencing_their_backend() {
+    let fixture = start_with_teams().await;
+    let mut backend = BackendRun::subscribe(&fixture, "one").await;
+    let sign_off = || build_action("anna", json!({"signOff": {}}));
+
+    backend.caller.call_ok(ACT, build_sign_on("anna")).await;
+    backend.caller.call_ok(ACT, sign_off()).await;
+    backend.caller.call_ok(ACT, sign_off()).await;
+
+    let _desk = fixture.log_in("anna").await;
+    backend.wait_member(|_, work| work.has_own_session).await;
+    assert_eq!(
+        backend.caller.call_rejected(ACT, sign_off()).await,
+        "CONFLICT"
+    );
+
+    put_member(&fixture, "bruno", "red").await;
+    backend
+        .wait_member(|state, _| state.agent_id == "bruno")
+        .await;
+    backend.caller.call_ok(ACT, build_sign_on("bruno")).await;
+
+    put_member(&fixture, "bruno", "blue").await;
+    backend
+        .wait_member(|state, _| state.agent_id == "bruno" && state.removed)
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_teams_key_reaches_only_its_team() {
+    let fixture = start_with_teams().await;
+    let mut backend = BackendRun::subscribe(&fixture, "one").await;
+    let members = read_until(&mut backend.updates, |update| Some(update.members)).await;
+    assert_eq!(members.len(), 1);
+
+    for action in [
+        build_sign_on("bruno"),
+        build_action("bruno", json!({"signOff": {}})),
+    ] {
+        assert_eq!(backend.caller.call_rejected(ACT, action).await, "NOT_FOUND");
+    }
+
+    for (key, method, body) in [
+        ("red", SUBSCRIBE, json!({"team": "blue", "instanceId": "x"})),
+        ("red", ACT, json!({"team": "blue", "instanceId": "x"})),
+        ("red", "AgentService/Subscribe", json!({"agentId": "bruno"})),
+        ("red", "PageService/WatchWallboard", json!({})),
+        (
+            "of-anna",
+            SUBSCRIBE,
+            json!({"team": "red", "instanceId": "x"}),
+        ),
+        ("of-anna", ACT, json!({"team": "red", "instanceId": "one"})),
+    ] {
+        let caller = fixture.json_caller(key, json!({}));
+        assert_eq!(
+            caller.call_rejected(method, body).await,
+            DENIED,
+            "{method} by {key}"
+        );
+    }
+}
