@@ -33,7 +33,7 @@ doc=usr/share/doc/meridian
 # The pages keep their paths, which errors and alerts name.
 put 644 "$doc" README.md ARCHITECTURE.md SECURITY.md
 for file in docs/README.md docs/{start,guides,operate,operate/runbooks,reference}/*.md docs/images/* \
-  docs/guides/clients/python/*.{py,txt} docs/guides/clients/typescript/*.{ts,json,yaml}; do
+  docs/guides/clients/typescript/*.{ts,json,yaml}; do
   put 644 "$doc/$(dirname "$file")" "$file"
 done
 # The package has no sources or contributor guides, and its changelog is compressed. Turn links to

@@ -84,21 +84,23 @@ install_prometheus() (
   rm -rf "$tools" && mkdir -p "$TOOLS" && mv unpacked "$tools"
 )
 
-# Installs the pinned dependencies of docs/guides/clients, and the OpenAPI validator.
+# Installs the pinned dependencies of cli/python and docs/guides/clients, and the OpenAPI validator.
 install_clients() {
   local clients="$ROOT/docs/guides/clients" tools="$TOOLS/clients" validator=openapi-spec-validator==0.9.0
   local wanted receiver=(standardwebhooks==1.4.2 cloudevents==1.12.0)
+  # The oldest protobuf that cli/python allows must load the generated code.
+  local library=(grpcio==1.86.1 protobuf==7.35.1 googleapis-common-protos==1.76.0 grpcio-tools==1.86.0 hatchling==1.33.0)
   has_command npm || install_packages npm
   has_command jq || install_packages jq
   install_venv
-  wanted="$validator ${receiver[*]} $(cat "$clients/python/requirements.txt" "$clients/typescript/package.json")"
+  wanted="$validator ${receiver[*]} ${library[*]} $(cat "$clients/typescript/package.json")"
   [ "$(cat "$tools/installed" 2>/dev/null)" = "$wanted" ] && return
 
-  echo "setup: installing the packages of docs/guides/clients into $tools"
+  echo "setup: installing the clients' dependencies into $tools"
   rm -rf "$tools" && mkdir -p "$tools/typescript"
   python3 -m venv "$tools/python"
   "$tools/python/bin/pip" install --quiet --disable-pip-version-check --only-binary :all: \
-    -r "$clients/python/requirements.txt" "$validator" "${receiver[@]}"
+    "${library[@]}" "$validator" "${receiver[@]}"
   cp "$clients/typescript/package.json" "$tools/typescript"
   install_npm_packages "$tools/typescript"
 

@@ -68,21 +68,6 @@ async fn slow_documented_examples_work() {
     let (protos, python) = (project("proto"), tools("python/bin/python"));
     let (protos, python) = (protos.display(), python.display());
 
-    let examples = project("docs/guides/clients/python").display().to_string();
-    let script = format!(
-        "{python} -m grpc_tools.protoc -I {protos}/proto --python_out . --grpc_python_out . {protos}/proto/livechat/v1/*.proto {protos}/proto/buf/validate/*.proto
-         PYTHONPATH=. {python} {examples}/visitor.py {address}"
-    );
-    let output = shell(dir.path(), &script).await;
-    assert!(
-        output.starts_with("CHAT_PHASE_WAITING place 1\n"),
-        "{output}"
-    );
-    assert!(
-        output.ends_with("somebody will write to ana@example.com\n"),
-        "{output}"
-    );
-
     let examples = project("docs/guides/clients/typescript")
         .display()
         .to_string();

@@ -10,7 +10,7 @@ use tokio::process::{Child, Command};
 use super::*;
 use crate::cluster::world::agent_state;
 
-const BOT: &str = include_str!("../../../../docs/guides/clients/python/bot.py");
+const BOT: &str = include_str!("../../../../cli/python/examples/webhook_bot.py");
 /// Maximum time between a turn's deadline and the hand-over, on a busy machine.
 const TOLERANCE_MS: i64 = 1_000;
 

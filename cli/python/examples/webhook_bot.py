@@ -1,4 +1,7 @@
-"""A bot for Meridian. Run it as `python3 bot.py KEY_FILE PORT`; see docs/guides/bots.md."""
+"""A bot that the cluster calls; see docs/guides/bots.md. It needs only the standard library.
+
+Usage: python3 webhook_bot.py KEY_FILE PORT
+"""
 
 import base64
 import hmac

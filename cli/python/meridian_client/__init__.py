@@ -1,0 +1,28 @@
+"""An asyncio client for Meridian that survives the loss of a node. Start with `Client`.
+
+`api` holds every message and enum of the API, and `rpc` names its methods.
+"""
+
+from . import api_pb2 as api
+from . import rpc
+from .agent import AgentEvent, AgentSession, Message, Released, Turn
+from .client import Client
+from .errors import AccessError, ConflictError, FencedError, MeridianError, UnreachableError
+from .visitor import Visitor
+
+__all__ = [
+    "AccessError",
+    "AgentEvent",
+    "AgentSession",
+    "Client",
+    "ConflictError",
+    "FencedError",
+    "MeridianError",
+    "Message",
+    "Released",
+    "Turn",
+    "UnreachableError",
+    "Visitor",
+    "api",
+    "rpc",
+]

@@ -1,0 +1,65 @@
+"""The entry point for visitors, agents and bots."""
+
+import copy
+import os
+from contextlib import aclosing
+from datetime import timedelta
+from pathlib import Path
+from typing import Self
+
+from . import api_pb2 as api
+from . import rpc
+from .agent import AgentSession
+from .rotation import NodeRotation
+from .visitor import Visitor
+
+
+class Client(NodeRotation):
+    """A connection to a cluster, for any number of chats and sessions. Use it in `async with`."""
+
+    @classmethod
+    def from_env(cls) -> Self:
+        """Creates a client from the variables of the `meridian` command.
+
+        They are MERIDIAN_ENDPOINTS (127.0.0.1:7001 by default), MERIDIAN_CA, MERIDIAN_TOKEN or
+        MERIDIAN_TOKEN_FILE, and MERIDIAN_CERT with MERIDIAN_KEY.
+        """
+        token_file = os.getenv("MERIDIAN_TOKEN_FILE")
+        return cls(
+            os.getenv("MERIDIAN_ENDPOINTS") or "127.0.0.1:7001",
+            api_key=os.getenv("MERIDIAN_TOKEN") or (token_file and Path(token_file).read_text()),
+            ca_file=os.getenv("MERIDIAN_CA"),
+            cert_file=os.getenv("MERIDIAN_CERT"),
+            key_file=os.getenv("MERIDIAN_KEY"),
+        )
+
+    async def start_chat(self, request: api.StartChatRequest) -> Visitor:
+        """Starts one chat, and follows it. Only `queue_id` is required."""
+        started = await self.call(rpc.VisitorService.StartChat, request)
+
+        nodes = self
+        if not self._api_key:
+            # The chat's token is an anonymous visitor's only credential.
+            nodes = copy.copy(self)
+            nodes._api_key = started.token
+        return Visitor(nodes, started.chat, token=started.token)
+
+    async def resume_chat(self, chat_id: str, *, after_number: int = 0) -> Visitor:
+        """Follows an existing chat as its visitor, from the message after `after_number`."""
+        states = self.stream(rpc.VisitorService.WatchChat, api.WatchChatRequest(chat_id=chat_id))
+        async with aclosing(states):
+            return Visitor(self, await anext(states), after_number=after_number)
+
+    def sign_on(
+        self, agent_id: str, *, available: bool = True, grace_period: timedelta | None = None
+    ) -> AgentSession:
+        """Returns a session for `async with`. It fences any other session of this agent or bot.
+
+        Args:
+            agent_id: The agent's id in the configuration.
+            available: False to begin on a break.
+            grace_period: The time for which a disconnected agent keeps their chats, from 1 s to
+                10 minutes. The default is 15 s.
+        """
+        hello = api.Hello(agent_id=agent_id, available=available, grace_period=grace_period)
+        return AgentSession(self, hello)

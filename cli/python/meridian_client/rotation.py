@@ -1,0 +1,224 @@
+"""Repeats calls and reopens streams on one node after another."""
+
+import asyncio
+import copy
+import logging
+import random
+import time
+import uuid
+from collections.abc import AsyncGenerator, Sequence
+from dataclasses import dataclass
+from typing import Any, Self
+from weakref import WeakSet
+
+import grpc
+from grpc.aio import AioRpcError, UnaryStreamMultiCallable, UnaryUnaryMultiCallable
+
+from . import api_pb2 as api
+from .channels import File, open_channel, read_tls
+from .errors import MeridianError, UnreachableError, decode_error, is_transient
+from .feed import Feed
+from .method import Request, Response, StreamMethod, UnaryMethod
+
+_ATTEMPT_TIMEOUT_S = 3.0
+# The cluster remembers a request id for ten minutes, after which a retry could act again.
+_REPEAT_LIMIT_S = 300
+_log = logging.getLogger("meridian_client")
+
+
+def new_id() -> str:
+    """Returns a random id for a request or a sender."""
+    return str(uuid.uuid4())
+
+
+def with_request_id(request: Request) -> Request:
+    """Returns a copy of a request, in which an empty `request_id` is filled."""
+    request = copy.deepcopy(request)
+    if hasattr(request, "request_id") and not request.request_id:
+        request.request_id = new_id()
+    return request
+
+
+@dataclass
+class _Attempts:
+    """Counts the consecutive failures of one call."""
+
+    failures: int = 0
+    timeouts: int = 0
+
+    @property
+    def timeout(self) -> float:
+        """The next attempt's limit. It grows, so that a slow call such as a report can finish."""
+        return _ATTEMPT_TIMEOUT_S * max(self.timeouts, 1)
+
+
+class NodeRotation:
+    """Stays with one node until it fails, then moves to the next."""
+
+    def __init__(
+        self,
+        nodes: str | Sequence[str],
+        *,
+        api_key: str | None = None,
+        ca_file: File = None,
+        cert_file: File = None,
+        key_file: File = None,
+        connect_timeout: float = 10,
+    ) -> None:
+        """Creates a client in the running event loop. `async with` connects and closes it.
+
+        Args:
+            nodes: Addresses as `https://HOST:PORT`, nearest first, in a list or joined by commas.
+                A bare `HOST:PORT` uses TLS if one of the files is given.
+            api_key: An API key, or another token such as that of a chat.
+            ca_file: The CA that signed the nodes' certificates, unless it is a public one.
+            cert_file: A client certificate, instead of an API key.
+            key_file: The private key of that certificate.
+            connect_timeout: Seconds after which `async with` raises `UnreachableError`. It tries
+                each node at least once.
+        """
+        listed = nodes.split(",") if isinstance(nodes, str) else nodes
+        self._nodes = [node.strip() for node in listed]
+        if not self._nodes:
+            raise ValueError("nodes: is empty; give at least one https://HOST:PORT")
+
+        tls = read_tls(ca_file, cert_file, key_file)
+        self._channels = [open_channel(node, tls, bool(api_key)) for node in self._nodes]
+        self._api_key = (api_key or "").strip()
+        self._connect_timeout = connect_timeout
+        self._current = 0
+        self._feeds: WeakSet[Feed[Any]] = WeakSet()
+
+    async def __aenter__(self) -> Self:
+        try:
+            await self._find_node()
+        except BaseException:
+            await self.close()
+            raise
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    async def close(self) -> None:
+        """Ends all calls and streams. Chats stay open."""
+        for feed in list(self._feeds):
+            await feed.close()
+        for channel in self._channels:
+            await channel.close(None)
+
+    async def call(self, method: UnaryMethod[Request, Response], request: Request) -> Response:
+        """Repeats a call until the cluster answers it, or rejects it with a `MeridianError`.
+
+        An empty `request_id` gets a random one for all attempts, so that the call acts once.
+        Such a call raises `UnreachableError` after five minutes. Use `asyncio.timeout` to give up
+        earlier. A cancelled call may still take effect.
+        """
+        body = method.encode(with_request_id(request))
+        has_id = hasattr(request, "request_id") or isinstance(request, api.PerformActionRequest)
+        # Unlike the monotonic clock, this one counts the time for which a laptop sleeps.
+        deadline = time.time() + _REPEAT_LIMIT_S
+
+        attempts = _Attempts()
+        while True:
+            node = self._current
+            try:
+                response = await self._call_once(node, method.path, body, attempts.timeout)
+                return method.response_type.FromString(response)
+            except AioRpcError as failure:
+                error = decode_error(failure)
+
+            await self._prepare_retry(node, error, attempts)
+            if has_id and time.time() > deadline:
+                problem = f"{error.message}; check whether the call acted before you repeat it"
+                raise UnreachableError(error.code, problem, error.reason)
+
+    async def stream(
+        self,
+        method: StreamMethod[Request, Response],
+        request: Request,
+        *,
+        silence_limit: float | None = None,
+    ) -> AsyncGenerator[Response, None]:
+        """Yields a stream's responses until a node completes it, or raises a `MeridianError`.
+
+        A stream that breaks, or is silent for `silence_limit` seconds, reopens on the next node
+        with `request` as it is then. Advance the request's cursor as you read, if it has one.
+        Otherwise the stream starts over.
+        """
+        attempts = _Attempts()
+        while True:
+            node = self._current
+            open_stream: UnaryStreamMultiCallable[bytes, bytes]
+            open_stream = self._channels[node].unary_stream(method.path)
+            call = open_stream(method.encode(request), metadata=self._build_metadata())
+            try:
+                async with asyncio.timeout(attempts.timeout):
+                    await call.initial_metadata()
+                while True:
+                    async with asyncio.timeout(silence_limit):
+                        response = await call.read()
+                    if not isinstance(response, bytes):
+                        return
+                    attempts = _Attempts()
+                    yield method.response_type.FromString(response)
+            except (AioRpcError, TimeoutError) as failure:
+                error = decode_error(failure)
+            finally:
+                call.cancel()
+
+            await self._prepare_retry(node, error, attempts)
+
+    def _open_feed(self) -> Feed[Any]:
+        """Returns a feed that ends with the client."""
+        feed: Feed[Any] = Feed()
+        self._feeds.add(feed)
+        return feed
+
+    async def _find_node(self) -> None:
+        """Selects the first node that answers, so that a wrong address or CA fails at the start."""
+        deadline = time.monotonic() + self._connect_timeout
+        while True:
+            problems = ["no node answers; check the addresses, https:// and ca_file"]
+            for node, address in enumerate(self._nodes):
+                try:
+                    await self._call_once(
+                        node, "/grpc.health.v1.Health/Check", b"", _ATTEMPT_TIMEOUT_S
+                    )
+                except AioRpcError as failure:
+                    error = decode_error(failure)
+                    if is_transient(error) and not error.reason:
+                        problems.append(f"{address}: {error.message}")
+                        continue
+                self._current = node
+                return
+
+            if time.monotonic() >= deadline:
+                raise UnreachableError(grpc.StatusCode.UNAVAILABLE, "\n  ".join(problems))
+            await asyncio.sleep(0.5)
+
+    async def _call_once(self, node: int, path: str, body: bytes, timeout: float) -> bytes:
+        send: UnaryUnaryMultiCallable[bytes, bytes] = self._channels[node].unary_unary(path)
+        return await send(body, metadata=self._build_metadata(), timeout=timeout)
+
+    def _build_metadata(self) -> tuple[tuple[str, str], ...]:
+        return (("authorization", f"Bearer {self._api_key}"),) if self._api_key else ()
+
+    async def _prepare_retry(self, node: int, error: MeridianError, attempts: _Attempts) -> None:
+        """Raises a final error. Otherwise leaves the node that failed, and pauses."""
+        if not is_transient(error):
+            raise error from None
+
+        attempts.failures += 1
+        if error.code == grpc.StatusCode.DEADLINE_EXCEEDED:
+            attempts.timeouts += 1
+
+        # A limit on the caller is no fault of the node, unless it persists, as a full disk does.
+        if error.reason != "LIMIT_EXCEEDED" or attempts.failures > 1:
+            _log.warning("%s: %s; retrying", self._nodes[node], error)
+            # Calls that fail together must move on by only one node.
+            if self._current == node:
+                self._current = (node + 1) % len(self._nodes)
+
+        backoff = min(0.1 * attempts.failures, 1.0) * random.uniform(0.5, 1)
+        await asyncio.sleep(max(backoff, error.retry_delay or 0))
