@@ -26,11 +26,9 @@ fi
 # second one would double its flags.
 [ ! -d .cargo ] || [[ $next == "$ROOT"/* ]] || cp -r .cargo "$next/sources"
 
-# Start with the first build's dependencies. The copied sources are newer, so cargo compiles them.
-if [ -d "$TARGET/$1/deps" ] && [ ! -d "$next/$1" ]; then
-  (cd "$TARGET" && find "$1/.fingerprint" "$1/build" "$1"/deps/*.{d,rlib,rmeta,so} -maxdepth 0 \
-    -exec cp -a --reflink=auto --parents --target-directory "$next" {} +)
-fi
+# Start with the third-party crates that this clone or another has compiled.
+[ ! -d "$TARGET/$1/deps" ] || bash tests/scripts/cache.sh save "$TARGET/$1"
+bash tests/scripts/cache.sh restore "$next/$1"
 
 cd "$next/sources"
 CARGO_TARGET_DIR="$next" env "${@:2}"
