@@ -152,6 +152,7 @@ queues:
       - {after: 40s, queue: support}
       - {after: 0s, queue: support, min_waiting: 5, no_agent: true, service_level_below: 70%}
   - {id: support, name: Support, auto_accept: true}
+  - {id: tickets, name: Tickets, external: true}
 
 teams:
   - id: bots

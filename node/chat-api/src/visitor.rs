@@ -118,6 +118,20 @@ fn check_anonymous_fields(request: &StartChatRequest) -> Result<(), Status> {
     }
 }
 
+/// Keeps anonymous visitors out of external queues, where their chats would never time out.
+fn check_external_start(
+    principal: &Principal,
+    driver: &Driver,
+    request: &StartChatRequest,
+) -> Result<(), Status> {
+    let queue = request.queue_id.as_str();
+    if principal.scope == Scope::Anonymous && driver.state().is_external_queue(&queue.into()) {
+        let problem = "is external; start the chat from your server, with an API key";
+        return Err(invalid("queue_id", problem));
+    }
+    Ok(())
+}
+
 /// Validates the request id of a visitor without an id.
 ///
 /// A retry returns the chat and its token, so the request id is the only proof of ownership. An
@@ -558,6 +572,7 @@ impl VisitorService for VisitorHandler {
             .source_limits
             .identify_source(&request, &self.driver.state())?;
         let request = authorize_start(&principal, request.into_inner())?;
+        check_external_start(&principal, &self.driver, &request)?;
         let id = request_key(&request.request_id, &request)?;
 
         // The wait for a provider must not hold a write permit, nor repeat after a stale view.

@@ -27,9 +27,10 @@ workspace acme fallbacks=ca:es+en capacity_costs=chat:1,chat/sales:2,sms:1! brea
 queue b staff=1 offer=10s schedule=day max_wait=2m max_size=6 simultaneous_offers=2 steps=0s/working/eu/skip,20s/translated/fallback/lower3 strategy=weighted
 queue a offer=20s wrap=10s steps=0s/fluent/nearest0/rank1/skip,10s/nearest1/want:billing:2,30s/working/fallback aging=30s vip=3 sticky=5m preferred_agent_timeout=20s preferred_team_timeout=15s overflow=b@40s,b@0s/size3,b@5s/level50
 queue c auto reply_timeout=20s pending_timeout=2h backlog_target=1m strategy=round_robin overflow=a@0s/nobody wrap=5s
-agent a1 eu langs=en,es:working queues=a:2,c cap=2 schedule=day team=red
+queue x external offer=30s reply_timeout=20s overflow=a@10s
+agent a1 eu langs=en,es:working queues=a:2,c,x cap=2 schedule=day team=red
 agent a2 eu langs=pt-BR,es queues=a,b:1:2 cap=3 skills=billing:4 team=red interrupt_capacity=1
-agent a3 us langs=en:fluent queues=b,c cap=1 schedule=night share=300
+agent a3 us langs=en:fluent queues=b,c,x cap=1 schedule=night share=300
 agent b1 us langs=en,es queues=a,c cap=9 bot
 agent b2 eu langs=es,pt queues=a,b cap=3 bot
 workspace acme fallbacks=ca:es+en capacity_costs=chat:1,chat/sales:2,sms:1! break_after=2h min_break=5m bots=b2 topics=bill/billing/,tob//b,toa/billing/a,toc/k1/c
@@ -129,6 +130,8 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
             let visitor = ["v0 source=2", "v1 source=1", "browser/w:2 source=1 source_max=3", "browser/w:3 source=1"][v as usize];
             ScriptStep::Line(format!("chat {c} {queue} langs={l} priority={p} weight={w} visitor={visitor}{skill}{more}{guess}{}", request_id_arg(id)))
         }),
+        2 => (chat.clone(), 0..8u32).prop_map(|(c, n)| ScriptStep::Line(format!("chat {c} x langs=en topic=help lease=5s priority={n}"))),
+        1 => prop_oneof![Just("queue x overflow=a@0s"), Just("queue x external auto overflow=a@0s"), Just("queue x external schedule=day overflow=c@0s")].prop_map(|l| ScriptStep::Line(l.into())),
         2 => (0..40u32, 1..4u64).prop_map(|(n, node)| ScriptStep::Line(format!("ready k{n} {node}"))),
         1 => (chat.clone(), 0..6u32).prop_map(|(c, id)| ScriptStep::Line(format!("leave {c}{}", request_id_arg(id)))),
         1 => (agent.clone(), 1..5u64).prop_map(|(a, e)| ScriptStep::Line(format!("available {a} epoch={e}"))),

@@ -452,6 +452,8 @@ pub fn gen_queue(source: &mut FuzzInput<'_>) -> Queue {
     if source.once_in(4) {
         steps.clear();
     }
+    // Reading another byte would change the meaning of every stored input.
+    let external = steps.len() == 3;
     Queue {
         id: source.choose(&QUEUES[..3]).into(),
         name: String::new(),
@@ -466,6 +468,7 @@ pub fn gen_queue(source: &mut FuzzInput<'_>) -> Queue {
         pending_timeout_ms: Millis::from(gen_number(source, &[60_000, 1_000])),
         backlog_target_ms: Millis::from(gen_number(source, &[60_000, 1_000])),
         keep_card_numbers: false,
+        external,
         survey: source.choose(&[QueueSurvey::Csat, QueueSurvey::Nps, QueueSurvey::Disabled]),
         supervisors: Vec::new(),
         decline_reasons: source.vec_of(1, |_| "busy".to_owned()),

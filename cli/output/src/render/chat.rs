@@ -165,6 +165,10 @@ fn list_optional_fields(chat: &api::Chat, clock: &DisplayClock) -> Vec<(&'static
         ("time zone", non_empty(&chat.time_zone)),
         ("page", non_empty(&chat.page_url)),
         ("latest page", non_empty(&chat.latest_page_url)),
+        (
+            "conversation",
+            chat.external.then(|| "in another system".to_owned()),
+        ),
         ("invitation", non_empty(&chat.invitation)),
         ("continues", non_empty(&chat.previous_chat_id)),
         (

@@ -17,7 +17,8 @@ pub fn redact_chat(chat: Chat) -> Chat {
         chat_id, queue_id, phase, languages, served_language, priority, arrived_at, agent_id,
         position, due_at, log_index, answered_at, answered_by, weight, region_id, channel,
         offered_to, via_queue_id, expected_wait, assist_of, visitor_present, backlog, waiting_since,
-        snoozed, owner_silence, customer_wait, quiet_since, status, mail, hold, missed_hold
+        snoozed, owner_silence, customer_wait, quiet_since, status, mail, hold, missed_hold,
+        external
     }
 }
 

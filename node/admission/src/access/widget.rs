@@ -57,6 +57,11 @@ pub enum VisitorAccess {
 impl VisitorAccess {
     /// Returns true if the proof opens a chat.
     pub fn covers(&self, chat: &Chat) -> bool {
+        // A widget would resume the ticket of its signed visitor, who could not write in it.
+        if chat.is_external() {
+            return false;
+        }
+
         // The holder of a forwarded email reads the chat that it began. The contact's own next
         // question must go elsewhere.
         if chat.visit.proof == VisitorProof::Link && !chat.is_closed() && !self.is_link() {

@@ -172,6 +172,7 @@ impl State {
         // An unchanged queue may overflow into a changed one.
         view.check_unchanged_queues()?;
         view.check_removals()?;
+        view.check_external_queues()?;
         view.check_roster()
     }
 

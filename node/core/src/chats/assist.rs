@@ -294,6 +294,7 @@ impl State {
         });
         self.reset_idle_time(before.as_ref());
         self.restart_idle_time(chat);
+        self.plan_late_acceptance(chat, agent);
     }
 
     /// Ends an assist, accepted or not.

@@ -187,9 +187,9 @@ impl Chat {
         }
 
         // A call, or a chat without messages, is answered outside the conversation.
-        let is_external = self.call_back.is_some() || self.conversation.last_visitor_number == 0;
+        let is_elsewhere = self.call_back.is_some() || self.conversation.last_visitor_number == 0;
         let has_reply =
-            self.conversation.last_staff_number > 0 || (is_external && self.answered_by.is_some());
+            self.conversation.last_staff_number > 0 || (is_elsewhere && self.answered_by.is_some());
         let has_answer = has_reply && !self.awaits_first_person();
         let is_unattended = self.agent().is_none() && self.has_unsettled_question();
         let turn = self.conversation.turn;

@@ -7,6 +7,7 @@ mod closing;
 mod contact;
 mod deferral;
 mod escalation;
+mod external;
 mod guess;
 pub(crate) mod hold;
 mod invitation;
@@ -165,6 +166,7 @@ impl State {
         chat.visit.contact_chat = None;
         chat.visit.view_index = None;
         chat.visit.follow_up = false;
+        chat.visit.external = false;
         if let Some(first) = new.languages.first().filter(|_| new.language_chosen) {
             chat.language.awaited = self.plan_language_wait(&chat, &new.resolved, &first.language);
         }
@@ -202,6 +204,10 @@ impl State {
             mut place,
             ignored,
         } = self.admit(new)?;
+        if received.is_none() {
+            self.mark_if_external(&mut chat, new);
+        }
+
         let topic = new.guessed_topic.as_deref();
         let guessed = topic.and_then(|topic| self.decide_guess(&mut chat, topic, &new.resolved));
         if chat.queue != new.queue {
@@ -228,7 +234,9 @@ impl State {
         if let Some(event) = guessed {
             self.append_chat_event(&new.chat, event);
         }
-        self.append_visitor_text(&new.chat, &new.topic);
+        if !self.chats[&new.chat].is_external() {
+            self.append_visitor_text(&new.chat, &new.topic);
+        }
         if let Some(received) = received {
             self.link_channel(received);
         }

@@ -11,6 +11,7 @@
 //! | the chat | hand over | finish, or keep |
 //! |---|---|---|
 //! | live | stays hers until a speaker accepts | returns to the line when she signs off |
+//! | external | the same, even hours later | the same |
 //! | mail | returns to its queue | is held for her next day, once she has left |
 //! | snoozed | keeps its time, and is then anybody's | returns to her |
 //!
@@ -84,7 +85,7 @@ impl State {
 
     /// Returns true if the agent's working day is over, and their schedule hands chats over.
     /// Overtime extends the day.
-    fn is_day_over(&self, id: &AgentId) -> bool {
+    pub(super) fn is_day_over(&self, id: &AgentId) -> bool {
         let now = self.meta.now;
         let is_working = self.agents.get(id).is_some_and(|a| self.is_working(a));
 
@@ -124,6 +125,7 @@ impl State {
 
         match row.choice {
             HandoverChoice::HandOver => self.pass_on(agent, row),
+            HandoverChoice::Finish if chat.is_external() => self.await_next_office(id, agent),
             HandoverChoice::Finish => self.await_late_colleague(id, agent),
             HandoverChoice::Keep if chat.is_parked() => {}
             HandoverChoice::Keep => {
@@ -222,7 +224,13 @@ impl State {
         let now = self.meta.now;
         let timeout_ms = self.find_agent_hours(agent).and_then(|s| s.handover_ms);
         let timeout_ms = timeout_ms.unwrap_or(PATIENCE_DEFAULT_MS);
-        let early_ms = self.find_departure(agent, now).leaves_at - now;
+        let departure = self.find_departure(agent, now);
+        // An external chat can wait for a free slot for as long as its owner is away.
+        let until = if self.chats[id].is_external() && !self.must_be_relieved(agent) {
+            departure.assume_return()
+        } else {
+            departure.leaves_at + timeout_ms
+        };
 
         let to = match region {
             Some(region) => TransferTo::Region(RegionHold {
@@ -235,7 +243,7 @@ impl State {
             chat: id,
             purpose: AssistPurpose::ShiftHandover,
             to: &to,
-            patience_ms: Some((early_ms + timeout_ms).min(PATIENCE_MS.1)),
+            patience_ms: Some((until - now).min(PATIENCE_MS.1)),
             note: "",
         };
         match self.resolve_target(id, &to, Some(agent)) {
@@ -271,6 +279,8 @@ impl State {
         if is_expected_to_go && self.must_be_relieved(&agent) {
             let detail = "no agent took over in time";
             self.release_at_shift_end(id, &agent, EventKind::ShiftOver, detail);
+        } else if is_expected_to_go && chat.is_external() {
+            self.await_next_office(id, &agent);
         } else if is_expected_to_go || self.is_handover_confirmed(chat) {
             self.report_failed_transfer(id, &agent, None);
         }
@@ -305,7 +315,8 @@ impl State {
         let served = chat.language.served.as_ref();
         let served = served.filter(|_| chat.visitor_present());
         let awaited = served.and_then(|language| self.plan_language_wait(chat, &[], language));
-        let must_choose = served.is_some_and(|language| !self.is_language_at_work(chat, language));
+        let must_choose = !chat.is_external()
+            && served.is_some_and(|language| !self.is_language_at_work(chat, language));
 
         if must_choose {
             let author = Person::Agent(agent.clone());

@@ -95,6 +95,7 @@ impl State {
             .queues
             .get(queue)
             .ok_or_else(|| unknown_object("to.queue_id", "queue", queue.as_str()))?;
+        self.check_may_enter(chat, &queue.id)?;
         self.check_weight(queue, chat.weight, chat.interrupting)?;
         let open = self.nearest_open_queue(queue);
         self.check_full(open.unwrap_or(queue))?;

@@ -145,6 +145,7 @@ impl State {
     pub(crate) fn find_turn_after_reply(&self, chat: &Chat, author: Option<&Person>) -> Turn {
         match author {
             Some(Person::Agent(agent)) if self.is_bot(agent) => Turn::Theirs,
+            _ if chat.is_external() => Turn::Owed,
             _ if chat.has_standing_promise() => chat.conversation.turn,
             _ => Turn::REPLIED,
         }

@@ -22,7 +22,8 @@ impl State {
     /// Records that the visitor's page is connected to `node`.
     pub(crate) fn visitor_seen(&mut self, id: &ChatId, node: NodeId) -> Result<Answer, Reject> {
         self.check_visitor_chat(id)?;
-        if !self.chat(id)?.is_closed() && self.chats[id].page != PageState::Connected(node) {
+        let chat = self.chat(id)?;
+        if !chat.is_closed() && !chat.is_external() && chat.page != PageState::Connected(node) {
             self.mark_present(id, PageState::Connected(node));
         }
         Ok(self.chat_answer(id))

@@ -60,6 +60,7 @@ impl State {
             next_responses_ms: Vec::new(),
             is_message: Some(!chat.is_live() || was_left),
             is_mail: chat.is_mail(),
+            is_external: chat.is_external(),
             is_in_time: clock.is_some_and(|clock| clock.in_time_at.is_some()),
         };
 

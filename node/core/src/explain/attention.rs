@@ -29,7 +29,7 @@ impl State {
                 chat.is_overdue(now) || chat.conversation.silence == OwnerSilence::Overdue
             }
             // The staffed hours of a closed queue do not pass, but its visitor is on the page.
-            Some(_) if chat.is_live() && chat.is_queue_closed() => true,
+            Some(_) if chat.is_live() && chat.is_queue_closed() && !chat.is_external() => true,
             Some(wait) => wait.soon_at <= now || chat.missed_receiver().is_some(),
         }
     }

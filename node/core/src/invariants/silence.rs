@@ -21,6 +21,10 @@ pub(super) fn check_customers(state: &State) -> Result<(), String> {
 }
 
 fn find_problem(state: &State, chat: &Chat) -> Option<&'static str> {
+    if chat.is_external() && has_conversation(chat) {
+        return Some("is external, and has a page, a message or a timer for one");
+    }
+
     let Some(clock) = &chat.conversation.clock else {
         return chat
             .awaits_reply()
@@ -45,4 +49,14 @@ fn find_problem(state: &State, chat: &Chat) -> Option<&'static str> {
 fn has_timer(state: &State, chat: &Chat, at: UtcTime) -> bool {
     let timer = (at, Deadline::Customer(chat.id.clone()));
     state.index.deadlines.contains(&timer)
+}
+
+/// Returns true if a chat has anything by which silence could cost it its owner.
+fn has_conversation(chat: &Chat) -> bool {
+    let conversation = &chat.conversation;
+    chat.tracks_presence()
+        || conversation.last_visitor_number > 0
+        || conversation.last_staff_number > 0
+        || conversation.idle_due.is_some()
+        || chat.active_agent().is_some() && conversation.customer_due().is_some()
 }

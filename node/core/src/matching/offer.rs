@@ -384,6 +384,7 @@ impl State {
         if self.agents[agent].called && self.chats[chat].bot.turn.is_none() {
             self.set_turn(chat, Turn::Theirs);
         }
+        self.plan_late_acceptance(chat, agent);
         self.on_assist_accepted(chat, agent);
     }
 

@@ -143,7 +143,8 @@ impl State {
 
     fn translators_of<'a>(&'a self, queue: &QueueId) -> impl Iterator<Item = &'a Translator> {
         let translators = self.workspace.translators.iter();
-        translators.filter(move |translator| translator.covers_queue(queue))
+        let has_messages = !self.is_external_queue(queue);
+        translators.filter(move |translator| has_messages && translator.covers_queue(queue))
     }
 }
 

@@ -8,6 +8,7 @@ use crate::model::conflict::Conflict;
 use crate::model::conversation::*;
 use crate::model::effect::{Answer, Reject};
 use crate::model::turn::Turn;
+use crate::model::validate::invalid;
 use crate::state::{Chat, State};
 
 impl State {
@@ -15,7 +16,7 @@ impl State {
     ///
     /// # Errors
     /// The author is no person at work, the visitor is blocked or has an open chat, or the queue
-    /// is gone.
+    /// is gone. An external chat has no follow-up.
     pub fn admit_follow_up(&self, follow_up: &FollowUp) -> Result<Chat, Reject> {
         let FollowUp { new, by, .. } = follow_up;
         let agent = match &by.person {
@@ -26,6 +27,11 @@ impl State {
             }
             _ => return Err(Reject::Conflict(Conflict::FollowUpNotByStaff)),
         };
+        if new.visit.external {
+            let problem = "has its conversation in another system";
+            return Err(invalid("chat_id", problem, "write to the customer there"));
+        }
+
         self.check_may_start(new)?;
         if self
             .chats_of_contact(new.visitor.as_ref())

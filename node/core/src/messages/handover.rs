@@ -37,6 +37,7 @@ impl State {
         let mut next = ChatHandover::default();
         if let Some(owner) = chat.active_agent() {
             next.began_late = chat.visitor_present()
+                && !chat.is_external()
                 && !self.is_bot(owner)
                 && self.find_departure(owner, self.meta.now).is_ending();
         } else if chat.phase == Phase::Waiting && chat.handover().from.is_some() {

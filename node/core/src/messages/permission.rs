@@ -9,7 +9,7 @@
 //! | recently closed | | the last agent: notes | | |
 //!
 //! The people who serve an open chat's queue may add notes too, and so may supervisors. The
-//! proposer checks that a supervisor is one of that queue.
+//! proposer checks that a supervisor is one of that queue. An external chat takes only notes.
 #![deny(
     clippy::wildcard_enum_match_arm,
     clippy::match_wildcard_for_single_variants
@@ -83,6 +83,12 @@ impl State {
 
     /// Looks a person up in the table at the top of this file.
     fn decide_write(&self, chat: &Chat, person: &Person, list: EntryList) -> Result<(), Denial> {
+        if chat.is_external() && list == EntryList::Public {
+            return Err(Denial::Role(
+                "its conversation happens in another system; write there",
+            ));
+        }
+
         if let Person::Agent(agent) = person
             && self.may_annotate(chat, agent)
         {

@@ -584,4 +584,6 @@ pub struct VisitContext {
     pub email_from: Option<String>,
     /// True if the mail server has proven `email_from`.
     pub sender_verified: bool,
+    /// True if the conversation happens in another system. The core sets it.
+    pub external: bool,
 }

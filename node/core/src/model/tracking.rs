@@ -93,6 +93,8 @@ pub struct OpenHandling {
     pub is_message: Option<bool>,
     /// True if the chat was mail at the acceptance.
     pub is_mail: bool,
+    /// True if the conversation happens in another system.
+    pub is_external: bool,
     /// True while the service level counts the acceptance as in time.
     pub is_in_time: bool,
 }

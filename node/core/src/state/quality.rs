@@ -69,7 +69,8 @@ impl Chat {
         now: UtcTime,
     ) -> Option<SurveyKind> {
         // A messenger shows no survey, so its chats must not lower the share of answers.
-        let has_page = self.assist.is_none() && self.conversation.channel.is_none();
+        let has_page =
+            self.assist.is_none() && self.conversation.channel.is_none() && !self.is_external();
         let is_one_sided = self.visit.follow_up && self.conversation.last_visitor_number == 0;
         if self.quality.survey.is_some() || !has_page || is_one_sided {
             return None;

@@ -333,6 +333,7 @@ pub fn parse_queue(args: &Args<'_>) -> Command {
         pending_timeout_ms: args.ms("pending_timeout", 604_800_000),
         backlog_target_ms: args.ms("backlog_target", 14_400_000),
         keep_card_numbers: false,
+        external: args.words.contains(&"external"),
         survey: super::quality::parse_queue_survey(args),
         supervisors: args
             .list("supervisors")

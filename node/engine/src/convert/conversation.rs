@@ -290,6 +290,7 @@ convert_record! {
         proof,
         source,
         crowded,
+        external,
     }
     write(visit) {
         zone_distances: (visit.zone_distances.iter())

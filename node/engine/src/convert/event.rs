@@ -191,6 +191,7 @@ fn handling_to_api(handling: &OpenHandling) -> api::ChatHandling {
         first_answer: handling.first_answer,
         message: handling.is_message,
         mail: handling.is_mail,
+        external: handling.is_external,
         wait_number: handling.wait.map_or(0, |(number, _)| number),
         waited: handling.wait.and_then(|(_, ms)| to_duration(ms)),
         ..Default::default()

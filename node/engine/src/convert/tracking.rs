@@ -57,6 +57,7 @@ convert_record! {
         next_responses_ms,
         is_message,
         is_mail,
+        is_external,
         is_in_time,
     }
     write(handling) {

@@ -143,6 +143,7 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         time_zone: c.visit.time_zone.or_empty().into(),
         page_url: c.visit.page_url.clone(),
         latest_page_url: c.visit.latest_page_url.clone(),
+        external: c.is_external(),
         invitation: c.visit.invitation.or_empty().into(),
         previous_chat_id: c.visit.previous_chat.or_empty().into(),
         response_times: response_times_to_api(&c.conversation.times),

@@ -2,6 +2,7 @@
 //!
 //! The core makes every decision. The simulator knows only how people behave:
 //! - A visitor gives up once a wait outlasts their patience, and may leave their question.
+//!   An external chat waits until it is taken.
 //! - An agent works on all their chats at once, and each further chat slows all of them down.
 //! - An agent who pauses finishes their chats first, and then rests.
 //! - An agent pulls one mail at a time, while they have a slot to spare. It takes no slot, but
@@ -186,7 +187,10 @@ impl Simulator<'_> {
     fn perform(&mut self, action: Action) {
         match action {
             Action::Arrive(visit) => {
-                self.execute(Command::StartChat(self.visits[visit].chat.clone()));
+                let mut new = self.visits[visit].chat.clone();
+                // A recorded ticket may name the channel `email`, although it came by the API.
+                new.by_email &= !self.state.is_external_queue(&new.queue);
+                self.execute(Command::StartChat(new));
             }
             Action::GiveUp(chat, wait) if self.open_waits.contains(&wait) => self.give_up(chat),
             Action::GiveUp(..) => {}
@@ -242,6 +246,7 @@ impl Simulator<'_> {
                 if let Some(patience) = self.visits[visit].patience
                     && let Some(chat) = &event.chat
                     && !self.state.chats()[chat].is_mail()
+                    && !self.state.chats()[chat].is_external()
                 {
                     let action = Action::GiveUp(chat.clone(), wait.start_number);
                     self.plan(self.now + patience, action);

@@ -60,7 +60,7 @@ fn build_state(capacity: u32) -> State {
                 language: "en".into(),
                 level: api::LanguageLevel::Native.into(),
             }],
-            queues: vec!["q".into()],
+            queues: vec!["q".into(), "tickets".into()],
             capacity,
             ..Default::default()
         });
@@ -69,6 +69,11 @@ fn build_state(capacity: u32) -> State {
         id: "eu".into(),
         time_zone: "UTC".into(),
         schedule: "ben".into(),
+        ..Default::default()
+    });
+    config.queues.push(api::Queue {
+        id: "tickets".into(),
+        external: true,
         ..Default::default()
     });
     config.queues.push(api::Queue {
@@ -283,4 +288,13 @@ fn an_agent_who_is_typing_finishes_after_the_shift() {
         play(1, vec![visit], &presence).lines[1..],
         ["850 a Completed by ana"]
     );
+}
+
+#[test]
+fn an_external_chat_outlasts_the_patience_of_visitors() {
+    let mut visits = vec![build_visit("a", 0, 100), build_visit("b", 10, 100)];
+    visits[1].chat.queue = "tickets".into();
+    let notes = play(1, visits, &[(0, "ben", Presence::Available)]);
+
+    assert_eq!(notes.lines[2], "100 b Answered");
 }

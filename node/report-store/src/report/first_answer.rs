@@ -92,7 +92,7 @@ impl FirstAnswer {
             HandlingResult::Transferred => held_ms > TRIAGE_MS,
             _ => false,
         };
-        is_lost && handling.first_answer && handling.first_reply.is_none()
+        is_lost && handling.first_answer && handling.first_reply.is_none() && !handling.external
     }
 
     /// Returns true if a person answered within the target, in any language.

@@ -1,4 +1,6 @@
-//! Validates a queue's relaxation steps and overflow rules.
+//! Validates a queue's relaxation steps and overflow rules, and the ways into an external queue.
+
+use std::fmt::Display;
 
 use meridian_time::Millis;
 
@@ -24,6 +26,57 @@ impl PendingConfig<'_> {
             self.check_step(queue, i, &format!("{at}.steps[{i}]"))?;
         }
         self.check_overflow(queue, at)
+    }
+
+    /// Rejects every way by which Meridian's own conversations would reach an external queue.
+    pub(crate) fn check_external_queues(&self) -> CheckResult {
+        for (i, widget) in self.workspace.widgets.iter().enumerate() {
+            self.check_not_external(
+                &widget.queues,
+                format_args!("workspace.widgets[{i}].queues"),
+            )?;
+        }
+        for (i, support) in self.workspace.support_addresses.iter().enumerate() {
+            let queues = support.topic_queues.iter().chain([&support.queue]);
+            self.check_not_external(
+                queues,
+                format_args!("workspace.support_addresses[{i}].queue"),
+            )?;
+        }
+        for (i, channel) in self.workspace.channels.iter().enumerate() {
+            let queues = channel.topic_queues.iter().chain([&channel.queue]);
+            self.check_not_external(queues, format_args!("workspace.channels[{i}].queue"))?;
+        }
+
+        for queue in self
+            .queues
+            .list_all(|queue| queue)
+            .filter(|queue| !queue.external)
+        {
+            let targets = queue.overflow.iter().map(|overflow| &overflow.queue);
+            self.check_not_external(targets, format_args!("queue '{}'.overflow", queue.id))?;
+        }
+        Ok(())
+    }
+
+    fn check_not_external<'q>(
+        &self,
+        queues: impl IntoIterator<Item = &'q QueueId>,
+        field: impl Display,
+    ) -> CheckResult {
+        let mut known = queues.into_iter().filter_map(|id| self.queue(id));
+        let Some(queue) = known.find(|queue| queue.external) else {
+            return Ok(());
+        };
+
+        Err(invalid(
+            field.to_string(),
+            format!(
+                "queue '{}' is external, so it cannot answer these visitors",
+                queue.id
+            ),
+            "give them a queue of their own",
+        ))
     }
 
     fn check_step(&self, queue: &Queue, i: usize, at: &str) -> CheckResult {

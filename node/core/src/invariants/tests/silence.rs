@@ -74,3 +74,18 @@ fn late_mail_of_an_earlier_release_leaves_the_live_service_level() {
 
     assert_eq!(state.recent_stats(&chat.queue).missed, 0);
 }
+
+#[test]
+fn detects_an_external_chat_with_a_lease() {
+    let add_lease = |state: &mut State| {
+        state.edit_unindexed(&"first".into(), |c| {
+            c.visit.external = true;
+            c.lease_ms = Some(Millis::MINUTE);
+        });
+    };
+    assert_violation(
+        InvariantFixture::with_active_chat(),
+        add_lease,
+        "26: chat 'first' is external",
+    );
+}

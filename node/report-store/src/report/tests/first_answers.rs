@@ -123,6 +123,7 @@ fn a_chat_that_a_silent_owner_lost_counts_as_missed() {
     for (id, seconds, result) in [
         ("gave-up", 30, HandlingResult::VisitorLeft),
         ("replaced", 180, HandlingResult::Transferred),
+        ("ticket", 180, HandlingResult::Transferred),
         ("triage", 10, HandlingResult::Transferred),
         ("vanished", 30, HandlingResult::Requeued),
         ("wrote", 180, HandlingResult::Requeued),
@@ -135,6 +136,7 @@ fn a_chat_that_a_silent_owner_lost_counts_as_missed() {
         if let Fact::HandlingEnded(handling) = fact {
             handling.first_answer = true;
             handling.first_reply = handling.first_reply.filter(|_| chat == "wrote");
+            handling.external = chat == "ticket";
         }
     });
 
