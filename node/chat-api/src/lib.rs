@@ -15,6 +15,7 @@ mod now;
 mod other_chats;
 mod pages;
 mod preview;
+mod reference;
 mod source_limits;
 mod supervisor;
 mod thread;

@@ -47,6 +47,7 @@ use prost::Message as _;
 use tonic::{Request, Response, Status};
 
 use crate::chat_stream;
+use crate::reference::ReferencedStart;
 use crate::source_limits::{SourceLimits, start_error_to_status};
 use crate::thread::VisitorThread;
 use crate::thread::start::ChatStarter;
@@ -219,6 +220,7 @@ struct StartCall<'a> {
     visit: Option<&'a WidgetVisit>,
     source: u64,
     guessed_topic: Option<String>,
+    referenced: Option<&'a ReferencedStart<'a>>,
 }
 
 /// Implements `VisitorService`.
@@ -279,6 +281,7 @@ impl VisitorHandler {
             visit,
             source,
             guessed_topic,
+            referenced,
         } = call;
         if let Some(running) = starter.find_running(&self.driver, &id.id) {
             return Ok(Some(StartChatResponse {
@@ -309,13 +312,20 @@ impl VisitorHandler {
             new.visit.invitation = non_empty(text);
         }
 
-        let is_retry = self
-            .driver
-            .state()
-            .requests()
-            .find(&starter.actor, &id.id)
-            .is_some();
-        if !is_retry {
+        let is_retry = || {
+            let state = self.driver.state();
+            state.requests().find(&starter.actor, &id.id).is_some()
+        };
+        if let Some(referenced) = referenced {
+            referenced.complete_chat(&mut new);
+            let repeat = Box::pin(referenced.find_repeat(&self.driver)).await?;
+            // A retry of the first request gets its whole response again, with the token.
+            if repeat.is_some() && !is_retry() {
+                return Ok(repeat);
+            }
+        }
+
+        if !is_retry() {
             self.source_limits.check_daily(source)?;
             self.source_limits
                 .check_proxy_share(source, &self.driver.state())?;
@@ -328,6 +338,14 @@ impl VisitorHandler {
         let new_id = new.chat.clone();
         let command = Command::StartChat(new);
         let written = self.driver.write(id, starter.actor, origin, command).await;
+        // A copy of the ticket has won the race, perhaps at another node.
+        if let Err(WriteError::Rejected(Reject::Conflict(Conflict::ReferenceInUse))) = &written
+            && let Some(referenced) = referenced
+            && let Some(repeat) = Box::pin(referenced.find_repeat(&self.driver)).await?
+        {
+            return Ok(Some(repeat));
+        }
+
         let written = match written {
             Err(WriteError::Rejected(Reject::Conflict(Conflict::ContactChanged))) => {
                 return Ok(None);
@@ -573,6 +591,7 @@ impl VisitorService for VisitorHandler {
             .identify_source(&request, &self.driver.state())?;
         let request = authorize_start(&principal, request.into_inner())?;
         check_external_start(&principal, &self.driver, &request)?;
+        let referenced = ReferencedStart::parse(&principal, &request)?;
         let id = request_key(&request.request_id, &request)?;
 
         // The wait for a provider must not hold a write permit, nor repeat after a stale view.
@@ -593,6 +612,7 @@ impl VisitorService for VisitorHandler {
             visit,
             source,
             guessed_topic,
+            referenced: referenced.as_ref(),
         };
 
         let mut starter = self.identify_starter(&principal, visit, &request).await?;

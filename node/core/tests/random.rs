@@ -130,7 +130,7 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
             let visitor = ["v0 source=2", "v1 source=1", "browser/w:2 source=1 source_max=3", "browser/w:3 source=1"][v as usize];
             ScriptStep::Line(format!("chat {c} {queue} langs={l} priority={p} weight={w} visitor={visitor}{skill}{more}{guess}{}", request_id_arg(id)))
         }),
-        2 => (chat.clone(), 0..8u32).prop_map(|(c, n)| ScriptStep::Line(format!("chat {c} x langs=en topic=help lease=5s priority={n}"))),
+        2 => (chat.clone(), 0..8u32).prop_map(|(c, n)| ScriptStep::Line(format!("chat {c} x langs=en topic=help lease=5s ref=T-{n}"))),
         1 => prop_oneof![Just("queue x overflow=a@0s"), Just("queue x external auto overflow=a@0s"), Just("queue x external schedule=day overflow=c@0s")].prop_map(|l| ScriptStep::Line(l.into())),
         2 => (0..40u32, 1..4u64).prop_map(|(n, node)| ScriptStep::Line(format!("ready k{n} {node}"))),
         1 => (chat.clone(), 0..6u32).prop_map(|(c, id)| ScriptStep::Line(format!("leave {c}{}", request_id_arg(id)))),

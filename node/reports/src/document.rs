@@ -21,6 +21,7 @@ pub fn build_document(conversation: WholeConversation) -> ChatDocument {
     }
     let subject = chat.visit.email_subject.clone();
     push_text(&mut texts, TextSource::Messages, 0, subject);
+    push_text(&mut texts, TextSource::Messages, 0, chat.reference().into());
     push_entries(&mut texts, TextSource::Notes, conversation.notes);
     push_text(&mut texts, TextSource::Notes, 0, chat.note.clone());
     push_text(&mut texts, TextSource::Comment, 0, chat.comment.clone());
@@ -93,6 +94,7 @@ fn build_hit(chat: &Chat) -> ChatHit {
         snippet: None,
         has_unverified_message: chat.conversation.has_unverified_message,
         channel: chat.channel.to_string(),
+        reference: chat.reference().to_owned(),
         status: status_to_api(chat).into(),
         dismissal_reason: chat.dismissal.as_ref().map_or(0, |d| d.reason as i32),
     }

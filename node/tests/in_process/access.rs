@@ -5,6 +5,7 @@ mod meaning;
 mod pages;
 mod people;
 mod plans;
+mod references;
 mod reports;
 mod roster;
 mod settings;

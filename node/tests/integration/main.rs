@@ -28,6 +28,7 @@ mod observe;
 mod oidc;
 mod pages;
 mod rebuild;
+mod references;
 mod replay;
 mod reports;
 mod scenarios;

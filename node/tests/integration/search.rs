@@ -19,7 +19,7 @@ const EXPIRED: &str = "2gd5lus6ae0io";
 const KEPT: &str = "3hb4rmt8cn2fw";
 
 /// Returns all pages of a search, once the node's store is complete.
-async fn find_hits(node: &Process, mut request: SearchChatsRequest) -> Vec<ChatHit> {
+pub(crate) async fn find_hits(node: &Process, mut request: SearchChatsRequest) -> Vec<ChatHit> {
     let mut hits = Vec::new();
     request.page_size = 2;
 
@@ -42,7 +42,7 @@ async fn find_hits(node: &Process, mut request: SearchChatsRequest) -> Vec<ChatH
     panic!("the store stays incomplete: {}", node.log_tail());
 }
 
-async fn find_ids(node: &Process, query: &str) -> Vec<String> {
+pub(crate) async fn find_ids(node: &Process, query: &str) -> Vec<String> {
     let request = SearchChatsRequest {
         query: query.to_owned(),
         ..Default::default()

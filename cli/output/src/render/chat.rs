@@ -124,6 +124,7 @@ fn list_optional_fields(chat: &api::Chat, clock: &DisplayClock) -> Vec<(&'static
     });
 
     let fields = [
+        ("reference", non_empty(&chat.reference)),
         ("agent", non_empty(&chat.agent_id)),
         (
             "position",

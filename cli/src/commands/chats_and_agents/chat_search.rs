@@ -38,6 +38,9 @@ pub struct SearchChatsArgs {
     /// Only chats of this contact id or email address
     #[arg(long, value_name = "ID")]
     contact: Option<String>,
+    /// Only chats with exactly this reference, such as a ticket number
+    #[arg(long)]
+    reference: Option<String>,
     /// Only chats with this tag
     #[arg(long)]
     tag: Option<String>,
@@ -120,6 +123,7 @@ impl SearchChatsArgs {
             agent_id: self.agent.unwrap_or_default(),
             contact: self.contact.unwrap_or_default(),
             tag: self.tag.unwrap_or_default(),
+            reference: self.reference.unwrap_or_default(),
             min_rating,
             max_rating,
             ..api::SearchChatsRequest::default()

@@ -155,6 +155,9 @@ pub struct StartChatArgs {
     /// First message
     #[arg(long, default_value = "")]
     topic: String,
+    /// Your own name for the chat, such as a ticket number; a repeat finds the same chat
+    #[arg(long)]
+    reference: Option<String>,
     /// Idempotency key: a retry with the same id returns the same response
     #[arg(long, value_name = "ID")]
     request_id: Option<String>,
@@ -318,6 +321,7 @@ impl StartChatArgs {
             priority: self.priority,
             weight: self.weight,
             topic: self.topic.clone(),
+            reference: self.reference.clone().unwrap_or_default(),
             vip: self.vip,
             channel: self.channel.clone(),
             kind: self.kind.clone(),
@@ -332,6 +336,11 @@ async fn start_chat(context: &Context, start: StartChatArgs) -> Result<(), CliEr
     let request = start.to_request();
     let call = context.call(request, VisitorServiceClient::start_chat);
     let started = call.await?;
+    if started.resumed {
+        context
+            .output
+            .print_note("this reference has a chat already");
+    }
     for ignored in &started.ignored {
         context.output.print_note(&format!(
             "started without {} '{}': {}",

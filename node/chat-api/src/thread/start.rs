@@ -8,7 +8,6 @@ use meridian_admission::access::widget::{VisitorAccess, WidgetVisit, invalid_lin
 use meridian_admission::access::{Principal, Scope};
 use meridian_core::command::NewChat;
 use meridian_core::ids::{Actor, ChatId, ContactId, OrEmpty, QueueId};
-use meridian_core::model::Phase;
 use meridian_core::model::contact::ContactChange;
 use meridian_core::state::{Chat, State};
 use meridian_engine::contacts::inheritance::{ContactRecord, Heir, has_outdated_address};
@@ -197,7 +196,7 @@ impl VisitorThread<'_> {
         starter.newest = chats.first().map(|chat| chat.id.clone());
         starter.running = chats
             .iter()
-            .filter(|chat| !matches!(chat.phase, Phase::WrapUp { .. } | Phase::Closed(_)))
+            .filter(|chat| !chat.has_ended())
             .find(|chat| self.takes_question(chat, &queue))
             .map(|chat| chat.id.clone());
 

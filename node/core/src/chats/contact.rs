@@ -96,7 +96,7 @@ impl State {
             .filter_map(|(_, id)| self.chats.get(id))
     }
 
-    /// Lists a chat under its contact, its address and its source, if it has them.
+    /// Lists a chat under its contact, its address, its reference and its source, if it has them.
     pub(crate) fn index_visitor(&mut self, id: &ChatId) {
         let Some(chat) = self.chats.get(id).filter(|chat| chat.assist.is_none()) else {
             return;
@@ -106,6 +106,7 @@ impl State {
             self.index.contacts.insert((visitor.clone(), id.clone()));
         }
         self.index.addresses.extend(chat.address_row());
+        self.index.references.extend(chat.reference_row());
 
         if let Some(source) = chat.visit.source {
             if self.sole_source().is_some_and(|sole| sole != source) {
@@ -116,11 +117,14 @@ impl State {
         }
     }
 
-    /// Removes a chat from the lists of its contact, its address and its source.
+    /// Removes a chat from the lists of its contact, its address, its reference and its source.
     pub(crate) fn unindex_visitor(&mut self, id: &ChatId) {
         if let Some(chat) = self.chats.get(id) {
             if let Some(visitor) = &chat.visitor {
                 self.index.contacts.remove(&(visitor.clone(), id.clone()));
+            }
+            if let Some(row) = chat.reference_row() {
+                self.index.references.remove(&row);
             }
             if let Some(row) = chat.address_row() {
                 self.index.addresses.remove(&row);

@@ -15,6 +15,7 @@ mod language_choice;
 mod parking;
 mod preference;
 mod quality;
+mod reference;
 mod shift_end;
 mod shift_plan;
 mod source;
@@ -187,6 +188,7 @@ impl State {
                 chat: new.chat.clone(),
             }));
         }
+        self.check_reference(new)?;
         self.check_not_blocked(new.visitor.as_ref(), new.visit.source)
     }
 

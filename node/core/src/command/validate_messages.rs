@@ -8,6 +8,7 @@ use super::FollowUp;
 use crate::ids::OrEmpty;
 use crate::limits::*;
 use crate::model::bot::check_choices;
+use crate::model::contact::CONTACT_ID_BYTES_MAX;
 use crate::model::conversation::*;
 use crate::model::effect::Reject;
 use crate::model::invitation::INVITATION_BYTES_MAX;
@@ -118,6 +119,12 @@ impl VisitContext {
             INVITATION_BYTES_MAX,
         )?;
         check_length("page_url", &self.page_url, 0, PAGE_URL_BYTES_MAX)?;
+        check_length(
+            "reference",
+            self.reference.or_empty(),
+            0,
+            CONTACT_ID_BYTES_MAX,
+        )?;
         check_length(
             "contact_chat",
             self.contact_chat.or_empty(),

@@ -23,6 +23,8 @@ pub enum Conflict {
     ContactChanged,
     #[error("chat '{chat}' exists already; choose another id")]
     ChatExists { chat: ChatId },
+    #[error("another chat has this reference; repeat its visitor_id, or give a new reference")]
+    ReferenceInUse,
     #[error("chat '{chat}' is not active with agent '{agent}'; look at the chat again")]
     NotActive { chat: ChatId, agent: AgentId },
     #[error("chat '{chat}' is not in wrap-up with agent '{agent}'; look at the chat again")]

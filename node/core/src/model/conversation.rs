@@ -586,4 +586,6 @@ pub struct VisitContext {
     pub sender_verified: bool,
     /// True if the conversation happens in another system. The core sets it.
     pub external: bool,
+    /// The caller's own name for the chat, as `NAMESPACE:REFERENCE`, if any.
+    pub reference: Option<String>,
 }

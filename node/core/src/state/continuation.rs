@@ -28,6 +28,7 @@ pub fn continue_chat(id: ChatId, previous: &Chat, queue: QueueId) -> NewChat {
         visit: Box::new(VisitContext {
             previous_chat: Some(previous.id.clone()),
             restricted_queue: None,
+            reference: None,
             latest_page_url: String::new(),
             ..VisitContext::clone(&previous.visit)
         }),

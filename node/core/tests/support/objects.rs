@@ -484,6 +484,8 @@ pub fn parse_chat(args: &Args<'_>) -> Command {
                 .map(parse_zone_distance)
                 .collect(),
             invitation: args.text("invitation"),
+            reference: named("ref").map(|given| format!(":{given}")),
+            previous_chat: args.text("previous"),
             email_from: args.text("from"),
             sender_verified: args.words.contains(&"verified"),
             ..Default::default()

@@ -30,12 +30,19 @@ pub fn digest_address(address: &str) -> Vec<u8> {
     digest.finalize()[..VISITOR_DIGEST_BYTES].to_vec()
 }
 
+/// Returns the stand-in for a chat's `NAMESPACE:REFERENCE` in keys.
+pub fn digest_reference(reference: &str) -> Vec<u8> {
+    // No text contains this byte either, so no contact id or address has the same digest.
+    let digest = Sha256::new_with_prefix([0xfe]).chain_update(reference);
+    digest.finalize()[..VISITOR_DIGEST_BYTES].to_vec()
+}
+
 /// Returns the key prefix of the rows that list the unpacked chats of a contact or address.
 pub fn owner_prefix(digest: &[u8]) -> Vec<u8> {
     [&[OWNER_PREFIX], digest].concat()
 }
 
-/// Returns the keys that list a closed chat under its contact and its addresses.
+/// Returns the keys that list a closed chat under its contact, its addresses and its reference.
 pub fn owner_keys(chat: &Chat) -> impl Iterator<Item = Vec<u8>> + use<> {
     let log::BundleKey {
         id,
@@ -67,7 +74,10 @@ pub fn bundle_key(chat: &Chat) -> log::BundleKey {
             "" => Vec::new(),
             address => digest_address(address),
         },
-        other_aliases: others.map(|address| digest_address(address)).collect(),
+        other_aliases: others
+            .map(|address| digest_address(address))
+            .chain(chat.visit.reference.as_deref().map(digest_reference))
+            .collect(),
     }
 }
 

@@ -55,6 +55,7 @@ convert_conflicts! {
     RequestIdReused { request_id },
     ContactChanged {},
     ChatExists { chat },
+    ReferenceInUse {},
     NotActive { chat, agent },
     NotInWrapUp { chat, agent },
     NotBrowsersChat { chat },

@@ -291,6 +291,7 @@ convert_record! {
         source,
         crowded,
         external,
+        reference,
     }
     write(visit) {
         zone_distances: (visit.zone_distances.iter())

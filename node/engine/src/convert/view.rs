@@ -144,6 +144,7 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         page_url: c.visit.page_url.clone(),
         latest_page_url: c.visit.latest_page_url.clone(),
         external: c.is_external(),
+        reference: c.reference().to_owned(),
         invitation: c.visit.invitation.or_empty().into(),
         previous_chat_id: c.visit.previous_chat.or_empty().into(),
         response_times: response_times_to_api(&c.conversation.times),

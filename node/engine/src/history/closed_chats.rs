@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::sync::Arc;
 
 use meridian_core::ids::{ChatId, ContactId};
 use meridian_core::model::retention::day_of;
@@ -16,8 +17,8 @@ use prost::Message as _;
 
 use super::{HistoryError, HistoryReader};
 use crate::convert::archive::{
-    OWNER_PREFIX, TOMBSTONE_PREFIX, chat_of_key, digest_address, digest_visitor, entries_prefix,
-    owner_prefix, parse_chat_id, tombstone_key,
+    OWNER_PREFIX, TOMBSTONE_PREFIX, chat_of_key, digest_address, digest_reference, digest_visitor,
+    entries_prefix, owner_prefix, parse_chat_id, tombstone_key,
 };
 use crate::convert::history;
 
@@ -69,6 +70,29 @@ impl HistoryReader {
         max: usize,
     ) -> Result<Vec<Chat>, HistoryError> {
         self.read_owned_chats(digest_address(address), max).await
+    }
+
+    /// Returns the newest open or closed chat of a `NAMESPACE:REFERENCE`.
+    ///
+    /// # Errors
+    /// [`HistoryError`].
+    pub async fn find_by_reference(
+        &self,
+        reference: &str,
+    ) -> Result<Option<Arc<Chat>>, HistoryError> {
+        // The state comes first, because chats move from there to the history.
+        let recent: Vec<Arc<Chat>> = self
+            .replica
+            .lock_state()
+            .chats_of_reference(reference)
+            .cloned()
+            .collect();
+        let closed = self
+            .read_owned_chats(digest_reference(reference), 1)
+            .await?;
+
+        let chats = closed.into_iter().map(Arc::new).chain(recent);
+        Ok(chats.max_by_key(|chat| (!chat.has_ended(), chat.arrived)))
     }
 
     async fn read_owned_chats(

@@ -130,6 +130,9 @@ impl HookCaller {
         }
         if hook.include_contact {
             data["contact"] = describe_contact(&chat);
+            if !chat.reference().is_empty() {
+                data["reference"] = json!(chat.reference());
+            }
         }
 
         let Some(Fact::MessageAdded(added)) = &event.fact else {

@@ -26,6 +26,8 @@ pub(super) enum Label {
     Tag(String),
     /// The chat's id in lower case, or the code of its visitor's nickname.
     Name(String),
+    /// The caller's reference, exactly as given.
+    Reference(String),
     Rating(u32),
     Reason(i32),
     Closed(bool),
@@ -41,6 +43,9 @@ impl Label {
             Self::Name(chat.chat_id.to_lowercase()),
         ];
         labels.extend(format_nickname(chat).map(Self::Name));
+        if !chat.reference.is_empty() {
+            labels.push(Self::Reference(chat.reference.clone()));
+        }
         labels.extend((chat.rating > 0).then_some(Self::Rating(chat.rating)));
         labels.extend(chat.agent_ids.iter().cloned().map(Self::Agent));
         labels.extend(chat.tags.iter().map(|tag| Self::Tag(tag.to_lowercase())));
@@ -61,6 +66,7 @@ impl Label {
             parse_name("agent_id", request.agent_id.clone())?.map(Self::Agent),
             parse_name("contact", request.contact.trim().to_lowercase())?.map(Self::Contact),
             parse_name("tag", request.tag.trim().to_lowercase())?.map(Self::Tag),
+            parse_name("reference", request.reference.clone())?.map(Self::Reference),
             parse_reason(request.close_reason)?,
             request.closed.map(Self::Closed),
         ];
@@ -142,6 +148,7 @@ impl fmt::Display for Label {
             Self::Contact(name) => ('c', name),
             Self::Tag(name) => ('t', name),
             Self::Name(name) => ('n', name),
+            Self::Reference(name) => ('f', name),
             Self::Rating(rating) => return write!(f, "§r{rating}"),
             Self::Reason(reason) => return write!(f, "§e{reason}"),
             Self::Closed(is_closed) => return write!(f, "§s{}", u8::from(*is_closed)),

@@ -80,6 +80,7 @@ impl Index {
         differ("assists", self.assists == other.assists)?;
         differ("contacts", self.contacts == other.contacts)?;
         differ("addresses", self.addresses == other.addresses)?;
+        differ("references", self.references == other.references)?;
         differ("sources", self.sources == other.sources)?;
         differ("transferred chats", self.transferred == other.transferred)?;
         differ("translations", self.untranslated == other.untranslated)?;

@@ -155,6 +155,8 @@ pub(crate) struct Index {
     pub contacts: BTreeSet<(ContactId, ChatId)>,
     /// Chats by their email address, in lower case. No decision depends on it.
     pub addresses: BTreeSet<(String, ChatId)>,
+    /// Chats by their caller's reference, with its namespace.
+    pub references: BTreeSet<(String, ChatId)>,
     /// Chats by the digest of their network address.
     pub sources: BTreeSet<(SourceDigest, ChatId)>,
     /// Number of chat groups held for each agent.

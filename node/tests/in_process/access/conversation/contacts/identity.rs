@@ -281,3 +281,41 @@ async fn a_browser_with_the_cookie_gives_scripts_no_token() {
     assert_eq!(token, "none");
     site.fixture.node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_widget_neither_reaches_nor_names_its_visitors_ticket() {
+    let site = Website::start(&[]).await;
+    let operator = site.fixture.json_caller("operator", json!({}));
+    for (queue, is_allowed) in [("q", false), ("tickets", true)] {
+        let put = json!({"queues": [{"id": queue, "external": true}]});
+        let request = json!({"requestId": queue, "put": put});
+        let applied = operator.try_call("AdminService/ApplyConfiguration", request);
+        assert_eq!(applied.await.is_ok(), is_allowed, "{queue}");
+    }
+
+    let key = json!({"apiKeyId": "backend", "role": "visitor", "namespace": "widget.shop"});
+    let secret =
+        base64::Engine::encode(&base64::prelude::BASE64_STANDARD, Sha256::digest("secret"));
+    let create = json!({"requestId": "key", "apiKey": key, "secretSha256": secret});
+    site.operate("AccessService/CreateApiKey", create).await;
+    let backend = site
+        .fixture
+        .json_caller("backend", json!({"visitorId": "42"}));
+    let start = json!({"requestId": new_id(), "queueId": "tickets", "reference": "T-1"});
+    let ticket = backend.call_ok(START, start).await["chat"]["chatId"].take();
+
+    let mut shopper = site.sign_in(&site.open_browser(), json!({"sub": "42"}));
+    let guess = json!({"requestId": new_id(), "queueId": "q", "reference": "T-1"});
+    let rejected = shopper.call(SHOP, START, guess).await.to_string();
+    assert!(rejected.contains("only by your server"), "{rejected}");
+    assert!(!can_open(&shopper, SHOP, &ticket).await);
+    assert_eq!(list_thread(&mut shopper, SHOP).await, json!([]));
+    assert_ne!(play_chat(&mut shopper, json!({})).await, ticket);
+
+    site.operate("VisitorService/LeaveChat", about(&ticket, json!({})))
+        .await;
+    let follow_up = about(&ticket, json!({"text": "Hello", "dryRun": true}));
+    let reason = operator.call_rejected("ConversationService/FollowUpChat", follow_up);
+    assert_eq!(reason.await, "INVALID_FIELD");
+    site.fixture.node.stop().await;
+}

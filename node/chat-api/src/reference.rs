@@ -1,0 +1,88 @@
+//! Answers a `StartChat` whose reference belongs to a chat already.
+//!
+//! Ticket numbers are easy to guess, so a reference proves nothing. It counts only in its caller's
+//! namespace, finds only a chat that the caller may read anyway, and never yields a token.
+
+use meridian_admission::access::chats::foreign_chat;
+use meridian_admission::access::{Principal, Scope};
+use meridian_core::command::NewChat;
+use meridian_core::ids::{ChatId, ContactId, non_empty};
+use meridian_core::limits::NAME_BYTES_MAX;
+use meridian_core::model::conflict::Conflict;
+use meridian_core::model::effect::Reject;
+use meridian_engine::convert::view::visitor_chat_to_api;
+use meridian_engine::driver::Driver;
+use meridian_identity::credentials::AccessRole;
+use meridian_proto::livechat::v1::{StartChatRequest, StartChatResponse};
+use meridian_rpc::status::{invalid, reject_status};
+use tonic::Status;
+
+/// A start that names a reference.
+pub(crate) struct ReferencedStart<'a> {
+    principal: &'a Principal,
+    /// The reference, as `NAMESPACE:REFERENCE`.
+    reference: String,
+    contact: Option<ContactId>,
+    previous: Option<ChatId>,
+}
+
+impl<'a> ReferencedStart<'a> {
+    /// Reads a request's reference, if it has one. Rejects one that a visitor could have chosen.
+    pub(crate) fn parse(
+        principal: &'a Principal,
+        request: &StartChatRequest,
+    ) -> Result<Option<Self>, Status> {
+        let bytes = request.reference.len();
+        if bytes == 0 {
+            return Ok(None);
+        }
+        if principal.scope != Scope::Any && principal.role != AccessRole::Operator {
+            let problem = "can be set only by your server; use an API key for all visitors";
+            return Err(invalid("reference", problem));
+        }
+        if bytes > NAME_BYTES_MAX {
+            let problem = format!("has {bytes} bytes; give 0 to {NAME_BYTES_MAX}");
+            return Err(invalid("reference", &problem));
+        }
+
+        Ok(Some(Self {
+            principal,
+            reference: format!("{}:{}", principal.namespace, request.reference),
+            contact: ContactId::from_given(&principal.namespace, &request.visitor_id),
+            previous: non_empty(request.previous_chat_id.as_str()),
+        }))
+    }
+
+    /// Gives a new chat the reference.
+    pub(crate) fn complete_chat(&self, new: &mut NewChat) {
+        new.visit.reference = Some(self.reference.clone());
+    }
+
+    /// Returns the chat that this start repeats; `None` = the ticket is new, or is being reopened.
+    pub(crate) async fn find_repeat(
+        &self,
+        driver: &Driver,
+    ) -> Result<Option<StartChatResponse>, Status> {
+        driver.wait_linearizable().await?;
+        let Some(chat) = driver.history().find_by_reference(&self.reference).await? else {
+            return Ok(None);
+        };
+
+        if chat.has_ended() && self.previous.as_ref() == Some(&chat.id) {
+            return Ok(None);
+        }
+        if !self.principal.covers_queue(chat.queue.as_str()) {
+            return Err(foreign_chat());
+        }
+        if chat.visitor != self.contact {
+            return Err(reject_status(&Reject::Conflict(Conflict::ReferenceInUse)));
+        }
+
+        let shown = visitor_chat_to_api(&driver.state(), &chat);
+        Ok(Some(StartChatResponse {
+            chat: Some(shown),
+            resumed: true,
+            ..Default::default()
+        }))
+    }
+}
