@@ -53,6 +53,11 @@ impl SessionClient {
         }
     }
 
+    /// Makes the next connection open a new session, as another desk would.
+    pub fn forget_session(&mut self) {
+        self.hello.resume_epoch = 0;
+    }
+
     /// Gives an action a new request id.
     pub fn build_message(&mut self, action: Action) -> api::AgentAction {
         self.requests += 1;
@@ -79,7 +84,7 @@ impl SessionClient {
         });
         let events = opened.await.inspect_err(|status| {
             if status.code() == Code::Aborted {
-                self.hello.resume_epoch = 0;
+                self.forget_session();
             }
         })?;
         Ok(SessionConnection { actions, events })

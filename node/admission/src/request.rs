@@ -10,7 +10,7 @@ use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_engine::overload::CallSource;
 use meridian_engine::storage_budget::BudgetScope;
 use meridian_identity::credentials::AccessRole;
-use meridian_proto::livechat::v1::Consistency;
+use meridian_proto::livechat::v1::{Consistency, StaffMember};
 use meridian_rpc::status;
 use meridian_telemetry::traces;
 use prost::Message;
@@ -30,6 +30,20 @@ pub fn request_key(id: &str, request: &impl Message) -> Result<RequestKey, Statu
             id.len()
         ),
     ))
+}
+
+/// Returns the key of a request without the epoch of its `staff`, which changes if an agent resumes
+/// before their retry.
+pub fn staff_request_key<R: Message + Clone>(
+    id: &str,
+    request: &R,
+    staff: fn(&mut R) -> &mut Option<StaffMember>,
+) -> Result<RequestKey, Status> {
+    let mut request = request.clone();
+    if let Some(staff) = staff(&mut request) {
+        staff.epoch = 0;
+    }
+    request_key(id, &request)
 }
 
 /// Parses the SHA-256 digest of a secret.

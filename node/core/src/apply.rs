@@ -538,7 +538,15 @@ impl State {
             return Some(Err(Reject::Conflict(Conflict::RequestErased)));
         }
 
-        let request = self.requests.find(&stamped.actor, id)?;
+        let request = match (self.requests.find(&stamped.actor, id), &stamped.command) {
+            (Some(request), _) => request,
+            // These set the state of one session, so a new session needs them again.
+            (None, Command::SetPresence { .. } | Command::CloseSession { .. }) => return None,
+            (None, _) => {
+                self.requests
+                    .find_across_sessions(&stamped.actor, id, &stamped.request_digest)?
+            }
+        };
         if mutants::is(Mutant::LastRequestAlone) {
             let mut newest = self.requests.by_number().values().rev();
             let last = newest.find(|r| r.actor == request.actor);

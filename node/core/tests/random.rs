@@ -384,7 +384,17 @@ fn check_fencing(before: &State, line: &str, output: &[String]) -> Result<(), St
         .find_map(|w| w.strip_prefix("epoch=")?.parse().ok());
     let alive = !matches!(agent.presence, Presence::Offline | Presence::Disconnected)
         && epoch.is_none_or(|e: Epoch| e == agent.epoch);
-    if alive || !acts.contains(&words[0]) || output.iter().any(|l| l.starts_with("  refused")) {
+    let is_own_chat_work = [
+        "end", "finish", "pending", "dismiss", "postpone", "decide", "tags", "transfer", "ask",
+    ]
+    .contains(&words[0])
+        && agent.presence != Presence::Offline
+        && epoch.is_none_or(|e| (agent.epoch_first..=agent.epoch).contains(&e));
+    if alive
+        || is_own_chat_work
+        || !acts.contains(&words[0])
+        || output.iter().any(|l| l.starts_with("  refused"))
+    {
         return Ok(());
     }
     Err(format!(

@@ -229,8 +229,8 @@ pub async fn execute_action(
     })
 }
 
-/// Returns the actor of a session. Request ids are scoped to it, so each session can restart its
-/// numbering.
+/// Returns the actor of a session. Short request ids are scoped to it, so each session can restart
+/// its numbering. The core's request cache reads this format, to find a retry across a resume.
 fn session_actor(agent: &AgentId, epoch: Epoch) -> Actor {
     Actor::new("agent", &format!("{agent}/{epoch}"))
 }

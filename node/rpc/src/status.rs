@@ -384,6 +384,7 @@ mod tests {
             agent: "anna".into(),
             given: 3,
             current: 7,
+            replaced: true,
         });
         let details = fenced.get_error_details();
         assert_eq!(details.error_info().expect("info").metadata["epoch"], "7");

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use meridian_local_cluster::Signal;
 use meridian_proto::livechat::v1::agent_action::Action;
+use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::{ToMillis as _, to_duration};
@@ -16,7 +17,7 @@ use crate::cluster::world::{
     agent_state, always_open, anna_state, apply_anna_config, apply_config, leader_index,
     support_agent, waiting_chats,
 };
-use crate::cluster::{start_cluster, start_steady_cluster, wait_until};
+use crate::cluster::{Process, start_cluster, start_steady_cluster, wait_until};
 
 #[tokio::test]
 async fn sessions_of_a_frozen_node_resume_elsewhere() {
@@ -28,12 +29,14 @@ async fn sessions_of_a_frozen_node_resume_elsewhere() {
     let chat = there.start_and_accept_chat(&nodes[frozen]).await;
 
     nodes[frozen].signal(Signal::STOP);
+    // The node reads this only when it thaws, after the resume.
+    there.send_action(Action::SignOff(SignOff {})).await;
     let other = &nodes[(frozen + 1) % 3];
     wait_until("the session is declared lost", async || {
         anna_state(other).await.presence == i32::from(Presence::Disconnected)
     })
     .await;
-    let here = Desktop::open(other, there.epoch).await.expect("resumed");
+    let mut here = Desktop::open(other, there.epoch).await.expect("resumed");
     assert_eq!(here.epoch, there.epoch + 1);
     let held: Vec<_> = here.chats.iter().map(|c| c.chat_id.as_str()).collect();
     assert_eq!(
@@ -52,10 +55,55 @@ async fn sessions_of_a_frozen_node_resume_elsewhere() {
         Ok(epoch) => assert_eq!(epoch, here.epoch),
         Err(ended) => assert_eq!(ended.code(), Code::Unavailable, "{ended}"),
     }
+
+    // A delayed copy of the resume neither stops the desk, nor puts Anna on a break.
+    let _late = Desktop::open(other, there.epoch).await.expect("resumed");
+    let fenced = here.next_event(|event| matches!(event, Event::Fenced(_)).then_some(()));
+    let ended = fenced.await.expect_err("an invitation to resume");
+    assert_eq!(ended.code(), Code::Unavailable, "{ended}");
+    let again = Desktop::open(other, here.epoch).await.expect("resumed");
     assert_eq!(
         anna_state(other).await.presence,
         i32::from(Presence::Available)
     );
+
+    // A second end would be a conflict, so the repeat must get the first one's answer.
+    let end = Action::EndChat(EndChat {
+        chat_id: chat,
+        last_seen_number: None,
+    });
+    for epoch in [there.epoch, again.epoch] {
+        assert_eq!(
+            perform(other, epoch, "a-unique-request-id", &end).await,
+            Code::Ok
+        );
+    }
+    let sign_off = Action::SignOff(SignOff {});
+    assert_eq!(
+        perform(other, there.epoch, "bye", &sign_off).await,
+        Code::Aborted
+    );
+
+    let _second_desk = Desktop::open(other, 0).await.expect("a session");
+    assert_eq!(
+        perform(other, again.epoch, "late", &end).await,
+        Code::Aborted
+    );
+}
+
+/// Performs an action of Anna, and returns the code of its result.
+async fn perform(node: &Process, epoch: u64, request_id: &str, action: &Action) -> Code {
+    let request = PerformActionRequest {
+        agent_id: "anna".to_owned(),
+        epoch,
+        message: Some(AgentAction {
+            request_id: request_id.to_owned(),
+            action: Some(action.clone()),
+        }),
+    };
+    let mut agents = AgentServiceClient::new(node.channel.clone());
+    let result = agents.perform_action(request).await;
+    result.map_or_else(|status| status.code(), |_| Code::Ok)
 }
 
 #[tokio::test]

@@ -202,6 +202,11 @@ struct PendingSession {
 
 /// Opens a session and runs it until it ends.
 async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
+    // A node that thaws reads hellos whose clients have long since opened a session elsewhere.
+    if opening.opened.is_closed() {
+        return;
+    }
+
     let Hello {
         agent_id,
         resume_epoch,
@@ -433,6 +438,10 @@ impl StreamSession {
             return SessionUpdate::last_event(Event::Fenced(Fenced { epoch: 0 }));
         };
         if agent.epoch != self.epoch {
+            if agent.has_late_resume(self.epoch) {
+                let gone = stream_ended("a delayed hello replaced the session; resume it");
+                return SessionUpdate::Last(Box::new(Err(gone)));
+            }
             return SessionUpdate::last_event(Event::Fenced(Fenced { epoch: agent.epoch }));
         }
 

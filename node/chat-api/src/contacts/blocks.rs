@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use meridian_admission::access::Principal;
 use meridian_admission::access::chats::ChatCaller;
-use meridian_admission::request::{audit_actor, origin_of, principal_of, request_key};
+use meridian_admission::request::{audit_actor, origin_of, principal_of, staff_request_key};
 use meridian_core::command::Command;
 use meridian_core::ids::{Actor, ChatId, ContactId};
 use meridian_core::model::block::{BLOCK_MS, BlockTarget, NewBlock, VisitorBlock};
@@ -66,7 +66,7 @@ impl ContactHandler {
         let origin = origin_of(&request);
         let principal = principal_of(&request);
         let request = request.into_inner();
-        let key = request_key(&request.request_id, &request)?;
+        let key = staff_request_key(&request.request_id, &request, |r| &mut r.staff)?;
         let caller = BlockCaller::identify(principal, request.staff)?;
         let duration_ms = read_duration("duration", request.duration, BLOCK_MS)?;
 
@@ -115,7 +115,7 @@ impl ContactHandler {
         let origin = origin_of(&request);
         let principal = principal_of(&request);
         let request = request.into_inner();
-        let key = request_key(&request.request_id, &request)?;
+        let key = staff_request_key(&request.request_id, &request, |r| &mut r.staff)?;
         let caller = BlockCaller::identify(principal, request.staff)?;
         let chat = ChatId::from(request.chat_id);
 

@@ -4,7 +4,7 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use meridian_admission::access::chats::ChatCaller;
-use meridian_admission::request::{audit_actor, origin_of, principal_of, request_key};
+use meridian_admission::request::{audit_actor, origin_of, principal_of, staff_request_key};
 use meridian_core::command::{Command, FollowUp, NewChat};
 use meridian_core::ids::{Actor, ChatId};
 use meridian_core::model::conversation::{
@@ -39,7 +39,7 @@ pub(super) async fn follow_up_chat(
     let origin = origin_of(&request);
     let principal = principal_of(&request);
     let request = request.into_inner();
-    let key = request_key(&request.request_id, &request)?;
+    let key = staff_request_key(&request.request_id, &request, |r| &mut r.staff)?;
     let staff = request.staff.unwrap_or_default();
     let name = principal.audit_name(staff.actor.clone());
     let actor = match staff.agent_id.as_str() {

@@ -1,6 +1,12 @@
 //! Sessions and presence. A session is a lease on an agent: (agent, node, epoch). A newer epoch
 //! fences every older one, so a forgotten tab can take nothing.
+//!
+//! A client that resumes gets a new epoch, while its calls with the old one may still be in flight.
+//! Such a call may work on the agent's chats, because no other client has had them in between. It
+//! may not change presence, take on work or end the session, since a frozen node can deliver it
+//! long after the agent has decided otherwise.
 
+use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use meridian_mutants::{self as mutants, Mutant};
@@ -14,6 +20,28 @@ use crate::model::timeline::EventKind;
 use crate::model::validate::{invalid, unknown_object};
 use crate::model::*;
 use crate::state::{AgentState, State};
+
+impl AgentState {
+    /// Returns true if only resumes lie between `epoch` and the newest session.
+    fn continues_session(&self, epoch: Epoch) -> bool {
+        self.epoch_first != 0 && (self.epoch_first..=self.epoch).contains(&epoch)
+    }
+
+    /// Returns true if session `epoch` gave way to a delayed resume of its own client. A client
+    /// that knew of the session would have named it.
+    pub fn has_late_resume(&self, epoch: Epoch) -> bool {
+        self.continues_session(epoch) && self.resumed_epoch.is_some_and(|from| from.get() < epoch)
+    }
+
+    fn reject_epoch(&self, given: Epoch) -> Reject {
+        Reject::Fenced {
+            agent: self.config.id.clone(),
+            given,
+            current: self.epoch,
+            replaced: (1..self.epoch_first).contains(&given),
+        }
+    }
+}
 
 impl State {
     fn agent(&self, id: &AgentId) -> Result<&AgentState, Reject> {
@@ -34,11 +62,21 @@ impl State {
         {
             return Ok(());
         }
-        Err(Reject::Fenced {
-            agent: id.clone(),
-            given: epoch,
-            current: agent.epoch,
-        })
+        Err(agent.reject_epoch(epoch))
+    }
+
+    /// Checks that `epoch` belongs to the client that holds the agent's chats. That client may have
+    /// resumed since, or be in its grace period.
+    ///
+    /// # Errors
+    /// [`Reject::Fenced`] after a sign-off or another client's session, [`Reject::Unknown`] when
+    /// there is no such agent.
+    pub(crate) fn check_client(&self, id: &AgentId, epoch: Epoch) -> Result<(), Reject> {
+        let agent = self.agent(id)?;
+        if agent.continues_session(epoch) && agent.presence != Presence::Offline && !agent.called {
+            return Ok(());
+        }
+        self.check_session(id, epoch)
     }
 
     pub(crate) fn open_session(
@@ -58,15 +96,21 @@ impl State {
         }
 
         let live = !matches!(agent.presence, Presence::Offline | Presence::Disconnected);
+        let resumed_epoch = resume.and_then(NonZeroU64::new);
+        // A client that missed its welcome names an earlier epoch than the newest.
+        let resumed = resume.is_some_and(|epoch| {
+            epoch == agent.epoch
+                || agent.continues_session(epoch)
+                || resumed_epoch == agent.resumed_epoch
+        });
         // This client slept while the agent moved to another one. It must open a fresh session.
-        if live && let Some(given) = resume.filter(|epoch| *epoch < agent.epoch_first) {
-            return Err(Reject::Fenced {
-                agent: id.clone(),
-                given,
-                current: agent.epoch,
-            });
+        if live
+            && !resumed
+            && let Some(given) = resume.filter(|epoch| *epoch < agent.epoch_first)
+        {
+            return Err(agent.reject_epoch(given));
         }
-        let resumed = resume == Some(agent.epoch);
+
         let presence = match agent.presence {
             Presence::Disconnected if resumed => agent.presence_before,
             // The client reconnected before the loss of its session was detected.
@@ -79,10 +123,9 @@ impl State {
             true => agent.epoch - 1,
             false => agent.epoch,
         };
-        let epoch_first = match resume {
-            None => old + 1,
-            // Later sessions belong to the same client, which may have missed their responses.
-            Some(resume) => agent.epoch_first.min(resume),
+        let epoch_first = match resumed && agent.epoch_first != 0 {
+            true => agent.epoch_first,
+            false => old + 1,
         };
         self.accounts.end_sponsorship(id, &mut self.work.dirty);
         if live {
@@ -95,6 +138,7 @@ impl State {
         self.edit_agent(id, |a| {
             a.epoch = old + 1;
             a.epoch_first = epoch_first;
+            a.resumed_epoch = resumed_epoch;
             a.node = Some(node);
             a.presence = presence;
             a.grace_ms = grace_ms;

@@ -163,7 +163,7 @@ impl State {
     pub(crate) fn answer_turn(&mut self, answer: &TurnAnswer) -> Result<Answer, Reject> {
         let id = &answer.chat;
         if !self.agents.get(&answer.agent).is_some_and(|bot| bot.called) {
-            self.check_session(&answer.agent, answer.epoch)?;
+            self.check_client(&answer.agent, answer.epoch)?;
         }
         let (bot, turn) = self.find_open_turn(id, answer.turn)?;
         if bot != answer.agent {

@@ -64,7 +64,7 @@ impl State {
 
     /// Checks that an agent's current session owns a chat, or has owned it last.
     fn check_may_block(&self, agent: &AgentId, epoch: Epoch, id: &ChatId) -> Result<(), Reject> {
-        self.check_session(agent, epoch)?;
+        self.check_client(agent, epoch)?;
         self.check_visitor_chat(id)?;
 
         let chat = &self.chats[id];

@@ -52,7 +52,7 @@ impl State {
         actor: &Actor,
     ) -> Result<Answer, Reject> {
         if let Some((agent, epoch)) = agent {
-            self.check_session(agent, *epoch)?;
+            self.check_client(agent, *epoch)?;
             if self.chat(id)?.parked_by() != Some(agent) {
                 return Err(Reject::Conflict(Conflict::EscalatedByOtherAgent {
                     chat: id.clone(),

@@ -71,7 +71,7 @@ impl State {
         language: &Language,
         resolved: Option<&ResolvedLanguage>,
     ) -> Result<Answer, Reject> {
-        self.check_session(agent, epoch)?;
+        self.check_client(agent, epoch)?;
         let chat = self.chat(id)?;
         let is_owner = chat.active_agent() == Some(agent);
         if !is_owner {

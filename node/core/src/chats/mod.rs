@@ -386,7 +386,7 @@ impl State {
         self.work.dirty.push(EntityKey::Chat(id.clone()));
     }
 
-    /// Checks that the agent's current session owns the chat.
+    /// Checks that the agent's current client owns the chat.
     fn check_owner(
         &self,
         agent: &AgentId,
@@ -395,7 +395,7 @@ impl State {
         phase: impl Fn(&Phase) -> bool,
         conflict: impl Fn(ChatId, AgentId) -> Conflict,
     ) -> Result<(), Reject> {
-        self.check_session(agent, epoch)?;
+        self.check_client(agent, epoch)?;
 
         let chat = self.chat(id)?;
         if chat.holders().contains(agent) && phase(&chat.phase) {
@@ -404,7 +404,7 @@ impl State {
         Err(Reject::Conflict(conflict(id.clone(), agent.clone())))
     }
 
-    /// Checks that the agent's current session is talking to the chat's visitor.
+    /// Checks that the agent's current client is talking to the chat's visitor.
     pub(crate) fn check_active_owner(
         &self,
         agent: &AgentId,

@@ -338,7 +338,7 @@ impl State {
         choice: HandoverChoice,
         notes: &HandoverNotes<'_>,
     ) -> Result<Answer, Reject> {
-        self.check_session(agent, epoch)?;
+        self.check_client(agent, epoch)?;
         self.check_visitor_chat(id)?;
         self.add_handover_notes(agent, epoch, id, notes)?;
 

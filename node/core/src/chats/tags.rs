@@ -14,7 +14,7 @@ impl State {
         id: &ChatId,
         tags: &[String],
     ) -> Result<Answer, Reject> {
-        self.check_session(agent, epoch)?;
+        self.check_client(agent, epoch)?;
         self.check_visitor_chat(id)?;
         let chat = self.chat(id)?;
         if !self.is_in_charge(chat, agent) {

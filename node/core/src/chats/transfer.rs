@@ -235,7 +235,7 @@ impl State {
         note: &str,
         take_back: bool,
     ) -> Result<Answer, Reject> {
-        self.check_session(agent, epoch)?;
+        self.check_client(agent, epoch)?;
         let chat = self.chat(id)?;
         // Sorting the pile must not count as answering, so it needs no taking.
         let needs_no_owner =

@@ -83,7 +83,7 @@ impl State {
         reason: DismissalReason,
         last_seen: Option<u32>,
     ) -> Result<Answer, Reject> {
-        self.check_session(agent, epoch)?;
+        self.check_client(agent, epoch)?;
         self.check_visitor_chat(id)?;
         let chat = &self.chats[id];
         if chat.active_agent() != Some(agent) {
@@ -114,7 +114,7 @@ impl State {
         id: &ChatId,
         last_seen: Option<u32>,
     ) -> Result<(), Reject> {
-        self.check_session(agent, epoch)?;
+        self.check_client(agent, epoch)?;
         let chat = self.chat(id)?;
 
         // A message sends a parked chat back to the line, and that is the more useful error.

@@ -22,7 +22,7 @@ impl State {
         let agent = match &by.person {
             Person::Supervisor(_) => None,
             Person::Agent(agent) if !self.is_bot(agent) => {
-                self.check_session(agent, by.epoch)?;
+                self.check_client(agent, by.epoch)?;
                 Some(agent.clone())
             }
             _ => return Err(Reject::Conflict(Conflict::FollowUpNotByStaff)),

@@ -302,7 +302,7 @@ impl State {
                 Person::Agent(agent)
                     if number > known.agent_read
                         && chat.agent() == Some(agent)
-                        && self.check_session(agent, mark.by.epoch).is_ok() =>
+                        && self.check_client(agent, mark.by.epoch).is_ok() =>
                 {
                     self.edit_conversation(&mark.chat, |c| c.agent_read = number);
                 }

@@ -156,7 +156,7 @@ impl State {
             Ok(allowed) => Ok(allowed),
         };
         if let Person::Agent(agent) = &by.person {
-            self.check_session(agent, by.epoch)?;
+            self.check_client(agent, by.epoch)?;
         }
         decision
     }

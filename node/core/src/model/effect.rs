@@ -120,7 +120,8 @@ pub enum Reject {
     },
     /// The session is not the agent's current one.
     #[error(
-        "session {given} of agent '{agent}' is over (the newest is {current}); open a new session"
+        "session {given} of agent '{agent}' is over (the newest is {current}); {advice}",
+        advice = advise_fenced_caller(*.given, *.current, *.replaced)
     )]
     Fenced {
         /// The agent.
@@ -129,6 +130,8 @@ pub enum Reject {
         given: Epoch,
         /// The current epoch.
         current: Epoch,
+        /// True if another client has opened a session since.
+        replaced: bool,
     },
     /// The object is not in a state that allows it.
     #[error(transparent)]
@@ -149,6 +152,19 @@ pub enum Reject {
         /// Suggested delay before a retry.
         retry_ms: Millis,
     },
+}
+
+/// Returns the next step for a caller whose epoch was rejected.
+fn advise_fenced_caller(given: Epoch, current: Epoch, replaced: bool) -> &'static str {
+    if replaced {
+        "another client took over, so stop, or open a new session to take over from it"
+    } else if given == 0 || given > current {
+        "open a session, and give the epoch of its welcome"
+    } else if given == current {
+        "resume it, and repeat the call with the new epoch"
+    } else {
+        "repeat the call with the epoch of your newest welcome"
+    }
 }
 
 impl Reject {

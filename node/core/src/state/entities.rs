@@ -1,7 +1,7 @@
 //! The durable entities of the state.
 
 use std::collections::BTreeMap;
-use std::num::NonZeroU32;
+use std::num::{NonZeroU32, NonZeroU64};
 use std::sync::Arc;
 
 use meridian_mutants::{self as mutants, Mutant};
@@ -112,8 +112,10 @@ pub struct AgentState {
     pub presence_before: Presence,
     /// Epoch of the current session; 0 = never had one.
     pub epoch: Epoch,
-    /// Epoch of the last fresh session, which all later ones resumed; 0 = unknown.
+    /// First epoch of the current client, which all later ones resumed; 0 = unknown.
     pub epoch_first: Epoch,
+    /// The epoch that the current session's hello named, if it was a resume.
+    pub resumed_epoch: Option<NonZeroU64>,
     /// The node holding the session, if any.
     pub node: Option<NodeId>,
     /// True if the session fetches mail itself, and gets no offers for it.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use meridian_core::command::{Command, StampedCommand};
 use meridian_core::ids::{AgentId, ChatId, Epoch};
 use meridian_core::model::conversation::{EntryKind, EntryList, EntryRow, Person};
-use meridian_core::state::{EntityKey, State};
+use meridian_core::state::{AgentState, EntityKey, State};
 
 /// Checks conversations as a reader of their entries would. Pass it every command from the first.
 #[derive(Clone, Debug, Default)]
@@ -120,7 +120,10 @@ impl SeenEntries {
                     return Err("14: the author does not take part");
                 }
                 if let Person::Agent(id) = person
-                    && state.agents().get(id).map(|a| a.epoch) != Some(batch.by.epoch)
+                    && !state
+                        .agents()
+                        .get(id)
+                        .is_some_and(|a| is_current_client(a, batch.by.epoch))
                 {
                     return Err("14: a fenced session wrote");
                 }
@@ -131,7 +134,7 @@ impl SeenEntries {
     }
 }
 
-/// Checks invariant 6: a newly executed command names the current session and offer.
+/// Checks invariant 6: a newly executed command names the current client or session, and offer.
 ///
 /// # Errors
 /// The number and description of the violated invariant.
@@ -139,6 +142,7 @@ pub fn check_command_fencing(stamped: &StampedCommand, state: &State) -> Result<
     if let Some((agent, epoch)) = session_of(&stamped.command)
         && let Some(known) = state.agents().get(agent)
         && known.epoch != epoch
+        && (needs_newest_epoch(&stamped.command) || !is_current_client(known, epoch))
     {
         return Err(format!(
             "6: session {epoch} of agent '{agent}' acted, whose newest is {}",
@@ -157,6 +161,26 @@ pub fn check_command_fencing(stamped: &StampedCommand, state: &State) -> Result<
         ));
     }
     Ok(())
+}
+
+/// Returns true if no other client has opened a session since `epoch`.
+fn is_current_client(agent: &AgentState, epoch: Epoch) -> bool {
+    (agent.epoch_first..=agent.epoch).contains(&epoch)
+}
+
+/// Returns true if a command changes the session itself, or takes on work.
+fn needs_newest_epoch(command: &Command) -> bool {
+    matches!(
+        command,
+        Command::LoseSession { .. }
+            | Command::CloseSession { .. }
+            | Command::SetPresence { .. }
+            | Command::AcceptOffer { .. }
+            | Command::DeclineOffer { .. }
+            | Command::TakeChat { .. }
+            | Command::TakeNextMail { .. }
+            | Command::ExtendShift { .. }
+    )
 }
 
 /// Returns the session that sent a command.

@@ -59,6 +59,7 @@ fn digest(command: &Command) -> Digest {
     match &mut request {
         Command::StartChat(new) => new.chat = ChatId::default(),
         Command::OpenSession { node, .. } => *node = 0,
+        Command::EndChat { epoch, .. } | Command::SetPresence { epoch, .. } => *epoch = 0,
         _ => {}
     }
     Sha256::digest(format!("{request:?}")).into()

@@ -184,6 +184,7 @@ convert_record! {
         failed_turns,
         pulls_mail,
         epoch_first,
+        resumed_epoch,
         reported,
         failed_transfer,
     }

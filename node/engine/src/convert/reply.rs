@@ -67,10 +67,12 @@ pub(super) fn write_reply(result: &Result<Answer, Reject>) -> log::Reply {
                     agent,
                     given,
                     current,
+                    replaced,
                 } => Reason::Fenced(Fenced {
                     agent: agent.to_string(),
                     given,
                     current,
+                    replaced,
                 }),
                 Reject::Blocked => Reason::Blocked(log::Done {}),
                 Reject::Conflict(conflict) => Reason::NamedConflict(write_conflict(&conflict)),
@@ -148,6 +150,7 @@ pub(super) fn read_reply(reply: log::Reply) -> Result<Result<Answer, Reject>, Co
                     agent: AgentId::from(r.agent),
                     given: r.given,
                     current: r.current,
+                    replaced: r.replaced,
                 },
                 Reason::Blocked(_) => Reject::Blocked,
                 Reason::NamedConflict(named) => {

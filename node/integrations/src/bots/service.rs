@@ -24,12 +24,15 @@ impl BotService for BotCaller {
     ) -> Result<Response<api::AnswerTurnResponse>, Status> {
         let origin = origin_of(&request);
         let principal = principal_of(&request);
-        let request = request.into_inner();
+        let mut request = request.into_inner();
         principal.check_agent(&request.agent_id)?;
+
+        // The key omits the epoch, which changes if the bot resumes before its retry.
+        let epoch = std::mem::take(&mut request.epoch);
         let key = request_key(&request.request_id, &request)?;
+        request.epoch = epoch;
 
         let agent = AgentId::from(request.agent_id.as_str());
-        let epoch = request.epoch;
         let command = Command::AnswerTurn(Box::new(answer_from_api(request)?));
         command
             .validate()

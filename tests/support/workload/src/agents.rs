@@ -157,15 +157,20 @@ impl WorkloadAgent {
         }
     }
 
-    /// Talks in the chats of a new session. The session that it fenced tries to write too.
+    /// Talks in the chats of a new session. The previous session tries to write too, which must
+    /// fail if it was on another desk.
     fn resume_talking(&mut self, chats: &[Chat]) {
         let former = std::mem::replace(&mut self.staff, self.session.staff_member());
         self.talking.clear();
         if let Some(chat) = chats.first()
             && (1..self.staff.epoch).contains(&former.epoch)
         {
+            let is_fenced = changes_desk_after(former.epoch);
             let talker = self.new_talker(conversation_id(chat), former);
-            self.talkers.spawn(talker.write_fenced());
+            match is_fenced {
+                true => self.talkers.spawn(talker.write_fenced()),
+                false => self.talkers.spawn(talker.answer()),
+            };
         }
         chats.iter().for_each(|chat| self.talk_in_chat(chat));
         // Transfers are rare, so agents also intrude on random chats.
@@ -184,6 +189,10 @@ impl WorkloadAgent {
         shift_ends: Option<Instant>,
         phase: RunPhase,
     ) -> WorkloadSessionEnd {
+        if changes_desk_after(self.staff.epoch) {
+            self.session.forget_session();
+        }
+
         let mut nodes = self.harness.pinned_rotation(self.me, node);
         let connection = match self.session.connect(&mut nodes).await {
             Ok(connection) => connection,
@@ -447,6 +456,11 @@ impl SessionActions {
             self.schedule_action(random, 300, 10_000, next);
         }
     }
+}
+
+/// Returns true if an agent follows this session with a new one, instead of resuming it.
+fn changes_desk_after(epoch: u64) -> bool {
+    epoch.is_multiple_of(2)
 }
 
 /// Returns the chat that holds the conversation of a chat or an assist.
