@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::LocalBoxFuture;
-use meridian_client::{FailureCause, NodeRotation};
+use meridian_client::{FailureCause, NodeRotation, enable_keepalive, is_loopback_host};
 use meridian_loadgen::clients::browser::BrowserConnector;
 use meridian_loadgen::target::ChannelPool;
 use meridian_time::Backoff;
@@ -27,8 +27,6 @@ use crate::time::format_millis;
 
 /// Timeout for one connection attempt.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Interval and timeout of the pings of sessions and conversations.
-const PING_INTERVAL: Duration = Duration::from_secs(4);
 /// Backoff between rounds of retries, for example during an election.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(1));
 /// Minimum time for another round. A shorter one would hide the node's error behind a timeout.
@@ -200,8 +198,7 @@ impl ClusterClient {
     pub fn with_frequent_pings(&self) -> ClusterClient {
         let mut client = self.clone();
         for node in &mut client.nodes {
-            let endpoint = node.endpoint.clone().keep_alive_timeout(PING_INTERVAL);
-            node.endpoint = endpoint.http2_keep_alive_interval(PING_INTERVAL);
+            node.endpoint = enable_keepalive(node.endpoint.clone());
         }
         client
     }
@@ -450,13 +447,6 @@ fn parse_endpoint(url: &str, trust: &CredentialArgs) -> Result<NodeEndpoint, Cli
         tls,
         anonymous_tls,
     })
-}
-
-/// True if the host is `localhost` or a loopback address.
-fn is_loopback_host(host: Option<&str>) -> bool {
-    let host = host.unwrap_or_default().trim_matches(['[', ']']);
-    let address = host.parse::<std::net::IpAddr>();
-    host == "localhost" || address.is_ok_and(|address| address.is_loopback())
 }
 
 /// Returns the time that the responding node has been without a leader, in ms.

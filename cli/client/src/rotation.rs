@@ -6,7 +6,7 @@ use std::time::Duration;
 use meridian_time::Backoff;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tonic::body::Body;
 use tonic::client::GrpcService;
 use tonic::metadata::AsciiMetadataValue;
@@ -16,7 +16,7 @@ use tonic::{Request, Response, Status};
 use crate::failure::FailureCause;
 
 /// Default time limit for one attempt. With the backoff, a client is back 4 s after its network.
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
+pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Default shortest and longest pause between attempts.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(1));
 /// Longest pause after an overloaded node, unless it asks for more.
@@ -45,6 +45,7 @@ pub struct NodeRotation<C = Channel> {
     channel: C,
     authorization: Option<AsciiMetadataValue>,
     attempt_timeout: Duration,
+    call_timeout: Duration,
     backoff: Backoff,
     /// Pauses since the last successful attempt.
     pauses: u32,
@@ -68,6 +69,7 @@ impl<C: Transport> NodeRotation<C> {
             turn: 0,
             authorization: None,
             attempt_timeout: ATTEMPT_TIMEOUT,
+            call_timeout: Duration::MAX,
             backoff: BACKOFF,
             pauses: 0,
             seed: 0,
@@ -83,6 +85,16 @@ impl<C: Transport> NodeRotation<C> {
     /// Sends no `authorization` header, so only the connection's certificate counts.
     pub fn without_authorization(mut self) -> Self {
         self.authorization = None;
+        self
+    }
+
+    pub(crate) fn has_authorization(&self) -> bool {
+        self.authorization.is_some()
+    }
+
+    /// Sets the time after which a call returns its last attempt's error.
+    pub(crate) fn with_call_timeout(mut self, limit: Duration) -> Self {
+        self.call_timeout = limit;
         self
     }
 
@@ -184,12 +196,20 @@ impl<C: Transport> NodeRotation<C> {
     where
         F: Future<Output = Result<Response<R>, Status>>,
     {
+        let began = Instant::now();
         loop {
             let status = match self.call_once(message.clone(), &mut send).await {
                 Ok(response) => return Ok(response),
                 Err(status) => status,
             };
             match FailureCause::from_status(&status) {
+                cause if began.elapsed() > self.call_timeout => {
+                    // Otherwise a timeout shorter than one attempt would never leave a frozen node.
+                    if cause == FailureCause::Broken {
+                        self.rotate();
+                    }
+                    return Err(status);
+                }
                 FailureCause::Limited => self.back_off().await,
                 cause if cause.is_transient() => self.leave_node(cause).await,
                 _ => return Err(status),
