@@ -1,6 +1,7 @@
 //! Tests TLS between real nodes, the CLI and untrusted clients.
 
 mod acme;
+mod libraries;
 mod revocation;
 
 use std::collections::BTreeSet;

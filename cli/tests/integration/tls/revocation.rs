@@ -1,6 +1,6 @@
 //! Tests the revocation of a stolen certificate on three real nodes.
 
-use std::process::Output;
+use std::process::{Command, Output};
 
 use meridian_local_cluster::STEADY_FLAGS;
 use meridian_proto::livechat::v1::page_service_client::PageServiceClient;
@@ -11,7 +11,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 
 use super::{Certs, TIMEOUT, TlsTestNode};
-use crate::support::real::{RealNode, steady_node_command};
+use crate::support::real::{RealNode, node_binary};
 use crate::support::{err, meridian, out, repeat_until};
 
 /// Runs a command line with the certificate in the files `stem`.
@@ -35,7 +35,7 @@ async fn run_as(certs: &Certs, stem: &str, node: &TlsTestNode, line: &str) -> Ou
 }
 
 #[track_caller]
-fn expect_success(output: &Output) -> String {
+pub(super) fn expect_success(output: &Output) -> String {
     assert!(output.status.success(), "{}", err(output));
     out(output)
 }
@@ -62,10 +62,9 @@ fn connect(certs: &Certs, stem: &str, node: &TlsTestNode) -> PageServiceClient<C
     PageServiceClient::new(endpoint.connect_with_connector_lazy(dialler))
 }
 
-async fn start_cluster(certs: &Certs) -> Vec<TlsTestNode> {
-    let flags = STEADY_FLAGS.to_vec();
+pub(super) async fn start_cluster(certs: &Certs, flags: &[&str]) -> Vec<TlsTestNode> {
     let nodes: Vec<_> = (1..=3)
-        .map(|id| TlsTestNode::with_tls(id, certs, &flags))
+        .map(|id| TlsTestNode::with_tls(id, certs, flags))
         .collect();
 
     let mut init = "cluster init".to_owned();
@@ -76,8 +75,9 @@ async fn start_cluster(certs: &Certs) -> Vec<TlsTestNode> {
     nodes
 }
 
-fn restart_node(certs: &Certs, id: u64, node: &mut TlsTestNode) {
-    let mut command = steady_node_command();
+pub(super) fn restart_node(certs: &Certs, id: u64, node: &mut TlsTestNode, flags: &[&str]) {
+    let mut command = Command::new(node_binary());
+    command.args(flags);
     command.arg("--ca").arg(certs.path("ca.pem"));
     command
         .arg("--cert")
@@ -118,7 +118,7 @@ async fn slow_every_node_rejects_a_revoked_certificate_also_after_a_restart() {
     certs
         .run_certs(&["client", "ben", "--role", "operator"])
         .await;
-    let mut nodes = start_cluster(&certs).await;
+    let mut nodes = start_cluster(&certs, &STEADY_FLAGS).await;
     steal_certificate(&certs, "stolen").await;
 
     // The thief makes a key, and with that a second one.
@@ -188,7 +188,7 @@ async fn slow_every_node_rejects_a_revoked_certificate_also_after_a_restart() {
         node.real.process.kill().unwrap();
     }
     for (node, id) in nodes.iter_mut().zip(1..) {
-        restart_node(&certs, id, node);
+        restart_node(&certs, id, node, &STEADY_FLAGS);
         for stem in ["stolen", "second"] {
             let rejected = run_as(&certs, stem, node, "keys list").await;
             expect_failure(&rejected, "certificate was revoked");
@@ -197,7 +197,7 @@ async fn slow_every_node_rejects_a_revoked_certificate_also_after_a_restart() {
     }
 
     for (node, id) in nodes.iter_mut().zip(1..) {
-        restart_node(&certs, id, node);
+        restart_node(&certs, id, node, &STEADY_FLAGS);
     }
     let listed = expect_success(&run_as(&certs, "ana", &nodes[0], "certs revoked").await);
     assert!(
