@@ -18,6 +18,7 @@ mod hooks;
 mod json;
 mod load;
 mod output;
+mod python;
 mod real_nodes;
 mod restore;
 mod schedules;
