@@ -36,6 +36,26 @@ test.describe("notes at the desk", () => {
     return { desk, visitor, type: (text) => desk.page.keyboard.type(text) };
   }
 
+  test("takes only notes for a ticket of another system, and finds it by its reference", async () => {
+    const [agent] = await office.hire("tickets", ["Bruno"], {
+      queue: { external: true },
+      workspace: { widgets: [] },
+    });
+    const desk = await office.startWork(agent);
+    const ticket = await office.addChat("Invoice is missing", { reference: "ZD-48213" });
+    await desk.offer.filter({ hasText: "Invoice is missing" }).locator(".primary").click();
+
+    await desk.waitForText("This conversation happens in another system.");
+    await desk.waitForText("ZD-48213", desk.page.getByLabel("This chat"));
+    await desk.press("Control+m");
+    await desk.page.keyboard.type("Asked billing\n");
+    await expectNotes(desk, { ...ticket, said: [] }, ["Asked billing"]);
+    await inspect(desk.page, "desk-external");
+
+    await desk.search("zd-48213");
+    await desk.waitForRows(["ZD-48213"]);
+  });
+
   test("keeps a note's text and files out of the reply, even after Undo", async () => {
     const { desk, visitor, type } = await startChat("apart");
     await desk.chooseMode("Note");

@@ -101,6 +101,7 @@ test.describe("the settings", () => {
     const forms = [
       ["queues", "sales"],
       ["queues", "support"],
+      ["queues", "tickets"],
       ["offices", "eu"],
       ["hours", "day"],
       ["widget"],

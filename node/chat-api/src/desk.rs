@@ -116,6 +116,7 @@ fn describe_steady_parts(
             .is_ok(),
         open: state.queue_open(queue),
         served: served.contains(id),
+        external: queue.external,
         decline_reasons: queue.decline_reasons.clone(),
         offer_timeout: to_duration(queue.offer_timeout_ms),
         service_level_threshold: to_duration(queue.service_level_threshold_ms),

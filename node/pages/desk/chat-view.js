@@ -49,9 +49,9 @@ function renderBackButton(chat) {
 
 /** @param {DeskChat} chat */
 function renderTitle(chat) {
-  const { subject, phase } = chat.original;
+  const { subject, phase, external, topic } = chat.original;
   // A nickname would flash up before the name is known.
-  const title = phase ? stripDirection(subject) || chat.name : t("conversation");
+  const title = phase ? stripDirection(external ? topic : subject) || chat.name : t("conversation");
   const text = bdi({ class: "clipped" }, title);
   if (!isNarrow.value) return h1({ title }, text);
 

@@ -105,7 +105,8 @@ export class DeskChat {
   get name() {
     // An assist has no contact of its own.
     const contactId = this.state.value.contactId ?? this.context.value.contact?.contactId;
-    return nameVisitor({ chatId: this.id, contactId, contactDetails: this.details });
+    const { reference } = this.state.value;
+    return nameVisitor({ chatId: this.id, contactId, reference, contactDetails: this.details });
   }
 
   /** The deliveries of a chat by messenger. */
@@ -125,9 +126,9 @@ export class DeskChat {
     return own?.author?.name ?? findAgentName(agentId);
   }
 
-  /** True if the visitor writes by email or messenger, and thus has no page to leave. */
+  /** True if the visitor writes by email, by messenger or elsewhere, and has no page to leave. */
   get isRemote() {
-    return Boolean(this.channel) || this.isEmail;
+    return Boolean(this.channel || this.original.external) || this.isEmail;
   }
 
   get isVisitorPresent() {
@@ -213,7 +214,7 @@ export class DeskChat {
   /** A reply resumes a pending chat first. */
   get mayReply() {
     // The permissions come on another stream than the phase, and may lag behind it.
-    if (this.group === "wrapUp") return false;
+    if (this.group === "wrapUp" || this.original.external) return false;
     return Boolean(this.permissions.sendMessages || this.permissions.resumeChat);
   }
 
@@ -223,6 +224,7 @@ export class DeskChat {
 
   /** The draft that the field shows. */
   get draft() {
+    if (this.original.external) return this.drafts.note;
     return this.drafts[this.drafts.audience.value ?? (this.mayReply ? "reply" : "note")];
   }
 

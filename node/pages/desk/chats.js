@@ -83,7 +83,9 @@ export const nameContact = ({ name, email, phone } = {}) => stripDirection(name 
 
 /** Names a visitor. An anonymous one keeps one nickname in all their chats. @param {Api.Chat} chat */
 export const nameVisitor = (chat) =>
-  nameContact(chat.contactDetails) || formatNickname(chat.contactId ?? getConversationId(chat));
+  nameContact(chat.contactDetails) ||
+  stripDirection(chat.reference) ||
+  formatNickname(chat.contactId ?? getConversationId(chat));
 
 /** Names the agent who has handed a chat over, with their office. @param {Api.ShiftHandover} handover */
 export const nameSender = ({ fromName: name = "", fromRegionName: office }) =>

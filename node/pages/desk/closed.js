@@ -7,7 +7,7 @@ export { MessageComments, ReviewPanel } from "../manage/quality/review.js";
 
 /** @param {import("./chats.js").DeskChat} chat @returns {import("./controls.js").Command[]} */
 export function listCommands(chat) {
-  if (chat.state.value.assistOf) return [];
+  if (chat.state.value.assistOf || chat.state.value.external) return [];
   return [{ label: qualityText("followUp"), run: () => openFollowUp(chat.id) }];
 }
 

@@ -240,6 +240,7 @@ function renderChatFacts(chat) {
   const isOnlyLanguage = languages.length === 1 && servedLanguage === languages[0];
   const isAgent = chat.isHeld && chat.feed.getReader().agentId;
   return renderFacts([
+    [t("chatReference"), state.reference],
     [t("queue"), state.queueId && queueName(state.queueId)],
     [t("topic"), describeTopic(state)],
     [t("channel"), !chat.isEmail && nameChannel(state)],

@@ -62,6 +62,7 @@ function listDestinations(desk, { rank = () => 0, chat }) {
     .filter((one) => (chat?.mail && !one.bot) || (one.load ?? 0) < (one.capacity ?? 0))
     .filter((one) => rank(one) < Infinity)
     .sort((a, b) => rank(a) - rank(b));
+  const fitting = queues.filter(({ external }) => !external || chat?.external);
   return [
     ...free.map(({ agentId, name = "", load = 0, capacity = 0, languages = [] }) => ({
       label: name,
@@ -75,7 +76,7 @@ function listDestinations(desk, { rank = () => 0, chat }) {
       icon: /** @type {const} */ ("graduation-cap"),
       to: { skills: { skills: [{ skill, level: 1 }] } },
     })),
-    ...queues.map(({ queueId = "", open, waiting: count = 0 }) => ({
+    ...fitting.map(({ queueId = "", open, waiting: count = 0 }) => ({
       label: queueName(queueId),
       detail: joinParts(t("queue"), open ? t("waitingCount", { count }) : t("closed")),
       to: { queueId },

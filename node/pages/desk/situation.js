@@ -72,6 +72,7 @@ function describeOwned(chat) {
     };
   }
   if (shiftHandover) return { text: t("handoverOffered"), icon: "sunset" };
+  if (chat.original.external) return { text: t("externalHint") };
 
   if (quietSince) {
     const run = () => {
@@ -112,7 +113,12 @@ function describeSituation(chat) {
   }
   if (chat.group === "yours") return describeOwned(chat);
 
-  const text = `${describeHolder(chat)} ${explainNoTake(chat)}`.trim();
+  const hints = [
+    describeHolder(chat),
+    explainNoTake(chat),
+    chat.original.external && t("externalHint"),
+  ];
+  const text = hints.filter(Boolean).join(" ");
   return text ? { text, commands: listModeCommands(chat) } : undefined;
 }
 

@@ -353,9 +353,18 @@ export function renderAddLine(label, run) {
   );
 }
 
+/** Lists the queues that can answer visitors, which external ones cannot. */
+export function listVisitorQueues() {
+  const excluded = listObjects("queue").flatMap(({ id, external }) => (external ? id : []));
+  return listObjectChoices("queue").filter(([id]) => !excluded.includes(id));
+}
+
 /** Lists the queues that the reader supervises, and those that a setting names. @param {Setting} [setting] */
 export function listQueueChoices(setting) {
   const { supervisesAll, queueIds = [] } = stored.value;
-  const allowed = [...queueIds, setting?.value, setting?.saved];
-  return listObjectChoices("queue").filter(([id]) => supervisesAll || allowed.includes(id));
+  const usable = listVisitorQueues()
+    .map(([id]) => id)
+    .filter((id) => supervisesAll || queueIds.includes(id));
+  const allowed = [...usable, setting?.value, setting?.saved];
+  return listObjectChoices("queue").filter(([id]) => allowed.includes(id));
 }

@@ -7,7 +7,9 @@ import { renderEmpty, renderInkLabel } from "../../desk/kit/kit.js";
 import { locatePage } from "../../desk/pages.js";
 import {
   listObjectChoices,
+  listVisitorQueues,
   renderAddLine,
+  renderCheck,
   renderDuration,
   renderNumber,
   renderRemove,
@@ -80,6 +82,7 @@ const FIELDS = {
     label: t("hours"),
     format: (id) => (id ? nameObject("schedule", id) : t("alwaysOpen")),
   },
+  external: { label: t("conversations"), format: (isOn) => t(isOn ? "external" : "notExternal") },
   overflow: { label: t("helpers"), format: formatHelpers },
   wrapUp: { label: t("wrapUp"), format: (time) => time && formatExactly(time) },
 };
@@ -99,7 +102,9 @@ function reaches(from, to, seen = new Set()) {
 function renderHelpers(id, overflow) {
   /** @type {Api.Overflow[]} */
   const rules = overflow.value ?? [];
-  const all = listObjectChoices("queue");
+  const all = findSetting("queue", id).value.external
+    ? listObjectChoices("queue")
+    : listVisitorQueues();
   // The node rejects a circle of helpers, and a change to the work of another's queue.
   const possible = all.filter(
     ([other]) => !reaches(other, id) && !findSetting("queue", other).at("overflow").lock,
@@ -140,6 +145,9 @@ function renderForm(id) {
   const schedule = queue.at("schedule");
   const overflow = queue.at("overflow");
   const wrapUp = queue.at("wrapUp");
+  const external = queue.at("external");
+  // A queue to which visitors are led cannot become external.
+  const mayBeExternal = external.value || external.saved || !listUsers(id).length;
   const schedules = listObjectChoices("schedule").filter(
     ([other]) =>
       other === schedule.value ||
@@ -197,6 +205,11 @@ function renderForm(id) {
       { label: t("wrapUp"), hint: t("wrapUpHint"), setting: wrapUp },
       renderDuration(t("wrapUp"), wrapUp, { units: ["second", "minute"] }),
     ),
+    mayBeExternal &&
+      renderRow(
+        { label: t("conversations"), hint: t("externalHint"), setting: external },
+        renderCheck(t("external"), external),
+      ),
   ];
 }
 

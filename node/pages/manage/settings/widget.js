@@ -8,7 +8,7 @@ import { renderBadge, renderEmpty, renderIcon } from "../../desk/kit/kit.js";
 import { openPage } from "../../desk/pages.js";
 import { nameLanguage } from "../people/text.js";
 import {
-  listObjectChoices,
+  listVisitorQueues,
   renderAddLine,
   renderLanguageTexts,
   renderRemove,
@@ -37,7 +37,7 @@ function addWidget({ name, site }) {
   /** @type {Api.Queue[]} */
   const all = listObjects("queue");
   // A restricted queue is rarely meant for every visitor.
-  const queue = all.find(({ supervisors }) => !supervisors) ?? all[0];
+  const queue = all.find(({ supervisors, external }) => !supervisors && !external) ?? all[0];
 
   const origins = [parseSite(site.trim())];
   findSetting("widget", id).set({ id, title: name.trim(), origins, queues: [queue.id] });
@@ -77,7 +77,7 @@ export function renderNoWidget(title) {
 function renderQueues(setting) {
   /** @type {string[]} */
   const ids = setting.value ?? [];
-  const others = listObjectChoices("queue").filter(([id]) => !ids.includes(id));
+  const others = listVisitorQueues().filter(([id]) => !ids.includes(id));
   const list = () => others.map(([id, label]) => ({ label, run: () => setting.set([...ids, id]) }));
 
   const rows = ids.map((id, index) => {
