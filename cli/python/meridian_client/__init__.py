@@ -8,6 +8,7 @@ from . import rpc
 from .agent import AgentEvent, AgentSession, Message, Released, Turn
 from .client import Client
 from .errors import AccessError, ConflictError, FencedError, MeridianError, UnreachableError
+from .team import MemberOffer, OwnerChanged, TeamEvent, TeamSession
 from .visitor import Visitor
 
 __all__ = [
@@ -17,9 +18,13 @@ __all__ = [
     "Client",
     "ConflictError",
     "FencedError",
+    "MemberOffer",
     "MeridianError",
     "Message",
+    "OwnerChanged",
     "Released",
+    "TeamEvent",
+    "TeamSession",
     "Turn",
     "UnreachableError",
     "Visitor",

@@ -10,7 +10,8 @@ from typing import Self
 from . import api_pb2 as api
 from . import rpc
 from .agent import AgentSession
-from .rotation import NodeRotation
+from .rotation import NodeRotation, new_id
+from .team import TeamSession
 from .visitor import Visitor
 
 
@@ -63,3 +64,16 @@ class Client(NodeRotation):
         """
         hello = api.Hello(agent_id=agent_id, available=available, grace_period=grace_period)
         return AgentSession(self, hello)
+
+    def act_for_team(self, team: str, *, grace_period: timedelta | None = None) -> TeamSession:
+        """Returns a backend's session for `async with`. It fences the team's former backend.
+
+        Args:
+            team: The `team` of the agents in the configuration.
+            grace_period: The time for which the members keep their chats without a backend, from
+                1 s to a day. The default is 15 minutes.
+        """
+        request = api.SubscribeTeamRequest(
+            team=team, instance_id=new_id(), grace_period=grace_period
+        )
+        return TeamSession(self, request)

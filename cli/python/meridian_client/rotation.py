@@ -115,7 +115,8 @@ class NodeRotation:
         earlier. A cancelled call may still take effect.
         """
         body = method.encode(with_request_id(request))
-        has_id = hasattr(request, "request_id") or isinstance(request, api.PerformActionRequest)
+        is_action = isinstance(request, api.PerformActionRequest | api.PerformTeamActionRequest)
+        has_id = is_action or hasattr(request, "request_id")
         # Unlike the monotonic clock, this one counts the time for which a laptop sleeps.
         deadline = time.time() + _REPEAT_LIMIT_S
 
