@@ -108,6 +108,20 @@ def list_gates(size):
             ),
         ),
         ReleaseTest(
+            "helpdesk",
+            "another helpdesk's tickets change owner only at the end of a shift",
+            'rm -rf "$TARGET/helpdesk" && bash tests/scripts/python-client.sh "$TARGET/helpdesk" '
+            "cli/python/tests/helpdesk.py" + size(" --agents 50 --silence 600 --outage 120", ""),
+            (
+                need_tools("clients"),
+                DEV_PROGRAMS,
+                use_python(),
+                use_files("cli/python", "tests/scripts/python-client.sh"),
+                use_files("docs/guides/external-routing.md"),
+            ),
+            figures=r"^(.* changed owner|streams opened: .*|report: .*)",
+        ),
+        ReleaseTest(
             "flood",
             "an honest chat goes on during all attacks, in bounded memory and disk",
             f"FLOOD_SECONDS={size(300, 90)} " + format_rust_test("flood::manual_"),

@@ -51,6 +51,11 @@ const PAGES_TESTED_ELSEWHERE: &[(&str, &str, &str)] = &[
         "node/tests/integration/clients.rs",
     ),
     (
+        "docs/guides/external-routing.md",
+        "",
+        "cli/python/tests/helpdesk.py",
+    ),
+    (
         "docs/guides/web.md",
         "",
         "node/tests/integration/clients.rs",

@@ -141,3 +141,17 @@ async fn documented_conversation_works_and_logs_no_text() {
     let logs: String = nodes.iter().map(Process::log).collect();
     assert!(logs.contains("DEBUG") && !logs.contains("My card"));
 }
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn slow_the_example_backend_keeps_its_owners_through_faults() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let programs = Path::new(env!("CARGO_BIN_EXE_meridian-node")).parent();
+
+    let script = format!(
+        "MERIDIAN_BIN='{}' bash tests/scripts/python-client.sh '{}' cli/python/tests/helpdesk.py",
+        programs.expect("a target directory").display(),
+        dir.path().display()
+    );
+    shell(&project(""), &script).await;
+}
