@@ -21,7 +21,6 @@ use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
 use meridian_environment::apply_observer::{ApplyTraceWriter, InvariantObserver};
 use meridian_environment::env::{ApplyObserver, Connections, Environment, Network};
-use meridian_environment::otlp;
 use meridian_environment::settings::NodeSettings;
 use meridian_environment::tasks::Tasks;
 use meridian_environment::tls::Tls;
@@ -152,7 +151,6 @@ impl Node {
         if tls.is_none() {
             check_ports_are_private(settings, &*network)?;
         }
-        let collector = otlp::open_channel(settings, &*network).map_err(NodeError::Metrics)?;
 
         // Bind first: an address in use is the most common mistake and the cheapest to detect.
         let (clients, listen) = bind_port(&*network, "--listen", settings.listen).await?;
@@ -192,8 +190,7 @@ impl Node {
         );
 
         let group = context.start_raft(machine, reject_newer_data).await?;
-        let exporters =
-            exporter::start_exporters(&context, reporting, backups.schedule, scrapes, collector);
+        let exporters = exporter::start_exporters(&context, reporting, backups.schedule, scrapes);
         let metrics_task = spawn_task(exporters.map_err(NodeError::Metrics)?);
 
         let parts = registry.into_parts(context.driver.clone());

@@ -17,6 +17,7 @@ use meridian_node::{Node, NodeError, build_runtime, wait_for_rebuild};
 use meridian_planning::{example, plan};
 use meridian_raft::StartError;
 use meridian_runtime::open_files::raise_file_limit;
+use meridian_telemetry::export::OtlpSignal;
 use meridian_telemetry::log_writer;
 use meridian_telemetry::traces::Telemetry;
 use sd_notify::NotifyState;
@@ -188,18 +189,22 @@ fn find_own_program() -> Option<PathBuf> {
 async fn run_node(mut settings: NodeSettings, mut environment: Environment) -> anyhow::Result<()> {
     if settings.example_week {
         example::prepare_node(&mut environment, &mut settings)?;
+    } else {
+        // The example week would flood a collector with chats that never happened.
+        settings.read_variable = Some(|name| std::env::var(name).ok());
     }
     let settings = &settings;
 
-    let collector = otlp::open_channel(settings, &*environment.network);
+    let collector = otlp::open_transport(OtlpSignal::Traces, settings, &*environment.network);
     let telemetry = Telemetry {
         json: settings.log_json,
-        collector: collector.map_err(anyhow::Error::msg)?,
         cluster: settings.cluster.clone(),
         node_id: settings.node_id,
         region: settings.region.clone(),
     };
-    let telemetry = telemetry.start().map_err(|e| anyhow!("telemetry: {e}"))?;
+    let telemetry = telemetry
+        .start(collector)
+        .map_err(|e| anyhow!("telemetry: {e}"))?;
     let mut stop = pin!(shutdown_signal());
     let node = tokio::select! {
         // The handlers must be installed before the node serves, or a signal would kill it.

@@ -166,10 +166,15 @@ pub struct NodeSettings {
     /// routing decisions. 0 keeps none. Nothing older than 7 days is kept.
     #[arg(long, env = "MERIDIAN_REPLAY_RETENTION_MIB", default_value_t = 1_024)]
     pub replay_retention_mib: u64,
-    /// Send traces and metrics to this OTLP collector, such as https://collector:4317. Plain
-    /// http:// is allowed only on this machine. Off by default.
+    /// Send traces and metrics to this OTLP collector over gRPC, such as https://collector:4317.
+    /// Without it, OTEL_EXPORTER_OTLP_ENDPOINT and the other standard variables apply. Plain
+    /// http:// to another machine needs OTEL_EXPORTER_OTLP_INSECURE=true. Off by default.
     #[arg(long, env = "MERIDIAN_OTLP", default_value = "")]
     pub otlp: String,
+    /// Reads OpenTelemetry's environment variables. `None` for a node that must ignore them, such
+    /// as a simulated one.
+    #[arg(skip)]
+    pub read_variable: Option<fn(&str) -> Option<String>>,
     /// Check all invariants after every command and abort on a violation. Slow; for tests.
     #[arg(long, env = "MERIDIAN_CHECK_INVARIANTS", hide = true)]
     pub check_invariants: bool,

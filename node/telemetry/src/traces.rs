@@ -7,17 +7,17 @@ use meridian_core::ids::ChatId;
 use opentelemetry::KeyValue;
 use opentelemetry::propagation::TextMapPropagator as _;
 use opentelemetry::trace::TracerProvider as _;
-use opentelemetry_otlp::WithTonicConfig as _;
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::propagation::TraceContextPropagator;
+use opentelemetry_sdk::resource::{EnvResourceDetector, TelemetryResourceDetector};
 use opentelemetry_sdk::trace::SdkTracerProvider;
 use parking_lot::Mutex;
-use tonic::transport::Channel;
 use tracing::Span;
 use tracing_opentelemetry::OpenTelemetrySpanExt as _;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::prelude::*;
 
+use crate::export::{self, ExportProblem, OtlpSignal, OtlpTransport};
 use crate::log_writer::LogWriter;
 use crate::logging;
 
@@ -36,8 +36,6 @@ const CHATS_MAX: usize = 10_000;
 pub struct Telemetry {
     /// True to log JSON lines instead of text.
     pub json: bool,
-    /// Channel to the trace collector, if any. See [`meridian_environment::otlp`].
-    pub collector: Option<Channel>,
     /// Name of the cluster, in every trace and metric.
     pub cluster: String,
     /// Id of the node, in every trace and metric.
@@ -47,13 +45,22 @@ pub struct Telemetry {
 }
 
 impl Telemetry {
-    /// Returns the OpenTelemetry resource that identifies this node.
+    /// Returns the OpenTelemetry resource that identifies this node. The standard variables
+    /// override all attributes but [`NODE_LABELS`], on which the alerts depend.
     pub fn resource(&self) -> Resource {
-        Resource::builder()
+        let service = std::env::var("OTEL_SERVICE_NAME").ok();
+        let service = service.filter(|name| !name.is_empty());
+
+        Resource::builder_empty()
             .with_service_name("meridian-node")
             .with_attributes([
                 KeyValue::new("service.instance.id", self.node_id.to_string()),
                 KeyValue::new("service.version", env!("CARGO_PKG_VERSION")),
+            ])
+            .with_detector(Box::new(TelemetryResourceDetector))
+            .with_detector(Box::new(EnvResourceDetector::new()))
+            .with_attributes(service.map(|name| KeyValue::new("service.name", name)))
+            .with_attributes([
                 KeyValue::new(NODE_LABELS[0], self.cluster.clone()),
                 KeyValue::new(NODE_LABELS[1], self.node_id as i64),
                 KeyValue::new(NODE_LABELS[2], self.region.clone()),
@@ -65,8 +72,11 @@ impl Telemetry {
     /// exiting, or the last spans are lost. The lines need [`crate::log_writer::start_writer`].
     ///
     /// # Errors
-    /// The OpenTelemetry environment variables are invalid, or logging has already started.
-    pub fn start(&self) -> Result<TelemetryGuard, Box<dyn std::error::Error + Send + Sync>> {
+    /// Logging has already started. A problem with the collector is only reported.
+    pub fn start(
+        &self,
+        collector: Result<Option<OtlpTransport>, ExportProblem>,
+    ) -> Result<TelemetryGuard, Box<dyn std::error::Error + Send + Sync>> {
         let mut lines = tracing_subscriber::fmt::layer().with_writer(LogWriter::default);
         if !std::io::stderr().is_terminal() {
             // Colour codes break searching in files and journals.
@@ -76,21 +86,17 @@ impl Telemetry {
             true => lines.json().boxed(),
             false => lines.boxed(),
         };
-        let traces = match &self.collector {
-            None => None,
-            Some(collector) => {
-                let exporter = opentelemetry_otlp::SpanExporter::builder()
-                    .with_tonic()
-                    .with_channel(collector.clone())
-                    .build()?;
-                Some(
-                    SdkTracerProvider::builder()
-                        .with_batch_exporter(exporter)
-                        .with_resource(self.resource())
-                        .build(),
-                )
-            }
-        };
+
+        let exporter =
+            collector.and_then(|to| to.map(OtlpTransport::build_span_exporter).transpose());
+        let problem = exporter.as_ref().err().cloned();
+        let traces = exporter.ok().flatten().map(|exporter| {
+            SdkTracerProvider::builder()
+                .with_batch_exporter(exporter)
+                .with_resource(self.resource())
+                .build()
+        });
+
         let spans = traces
             .as_ref()
             // Trace the node's crates regardless of the log filter, and never the exporter.
@@ -104,6 +110,10 @@ impl Telemetry {
         match spans {
             Some(spans) => logs.with(spans).try_init()?,
             None => logs.try_init()?,
+        }
+
+        if let Some(problem) = problem {
+            export::report_problem(OtlpSignal::Traces, &problem);
         }
         Ok(TelemetryGuard { traces })
     }

@@ -18,6 +18,7 @@ use meridian_proto::livechat::v1::{Finding, Severity};
 use meridian_raft::{PingFailure, RaftGroup, Timing};
 use meridian_reports::StoreHealth;
 use meridian_storage::archive::DamageReport;
+use meridian_telemetry::export::{self, ExportProblem, OtlpSignal};
 use meridian_telemetry::metrics;
 use meridian_time::{Millis, UtcTime};
 
@@ -94,6 +95,8 @@ pub struct NodeFacts {
     pub deliveries: DeliveryFacts,
     /// The scheduled backups.
     pub backups: BackupFacts,
+    /// The signals that do not reach their OTLP collector.
+    pub export_problems: BTreeMap<OtlpSignal, ExportProblem>,
 }
 
 impl NodeFacts {
@@ -133,6 +136,7 @@ impl NodeFacts {
             files,
             deliveries,
             backups: BackupFacts::default(),
+            export_problems: export::list_problems(),
         }
     }
 
@@ -179,6 +183,7 @@ pub fn diagnose(state: &State, facts: &NodeFacts) -> Vec<Finding> {
     files::check_files(facts.node_id, &facts.files, &mut found);
     deliveries::check_deliveries(state, facts, &mut found);
     backups::check_backups(facts.node_id, &facts.backups, &mut found);
+    check_exports(facts, &mut found);
     sources::check_sources(state, &mut found);
     check_long_waits(state, &mut found);
     check_emergency_closes(state, &mut found);
@@ -206,6 +211,14 @@ fn check_invariants(state: &State, pairs_max: usize, found: &mut Vec<Finding>) {
         ),
     };
     add_findings(found, (severity, "state"), vec![String::new()], &what, fix);
+}
+
+/// Reports traces or metrics that the operator asked for and does not get.
+fn check_exports(facts: &NodeFacts, found: &mut Vec<Finding>) {
+    for (signal, ExportProblem { cause, fix }) in &facts.export_problems {
+        let problem = format!("its {} are not exported: {cause}", signal.as_str());
+        found.push(facts.build_finding(Severity::Warning, &problem, fix));
+    }
 }
 
 /// Reports problems found by replaying recent commands.

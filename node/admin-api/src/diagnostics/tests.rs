@@ -28,6 +28,7 @@ impl DiagnosticsFixture {
                     .map(|(id, region)| (id, (region.to_owned(), true)))
                     .into(),
                 unreached: BTreeMap::new(),
+                export_problems: BTreeMap::new(),
                 round_trips: [((1, 2), 80_000), ((3, 1), 150_000), ((2, 3), 200_000)].into(),
                 timing: Timing::derive(220, 50).expect("they fit"),
                 certificate_left: None,

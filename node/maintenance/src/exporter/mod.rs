@@ -18,17 +18,17 @@ use meridian_engine::context::NodeContext;
 use meridian_engine::driver::Driver;
 use meridian_engine::gauges::register_gauge;
 use meridian_environment::env::Connections;
+use meridian_environment::otlp;
 use meridian_environment::tls::{ListenerKind, Tls};
 use meridian_reports::Reporting;
+use meridian_telemetry::export::{self, OtlpSignal, OtlpTransport};
 use meridian_telemetry::metrics;
 use meridian_telemetry::traces::{self, Telemetry};
 use opentelemetry::metrics::{Meter, MeterProvider as _};
 use opentelemetry::{Key, KeyValue};
-use opentelemetry_otlp::WithTonicConfig as _;
 use opentelemetry_sdk::metrics::SdkMeterProvider;
 use prometheus::{Encoder as _, Registry, TextEncoder};
 use tonic::service::Routes;
-use tonic::transport::Channel;
 
 mod customers;
 mod raft;
@@ -42,13 +42,12 @@ pub use self::waiting::serve_waiting_probes;
 /// and exports until the node stops.
 ///
 /// # Errors
-/// An exporter cannot be built.
+/// The exporter for Prometheus cannot be built. A problem with the collector is only reported.
 pub fn start_exporters(
     context: &NodeContext,
     reporting: Arc<Reporting>,
     backups: Option<Arc<BackupSchedule>>,
     listener: Option<Connections>,
-    collector: Option<Channel>,
 ) -> Result<BoxFuture<'static, ()>, String> {
     let NodeContext {
         driver, settings, ..
@@ -77,15 +76,16 @@ pub fn start_exporters(
             .map_err(|e| e.to_string())?;
         provider = provider.with_reader(exporter);
     }
-    let sends = collector.is_some();
-    if let Some(collector) = collector {
-        let otlp = opentelemetry_otlp::MetricExporter::builder()
-            .with_tonic()
-            .with_channel(collector)
-            .build()
-            .map_err(|e| e.to_string())?;
-        provider = provider.with_periodic_exporter(otlp);
+
+    let exporter = otlp::open_transport(OtlpSignal::Metrics, settings, &*context.env.network)
+        .and_then(|to| to.map(OtlpTransport::build_metric_exporter).transpose());
+    let sends = matches!(exporter, Ok(Some(_)));
+    match exporter {
+        Ok(Some(exporter)) => provider = provider.with_periodic_exporter(exporter),
+        Ok(None) => {}
+        Err(problem) => export::report_problem(OtlpSignal::Metrics, &problem),
     }
+
     let provider = provider.build();
     let wanted = listener.is_some() || sends;
     let leaders = wanted.then(|| {
