@@ -212,7 +212,6 @@ pub async fn execute_action(
     origin: WriteOrigin,
     command: Command,
 ) -> Result<ActionReply, Status> {
-    let origin = with_chat_trace(driver, &command, origin);
     let actor = session_actor(agent, epoch);
     let request_id = id.id.clone();
     let is_next_mail = matches!(command, Command::TakeNextMail { .. });
@@ -233,15 +232,4 @@ pub async fn execute_action(
 /// its numbering. The core's request cache reads this format, to find a retry across a resume.
 fn session_actor(agent: &AgentId, epoch: Epoch) -> Actor {
     Actor::new("agent", &format!("{agent}/{epoch}"))
-}
-
-/// Attaches the response to an offer to the chat's trace, if that is known.
-fn with_chat_trace(driver: &Driver, command: &Command, mut origin: WriteOrigin) -> WriteOrigin {
-    if let Command::AcceptOffer { chat, .. } | Command::DeclineOffer { chat, .. } = command {
-        let known = driver.subscriptions().traces().get(chat);
-        if !known.is_empty() {
-            origin.traceparent = known;
-        }
-    }
-    origin
 }

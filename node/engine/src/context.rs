@@ -11,8 +11,10 @@ use meridian_environment::secrets::SecretStore;
 use meridian_environment::settings::{LeadershipMode, NodeSettings};
 use meridian_environment::tls::Tls;
 use meridian_raft::{DataCheck, GroupConfig, RaftGroup, StartError, Timing};
+use meridian_telemetry::chat_trace::ChatTracer;
 use meridian_telemetry::metrics;
 
+use crate::command_trace::{CommandTracer, NodeStanding};
 use crate::driver::Driver;
 use crate::leadership::LeadershipTracker;
 use crate::local_replica::LocalReplica;
@@ -48,7 +50,7 @@ impl NodeContext {
         tls: Option<Arc<Tls>>,
     ) -> (Self, RoutingStateMachine) {
         let subscriptions = Arc::new(Subscriptions::default());
-        let (machine, state, progress) = RoutingStateMachine::new(
+        let (mut machine, state, progress) = RoutingStateMachine::new(
             settings.node_id,
             select_rules(settings.imitate_next_rules),
             subscriptions.clone(),
@@ -64,6 +66,7 @@ impl NodeContext {
             LeadershipTracker::new(settings.leadership == LeadershipMode::Follow),
             &timing,
         );
+        machine.tracer = build_tracer(&driver);
         if let Some(mib) = settings.disk_reserve_mib {
             driver.set_disk_reserve(mib.saturating_mul(1 << 20));
         }
@@ -146,4 +149,23 @@ impl NodeContext {
         config.replay_bytes = settings.replay_retention_mib.saturating_mul(1 << 20);
         config
     }
+}
+
+/// Returns the tracer of a node's commands, or `None` if this process exports no traces.
+fn build_tracer(driver: &Arc<Driver>) -> Option<CommandTracer> {
+    // The driver owns the state machine through Raft, so a strong reference would be a cycle.
+    let weak = Arc::downgrade(driver);
+    let read_standing = move || {
+        let driver = weak.upgrade()?;
+        Some(NodeStanding {
+            is_leader: driver.group().ok()?.is_leader_now(),
+            has_caught_up: driver.lifecycle().is_fit(),
+        })
+    };
+
+    Some(CommandTracer {
+        tracer: ChatTracer::get()?,
+        started_at: driver.wall_clock(),
+        read_standing: Box::new(read_standing),
+    })
 }

@@ -5,6 +5,7 @@
 pub mod actions;
 pub mod card_numbers;
 pub mod cluster_time;
+mod command_trace;
 pub mod contacts;
 pub mod context;
 pub mod convert;

@@ -27,21 +27,19 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use meridian_core::command::{Command, StampedCommand, Wake};
-use meridian_core::ids::OrEmpty;
 use meridian_core::model::effect::Effect;
 use meridian_core::state::{EntityKey, State};
 use meridian_environment::env::{ApplyEvent, ApplyObserver};
 use meridian_mutants::{self as mutants, Mutant};
 use meridian_raft::{ApplyOutput, RulesId, StateMachine, WriteSet};
 use meridian_telemetry::metrics;
-use meridian_telemetry::traces;
 use meridian_time::{Millis, UtcTime};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use tracing::Span;
 
 use crate::cluster_time::LogTime;
+use crate::command_trace::CommandTracer;
 use crate::convert::{command, entity, history};
 use crate::subscriptions::Subscriptions;
 
@@ -75,6 +73,8 @@ pub struct RoutingStateMachine {
     node: u64,
     rules: RulesId,
     apply_observer: Option<Arc<dyn ApplyObserver>>,
+    /// Set if this process exports traces.
+    pub(crate) tracer: Option<CommandTracer>,
 }
 
 /// The progress of the state machine.
@@ -128,6 +128,7 @@ impl RoutingStateMachine {
             node,
             rules,
             apply_observer,
+            tracer: None,
         };
         (machine, shared, receiver)
     }
@@ -259,19 +260,6 @@ pub fn fingerprint(key: &[u8], value: &[u8]) -> u64 {
     hash ^ (hash >> 33)
 }
 
-/// Opens the span of a command, as a child of the context in its log entry.
-fn open_apply_span(stamped: &StampedCommand, traceparent: &str) -> Span {
-    // The leader's own ticks belong to no trace. Each would start one on every node.
-    if matches!(stamped.command, Command::Tick) && traceparent.is_empty() {
-        return Span::none();
-    }
-
-    let request_id = stamped.request_id.or_empty();
-    let span = tracing::info_span!("apply", index = stamped.index, %request_id);
-    traces::set_parent(&span, traceparent);
-    span
-}
-
 /// Wakes the tasks that a command concerns, although it has no [`Effect`] for them.
 fn notify_command(subscriptions: &Subscriptions, command: &Command) {
     match command.find_tasks_to_wake() {
@@ -328,16 +316,14 @@ impl StateMachine for RoutingStateMachine {
         self.checkpoint_hash(index, stamped.at);
 
         let began = std::time::Instant::now();
-        let span = open_apply_span(&stamped, &traceparent);
-        let _entered = span.enter();
-
         let shared = self.shared.clone();
         let mut state = shared.write();
+        let tracer = self.tracer.as_ref();
+        let trace = tracer.and_then(|tracer| tracer.start_trace(&stamped, traceparent, &state));
         let outcome = mutants::run_as_build(self.rules != RULES, || state.apply(&stamped));
 
-        // Record the trace before any stream can see the chat.
-        if let (Command::StartChat(new), Ok(_)) = (&stamped.command, &outcome.result) {
-            self.subscriptions.traces().record_span(&new.chat, &span);
+        if let Some(trace) = trace {
+            trace.finish(&stamped, &outcome, &state);
         }
         metrics::observe_answers(&state, &outcome.events);
         metrics::observe_messages(&state, &outcome);

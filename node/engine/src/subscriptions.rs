@@ -25,7 +25,6 @@ use std::sync::{Arc, Weak};
 
 use meridian_core::ids::*;
 use meridian_core::model::effect::Effect;
-use meridian_telemetry::traces::ChatTraces;
 use meridian_time::UtcTime;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
@@ -46,7 +45,6 @@ pub struct Subscriptions {
     credentials: watch::Sender<()>,
     outbox: watch::Sender<()>,
     translations: watch::Sender<()>,
-    traces: ChatTraces,
     typing: TypingTable,
 }
 
@@ -184,11 +182,6 @@ impl Subscriptions {
         } else {
             tracing::info!("this node accepts agents and visitors again");
         }
-    }
-
-    /// Returns the trace contexts of chats.
-    pub fn traces(&self) -> &ChatTraces {
-        &self.traces
     }
 
     /// Returns the participants who are typing.

@@ -346,6 +346,11 @@ impl RaftGroup {
         (status.role == RaftRole::Leader).then_some(status.term)
     }
 
+    /// Returns true if this node leads. The watched status may say so only after the first writes.
+    pub fn is_leader_now(&self) -> bool {
+        self.raft.is_leader()
+    }
+
     /// Returns the clock readings of recently heard voters, including this node.
     pub fn voter_clocks(&self) -> BTreeMap<NodeId, ClockReading> {
         let status = self.status.borrow();

@@ -1,9 +1,8 @@
 //! Logs, traces and their context across nodes.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::io::IsTerminal as _;
 
-use meridian_core::ids::ChatId;
 use opentelemetry::KeyValue;
 use opentelemetry::propagation::TextMapPropagator as _;
 use opentelemetry::trace::TracerProvider as _;
@@ -11,12 +10,12 @@ use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::propagation::TraceContextPropagator;
 use opentelemetry_sdk::resource::{EnvResourceDetector, TelemetryResourceDetector};
 use opentelemetry_sdk::trace::SdkTracerProvider;
-use parking_lot::Mutex;
 use tracing::Span;
 use tracing_opentelemetry::OpenTelemetrySpanExt as _;
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::{LevelFilter, filter_fn};
 use tracing_subscriber::prelude::*;
 
+use crate::chat_trace::{ChatTracer, SpanIdGenerator, TRACEPARENT, TRACESTATE, parse_context};
 use crate::export::{self, ExportProblem, OtlpSignal, OtlpTransport};
 use crate::log_writer::LogWriter;
 use crate::logging;
@@ -24,12 +23,8 @@ use crate::logging;
 /// Resource attributes that identify a node. Every metric has them as labels.
 pub const NODE_LABELS: [&str; 3] = ["meridian.cluster", "meridian.node", "meridian.region"];
 
-const TRACEPARENT: &str = "traceparent";
-const TRACESTATE: &str = "tracestate";
 const TRACEPARENT_MAX: usize = 128;
 const TRACESTATE_MAX: usize = 512;
-/// Maximum number of chats with a stored trace context (about 2 MB).
-const CHATS_MAX: usize = 10_000;
 
 /// Configuration of logs and traces.
 #[derive(Clone, Debug, Default)]
@@ -93,18 +88,28 @@ impl Telemetry {
         let traces = exporter.ok().flatten().map(|exporter| {
             SdkTracerProvider::builder()
                 .with_batch_exporter(exporter)
+                .with_id_generator(SpanIdGenerator::default())
                 .with_resource(self.resource())
                 .build()
         });
 
-        let spans = traces
-            .as_ref()
-            // Trace the node's crates regardless of the log filter, and never the exporter.
-            .map(|t| {
-                tracing_opentelemetry::layer()
-                    .with_tracer(t.tracer("meridian"))
-                    .with_filter(EnvFilter::new("off,meridian_=info"))
+        let spans = traces.as_ref().map(|provider| {
+            let tracer = provider.tracer("meridian");
+            ChatTracer::install(tracer.clone());
+
+            // The log filter does not apply. Log lines stay out, because they may quote text.
+            let own_spans = filter_fn(|metadata| {
+                let is_own = metadata.target().starts_with("meridian_");
+                is_own && metadata.is_span() && *metadata.level() <= LevelFilter::INFO
             });
+            tracing_opentelemetry::layer()
+                .with_tracer(tracer)
+                .with_location(false)
+                .with_target(false)
+                .with_threads(false)
+                .with_tracked_inactivity(false)
+                .with_filter(own_spans.with_max_level_hint(LevelFilter::INFO))
+        });
         let logs = tracing_subscriber::registry().with(lines.with_filter(logging::init_filter()));
         // An empty optional layer would accept every span, which the registry then has to store.
         match spans {
@@ -156,13 +161,8 @@ pub fn set_parent(span: &Span, context: &str) {
     if context.is_empty() || span.is_disabled() {
         return;
     }
-    let (parent, state) = context.split_once('\n').unwrap_or((context, ""));
-    let carrier = HashMap::from([
-        (TRACEPARENT.to_owned(), parent.to_owned()),
-        (TRACESTATE.to_owned(), state.to_owned()),
-    ]);
     // Fails only for a span that is not recorded and needs no parent.
-    let _ = span.set_parent(TraceContextPropagator::new().extract(&carrier));
+    let _ = span.set_parent(parse_context(context));
 }
 
 /// Makes `span` a child of `given`. Returns the context to propagate: the span's if it is traced,
@@ -181,32 +181,6 @@ pub fn traceparent(span: &Span) -> String {
     let mut carrier = HashMap::new();
     TraceContextPropagator::new().inject_context(&span.context(), &mut carrier);
     extract_context(|name| carrier.get(name).map(String::as_str))
-}
-
-/// The latest trace context of each traced chat on this node. Kept in memory only: without an
-/// entry, a new trace starts.
-#[derive(Default)]
-pub struct ChatTraces(Mutex<BTreeMap<ChatId, String>>);
-
-impl ChatTraces {
-    /// Returns the chat's trace context, or an empty string.
-    pub fn get(&self, chat: &ChatId) -> String {
-        self.0.lock().get(chat).cloned().unwrap_or_default()
-    }
-
-    /// Makes `span` the parent of the chat's later spans, if it is traced.
-    pub fn record_span(&self, chat: &ChatId, span: &Span) {
-        let context = traceparent(span);
-        if context.is_empty() {
-            return;
-        }
-        let mut contexts = self.0.lock();
-        contexts.insert(chat.clone(), context);
-        // Ids sort by time, so the first is the oldest chat.
-        if contexts.len() > CHATS_MAX {
-            contexts.pop_first();
-        }
-    }
 }
 
 #[cfg(test)]
@@ -232,22 +206,6 @@ mod tests {
             let (parent, state) = propagated.split_once('\n').expect("a state");
             assert_eq!((&parent[..36], state), (&PARENT[..36], "vendor=1"));
             assert_ne!(parent, PARENT, "the span itself is the parent");
-        });
-    }
-
-    #[test]
-    fn the_traces_of_the_newest_chats_are_known() {
-        let tracer = SdkTracerProvider::builder().build();
-        let spans = tracing_opentelemetry::layer().with_tracer(tracer.tracer("test"));
-        tracing::subscriber::with_default(tracing_subscriber::registry().with(spans), || {
-            let (traces, span) = (ChatTraces::default(), tracing::info_span!("work"));
-            let chat = |n: usize| ChatId::from(format!("{n:05}"));
-            for n in 0..=CHATS_MAX {
-                traces.record_span(&chat(n), &span);
-            }
-            assert_eq!(traces.get(&chat(0)), "");
-            assert_eq!(traces.get(&chat(1)), traceparent(&span));
-            assert_eq!(traces.get(&chat(CHATS_MAX)), traceparent(&span));
         });
     }
 

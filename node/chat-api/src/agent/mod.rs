@@ -37,7 +37,7 @@ use meridian_proto::livechat::v1::*;
 use meridian_rpc::status::{invalid, permission_denied, stream_ended};
 use meridian_rpc::unboxing::{UnboxingStream, unbox_stream};
 use meridian_runtime::spawn_task;
-use meridian_telemetry::traces;
+use meridian_telemetry::chat_trace::ChatTracer;
 use meridian_time::Millis;
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Request, Response, Status, Streaming};
@@ -462,7 +462,7 @@ impl StreamSession {
         }
     }
 
-    /// Returns a span for an offer in its chat's trace. The agent's response continues that trace.
+    /// Returns a span for an offer in its chat's trace.
     fn offer_span(&self, event: &Event) -> Span {
         let Event::Offer(Offer {
             chat: Some(chat),
@@ -473,13 +473,14 @@ impl StreamSession {
             return Span::none();
         };
 
-        let id = chat.chat_id.as_str();
-        let span = tracing::info_span!("offer", chat = id, agent = %self.agent, assignment);
-
-        let traces = self.driver.subscriptions().traces();
-        let id = ChatId::from(id);
-        traces::set_parent(&span, &traces.get(&id));
-        traces.record_span(&id, &span);
+        let span = tracing::info_span!(
+            "send_offer",
+            meridian.agent.id = %self.agent,
+            meridian.assignment = *assignment as i64,
+        );
+        if let Some(tracer) = ChatTracer::get() {
+            tracer.adopt_span(&span, &chat.chat_id, "");
+        }
         span
     }
 

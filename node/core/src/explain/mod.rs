@@ -11,4 +11,5 @@ mod supply;
 mod team;
 #[cfg(test)]
 mod tests;
+mod timers;
 pub mod wait;

@@ -52,7 +52,7 @@ impl Driver {
             let span = if from == self.node {
                 Span::none()
             } else {
-                tracing::info_span!("lead", from)
+                tracing::info_span!("lead", meridian.from_node = from as i64)
             };
             let continue_trace = |trace| traces::propagate_context(&span, trace);
             match command::stamp(bytes, at, continue_trace) {

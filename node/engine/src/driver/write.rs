@@ -5,17 +5,20 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use meridian_core::command::Command;
 use meridian_core::ids::Actor;
+use meridian_core::model::conversation::Person;
 use meridian_core::model::effect::Answer;
 use meridian_proto::peer::v1::CommandResult;
 use meridian_raft::WRITE_OVERDUE;
+use meridian_telemetry::chat_trace::ChatTracer;
 use meridian_telemetry::metrics;
 use meridian_telemetry::traces;
 use meridian_time::UtcTime;
 use tokio::time::{Instant, timeout};
-use tracing::{Instrument as _, Span};
+use tracing::{Instrument as _, Span, field};
 
 use super::error::WriteError;
 use super::{Driver, WRITE_TIMEOUT};
+use crate::command_trace::find_named_chat;
 use crate::convert::command::{self, RequestKey};
 use crate::overload::{CallSource, FairWriteQueue, QueueFull, WritePermit, WritePriority};
 use crate::prepare::prepare_command;
@@ -129,11 +132,16 @@ impl Driver {
         request.digest = prepared.request_digest(&request);
 
         let span = open_write_span(&request, &actor, prepared.command());
-        traces::set_parent(&span, &origin.traceparent);
+        match ChatTracer::get().zip(find_named_chat(prepared.command())) {
+            Some((tracer, chat)) => tracer.adopt_span(&span, chat.as_str(), &origin.traceparent),
+            None => traces::set_parent(&span, &origin.traceparent),
+        }
 
         let write = async move {
             let command = prepared.command();
-            self.write_traced(&request, &actor, &origin, command).await
+            let written = self.write_traced(&request, &actor, &origin, command).await;
+            record_write_result(label_result(&written));
+            written
         };
         Box::pin(write.instrument(span))
     }
@@ -337,18 +345,38 @@ fn choose_priority(origin: &WriteOrigin, command: &Command) -> WritePriority {
     }
 }
 
+/// Names the author of a write. Erasure cannot reach logs and traces, so they never name a visitor.
+fn label_actor(actor: &Actor, command: &Command) -> String {
+    match command {
+        // Messages are written without an actor.
+        Command::SendMessages(batch) => match &batch.by.person {
+            Person::Visitor => "visitor".to_owned(),
+            Person::Agent(agent) => format!("agent:{agent}/{}", batch.by.epoch),
+            Person::Supervisor(supervisor) => supervisor.as_str().to_owned(),
+        },
+        _ if actor.strip_kind("visitor").is_some() => "visitor".to_owned(),
+        _ => actor.as_str().to_owned(),
+    }
+}
+
 fn open_write_span(request: &RequestKey, actor: &Actor, command: &Command) -> Span {
-    // Erasure cannot reach logs and traces, so they never name a visitor.
-    let actor = match actor.strip_kind("visitor") {
-        Some(_) => "visitor",
-        None => actor.as_str(),
-    };
     tracing::info_span!(
         "write",
-        request_id = request.id,
-        actor,
-        command = command.name()
+        otel.name = format!("write {}", command.name()),
+        otel.status_code = field::Empty,
+        meridian.request.id = request.id,
+        meridian.actor = label_actor(actor, command),
+        meridian.result = field::Empty,
     )
+}
+
+/// Adds a result from [`label_result`] to the span of the current write.
+fn record_write_result(result: &'static str) {
+    let span = Span::current();
+    span.record("meridian.result", result);
+    if matches!(result, "fault" | "unavailable") {
+        span.record("otel.status_code", "ERROR");
+    }
 }
 
 /// Returns the metric label for the result of a write.

@@ -5,6 +5,7 @@ use std::time::Instant;
 use tonic::Code;
 use tonic::codegen::http::{HeaderMap, Request, Uri};
 use tracing::{Span, field};
+use tracing_opentelemetry::OpenTelemetrySpanExt as _;
 
 use super::observe_call;
 use crate::traces;
@@ -40,6 +41,7 @@ impl MeasuredCall {
             .record("rpc.response.status_code", code_name(code));
         if is_server_error(code) {
             self.span.record("otel.status_code", "ERROR");
+            self.span.set_attribute("error.type", code_name(code));
         }
 
         // Unknown methods share one label value, to bound cardinality.
@@ -63,6 +65,7 @@ fn open_span(method: &str) -> Span {
         otel.kind = "server",
         otel.status_code = field::Empty,
         rpc.system.name = "grpc",
+        rpc.method = method,
         rpc.response.status_code = field::Empty,
     )
 }

@@ -1,0 +1,48 @@
+//! Names the timers of chats, for traces.
+
+use meridian_time::UtcTime;
+
+use crate::ids::ChatId;
+use crate::state::State;
+use crate::state::index::Deadline;
+
+impl State {
+    /// Lists the timers of open chats that are due for a command with this stamp, earliest first.
+    pub fn list_due_chat_timers(&self, stamp: UtcTime) -> Vec<(&ChatId, &'static str)> {
+        let now = self.meta.now.max(self.meta.time_of(stamp));
+        let due = self.index.deadlines.iter().take_while(|(at, _)| *at <= now);
+        due.filter_map(|(_, timer)| name_chat_timer(timer))
+            .collect()
+    }
+}
+
+fn name_chat_timer(timer: &Deadline) -> Option<(&ChatId, &'static str)> {
+    Some(match timer {
+        Deadline::Offer(chat) => (chat, "offer"),
+        Deadline::WrapUp(chat) => (chat, "wrap_up"),
+        Deadline::Due(chat) => (chat, "deferral"),
+        Deadline::NextStep(chat) => (chat, "relaxation_step"),
+        Deadline::Reoffer(chat) => (chat, "reoffer"),
+        Deadline::Language(chat) => (chat, "language_wait"),
+        Deadline::Hold(chat) => (chat, "hold"),
+        Deadline::Guess(chat) => (chat, "topic_guess"),
+        Deadline::MaxWait(chat) => (chat, "max_wait"),
+        Deadline::Pending(chat) => (chat, "pending"),
+        Deadline::Lease(chat) => (chat, "visitor_reconnect"),
+        Deadline::Target(chat) => (chat, "service_level"),
+        Deadline::Customer(chat) => (chat, "customer_wait"),
+        Deadline::Idle(chat) => (chat, "visitor_idle"),
+        Deadline::Stay(chat) => (chat, "shift_end"),
+        Deadline::Turn(chat) => (chat, "bot_turn"),
+        Deadline::Escalated(chat) => (chat, "escalation"),
+        Deadline::Shift(_)
+        | Deadline::Grace(_)
+        | Deadline::Evict(_)
+        | Deadline::Visitor(_)
+        | Deadline::Ramp(_)
+        | Deadline::Slide(_)
+        | Deadline::Reopen(_)
+        | Deadline::Block(_)
+        | Deadline::Break(_) => return None,
+    })
+}
