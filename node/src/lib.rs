@@ -268,7 +268,7 @@ impl Node {
             tracing::warn!("shutdown dropped the newest counts of invitations");
         }
 
-        self.driver.lifecycle().set_not_ready();
+        self.driver.lifecycle().begin_shutdown();
         if is_open && self.group.status().role == RaftRole::Leader {
             let drains = self.driver.state().meta().drains.clone();
             let stays = |id: NodeId| !drains.contains_key(&id);

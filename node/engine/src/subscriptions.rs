@@ -170,18 +170,8 @@ impl Subscriptions {
 
     /// Sets or clears the drain deadline.
     pub fn set_drain_deadline(&self, until: Option<UtcTime>) {
-        let changed = self
-            .drained
+        self.drained
             .send_if_modified(|known| std::mem::replace(known, until) != until);
-        if !changed {
-            return;
-        }
-
-        if until.is_some() {
-            tracing::info!("this node is drained: moving agents and visitors to other nodes");
-        } else {
-            tracing::info!("this node accepts agents and visitors again");
-        }
     }
 
     /// Returns the participants who are typing.

@@ -109,13 +109,7 @@ pub async fn monitor_isolation(driver: Arc<Driver>, timing: Timing) {
         if is_unfit && lifecycle.is_fit() {
             clients_evicted = true;
             lifecycle.set_not_ready();
-            let reason = driver.not_ready_reason().unwrap_or_default();
-            tracing::warn!(
-                reason,
-                "this node is not ready; sending clients to other nodes"
-            );
         } else if !is_unfit && std::mem::take(&mut clients_evicted) {
-            tracing::info!("this node follows a leader with a majority again; accepting clients");
             lifecycle.set_ready();
         }
     }

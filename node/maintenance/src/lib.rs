@@ -5,6 +5,7 @@ pub mod acme;
 mod archive;
 pub mod backup;
 mod barrier;
+mod change_log;
 mod divergence;
 pub mod exporter;
 pub mod isolation;
@@ -26,6 +27,7 @@ use meridian_admission::registry::Registry;
 use meridian_blob_store::BackupStoreError;
 use meridian_engine::context::NodeContext;
 use meridian_integrations::Integrations;
+use meridian_telemetry::logging;
 use meridian_time::Millis;
 
 use self::acme::AcmeClient;
@@ -104,6 +106,10 @@ pub fn install(
     ));
     registry.add_task(start::announce_start(driver.clone()));
 
+    // A simulated node has no log of its own, and need not pay for one.
+    if logging::current_filter().is_ok() {
+        registry.add_task(change_log::log_changes(driver.clone()));
+    }
     if let Some(schedule) = schedule.clone() {
         let backups = move || schedule.clone().run_backups();
         registry.add_task(divergence::run_unless_retired(driver.clone(), backups));

@@ -24,19 +24,8 @@ pub(crate) async fn monitor_outages(driver: Arc<Driver>) {
         }
 
         let is_in_outage = driver.is_in_outage() && !mutants::is(Mutant::OutageIsGreen);
-        if std::mem::replace(&mut was_in_outage, is_in_outage) == is_in_outage {
-            continue;
-        }
-
-        let was_ready = lifecycle.is_ready();
-        lifecycle.set_outage(is_in_outage);
-        match (was_ready, lifecycle.is_ready()) {
-            (true, false) => {
-                let reason = driver.not_ready_reason().unwrap_or_default();
-                tracing::error!(reason, "writes do not commit, so this node is not ready");
-            }
-            (false, true) => tracing::info!("writes commit again; accepting clients"),
-            _ => {}
+        if std::mem::replace(&mut was_in_outage, is_in_outage) != is_in_outage {
+            lifecycle.set_outage(is_in_outage);
         }
     }
 }

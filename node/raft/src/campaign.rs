@@ -49,6 +49,10 @@ pub(crate) struct LeaderContact(Arc<LeaderContactInner>);
 struct LeaderContactInner {
     at: Mutex<Option<Instant>>,
     resumed: Notify,
+    /// The term and the time of the last request. Unlike `at`, it is never cleared.
+    request: Mutex<Option<(u64, Instant)>>,
+    /// The term and the start of the last known transfer of leadership.
+    transfer: Mutex<Option<(u64, Instant)>>,
 }
 
 impl LeaderContact {
@@ -63,6 +67,27 @@ impl LeaderContact {
     /// last led.
     pub fn last_contact(&self) -> Option<Instant> {
         *self.0.at.lock()
+    }
+
+    /// Records a request from the leader of `term`.
+    pub fn record_request(&self, term: u64) {
+        *self.0.request.lock() = Some((term, Instant::now()));
+        self.record_contact();
+    }
+
+    /// Returns the term and the time of the last request from a leader.
+    pub fn last_request(&self) -> Option<(u64, Instant)> {
+        *self.0.request.lock()
+    }
+
+    /// Records that the leader of `term` has begun to transfer leadership.
+    pub fn record_transfer(&self, term: u64) {
+        *self.0.transfer.lock() = Some((term, Instant::now()));
+    }
+
+    /// Returns the term and the start of the last known transfer.
+    pub fn last_transfer(&self) -> Option<(u64, Instant)> {
+        *self.0.transfer.lock()
     }
 
     /// Clears the last contact and waits for the next.

@@ -149,7 +149,7 @@ impl PeerService {
     /// dies first.
     fn record_leader_request(&self, vote: &Vote) {
         if *vote >= self.current_vote() {
-            self.leader_contact.record_contact();
+            self.leader_contact.record_request(vote.leader_id.term);
         }
     }
 
@@ -316,6 +316,9 @@ impl peer_server::Peer for PeerService {
         let message = request.into_inner();
         self.check_route(&identity, message.route.as_ref())?;
         let request = wire::decode_transfer(&message).map_err(malformed)?;
+
+        let term = request.from_leader().leader_id.term;
+        self.leader_contact.record_transfer(term);
         let response = self
             .raft
             .handle_transfer_leader(request)

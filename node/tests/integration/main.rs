@@ -3,6 +3,7 @@
 //! They share one test program, which compiles faster than many. Tests that call into a running
 //! node belong to `in_process`, so that this program need not link the server.
 
+mod change_log;
 mod cluster;
 mod collector;
 mod prometheus;

@@ -175,6 +175,7 @@ impl Driver {
             LeaderRequest::TransferLeader(id) => {
                 group.transfer_leader(id).await?;
                 if id != self.node {
+                    tracing::info!(to = id, "an operator transferred leadership");
                     metrics::observe_leader_transfer("operator");
                 }
             }

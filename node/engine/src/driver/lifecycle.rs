@@ -18,6 +18,7 @@ pub struct Lifecycle {
     diverged: watch::Sender<bool>,
     superseded: watch::Sender<bool>,
     is_fit: AtomicBool,
+    is_shutting_down: AtomicBool,
     outage: watch::Sender<bool>,
     stop: watch::Sender<bool>,
 }
@@ -146,6 +147,17 @@ impl Lifecycle {
     /// Waits until this node has been in an outage for [`ISOLATED_TIMEOUT`] without interruption.
     pub(super) async fn wait_outage(&self) {
         wait_lasting(self.outage.subscribe(), |lasts| *lasts).await;
+    }
+
+    /// Marks this node as not ready, because it will stop once it has transferred leadership.
+    pub fn begin_shutdown(&self) {
+        self.is_shutting_down.store(true, Ordering::SeqCst);
+        self.set_not_ready();
+    }
+
+    /// Returns true if this node is stopping, or preparing to.
+    pub(super) fn is_shutting_down(&self) -> bool {
+        self.is_shutting_down.load(Ordering::SeqCst) || self.is_stopping()
     }
 
     /// Signals all streams and background tasks to end.

@@ -50,7 +50,7 @@ impl Driver {
                 by.unwrap_or("an operator")
             ));
         }
-        if self.lifecycle.is_stopping() {
+        if self.lifecycle.is_shutting_down() {
             return Some("this node is shutting down".to_owned());
         }
         if self.lifecycle.is_diverged() {

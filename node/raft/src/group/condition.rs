@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use super::RaftGroup;
 use crate::types::NodeId;
 
@@ -21,6 +23,18 @@ impl RaftGroup {
     /// [`crate::OUTAGE_AFTER`].
     pub fn is_leader_link_stuck(&self) -> bool {
         self.peers.own_condition().is_leader_link_stuck
+    }
+
+    /// Returns the time of the last request from a leader, if that was the leader of `term`.
+    pub fn find_leader_contact(&self, term: u64) -> Option<Instant> {
+        let (from_term, at) = self.leader_contact.last_request()?;
+        (from_term == term).then_some(at)
+    }
+
+    /// Returns the start of a transfer by the leader of `term`, unless it has had time to fail.
+    pub fn find_recent_transfer(&self, term: u64) -> Option<Instant> {
+        let (from_term, began) = self.leader_contact.last_transfer()?;
+        (from_term == term && began.elapsed() < self.timing.failover_bound()).then_some(began)
     }
 
     /// Returns the age of this node's fsync in progress, or zero.

@@ -225,6 +225,7 @@ impl RaftGroup {
         self.check_transfer_target(&status, to).await?;
 
         let status = self.require_leader()?;
+        self.leader_contact.record_transfer(status.term);
         self.raft.trigger().transfer_leader(to).await?;
         let time_limit = self.timing.election_max() + self.timing.failover_bound();
         let mut watch = self.watch_status();
