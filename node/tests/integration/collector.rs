@@ -54,6 +54,13 @@ pub mod otlp {
         pub name: String,
         #[prost(message, repeated, tag = "9")]
         pub attributes: Vec<Attribute>,
+        #[prost(message, repeated, tag = "13")]
+        pub links: Vec<SpanLink>,
+    }
+    #[derive(Clone, PartialEq, prost::Message)]
+    pub struct SpanLink {
+        #[prost(bytes = "vec", tag = "2")]
+        pub span: Vec<u8>,
     }
     #[derive(Clone, PartialEq, prost::Message)]
     pub struct MetricsExport {

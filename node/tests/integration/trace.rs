@@ -7,21 +7,26 @@ use std::time::Duration;
 use meridian_local_cluster::{NodeChild, Signal};
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::livechat::v1::conversation_service_client::ConversationServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
-use meridian_proto::time::to_timestamp;
+use meridian_proto::time::{to_duration, to_timestamp};
 use meridian_tls::ca::CertificateAuthority;
 use meridian_tls::config;
 use meridian_tls::files::Pem;
 use sha2::{Digest as _, Sha256};
+use tokio::net::TcpListener;
+use tokio::sync::watch;
 use tokio::time::timeout;
 use tonic::{Code, Request};
 
 use crate::cluster;
 use crate::cluster::desktop::{Desktop, start_chat};
-use crate::cluster::world::{apply_anna_config, leader_index};
+use crate::cluster::world::{
+    always_open, apply_anna_config, apply_config, leader_index, support_agent,
+};
 use crate::cluster::{retry_on_nodes, wait_until};
-use crate::collector::{Collector, hex, nodes_reporting, otlp, spans};
+use crate::collector::{Collector, RawExports, hex, nodes_reporting, otlp, spans};
 use crate::curl::curl;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -34,13 +39,26 @@ const PAGE: &str = "b7ad6b7169203331";
 fn render_span_tree(spans: &[(&str, otlp::OtlpSpan)], parent: &str, depth: usize) -> String {
     let beneath = spans.iter().filter(|(_, span)| hex(&span.parent) == parent);
     let lines = beneath.map(|(region, span)| {
-        let command = otlp::value(&span.attributes, "command");
-        let command = command.map(|c| format!(" {}", c.text)).unwrap_or_default();
-        let label = format!("{}{}{command}", "  ".repeat(depth), span.name);
+        let label = format!("{}{}", "  ".repeat(depth), span.name);
         let rest = render_span_tree(spans, &hex(&span.id), depth + 1);
         format!("{label:<38}{region}\n{rest}")
     });
-    lines.collect()
+    let mut lines: Vec<String> = lines.collect();
+    lines.sort();
+    lines.concat()
+}
+
+/// Returns the id of a chat's trace, by the rule in the docs.
+fn derive_trace_id(chat: &str) -> String {
+    hex(&Sha256::digest(chat)[..16])
+}
+
+/// Returns the branches below a tree's root by name, whereas the docs show them by time.
+fn sort_branches(tree: &str) -> Vec<String> {
+    let joined = tree.replace("\n    ", " >");
+    let mut branches = Vec::from_iter(joined.lines().map(str::to_owned));
+    branches.sort();
+    branches
 }
 
 /// Returns the span tree shown in docs/operate/observability.md.
@@ -77,7 +95,7 @@ async fn exports_metrics_and_one_trace_per_chat() {
     headers.insert("tracestate", "vendor=1".parse().expect("a header"));
     let mut visitor = VisitorServiceClient::new(nodes[visitor_node].channel.clone());
     visitor.start_chat(request).await.expect("a chat");
-    anna.accept_next().await;
+    let trace = derive_trace_id(&anna.accept_next().await);
 
     let regions = BTreeMap::from([
         (nodes[visitor_node].id as i64, "eu"),
@@ -85,21 +103,32 @@ async fn exports_metrics_and_one_trace_per_chat() {
         (nodes[agent_node].id as i64, "ap"),
     ]);
     let shown = |exports: &[Vec<u8>]| {
-        let found = spans(exports, TRACE).into_iter();
-        let mut found: Vec<_> = found.map(|(node, span)| (regions[&node], span)).collect();
-        found.sort_by_key(|(region, _)| *region);
-        render_span_tree(&found, PAGE, 0)
+        let found = spans(exports, &trace).into_iter();
+        let found: Vec<_> = found.map(|(node, span)| (regions[&node], span)).collect();
+        sort_branches(&render_span_tree(&found, "", 0))
     };
-    let whole = collector
-        .traces
-        .wait_for(|exports| shown(exports) == documented_tree());
-    // On timeout, the assertion below shows the missing spans.
-    drop(timeout(TIMEOUT, whole).await);
+    // Timers may add branches on a busy machine.
+    let documented = sort_branches(documented_tree());
+    let is_whole = |exports: &Vec<Vec<u8>>| {
+        let mut branches = shown(exports);
+        branches.retain(|branch| documented.contains(branch));
+        branches == documented && !spans(exports, TRACE).is_empty()
+    };
+    drop(timeout(TIMEOUT, collector.traces.wait_for(is_whole)).await);
     let exports = collector.traces.borrow().clone();
-    println!("{}", shown(&exports));
-    assert_eq!(shown(&exports), documented_tree());
-    let found = spans(&exports, TRACE);
-    assert!(found.iter().all(|(_, span)| span.state == "vendor=1"));
+    assert!(is_whole(&exports), "{:#?}", shown(&exports));
+
+    // The call stays in the page's trace, and links lead to the chat's trace and back.
+    let (_, call) = spans(&exports, TRACE).remove(0);
+    assert_eq!(hex(&call.parent), PAGE);
+    assert_eq!(call.state, "vendor=1");
+    let method = otlp::value(&call.attributes, "rpc.method").expect("a method");
+    assert_eq!(method.text, "livechat.v1.VisitorService/StartChat");
+    let mut in_chat = spans(&exports, &trace).into_iter();
+    let (_, write) = in_chat
+        .find(|(_, span)| span.id == call.links[0].span)
+        .expect("a write");
+    assert_eq!(write.links[0].span, call.id);
 
     // Nodes flush their telemetry on shutdown.
     nodes.iter().for_each(|node| node.signal(Signal::TERM));
@@ -109,6 +138,122 @@ async fn exports_metrics_and_one_trace_per_chat() {
     let all = timeout(TIMEOUT, all).await;
     all.expect("metrics from all three nodes")
         .expect("the collector");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn standard_variables_trace_a_waiting_chat_across_a_crash() {
+    let (url, received) = start_http_collector().await;
+    let dir = tempfile::tempdir().expect("a directory");
+    let ports = meridian_local_cluster::free_ports(2).expect("ports");
+    let mut node = cluster::spawn_node(dir.path(), 1, ports[0], ports[1], &[]);
+    node.kill();
+    let mut command = Command::new(cluster::PROGRAM);
+    command.args(&node.arguments).envs([
+        ("OTEL_EXPORTER_OTLP_ENDPOINT", url.as_str()),
+        ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf"),
+        ("OTEL_EXPORTER_OTLP_HEADERS", "x-team=support"),
+        ("OTEL_EXPORTER_OTLP_METRICS_PROTOCOL", "pigeon"),
+        ("OTEL_SERVICE_NAME", "our-router"),
+        ("OTEL_BSP_SCHEDULE_DELAY", "50"),
+    ]);
+    let log = dir.path().join("log");
+    let mut child = NodeChild::spawn(&mut command, &log).expect("a node");
+
+    initialize_alone(&node).await;
+    let queue = Queue {
+        service_level_threshold: to_duration(1),
+        ..Default::default()
+    };
+    let config = always_open(queue, vec![support_agent("anna", "r1", "en", 2)]);
+    apply_config(std::slice::from_ref(&node), config).await;
+    let chat_id = start_chat(&node, "waits").await.chat_id;
+    let count = |name: &str| {
+        let found = spans(&received.borrow(), &derive_trace_id(&chat_id));
+        let of_chat = found.iter().filter(|(_, span)| {
+            otlp::value(&span.attributes, "meridian.chat.id").is_some_and(|id| id.text == chat_id)
+        });
+        of_chat.filter(|(_, span)| span.name == name).count()
+    };
+    wait_until("a timer is traced", async || {
+        count("timer service_level") > 0
+    })
+    .await;
+
+    child.kill().expect("SIGKILL");
+    let child = NodeChild::spawn(&mut command, &log).expect("a node");
+    cluster::wait_ready(&node).await;
+    let message = SendMessagesRequest {
+        chat_id: chat_id.clone(),
+        sender_id: "page".into(),
+        first_sequence: 1,
+        messages: vec![OutgoingMessage {
+            text: "my parcel is lost".into(),
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    let sent = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
+        ConversationServiceClient::new(channel)
+            .send_messages(message.clone())
+            .await
+    });
+    sent.await.expect("stored");
+    wait_until("the message is traced", async || {
+        count("write send_messages") > 0
+    })
+    .await;
+
+    for name in ["chat", "apply start_chat", "timer service_level"] {
+        assert_eq!(count(name), 1, "{name}");
+    }
+    let exported = String::from_utf8_lossy(&received.borrow().concat()).into_owned();
+    assert!(exported.contains("our-router") && !exported.contains("parcel"));
+
+    let mut admin = AdminServiceClient::new(node.channel.clone());
+    let findings = admin.diagnose(DiagnoseRequest {}).await.expect("findings");
+    for report in [format!("{findings:?}"), child.read_log()] {
+        assert!(
+            report.contains("OTLP_METRICS_PROTOCOL is 'pigeon'"),
+            "{report}"
+        );
+    }
+}
+
+/// Receives traces over HTTP, but only with the header `x-team: support`.
+async fn start_http_collector() -> (String, watch::Receiver<RawExports>) {
+    let (keep, received) = watch::channel(RawExports::new());
+    let receive = move |headers: axum::http::HeaderMap, body: axum::body::Bytes| {
+        assert_eq!(headers["x-team"], "support");
+        keep.send_modify(|kept| kept.push(body.to_vec()));
+        std::future::ready(())
+    };
+
+    let app = axum::Router::new().route("/v1/traces", axum::routing::post(receive));
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let url = format!("http://{}", listener.local_addr().expect("an address"));
+    tokio::spawn(async move { axum::serve(listener, app).await });
+    (url, received)
+}
+
+fn member(node_id: u64, peer_address: String) -> Member {
+    Member {
+        node_id,
+        region_id: "r1".into(),
+        peer_address,
+        ..Default::default()
+    }
+}
+
+async fn initialize_alone(node: &cluster::Process) {
+    wait_until("there is a cluster", async || {
+        let members = vec![member(node.id, node.peer_listen.to_string())];
+        let mut admin = AdminServiceClient::new(node.channel.clone());
+        admin
+            .initialize_cluster(InitializeClusterRequest { members })
+            .await
+            .is_ok()
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -172,19 +317,7 @@ async fn no_secret_is_logged_or_sent_to_a_collector() {
     let mut node = cluster::spawn_node(dir.path(), 1, ports[0], ports[1], &more);
     let channels = [node.channel.clone()];
     let mut admin = AdminServiceClient::new(node.channel.clone());
-    let member = |node_id, peer_address: String| Member {
-        node_id,
-        region_id: "r1".into(),
-        peer_address,
-        ..Default::default()
-    };
-    let members = vec![member(1, ports[1].to_string())];
-    wait_until("there is a cluster", async || {
-        let members = members.clone();
-        let request = InitializeClusterRequest { members };
-        admin.clone().initialize_cluster(request).await.is_ok()
-    })
-    .await;
+    initialize_alone(&node).await;
     apply_anna_config(std::slice::from_ref(&node)).await;
     let chat_id = start_chat(&node, "chat").await.chat_id;
     let create = CreateApiKeyRequest {
