@@ -8,12 +8,13 @@ use meridian_loadgen::clients::agent::SimulatedAgent;
 use meridian_loadgen::clients::connection::{ClientRotation, RunEnd, build_rotation};
 use meridian_loadgen::clients::recorder::{join_clients, record_task_result};
 use meridian_loadgen::clients::visitor::SimulatedVisitor;
-use meridian_loadgen::configure::find_spans;
+use meridian_loadgen::configure::{find_spans, schedules};
 use meridian_loadgen::time_scale::TimeScale;
 use meridian_local_cluster::LocalCluster;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::time::ToMillis as _;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -39,6 +40,8 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(25);
 const OUTAGE_MS: i64 = 12_000;
 /// Interval between updates of the progress table.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(250);
+/// Length of the shift that follows the day with `--stay`.
+const STAY_MS: i64 = 30 * 86_400_000;
 
 /// The parameters of one demo run.
 pub struct DemoRun<'a> {
@@ -64,18 +67,28 @@ impl DemoRun<'_> {
     /// # Errors
     /// Fails if the cluster rejects it.
     pub async fn configure(&self, nodes: &LocalCluster) -> Result<(), CliError> {
-        let request = api::ApplyConfigurationRequest {
-            request_id: "demo-world".into(),
-            actor: "demo".into(),
-            put: Some(self.plan.to_configuration(self.scale)),
+        apply_configuration(nodes, "demo-world", self.plan.to_configuration(self.scale)).await
+    }
+
+    /// Gives all agents one long shift after the day. They work until the result is dropped.
+    ///
+    /// # Errors
+    /// Fails if the cluster rejects the shift.
+    pub async fn return_to_work(
+        &self,
+        nodes: &LocalCluster,
+    ) -> Result<(watch::Sender<bool>, JoinSet<()>), CliError> {
+        let now = now_ms();
+        let shifts = vec![api::UtcSpan::from_millis(now, now + STAY_MS)];
+        let put = api::Configuration {
+            schedules: schedules(&self.plan.organisation, |_| shifts.clone()),
             ..Default::default()
         };
-        let mut admin =
-            AdminServiceClient::new(nodes.nodes[0].channel(0)).max_encoding_message_size(32 << 20);
-        let applied = admin.apply_configuration(request).await;
-        applied
-            .map(drop)
-            .map_err(|status| CliError::Failed(format!("the organisation: {}", status.message())))
+        apply_configuration(nodes, "demo-stay", put).await?;
+
+        let (stop, run_end) = RunEnd::new(self.instant_at(now + STAY_MS));
+        let agents = self.spawn_agents(nodes, &run_end, &Arc::default(), |_| shifts.clone());
+        Ok((stop, agents))
     }
 
     /// Returns the wallboard's address on a node that survives. The query gives the simulated time.
@@ -101,7 +114,9 @@ impl DemoRun<'_> {
         let over = self.instant_at(self.scale.end_ms());
         let leave_at = over + WIND_DOWN;
         let (stop, run_end) = RunEnd::new(leave_at);
-        let mut agents = self.spawn_agents(nodes, &run_end, &history);
+        let mut agents = self.spawn_agents(nodes, &run_end, &history, |agent| {
+            find_spans(&self.plan.organisation, &agent.schedule, self.scale)
+        });
         let mut visitors = self.spawn_visitors(nodes, &run_end, &history);
 
         let lost = async {
@@ -193,12 +208,12 @@ impl DemoRun<'_> {
         nodes: &LocalCluster,
         run_end: &RunEnd,
         history: &Arc<DemoHistory>,
+        list_shifts: impl Fn(&api::Agent) -> Vec<api::UtcSpan>,
     ) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
         let (now, behavior) = (now_ms(), Arc::new(self.plan.behaviour(self.seed)));
         for (number, agent) in self.plan.organisation.agents.iter().enumerate() {
-            let spans = find_spans(&self.plan.organisation, &agent.schedule, self.scale);
-            let shifts = spans
+            let shifts = list_shifts(agent)
                 .into_iter()
                 .filter(|s| s.ends_at.to_millis() > now)
                 .map(|s| {
@@ -243,6 +258,25 @@ impl DemoRun<'_> {
         }
         tasks
     }
+}
+
+async fn apply_configuration(
+    nodes: &LocalCluster,
+    request_id: &str,
+    put: api::Configuration,
+) -> Result<(), CliError> {
+    let request = api::ApplyConfigurationRequest {
+        request_id: request_id.into(),
+        actor: "demo".into(),
+        put: Some(put),
+        ..Default::default()
+    };
+    let mut admin =
+        AdminServiceClient::new(nodes.nodes[0].channel(0)).max_encoding_message_size(32 << 20);
+    let applied = admin.apply_configuration(request).await;
+    applied
+        .map(drop)
+        .map_err(|status| CliError::Failed(format!("the organisation: {}", status.message())))
 }
 
 /// Returns a rotation over all nodes, starting with those in `region`.

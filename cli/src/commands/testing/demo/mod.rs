@@ -54,7 +54,7 @@ pub async fn run(output: &Output, command: DemoCommand) -> Result<(), CliError> 
     for warning in &setup.warnings {
         output.print_note(&output.paint_err.warn(&format!("warning: {warning}")));
     }
-    let dir = DemoDir::new(&command).map_err(CliError::from_error)?;
+    let dir = DemoDir::new(&setup).map_err(CliError::from_error)?;
     let mut nodes = None;
     // All simulated clients share this thread, which leaves the other cores to the nodes.
     let clients = tokio::task::LocalSet::new();
@@ -85,8 +85,8 @@ struct DemoDir {
 }
 
 impl DemoDir {
-    fn new(command: &DemoCommand) -> Result<Self, ClusterError> {
-        if let Some(root) = command.keep.clone() {
+    fn new(setup: &DemoSetup) -> Result<Self, ClusterError> {
+        if let Some(root) = setup.keep.clone() {
             std::fs::create_dir_all(&root)
                 .map_err(ClusterError::io(format!("--keep: {}", root.display())))?;
             return Ok(Self {
@@ -172,7 +172,8 @@ async fn run_demo(
     report.pace.waiting_threads = pace::measure_waiting_threads(nodes, launched.elapsed());
     let printed = print_report(output, &report, &state, &setup.regions);
     if command.stay {
-        output.print_note("the cluster stays up until Ctrl-C");
+        let _at_work = day.return_to_work(nodes).await?;
+        output.print_note("the cluster stays up, with all agents at work, until Ctrl-C");
         tokio::signal::ctrl_c().await?;
     }
     match report.faults.len() {

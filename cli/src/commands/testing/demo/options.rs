@@ -1,6 +1,6 @@
 //! Parses and validates the demo's options.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
@@ -39,13 +39,13 @@ pub struct DemoCommand {
     /// Do not kill a region
     #[arg(long)]
     pub no_kill: bool,
-    /// Keep the nodes' data and logs in this directory, which must be empty or new
+    /// Keep the nodes' data and logs in this new or empty directory; later runs add run-2, run-3
     #[arg(long, value_name = "DIR")]
     pub keep: Option<PathBuf>,
     /// The node binary
     #[command(flatten)]
     pub program: NodeBinary,
-    /// Keep the cluster running after the demo, until Ctrl-C
+    /// Keep the cluster running and its agents at work after the demo, until Ctrl-C
     #[arg(long)]
     pub stay: bool,
 }
@@ -73,6 +73,8 @@ pub struct DemoSetup {
     pub geography: Geography,
     /// Path of the node binary.
     pub binary: PathBuf,
+    /// The directory that keeps the data of this run; `None` = a temporary one.
+    pub keep: Option<PathBuf>,
     /// Warnings to print before the run.
     pub warnings: Vec<String>,
 }
@@ -84,12 +86,6 @@ impl DemoSetup {
     /// [`CliError::Usage`] naming the flag.
     pub fn new(command: &DemoCommand) -> Result<Self, CliError> {
         let invalid = |flag: &str, problem: String| CliError::Usage(format!("{flag}: {problem}"));
-        if let Some(dir) = &command.keep
-            && std::fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some())
-        {
-            let problem = "is not empty; name an empty or a new directory";
-            return Err(invalid("--keep", format!("{} {problem}", dir.display())));
-        }
         let binary = command.program.resolve_path()?;
         let midnight = command.date.to_datetime(jiff::civil::Time::midnight());
         let day = TimeZone::UTC.to_timestamp(midnight);
@@ -106,6 +102,13 @@ impl DemoSetup {
         let regions: Vec<String> = regions.map(|r| r.id.clone()).collect();
         let geography = build_geography(&command.round_trips, &regions)
             .map_err(|problem| invalid("--rtt", problem))?;
+        let keep = command
+            .keep
+            .as_deref()
+            .map(|dir| choose_kept_dir(dir, &regions));
+        let keep = keep
+            .transpose()
+            .map_err(|problem| invalid("--keep", problem))?;
         let mut warnings = Vec::new();
         let years = &plan.holiday_years;
         if !years.contains(&command.date.year()) {
@@ -121,6 +124,7 @@ impl DemoSetup {
             regions,
             geography,
             binary,
+            keep,
             warnings,
         })
     }
@@ -153,8 +157,31 @@ impl DemoSetup {
                 }
             }
         }
+        if command.stay {
+            lines.push("to get three regions without playing a day first: meridian try".to_owned());
+        }
         lines
     }
+}
+
+/// Returns `dir` if it is empty, or a new folder in it if an earlier demo has left its data there.
+fn choose_kept_dir(dir: &Path, regions: &[String]) -> Result<PathBuf, String> {
+    let is_used = std::fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some());
+    if !is_used {
+        return Ok(dir.to_owned());
+    }
+
+    let is_ours = regions
+        .iter()
+        .all(|region| dir.join(format!("{region}.log")).is_file());
+    let mut runs = (2..u32::MAX).map(|number| dir.join(format!("run-{number}")));
+    let unused = runs.find(|run| !run.exists()).filter(|_| is_ours);
+    unused.ok_or_else(|| {
+        format!(
+            "{} is not empty; name an empty or a new directory",
+            dir.display()
+        )
+    })
 }
 
 fn build_geography(
@@ -178,6 +205,21 @@ fn build_geography(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn later_runs_keep_their_data_beside_the_first() {
+        let temporary = tempfile::tempdir().unwrap();
+        let dir = temporary.path();
+        let regions = ["eu", "us"].map(str::to_owned);
+        assert_eq!(choose_kept_dir(dir, &regions), Ok(dir.to_owned()));
+
+        std::fs::write(dir.join("eu.log"), "").unwrap();
+        assert!(choose_kept_dir(dir, &regions).is_err());
+
+        std::fs::write(dir.join("us.log"), "").unwrap();
+        std::fs::create_dir(dir.join("run-2")).unwrap();
+        assert_eq!(choose_kept_dir(dir, &regions), Ok(dir.join("run-3")));
+    }
 
     #[test]
     fn round_trips_are_between_known_regions() {
