@@ -45,7 +45,7 @@ help:
 
 # ---- Every day
 
-try: build ## answer a visitor in your browser; TRY="--data-dir DIR"
+try: build ## run three regions, and answer a chat; TRY="--one-node"
 	@$(BIN)/meridian try $(TRY) $(UNTIL_CTRL_C)
 
 demo: build ## play a day on three nodes, and fail a region; DEMO="--stay"

@@ -133,7 +133,7 @@ pub enum CliCommand {
     /// List and verify the audit log
     #[command(subcommand)]
     Audit(audit::AuditCommand),
-    /// Run an example team, its web pages and a website locally
+    /// Run three regions with an example team on this machine
     Try(trial::TryCommand),
     /// Simulate a day of chats and a region outage on a local cluster
     Demo(demo::DemoCommand),

@@ -47,7 +47,7 @@ const GROUPS: [(&str, &[&str]); 8] = [
 const ROOT_TEMPLATE: &str = "{before-help}{about}\n\n{usage-heading} {usage}{after-help}";
 const ROOT_EXAMPLES: &str = "\
 Examples:
-  meridian try           # answer a visitor in your browser
+  meridian try           # run three regions, and answer a visitor
   meridian apply --help  # show the help of a command
   meridian --version";
 

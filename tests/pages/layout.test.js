@@ -112,7 +112,7 @@ class LayoutTour {
 }
 
 test.describe("the layout", () => {
-  const trial = new Trial();
+  const trial = new Trial("--one-node");
 
   /** Adds an agent who speaks one language, and returns the address of their desk. */
   function hire(language, name) {

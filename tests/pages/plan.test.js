@@ -36,7 +36,7 @@ async function upload(desk, text) {
 }
 
 test.describe("plans of the example week", () => {
-  const trial = new Trial();
+  const trial = new Trial("--one-node");
 
   test("predicts the week without one of its offices, and with twice the chats", () => {
     const plan = (...options) => trial.run(["plan", ...options]);
@@ -123,7 +123,7 @@ test.describe("plans of the example week", () => {
 });
 
 test.describe("plans without a history", () => {
-  const trial = new Trial("--no-example");
+  const trial = new Trial("--one-node", "--no-example");
 
   test("asks for a forecast, names its faulty line, and plans the example", async () => {
     const desk = await openStaffing(trial);

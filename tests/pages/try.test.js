@@ -2,16 +2,34 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readdirSync } from "node:fs";
-import { inspect, openPage } from "./harness/browser.js";
+import { get } from "node:http";
+import { NETWORK_ERRORS, inspect, openPage } from "./harness/browser.js";
 import { BINARIES } from "./harness/cluster.js";
+import { findLayoutFaults } from "./harness/layout.js";
+import { Desk } from "./harness/office.js";
 import { Visitor } from "./harness/shop.js";
-import { test } from "./harness/test.js";
+import { expect, test } from "./harness/test.js";
 import { Trial } from "./harness/trial.js";
 import { eventually } from "./harness/wait.js";
 
+/** A desk repeats the calls that are fenced while it resumes on another node. */
+const FAILOVER_ERRORS = new RegExp(`${NETWORK_ERRORS.source}|status of 409`);
+/** The city that is nearest to each office, and a language that only this office speaks. */
+const OFFICES = {
+  dublin: { name: "Dublin", city: "London", language: "German" },
+  denver: { name: "Denver", city: "Vancouver", language: "Spanish" },
+  singapore: { name: "Singapore", city: "Tokyo", language: "Japanese" },
+};
+
+async function followLink(page, name) {
+  const opened = page.context().waitForEvent("page");
+  await page.getByRole("link", { name }).click();
+  return opened;
+}
+
 test.describe("make try", () => {
   test("reports no error after Ctrl-C", async () => {
-    const words = ["--old-file=build", "try", `BIN=${BINARIES}`, "TRY=--no-example"];
+    const words = ["--old-file=build", "try", `BIN=${BINARIES}`, "TRY=--one-node --no-example"];
     const make = spawn("make", words, { cwd: new URL("../..", import.meta.url), detached: true });
     const closed = once(make, "close");
     let printed = "";
@@ -31,40 +49,93 @@ test.describe("make try", () => {
 test.describe.serial("meridian try", () => {
   const trial = new Trial();
 
-  test("lets one browser be agent, supervisor, wallboard and visitor", async () => {
-    const context = (await openPage(trial.browser)).context();
-    const tabs = [];
-    for (const name of ["desk", "supervisor", "wallboard", "website"]) {
-      tabs.push(await context.newPage());
-      await tabs.at(-1).goto(trial.findAddress(name));
-    }
-    const [desk, supervisor, wallboard, website] = tabs;
-    await inspect(website, "example-website");
-    await supervisor.getByRole("button", { name: "Filter by presence" }).click();
-    await supervisor.getByRole("menuitemradio", { name: "Offline" }).click();
-    await supervisor.getByText("Mei Tan").first().waitFor();
-    await desk.getByRole("button", { name: "Start work" }).click();
-    // Safari keeps no secure cookie at http://localhost, so the desk must work without it.
-    await context.clearCookies({ name: "__Host-desk" });
+  test("follows the first tutorial in one browser", async () => {
+    test.slow();
+    const { office, nextOffice } = await (await trial.control()).json();
+    const [own, next] = [OFFICES[office], OFFICES[nextOffice]];
+    const page = await openPage(trial.browser, { expectedErrors: FAILOVER_ERRORS });
+    const button = (name) => page.getByRole("button", { name, exact: true });
+    await page.goto(trial.firstAddress);
+    const desk = new Desk(await followLink(page, "Open your desk"));
+    const website = await followLink(page, "Open the website");
+    let visitor;
 
-    await website.getByRole("button", { name: "Add a lamp" }).click();
-    await website.getByRole("button", { name: "No, thanks" }).click();
-    const reloaded = website.waitForEvent("load");
-    await website.getByRole("button", { name: "Be a new visitor" }).click();
-    await reloaded;
-    assert.doesNotMatch(await website.evaluate(() => document.cookie), /meridian-invited/);
+    await test.step("answer a chat", async () => {
+      await inspect(website, "example-website");
+      await desk.click("Start work");
+      // Safari keeps no secure cookie at http://localhost, so the desk must work without it.
+      await page.context().clearCookies({ name: "__Host-desk" });
 
-    const visitor = await Visitor.openWidget(website);
-    const question = await website.locator("q").first().textContent();
-    await visitor.say(question);
-    await desk.getByRole("button", { name: "Accept" }).click();
-    await desk.getByText("Payments").first().waitFor();
-    await desk.locator("textarea").fill("Welcome");
-    await desk.keyboard.press("Enter");
-    await visitor.waitForThread([question, "Welcome"]);
-    await desk.getByRole("button", { name: "Attach a file" }).waitFor();
-    await wallboard.getByText("100%").first().waitFor();
-    assert.equal(await wallboard.getByText("1 / 2").count(), 0, "the bot is not staff");
+      await website.getByRole("button", { name: "Add a lamp" }).click();
+      await website.getByRole("button", { name: "No, thanks" }).click();
+      const reloaded = website.waitForEvent("load");
+      await website.getByRole("button", { name: "Be a new visitor" }).click();
+      await reloaded;
+      assert.doesNotMatch(await website.evaluate(() => document.cookie), /meridian-invited/);
+
+      visitor = await Visitor.openWidget(website);
+      const question = await website.locator("q").first().textContent();
+      await visitor.say(question);
+      await desk.accept(question);
+      await desk.waitForText("Payments");
+      await desk.say("Welcome");
+      await visitor.waitForThread([question, "Welcome"]);
+      await desk.page.getByRole("button", { name: "Attach a file" }).waitFor();
+    });
+
+    await test.step("ask from another city", async () => {
+      async function ask(city, language, route) {
+        await page.getByLabel("City").selectOption(city);
+        await page.getByLabel("Language").selectOption({ label: language });
+        await button("Ask").click();
+        await expect(page.locator(".route")).toContainText(new RegExp(`From ${city} to ${route}`));
+      }
+
+      await ask(own.city, next.language, `.* in ${next.name}.*and speaks ${next.language}`);
+      for (const { name, city } of [own, next])
+        await ask(city, "English", `.* in ${name}.*time zone nearest to ${city}`);
+      await page.getByText("Your parcel arrives tomorrow.").waitFor();
+      await inspect(page, "try");
+      await page.setViewportSize({ width: 390, height: 780 });
+      assert.deepEqual(await page.evaluate(findLayoutFaults), []);
+    });
+
+    await test.step("lose a region", async () => {
+      const row = page.locator(".nodes li", { hasText: own.name });
+      await expect(row).toContainText("Your desk");
+      await button(`Stop ${own.name}`).click();
+      await expect(button(`Stop ${next.name}`)).toBeDisabled();
+      await desk.say("Still here");
+      await visitor.waitForText("Still here");
+
+      await page.reload();
+      await page.getByText("leads, and chats go on").waitFor();
+      await button(`Start ${own.name}`).click();
+      await expect(button(`Stop ${next.name}`)).toBeEnabled();
+    });
+
+    await test.step("hand over", async () => {
+      await button("Bring the hand-over forward").click();
+      await desk.click("Plan hand-over");
+      await desk.click("Hand over 1 chat");
+      await visitor.waitForText("has the whole conversation");
+      await visitor.waitForText("will take it from here");
+      await button("Restore your shift").click();
+      await expect(page.getByText(/^\dh \d+m left/)).toBeVisible();
+    });
+
+    await test.step("look around", async () => {
+      const supervisor = await followLink(page, "Supervisor");
+      await supervisor.getByText("Ana Costa").first().waitFor();
+      const wallboard = await followLink(page, "Wallboard");
+      await wallboard.getByText("3 of 3").waitFor();
+      // Ana and two colleagues of each open office are at work. The bot is not staff.
+      await wallboard
+        .getByText(/\d \/ [57]/)
+        .first()
+        .waitFor();
+      assert.match(trial.run(["cluster", "status"]).stdout, /dublin[^]*denver[^]*singapore/);
+    });
   });
 
   test("starts with a week of example chats, and says so", async () => {
@@ -96,7 +167,8 @@ test.describe.serial("meridian try", () => {
   });
 
   test("shows the visitor's email, and takes replies", async () => {
-    const [{ chatId }] = (await trial.call("SupervisorService/ListChats", {})).chats;
+    const [{ chatId }] = (await trial.call("SupervisorService/ListChats", { queueId: "website" }))
+      .chats;
     const address = "kim@example.com";
     await trial.call("VisitorService/SetContactDetails", {
       requestId: "a",
@@ -155,6 +227,20 @@ test.describe.serial("meridian try", () => {
     assert.match(match("Hello"), /^no topic/);
   });
 
+  test("lets only its own page stop a region, and only one", async () => {
+    const stop = async (region, headers) =>
+      (await trial.control({ action: "stop", region }, headers)).status;
+    assert.equal(await stop("dublin", { origin: "https://a.example" }), 403);
+    assert.equal(await stop("dublin", { authorization: "Bearer guess" }), 401);
+    assert.equal((await trial.control(undefined, { authorization: "" })).status, 401);
+    // After DNS rebinding, a request names the other website as its host.
+    const rebound = get(trial.firstAddress, { family: 4, headers: { host: "a.example" } });
+    assert.equal((await once(rebound, "response"))[0].resume().statusCode, 403);
+
+    assert.equal(await stop("denver"), 200);
+    assert.equal(await stop("dublin"), 409);
+  });
+
   test("checks access, and leaves nothing behind", async () => {
     const board = new URL(
       "/livechat.v1.PageService/WatchWallboard",
@@ -164,6 +250,7 @@ test.describe.serial("meridian try", () => {
     trial.program.kill("SIGINT");
     await trial.exited;
     assert.deepEqual(readdirSync(trial.directory), []);
-    await assert.rejects(fetch(board));
+    for (const address of [board, ...trial.endpoints.split(",")])
+      await assert.rejects(fetch(address));
   });
 });

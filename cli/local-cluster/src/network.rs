@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use meridian_wan_proxy::{LinkId, LinkSpec, Wan};
-use tokio::sync::oneshot;
+use meridian_wan_proxy::{LinkId, LinkShape, LinkSpec, Wan};
+use tokio::sync::{oneshot, watch};
 
 use crate::error::ClusterError;
 
@@ -14,7 +14,8 @@ use crate::error::ClusterError;
 pub struct WanThread {
     max_round_trip: Duration,
     addresses: BTreeMap<LinkId, SocketAddr>,
-    stop: Option<oneshot::Sender<()>>,
+    /// Switches the delays. Dropping it ends the thread.
+    delays: Option<watch::Sender<bool>>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -27,11 +28,11 @@ impl WanThread {
     /// [`ClusterError::Network`].
     pub async fn start(links: Vec<LinkSpec>, seed: u64) -> Result<Self, ClusterError> {
         let farthest = links.iter().map(|l| l.shape.delay * 2).max();
-        let (stop, stopped) = oneshot::channel();
+        let (delays, has_delays) = watch::channel(true);
         let (ready, started) = oneshot::channel();
         let thread = std::thread::Builder::new()
             .name("wan".to_owned())
-            .spawn(move || run_links(links, seed, ready, stopped))
+            .spawn(move || run_links(links, seed, ready, has_delays))
             .map_err(ClusterError::io("a thread for the network"))?;
         let addresses = started
             .await
@@ -41,9 +42,16 @@ impl WanThread {
             // Jitter comes on top.
             max_round_trip: farthest.unwrap_or_default().mul_f64(1.05),
             addresses,
-            stop: Some(stop),
+            delays: Some(delays),
             thread: Some(thread),
         })
+    }
+
+    /// Switches the delays of all links on or off.
+    pub fn set_delays(&self, is_on: bool) {
+        if let Some(delays) = &self.delays {
+            delays.send_replace(is_on);
+        }
     }
 
     /// The longest round trip between two nodes.
@@ -66,7 +74,7 @@ fn run_links(
     links: Vec<LinkSpec>,
     seed: u64,
     ready: oneshot::Sender<LinkSetupResult>,
-    stopped: oneshot::Receiver<()>,
+    mut has_delays: watch::Receiver<bool>,
 ) {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -81,7 +89,7 @@ fn run_links(
     };
     runtime.block_on(async {
         let opened = async {
-            let wan = Wan::start(links, seed).await?;
+            let wan = Wan::start(links.clone(), seed).await?;
             let addresses = wan
                 .ids()
                 .map(|id| Ok((id.clone(), wan.address(id)?)))
@@ -92,7 +100,9 @@ fn run_links(
             Ok((wan, addresses)) => {
                 if ready.send(Ok(addresses)).is_ok() {
                     // The other end is dropped with the network, which stops this as well.
-                    let _ = stopped.await;
+                    while has_delays.changed().await.is_ok() {
+                        shape_links(&wan, &links, *has_delays.borrow());
+                    }
                 }
                 wan.close().await;
             }
@@ -101,9 +111,20 @@ fn run_links(
     });
 }
 
+fn shape_links(wan: &Wan, links: &[LinkSpec], has_delays: bool) {
+    for link in links {
+        let shape = if has_delays {
+            link.shape
+        } else {
+            LinkShape::default()
+        };
+        wan.set_shape(&link.id, shape).expect("an opened link");
+    }
+}
+
 impl Drop for WanThread {
     fn drop(&mut self) {
-        drop(self.stop.take());
+        drop(self.delays.take());
         if let Some(thread) = self.thread.take() {
             // The thread's result no longer matters.
             let _ = thread.join();

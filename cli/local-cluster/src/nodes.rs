@@ -54,7 +54,7 @@ pub struct LocalCluster {
     pub nodes: Vec<LocalNode>,
     binary: PathBuf,
     // Dropping this closes the links.
-    _network: Option<WanThread>,
+    network: Option<WanThread>,
 }
 
 /// The name and region of a node.
@@ -175,7 +175,7 @@ impl LocalCluster {
         Ok(Self {
             nodes,
             binary,
-            _network: network,
+            network,
         })
     }
 
@@ -184,10 +184,18 @@ impl LocalCluster {
     /// # Errors
     /// A node does not start or ends, or the cluster does not form.
     pub async fn start(&mut self) -> Result<(), ClusterError> {
-        for i in 0..self.nodes.len() {
+        self.start_first(self.nodes.len()).await
+    }
+
+    /// Starts the first `count` nodes and forms a cluster of them.
+    ///
+    /// # Errors
+    /// A node does not start or ends, or the cluster does not form.
+    pub async fn start_first(&mut self, count: usize) -> Result<(), ClusterError> {
+        for i in 0..count {
             self.launch(i)?;
         }
-        let members: Vec<_> = self.nodes.iter().map(LocalNode::member).collect();
+        let members: Vec<_> = self.nodes[..count].iter().map(LocalNode::member).collect();
         self.wait_until("the cluster to form", START_TIMEOUT, async |nodes| {
             let mut admin = AdminServiceClient::new(nodes[0].channel(0));
             let members = members.clone();
@@ -200,14 +208,21 @@ impl LocalCluster {
         self.wait_serving().await
     }
 
-    /// Starts or restarts every node with an additional flag.
+    /// Gives every node an additional flag, and starts or restarts the first `count` nodes.
     ///
     /// # Errors
     /// A node does not start or ends.
-    pub async fn restart_with_flag(&mut self, flag: &str) -> Result<(), ClusterError> {
-        for i in 0..self.nodes.len() {
+    pub async fn restart_with_flag(
+        &mut self,
+        count: usize,
+        flag: &str,
+    ) -> Result<(), ClusterError> {
+        for node in &mut self.nodes {
+            node.arguments.push(flag.to_owned());
+        }
+
+        for i in 0..count {
             self.kill(i).await?;
-            self.nodes[i].arguments.push(flag.to_owned());
             self.launch(i)?;
         }
         self.wait_serving().await
@@ -231,12 +246,16 @@ impl LocalCluster {
         self.check_running()
     }
 
-    async fn wait_serving(&mut self) -> Result<(), ClusterError> {
+    /// Waits until every running node accepts agents.
+    ///
+    /// # Errors
+    /// A node ends, or does not become ready.
+    pub async fn wait_serving(&mut self) -> Result<(), ClusterError> {
         self.wait_until(
             "every node to accept agents",
             START_TIMEOUT,
             async |nodes| {
-                for node in nodes {
+                for node in nodes.iter().filter(|node| node.child.is_some()) {
                     node.check_health().await?;
                 }
                 Ok(())
@@ -262,6 +281,13 @@ impl LocalCluster {
         let child = NodeChild::spawn(&mut command, &node.log).map_err(ClusterError::io(what))?;
         node.child = Some(child);
         Ok(())
+    }
+
+    /// Switches the simulated distance between the nodes on or off. It is on at first.
+    pub fn set_delays(&self, is_on: bool) {
+        if let Some(network) = &self.network {
+            network.set_delays(is_on);
+        }
     }
 
     /// A node's process; `None` while it does not run.
@@ -386,7 +412,11 @@ impl LocalNode {
         self.channels[number % self.channels.len()].clone()
     }
 
-    async fn check_health(&self) -> Result<(), String> {
+    /// Checks that the node accepts agents.
+    ///
+    /// # Errors
+    /// A description of the failure.
+    pub async fn check_health(&self) -> Result<(), String> {
         let mut health = HealthClient::new(self.channel(0));
         let call = health.check(HealthCheckRequest::default());
         let answer = timeout(STATUS_TIMEOUT, call).await;

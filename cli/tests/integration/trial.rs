@@ -1,7 +1,8 @@
-//! Tests `meridian try` with a real node: kept data, own configurations and rejected input.
+//! Tests `meridian try` with real nodes: kept data, own configurations and rejected input.
 
 use std::fs;
-use std::net::TcpListener;
+use std::io::{BufRead as _, BufReader};
+use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Child, Command, Output};
 use std::time::{Duration, Instant};
@@ -133,7 +134,7 @@ fn a_restart_keeps_chats_addresses_and_configuration() {
     let change = dir.join("change.yaml");
     fs::write(&change, "workspace: {name: Renamed}").unwrap();
 
-    let first = Trial::start(dir, "--data-dir data --no-example");
+    let first = Trial::start(dir, "--data-dir data --no-example --one-node");
     let addresses = first.addresses.clone();
     let chat = first.operate("chats start --queue support --language en -q");
     first.operate(&format!("apply -f {}", change.display()));
@@ -174,7 +175,7 @@ fn a_restart_keeps_chats_addresses_and_configuration() {
 fn slow_the_example_week_is_generated_once_and_only_in_a_new_directory() {
     let temporary = tempfile::tempdir().unwrap();
     let dir = temporary.path();
-    let first = Trial::start(dir, "--data-dir data");
+    let first = Trial::start(dir, "--data-dir data --one-node");
     let totals = first.report_totals();
     assert!(totals["chats"].as_u64() > Some(250), "{totals}");
     assert!(totals["abandoned"].as_u64() > Some(5), "{totals}");
@@ -197,10 +198,56 @@ fn slow_the_example_week_is_generated_once_and_only_in_a_new_directory() {
 }
 
 #[test]
+#[ignore = "slow"]
+fn slow_three_regions_continue_from_their_directory() {
+    let temporary = tempfile::tempdir().unwrap();
+    let dir = temporary.path();
+    let ask = |trial: &Trial| {
+        let chat = trial.operate("chats start --queue support --language en -q");
+        let chat = chat.trim().to_owned();
+        trial.operate(&format!("wait chat {chat} --for accepted --timeout 90s"));
+        chat
+    };
+
+    let first = Trial::start(dir, "--data-dir data --no-example");
+    let addresses = first.addresses.clone();
+    assert_eq!(first.address("endpoint").split(',').count(), 3);
+    let chat = ask(&first);
+    first.stop();
+    assert_rejected(dir, "--data-dir data --empty", "has three regions");
+
+    let second = Trial::start(dir, "--data-dir data");
+    assert_eq!(second.addresses, addresses);
+    assert!(second.operate("chats list -q").contains(&chat));
+    ask(&second);
+}
+
+#[test]
+fn a_signal_while_the_regions_join_leaves_nothing_behind() {
+    let temporary = tempfile::tempdir().unwrap();
+    let dir = temporary.path();
+    let mut child = try_command(dir, "--no-example").spawn().unwrap();
+    let mut notes = BufReader::new(child.stderr.take().unwrap()).lines();
+    let is_joining = notes.any(|note| note.unwrap().starts_with("Adding the nodes"));
+    let data = fs::read_dir(dir).unwrap().next().unwrap().unwrap().path();
+    let state = fs::read(data.join("try.json"));
+
+    kill_process(Pid::from_child(&child), Signal::TERM).unwrap();
+    assert_eq!(child.wait().unwrap().code(), Some(143));
+
+    assert!(is_joining);
+    assert_eq!(count_entries(dir), 0);
+    let state: Value = serde_json::from_slice(&state.unwrap()).unwrap();
+    for port in state["region_ports"].as_array().unwrap() {
+        assert!(TcpStream::connect(format!("127.0.0.1:{port}")).is_err());
+    }
+}
+
+#[test]
 fn deleted_keys_are_replaced() {
     let temporary = tempfile::tempdir().unwrap();
     let dir = temporary.path();
-    let first = Trial::start(dir, "--data-dir data --no-example");
+    let first = Trial::start(dir, "--data-dir data --no-example --one-node");
     let addresses = first.addresses.clone();
     first.operate("keys delete try-agent --yes");
     first.operate("keys delete try-operator --yes");
@@ -210,9 +257,16 @@ fn deleted_keys_are_replaced() {
     let path = dir.join("data/try.json");
     let mut state: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
     state["keys"].as_object_mut().unwrap().remove("operator");
+    // Release 0.2 did not write this field, and its directories keep their one node.
+    state
+        .as_object_mut()
+        .unwrap()
+        .remove("region_ports")
+        .unwrap();
     fs::write(path, state.to_string()).unwrap();
 
     let second = Trial::start(dir, "--data-dir data");
+    assert!(second.addresses["controls"].is_null());
     assert_ne!(second.addresses["desk"], addresses["desk"]);
     assert_eq!(second.addresses["wallboard"], addresses["wallboard"]);
     assert!(second.operate("keys list").contains("try-agent"));
@@ -242,7 +296,7 @@ fn shows_an_own_agent_and_widget_and_leaves_nothing_behind() {
 #[test]
 fn the_example_agent_can_answer_any_language() {
     let temporary = tempfile::tempdir().unwrap();
-    let trial = Trial::start(temporary.path(), "");
+    let trial = Trial::start(temporary.path(), "--one-node");
     // Only the absent supervisor speaks Chinese, and nobody speaks Finnish.
     let chats = ["zh-CN", "fi"].map(|language| {
         trial.operate(&format!(

@@ -15,6 +15,7 @@ export class Trial {
   /** The program's directory for temporary files. */
   directory;
   #printed = "";
+  #status;
 
   /** Takes further options of the command. */
   constructor(...options) {
@@ -29,7 +30,10 @@ export class Trial {
       this.browser = browser;
 
       await eventually(() => assert.match(this.#printed, /Ctrl-C/));
-      [, this.endpoint, this.token] = this.#printed.match(/ENDPOINTS=(\S+) MERIDIAN_TOKEN=(\S+)/);
+      [, this.endpoints, this.token] = this.#printed.match(/ENDPOINTS=(\S+) MERIDIAN_TOKEN=(\S+)/);
+      [this.endpoint] = this.endpoints.split(",");
+      [this.firstAddress] = this.#printed.match(/http\S+/);
+      if (this.endpoint !== this.endpoints) this.#status = await (await this.control()).json();
     });
     test.afterAll(async () => {
       this.program.kill();
@@ -38,14 +42,23 @@ export class Trial {
     });
   }
 
-  /** Returns a printed address, such as that of "desk". */
+  /** Returns a page's address, such as that of "desk". */
   findAddress(name) {
+    if (this.#status) return this.#status.addresses[name];
     return this.#printed.match(new RegExp(`^${name} +(http.*)`, "m"))[1];
+  }
+
+  /** Asks for the status of three regions as their page does, after an action if one is given. */
+  control(action, headers) {
+    return fetch(new URL("/try/status", this.firstAddress), {
+      ...(action && { method: "POST", body: JSON.stringify(action) }),
+      headers: { authorization: `Bearer ${this.token}`, ...headers },
+    });
   }
 
   /** Runs the command line as an operator. Returns its status and its output. */
   run(words, input) {
-    const env = { ...process.env, MERIDIAN_ENDPOINTS: this.endpoint, MERIDIAN_TOKEN: this.token };
+    const env = { ...process.env, MERIDIAN_ENDPOINTS: this.endpoints, MERIDIAN_TOKEN: this.token };
     return spawnSync(MERIDIAN, words, { env, input, encoding: "utf8" });
   }
 

@@ -16,8 +16,30 @@ async function openDesk(trial, address, height = LAPTOP.viewport.height) {
   return desk;
 }
 
+test.describe("three regions", () => {
+  const trial = new Trial("--no-example");
+
+  test("try", async () => {
+    const desk = await openDesk(trial, "desk");
+    await desk.click("Start work");
+    const page = await openPage(trial.browser, {
+      ...LAPTOP,
+      viewport: { width: 1366, height: 860 },
+    });
+    await page.goto(trial.firstAddress);
+
+    for (const city of ["Mexico City", "Tokyo", "Vancouver"]) {
+      await page.getByLabel("City").selectOption(city);
+      await page.getByRole("button", { name: "Ask" }).click();
+      await page.locator(".city", { hasText: city }).waitFor();
+    }
+    await page.locator(".said.ours").waitFor();
+    await takePicture(page, "try", { fullPage: true });
+  });
+});
+
 test.describe("the example team", () => {
-  const trial = new Trial();
+  const trial = new Trial("--one-node");
 
   test("reports", async () => {
     const desk = await openDesk(trial, "supervisor", 980);

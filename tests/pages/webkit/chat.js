@@ -36,7 +36,7 @@ async function startRelay(cluster) {
 }
 
 test.describe("meridian try in WebKit", () => {
-  const trial = new Trial();
+  const trial = new Trial("--one-node");
 
   test("signs in at localhost and at 127.0.0.1, and out again", async () => {
     const browser = await WebKit.launch();

@@ -1,10 +1,11 @@
-//! `meridian try`: runs one node with a team, and an example website with the widget.
+//! `meridian try`: runs three regions or one node with a team, and an example website.
 //!
 //! It uses plain HTTP on loopback, which browsers treat as secure without a certificate.
 
 mod directory;
 mod keys;
 mod mailbox;
+mod regions;
 mod team;
 
 use std::fmt::Write as _;
@@ -12,16 +13,21 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use axum::response::Html;
+use axum::extract::{Request, State};
+use axum::http::{StatusCode, header};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{Html, IntoResponse as _, Response};
 use axum::routing;
 use clap::Args;
+use futures::FutureExt as _;
 use meridian_local_cluster::{Distance, LocalCluster, NodePlacement};
 use meridian_proto::livechat::v1::Widget;
 use serde::Serialize;
 use tokio::net::TcpListener;
 
-use self::directory::TrialDirectory;
+use self::directory::{TrialDirectory, unusable};
 use self::mailbox::{MAILBOX_PATH, TrialMailbox};
+use self::regions::{CONTROLS_PATH, TrialRegions};
 use self::team::{TeamFile, TrialTeam};
 use crate::client::ClusterClient;
 use crate::commands::cluster::deploy::team::{DeskAccess, replace_link};
@@ -39,7 +45,7 @@ const WEBSITE_WITHOUT_WIDGET: &str = include_str!("trial/blank.html");
 const OWNER: &str = "owner";
 /// Makes a new node generate the example week for its first configuration, and exit.
 const EXAMPLE_FLAG: &str = "--example-week";
-/// Interval between checks that the node still runs.
+/// Interval between checks that the nodes still run.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Longest time for one call to the node.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -53,6 +59,10 @@ pub struct TryCommand {
     /// Configuration file to apply instead of the example team; - reads standard input
     #[arg(short, long, value_name = "PATH")]
     file: Option<String>,
+    /// Run one node without simulated people, instead of three regions; implied by --file and
+    /// --empty
+    #[arg(long)]
+    one_node: bool,
     /// Start without the example week of chats; implied by --file
     #[arg(long)]
     no_example: bool,
@@ -64,6 +74,10 @@ pub struct TryCommand {
 }
 
 impl TryCommand {
+    fn wants_one_node(&self) -> bool {
+        self.one_node || self.empty || self.file.is_some()
+    }
+
     /// Returns true if this start generates the example week.
     fn wants_example(&self, directory: &TrialDirectory) -> bool {
         directory.is_new() && self.file.is_none() && !self.no_example && !self.empty
@@ -73,6 +87,8 @@ impl TryCommand {
 /// The addresses of the pages, and the credentials for the command line.
 #[derive(Serialize)]
 struct TrialAddresses {
+    /// The page that leads to all others; `None` for a single node.
+    controls: Option<String>,
     /// `None` if the configuration has no person to sign in.
     desk: Option<String>,
     /// The operator's one-time link, for an empty trial.
@@ -84,6 +100,7 @@ struct TrialAddresses {
     supervisor: String,
     operator: String,
     wallboard: String,
+    /// The endpoints of the nodes, separated by commas.
     endpoint: String,
     token: String,
 }
@@ -97,9 +114,14 @@ impl TrialAddresses {
         let ending = format!(
             "For the command line:\n\
              export MERIDIAN_ENDPOINTS={} MERIDIAN_TOKEN={}\n\n\
-             Ctrl-C stops the node{fate}.\n",
+             Ctrl-C stops Meridian{fate}.\n",
             self.endpoint, self.token
         );
+        if let Some(controls) = &self.controls {
+            return format!(
+                "Meridian runs in three regions. Open this address:\n\n{controls}\n\n{ending}"
+            );
+        }
         if let Some(link) = &self.link {
             return format!(
                 "Open the link. The desk leads you to your first chat.\n\n\
@@ -142,32 +164,48 @@ impl TrialAddresses {
 }
 
 fn node_failure(error: impl std::fmt::Display) -> CliError {
-    CliError::Failed(format!("the example node failed: {error}"))
+    CliError::Failed(format!("an example node failed: {error}"))
 }
 
 /// Runs the command until a signal arrives.
 ///
 /// # Errors
-/// Fails if the file or the directory is unusable, or if the node does not start or exits.
+/// Fails if the file or the directory is unusable, a node does not start, or a single node exits.
 pub async fn run(output: &Output, command: &TryCommand) -> Result<(), CliError> {
     let binary = command.node.resolve_path()?;
     let file = command.file.as_deref().map(TeamFile::read).transpose()?;
 
+    // The first poll installs the handlers, before there is anything to clean up.
+    let mut stop = std::pin::pin!(stop_signal());
+    if let Some(stopped) = stop.as_mut().now_or_never() {
+        return Err(stopped);
+    }
+
     let mut directory = TrialDirectory::open(command.data_dir.as_deref())?;
     if directory.is_new() {
-        directory.initialize(team::choose_region(file.as_ref(), command.empty)?)?;
+        let region = team::choose_region(file.as_ref(), command.empty)?;
+        directory.initialize(region, !command.wants_one_node())?;
+    }
+    let has_regions = directory.state.has_regions();
+    if has_regions && command.wants_one_node() {
+        return Err(unusable(
+            &directory.path,
+            "has three regions, but --one-node, --empty and --file run one node; give a new \
+             directory, or start without them and change the team with `meridian apply`",
+        ));
     }
     directory.check_ports()?;
 
     let mailbox = TrialMailbox::start().await?;
     let has_example = command.wants_example(&directory);
-    let mut cluster = prepare_node(binary, &directory, &mailbox, has_example).await?;
+    let mut cluster = prepare_nodes(binary, &directory, &mailbox, has_example).await?;
     let result = tokio::select! {
         biased;
-        stopped = stop_signal() => Err(stopped),
+        stopped = stop => Err(stopped),
         result = serve_trial(output, command, file, &mut directory, &mut cluster, &mailbox) => result,
     };
-    if command.data_dir.is_some() {
+    // Only a single node gains from a clean stop. The last of three would wait for a majority.
+    if command.data_dir.is_some() && !has_regions {
         cluster.stop_cleanly().await;
     } else {
         cluster.stop().await;
@@ -175,34 +213,54 @@ pub async fn run(output: &Output, command: &TryCommand) -> Result<(), CliError> 
     result
 }
 
-async fn prepare_node(
+async fn prepare_nodes(
     binary: PathBuf,
     directory: &TrialDirectory,
     mailbox: &TrialMailbox,
     has_example: bool,
 ) -> Result<LocalCluster, CliError> {
     let state = &directory.state;
-    let placements = [NodePlacement::new("node", &state.region)];
-    let ports = [state.client_port, state.peer_port].map(to_loopback);
-    let files = format!(
-        "--attachments={}",
-        directory.path.join("attachments").display()
-    );
-    let arguments = ["--cluster", "try", "--round-trip-ms", "10", &files].map(str::to_owned);
-    let mut arguments = [&arguments[..], &mailbox.node_flags(state.client_port)].concat();
-    arguments.extend(has_example.then(|| EXAMPLE_FLAG.to_owned()));
-
     let path = &directory.path;
-    LocalCluster::prepare_on_ports(
-        binary,
-        path,
-        &placements,
-        Distance::None,
-        &arguments,
-        &ports,
-    )
-    .await
-    .map_err(node_failure)
+    let mut arguments = vec![
+        "--cluster=try".to_owned(),
+        format!("--attachments={}", path.join("attachments").display()),
+    ];
+    arguments.extend(mailbox.node_flags(state.client_port));
+
+    let geography = regions::build_geography();
+    let (mut placements, distance, ports) = if state.has_regions() {
+        // The control page reads the cluster through its public API.
+        arguments.push(format!(
+            "--web-origins={}",
+            format_origin(state.website_port)
+        ));
+        let placements = regions::OFFICES.map(|office| NodePlacement::new(office.id, office.id));
+        (
+            placements.to_vec(),
+            Distance::Of(&geography, 1),
+            state.region_ports.clone(),
+        )
+    } else {
+        arguments.push("--round-trip-ms=10".to_owned());
+        let placements = vec![NodePlacement::new("node", &state.region)];
+        (
+            placements,
+            Distance::None,
+            vec![state.client_port, state.peer_port],
+        )
+    };
+    if has_example {
+        placements[0].arguments.push(EXAMPLE_FLAG.to_owned());
+    }
+
+    let ports = Vec::from_iter(ports.into_iter().map(to_loopback));
+    LocalCluster::prepare_on_ports(binary, path, &placements, distance, &arguments, &ports)
+        .await
+        .map_err(node_failure)
+}
+
+fn format_origin(port: u16) -> String {
+    format!("http://localhost:{port}")
 }
 
 fn to_loopback(port: u16) -> SocketAddr {
@@ -218,14 +276,28 @@ async fn serve_trial(
     mailbox: &TrialMailbox,
 ) -> Result<(), CliError> {
     let listener = TcpListener::bind(to_loopback(directory.state.website_port)).await?;
-    let website = format!("http://localhost:{}", directory.state.website_port);
-    let endpoint = cluster.nodes[0].client.clone();
-    let node = endpoint.replace("127.0.0.1", "localhost");
+    let website = format_origin(directory.state.website_port);
+    let node = format_origin(directory.state.client_port);
+    let numeric_node = format!("http://{}", to_loopback(directory.state.client_port));
+    let endpoints = Vec::from_iter(cluster.nodes.iter().map(|node| node.client.clone()));
 
-    let example_website = command.wants_example(directory).then_some(website.as_str());
-    let token = start_node(output, directory, cluster, example_website).await?;
-    let context = connect(output, &endpoint, Some(&token))?;
+    let has_example = command.wants_example(directory);
+    let example_website = has_example.then_some(website.as_str());
+    let token = start_nodes(output, directory, cluster, example_website).await?;
+    let context = connect(output, &endpoints, Some(&token))?;
     let known = keys::list_keys(&context, directory).await?;
+
+    let mut regions = None;
+    if directory.state.has_regions() {
+        if directory.is_new() {
+            if !has_example {
+                team::apply_example_with_colleagues(&context, &website).await?;
+            }
+            team::adapt_example_to_regions(&context, &website).await?;
+        }
+        regions = Some(TrialRegions::open(&context, &directory.state).await?);
+    }
+
     let mut link = None;
     let team = if command.empty {
         if let DeskAccess::Link(token) = replace_link(&context, OWNER).await? {
@@ -244,9 +316,14 @@ async fn serve_trial(
     let supervisor =
         keys::ensure_key(&context, directory, &known, "supervisor", &team.supervisor).await?;
     let wallboard = keys::ensure_key(&context, directory, &known, "wallboard", "").await?;
-    let channel = context.cluster.channels().remove(0);
-    let mut routes = mailbox.build_routes(&website, channel, token.parse().map_err(node_failure)?);
+
+    let mail_client = connect(output, std::slice::from_ref(&numeric_node), None)?;
+    let channel = mail_client.cluster.channels().remove(0);
+    let mut routes = mailbox.build_routes(channel, token.parse().map_err(node_failure)?);
     let addresses = TrialAddresses {
+        controls: regions
+            .is_some()
+            .then(|| format!("{website}{CONTROLS_PATH}#key={token}")),
         desk,
         link,
         bot: team
@@ -256,16 +333,31 @@ async fn serve_trial(
         mailbox: format!("{website}{MAILBOX_PATH}"),
         website,
         // Another host name has other cookies, so both desks work in one browser.
-        supervisor: format!("{endpoint}/desk#key={supervisor}"),
-        operator: format!("{endpoint}/desk#key={token}"),
+        supervisor: format!("{numeric_node}/desk#key={supervisor}"),
+        operator: format!("{numeric_node}/desk#key={token}"),
         wallboard: format!("{node}/wall#key={wallboard}"),
-        endpoint,
+        endpoint: endpoints.join(","),
         token,
     };
+    if let Some(regions) = &regions {
+        if directory.is_new() {
+            regions::grow_cluster(&context, cluster)
+                .await
+                .map_err(node_failure)?;
+        }
+        regions::wait_connected(&context, cluster)
+            .await
+            .map_err(node_failure)?;
+        routes = routes.merge(regions.build_routes(&addresses));
+    }
     if command.data_dir.is_some() {
         directory.keep();
     }
 
+    routes = routes.layer(from_fn_with_state(
+        addresses.website.clone(),
+        reject_other_sites,
+    ));
     if let Some(widget) = &team.bot_widget {
         let page = Html(fill_page(BOT_PAGE, &node, widget));
         routes = routes.route(BOT_PATH, routing::get(page));
@@ -277,10 +369,32 @@ async fn serve_trial(
     tokio::spawn(axum::serve(listener, routes.route("/", routing::get(page))).into_future());
     output.print_document(&addresses, || addresses.render_text(command))?;
 
+    if let Some(regions) = regions {
+        return regions.run(cluster, &addresses.token).await;
+    }
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         cluster.check_running().map_err(node_failure)?;
     }
+}
+
+/// Keeps other websites from the mailbox and the controls, also if they use DNS rebinding.
+async fn reject_other_sites(
+    State(website): State<String>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let host = request.headers().get(header::HOST);
+    let origin = request.headers().get(header::ORIGIN);
+    let is_own = host.is_some_and(|host| host == website.trim_start_matches("http://"))
+        && origin.is_none_or(|origin| origin == website.as_str());
+    if !is_own {
+        let cure = format!("Open {website}{}", request.uri().path());
+        return (StatusCode::FORBIDDEN, cure).into_response();
+    }
+
+    let response = next.run(request).await;
+    ([(header::X_FRAME_OPTIONS, "DENY")], response).into_response()
 }
 
 fn fill_page(page: &str, node: &str, widget: &Widget) -> String {
@@ -290,21 +404,27 @@ fn fill_page(page: &str, node: &str, widget: &Widget) -> String {
         .replace("{{hidden}}", if has_cart_rule { "" } else { "hidden" })
 }
 
-/// Starts the node with authentication, and returns the operator's key.
+/// Starts the nodes with authentication, and returns the operator's key.
 ///
-/// With `example_website`, the node first generates the example week.
-async fn start_node(
+/// A new trial starts only its first node, because the example week needs a cluster of one. That
+/// node generates the week if there is an `example_website`.
+async fn start_nodes(
     output: &Output,
     directory: &mut TrialDirectory,
     cluster: &mut LocalCluster,
     example_website: Option<&str>,
 ) -> Result<String, CliError> {
+    let count = if directory.is_new() {
+        1
+    } else {
+        cluster.nodes.len()
+    };
     let token = match directory.state.keys.get("operator") {
         Some(token) => token.clone(),
         // Without certificates, the first key can only be created while authentication is off.
         None => {
-            cluster.start().await.map_err(node_failure)?;
-            let context = connect(output, &cluster.nodes[0].client, None)?;
+            cluster.start_first(count).await.map_err(node_failure)?;
+            let context = connect(output, std::slice::from_ref(&cluster.nodes[0].client), None)?;
             let known = keys::list_keys(&context, directory).await?;
             let token = keys::ensure_key(&context, directory, &known, "operator", "").await?;
 
@@ -318,18 +438,29 @@ async fn start_node(
         }
     };
 
-    let started = cluster.restart_with_flag("--require-auth").await;
-    started.map_err(node_failure)?;
-    Ok(token)
+    let started = cluster.restart_with_flag(count, "--require-auth").await;
+    match started {
+        Ok(()) => Ok(token),
+        Err(error) if count > 1 => Err(node_failure(format!(
+            "{error}\nThree regions continue only under the routing rules of the build that \
+             created them. If the logs in {} name other rules, use that build or a new directory.",
+            directory.path.display()
+        ))),
+        Err(error) => Err(node_failure(error)),
+    }
 }
 
-fn connect(output: &Output, endpoint: &str, token: Option<&str>) -> Result<Context, CliError> {
+fn connect(
+    output: &Output,
+    endpoints: &[String],
+    token: Option<&str>,
+) -> Result<Context, CliError> {
     let credentials = CredentialArgs {
         token: token.map(str::parse).transpose().map_err(node_failure)?,
         ..Default::default()
     };
     Ok(Context {
-        cluster: ClusterClient::new(&[endpoint.to_owned()], &credentials, CALL_TIMEOUT, false)?,
+        cluster: ClusterClient::new(endpoints, &credentials, CALL_TIMEOUT, false)?,
         output: output.clone(),
     })
 }

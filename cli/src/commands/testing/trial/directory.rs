@@ -1,4 +1,4 @@
-//! The data directory of `meridian try`: the node's data and log, attachments, and `try.json`.
+//! The data directory of `meridian try`: the nodes' data and logs, attachments, and `try.json`.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -12,6 +12,7 @@ use meridian_local_cluster::free_ports;
 use serde::{Deserialize, Serialize};
 use tempfile::NamedTempFile;
 
+use super::regions::OFFICES;
 use super::to_loopback;
 use crate::error::CliError;
 
@@ -21,16 +22,26 @@ const STATE_FILE: &str = "try.json";
 /// The values that make the printed addresses work after a restart.
 #[derive(Default, Serialize, Deserialize)]
 pub struct TrialState {
-    /// The node's region.
+    /// The region of a single node.
     pub region: String,
-    /// The node's port for clients and pages.
+    /// The port of the pages: the single node's, or that of the regions' load balancer.
     pub client_port: u16,
-    /// The node's port for peers.
+    /// The single node's port for peers.
     pub peer_port: u16,
+    /// The client port of each region's node, and then their peer ports; empty = a single node.
+    #[serde(default)]
+    pub region_ports: Vec<u16>,
     /// The example website's port.
     pub website_port: u16,
     /// API keys by role. The node stores only their hashes.
     pub keys: BTreeMap<String, String>,
+}
+
+impl TrialState {
+    /// Returns true if the trial has a node in each of three regions.
+    pub fn has_regions(&self) -> bool {
+        self.region_ports.len() == 2 * OFFICES.len()
+    }
 }
 
 /// A locked data directory. A new one is undone on drop, unless it is [kept](Self::keep).
@@ -75,16 +86,18 @@ impl TrialDirectory {
         self.is_new
     }
 
-    /// Chooses the ports of a new directory, and saves them with the node's region.
+    /// Chooses the ports of a new directory, and saves them with the region of a single node.
     ///
     /// # Errors
     /// Fails if no ports are free, or the state cannot be written.
-    pub fn initialize(&mut self, region: String) -> Result<(), CliError> {
+    pub fn initialize(&mut self, region: String, has_regions: bool) -> Result<(), CliError> {
         let addresses = free_ports(3)?;
+        let of_regions = free_ports(if has_regions { 2 * OFFICES.len() } else { 0 })?;
         self.state = TrialState {
             region,
             client_port: addresses[0].port(),
             peer_port: addresses[1].port(),
+            region_ports: of_regions.iter().map(|address| address.port()).collect(),
             website_port: addresses[2].port(),
             keys: BTreeMap::new(),
         };
@@ -97,7 +110,8 @@ impl TrialDirectory {
     /// Fails if another program listens on one of them.
     pub fn check_ports(&self) -> Result<(), CliError> {
         let state = &self.state;
-        for port in [state.client_port, state.peer_port, state.website_port] {
+        let ports = [state.client_port, state.peer_port, state.website_port];
+        for &port in ports.iter().chain(&state.region_ports) {
             if let Err(error) = TcpListener::bind(to_loopback(port)) {
                 let problem = format!(
                     "needs port {port}: {error}; stop the program that listens there, such as a \
@@ -144,12 +158,12 @@ impl Drop for TrialDirectory {
         }
 
         // Entries may be missing, and a drop cannot report errors.
-        for folder in ["node", "attachments"] {
-            let _ = fs::remove_dir_all(self.path.join(folder));
+        for node in OFFICES.iter().map(|office| office.id).chain(["node"]) {
+            let _ = fs::remove_dir_all(self.path.join(node));
+            let _ = fs::remove_file(self.path.join(format!("{node}.log")));
         }
-        for file in ["node.log", STATE_FILE] {
-            let _ = fs::remove_file(self.path.join(file));
-        }
+        let _ = fs::remove_dir_all(self.path.join("attachments"));
+        let _ = fs::remove_file(self.state_path());
         for folder in &self.created {
             let _ = fs::remove_dir(folder);
         }
@@ -218,6 +232,7 @@ fn inaccessible(path: &Path, error: &io::Error) -> CliError {
     )
 }
 
-fn unusable(path: &Path, problem: impl Display) -> CliError {
+/// Returns the error for a directory with this problem.
+pub fn unusable(path: &Path, problem: impl Display) -> CliError {
     CliError::Usage(format!("--data-dir: {} {problem}", path.display()))
 }

@@ -14,6 +14,9 @@ use crate::error::CliError;
 
 const EXAMPLE: &str = include_str!("team.yaml");
 const COLLEAGUES: &str = include_str!("colleagues.yaml");
+const REGIONS: &str = include_str!("regions/team.yaml");
+/// The queue of the example website in three regions.
+pub const WEBSITE_QUEUE: &str = "website";
 const EXAMPLE_REGION: &str = "dublin";
 /// The region of an empty trial. `meridian deploy` gives a single server the same one.
 const EMPTY_REGION: &str = "main";
@@ -162,6 +165,30 @@ pub async fn apply_example_with_colleagues(
 
     let applied = apply_file(context, &file, &api::Configuration::default(), website).await;
     applied.map(drop)
+}
+
+/// Adapts the example team to three regions, in which the colleagues are simulated.
+///
+/// # Errors
+/// Fails if a call fails.
+pub async fn adapt_example_to_regions(context: &Context, website: &str) -> Result<(), CliError> {
+    let (mut current, _) = fetch_latest_config(context).await?;
+    // A file could only replace the whole list of widgets.
+    if let Some(shop) = current
+        .workspace
+        .as_mut()
+        .and_then(|w| w.widgets.first_mut())
+    {
+        shop.queues = vec![WEBSITE_QUEUE.to_owned()];
+    }
+
+    let file = TeamFile {
+        name: "regions/team.yaml".to_owned(),
+        text: REGIONS.to_owned(),
+    };
+    apply_file(context, &file, &current, website)
+        .await
+        .map(drop)
 }
 
 /// Merges the file into `current`, as `meridian apply` does. Returns the objects that it sent.

@@ -1,4 +1,4 @@
-# The team of `meridian try`. Ana has no schedule, so she can answer at any hour.
+# The team of `meridian try`. On one node, Ana has no schedule, so she can answer at any hour.
 # Visitors whose languages she lacks reach her in English, the default language.
 workspace:
   name: Acme Support

@@ -9,10 +9,9 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 
-use axum::extract::{Request, State};
-use axum::http::{StatusCode, header};
-use axum::middleware::{Next, from_fn_with_state};
-use axum::response::{Html, IntoResponse as _, Response};
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Html;
 use axum::{Router, routing};
 use mail_parser::{Address, MessageParser};
 use meridian_proto::livechat::v1::email_service_client::EmailServiceClient;
@@ -83,7 +82,6 @@ pub struct TrialMailbox {
 /// The state of the page's handlers.
 struct MailboxSite {
     inbox: Arc<Inbox>,
-    website: String,
     node: Channel,
     token: Token,
 }
@@ -114,37 +112,17 @@ impl TrialMailbox {
         ]
     }
 
-    /// Returns the routes of the page, for the website with this origin.
-    pub fn build_routes(&self, website: &str, node: Channel, token: Token) -> Router {
+    /// Returns the routes of the page.
+    pub fn build_routes(&self, node: Channel, token: Token) -> Router {
         let site = Arc::new(MailboxSite {
             inbox: self.inbox.clone(),
-            website: website.to_owned(),
             node,
             token,
         });
         Router::new()
             .route(MAILBOX_PATH, routing::get(show_emails).post(send_reply))
-            .layer(from_fn_with_state(site.clone(), reject_other_sites))
             .with_state(site)
     }
-}
-
-/// Keeps other websites from reading the emails' links or replying, also by DNS rebinding.
-async fn reject_other_sites(
-    State(site): State<Arc<MailboxSite>>,
-    request: Request,
-    next: Next,
-) -> Response {
-    let host = request.headers().get(header::HOST);
-    let origin = request.headers().get(header::ORIGIN);
-    let is_own = host.is_some_and(|host| host == site.website.trim_start_matches("http://"))
-        && origin.is_none_or(|origin| origin == site.website.as_str());
-    if !is_own {
-        let cure = format!("Open {}{MAILBOX_PATH}", site.website);
-        return (StatusCode::FORBIDDEN, cure).into_response();
-    }
-
-    next.run(request).await
 }
 
 async fn show_emails(State(site): State<Arc<MailboxSite>>) -> Html<String> {
