@@ -32,6 +32,7 @@ const PAGES_TESTED_ELSEWHERE: &[(&str, &str, &str)] = &[
         "",
         "tests/pages/first-steps.test.js",
     ),
+    ("docs/guides/clients.md", "", NOT_RUN),
     ("docs/operate/manual-install.md", "", "make test-deploy"),
     (
         "docs/operate/deployment.md",
@@ -66,8 +67,8 @@ const PAGES_TESTED_ELSEWHERE: &[(&str, &str, &str)] = &[
         "cli/tests/integration/docs/moving.rs",
     ),
 ];
-/// Marks commands that need Kubernetes. They are not run from the page; `make test-kubernetes`
-/// takes the same steps.
+/// Marks commands that need Kubernetes or a compiler. They are not run from the page;
+/// `make test-kubernetes` takes the same steps for the former.
 const NOT_RUN: &str = "nowhere";
 /// Commands that other tests cover: command prefix and test.
 const COMMANDS_TESTED_ELSEWHERE: &[(&str, &str)] = &[
