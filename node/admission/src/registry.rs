@@ -23,9 +23,12 @@ use tower::{Service, ServiceExt as _};
 /// The name under which the health service reports the node as a whole.
 const WHOLE_NODE: &str = "";
 
+/// The start of the names of both reflection services.
+const REFLECTION_PREFIX: &str = "grpc.reflection.";
+
 /// Reflection (v1 and v1alpha) of the public API, its error details and health.
 ///
-/// Built once per process: parsing descriptors dominates startup, and simulated nodes start often.
+/// It is built on first use, because parsing the descriptors would dominate a node's start.
 static REFLECTION: LazyLock<RouteTable> =
     LazyLock::new(|| build_reflection().expect("the built-in descriptors are valid"));
 
@@ -56,7 +59,13 @@ impl RouteTable {
     /// Passes a request to the handler of its path.
     pub(crate) fn call_route(&self, request: Request<Body>) -> ResponseFuture {
         let name = request.uri().path().split('/').nth(1).unwrap_or_default();
-        match self.services.get(name) {
+        let services = if name.starts_with(REFLECTION_PREFIX) {
+            &REFLECTION.services
+        } else {
+            &self.services
+        };
+
+        match services.get(name) {
             Some(call) => call(request),
             None => Box::pin(self.plain.clone().oneshot(request)),
         }
@@ -85,7 +94,7 @@ pub struct NodeParts {
 impl Default for Registry {
     fn default() -> Self {
         Self {
-            routes: REFLECTION.clone(),
+            routes: RouteTable::default(),
             names: vec![WHOLE_NODE],
             tasks: Vec::new(),
             finishing: TaskTracker::new(),
@@ -203,6 +212,7 @@ mod tests {
             ("/grpc.health.v1.Health/Check", Some(Code::Internal)),
             ("/grpc.health.v1.Health/Nothing", Some(Code::Unimplemented)),
             ("/grpc.health.v1.Health", Some(Code::Unimplemented)),
+            ("/grpc.reflection.v2/Check", Some(Code::Unimplemented)),
             ("/nothing/Check", Some(Code::Unimplemented)),
             ("/", Some(Code::Unimplemented)),
         ] {

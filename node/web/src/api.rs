@@ -2,16 +2,16 @@
 
 use std::sync::LazyLock;
 
-use meridian_proto::FILE_DESCRIPTOR_SET;
+use meridian_schema::descriptor_pool;
 pub(super) use meridian_schema::proto_comment;
 use prost_reflect::{DescriptorError, DescriptorPool, MethodDescriptor};
 
 /// The package of the public API.
 pub(super) const PACKAGE: &str = "livechat.v1";
 
-/// Parsed lazily, because many nodes only serve gRPC.
+/// Built lazily, because many nodes only serve gRPC.
 static DESCRIPTORS: LazyLock<Result<DescriptorPool, DescriptorError>> = LazyLock::new(|| {
-    let mut all = DescriptorPool::decode(FILE_DESCRIPTOR_SET)?;
+    let mut all = descriptor_pool().clone();
     // The types of error details.
     all.decode_file_descriptor_set(tonic_types::pb::FILE_DESCRIPTOR_SET)?;
     Ok(all)

@@ -8,6 +8,6 @@ mod setting;
 
 pub use file_value::{FileFormatter, FileValue, format_duration};
 pub use setting::{
-    FILE_DESCRIPTOR_SET, Setting, ValueFormat, describe_choices, find_message, list_choices,
-    list_settings, proto_comment, reflect_message,
+    FILE_DESCRIPTOR_SET, Setting, ValueFormat, describe_choices, descriptor_pool, find_message,
+    list_choices, list_settings, proto_comment, reflect_message,
 };

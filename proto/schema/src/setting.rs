@@ -1,7 +1,7 @@
 //! Parses the options of each field into a [`Setting`].
 
 use std::collections::BTreeMap;
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 
 use prost_reflect::prost::Message;
 use prost_reflect::{
@@ -16,12 +16,10 @@ static POOL: LazyLock<DescriptorPool> = LazyLock::new(|| {
     DescriptorPool::decode(FILE_DESCRIPTOR_SET).expect("the build checked the descriptors")
 });
 
-static SETTINGS: LazyLock<BTreeMap<String, Vec<Setting>>> = LazyLock::new(|| {
-    let parse = |message: MessageDescriptor| {
-        let settings = message.fields().map(Setting::new).collect();
-        (message.full_name().to_owned(), settings)
-    };
-    POOL.all_messages().map(parse).collect()
+/// The settings of each message. They are parsed on first use, because a program needs few of them.
+static SETTINGS: LazyLock<BTreeMap<String, OnceLock<Vec<Setting>>>> = LazyLock::new(|| {
+    let names = POOL.all_messages().map(|one| one.full_name().to_owned());
+    names.map(|name| (name, OnceLock::new())).collect()
 });
 
 /// The syntax of a value. `ValueFormat` in options.proto describes the variants.
@@ -285,6 +283,11 @@ impl Setting {
     }
 }
 
+/// Returns the descriptors of the public API and its imports.
+pub fn descriptor_pool() -> &'static DescriptorPool {
+    &POOL
+}
+
 /// Returns a message of `livechat.v1` by its short name.
 ///
 /// # Panics
@@ -305,7 +308,16 @@ pub fn reflect_message(name: &str, message: &impl Message) -> DynamicMessage {
 
 /// Returns the settings of a message, ordered by field number.
 pub fn list_settings(message: &MessageDescriptor) -> &'static [Setting] {
-    SETTINGS.get(message.full_name()).map_or(&[], Vec::as_slice)
+    let Some(settings) = SETTINGS.get(message.full_name()) else {
+        return &[];
+    };
+
+    settings.get_or_init(|| {
+        // The caller's descriptor may belong to another pool.
+        let own = POOL.get_message_by_name(message.full_name());
+        let fields = own.iter().flat_map(MessageDescriptor::fields);
+        fields.map(Setting::new).collect()
+    })
 }
 
 /// Returns the name of an enum value in the configuration file, such as `round_robin`.

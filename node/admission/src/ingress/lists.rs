@@ -10,7 +10,7 @@ use std::task::{Context, Poll, ready};
 use http_body::Frame;
 use meridian_rpc::protocol::request_bytes_max;
 use meridian_rpc::status::invalid;
-use meridian_schema::{Setting, find_message, list_settings};
+use meridian_schema::{Setting, descriptor_pool, list_settings};
 use prost::bytes::{Bytes, BytesMut};
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use tonic::Status;
@@ -43,10 +43,9 @@ struct FieldRule {
 }
 
 fn build_method_rules() -> BTreeMap<String, MethodRules> {
-    let pool = find_message("StartChatRequest").parent_pool().clone();
     let mut methods = BTreeMap::new();
 
-    for service in pool.services() {
+    for service in descriptor_pool().services() {
         for method in service.methods() {
             let path = format!("/{}/{}", service.full_name(), method.name());
             let fields = build_field_rules(list_settings(&method.input()), "");
