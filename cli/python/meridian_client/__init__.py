@@ -5,7 +5,7 @@
 
 from . import api_pb2 as api
 from . import rpc
-from .agent import AgentEvent, AgentSession, Message, Released, Turn
+from .agent import AgentClient, AgentEvent, Message, Released, Turn
 from .client import Client
 from .errors import AccessError, ConflictError, FencedError, MeridianError, UnreachableError
 from .team import MemberOffer, OwnerChanged, TeamEvent, TeamSession
@@ -13,8 +13,8 @@ from .visitor import Visitor
 
 __all__ = [
     "AccessError",
+    "AgentClient",
     "AgentEvent",
-    "AgentSession",
     "Client",
     "ConflictError",
     "FencedError",

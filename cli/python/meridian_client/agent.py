@@ -18,13 +18,11 @@ from .conversation import SILENCE_LIMIT_S, ConversationReader, MessageSender, se
 from .errors import ConflictError, FencedError, MeridianError, UnreachableError
 from .feed import Feed
 from .method import Request, Response, UnaryMethod
-from .rotation import NodeRotation, with_request_id
+from .rotation import NodeRotation, log, with_request_id
 
 _RESUME_PAUSE_S = 0.25
 _SIGN_OFF_TIMEOUT_S = 10
 _HELD_PHASES = (api.CHAT_PHASE_ACTIVE, api.CHAT_PHASE_WRAP_UP)
-# A read fails with these codes if its chat has just left the agent. The session goes on.
-_CHAT_GONE = (StatusCode.PERMISSION_DENIED, StatusCode.NOT_FOUND)
 
 
 @dataclass(frozen=True)
@@ -58,7 +56,7 @@ class Released:
 AgentEvent = api.Offer | api.OfferWithdrawn | api.Chat | api.AgentState | Message | Turn | Released
 
 
-class AgentSession:
+class AgentClient:
     """An agent or a bot at work, from `Client.sign_on`. Iterate over it for its events.
 
     The end of its `async with` block signs off. After an exception or a cancellation, the agent
@@ -124,10 +122,13 @@ class AgentSession:
     async def accept(self, offer: api.Offer) -> bool:
         """Accepts an offer. Returns false if it was withdrawn meanwhile."""
         accept = api.AcceptOffer(chat_id=offer.chat.chat_id, assignment=offer.assignment)
-        with suppress(ConflictError), _suppress_codes(StatusCode.NOT_FOUND):
+        try:
             await self.perform(api.AgentAction(accept_offer=accept))
-            return True
-        return False
+        except MeridianError as error:
+            if error.code not in (StatusCode.FAILED_PRECONDITION, StatusCode.NOT_FOUND):
+                raise
+            return False
+        return True
 
     async def send(
         self, chat_id: str, message: str | api.OutgoingMessage, *, internal: bool = False
@@ -294,7 +295,7 @@ class AgentSession:
             rpc.ConversationService.WatchStaffConversations, request, silence_limit=SILENCE_LIMIT_S
         )
 
-        with _suppress_codes(*_CHAT_GONE):
+        with _skip_unreadable(reader.chat_id):
             # A stream may split the past into several updates, which would hide the last reply.
             past = await reader.list_entries()
             self._report_messages(reader, self._drop_answered(reader, past))
@@ -307,14 +308,14 @@ class AgentSession:
 
     async def _report_last_messages(self, reader: ConversationReader) -> None:
         """Reports a visitor's last words, which the news of the close may have overtaken."""
-        with _suppress_codes(*_CHAT_GONE):
+        with _skip_unreadable(reader.chat_id):
             entries = await reader.list_entries()
             if entries and entries[-1].kind == api.ENTRY_KIND_CLOSED:
                 self._report_messages(reader, self._drop_answered(reader, entries))
 
     async def _report_turn(self, chat: api.Chat) -> None:
         reader = ConversationReader(self._nodes, chat.chat_id, self._staff)
-        with _suppress_codes(*_CHAT_GONE):
+        with _skip_unreadable(reader.chat_id):
             entries = await reader.list_entries(before=chat.turn.message_number + 1)
             self._feed.put(Turn(chat, select_messages(entries)))
 
@@ -344,9 +345,11 @@ def _find_conversation(chat: api.Chat) -> str:
 
 
 @contextmanager
-def _suppress_codes(*codes: StatusCode) -> Iterator[None]:
+def _skip_unreadable(chat_id: str) -> Iterator[None]:
+    """Keeps the session alive if one chat was erased, or has just left the agent's reach."""
     try:
         yield
     except MeridianError as error:
-        if error.code not in codes:
+        if error.code not in (StatusCode.PERMISSION_DENIED, StatusCode.NOT_FOUND):
             raise
+        log.warning("cannot read chat %s: %s", chat_id, error)

@@ -9,7 +9,7 @@ from typing import Self
 
 from . import api_pb2 as api
 from . import rpc
-from .agent import AgentSession
+from .agent import AgentClient
 from .rotation import NodeRotation, new_id
 from .team import TeamSession
 from .visitor import Visitor
@@ -53,7 +53,7 @@ class Client(NodeRotation):
 
     def sign_on(
         self, agent_id: str, *, available: bool = True, grace_period: timedelta | None = None
-    ) -> AgentSession:
+    ) -> AgentClient:
         """Returns a session for `async with`. It fences any other session of this agent or bot.
 
         Args:
@@ -63,7 +63,7 @@ class Client(NodeRotation):
                 10 minutes. The default is 15 s.
         """
         hello = api.Hello(agent_id=agent_id, available=available, grace_period=grace_period)
-        return AgentSession(self, hello)
+        return AgentClient(self, hello)
 
     def act_for_team(self, team: str, *, grace_period: timedelta | None = None) -> TeamSession:
         """Returns a backend's session for `async with`. It fences the team's former backend.

@@ -23,7 +23,8 @@ from .method import Request, Response, StreamMethod, UnaryMethod
 _ATTEMPT_TIMEOUT_S = 3.0
 # The cluster remembers a request id for ten minutes, after which a retry could act again.
 _REPEAT_LIMIT_S = 300
-_log = logging.getLogger("meridian_client")
+_WARNING_INTERVAL_S = 10
+log = logging.getLogger("meridian_client")
 
 
 def new_id() -> str:
@@ -87,6 +88,7 @@ class NodeRotation:
         self._api_key = (api_key or "").strip()
         self._connect_timeout = connect_timeout
         self._current = 0
+        self._quiet_until = [0.0] * len(self._nodes)
         self._feeds: WeakSet[Feed[Any]] = WeakSet()
 
     async def __aenter__(self) -> Self:
@@ -216,10 +218,18 @@ class NodeRotation:
 
         # A limit on the caller is no fault of the node, unless it persists, as a full disk does.
         if error.reason != "LIMIT_EXCEEDED" or attempts.failures > 1:
-            _log.warning("%s: %s; retrying", self._nodes[node], error)
+            self._log_failure(node, error)
             # Calls that fail together must move on by only one node.
             if self._current == node:
                 self._current = (node + 1) % len(self._nodes)
 
         backoff = min(0.1 * attempts.failures, 1.0) * random.uniform(0.5, 1)
         await asyncio.sleep(max(backoff, error.retry_delay or 0))
+
+    def _log_failure(self, node: int, error: MeridianError) -> None:
+        """Warns of a node only now and then, because an outage fails every call many times."""
+        level = logging.DEBUG
+        if time.monotonic() >= self._quiet_until[node]:
+            self._quiet_until[node] = time.monotonic() + _WARNING_INTERVAL_S
+            level = logging.WARNING
+        log.log(level, "%s: %s; retrying", self._nodes[node], error)
