@@ -32,6 +32,9 @@ use crate::node::LeakNode;
 use crate::player::{Outcome, Player};
 use crate::steps::{ACTIONS, Step, StepChooser};
 
+#[global_allocator]
+static MEMORY: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// The random steps of a sequence.
 const STEPS: usize = 32;
 /// The sequences of a batch, unless `LEAK_SEEDS` is set.

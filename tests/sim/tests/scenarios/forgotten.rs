@@ -9,7 +9,7 @@ fn slow_no_customer_is_forgotten() {
 
     for seed in 1..=seeds {
         let mut builder = tokio::runtime::Builder::new_current_thread();
-        let runtime = builder.enable_all().start_paused(true).build();
+        let runtime = builder.enable_time().start_paused(true).build();
         let dir = tempfile::tempdir().expect("a directory");
         let checking = check_forgotten(dir.path().to_owned(), seed);
 

@@ -33,6 +33,9 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
+#[global_allocator]
+static MEMORY: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// A region and the id of its node.
 type RegionNode = (usize, u64);
 const AP: RegionNode = (0, 3);
