@@ -14,7 +14,7 @@ ingress:
   annotations: {cert-manager.io/cluster-issuer: letsencrypt}
 settings:
   MERIDIAN_LOG_JSON: "true"
-  MERIDIAN_OTLP: https://collector.observe:4317
+  OTEL_EXPORTER_OTLP_ENDPOINT: https://collector.observe:4317
   MERIDIAN_ATTACHMENTS: s3://example-chat/attachments
   MERIDIAN_EMAIL_FROM: help@example.com
   MERIDIAN_SMTP: smtp://mail.example.com

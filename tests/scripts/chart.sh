@@ -111,3 +111,12 @@ helm template meridian helm/meridian --namespace meridian --set "$absent" | diff
 
 helm template meridian helm/meridian --set upgrade.enabled=false >"$made"
 renders upgrade.enabled=false 0 helm.sh/hook
+renders 'the default' 0 PodMonitor
+
+helm template meridian helm/meridian --show-only templates/monitor.yaml --values - >"$made" <<'END'
+podMonitor: {enabled: true, labels: {release: prometheus}}
+regions: [{name: eu, first: 7, nodes: 3}]
+END
+for line in 'kind: PodMonitor' 'release: prometheus' 'name: meridian-node-7'; do
+  renders podMonitor 1 "$line"
+done

@@ -49,8 +49,8 @@ ingress:
     nginx.ingress.kubernetes.io/proxy-buffering: "off"
     nginx.ingress.kubernetes.io/proxy-request-buffering: "off"
 
-# Extra environment variables from `meridian-node --help`.
-# Example: MERIDIAN_OTLP: https://collector:4317
+# Extra environment variables: those of `meridian-node --help`, and OpenTelemetry's.
+# Example: OTEL_EXPORTER_OTLP_ENDPOINT: https://collector:4317
 settings: {}
 
 # More variables, as in a container's `env`.
@@ -104,6 +104,12 @@ service:
   port: 7001
   annotations: {}
   loadBalancerSourceRanges: []
+
+# Lets the Prometheus Operator scrape every node. `network.metrics` must allow Prometheus.
+podMonitor:
+  enabled: false
+  # Labels by which your Prometheus selects monitors. Example: {release: kube-prometheus-stack}
+  labels: {}
 
 # The nodes' service account, for a cloud's workload identity. Nodes never call the Kubernetes API.
 serviceAccount:
