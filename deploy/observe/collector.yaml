@@ -1,5 +1,6 @@
 # OpenTelemetry collector for Meridian. Nodes send it traces and metrics
-# (`--otlp https://COLLECTOR:4317`). It forwards traces over OTLP and exposes metrics to Prometheus.
+# (OTEL_EXPORTER_OTLP_ENDPOINT=https://COLLECTOR:4317). It forwards traces over OTLP and exposes
+# metrics to Prometheus.
 # Metric names match those of the nodes, so the same dashboards and alerts work.
 # Scrape either the nodes or the collector, not both.
 receivers:
@@ -15,15 +16,18 @@ receivers:
 processors:
   memory_limiter: {check_interval: 1s, limit_percentage: 75, spike_limit_percentage: 20}
   batch: {timeout: 1s}
-  # Keeps failed and slow traces, and 5% of the others. The decision is delayed, so all spans of a
-  # trace must reach the same collector. Late spans, such as an agent's answer, follow the cached
-  # decision.
+  # Keeps every chat's trace, failed and slow calls, and 5% of the other calls. The decision is
+  # delayed, so all spans of a trace must reach the same collector. Late spans, such as an agent's
+  # answer, follow the cached decision.
   tail_sampling:
     decision_wait: 20s
     decision_cache: {sampled_cache_size: 500000, non_sampled_cache_size: 500000}
     policies:
+      - name: chats
+        type: string_attribute
+        string_attribute: {key: meridian.chat.id, values: [".+"], enabled_regex_matching: true}
       - {name: wrong, type: status_code, status_code: {status_codes: [ERROR]}}
-      # Checks single spans. A whole trace includes the wait for an agent, so it is always slow.
+      # Checks single spans. The trace of an agent's stream lasts for hours, so it is always slow.
       - name: slow
         type: ottl_condition
         ottl_condition: {error_mode: ignore, span: ["end_time_unix_nano - start_time_unix_nano > 1000000000"]}
