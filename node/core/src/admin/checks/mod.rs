@@ -330,7 +330,7 @@ impl<'a> PendingConfig<'a> {
             }
         }
         for agent in self.agents.list_removed() {
-            if self.state.load(agent) > 0 {
+            if self.state.held_chats(agent).next().is_some() {
                 return Err(invalid(
                     "remove_agents",
                     format!("agent '{agent}' still has open chats"),
