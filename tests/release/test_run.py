@@ -213,7 +213,7 @@ class CatalogTest(unittest.TestCase):
     def test_the_scripts_of_a_command_are_inputs(self):
         for name, test in self.tests.items():
             scripts = re.findall(
-                r"\btests/[\w/-]+\.[\w.]+", f"{test.format_setup()} {test.command}"
+                r"(?:cli/python/)?\btests/[\w/-]+\.[\w.]+", f"{test.format_setup()} {test.command}"
             )
             self.assertEqual(set(scripts) - self.inputs[name], set(), name)
 
