@@ -16,6 +16,8 @@ use tokio::time::{Instant, sleep};
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// A longer time between two comparisons shows that this process did not run.
 const FROZEN_AFTER: Duration = Duration::from_secs(2);
+/// The cause of the first view. It avoids "node started", because scripts wait for that line.
+const STARTUP: &str = "startup";
 
 /// Logs the changes until the node stops.
 pub(crate) async fn log_changes(driver: Arc<Driver>) {
@@ -123,7 +125,7 @@ impl ChangeLog<'_> {
                 region = member.map(|member| member.node.region.as_str()),
                 term = current.term,
                 previous = previous.map(|previous| previous.id),
-                cause = cause.unwrap_or("this node started"),
+                cause = cause.unwrap_or(STARTUP),
                 "new leader"
             );
         }
@@ -236,7 +238,7 @@ impl WriteStop {
 
 fn describe_member_changes(old: &BTreeMap<NodeId, bool>, new: &BTreeMap<NodeId, bool>) -> String {
     if old.is_empty() {
-        return "this node started".to_owned();
+        return STARTUP.to_owned();
     }
 
     let changed = new

@@ -29,6 +29,8 @@ async fn a_lost_majority_is_logged_once_with_its_duration() {
     let reader = nodes.remove((leads + 1) % 3);
     wait_line(&reader, 0, "new membership voters=[1, 2, 3]").await;
     wait_line(&reader, 0, "new leader").await;
+    // Scripts wait for these words, and read the node's addresses from their line.
+    assert_eq!(reader.log().matches("node started").count(), 1);
 
     nodes.iter_mut().for_each(Process::kill);
     let killed_at = Instant::now();
