@@ -6,7 +6,7 @@ pub mod world;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use meridian_local_cluster::{
     FakeClock, NodeChild, NodeFlags, PATIENCE, STEADY_FLAGS, Signal, fetch_status, free_ports,
@@ -51,6 +51,13 @@ impl Process {
 
     pub fn signal(&self, signal: Signal) {
         send_signal(self.child.pid(), signal).expect("a process that runs");
+
+        // On a busy machine, some threads still serve calls after the signal was sent.
+        let deadline = Instant::now() + PATIENCE;
+        while signal == Signal::STOP && has_running_thread(self.child.pid()) {
+            assert!(Instant::now() < deadline, "node {} runs on", self.id);
+            std::thread::yield_now();
+        }
     }
 
     /// Waits for the process to end by itself.
@@ -108,6 +115,16 @@ impl Process {
         };
         timeout(PATIENCE, polling).await.expect("a leader in time")
     }
+}
+
+/// Returns true if a thread of the process is runnable or can be woken. Only Linux tells.
+fn has_running_thread(pid: u32) -> bool {
+    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter();
+    threads.flatten().flatten().any(|thread| {
+        let stat = std::fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
+        let after_name = stat.rsplit_once(") ").unwrap_or_default().1;
+        after_name.starts_with(['R', 'S'])
+    })
 }
 
 fn log_path(dir: &Path, id: u64) -> PathBuf {
