@@ -48,7 +48,7 @@ test.describe("the cost of the desk", () => {
   const formatMetricsFlag = useMetricsPort();
   const office = new Office({ flags: () => [formatMetricsFlag()] });
 
-  test("waits once to start work, accept and search, and never for a preview", async () => {
+  test("waits twice to start work, once to accept and search, and never for a preview", async () => {
     const [bruno] = await office.hire("waits", ["Bruno"]);
     const expectedErrors = /status of 401/;
     const desk = await office.signIn(bruno, { prepare: stubSideReads, expectedErrors });
@@ -59,7 +59,7 @@ test.describe("the cost of the desk", () => {
     let expectWaits = await startCounting(office);
     await desk.startWork();
     await desk.waitForText("It is the XL model", desk.offer);
-    await expectWaits({ open_session: 1 });
+    await expectWaits({ read: 1, open_session: 1 });
 
     expectWaits = await startCounting(office, ["mark_read"]);
     const context = desk.page.waitForResponse(/GetChatContext$/);

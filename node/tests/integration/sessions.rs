@@ -91,6 +91,31 @@ async fn sessions_of_a_frozen_node_resume_elsewhere() {
     );
 }
 
+#[tokio::test]
+async fn a_hello_that_its_client_gave_up_does_not_fence_the_retry() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let nodes = start_steady_cluster(dir.path(), &[]).await;
+    apply_anna_config(&nodes).await;
+    let leads = leader_index(&nodes).await;
+    let (leader, follower) = (&nodes[leads], &nodes[(leads + 1) % 3]);
+    let before = anna_state(leader).await.epoch;
+
+    // The follower gets the hello, but its client leaves before the leader answers.
+    leader.signal(Signal::STOP);
+    let abandoned = timeout(Duration::from_millis(300), Desktop::open(follower, 0)).await;
+    assert!(abandoned.is_err());
+    // This call follows the cancellation on the same connection.
+    follower.wait_status().await;
+    leader.signal(Signal::CONT);
+
+    let retry = Desktop::open_on_any(&nodes, 0).await;
+    assert_eq!(
+        retry.epoch,
+        before + 1,
+        "the abandoned hello opened a session"
+    );
+}
+
 /// Performs an action of Anna, and returns the code of its result.
 async fn perform(node: &Process, epoch: u64, request_id: &str, action: &Action) -> Code {
     let request = PerformActionRequest {

@@ -152,6 +152,12 @@ impl AgentHandler {
         principal.check_agent(&hello.agent_id)?;
         let grace_ms = read_duration("grace_period", hello.grace_period, GRACE_MS)?;
 
+        // A new session fences any other, so a node that was frozen or isolated must not open one
+        // for a client that has since retried elsewhere. The cancellation arrives during this wait.
+        if hello.resume_epoch == 0 {
+            self.driver.wait_linearizable().await?;
+        }
+
         let (out, receive) = mpsc::channel(CHANNEL_CAPACITY);
         let (opened, answer) = oneshot::channel();
         // Use a separate task, so that a disconnect during opening cannot leave a session without a
@@ -202,7 +208,7 @@ struct PendingSession {
 
 /// Opens a session and runs it until it ends.
 async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
-    // A node that thaws reads hellos whose clients have long since opened a session elsewhere.
+    // A node that thaws reads resumes whose clients have long since resumed elsewhere.
     if opening.opened.is_closed() {
         return;
     }
