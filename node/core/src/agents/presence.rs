@@ -23,7 +23,7 @@ use crate::state::{AgentState, State};
 
 impl AgentState {
     /// Returns true if only resumes lie between `epoch` and the newest session.
-    fn continues_session(&self, epoch: Epoch) -> bool {
+    pub(crate) fn continues_session(&self, epoch: Epoch) -> bool {
         self.epoch_first != 0 && (self.epoch_first..=self.epoch).contains(&epoch)
     }
 
@@ -95,6 +95,12 @@ impl State {
             }));
         }
 
+        // A client that was away at the sign-off would otherwise restore its presence. It gets the
+        // ended session instead, and so learns the same as a client that was connected.
+        if agent.signed_off_by_operator && resume.is_some() {
+            return Ok(Answer::Session { epoch: agent.epoch });
+        }
+
         let live = !matches!(agent.presence, Presence::Offline | Presence::Disconnected);
         let resumed_epoch = resume.and_then(NonZeroU64::new);
         // A client that missed its welcome names an earlier epoch than the newest.
@@ -139,6 +145,7 @@ impl State {
             a.epoch = old + 1;
             a.epoch_first = epoch_first;
             a.resumed_epoch = resumed_epoch;
+            a.signed_off_by_operator = false;
             a.node = Some(node);
             a.presence = presence;
             a.grace_ms = grace_ms;
@@ -212,6 +219,7 @@ impl State {
         }
 
         self.sign_off(id, "an operator signed the agent off");
+        self.edit_agent(id, |a| a.signed_off_by_operator = true);
         Ok(Answer::Done)
     }
 

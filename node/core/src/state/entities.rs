@@ -116,6 +116,8 @@ pub struct AgentState {
     pub epoch_first: Epoch,
     /// The epoch that the current session's hello named, if it was a resume.
     pub resumed_epoch: Option<NonZeroU64>,
+    /// True if an operator has ended the newest session, which can then not be resumed.
+    pub signed_off_by_operator: bool,
     /// The node holding the session, if any.
     pub node: Option<NodeId>,
     /// True if the session fetches mail itself, and gets no offers for it.

@@ -185,6 +185,7 @@ convert_record! {
         pulls_mail,
         epoch_first,
         resumed_epoch,
+        signed_off_by_operator,
         reported,
         failed_transfer,
     }
