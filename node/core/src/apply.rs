@@ -542,10 +542,7 @@ impl State {
             (Some(request), _) => request,
             // These set the state of one session, so a new session needs them again.
             (None, Command::SetPresence { .. } | Command::CloseSession { .. }) => return None,
-            (None, _) => {
-                self.requests
-                    .find_across_sessions(&stamped.actor, id, &stamped.request_digest)?
-            }
+            (None, _) => self.find_request_across_resume(stamped, id)?,
         };
         if mutants::is(Mutant::LastRequestAlone) {
             let mut newest = self.requests.by_number().values().rev();
@@ -565,6 +562,26 @@ impl State {
             return None;
         }
         Some(Ok(request.answer.clone()))
+    }
+
+    /// Returns an identical request from any epoch of the agent's current client. A new client may
+    /// number its requests anew, so those of earlier clients do not count.
+    fn find_request_across_resume(
+        &self,
+        stamped: &StampedCommand,
+        id: &str,
+    ) -> Option<&CachedRequest> {
+        if id.len() < UNIQUE_REQUEST_ID_BYTES_MIN {
+            return None;
+        }
+
+        let (caller, _) = stamped.actor.parse_session()?;
+        let agent = self.agents.get(&AgentId::from(caller))?;
+        self.requests.list_by_id(id).find(|request| {
+            let session = request.actor.parse_session();
+            request.digest == stamped.request_digest
+                && session.is_some_and(|(id, epoch)| id == caller && agent.continues_session(epoch))
+        })
     }
 
     /// Returns true if a retried `OpenSession` needs a new session, because the cached one has

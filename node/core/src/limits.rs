@@ -12,7 +12,7 @@ pub const REQUEST_KEPT_MS: Millis = Millis::from_mins(10);
 pub const REQUESTS_MAX: usize = 1_000_000;
 /// Maximum request id length in bytes. Fits a UUID with a prefix; every id is cached.
 pub const REQUEST_ID_BYTES_MAX: usize = 64;
-/// Shortest request id that counts across an agent's sessions. A shorter one may be a counter that
+/// Shortest request id that counts across a client's resumes. A shorter one may be a counter that
 /// restarts with each session.
 pub const UNIQUE_REQUEST_ID_BYTES_MIN: usize = 16;
 /// Maximum object id length in bytes. People type ids, and every chat and event stores some.

@@ -212,7 +212,7 @@ pub async fn execute_action(
     origin: WriteOrigin,
     command: Command,
 ) -> Result<ActionReply, Status> {
-    let actor = session_actor(agent, epoch);
+    let actor = Actor::from_session(agent, epoch);
     let request_id = id.id.clone();
     let is_next_mail = matches!(command, Command::TakeNextMail { .. });
     let written = driver.write(id, actor, origin, command).await?;
@@ -226,10 +226,4 @@ pub async fn execute_action(
         },
         ..ActionReply::default()
     })
-}
-
-/// Returns the actor of a session. Short request ids are scoped to it, so each session can restart
-/// its numbering. The core's request cache reads this format, to find a retry across a resume.
-fn session_actor(agent: &AgentId, epoch: Epoch) -> Actor {
-    Actor::new("agent", &format!("{agent}/{epoch}"))
 }

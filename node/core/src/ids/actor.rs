@@ -1,6 +1,6 @@
 //! The form of an actor: a kind and a name, joined by a colon.
 
-use super::{Actor, NodeId};
+use super::{Actor, AgentId, Epoch, NodeId};
 
 impl Actor {
     /// Builds `kind:name`, or only the kind if the name is empty.
@@ -14,6 +14,18 @@ impl Actor {
     /// Returns the actor of a node's own commands.
     pub fn from_node(node: NodeId) -> Self {
         format!("node:{node}").into()
+    }
+
+    /// Returns the actor of an agent's session. Short request ids are scoped to it, so each session
+    /// can restart its numbering.
+    pub fn from_session(agent: &AgentId, epoch: Epoch) -> Self {
+        format!("agent:{agent}/{epoch}").into()
+    }
+
+    /// Returns the agent's id and the epoch if the actor is a session.
+    pub(crate) fn parse_session(&self) -> Option<(&str, Epoch)> {
+        let (agent, epoch) = self.strip_kind("agent")?.split_once('/')?;
+        Some((agent, epoch.parse().ok()?))
     }
 
     /// Returns the name if the actor is of this kind.

@@ -29,7 +29,7 @@ use meridian_time::{Millis, UtcTime};
 
 use crate::ids::Actor;
 use crate::ids::name::Name;
-use crate::limits::{REQUEST_KEPT_MS, REQUESTS_MAX, UNIQUE_REQUEST_ID_BYTES_MIN};
+use crate::limits::{REQUEST_KEPT_MS, REQUESTS_MAX};
 use crate::model::access::Digest;
 use crate::model::conflict::Conflict;
 use crate::model::effect::{Answer, Reject};
@@ -103,27 +103,13 @@ impl RequestCache {
         self.by_number.get(number).map(Arc::as_ref)
     }
 
-    /// Returns an identical request from any session of the caller's agent, if its id is unique.
-    pub(crate) fn find_across_sessions(
-        &self,
-        actor: &Actor,
-        id: &str,
-        digest: &Digest,
-    ) -> Option<&CachedRequest> {
-        if id.len() < UNIQUE_REQUEST_ID_BYTES_MIN {
-            return None;
-        }
-
-        // The actor of a session is `agent:ID/EPOCH`.
-        let (agent, _) = actor.strip_kind("agent")?.split_once('/')?;
-        let prefix = format!("agent:{agent}/");
+    /// Returns the requests of all callers that have this id.
+    pub(crate) fn list_by_id(&self, id: &str) -> impl Iterator<Item = &CachedRequest> {
         let id = Name::from(id);
         self.numbers
             .range((id.clone(), Actor::default())..)
-            .take_while(|((found, _), _)| *found == id)
-            .filter(|((_, caller), _)| caller.as_str().starts_with(&prefix))
+            .take_while(move |((found, _), _)| *found == id)
             .filter_map(|(_, number)| self.by_number.get(number).map(Arc::as_ref))
-            .find(|request| request.digest == *digest)
     }
 
     /// Returns true if a request of any caller has this id, even an erased one.
