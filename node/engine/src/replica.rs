@@ -264,6 +264,7 @@ pub fn fingerprint(key: &[u8], value: &[u8]) -> u64 {
 fn notify_command(subscriptions: &Subscriptions, command: &Command) {
     match command.find_tasks_to_wake() {
         Some(Wake::Credentials) => subscriptions.notify_credentials(),
+        Some(Wake::Sessions(name)) => subscriptions.notify_sessions(name),
         Some(Wake::Outbox) => subscriptions.notify_outbox(),
         None => {}
     }

@@ -37,6 +37,8 @@ pub struct Subscriptions {
     chats: Mutex<HashMap<ChatId, Vec<Weak<Notify>>>>,
     pages: Mutex<HashMap<ChatId, Vec<Weak<Notify>>>>,
     agents: Mutex<HashMap<AgentId, Vec<Weak<Notify>>>>,
+    /// The streams of the staff, by user name.
+    sessions: Mutex<HashMap<String, Vec<Weak<Notify>>>>,
     changes: watch::Sender<()>,
     /// The deadline for streams to end, while this node is drained.
     drained: watch::Sender<Option<UtcTime>>,
@@ -141,6 +143,17 @@ impl Subscriptions {
     /// Makes all streams verify their tokens again.
     pub fn notify_credentials(&self) {
         self.credentials.send_replace(());
+    }
+
+    /// Watches for changes that may end a session of one person. Changes that may end anybody's
+    /// session signal only [`Self::subscribe_credentials`].
+    pub fn subscribe_sessions(&self, name: String) -> ChangeSignal {
+        register(&self.sessions, name, ChangeSignal::default())
+    }
+
+    /// Makes the streams of one person verify their tokens again.
+    pub fn notify_sessions(&self, name: &str) {
+        notify_key(&mut self.sessions.lock(), &name.to_owned());
     }
 
     /// Watches the deliveries and their pause.

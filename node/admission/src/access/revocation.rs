@@ -15,6 +15,7 @@ use futures::future::BoxFuture;
 use http_body::Frame;
 use meridian_core::model::access::Secret;
 use meridian_engine::driver::{Driver, WriteError};
+use meridian_engine::subscriptions::ChangeSignal;
 use meridian_identity::credentials::sessions::StaffSession;
 use meridian_identity::credentials::{AccessRole, tokens};
 use meridian_rpc::status::unauthenticated;
@@ -50,9 +51,14 @@ pub(crate) struct StreamGuard {
 #[derive(Clone)]
 enum StreamProof {
     /// The token is verified for the time `opened`, so its expiry does not end the stream.
-    Bearer { token: String, opened: UtcTime },
-    /// The token of a desk's session.
-    Session(String),
+    Bearer {
+        token: String,
+        opened: UtcTime,
+        /// The user name, if the token is a wallboard's session.
+        name: Option<String>,
+    },
+    /// The token of a desk's session, and its user name.
+    Session { token: String, name: String },
     /// An OIDC token of this person, and the log index at the stream's start.
     Person { name: String, index: u64 },
     /// A chat token or a widget's visit, and the signing secret at the stream's start.
@@ -113,11 +119,18 @@ impl StreamGuard {
             return std::future::pending().await;
         };
 
-        let mut changes = self.driver.subscriptions().subscribe_credentials();
+        let subscriptions = self.driver.subscriptions();
+        let mut changes = subscriptions.subscribe_credentials();
+        let own_changes = match proof.find_user_name() {
+            Some(name) => subscriptions.subscribe_sessions(name.to_owned()),
+            None => ChangeSignal::default(),
+        };
+
         while proof.is_valid(&self.driver) {
             // The driver owns the sender.
             tokio::select! {
                 _ = changes.changed() => {}
+                () = own_changes.notified() => {}
                 () = proof.wait_expired(&self.driver) => return,
             }
         }
@@ -136,11 +149,7 @@ impl StreamProof {
                 secret,
                 expiry: None,
             },
-            Some(token) if is_desk_session(driver, token) => Self::Session(token.to_owned()),
-            Some(token) if tokens::is_cluster_token(token) => Self::Bearer {
-                token: token.to_owned(),
-                opened: driver.now(),
-            },
+            Some(token) if tokens::is_cluster_token(token) => Self::from_token(driver, token),
             Some(_) => Self::Person {
                 name: principal.name.clone(),
                 index: driver.state().meta().index,
@@ -155,12 +164,39 @@ impl StreamProof {
         })
     }
 
+    /// Returns the proof of an API key or a session. A wallboard's stream outlasts its session.
+    fn from_token(driver: &Driver, token: &str) -> Self {
+        let opened = driver.now();
+        let session = StaffSession::verify(token, &driver.state(), opened);
+        let token = token.to_owned();
+
+        match session {
+            Some(StaffSession { name, role, .. }) if role != AccessRole::Wallboard.as_str() => {
+                Self::Session { token, name }
+            }
+            session => Self::Bearer {
+                token,
+                opened,
+                name: session.map(|session| session.name),
+            },
+        }
+    }
+
+    /// Returns the person whose sign-ins and sign-outs can end this proof.
+    fn find_user_name(&self) -> Option<&str> {
+        match self {
+            Self::Session { name, .. } | Self::Person { name, .. } => Some(name),
+            Self::Bearer { name, .. } => name.as_deref(),
+            Self::Visitor { .. } => None,
+        }
+    }
+
     fn is_valid(&self, driver: &Driver) -> bool {
         let now = driver.now();
         let state = driver.state();
         match self {
-            Self::Session(token) => tokens::verify_token(token, &state, now).is_some(),
-            Self::Bearer { token, opened } => {
+            Self::Session { token, .. } => tokens::verify_token(token, &state, now).is_some(),
+            Self::Bearer { token, opened, .. } => {
                 tokens::verify_token(token, &state, *opened).is_some()
             }
             Self::Person { name, index } => {
@@ -172,7 +208,7 @@ impl StreamProof {
     }
 
     async fn wait_expired(&self, driver: &Driver) {
-        if let Self::Session(_) = self {
+        if let Self::Session { .. } = self {
             while self.is_valid(driver) {
                 sleep(SESSION_CHECK_INTERVAL).await;
             }
@@ -190,13 +226,6 @@ impl StreamProof {
         let left = expiry.since(driver.now()).to_std();
         sleep(left).await;
     }
-}
-
-/// Returns true for a valid session of a person. A wallboard's stream outlasts its session.
-fn is_desk_session(driver: &Driver, token: &str) -> bool {
-    let now = driver.now();
-    let session = StaffSession::verify(token, &driver.state(), now);
-    session.is_some_and(|session| session.role != AccessRole::Wallboard.as_str())
 }
 
 /// A body and the wait for its revocation. `None` after the revocation.

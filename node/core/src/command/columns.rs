@@ -2,6 +2,7 @@
 
 use super::NewChat;
 use crate::ids::ChatId;
+use crate::model::account::AccountChange;
 use crate::model::conversation::MessageBatch;
 
 /// Text that counts against a visitor's storage budget.
@@ -17,11 +18,33 @@ pub enum StoredText<'a> {
 }
 
 /// The tasks that a command concerns, although it has no effect for them.
-pub enum Wake {
-    /// Open streams, which then check their credentials again.
+pub enum Wake<'a> {
+    /// All open streams, which then check their credentials again.
     Credentials,
+    /// The open streams of the person with this user name, which check their credentials too.
+    Sessions(&'a str),
     /// The senders of the outbox and the hooks.
     Outbox,
+}
+
+impl AccountChange {
+    /// Returns the streams whose session the change can end. A whole shift signs in within minutes,
+    /// so a sign-in must not wake the streams of others.
+    #[deny(
+        clippy::wildcard_enum_match_arm,
+        clippy::match_wildcard_for_single_variants
+    )]
+    pub(super) fn find_streams_to_wake<'a>(&self, name: &'a str) -> Option<Wake<'a>> {
+        match self {
+            // A supervisor who loses their role also loses the sessions that they hold for others.
+            Self::CreateLink { .. } | Self::Delete => Some(Wake::Credentials),
+            // A new session can displace the person's oldest one.
+            Self::SignIn { .. } | Self::RecordSession(_) | Self::EndSession(_) => {
+                Some(Wake::Sessions(name))
+            }
+            Self::EmailLink | Self::UseSession(_) | Self::SetDisplayName(_) => None,
+        }
+    }
 }
 
 /// Defines one exhaustive `match` for each column. A row must name a variant, so the table cannot
@@ -77,7 +100,7 @@ macro_rules! define_columns {
             }
 
             /// Returns the tasks to wake once the command is applied.
-            pub fn find_tasks_to_wake(&self) -> Option<Wake> {
+            pub fn find_tasks_to_wake(&self) -> Option<Wake<'_>> {
                 match self {
                     $(Self::$variant $fields => read_cell!($variant wake $wake $($tasks)?),)*
                 }

@@ -20,7 +20,6 @@ use super::describe::*;
 use super::free_text::FreeText;
 use super::version::ConfigVersion;
 use crate::ids::{ChatId, OrEmpty};
-use crate::model::account::AccountChange;
 
 define_columns! {
     // An audit text may use the version of the configuration that its command has made.
@@ -192,11 +191,10 @@ define_columns! {
         wake: Wake::Credentials;
     Command::RevokeSessions { name, session }               [yes   -     -     -     -     yes]
         audit: session.is_none().then(|| format!("revoked all sessions for '{name}'"));
-        wake: Wake::Credentials;
-    // The use of a session ends no credential, and must not wake every stream.
+        wake: if session.is_some() { Wake::Sessions(name) } else { Wake::Credentials };
     Command::ChangeAccount { name, change }                 [yes   -     -     -     -     yes]
         audit: change.describe(name);
-        wake: (!matches!(change, AccountChange::UseSession(_))).then_some(Wake::Credentials);
+        wake: change.find_streams_to_wake(name);
 
     // The cluster                                           audit mask  limit store start wake
     Command::Tick { .. }                                    [-     -     -     -     -     -  ]
