@@ -1,23 +1,23 @@
 //! Streams the supervisor's page Now: figures, the chats that need someone, queues and agents.
 //!
-//! One [`Scan`] of the open chats serves all streams of a node. Each stream selects its queues from
-//! it, and sends the difference from its last update. Updates hold instants and no durations, so
-//! the passing of time alone sends nothing.
+//! One [`Scan`] of the open chats serves all streams of a node, and streams that show the same
+//! queues also [share their page](shared). Each stream sends the difference from its last page.
+//! Updates hold instants and no durations, so the passing of time alone sends nothing.
 
 mod agents;
 mod needs;
 mod scan;
+mod shared;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, try_unfold};
 use futures::{FutureExt as _, StreamExt as _};
 use meridian_admission::access::Principal;
 use meridian_core::ids::{ChatId, OrEmpty as _, QueueId};
-use meridian_core::state::State;
+use meridian_core::state::{Chat, State};
 use meridian_engine::convert::view::customer_wait_to_api;
 use meridian_engine::driver::Driver;
 use meridian_engine::pagination::parse_page_size;
@@ -28,21 +28,18 @@ use meridian_proto::livechat::v1::{
 };
 use meridian_rpc::status::permission_denied;
 use meridian_time::UtcTime;
-use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
 use self::agents::add_agents;
 use self::needs::explain_need;
 use self::scan::{CaseKind, ChatCase, Scan};
+use self::shared::{PageFilter, SharedPage, SharedPages};
 use crate::chat_list::{ChatRows, HEARTBEAT_INTERVAL, SentChatList};
 use crate::drain::wait_redirect;
 use crate::supervisor::{WatchUpdate, check_queue_filter, check_region_filter, watch_updates};
 use crate::wallboard::sum_service_levels;
 
-const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
-/// Time for which all streams share a scan.
-const SCAN_KEPT: Duration = Duration::from_millis(500);
 const PAGE_SIZE_DEFAULT: u32 = 25;
 const PAGE_SIZE_MAX: u32 = 300;
 
@@ -50,8 +47,7 @@ const PAGE_SIZE_MAX: u32 = 300;
 pub(crate) struct NowFeed {
     driver: Arc<Driver>,
     rows: Arc<ChatRows>,
-    /// The latest scan and its expiry.
-    latest: Mutex<Option<(Arc<Scan>, Instant)>>,
+    pages: SharedPages,
 }
 
 impl NowFeed {
@@ -59,7 +55,7 @@ impl NowFeed {
         Arc::new(Self {
             driver,
             rows,
-            latest: Mutex::default(),
+            pages: SharedPages::default(),
         })
     }
 
@@ -77,60 +73,14 @@ impl NowFeed {
             feed: self,
             principal,
             request,
-            sent: SentPage::default(),
+            sent: None,
+            sent_chats: SentChatList::default(),
         };
         let updates = try_unfold(watch, |mut watch| async move {
             let update = watch.next_update().await?;
             Ok::<_, Status>(Some((update, watch)))
         });
         Ok(updates.boxed())
-    }
-
-    /// Returns the changes since `sent`, and records them there.
-    async fn build_update(
-        &self,
-        principal: &Principal,
-        request: &WatchNowRequest,
-        sent: &mut SentPage,
-    ) -> Result<NowUpdate, Status> {
-        let scan = self.load_scan().await;
-        let now = self.driver.now();
-        let page = {
-            let state = self.driver.state();
-            let queues = select_queues(&state, principal, request)?;
-            build_page(&state, &scan, Selection::new(&state, queues, request), now)
-        };
-
-        let readable = &page.readable_queues;
-        let rows = self
-            .rows
-            .load_rows(&page.chat_ids, |chat| readable.contains(&chat.queue))
-            .await;
-
-        let before = sent.figures.replace(page.figures);
-        Ok(NowUpdate {
-            complete: before.is_none(),
-            figures: (before != Some(page.figures)).then_some(page.figures),
-            chats: sent.chats.replace_rows(rows, page.has_more_chats),
-            needs: replace_items(&mut sent.needs, page.needs),
-            queues: replace_items(&mut sent.queues, page.queues),
-            regions: replace_items(&mut sent.regions, page.regions),
-            agents: replace_items(&mut sent.agents, page.agents),
-            left_open: replace_items(&mut sent.left_open, page.left_open),
-        })
-    }
-
-    async fn load_scan(&self) -> Arc<Scan> {
-        let mut latest = self.latest.lock().await;
-        if let Some((scan, expiry)) = latest.as_ref()
-            && Instant::now() < *expiry
-        {
-            return scan.clone();
-        }
-
-        let scan = Arc::new(Scan::read(&self.driver));
-        *latest = Some((scan.clone(), Instant::now() + SCAN_KEPT));
-        scan
     }
 }
 
@@ -139,7 +89,9 @@ struct NowWatch {
     feed: Arc<NowFeed>,
     principal: Arc<Principal>,
     request: WatchNowRequest,
-    sent: SentPage,
+    /// The page that the client has. `None` before the first update.
+    sent: Option<Arc<SharedPage>>,
+    sent_chats: SentChatList,
     /// Completes when the client must use another node.
     redirect: BoxFuture<'static, Status>,
 }
@@ -150,22 +102,43 @@ impl NowWatch {
         let heartbeat_at = Instant::now() + HEARTBEAT_INTERVAL;
 
         loop {
-            if self.sent.figures.is_some() {
+            if let Some(sent) = &self.sent {
                 tokio::select! {
                     biased;
                     status = &mut self.redirect => return Err(status),
-                    () = sleep(UPDATE_INTERVAL) => {}
+                    () = sleep_until(sent.expiry) => {}
                 }
             }
 
-            let update = self
-                .feed
-                .build_update(&self.principal, &self.request, &mut self.sent)
-                .await?;
+            let update = self.build_update().await?;
             if update != NowUpdate::default() || Instant::now() >= heartbeat_at {
                 return Ok(update);
             }
         }
+    }
+
+    /// Returns the changes since the last update, and records them as sent.
+    async fn build_update(&mut self) -> Result<NowUpdate, Status> {
+        let driver = &self.feed.driver;
+        // The rights are read anew each time, so a lost queue is gone from the next update.
+        let filter = PageFilter {
+            readable_queues: select_queues(&driver.state(), &self.principal, &self.request)?,
+            region_id: self.request.region_id.clone(),
+            left_open_by: self.request.left_open_by.clone(),
+            page_size: self.request.page_size,
+        };
+        let shared = self.feed.pages.load_page(driver, &filter).await;
+
+        let is_readable = |chat: &Chat| filter.readable_queues.contains(&chat.queue);
+        let page = &shared.page;
+        let rows = self.feed.rows.load_rows(&page.chat_ids, is_readable).await;
+
+        let update = NowUpdate {
+            chats: self.sent_chats.replace_rows(rows, page.has_more_chats),
+            ..shared.list_changes(self.sent.as_ref())
+        };
+        self.sent = Some(shared);
+        Ok(update)
     }
 }
 
@@ -190,24 +163,18 @@ fn select_queues(
 
 /// The part of the workspace that one stream shows.
 struct Selection<'a> {
-    /// The queues whose chats the stream may show.
-    readable_queues: BTreeSet<QueueId>,
-    /// The part of `readable_queues` that the region's agents serve.
+    filter: &'a PageFilter,
+    /// The part of the readable queues that the region's agents serve.
     listed_queues: BTreeSet<QueueId>,
-    request: &'a WatchNowRequest,
 }
 
 impl<'a> Selection<'a> {
-    fn new(
-        state: &State,
-        readable_queues: BTreeSet<QueueId>,
-        request: &'a WatchNowRequest,
-    ) -> Self {
-        let mut listed_queues = readable_queues.clone();
-        if !request.region_id.is_empty() {
+    fn new(state: &State, filter: &'a PageFilter) -> Self {
+        let mut listed_queues = filter.readable_queues.clone();
+        if !filter.region_id.is_empty() {
             let agents = state.agents().values();
             let served: BTreeSet<&QueueId> = agents
-                .filter(|agent| agent.config.region.as_str() == request.region_id)
+                .filter(|agent| agent.config.region.as_str() == filter.region_id)
                 .flat_map(|agent| &agent.config.queues)
                 .map(|assignment| &assignment.queue)
                 .collect();
@@ -215,20 +182,19 @@ impl<'a> Selection<'a> {
         }
 
         Self {
-            readable_queues,
+            filter,
             listed_queues,
-            request,
         }
     }
 
     fn covers_region(&self, region: &str) -> bool {
-        self.request.region_id.is_empty() || self.request.region_id == region
+        self.filter.region_id.is_empty() || self.filter.region_id == region
     }
 
     fn covers_case(&self, case: &ChatCase) -> bool {
         match &case.owner {
             Some(owner) => {
-                self.readable_queues.contains(&case.queue)
+                self.filter.readable_queues.contains(&case.queue)
                     && self.covers_region(owner.region.as_str())
             }
             None => self.listed_queues.contains(&case.queue),
@@ -240,7 +206,6 @@ impl<'a> Selection<'a> {
 #[derive(Default)]
 struct NowPage {
     figures: NowFigures,
-    readable_queues: BTreeSet<QueueId>,
     chat_ids: Vec<ChatId>,
     has_more_chats: bool,
     needs: BTreeMap<String, ChatNeed>,
@@ -250,20 +215,40 @@ struct NowPage {
     left_open: BTreeMap<String, LeftOpenChats>,
 }
 
-fn build_page(state: &State, scan: &Scan, selection: Selection<'_>, now: UtcTime) -> NowPage {
+impl NowPage {
+    /// Returns the update that brings a client from `sent` to this page, without the chats' rows.
+    fn list_changes(&self, sent: Option<&Self>) -> NowUpdate {
+        let empty = Self::default();
+        let before = sent.unwrap_or(&empty);
+        let complete = sent.is_none();
+
+        NowUpdate {
+            complete,
+            figures: (complete || before.figures != self.figures).then_some(self.figures),
+            chats: None,
+            needs: watch_updates(&before.needs, &self.needs),
+            queues: watch_updates(&before.queues, &self.queues),
+            regions: watch_updates(&before.regions, &self.regions),
+            agents: watch_updates(&before.agents, &self.agents),
+            left_open: watch_updates(&before.left_open, &self.left_open),
+        }
+    }
+}
+
+fn build_page(state: &State, scan: &Scan, filter: &PageFilter, now: UtcTime) -> NowPage {
+    let selection = Selection::new(state, filter);
     let cases = scan.cases.iter();
     let cases: Vec<&ChatCase> = cases.filter(|case| selection.covers_case(case)).collect();
     let mut page = NowPage::default();
 
     count_cases(&mut page.figures, &cases);
-    if selection.request.left_open_by.is_none() {
-        add_chats(&mut page, state, &cases, selection.request.page_size, now);
+    if filter.left_open_by.is_none() {
+        add_chats(&mut page, state, &cases, filter.page_size, now);
     }
-    add_left_open(&mut page, state, &cases, selection.request);
+    add_left_open(&mut page, state, &cases, filter);
     add_queues(&mut page, scan, &selection);
     add_agents(&mut page, state, &selection, &cases, now);
     mark_empty_offices(&mut page, scan, &selection);
-    page.readable_queues = selection.readable_queues;
     page
 }
 
@@ -308,13 +293,8 @@ fn add_chats(page: &mut NowPage, state: &State, cases: &[&ChatCase], page_size: 
     }
 }
 
-/// Counts each agent's forgotten chats, and lists those of the agent whom the request names.
-fn add_left_open(
-    page: &mut NowPage,
-    state: &State,
-    cases: &[&ChatCase],
-    request: &WatchNowRequest,
-) {
+/// Counts each agent's forgotten chats, and lists those of the agent whom the filter names.
+fn add_left_open(page: &mut NowPage, state: &State, cases: &[&ChatCase], filter: &PageFilter) {
     let cases = cases.iter().filter(|case| case.kind == CaseKind::Forgotten);
     let chats = cases.filter_map(|case| state.chats().get(&case.chat));
 
@@ -331,8 +311,8 @@ fn add_left_open(
         });
         line.count += 1;
 
-        if request.left_open_by.as_deref() == Some(id) {
-            page.has_more_chats = line.count > request.page_size;
+        if filter.left_open_by.as_deref() == Some(id) {
+            page.has_more_chats = line.count > filter.page_size;
             if !page.has_more_chats {
                 page.chat_ids.push(chat.id.clone());
             }
@@ -360,29 +340,6 @@ fn add_queues(page: &mut NowPage, scan: &Scan, selection: &Selection<'_>) {
     page.figures.service_level_target = total.target;
     page.figures.judged = total.stats.count_judged();
     page.figures.answered_in_target = total.stats.in_target;
-}
-
-/// The content that a stream has sent so far.
-#[derive(Default)]
-struct SentPage {
-    /// `None` before the first update.
-    figures: Option<NowFigures>,
-    chats: SentChatList,
-    needs: BTreeMap<String, ChatNeed>,
-    queues: BTreeMap<String, QueueState>,
-    regions: BTreeMap<String, NowRegion>,
-    agents: BTreeMap<String, NowAgent>,
-    left_open: BTreeMap<String, LeftOpenChats>,
-}
-
-/// Records items as sent, and returns their difference from the last ones.
-fn replace_items<T: WatchUpdate>(
-    sent: &mut BTreeMap<String, T>,
-    items: BTreeMap<String, T>,
-) -> Vec<T> {
-    let updates = watch_updates(sent, &items);
-    *sent = items;
-    updates
 }
 
 impl WatchUpdate for ChatNeed {
