@@ -57,7 +57,7 @@ pub struct BudgetCluster {
 }
 
 impl BudgetCluster {
-    /// Forms a cluster with the API keys `operator`, `agent` and `visitor`.
+    /// Forms a cluster with the API keys `operator`, `supervisor`, `agent` and `visitor`.
     pub async fn start(dir: &Path) -> anyhow::Result<Self> {
         let network = SimNetwork::new(1);
         let clock = Arc::new(VirtualClock {
@@ -84,7 +84,7 @@ impl BudgetCluster {
             nodes,
         };
         cluster.initialize_raft().await?;
-        for role in ["operator", "agent", "visitor"] {
+        for role in ["operator", "supervisor", "agent", "visitor"] {
             cluster.put_key(role).await?;
         }
 
@@ -119,7 +119,7 @@ impl BudgetCluster {
         let command = Command::PutApiKey(ApiKey {
             id: role.to_owned(),
             role: role.to_owned(),
-            subject: None,
+            subject: (role == "supervisor").then(|| "sam".to_owned()),
             namespace: None,
             queues: Vec::new(),
             secret: Sha256::digest("secret").into(),

@@ -1,9 +1,10 @@
-//! Counts the work of three actions, and compares it with `budget.txt`.
+//! Counts the work of common actions, and compares it with `budget.txt`.
 //!
 //! The counters and the random numbers belong to the process, so this program has only one test.
 
 mod cluster;
 mod counters;
+mod crowd;
 mod scripts;
 mod table;
 
@@ -16,6 +17,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::cluster::BudgetCluster;
 use crate::counters::{WorkCounts, read_counts, subtract_counts};
+use crate::crowd::StaffCrowd;
 use crate::scripts::{BudgetScript, ScriptPlayer};
 use crate::table::{RENEW_COMMAND, WorkTable, format_table, list_deviations, parse_table};
 
@@ -28,6 +30,10 @@ const SCRIPTS: [(&str, BudgetScript, u32); 3] = [
     ("message", BudgetScript::Message, 200),
 ];
 const RETURNS: u32 = 30;
+/// The columns that follow those of the scripts. They must not grow with the [`StaffCrowd`].
+const CROWD_COLUMNS: [&str; 2] = ["sign_in", "now_page"];
+/// The counted sign-ins, and the counted Now pages, which each stay open for a whole window.
+const CROWD_PLAYS: u32 = 10;
 /// Plays before the count, which fill caches and open streams.
 const WARM_UP_PLAYS: u32 = 2;
 
@@ -44,7 +50,7 @@ const NEAR_ROUND_TRIP: Duration = Duration::from_millis(2);
 /// A round trip to the leader that exceeds all other delays of an action together.
 const FAR_ROUND_TRIP: Duration = Duration::from_millis(400);
 /// The virtual time after which the test is stuck.
-const TIMEOUT: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(400);
 
 #[test]
 fn the_work_of_each_action_is_within_its_budget() {
@@ -88,16 +94,54 @@ async fn measure_scripts(dir: &Path) -> anyhow::Result<WorkTable> {
     for (_, script, plays) in SCRIPTS {
         repeat_script(&mut player, script, WARM_UP_PLAYS).await?;
         let busy = count_work(&cluster, repeat_script(&mut player, script, plays)).await?;
-        for (counter, count) in subtract_counts(&busy, &idle) {
-            let row = table.entry(counter.to_owned()).or_default();
-            row.push(count as f64 / f64::from(plays));
-        }
-
         let round_trips = count_round_trips(&cluster, player.play_script(script)).await?;
-        let row = table.entry("round_trips".to_owned()).or_default();
-        row.push(round_trips);
+        add_column(
+            &mut table,
+            subtract_counts(&busy, &idle),
+            plays,
+            round_trips,
+        );
     }
+
+    measure_crowd(&cluster, &mut table).await?;
     Ok(table)
+}
+
+/// Adds the [`CROWD_COLUMNS`].
+async fn measure_crowd(cluster: &BudgetCluster, table: &mut WorkTable) -> anyhow::Result<()> {
+    let mut crowd = StaffCrowd::gather(cluster.connect_client()).await?;
+    let idle = count_work(cluster, async { Ok(()) }).await?;
+
+    let busy = count_work(cluster, crowd.sign_in_operator(CROWD_PLAYS)).await?;
+    let round_trips = count_round_trips(cluster, crowd.sign_in_operator(1)).await?;
+    add_column(
+        table,
+        subtract_counts(&busy, &idle),
+        CROWD_PLAYS,
+        round_trips,
+    );
+
+    // A page's first update lists the team, so the count begins after it.
+    let round_trips = count_round_trips(cluster, crowd.open_now_pages(1)).await?;
+    crowd.open_now_pages(CROWD_PLAYS - 1).await?;
+    let busy = count_work(cluster, async { Ok(()) }).await?;
+    add_column(
+        table,
+        subtract_counts(&busy, &idle),
+        CROWD_PLAYS,
+        round_trips,
+    );
+    Ok(())
+}
+
+/// Adds the work of one play to each row, given the `counts` of all `plays`.
+fn add_column(table: &mut WorkTable, counts: WorkCounts, plays: u32, round_trips: f64) {
+    let counts = counts.into_iter();
+    let figures = counts.map(|(counter, count)| (counter, count as f64 / f64::from(plays)));
+
+    for (counter, figure) in figures.chain([("round_trips", round_trips)]) {
+        table.entry(counter.to_owned()).or_default().push(figure);
+    }
 }
 
 async fn repeat_script(

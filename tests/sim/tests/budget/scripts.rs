@@ -16,7 +16,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Streaming};
 use tower::ServiceExt as _;
 
-const OPERATOR_KEY: &str = "mkey.operator.secret";
+pub const OPERATOR_KEY: &str = "mkey.operator.secret";
 const AGENT_KEY: &str = "mkey.agent.secret";
 const VISITOR_KEY: &str = "mkey.visitor.secret";
 const AGENT: &str = "anna";
@@ -283,7 +283,7 @@ impl ScriptPlayer {
     }
 }
 
-fn build_request<T>(message: T, token: &str) -> Request<T> {
+pub fn build_request<T>(message: T, token: &str) -> Request<T> {
     let mut request = Request::new(message);
     let value = format!("Bearer {token}").parse().expect("a header");
     request.metadata_mut().insert("authorization", value);
@@ -294,7 +294,7 @@ async fn read_next<T>(stream: &mut Streaming<T>) -> anyhow::Result<T> {
     stream.message().await?.context("a stream has ended")
 }
 
-fn build_configuration() -> pb::Configuration {
+pub fn build_configuration() -> pb::Configuration {
     pb::Configuration {
         workspace: Some(pb::Workspace {
             name: "test".into(),

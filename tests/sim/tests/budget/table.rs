@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::SCRIPTS;
+use crate::{CROWD_COLUMNS, SCRIPTS};
 
 /// The highest share of its budget that a figure may reach.
 const SHARE_MAX: f64 = 1.03;
@@ -13,14 +13,19 @@ const DIFFERENCE_MIN: f64 = 0.1;
 
 pub const RENEW_COMMAND: &str = "REWRITE=1 cargo test --test budget";
 
-/// The figures of each counter, in the order of [`SCRIPTS`].
+/// The figures of each counter, in the order of [`list_columns`].
 pub type WorkTable = BTreeMap<String, Vec<f64>>;
+
+fn list_columns() -> Vec<&'static str> {
+    let scripts = SCRIPTS.iter().map(|(name, ..)| *name);
+    scripts.chain(CROWD_COLUMNS).collect()
+}
 
 pub fn format_table(table: &WorkTable) -> String {
     let mut text =
         format!("# The work of one action on three nodes. Renew with: {RENEW_COMMAND}\n");
     text += &format!("{:<18}", "#");
-    text.extend(SCRIPTS.map(|(name, ..)| format!("{name:>19}")));
+    text.extend(list_columns().iter().map(|name| format!("{name:>19}")));
     text.push('\n');
 
     for (counter, figures) in table {
@@ -52,7 +57,7 @@ pub fn list_deviations(measured: &WorkTable, budgets: &WorkTable) -> Vec<String>
             let budget = budgets.get(counter).and_then(|row| row.get(column));
             let budget = budget.copied().unwrap_or_default();
             if !is_within_budget(figure, budget) {
-                let (script, ..) = SCRIPTS[column];
+                let script = list_columns()[column];
                 deviations.push(format!(
                     "{script}: {counter} is {figure:.2}, and its budget is {budget:.2}"
                 ));
