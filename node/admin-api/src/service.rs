@@ -76,6 +76,7 @@ pub(super) fn install(
 ) {
     let handler = AdminHandler {
         driver: context.driver.clone(),
+        started_at: tokio::time::Instant::now(),
         cluster_id: context.settings.cluster.clone(),
         dial: context.dial.clone(),
         integrations: integrations.clone(),
@@ -99,6 +100,7 @@ pub(super) fn install(
 /// Implements `AdminService` for operators.
 pub struct AdminHandler {
     driver: Arc<Driver>,
+    started_at: tokio::time::Instant,
     cluster_id: String,
     dial: Arc<PeerDialer>,
     integrations: Integrations,
@@ -776,6 +778,7 @@ impl AdminService for AdminHandler {
             .newest_age()
             .and_then(|age| to_duration(age.as_millis() as u64));
         let facts = NodeFacts {
+            uptime: self.started_at.elapsed(),
             backups,
             store: self.reporting.report_health(),
             ..NodeFacts::collect(group, &self.dial, replayed, times, files, deliveries)

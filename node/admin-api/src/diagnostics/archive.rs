@@ -1,19 +1,25 @@
 //! Checks the archive of closed chats.
 
+use std::time::Duration;
+
 use meridian_core::state::State;
 use meridian_proto::livechat::v1::{Finding, Severity};
 use meridian_time::Millis;
 
 use super::NodeFacts;
 
+/// The time that a node gets to catch up on a run that was due before its start.
+const CATCH_UP_TIME: Duration = Duration::from_mins(5);
+
 /// Reports an archive run that is incomplete hours after it was due.
 pub(super) fn check_run(state: &State, facts: &NodeFacts, found: &mut Vec<Finding>) {
     let (plan, now) = (&state.meta().archive, state.meta().now);
-    if facts.archived_index < plan.index && now - plan.pack_before > Millis::from_hours(2) {
+    let is_overdue = now - plan.pack_before > Millis::from_hours(2) && facts.uptime > CATCH_UP_TIME;
+    if facts.archived_index < plan.index && is_overdue {
         found.push(facts.build_finding(
             Severity::Warning,
             "it has not completed today's archive run: erased and expired data stays on its disk",
-            "wait if it has just started or joined; otherwise search its log for \"archive run\"",
+            "wait if it has just joined; otherwise search its log for \"archive run\"",
         ));
     }
 }

@@ -61,6 +61,8 @@ const INVARIANT_FIX: &str = "take a backup, compare the nodes' state hashes with
 pub struct NodeFacts {
     /// This node.
     pub node_id: NodeId,
+    /// Time since this node's start.
+    pub uptime: Duration,
     /// The region of each member, and true if it votes. Empty if the membership is unknown.
     pub members: BTreeMap<NodeId, (String, bool)>,
     /// The members that do not answer this node.
@@ -114,6 +116,7 @@ impl NodeFacts {
         let disk = group.disk_stats().filter(|disk| disk.f_blocks > 0);
         Self {
             node_id: status.node_id,
+            uptime: Duration::ZERO,
             members: members
                 .map(|(id, member)| (id, (member.node.region, member.voter)))
                 .collect(),

@@ -36,6 +36,7 @@ impl DiagnosticsFixture {
                 acme: None,
                 disk_free: Some(DISK_FREE_MIN),
                 slow_syncs: SLOW_SYNCS_MAX,
+                uptime: Duration::ZERO,
                 archived_index: 0,
                 archive_damage: DamageReport::default(),
                 store: StoreHealth::default(),
@@ -672,6 +673,12 @@ fn reports_an_overdue_archive_run() {
     world.apply(Command::ArchiveChats { before: NOW });
     assert_eq!(world.findings(), []);
     world.apply_at(NOW + Millis::from_hours(3), Command::Tick);
+    assert_eq!(
+        world.findings(),
+        [],
+        "a node that has just started is spared"
+    );
+    world.facts.uptime = Duration::from_mins(10);
     world.assert_one_finding(Severity::Warning, "node 1", "archive run");
     world.facts.archived_index = world.state.meta().archive.index;
     assert_eq!(world.findings(), []);
