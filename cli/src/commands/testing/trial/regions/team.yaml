@@ -10,6 +10,10 @@ queues:
     wrap_up: 30s
     service_level_target: 80%
     decline_reasons: [Too busy, Not my subject]
+    # The default steps would look for a fluent speaker first, and delay a hand-over in Portuguese.
+    steps:
+      - {after: 0s, language_level: working, skip_if_unstaffed: true}
+      - {after: 30s, language_level: working, fallback_languages: true, default_language: true}
 
 # One colleague in each office can take over a chat in Portuguese.
 agents:

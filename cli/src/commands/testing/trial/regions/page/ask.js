@@ -82,7 +82,7 @@ function renderCandidates(chatId, candidates) {
   );
   return details(
     {},
-    summary({}, "Everybody who was considered"),
+    summary({}, "Who else was considered"),
     ul({ class: "candidates small" }, rows),
     code({}, `meridian chats explain ${chatId}`),
   );
