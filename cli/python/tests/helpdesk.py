@@ -71,6 +71,12 @@ class Backend:
     def expect(self, line):
         wait_for(f"the backend prints '{line}'", lambda: line in self.read_lines())
 
+    def has_printed(self, lines):
+        """Returns true if the output begins with these lines. Fails if it differs from them."""
+        printed = self.read_lines()[: len(lines)]
+        require(printed == lines[: len(printed)], f"it printed {printed}, not {lines}")
+        return printed == lines
+
     def read_owners(self):
         owners = dict(line.split(" belongs to ") for line in self.read_lines() if "belongs" in line)
         return {ticket: owner for ticket, owner in owners.items() if owner != "nobody"}
@@ -104,14 +110,17 @@ def follow_guide(cluster):
     os.environ["TICKETS_KEY"], os.environ["TEAM_KEY"] = printed.split()[-2:]
 
     backend = Backend(cluster)
+    shown = []
     for line in re.search(r"```text\n(.*?)```", GUIDE, re.DOTALL)[1].splitlines():
         if line.startswith("> "):
             backend.send(line.removeprefix("> "))
         else:
-            backend.expect(line)
+            shown.append(line)
+            wait_for(f"the backend prints '{line}'", lambda: backend.has_printed(shown))
 
     backend.send("solved T-1")
     wait_for("the guide's tickets are solved", lambda: not backend.read_owners())
+    backend.send("offline hanna")
     cluster.configure({"agents": [{"id": "pablo", "team": "sales"}]})
     backend.expect("pablo left the team")
     return backend

@@ -53,9 +53,19 @@ impl<'a> ReferencedStart<'a> {
         }))
     }
 
-    /// Gives a new chat the reference.
-    pub(crate) fn complete_chat(&self, new: &mut NewChat) {
+    /// Gives a new chat the reference. A reopened ticket also prefers its last owner.
+    pub(crate) async fn complete_chat(
+        &self,
+        driver: &Driver,
+        new: &mut NewChat,
+    ) -> Result<(), Status> {
         new.visit.reference = Some(self.reference.clone());
+
+        if let Some(previous) = &self.previous {
+            let previous = driver.history().find_chat(previous).await?;
+            new.last_agent = previous.and_then(|chat| chat.answered_by.clone());
+        }
+        Ok(())
     }
 
     /// Returns the chat that this start repeats; `None` = the ticket is new, or is being reopened.

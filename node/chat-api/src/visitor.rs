@@ -317,7 +317,7 @@ impl VisitorHandler {
             state.requests().find(&starter.actor, &id.id).is_some()
         };
         if let Some(referenced) = referenced {
-            referenced.complete_chat(&mut new);
+            Box::pin(referenced.complete_chat(&self.driver, &mut new)).await?;
             let repeat = Box::pin(referenced.find_repeat(&self.driver)).await?;
             // A retry of the first request gets its whole response again, with the token.
             if repeat.is_some() && !is_retry() {

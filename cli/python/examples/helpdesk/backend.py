@@ -22,12 +22,15 @@ from meridian_client import (
 
 TEAM = "helpdesk"
 QUEUE = "tickets"
-USAGE = "type: available|break|offline AGENT, ticket NUMBER LANGUAGE, or solved NUMBER"
+USAGE = "type: available|break|offline AGENT, ticket|reopen NUMBER LANGUAGE, or solved NUMBER"
 PRESENCES = {
     "available": api.PRESENCE_AVAILABLE,
     "break": api.PRESENCE_BREAK,
     "offline": api.PRESENCE_OFFLINE,
 }
+
+# Stands for a field of the helpdesk's ticket, which holds the id of its newest chat.
+chat_ids: dict[str, str] = {}
 
 
 async def follow_router(team: TeamSession, tasks: asyncio.TaskGroup) -> None:
@@ -38,6 +41,8 @@ async def follow_router(team: TeamSession, tasks: asyncio.TaskGroup) -> None:
             case MemberOffer():
                 tasks.create_task(team.accept(event))
             case OwnerChanged():
+                if event.agent_id:
+                    chat_ids[event.reference] = event.chat_id
                 print(f"{event.reference} belongs to {event.agent_id or 'nobody'}", flush=True)
             case api.AgentState(removed=True):
                 del presences[event.agent_id]
@@ -58,23 +63,39 @@ async def follow_helpdesk(team: TeamSession, tickets: Client) -> None:
                 case ["ticket", number, language]:
                     if (await route_ticket(tickets, number, language)).resumed:
                         print(f"{number} is known already", flush=True)
+                case ["reopen", number, language]:
+                    await reopen_ticket(tickets, number, language)
+                case ["solved", number] if number in chat_ids:
+                    await close_ticket(team, tickets, chat_ids[number])
                 case ["solved", number]:
-                    await close_ticket(team, tickets, number)
+                    print(f"{number} has no chat", flush=True)
                 case _:
                     print(USAGE, file=sys.stderr)
         except MeridianError as error:
             print(error, file=sys.stderr)
 
 
-async def route_ticket(tickets: Client, number: str, *languages: str) -> api.StartChatResponse:
+async def route_ticket(
+    tickets: Client, number: str, language: str, previous_chat_id: str = ""
+) -> api.StartChatResponse:
     """Starts a ticket's chat, or returns the one that it has."""
-    request = api.StartChatRequest(queue_id=QUEUE, reference=number, languages=languages)
-    return await tickets.call(rpc.VisitorService.StartChat, request)
+    request = api.StartChatRequest(
+        queue_id=QUEUE, reference=number, languages=[language], previous_chat_id=previous_chat_id
+    )
+    response = await tickets.call(rpc.VisitorService.StartChat, request)
+    chat_ids[number] = response.chat.chat_id
+    return response
 
 
-async def close_ticket(team: TeamSession, tickets: Client, number: str) -> None:
+async def reopen_ticket(tickets: Client, number: str, language: str) -> None:
+    """Routes a ticket again if its chat has ended. It goes to its last owner first."""
+    known = await route_ticket(tickets, number, language)
+    if known.resumed:
+        await route_ticket(tickets, number, language, known.chat.chat_id)
+
+
+async def close_ticket(team: TeamSession, tickets: Client, chat_id: str) -> None:
     """Ends a ticket's chat for its owner, or else takes it out of the queue."""
-    chat_id = (await route_ticket(tickets, number)).chat.chat_id
     if not await team.end_chat(chat_id):
         await tickets.call(rpc.VisitorService.LeaveChat, api.LeaveChatRequest(chat_id=chat_id))
 
@@ -110,5 +131,7 @@ try:
 except* FencedError:
     # This is no failure. A restart would take the team from the copy that has replaced this one.
     print("another copy has taken over")
+except* MeridianError as failure:
+    sys.exit(f"error: {failure.exceptions[0]}")
 except* KeyboardInterrupt:
     pass

@@ -60,9 +60,11 @@ impl State {
             ));
         }
 
-        // The timeout must not close a question that nobody has answered, or may have seen.
-        let must_return = chat.conversation.has_open_question()
-            && (last_seen.is_none() || !chat.has_reply_by_person());
+        // The timeout must not close a question that nobody has answered, or may have seen. An
+        // external chat's customer may have replied in the other system.
+        let must_return = chat.is_external()
+            || chat.conversation.has_open_question()
+                && (last_seen.is_none() || !chat.has_reply_by_person());
         let (turn, detail) = match snooze_until {
             Some(_) => (Turn::Snoozed, "snoozed"),
             None if must_return => (Turn::Snoozed, ""),
