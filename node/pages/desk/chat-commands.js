@@ -201,7 +201,9 @@ async function finishWrapUp(chat) {
 /** Lists the ways to supervise a chat that has an agent. @param {DeskChat} chat @returns {Command[]} */
 export function listModeCommands(chat) {
   if (!isSupervising(chat) || !hasAgent(chat.state.value)) return [];
-  return /** @type {const} */ (["MONITOR", "WHISPER", "BARGE"]).map((mode) => ({
+  const modes = /** @type {const} */ (["MONITOR", "WHISPER", "BARGE"]);
+  // Nobody can write to a ticket's customer from here.
+  return modes.slice(0, chat.original.external ? 2 : 3).map((mode) => ({
     label: t(`SUPERVISION_MODE_${mode}`),
     pressed: chat.supervisionMode === `SUPERVISION_MODE_${mode}`,
     run: () => supervise(chat.id, `SUPERVISION_MODE_${mode}`),
@@ -227,7 +229,7 @@ function listSupervisorCommands(chat) {
       run: () => dialogs.openCloseChat(chat),
     },
     ...leave,
-    ...(chat.supervisionMode === BARGE ? [] : [answer]),
+    ...(chat.supervisionMode === BARGE || chat.original.external ? [] : [answer]),
     ...take,
   ];
 }
