@@ -1,5 +1,6 @@
 //! Measures the median decision time at two sizes, and prints the ratio. With the same groups,
-//! O(log n) gives a ratio near 1. Fails if an estimate's cost grows with a team of specialists.
+//! O(log n) gives a ratio near 1. Fails if an estimate's cost grows with a team of specialists,
+//! or if a new kind of chat costs much more than a known one.
 //!
 //! Run `cargo bench -p meridian-core --bench scale`. Arguments after `--` filter the benchmarks.
 
@@ -9,6 +10,7 @@ use std::hint::black_box;
 
 use meridian_core::command::*;
 use meridian_time::UtcTime;
+use support::mixed_team::{build_chat_with_languages, build_chat_with_skills};
 use support::{CAPACITY, World, agent_id, chat_id, each};
 
 const SAMPLE: usize = 500;
@@ -17,6 +19,12 @@ const LATER: i64 = 40_000_000;
 const WAITING: usize = 4_000;
 /// The most that an estimate's cost may grow for four times the agents.
 const ESTIMATE_RATIO_MAX: f64 = 1.5;
+/// The size of the team that new kinds of chats meet.
+const MIXED_TEAM: usize = 1_500;
+/// The number of new kinds of chats that are measured.
+const KINDS: usize = 100;
+/// The most that a new kind of chat may cost, in chats of a known kind.
+const NEW_KIND_RATIO_MAX: f64 = 2.0;
 
 fn chat_finds_agent(size: usize) -> f64 {
     let mut world = World::new(size, 0);
@@ -162,15 +170,98 @@ fn first_visitor_asks(size: usize) -> f64 {
     })
 }
 
-type Measure = fn(usize) -> f64;
+/// Measures a change of one agent's skills while `kinds` kinds of chats wait.
+fn agent_changes_kind(kinds: usize) -> f64 {
+    let mut world = World::with_waiting_kinds(MIXED_TEAM, kinds);
+    each(20, |n| world.teach_new_skill(n..n + 1))
+}
 
-/// Prints a measure at two sizes, and returns their ratio. Returns `None` if it is filtered out.
-fn compare_sizes(what: &str, measure: Measure, few: usize, many: usize) -> Option<f64> {
+/// Measures a change of a third of the team while `kinds` kinds of chats wait.
+fn team_changes_kind(kinds: usize) -> f64 {
+    let mut world = World::with_waiting_kinds(MIXED_TEAM, kinds);
+    each(1, |_| world.teach_new_skill(0..MIXED_TEAM / 3))
+}
+
+/// Measures a change of the queue while `kinds` kinds of chats wait.
+fn queue_changes(kinds: usize) -> f64 {
+    let mut world = World::with_waiting_kinds(MIXED_TEAM, kinds);
+    let queue = world.state.queues()[&"q".into()].clone();
+    each(3, |_| {
+        let change = ConfigChange::PutQueue(queue.clone());
+        world
+            .apply(Command::Configure(vec![change]))
+            .expect("the queue is accepted");
+    })
+}
+
+/// Measures the start of a chat. Its visitor then leaves, so that each chat meets the same line.
+fn time_start(world: &mut World, new: NewChat) -> f64 {
+    let chat = new.chat.clone();
+    let start = world.stamped(Command::StartChat(new));
+    let time = each(1, |_| assert!(world.state.apply(&start).result.is_ok()));
+
+    world.apply(Command::LeaveChat { chat });
+    time
+}
+
+/// Measures the first and the second chat of each kind, and prints their medians. Returns the
+/// ratio.
+fn compare_kinds(what: &str, mut world: World, build_chat: fn(usize) -> NewChat) -> f64 {
+    let (mut firsts, mut seconds) = (Vec::new(), Vec::new());
+    for kind in 0..KINDS {
+        let first = build_chat(kind);
+        let second = NewChat {
+            chat: format!("second-{kind}").into(),
+            ..first.clone()
+        };
+        firsts.push(time_start(&mut world, first));
+        seconds.push(time_start(&mut world, second));
+    }
+
+    let (new, known) = (find_median(firsts), find_median(seconds));
+    let ratio = new / known;
+    println!("{what:<30} {known:>8.1} us if known, {new:>8.1} us if new, ratio {ratio:.2}");
+    ratio
+}
+
+fn find_median(mut times: Vec<f64>) -> f64 {
+    times.sort_by(f64::total_cmp);
+    times[times.len() / 2]
+}
+
+/// Returns false if the arguments filter out a benchmark.
+fn is_selected(what: &str) -> bool {
     let filters: Vec<String> = std::env::args()
         .skip(1)
         .filter(|a| !a.starts_with('-'))
         .collect();
-    if !filters.is_empty() && !filters.iter().any(|a| what.contains(a.as_str())) {
+    filters.is_empty() || filters.iter().any(|a| what.contains(a.as_str()))
+}
+
+/// Compares new kinds of chats with known ones. Returns the highest ratio.
+fn compare_all_kinds() -> f64 {
+    type Case = (&'static str, fn() -> World, fn(usize) -> NewChat);
+    let free = || World::with_mixed_team(MIXED_TEAM);
+    let busy = || World::with_waiting_kinds(MIXED_TEAM, 0);
+    let (languages, skills) = (build_chat_with_languages, build_chat_with_skills);
+    let cases: [Case; 4] = [
+        ("new languages, free team", free, languages),
+        ("new languages, busy team", busy, languages),
+        ("new skills, free team", free, skills),
+        ("new skills, busy team", busy, skills),
+    ];
+
+    let selected = cases.into_iter().filter(|(what, ..)| is_selected(what));
+    selected
+        .map(|(what, build_world, build_chat)| compare_kinds(what, build_world(), build_chat))
+        .fold(0.0, f64::max)
+}
+
+type Measure = fn(usize) -> f64;
+
+/// Prints a measure at two sizes, and returns their ratio. Returns `None` if it is filtered out.
+fn compare_sizes(what: &str, measure: Measure, few: usize, many: usize) -> Option<f64> {
+    if !is_selected(what) {
         return None;
     }
 
@@ -206,4 +297,16 @@ fn main() {
         let is_flat = ratio.is_none_or(|ratio| ratio <= ESTIMATE_RATIO_MAX);
         assert!(is_flat, "{what} grows with the team");
     }
+
+    let changes: [(&str, Measure); 3] = [
+        ("an agent changes, by kinds", agent_changes_kind),
+        ("500 agents change, by kinds", team_changes_kind),
+        ("a queue changes, by kinds", queue_changes),
+    ];
+    for (what, measure) in changes {
+        compare_sizes(what, measure, 100, 1_000);
+    }
+
+    let is_cheap = compare_all_kinds() <= NEW_KIND_RATIO_MAX;
+    assert!(is_cheap, "a new kind of chat costs too much");
 }

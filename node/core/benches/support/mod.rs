@@ -2,6 +2,8 @@
 #![allow(clippy::disallowed_types)] // Benchmarks need a clock; the core has none.
 #![allow(dead_code)] // Each benchmark uses a subset.
 
+pub mod mixed_team;
+
 use std::time::Instant;
 
 use meridian_core::command::*;
