@@ -38,6 +38,9 @@ mod chats;
 pub mod command;
 mod events;
 pub mod explain;
+#[cfg(test)]
+#[path = "../benches/support/mod.rs"]
+mod fixture;
 pub mod ids;
 pub mod invariants;
 pub mod limits;

@@ -244,7 +244,7 @@ pub const ESTIMATE_RESULTS_MAX: usize = 1_024;
 pub const ESTIMATE_ROWS_MAX: usize = 128;
 /// Maximum people whom a visitor sees before a chat has an agent.
 pub const SHOWN_TEAM_MAX: usize = 3;
-/// Number of chat groups up to which empty ones stay cached. Recreating one scans the agent groups.
+/// Number of chat groups up to which empty ones stay cached. Beyond it, they are freed at once.
 pub const CHAT_GROUPS_MAX: usize = 1_000;
 /// Maximum queues that an API key is restricted to.
 pub const KEY_QUEUES_MAX: usize = 256;

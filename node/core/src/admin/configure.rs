@@ -81,6 +81,11 @@ impl State {
         rescheduled: &BTreeSet<AgentId>,
         languages_changed: bool,
     ) {
+        self.prepare_groups(changes.iter().filter_map(|change| match change {
+            ConfigChange::PutAgent(agent) => Some(&agent.id),
+            _ => None,
+        }));
+
         let (mut demands, mut hours) = (languages_changed, false);
         for change in changes {
             match change {

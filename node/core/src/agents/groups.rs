@@ -6,12 +6,11 @@ use std::sync::Arc;
 use meridian_time::UtcTime;
 
 use crate::ids::*;
-use crate::model::eligibility::{AgentGroup, Eligibility, HoldScope};
+use crate::model::eligibility::AgentGroup;
 use crate::state::State;
 use crate::state::index::available_agents::AvailableAgents;
 use crate::state::index::{
-    AgentGroupId, AgentGroupRows, AgentRow, ChatGroupId, Deadline, EligibleGroup, move_deadline,
-    remove_member,
+    AgentGroupId, AgentGroupRows, AgentRow, Deadline, move_deadline, remove_member,
 };
 
 impl State {
@@ -31,6 +30,9 @@ impl State {
             agent_group.members.remove(id);
             if let Some(ready) = &row.ready {
                 agent_group.ready.remove(id, ready);
+            }
+            if agent_group.ready.is_empty() {
+                self.index.ready_groups.remove(row.agent_group);
             }
             if let Some(count) = agent_group.schedules.get_mut(&row.schedule) {
                 *count -= 1;
@@ -57,8 +59,8 @@ impl State {
         let personal = self.index.personal_schedules.get(id).map(|s| s.id.clone());
         let schedule = personal.or_else(|| agent.config.schedule.clone());
         let ramp = agent.config.ramp_end(self.meta.now);
-        let agent_group =
-            self.intern_agent_group(AgentGroup::from_agent(&agent.config, self.meta.now));
+        let key = AgentGroup::from_agent(&agent.config, self.meta.now);
+        let agent_group = self.intern_agent_group(key);
         let due = &mut self.index.deadlines;
         move_deadline(due, None, ramp, || Deadline::Ramp(id.clone()));
         let rows = &mut self.index.agent_groups[agent_group];
@@ -93,6 +95,34 @@ impl State {
         if let Some(agent_group) = self.index.agent_group_ids.get(&key) {
             return *agent_group;
         }
+
+        let agent_group = self.add_agent_group(key);
+        self.extend_chat_groups(&[agent_group].into_iter().collect());
+        agent_group
+    }
+
+    /// Creates the missing groups of several agents. This visits the chat groups once, where
+    /// [`Self::assign_group`] would visit them for each agent.
+    pub(crate) fn prepare_groups<'a>(&mut self, ids: impl Iterator<Item = &'a AgentId>) {
+        let known = self.index.agent_groups.len();
+        for id in ids {
+            let Some(agent) = self.agents.get(id) else {
+                continue;
+            };
+            let key = AgentGroup::from_agent(&agent.config, self.meta.now);
+            if !self.index.agent_group_ids.contains_key(&key) {
+                self.add_agent_group(key);
+            }
+        }
+
+        let new = known..self.index.agent_groups.len();
+        if !new.is_empty() {
+            self.extend_chat_groups(&new.collect());
+        }
+    }
+
+    /// Creates an empty agent group that no chat group knows yet.
+    fn add_agent_group(&mut self, key: AgentGroup) -> AgentGroupId {
         let (key, agent_group) = (Arc::new(key), self.index.agent_groups.len());
         for served in &key.queues {
             let agent_groups = &mut self.index.queue_agent_groups;
@@ -100,41 +130,20 @@ impl State {
             agent_groups.insert((key.clone(), agent_group));
         }
         self.index.agent_group_ids.insert(key.clone(), agent_group);
+        self.index.attributes.insert(agent_group, &key);
+
+        let order = &mut self.index.agent_group_order;
+        let place = order.partition_point(|id| self.index.agent_groups[*id].key < key);
+        order.insert(place, agent_group);
+
         self.index.agent_groups.push(AgentGroupRows {
-            key: key.clone(),
+            key,
             members: BTreeSet::new(),
             schedules: BTreeMap::new(),
             ready: AvailableAgents::default(),
             at_work: 0,
             chat_groups: BTreeSet::new(),
         });
-        let mut chat_groups = BTreeSet::new();
-        let line_ids: Vec<ChatGroupId> = self.index.chat_group_ids.values().copied().collect();
-        for id in line_ids {
-            let rows = &self.index.chat_groups[id];
-            let entries = |step| {
-                self.eligibilities(&rows.key, step, &key)
-                    .unwrap_or_default()
-            };
-            let fits: Vec<_> = rows.steps.iter().map(entries).collect();
-            let rows = &mut self.index.chat_groups[id];
-            for (step, entries) in fits.into_iter().enumerate() {
-                for entry in entries {
-                    let agent_groups = &self.index.agent_groups;
-                    let of = |e: Eligibility, key| (e.fit, key, e.reach);
-                    let new = of(entry, &*key);
-                    let before =
-                        |r: &EligibleGroup| of(r.entry, &*agent_groups[r.agent_group].key) < new;
-                    let at = rows.fits[step].partition_point(before);
-                    rows.fits[step].insert(at, EligibleGroup { entry, agent_group });
-                    let held = &rows.steps[step].tiers[usize::from(entry.fit.tier)].only;
-                    if !rows.waiting[step].is_empty() && !matches!(held, HoldScope::Agent(_)) {
-                        chat_groups.insert((id, step));
-                    }
-                }
-            }
-        }
-        self.index.agent_groups[agent_group].chat_groups = chat_groups;
         agent_group
     }
 

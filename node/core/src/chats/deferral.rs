@@ -340,7 +340,7 @@ impl State {
             .fits
             .last()
             .into_iter()
-            .flatten()
+            .flat_map(|fits| fits.iter())
             .map(|r| r.agent_group);
         let schedules = agent_groups.flat_map(|b| self.index.agent_groups[b].schedules.keys());
 

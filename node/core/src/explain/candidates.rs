@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ids::*;
@@ -13,7 +12,8 @@ use crate::matching::{AgentRank, MatchContext};
 use crate::model::eligibility::{HoldScope, Ineligibility, RELATED};
 use crate::model::reason::{Candidate, DecisionReason};
 use crate::model::*;
-use crate::state::index::{AgentGroupId, EligibleGroup};
+use crate::state::index::AgentGroupId;
+use crate::state::index::group_set::{EligibleGroup, GroupSet};
 use crate::state::{Chat, State};
 
 /// Maximum eligible agents recorded with a decision, including the chosen one.
@@ -26,9 +26,6 @@ const INELIGIBLE_SAMPLE: usize = 2;
 const GROUP_SAMPLE: usize = 16;
 /// Maximum members of one group examined for rejections.
 const MEMBER_SAMPLE: usize = 4;
-
-/// An eligible agent group and its routes to the chat.
-type GroupRoutes<'a> = (AgentGroupId, Cow<'a, [EligibleGroup]>);
 
 impl State {
     /// Returns the candidates of a decision: the chosen agent if any, runners-up, then rejected
@@ -50,7 +47,8 @@ impl State {
         let (agent_groups, more) = self.best_agent_groups(context);
         // Report "no other agent was free" only if it is certain.
         let mut all_seen = !more;
-        for (id, rows) in &agent_groups {
+        for id in &agent_groups {
+            let rows = &Vec::from_iter(context.routes_of(*id));
             let agent_group = &self.index.agent_groups[*id];
             let mut excluded = 0;
             for agent in agent_group.ready.iter() {
@@ -137,9 +135,12 @@ impl State {
             (distance != own && row.entry.fit == chosen.fit).then_some((distance, row, agent))
         });
 
-        let (_, row, agent) =
-            others.min_by_key(|(distance, _, agent)| (*distance, self.load(agent)))?;
-        self.evaluate_agent(context, row.agent_group, &[*row], agent, sun)
+        // Ties go by group key, because the order of ids differs between replicas.
+        let (_, row, agent) = others.min_by_key(|(distance, row, agent)| {
+            let group = &self.index.agent_groups[row.agent_group].key;
+            (*distance, self.load(agent), group)
+        })?;
+        self.evaluate_agent(context, row.agent_group, &[row], agent, sun)
             .ok()
     }
 
@@ -163,31 +164,24 @@ impl State {
         )
     }
 
-    /// Returns the best-fitting agent groups with their routes, and whether more exist. Skips empty
-    /// groups, which not every replica has.
-    fn best_agent_groups<'a>(&self, context: &MatchContext<'a>) -> (Vec<GroupRoutes<'a>>, bool) {
-        let at = &context.rows.steps[context.step];
-        let several = at.tiers[0].only != HoldScope::Anyone || at.reach.len() > 1;
-        let mut nearest: Vec<GroupRoutes> = Vec::new();
-        let fits = &context.rows.fits[context.step];
-        let some =
-            |row: &&EligibleGroup| !self.index.agent_groups[row.agent_group].members.is_empty();
-        let mut more = false;
-        for row in fits.iter().filter(some) {
-            let known = several.then(|| nearest.iter().position(|(b, _)| *b == row.agent_group));
-            match known.flatten() {
-                Some(at) => nearest[at].1.to_mut().push(*row),
-                None if nearest.len() < GROUP_SAMPLE => {
-                    nearest.push((row.agent_group, Cow::Borrowed(std::slice::from_ref(row))));
+    /// Returns the best-fitting agent groups, and whether more exist. Skips empty groups, which not
+    /// every replica has.
+    fn best_agent_groups(&self, context: &MatchContext) -> (Vec<AgentGroupId>, bool) {
+        let mut best = Vec::new();
+        let routes = context.fits().routes();
+        for equals in routes.chunk_by(|(a, _), (b, _)| a.fit == b.fit) {
+            let groups: GroupSet = equals.iter().map(|(_, groups)| groups).collect();
+            for id in self.index.sort_groups(&groups) {
+                if best.contains(&id) {
+                    continue;
                 }
-                None => more = true,
-            }
-            // With several routes per group, later rows may belong to groups already collected.
-            if more && !several {
-                break;
+                if best.len() == GROUP_SAMPLE {
+                    return (best, true);
+                }
+                best.push(id);
             }
         }
-        (nearest, more)
+        (best, false)
     }
 
     /// Records all candidates, rather than a sample, in later decisions about a chat. Use only in a
@@ -231,29 +225,20 @@ impl State {
         // The first remaining step at which each agent group is eligible, and the queue's step that
         // admits it then.
         let mut eligible_at = BTreeMap::new();
-        for (step, fits) in context
-            .rows
-            .fits
-            .iter()
-            .enumerate()
-            .skip(context.step)
-            .rev()
-        {
+        for (step, fits) in context.rows.fits.iter().enumerate().skip(context.step) {
             let tiers = &context.rows.steps[step].tiers;
-            for row in fits.iter().rev() {
+            for row in fits.iter() {
                 let admitted_by = tiers[usize::from(row.entry.fit.tier)].step;
-                eligible_at.insert(row.agent_group, (step, admitted_by));
+                eligible_at
+                    .entry(row.agent_group)
+                    .or_insert((step, admitted_by));
             }
-        }
-        let mut routes: BTreeMap<AgentGroupId, Vec<EligibleGroup>> = BTreeMap::new();
-        for row in context.fits() {
-            routes.entry(row.agent_group).or_default().push(*row);
         }
         for agent_group in self
             .reachable_agent_groups(context)
             .collect::<BTreeSet<_>>()
         {
-            let routes = routes.get(&agent_group).map_or(&[][..], Vec::as_slice);
+            let routes = &Vec::from_iter(context.routes_of(agent_group));
             let eligible_at = eligible_at.get(&agent_group).copied();
             let eligible_at = eligible_at.unwrap_or((usize::MAX, 0));
             for agent in &self.index.agent_groups[agent_group].members {
@@ -381,7 +366,10 @@ impl State {
                 misfit.unwrap_or(Ineligibility::Queue),
             ));
         }
-        let mine = |row: &&EligibleGroup| rows.held_for(step, row).is_none_or(|only| only == agent);
+        let mine = |row: &&EligibleGroup| {
+            rows.held_for(step, &row.entry)
+                .is_none_or(|only| only == agent)
+        };
         let mine = || routes.iter().filter(mine);
         let mut first = None;
         for row in mine().filter(|row| context.conditions.allows(&row.entry)) {
@@ -423,7 +411,7 @@ impl State {
         };
 
         let group = &self.index.agent_groups[agent_group].key;
-        self.rank_at_tier(key, resolved, tier, step, group)
+        self.rank_at_tier(key, resolved, tier, step, &group.languages, group.bot)
             .is_none()
     }
 
@@ -452,7 +440,7 @@ impl State {
         sun: &SunOrder,
     ) -> Option<Candidate> {
         let agent_group = self.index.agent_group_of(agent)?;
-        let routes: Vec<EligibleGroup> = context.routes_of(agent_group).copied().collect();
+        let routes: Vec<EligibleGroup> = context.routes_of(agent_group).collect();
         self.evaluate_agent(context, agent_group, &routes, agent, sun)
             .err()
     }

@@ -31,6 +31,7 @@ use crate::model::effect::Reject;
 use crate::model::eligibility::{Fit, TRANSLATED};
 use crate::state::index::ChatGroupRows;
 use crate::state::index::estimates::{EstimateCache, Rival};
+use crate::state::index::group_set::StepFits;
 use crate::state::{Chat, State};
 
 /// The longest estimate. A chat stores its estimate in 32 bits.
@@ -244,7 +245,7 @@ impl State {
     fn is_staffed(&self, rows: &ChatGroupRows) -> bool {
         let index = &self.index;
         index.estimates.staffed.get_or_scan(rows.key.clone(), || {
-            let mut eligible = rows.fits.iter().flatten();
+            let mut eligible = rows.fits.iter().flat_map(StepFits::iter);
             eligible.any(|row| index.agent_groups[row.agent_group].at_work > 0)
         })
     }
@@ -257,7 +258,8 @@ impl State {
     pub fn has_agents_for(&self, new: &NewChat) -> Result<bool, Reject> {
         let Admission { chat, .. } = self.admit(new)?;
         let rows = self.find_rows_for(&chat, new);
-        let mut first = rows.fits.first().into_iter().flatten().filter(|row| {
+        let first = rows.fits.first().into_iter().flat_map(StepFits::iter);
+        let mut first = first.filter(|row| {
             let fit = row.entry.fit;
             rows.steps[0].tiers[usize::from(fit.tier)].step == 0 && fit.language < TRANSLATED
         });

@@ -38,7 +38,7 @@ impl State {
             let rows_of = rows.fits[step]
                 .iter()
                 .filter(|row| row.entry.fit.tier <= tier);
-            let open = rows_of.filter(|row| rows.held_for(step, row).is_none());
+            let open = rows_of.filter(|row| rows.held_for(step, &row.entry).is_none());
             open.map(|row| row.agent_group).collect()
         };
         let (before, after) = (eligible_at(step), eligible_at(step + 1));

@@ -30,7 +30,7 @@ impl State {
         let is_staffed = rows.fits[step].iter().any(|row| {
             conditions.allows(&row.entry)
                 && rows
-                    .held_for(step, row)
+                    .held_for(step, &row.entry)
                     .is_none_or(|agent| self.index.at_work(agent))
                 && self.index.agent_groups[row.agent_group].at_work > 0
         });

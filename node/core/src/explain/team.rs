@@ -54,7 +54,7 @@ impl State {
     fn scan_team(&self, rows: &ChatGroupRows, step: usize) -> Vec<AgentId> {
         let conditions = self.evaluate_conditions(rows, step);
         let mut ranked = BTreeSet::new();
-        for row in &rows.fits[step] {
+        for row in rows.fits[step].iter() {
             let via = &rows.steps[step].reach[usize::from(row.entry.reach)].queue;
             if !conditions.allows(&row.entry) || self.is_restricted(via) {
                 continue;

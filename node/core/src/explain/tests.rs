@@ -1,12 +1,9 @@
 //! Tests that visitors share the scans behind estimates, and never see an outdated one.
 
-#[path = "../../benches/support/mod.rs"]
-mod support;
-
 use meridian_time::Millis;
 
-use self::support::{World, agent_id};
 use crate::command::{Command, ConfigChange, NewChat};
+use crate::fixture::{World, agent_id};
 use crate::limits::TIME_MAX;
 use crate::model::*;
 use crate::state::State;

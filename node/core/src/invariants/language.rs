@@ -62,7 +62,7 @@ fn check_hold_ends(state: &State, chat: &Chat) -> Result<(), String> {
 /// meets its other requirements.
 fn is_dead_end(state: &State, queue: &Queue, rows: &ChatGroupRows) -> bool {
     let step = queue.last_step();
-    let mut admitted = rows.fits.last().into_iter().flatten();
+    let mut admitted = rows.fits.last().into_iter().flat_map(|fits| fits.iter());
     if !step.default_language
         || admitted.any(|row| !state.index.agent_groups[row.agent_group].members.is_empty())
     {

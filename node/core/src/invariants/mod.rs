@@ -9,6 +9,7 @@ mod blocks;
 mod bots;
 mod counters;
 mod deadlines;
+mod eligibility;
 mod fencing;
 mod history;
 mod language;
@@ -54,6 +55,7 @@ pub fn check_without_index(state: &State) -> Result<(), String> {
 pub fn check_within(state: &State, pairs_max: usize) -> Result<(usize, usize), String> {
     let examined = check_entities(state, pairs_max)?;
     counters::check_counters(state)?;
+    eligibility::check_cached_eligibility(state, pairs_max)?;
     Ok(examined)
 }
 

@@ -108,7 +108,9 @@ fn is_always_allowed(state: &State, (group, step): (ChatGroupId, usize), agent: 
     let rows = &state.index.chat_groups[group];
     let own = state.index.agent_group_of(agent);
     let in_first_tier = rows.fits[step].iter().any(|row| {
-        let is_theirs = rows.held_for(step, row).is_none_or(|only| only == agent);
+        let is_theirs = rows
+            .held_for(step, &row.entry)
+            .is_none_or(|only| only == agent);
         row.entry.fit.tier == 0 && Some(row.agent_group) == own && is_theirs
     });
 

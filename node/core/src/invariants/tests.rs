@@ -497,6 +497,31 @@ fn detects_illegal_transitions() {
 }
 
 #[test]
+fn cached_eligibility() {
+    let misranked = |state: &mut State| {
+        let waiting = state.index.chat_group_of(&"second".into());
+        let (group, _) = waiting.expect("in line");
+        let fits = state.index.chat_groups[group].fits.last_mut();
+        let fits = fits.expect("a step");
+
+        let (mut entry, groups) = fits.routes()[0].clone();
+        entry.fit.rank += 1;
+        *fits = Default::default();
+        fits.insert(entry, &groups);
+    };
+    let world = InvariantFixture::with_active_chat();
+    assert_violation(world, misranked, "10: the cached eligibility of agent");
+
+    let unsorted = |state: &mut State| state.index.agent_group_order.clear();
+    let world = InvariantFixture::with_active_chat();
+    assert_violation(world, unsorted, "10: the index of sorted agent groups");
+
+    let all_ready = |state: &mut State| state.index.ready_groups.insert(0);
+    let world = InvariantFixture::with_active_chat();
+    assert_violation(world, all_ready, "10: the index of ready agent groups");
+}
+
+#[test]
 fn languages() {
     let mut world = InvariantFixture::with_active_chat();
     world.apply(Command::StartChat(NewChat {
@@ -514,7 +539,7 @@ fn languages() {
             .chat_group_of(&"french".into())
             .expect("in line");
         for fits in &mut state.index.chat_groups[group].fits {
-            fits.clear();
+            *fits = Default::default();
         }
     };
     assert_violation(

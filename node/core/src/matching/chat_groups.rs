@@ -10,10 +10,9 @@ use crate::command::NewChat;
 use crate::ids::*;
 use crate::limits::CHAT_GROUPS_MAX;
 use crate::model::Phase;
-use crate::model::eligibility::{AgentGroup, ChatGroup, HoldScope, HoldTarget, ResolvedStep};
-use crate::state::index::{
-    AgentGroupId, ChatGroupId, ChatGroupRows, Deadline, EligibleGroup, remove_member,
-};
+use crate::model::eligibility::{ChatGroup, Eligibility, HoldScope, HoldTarget, ResolvedStep};
+use crate::state::index::group_set::{EligibleGroup, GroupSet, StepFits};
+use crate::state::index::{ChatGroupId, ChatGroupRows, Deadline, remove_member};
 use crate::state::{Chat, State};
 
 /// Chats of a queue that wait for one language.
@@ -49,7 +48,7 @@ impl State {
     /// mail.
     pub fn language_demand(&self) -> BTreeMap<(&QueueId, &Language), LanguageDemand> {
         let index = &self.index;
-        let at_work = |row: &EligibleGroup| index.agent_groups[row.agent_group].at_work > 0;
+        let at_work = |row: EligibleGroup| index.agent_groups[row.agent_group].at_work > 0;
         let mut awaited = BTreeMap::<_, LanguageDemand>::new();
         for rows in index.chat_groups.iter().filter(|rows| !rows.key.backlog) {
             let Some((language, _)) = rows.key.languages.first() else {
@@ -57,7 +56,10 @@ impl State {
             };
             let steps = rows.waiting.iter().enumerate();
             for (step, waiting) in steps.filter(|(_, waiting)| !waiting.is_empty()) {
-                let covered = rows.fits[step..].iter().flatten().any(at_work);
+                let covered = rows.fits[step..]
+                    .iter()
+                    .flat_map(StepFits::iter)
+                    .any(at_work);
                 let count = waiting.len() as u32;
                 let sum = awaited.entry((&rows.key.queue, language)).or_default();
                 sum.waiting += count;
@@ -77,6 +79,10 @@ impl State {
             .filter(|(_, row)| row.chat_group.is_some())
             .map(|(id, _)| id.clone())
             .collect();
+        // The links go first, which spares each chat the search for its own.
+        for agent_group in &mut self.index.agent_groups {
+            agent_group.chat_groups.clear();
+        }
         for id in &waiting {
             self.unindex_chat(id);
         }
@@ -92,9 +98,6 @@ impl State {
         index.held_group_counts.clear();
         index.overflow_dependents.clear();
         index.overflow_thresholds.clear();
-        for agent_group in &mut index.agent_groups {
-            agent_group.chat_groups.clear();
-        }
         // The marks hold old ids. Indexing each chat marks its new group.
         self.work.chat_groups.clear();
 
@@ -156,17 +159,14 @@ impl State {
         // Agents link only to steps that have chats, so a free agent never visits an empty one.
         if rows.waiting[step].is_empty() {
             self.work.toggle_step(at, step);
-            for row in &rows.fits[step] {
-                match rows.held_for(step, row) {
-                    Some(agent) => {
-                        let held = index.held.entry(agent.clone()).or_default();
-                        held.insert((at, step));
-                    }
-                    None => {
-                        index.agent_groups[row.agent_group]
-                            .chat_groups
-                            .insert((at, step));
-                    }
+            for (entry, groups) in rows.fits[step].routes() {
+                if let Some(agent) = rows.held_for(step, entry) {
+                    let held = index.held.entry(agent.clone()).or_default();
+                    held.insert((at, step));
+                    continue;
+                }
+                for id in groups.iter() {
+                    index.agent_groups[id].chat_groups.insert((at, step));
                 }
             }
             if rows.key.weight > 1 {
@@ -191,7 +191,7 @@ impl State {
         let index = &self.index;
         let rows = &index.chat_groups[chat_group];
         if rows.key.weight > 1 {
-            let ready = |r: &&EligibleGroup| !index.agent_groups[r.agent_group].ready.is_empty();
+            let ready = |r: &EligibleGroup| !index.agent_groups[r.agent_group].ready.is_empty();
             let fits = rows.fits[step].iter().filter(ready);
             self.work.agent_groups.extend(fits.map(|r| r.agent_group));
         }
@@ -226,22 +226,20 @@ impl State {
             return;
         }
 
-        for row in &rows.fits[step] {
-            match rows.held_for(step, row) {
-                Some(agent) => remove_member(&mut index.held, agent, &(chat_group, step)),
-                None => {
-                    index.agent_groups[row.agent_group]
-                        .chat_groups
-                        .remove(&(chat_group, step));
-                }
+        for (entry, groups) in rows.fits[step].routes() {
+            if let Some(agent) = rows.held_for(step, entry) {
+                remove_member(&mut index.held, agent, &(chat_group, step));
+                continue;
+            }
+            for id in groups.iter() {
+                let linked = &mut index.agent_groups[id].chat_groups;
+                linked.remove(&(chat_group, step));
             }
         }
         index.heavy.remove(&(chat_group, step));
         self.work.toggle_step(chat_group, step);
 
-        if index.chat_group_ids.len() > CHAT_GROUPS_MAX
-            && rows.waiting.iter().all(BTreeSet::is_empty)
-        {
+        if index.chat_group_ids.len() > CHAT_GROUPS_MAX && !rows.has_chats() {
             self.free_chat_group(chat_group);
         }
     }
@@ -312,6 +310,29 @@ impl State {
         id
     }
 
+    /// Adds new agent groups to every chat group that they are eligible for.
+    pub(crate) fn extend_chat_groups(&mut self, new: &GroupSet) {
+        for id in Vec::from_iter(self.index.chat_group_ids.values().copied()) {
+            let rows = &self.index.chat_groups[id];
+            let found = self.find_fits(&rows.key, &rows.steps, new.clone());
+
+            let rows = &mut self.index.chat_groups[id];
+            for (step, fits) in found.iter().enumerate() {
+                for (entry, groups) in fits.routes() {
+                    rows.fits[step].insert(*entry, groups);
+                }
+                if rows.waiting[step].is_empty() {
+                    continue;
+                }
+
+                for row in fits.select(|entry| rows.held_for(step, entry).is_none()) {
+                    let agent_group = &mut self.index.agent_groups[row.agent_group];
+                    agent_group.chat_groups.insert((id, step));
+                }
+            }
+        }
+    }
+
     /// Returns the rows of a chat that is not admitted. Builds them only for a new kind of chat.
     pub(crate) fn find_rows_for(&self, chat: &Chat, new: &NewChat) -> NewChatRows<'_> {
         let key = ChatGroup {
@@ -335,29 +356,17 @@ impl State {
         let receiver = key
             .sole_receiver()
             .and_then(|agent| self.index.agent_group_of(agent));
-        let receiver = receiver.map(|id| (self.index.agent_groups[id].key.clone(), id));
 
-        let mut fits = Vec::new();
-        for step in &steps {
-            let reach = step
-                .reach
-                .iter()
-                .filter_map(|r| self.index.queue_agent_groups.get(&r.queue))
-                .flatten();
-            let agent_groups: BTreeSet<&(Arc<AgentGroup>, AgentGroupId)> =
-                reach.chain(&receiver).collect();
-            let mut fitting = Vec::new();
-            for (b, agent_group) in agent_groups {
-                let entries = self.eligibilities(&key, step, b).unwrap_or_default();
-                fitting.extend(entries.into_iter().map(|entry| EligibleGroup {
-                    entry,
-                    agent_group: *agent_group,
-                }));
-            }
-            // The sort is stable, so equal fits stay ordered by group key, then by nearest path.
-            fitting.sort_by_key(|r| r.entry.fit);
-            fits.push(fitting);
+        let reach = steps.iter().flat_map(|step| &step.reach);
+        let mut candidates = self
+            .index
+            .attributes
+            .select_serving(reach.map(|r| &r.queue));
+        if let Some(receiver) = receiver {
+            candidates.insert(receiver);
         }
+
+        let fits = self.find_fits(&key, &steps, candidates);
         ChatGroupRows {
             waiting: vec![BTreeSet::new(); steps.len()],
             key,
@@ -368,9 +377,14 @@ impl State {
 }
 
 impl ChatGroupRows {
-    /// Returns the single agent that a row is restricted to at a step, if any.
-    pub(crate) fn held_for(&self, step: usize, row: &EligibleGroup) -> Option<&AgentId> {
-        match &self.steps[step].tiers[usize::from(row.entry.fit.tier)].only {
+    /// Returns true if a chat waits at any step.
+    pub(crate) fn has_chats(&self) -> bool {
+        self.waiting.iter().any(|chats| !chats.is_empty())
+    }
+
+    /// Returns the single agent that a route is restricted to at a step, if any.
+    pub(crate) fn held_for(&self, step: usize, entry: &Eligibility) -> Option<&AgentId> {
+        match &self.steps[step].tiers[usize::from(entry.fit.tier)].only {
             HoldScope::Agent(agent) => Some(agent),
             HoldScope::Team(_) | HoldScope::Region(_) | HoldScope::Anyone => None,
         }

@@ -3,13 +3,15 @@
 //! It depends on the agents who could take a chat, so that it always leads to one of them.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use super::zone::first_subtag;
 use crate::ids::*;
 use crate::model::eligibility::{ChatGroup, ReachableQueue};
 use crate::model::*;
 use crate::state::State;
 use crate::state::index::AgentGroupRows;
+use crate::state::index::group_set::GroupSet;
 
 /// The primary subtag of English.
 const ENGLISH: &str = "en";
@@ -24,20 +26,47 @@ impl State {
         let level = queue.last_step().language_level;
 
         // Conditional overflow may never apply, so its agents count only if there are no others.
-        let mut groups = self.groups_apart_from_language(chat_group, |r| r.conditions.is_empty());
-        if groups.is_empty() {
-            groups = self.groups_apart_from_language(chat_group, |_| true);
+        let mut groups = self.select_apart_from_language(chat_group, |r| r.conditions.is_empty());
+        if !self.has_members(&groups) {
+            groups = self.select_apart_from_language(chat_group, |_| true);
         }
 
         if let Some(configured) = &self.workspace.default_language
-            && groups
-                .iter()
-                .flat_map(|group| spoken_at(group, level))
-                .any(|tag| self.form_distance(&[], configured, tag).is_some())
+            && self.has_members(&groups.intersect(&self.select_speakers_of(configured, level)))
         {
             return Some(configured.clone());
         }
-        common_language(&groups, level).cloned()
+        self.find_common_language(&groups, level).cloned()
+    }
+
+    fn has_members(&self, groups: &GroupSet) -> bool {
+        let mut groups = groups.iter().map(|id| &self.index.agent_groups[id]);
+        groups.any(|group| !group.members.is_empty())
+    }
+
+    /// Returns English if at least half of the agents speak it, and otherwise their most common
+    /// language. Regional forms count as one language, and the first group's form stands for it.
+    fn find_common_language(&self, groups: &GroupSet, level: Level) -> Option<&Language> {
+        let index = &self.index;
+        let select_speakers = |primary: &str| {
+            let is_form = |tag: &Language| first_subtag(tag) == primary;
+            groups.intersect(&index.attributes.select_speakers(level, is_form))
+        };
+        let count_speakers = |primary: &str| index.count_members(&select_speakers(primary));
+
+        let mut others = groups.clone();
+        let english = others.take_shared(&select_speakers(ENGLISH));
+        let primary = if index.count_members(&english) >= index.count_members(&others) {
+            ENGLISH
+        } else {
+            let spoken = BTreeSet::from_iter(index.attributes.speakers.keys().map(first_subtag));
+            spoken
+                .into_iter()
+                .min_by_key(|primary| Reverse(count_speakers(primary)))?
+        };
+
+        let first = index.sort_groups(&select_speakers(primary)).next()?;
+        spoken_at(&index.agent_groups[first], level).find(|tag| first_subtag(tag) == primary)
     }
 
     /// Returns the [`Self::default_language`] if a step of the queue allows it.
@@ -66,33 +95,15 @@ impl State {
         })
     }
 
-    /// Returns the agent groups that meet every requirement of the last step except the language.
-    /// Considers the queues that `is_reached` accepts.
+    /// Returns the groups of [`Self::select_apart_from_language`] that have members, by key.
     pub(crate) fn groups_apart_from_language(
         &self,
         chat_group: &ChatGroup,
         is_reached: impl Fn(&ReachableQueue) -> bool,
     ) -> Vec<&AgentGroupRows> {
-        let Some(queue) = self.queues.get(&chat_group.queue) else {
-            return Vec::new();
-        };
-        let step = queue.last_step();
-        let mut reach = self.reachable_queues(queue);
-        reach.retain(is_reached);
-
-        let mut groups = Vec::new();
-        for via in &reach {
-            groups.extend(self.agent_groups_of(&via.queue).filter(|group| {
-                let fit = self.score_fit(chat_group, step, via, &group.key, Some(0));
-                fit.is_ok() && !(group.key.bot && chat_group.people_only)
-            }));
-        }
-
-        if reach.len() > 1 {
-            groups.sort_by(|a, b| a.key.cmp(&b.key));
-            groups.dedup_by(|a, b| a.key == b.key);
-        }
-        groups
+        let groups = self.select_apart_from_language(chat_group, is_reached);
+        let ids = self.index.sort_groups(&groups);
+        ids.map(|id| &self.index.agent_groups[id]).collect()
     }
 }
 
@@ -102,25 +113,4 @@ pub(crate) fn spoken_at(group: &AgentGroupRows, level: Level) -> impl Iterator<I
     spoken
         .filter(move |(_, has)| *has >= level)
         .map(|(tag, _)| tag)
-}
-
-/// Returns English if at least half of the agents speak it, and otherwise their most common
-/// language. Regional forms count as one language.
-fn common_language<'a>(groups: &[&'a AgentGroupRows], level: Level) -> Option<&'a Language> {
-    let mut speakers: BTreeMap<&str, (usize, &Language)> = BTreeMap::new();
-    for group in groups {
-        // An agent's tags are sorted, so forms of one language are adjacent.
-        let mut previous = "";
-        for tag in spoken_at(group, level) {
-            let primary = tag.as_str().split('-').next().unwrap_or_default();
-            if std::mem::replace(&mut previous, primary) != primary {
-                speakers.entry(primary).or_insert((0, tag)).0 += group.members.len();
-            }
-        }
-    }
-
-    let agents: usize = groups.iter().map(|group| group.members.len()).sum();
-    let english = speakers.get(ENGLISH).filter(|(n, _)| 2 * n >= agents);
-    let most_common = speakers.values().min_by_key(|(n, _)| Reverse(*n));
-    english.or(most_common).map(|(_, tag)| *tag)
 }

@@ -63,7 +63,7 @@ impl State {
 
         let rows = &index.chat_groups[chat_group];
         rows.fits[step].iter().any(|row| {
-            if let Some(only) = rows.held_for(step, row) {
+            if let Some(only) = rows.held_for(step, &row.entry) {
                 return index.at_work(only) && !excluded.contains(only);
             }
 
@@ -89,9 +89,7 @@ impl State {
         let rows = &index.chat_groups[chat_group];
         let is_useful = |step: usize| {
             let conditions = self.evaluate_conditions(rows, step);
-            let mut allowed = rows.fits[step]
-                .iter()
-                .filter(|row| conditions.allows(&row.entry));
+            let mut allowed = rows.fits[step].select(|entry| conditions.allows(entry));
             allowed.any(|row| {
                 let members = excluded
                     .iter()
@@ -154,8 +152,8 @@ impl State {
 
         let conditions = self.evaluate_conditions(rows, step);
         rows.fits[step]
-            .iter()
-            .any(|row| row.agent_group == agent_group && conditions.allows(&row.entry))
+            .routes_of(agent_group)
+            .any(|row| conditions.allows(&row.entry))
     }
 }
 

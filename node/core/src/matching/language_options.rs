@@ -185,10 +185,9 @@ impl State {
         if let Some((group, step)) = self.index.chat_group_of(&chat.id) {
             let first_speakers = &self.index.estimates.first_speakers;
             return !first_speakers.get_or_scan((group, step), || {
-                self.index.chat_groups[group].fits[step].iter().any(|row| {
-                    row.entry.fit.language < POSITION_WEIGHT
-                        && self.index.agent_groups[row.agent_group].at_work > 0
-                })
+                let fits = &self.index.chat_groups[group].fits[step];
+                fits.select(|entry| entry.fit.language < POSITION_WEIGHT)
+                    .any(|row| self.index.agent_groups[row.agent_group].at_work > 0)
             });
         }
 

@@ -6,7 +6,8 @@
 //!
 //! # Idea
 //! Agents that are equal for routing form an agent group, and equal chats form a chat group.
-//! Eligibility is cached per pair of groups, and each group keeps its members sorted.
+//! Each group keeps its members sorted. A chat group caches its eligible agent groups as one bit
+//! set for each fit, and `classes` finds these sets without visiting each agent group.
 //!
 //! A change that may enable a match marks the affected groups in `State::work`. Matching takes the
 //! first chat of each marked chat group, in serving order. That chat compares the first agents of
@@ -28,6 +29,7 @@
 //! `docs/internals/routing.md` has the reasons for single rules.
 
 pub mod chat_groups;
+mod classes;
 pub(crate) mod default_language;
 mod exclusion;
 pub mod language_options;
@@ -58,7 +60,8 @@ use crate::model::eligibility::{Fit, HoldScope, POSITION_WEIGHT, ResolvedStep};
 use crate::model::reason::DecisionReason;
 use crate::model::*;
 use crate::state::index::available_agents::{GroupMatch, ReadyKey};
-use crate::state::index::{AgentGroupId, ChatGroupId, ChatGroupRows, EligibleGroup};
+use crate::state::index::group_set::{EligibleGroup, StepFits};
+use crate::state::index::{AgentGroupId, ChatGroupId, ChatGroupRows};
 use crate::state::{Chat, State};
 
 /// The rank of an eligible agent for a chat. Compared field by field; smaller is better.
@@ -115,17 +118,14 @@ pub(crate) struct MatchContext<'a> {
 }
 
 impl MatchContext<'_> {
-    /// Returns the eligible agent groups, best fit first.
-    pub fn fits(&self) -> &[EligibleGroup] {
+    /// Returns the eligible agent groups.
+    pub fn fits(&self) -> &StepFits {
         &self.rows.fits[self.step]
     }
 
     /// Returns the routes that the step's conditions allow now, best fit first.
-    pub(crate) fn open_routes(&self) -> impl Iterator<Item = &EligibleGroup> {
-        self.fits()
-            .iter()
-            .take_while(|row| row.entry.fit.tier <= self.conditions.tier)
-            .filter(|row| self.conditions.allows(&row.entry))
+    pub(crate) fn open_routes(&self) -> impl Iterator<Item = EligibleGroup> {
+        self.fits().select(|entry| self.conditions.allows(entry))
     }
 
     fn takes_turns(&self) -> bool {
@@ -136,10 +136,8 @@ impl MatchContext<'_> {
     pub(crate) fn routes_of(
         &self,
         agent_group: AgentGroupId,
-    ) -> impl Iterator<Item = &EligibleGroup> {
-        self.fits()
-            .iter()
-            .filter(move |row| row.agent_group == agent_group)
+    ) -> impl Iterator<Item = EligibleGroup> {
+        self.fits().routes_of(agent_group)
     }
 
     /// Returns the queue through which a row is eligible.
@@ -293,14 +291,14 @@ impl State {
         };
 
         let mut excluded = false;
-        for row in context.open_routes() {
+        for row in self.list_ready_routes(context) {
             // Rows are sorted by fit, so a later one can only beat an agent who is about to leave.
             let beats_row = |best: &AgentRank| !best.shift_ending && best.fit < row.entry.fit;
             if best.as_ref().is_some_and(beats_row) {
                 break;
             }
 
-            match self.find_best_in_group(context, row, sun, taken) {
+            match self.find_best_in_group(context, &row, sun, taken) {
                 MatchResult::Best(head) => {
                     best = Some(match best {
                         Some(best) if mutants::is_next_build() => best.max(head),
@@ -320,13 +318,34 @@ impl State {
         }
     }
 
+    /// Returns the open routes, best fit first. Does not visit groups without a free agent.
+    fn list_ready_routes<'a>(
+        &'a self,
+        context: &'a MatchContext<'a>,
+    ) -> impl Iterator<Item = EligibleGroup> {
+        let routes = context.fits().routes().iter();
+        let open = routes.filter(|(entry, _)| context.conditions.allows(entry));
+
+        open.flat_map(|&(entry, ref groups)| {
+            // A hold admits its agent by name, so the other members do not matter.
+            let is_held = context.rows.held_for(context.step, &entry).is_some();
+            let ready = if is_held {
+                groups
+            } else {
+                &self.index.ready_groups
+            };
+            let ids = groups.iter_shared(ready);
+            ids.map(move |agent_group| EligibleGroup { entry, agent_group })
+        })
+    }
+
     /// Ranks the agent that a chat belongs to, if they are eligible and free.
     fn rank_own_agent(&self, context: &MatchContext, sun: &SunOrder) -> Option<AgentRank> {
         let agent = context.chat.first_choice_agent()?;
         let rank = context
             .routes_of(self.index.agent_group_of(agent)?)
             .filter(|row| context.conditions.allows(&row.entry))
-            .find_map(|row| self.rank_agent(context, row, agent, sun).ok())?;
+            .find_map(|row| self.rank_agent(context, &row, agent, sun).ok())?;
 
         Some(AgentRank {
             shift_ending: rank.shift_ending && !context.chat.returning,
@@ -347,7 +366,7 @@ impl State {
         let strategy = context.strategy;
 
         // A hold admits one member of the group, who need not be its first.
-        if let Some(agent) = context.rows.held_for(context.step, row) {
+        if let Some(agent) = context.rows.held_for(context.step, &row.entry) {
             if is_taken(taken, agent) {
                 return MatchResult::NoCapacity;
             }

@@ -26,7 +26,8 @@ use crate::matching::MatchContext;
 use crate::model::effect::{Answer, Reject};
 use crate::model::eligibility::POSITION_WEIGHT;
 use crate::model::timeline::EventKind;
-use crate::state::index::{ChatGroupId, EligibleGroup};
+use crate::state::index::ChatGroupId;
+use crate::state::index::group_set::EligibleGroup;
 use crate::state::{Chat, State};
 
 /// The mails of one chat group and step whose due times are compared. A group is in the order of
@@ -205,8 +206,8 @@ impl State {
         }
 
         let mut routes = context.routes_of(self.index.agent_group_of(agent)?);
-        let route = *routes.find(|row| {
-            let held_for = context.rows.held_for(context.step, row);
+        let route = routes.find(|row| {
+            let held_for = context.rows.held_for(context.step, &row.entry);
             context.conditions.allows(&row.entry) && held_for.is_none_or(|only| only == agent)
         })?;
 
@@ -246,10 +247,10 @@ impl State {
         };
 
         context.fits().iter().any(|row| {
-            (is_sender || measure_misfit(row) < measure_misfit(route))
+            (is_sender || measure_misfit(&row) < measure_misfit(route))
                 && context.conditions.allows(&row.entry)
-                && context.rows.held_for(context.step, row).is_none()
-                && is_staffed(row)
+                && context.rows.held_for(context.step, &row.entry).is_none()
+                && is_staffed(&row)
         })
     }
 

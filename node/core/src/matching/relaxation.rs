@@ -305,12 +305,8 @@ impl State {
 
     /// Returns true if any agent of the tier is at work, free or not.
     fn is_tier_staffed(&self, rows: &ChatGroupRows, step: usize, tier: u16, blocked: u64) -> bool {
-        let fits = &rows.fits[step];
-        let first = fits.partition_point(|r| r.entry.fit.tier < tier);
-        let of_way = fits[first..]
-            .iter()
-            .take_while(|r| r.entry.fit.tier == tier);
-        let mut open = of_way.filter(|r| blocked & (1 << r.entry.reach) == 0);
+        let is_open = |e: &Eligibility| e.fit.tier == tier && blocked & (1 << e.reach) == 0;
+        let mut open = rows.fits[step].select(is_open);
         match &rows.steps[step].tiers[usize::from(tier)].only {
             HoldScope::Agent(agent) => open.next().is_some() && self.index.at_work(agent),
             _ => open.any(|r| self.index.agent_groups[r.agent_group].at_work > 0),

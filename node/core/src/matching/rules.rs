@@ -1,7 +1,8 @@
 //! Decides whether an agent group is eligible for a chat group, and how well it fits.
 //!
-//! The result does not depend on current availability. It is computed once per pair of groups and
-//! cached.
+//! The result does not depend on current availability. It is computed once per chat group and
+//! [class](super::classes) of agent groups, and cached. A rule that reads another attribute of the
+//! agents must also split the classes by it.
 
 use meridian_mutants::{self as mutants, Mutant};
 use meridian_time::Millis;
@@ -15,6 +16,12 @@ use crate::model::eligibility::{
 use crate::model::language::ResolvedLanguage;
 use crate::model::*;
 use crate::state::{Chat, State};
+
+#[cfg(test)]
+thread_local! {
+    /// The number of times that this thread has scored a fit or ranked languages.
+    pub(super) static RULE_COUNT: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
 
 impl State {
     pub(crate) fn chat_group_key(&self, chat: &Chat) -> ChatGroup {
@@ -70,6 +77,20 @@ impl State {
         resolved: &ResolvedStep,
         agent_group: &AgentGroup,
     ) -> Result<Vec<Eligibility>, Ineligibility> {
+        let AgentGroup { languages, bot, .. } = agent_group;
+        self.list_routes(chat_group, resolved, agent_group, |tier, step| {
+            self.rank_at_tier(chat_group, resolved, tier, step, languages, *bot)
+        })
+    }
+
+    /// Returns the [`Self::eligibilities`] of an agent group whose [`Self::rank_at_tier`] is known.
+    pub(super) fn list_routes(
+        &self,
+        chat_group: &ChatGroup,
+        resolved: &ResolvedStep,
+        agent_group: &AgentGroup,
+        rank_languages: impl Fn(&Tier, &RelaxationStep) -> Option<u32>,
+    ) -> Result<Vec<Eligibility>, Ineligibility> {
         if agent_group.bot && chat_group.people_only {
             return Err(Ineligibility::Bot);
         }
@@ -109,7 +130,7 @@ impl State {
                 .get(&chat_group.queue)
                 .and_then(|q| q.effective_steps().get(rule.step));
             let Some(step) = step else { continue };
-            let language = self.rank_at_tier(chat_group, resolved, rule, step, agent_group);
+            let language = rank_languages(rule, step);
             for (reach, queue) in resolved.reach.iter().enumerate() {
                 let has_route = entries.iter().any(|e| {
                     let earlier = &resolved.tiers[usize::from(e.fit.tier)];
@@ -149,6 +170,9 @@ impl State {
         agent_group: &AgentGroup,
         language: Option<u32>,
     ) -> Result<Fit, Ineligibility> {
+        #[cfg(test)]
+        RULE_COUNT.set(RULE_COUNT.get() + 1);
+
         let served = agent_group
             .queue_assignment(&reach.queue)
             .ok_or(Ineligibility::Queue)?;
@@ -223,20 +247,22 @@ impl State {
 }
 
 impl State {
-    /// Ranks an agent group's languages at a tier, whose step is `step`. Translation comes before
-    /// the default language, and only people use it.
+    /// Ranks the spoken languages at a tier, whose step is `step`. Translation comes before the
+    /// default language, and only people use it.
+    ///
+    /// The result must be the best rank of any single language, because classes rely on that.
     pub(crate) fn rank_at_tier(
         &self,
         chat_group: &ChatGroup,
         resolved: &ResolvedStep,
         tier: &Tier,
         step: &RelaxationStep,
-        agent_group: &AgentGroup,
+        spoken: &[(Language, Level)],
+        is_bot: bool,
     ) -> Option<u32> {
-        let spoken = &agent_group.languages;
         let default = resolved.default_language.as_ref();
         let rank = self.rank_spoken(chat_group, step, default, spoken);
-        if agent_group.bot || rank.is_some_and(|rank| rank < TRANSLATED) {
+        if is_bot || rank.is_some_and(|rank| rank < TRANSLATED) {
             return rank;
         }
 
@@ -253,6 +279,9 @@ impl State {
         default: Option<&Language>,
         spoken: &[(Language, Level)],
     ) -> Option<u32> {
+        #[cfg(test)]
+        RULE_COUNT.set(RULE_COUNT.get() + 1);
+
         let extra = &chat_group.extra_languages;
         let able = spoken
             .iter()

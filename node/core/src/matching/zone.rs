@@ -33,6 +33,7 @@ use crate::matching::MatchContext;
 use crate::model::eligibility::AgentGroup;
 use crate::model::{Level, Strategy};
 use crate::state::index::AgentGroupRows;
+use crate::state::index::group_set::GroupSet;
 use crate::state::{Chat, State};
 
 /// The occupancy, in thousandths, by which an agent of the nearest office may exceed a colleague.
@@ -168,13 +169,15 @@ impl State {
     }
 
     /// Returns the eligible groups that have people at work, each once.
-    fn list_staffed_groups(&self, context: &MatchContext) -> impl Iterator<Item = &AgentGroupRows> {
-        let mut ids = Vec::from_iter(context.open_routes().map(|row| row.agent_group));
-        ids.sort_unstable();
-        ids.dedup();
+    fn list_staffed_groups(&self, context: &MatchContext) -> Vec<&AgentGroupRows> {
+        let routes = context.fits().routes().iter();
+        let open = routes.filter(|(entry, _)| context.conditions.allows(entry));
+        let ids: GroupSet = open.map(|(_, groups)| groups).collect();
 
-        let groups = ids.into_iter().map(|id| &self.index.agent_groups[id]);
-        groups.filter(|group| group.at_work > 0 && !group.key.bot)
+        let groups = ids.iter().map(|id| &self.index.agent_groups[id]);
+        groups
+            .filter(|group| group.at_work > 0 && !group.key.bot)
+            .collect()
     }
 }
 
@@ -195,6 +198,7 @@ fn list_fluent_languages(group: &AgentGroup) -> impl Iterator<Item = &str> {
         .map(|forms| first_subtag(&forms[0].0))
 }
 
-fn first_subtag(tag: &Language) -> &str {
+/// Returns the subtag that names the language, such as `pt` of `pt-BR`.
+pub(super) fn first_subtag(tag: &Language) -> &str {
     tag.as_str().split('-').next().unwrap_or_default()
 }

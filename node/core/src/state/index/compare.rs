@@ -51,6 +51,11 @@ impl Index {
             .collect::<BTreeMap<_, _>>()
         };
         differ("ready agents", ready(self) == ready(other))?;
+        let mut groups = self.agent_groups.iter().enumerate();
+        let is_listed = groups.all(|(id, b)| self.ready_groups.contains(id) != b.ready.is_empty());
+        differ("ready agent groups", is_listed)?;
+        let is_sorted = self.agent_group_ids.values().eq(&self.agent_group_order);
+        differ("sorted agent groups", is_sorted)?;
         let waiting = |i: &Index| {
             let rows = i
                 .chat_group_ids

@@ -26,7 +26,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use super::{AgentGroupId, ChatGroupId, ChatGroupRows};
+use super::group_set::GroupSet;
+use super::{ChatGroupId, ChatGroupRows};
 use crate::ids::*;
 use crate::limits::{ESTIMATE_RESULTS_MAX, ESTIMATE_ROWS_MAX};
 use crate::model::eligibility::{ChatGroup, Fit};
@@ -102,7 +103,7 @@ pub(crate) struct LanguageKey {
 /// The agents at work who could take a group's chats at one step.
 #[derive(Debug)]
 pub(crate) struct Supply {
-    pub agent_groups: Vec<AgentGroupId>,
+    pub agent_groups: GroupSet,
     /// The number of such chats that they can hold together.
     pub slots: u64,
     /// The other chats that wait for these agents; `None` if they are of too many groups.

@@ -23,9 +23,11 @@
 //! - Updating single rows in each command. Each transition would have to know every index, and a
 //!   forgotten row would make a running replica differ from a restarted one.
 
+pub(crate) mod attributes;
 pub(crate) mod available_agents;
 mod compare;
 pub(crate) mod estimates;
+pub(crate) mod group_set;
 mod update;
 mod update_chats;
 
@@ -36,10 +38,12 @@ use meridian_time::UtcTime;
 
 use crate::ids::*;
 use crate::model::CloseTarget;
-use crate::model::eligibility::{AgentGroup, ChatGroup, Eligibility, ResolvedStep};
+use crate::model::eligibility::{AgentGroup, ChatGroup, ResolvedStep};
 use crate::state::Chat;
+use crate::state::index::attributes::AttributeIndex;
 use crate::state::index::available_agents::{AgentOrderings, AvailableAgents, ReadyRow};
 use crate::state::index::estimates::EstimateCache;
+use crate::state::index::group_set::{GroupSet, StepFits};
 
 /// Added to the sort key of mail. It is far above any time.
 pub(crate) const BACKLOG_KEY_OFFSET: i64 = 1 << 60;
@@ -136,6 +140,11 @@ pub(crate) struct Index {
     pub agent_groups: Vec<AgentGroupRows>,
     /// Agent groups by queue. Ordered by group key, because group ids differ between replicas.
     pub queue_agent_groups: BTreeMap<QueueId, BTreeSet<(Arc<AgentGroup>, AgentGroupId)>>,
+    /// The ids of all agent groups, ordered by group key.
+    pub agent_group_order: Vec<AgentGroupId>,
+    pub attributes: AttributeIndex,
+    /// Agent groups with a member who may be offered a chat now.
+    pub ready_groups: GroupSet,
     pub chat_group_ids: BTreeMap<ChatGroup, ChatGroupId>,
     pub chat_groups: Vec<ChatGroupRows>,
     /// Ids of freed chat groups, for reuse.
@@ -210,17 +219,10 @@ pub(crate) struct AgentGroupRows {
 pub(crate) struct ChatGroupRows {
     pub key: ChatGroup,
     pub steps: Vec<ResolvedStep>,
-    /// Eligible agent groups per step, ordered by fit, then by group key.
-    pub fits: Vec<Vec<EligibleGroup>>,
+    /// Eligible agent groups per step.
+    pub fits: Vec<StepFits>,
     /// Waiting chats per step, in serving order.
     pub waiting: Vec<BTreeSet<(i64, ChatId)>>,
-}
-
-/// An agent group that is eligible for a chat group, with its route.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct EligibleGroup {
-    pub entry: Eligibility,
-    pub agent_group: AgentGroupId,
 }
 
 #[derive(Clone, Debug)]
@@ -279,6 +281,16 @@ impl Index {
     }
     pub(crate) fn agent_group_of(&self, agent: &AgentId) -> Option<AgentGroupId> {
         self.agents.get(agent).map(|row| row.agent_group)
+    }
+    /// Returns the groups of a set that have members, by key. All replicas agree on this order.
+    pub(crate) fn sort_groups(&self, groups: &GroupSet) -> impl Iterator<Item = AgentGroupId> {
+        let ids = self.agent_group_order.iter().copied();
+        ids.filter(|id| groups.contains(*id) && !self.agent_groups[*id].members.is_empty())
+    }
+    /// Returns the number of agents in a set of groups.
+    pub(crate) fn count_members(&self, groups: &GroupSet) -> usize {
+        let sizes = groups.iter().map(|id| self.agent_groups[id].members.len());
+        sizes.sum()
     }
     /// Returns the agent's row if they can take a chat now.
     pub(crate) fn ready_row(&self, agent: &AgentId) -> Option<&ReadyRow> {

@@ -132,6 +132,11 @@ impl State {
                     self.work.chat_groups.extend(held);
                 }
             }
+            if agent_group.ready.is_empty() {
+                index.ready_groups.remove(row.agent_group);
+            } else {
+                index.ready_groups.insert(row.agent_group);
+            }
             row.ready = ready;
         }
 
