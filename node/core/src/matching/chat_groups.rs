@@ -244,6 +244,21 @@ impl State {
         }
     }
 
+    /// Frees the chat groups that want a language and have no chats. Returns true if another one
+    /// remains.
+    pub(super) fn free_idle_groups_with(&mut self, tag: &Language) -> bool {
+        let ids = self.index.chat_group_ids.iter();
+        let wanting = ids.filter(|(key, _)| key.languages.iter().any(|(wanted, _)| wanted == tag));
+        let (busy, idle): (Vec<ChatGroupId>, Vec<ChatGroupId>) = wanting
+            .map(|(_, id)| *id)
+            .partition(|id| self.index.chat_groups[*id].has_chats());
+
+        for id in idle {
+            self.free_chat_group(id);
+        }
+        !busy.is_empty()
+    }
+
     fn free_chat_group(&mut self, chat_group: ChatGroupId) {
         let index = &mut self.index;
         let rows = &mut index.chat_groups[chat_group];
@@ -262,7 +277,7 @@ impl State {
         }
         (rows.steps, rows.fits, rows.waiting) = Default::default();
         index.free_chat_group_ids.push(chat_group);
-        index.estimates.clear();
+        index.estimates.clear_by_group_id();
         self.work.due.remove(&chat_group);
     }
 

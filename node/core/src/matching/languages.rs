@@ -180,17 +180,11 @@ impl State {
         }
         self.languages.insert(tag.clone(), resolved.clone());
         self.work.dirty.push(EntityKey::Language(tag.clone()));
-        let wanted = |chat_group: &crate::model::eligibility::ChatGroup| {
-            chat_group.languages.iter().any(|(l, _)| l == tag)
-        };
-        self.index.chat_group_ids.keys().any(wanted)
+        // A visitor can repeat a tag that was evicted. That must not rebuild all chat groups.
+        self.free_idle_groups_with(tag)
             || self.workspace.default_language.as_ref() == Some(tag)
             || self.workspace.translator_languages().any(|l| l == tag)
-            || self
-                .index
-                .agent_groups
-                .iter()
-                .any(|b| b.key.languages.iter().any(|(l, _)| l == tag))
+            || self.index.attributes.speakers.contains_key(tag)
     }
 
     /// Removes tags that no agent, fallback rule or open chat uses.

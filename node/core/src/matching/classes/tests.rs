@@ -3,7 +3,7 @@
 use meridian_time::Millis;
 
 use crate::command::{Command, ConfigChange, NewChat};
-use crate::fixture::mixed_team::{build_chat_with_languages, build_chat_with_skills};
+use crate::fixture::mixed_team::{build_chat_with_languages, build_chat_with_skills, resolve_tag};
 use crate::fixture::{World, agent_id};
 use crate::invariants;
 use crate::limits::CHAT_GROUPS_MAX;
@@ -165,4 +165,18 @@ fn ever_new_languages_do_not_grow_the_chat_groups() {
     }
 
     assert_eq!(world.state.index.chat_groups.len(), CHAT_GROUPS_MAX + 1);
+}
+
+#[test]
+fn a_tag_that_no_chat_waits_for_rebuilds_no_chat_group() {
+    let mut world = World::with_waiting_kinds(24, 20);
+    let mut new = build_chat_with_languages(100);
+    new.languages[0].language = "is".into();
+    start_and_leave(&mut world, new);
+
+    let learn = ConfigChange::LearnLanguage(resolve_tag("is"));
+    assert_eq!(count_rules(|| configure(&mut world, learn)), 0);
+
+    let mut keys = world.state.index.chat_group_ids.keys();
+    assert!(keys.all(|key| key.languages[0].0.as_str() != "is"));
 }

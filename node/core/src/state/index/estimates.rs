@@ -77,6 +77,12 @@ impl EstimateCache {
     pub fn clear_supplies(&mut self) {
         self.supplies = Memo::default();
     }
+
+    /// Removes the results that name a chat group by its id, which another group may get.
+    pub fn clear_by_group_id(&mut self) {
+        self.supplies = Memo::default();
+        self.first_speakers = Memo::default();
+    }
 }
 
 /// One step of a chat group, under the current overflow conditions.
