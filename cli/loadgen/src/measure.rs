@@ -1,6 +1,7 @@
 //! Collects latencies by operation and region, chat outcomes, and per-second statistics.
 
 mod counts;
+mod failures;
 pub mod timeline;
 
 use std::collections::{BTreeMap, HashMap};
@@ -16,12 +17,17 @@ use tokio::time::Instant;
 use tonic::Status;
 
 pub use self::counts::{OutcomeCounts, SecondStats};
+pub use self::failures::is_failed_latency;
 use self::timeline::{LatencyTimeline, TimelineRecorder};
 pub use crate::clients::recorder::ClientOperation;
-use crate::clients::recorder::{ArrivalTime, ClientRecorder, MessageFault, OperationAck};
+use crate::clients::recorder::{
+    ArrivalTime, ClientCall, ClientRecorder, MessageFault, OperationAck,
+};
 
-/// Upper bound of the histograms, in µs. Longer latencies are clamped.
+/// Upper bound of the histograms, in µs. It stands for a failed call.
 const LATENCY_US_MAX: u64 = 3_600_000_000;
+/// Longer latencies are clamped to this, in µs, so that rounding never makes one a failure.
+const SUCCESS_US_MAX: u64 = 3_500_000_000;
 /// Significant digits of the histograms.
 const DIGITS: u8 = 3;
 /// Retention of offers that arrive before the visitor's response.
@@ -64,7 +70,7 @@ pub struct LoadMeasurements {
     pub seconds: Vec<SecondStats>,
     /// The load generator's own delay in starting visitors.
     pub generator_delay: LatencyHistogram,
-    /// The first few client errors.
+    /// The first few failed calls and client errors.
     pub client_errors: Vec<String>,
 }
 
@@ -95,6 +101,7 @@ struct LoadRecorderState {
     /// The number of deferred chats in `chats`.
     deferred: usize,
     early: HashMap<String, Instant>,
+    is_stopped: bool,
     client_errors: Vec<String>,
 }
 
@@ -139,6 +146,7 @@ impl LoadRecorder {
                 chats: HashMap::new(),
                 deferred: 0,
                 early: HashMap::new(),
+                is_stopped: false,
                 client_errors: Vec::new(),
             }),
         }
@@ -194,19 +202,10 @@ impl LoadRecorder {
         self.state.lock().deferred
     }
 
-    /// Returns all measurements. Chats that are still unanswered count as deferred.
+    /// Returns all measurements. Chats that are still unanswered count as deferred or abandoned.
     pub fn measurements(&self) -> LoadMeasurements {
         let mut measured = self.snapshot();
-        for live in self.state.lock().chats.values() {
-            if live.answered.is_none() && self.measured.contains(&live.arrived) {
-                measured.counts.deferred += 1;
-                measured
-                    .regions
-                    .entry(live.region.clone())
-                    .or_default()
-                    .deferred += 1;
-            }
-        }
+        self.settle_open_chats(&mut measured);
         measured
     }
 
@@ -259,19 +258,47 @@ impl LoadRecorder {
         scheduled: Instant,
         took: Duration,
     ) {
-        state.timeline.record_latency(operation, region, us(took));
+        self.record_sample(state, operation, region, scheduled, us(took));
+    }
+
+    fn record_sample(
+        &self,
+        state: &mut LoadRecorderState,
+        operation: ClientOperation,
+        region: &str,
+        scheduled: Instant,
+        us: u64,
+    ) {
+        state.count_call(operation, region);
+        state.timeline.record_latency(operation, region, us);
         if !self.measured.contains(&scheduled) {
             return;
         }
         let lengths = state.latencies.entry((operation, region.to_owned()));
         lengths
             .or_insert_with(self::new_histogram)
-            .saturating_record(us(took));
+            .saturating_record(us);
+    }
+
+    /// Returns the time that decides whether an operation lies in the measured period.
+    fn find_counted_time(&self, operation: ClientOperation, scheduled: Instant) -> Instant {
+        match operation {
+            // Most agents sign on during the warm-up, and a failure may be staged after the period.
+            ClientOperation::SignOn | ClientOperation::Reconnect => self.measured.start,
+            _ => scheduled,
+        }
+    }
+
+    fn record_failed_start(&self, state: &mut LoadRecorderState, region: &str, arrived: Instant) {
+        state.now.rejected += 1;
+        state.start.saturating_record(LATENCY_US_MAX);
+        state.started.saturating_record(LATENCY_US_MAX);
+        self.record_failed_latency(state, ClientOperation::Start, region, arrived);
     }
 }
 
 fn us(took: Duration) -> u64 {
-    took.as_micros().try_into().unwrap_or(LATENCY_US_MAX).max(1)
+    took.as_micros().clamp(1, SUCCESS_US_MAX.into()) as u64
 }
 
 /// Returns the code and first clause of a rejection, without chat ids or times.
@@ -330,7 +357,7 @@ impl ClientRecorder for LoadRecorder {
         self.count_outcome(&mut state, visitor, arrived.at, |counts| {
             *counts.rejected.entry(why.clone()).or_default() += 1;
         });
-        state.now.rejected += 1;
+        self.record_failed_start(&mut state, visitor.region.as_str(), arrived.at);
     }
 
     fn on_timeout(&self, visitor: &Arrival, arrived: ArrivalTime) {
@@ -338,7 +365,7 @@ impl ClientRecorder for LoadRecorder {
         self.count_outcome(&mut state, visitor, arrived.at, |counts| {
             counts.timed_out += 1
         });
-        state.now.rejected += 1;
+        self.record_failed_start(&mut state, visitor.region.as_str(), arrived.at);
     }
 
     fn on_answered(&self, visitor: &Arrival, arrived: ArrivalTime, chat: &api::Chat) {
@@ -438,14 +465,18 @@ impl ClientRecorder for LoadRecorder {
 
     fn on_waited(&self, operation: ClientOperation, agent: &str, region: &str, took: Duration) {
         let now = Instant::now();
-        let scheduled = match operation {
-            // A failure may be staged after the measured period.
-            ClientOperation::Reconnect => self.measured.start,
-            _ => now.checked_sub(took).unwrap_or(now),
-        };
+        let scheduled = self.find_counted_time(operation, now.checked_sub(took).unwrap_or(now));
 
         let region = self.regions.get(agent).map_or(region, String::as_str);
         self.record_latency(&mut self.state.lock(), operation, region, scheduled, took);
+    }
+
+    fn on_failed(&self, call: &ClientCall, problem: String) {
+        self.record_failed_call(call, problem);
+    }
+
+    fn on_unfinished(&self, call: &ClientCall) {
+        self.record_unfinished_call(call);
     }
 
     fn on_message_fault(&self, fault: MessageFault) {
@@ -480,17 +511,8 @@ impl ClientRecorder for LoadRecorder {
     }
 
     fn on_session_opened(&self, agent: &str, took: Duration) {
-        let mut state = self.state.lock();
-        state.now.agents += 1;
-        let region = self.regions.get(agent).cloned().unwrap_or_default();
-        // Most agents sign on during the warm-up, so count all sign-ons.
-        self.record_latency(
-            &mut state,
-            ClientOperation::SignOn,
-            &region,
-            self.measured.start,
-            took,
-        );
+        self.state.lock().now.agents += 1;
+        self.on_waited(ClientOperation::SignOn, agent, "", took);
     }
 
     fn on_session_closed(&self, _agent: &str, broken: bool) {
@@ -508,10 +530,7 @@ impl ClientRecorder for LoadRecorder {
         self.update_counts(&mut state, self.measured.start, |counts| {
             counts.client_errors += 1
         });
-        state.now.errors += 1;
-        if state.client_errors.len() < CLIENT_ERRORS_MAX {
-            state.client_errors.push(what);
-        }
+        state.keep_example(what);
     }
 
     fn talk_ms(&self, chat: &str) -> Option<u32> {

@@ -155,7 +155,8 @@ fn summarize_step(plan: &LoadPlan, report: &LoadReport) -> RampStep {
 
 /// Returns the most likely cause of a failed step.
 fn find_bottleneck(report: &LoadReport) -> RampEnd {
-    let results = report.scenario.thresholds.iter().zip(&report.verdicts);
+    let thresholds = report.list_thresholds();
+    let results = thresholds.iter().zip(&report.verdicts);
     let failed: Vec<_> = results.filter(|(_, verdict)| !verdict.passed).collect();
     // Without any admission, the cluster is at fault.
     let start_ms = read_p99(report, ClientOperation::Start).unwrap_or(f64::INFINITY);
@@ -201,7 +202,7 @@ mod tests {
     use super::*;
     use crate::clients::calls::NodeCalls;
     use crate::plan::LoadShare;
-    use crate::report::tests::sample_report;
+    use crate::report::tests::{report_with_errors, sample_report};
 
     const HOLDS: &str = "'start.p95 <= 1s'";
     const FAILS: &str = "'start.p95 <= 1ms'";
@@ -247,6 +248,19 @@ mod tests {
         assert_eq!(ramp.failed_chats_per_second, None);
 
         assert!(play_steps(&[FAILS; 2]).failure().is_some());
+    }
+
+    #[test]
+    fn errors_end_a_ramp_but_do_not_fail_it() {
+        let mut ramp = build_ramp();
+        let plan = ramp.plan_step().expect("a plan");
+        ramp.record_step(&plan, sample_report(LoadShare::WHOLE, HOLDS));
+
+        let rejecting = report_with_errors(HOLDS, |counts| counts.timed_out = 1);
+        assert!(ramp.record_step(&plan, rejecting.clone()).is_none());
+        let report = ramp.record_step(&plan, rejecting).expect("a report");
+        assert_eq!(report.failure(), None);
+        assert_eq!(report.ramp.expect("a ramp").end, RampEnd::Cluster);
     }
 
     #[test]

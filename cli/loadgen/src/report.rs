@@ -1,6 +1,7 @@
 //! The report of a run: measurements and threshold results.
 
 mod ramp;
+mod verdicts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -10,6 +11,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 pub use self::ramp::{RampEnd, RampReport, RampStep};
+pub use self::verdicts::Verdict;
 use crate::clients::calls::{NodeCalls, is_in_region, merge_calls};
 use crate::error::LoadError;
 use crate::measure::timeline::LatencyTimeline;
@@ -18,7 +20,7 @@ use crate::measure::{
 };
 use crate::plan::{LoadPlan, LoadShare};
 use crate::scenario::Scenario;
-use crate::threshold::{OutcomeRate, Percentile, Threshold, ThresholdMetric};
+use crate::threshold::Percentile;
 
 /// The version of the report format. Other versions are rejected. A new field with a default keeps
 /// the version.
@@ -75,9 +77,9 @@ pub struct LoadReport {
     pub generator_delay: LatencyDistribution,
     /// Statistics for each second.
     pub seconds: Vec<SecondStats>,
-    /// The first few client errors.
+    /// The first few failed calls and client errors.
     pub client_errors: Vec<String>,
-    /// The result of each threshold.
+    /// The result of each threshold. Errors that no threshold allows add a failed one.
     pub verdicts: Vec<Verdict>,
     /// Outcomes of the visitors by region.
     #[serde(default)]
@@ -172,28 +174,6 @@ impl<'de> Deserialize<'de> for LatencyDistribution {
         let read = Deserializer::new().deserialize(&mut bytes.as_slice());
         read.map(Self)
             .map_err(|error| D::Error::custom(format!("histogram: {error:?}")))
-    }
-}
-
-/// The result of checking a threshold.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Verdict {
-    /// The threshold.
-    pub threshold: String,
-    /// The measured value in ms or percent, or `null` without samples.
-    pub measured: Option<f64>,
-    /// True if the threshold was met.
-    pub passed: bool,
-}
-
-impl Verdict {
-    /// Formats the measured value with its unit.
-    pub fn format_measured(&self) -> String {
-        match self.measured {
-            None => "nothing".to_owned(),
-            Some(percent) if self.threshold.ends_with('%') => format!("{percent:.2} %"),
-            Some(ms) => format!("{ms:.1} ms"),
-        }
     }
 }
 
@@ -373,6 +353,20 @@ impl LoadReport {
                  overloaded, and the latencies include its delay"
             ));
         }
+        if self.verdicts.len() > self.scenario.thresholds.len() {
+            warnings.push(
+                "errors fail a run unless a threshold allows them, such as 'rejected.percent <= 1%'"
+                    .to_owned(),
+            );
+        }
+        if let Some(first) = self.client_errors.first()
+            && self.counts.failed_calls > 0
+        {
+            let count = self.counts.failed_calls;
+            warnings.push(format!(
+                "{count} calls failed; the first error was: {first}"
+            ));
+        }
         if self.shares.len() < self.share_count as usize {
             warnings.push(format!(
                 "the report includes {} of {} shares",
@@ -435,45 +429,6 @@ impl LoadReport {
                 regions.join(", ")
             )
         })
-    }
-
-    fn evaluate_thresholds(&mut self) {
-        let verdicts = self.scenario.thresholds.iter().map(|threshold| {
-            let measured = self.measure_metric(threshold);
-            Verdict {
-                threshold: threshold.to_string(),
-                measured,
-                passed: threshold.is_met(measured),
-            }
-        });
-        self.verdicts = verdicts.collect();
-    }
-
-    /// Returns the value that a threshold limits, or `None` without samples.
-    fn measure_metric(&self, threshold: &Threshold) -> Option<f64> {
-        match threshold.metric {
-            ThresholdMetric::Latency(operation, percentile) => {
-                let took = self.operations.get(&operation)?;
-                let distribution = match threshold.region {
-                    Some(region) => took.regions.get(region.as_str())?,
-                    None => &took.all,
-                };
-                Some(distribution.at_ms(percentile))
-            }
-            ThresholdMetric::Percentage(outcome) => {
-                let counts = match threshold.region {
-                    Some(region) => self.regions.get(region.as_str())?,
-                    None => &self.counts,
-                };
-                let (part, of) = match outcome {
-                    OutcomeRate::Rejected => (counts.rejected_total(), counts.arrived),
-                    OutcomeRate::TimedOut => (counts.timed_out, counts.arrived),
-                    OutcomeRate::Abandoned => (counts.abandoned, counts.admitted),
-                    OutcomeRate::OnTime => (counts.on_time, counts.answered_or_abandoned()),
-                };
-                (of > 0).then(|| part as f64 * 100.0 / of as f64)
-            }
-        }
     }
 }
 

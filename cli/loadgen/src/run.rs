@@ -246,6 +246,7 @@ impl LoadRun<'_> {
             }
         }
 
+        recorder.stop_run();
         stop.send_replace(true);
         join_clients(recorder, "visitor", &mut visitors).await;
         join_clients(recorder, "agent", &mut agents).await;

@@ -5,17 +5,16 @@
 use std::fmt;
 use std::str::FromStr;
 
-use meridian_traffic::world::RegionId;
 use serde::{Deserialize, Serialize};
 
 use crate::duration::Duration;
-use crate::measure::ClientOperation;
+use crate::measure::{ClientOperation, is_failed_latency};
 
 /// A limit on one metric of the report.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Threshold {
     /// The region of the clients. `None` means all regions.
-    pub region: Option<RegionId>,
+    pub region: Option<String>,
     /// The metric.
     pub metric: ThresholdMetric,
     /// The direction of the comparison.
@@ -38,7 +37,7 @@ pub enum ThresholdBound {
 pub enum ThresholdMetric {
     /// The latency of an operation at a percentile, in ms.
     Latency(ClientOperation, Percentile),
-    /// The percentage of visitors with an outcome.
+    /// The percentage of visitors or calls with an outcome.
     Percentage(OutcomeRate),
 }
 
@@ -107,20 +106,26 @@ pub enum OutcomeRate {
     Rejected,
     /// No response arrived in time.
     TimedOut,
-    /// The visitor left before an agent answered.
+    /// A call other than a start was rejected for good, or never answered.
+    Failed,
+    /// The visitor left before an agent answered, or their chat never started.
     Abandoned,
-    /// Answered within the queue's target, relative to answered and abandoned chats.
+    /// Answered within the queue's target, relative to all visitors who were not deferred.
     OnTime,
 }
 
 impl OutcomeRate {
     /// All outcomes with their names.
-    pub const ALL: [(Self, &str); 4] = [
+    pub const ALL: [(Self, &str); 5] = [
         (Self::Rejected, "rejected"),
         (Self::TimedOut, "timed_out"),
+        (Self::Failed, "failed"),
         (Self::Abandoned, "abandoned"),
         (Self::OnTime, "on_time"),
     ];
+
+    /// The outcomes that fail a run unless a threshold allows them.
+    pub const ERRORS: [Self; 3] = [Self::Rejected, Self::TimedOut, Self::Failed];
 
     fn name(self) -> &'static str {
         let known = Self::ALL.iter().find(|(share, _)| *share == self);
@@ -141,7 +146,7 @@ impl FromStr for Threshold {
         let (figure, bound, value) = sides("<=", ThresholdBound::AtMost)
             .or_else(|| sides(">=", ThresholdBound::AtLeast))
             .ok_or_else(form)?;
-        let (region, figure) = split_region(figure)?;
+        let (region, figure) = split_region(figure);
         let (name, part) = figure.split_once('.').ok_or_else(form)?;
         let figure = if part == "percent" {
             ThresholdMetric::Percentage(parse_name("outcome", name, &OutcomeRate::ALL)?)
@@ -169,19 +174,18 @@ impl FromStr for Threshold {
     }
 }
 
-/// Splits the region off a figure such as `eu.start.p99.9`.
-fn split_region(figure: &str) -> Result<(Option<RegionId>, &str), String> {
-    let Some((first, rest)) = figure.split_once('.') else {
-        return Ok((None, figure));
-    };
+/// Splits the region off a figure such as `eu.start.p99.9`. A region's id may contain dots.
+fn split_region(figure: &str) -> (Option<String>, &str) {
     // In `start.p99.9`, the last dot belongs to the percentile.
-    let third = rest.split_once('.').map(|(_, third)| third);
-    if third.is_none_or(|third| third.starts_with(|c: char| c.is_ascii_digit())) {
-        return Ok((None, figure));
-    }
+    let has_fraction = figure
+        .rsplit_once('.')
+        .is_some_and(|(_, last)| last.starts_with(|c: char| c.is_ascii_digit()));
+    let own_dots = 1 + usize::from(has_fraction);
 
-    let regions: Vec<_> = RegionId::ALL.iter().map(|r| (*r, r.as_str())).collect();
-    Ok((Some(parse_name("region", first, &regions)?), rest))
+    match figure.rmatch_indices('.').nth(own_dots) {
+        Some((at, _)) => (Some(figure[..at].to_owned()), &figure[at + 1..]),
+        None => (None, figure),
+    }
 }
 
 /// Returns the value with the given name. The error lists all names.
@@ -201,7 +205,7 @@ impl fmt::Display for Threshold {
             ThresholdBound::AtMost => "<=",
             ThresholdBound::AtLeast => ">=",
         };
-        if let Some(region) = self.region {
+        if let Some(region) = &self.region {
             write!(f, "{region}.")?;
         }
 
@@ -220,8 +224,9 @@ impl fmt::Display for Threshold {
 }
 
 impl Threshold {
-    /// Returns true if the value meets the threshold. A missing value fails.
+    /// Returns true if the value meets the threshold. A missing value fails, as does a failed call.
     pub fn is_met(&self, measured: Option<f64>) -> bool {
+        let measured = measured.filter(|value| !is_failed_latency(*value));
         measured.is_some_and(|measured| match self.bound {
             ThresholdBound::AtMost => measured <= self.value,
             ThresholdBound::AtLeast => measured >= self.value,
@@ -256,6 +261,8 @@ mod tests {
             "eu.deliver.p99.99 <= 1s",
             "us.start.p75 <= 1s",
             "ap.timed_out.percent <= 1%",
+            "eu.west.1.failed.percent <= 1%",
+            "eu.west.1.start.p99.9 <= 1s",
             "rejected.percent <= 0.5%",
             "on_time.percent >= 80%",
         ] {
@@ -275,7 +282,6 @@ mod tests {
         for percentile in ["p0", "p101", "p999", "pNaN", "95", "mean"] {
             assert!(error_for(&format!("start.{percentile} <= 1s")).contains("p99.9"));
         }
-        assert!(error_for("asia.start.p95 <= 1s").ends_with("give one of eu, us, ap"));
         assert!(error_for("rejected.percent <= 101%").contains("0 to 100"));
         assert!(error_for("start.p99 <= 1").contains("250ms"));
     }

@@ -17,7 +17,8 @@ use super::ClientBehavior;
 use super::connection::{ClientRotation, RunEnd};
 use super::meter::ConversationMeter;
 use super::page::keep_desk_open;
-use super::recorder::{ClientOperation, ClientRecorder, OperationAck, record_task_result};
+use super::pending::{PendingActions, PendingCall};
+use super::recorder::{ClientCall, ClientOperation, ClientRecorder, record_task_result};
 use super::talker::Talker;
 use super::workload::AgentWorkload;
 
@@ -85,7 +86,8 @@ impl<N: ClientRecorder> SimulatedAgent<N> {
                 talkers_started: 0,
                 chats: BTreeMap::new(),
                 workload: AgentWorkload::new(self.behavior.slowdown),
-                in_flight: BTreeMap::new(),
+                in_flight: PendingActions::new(&self.id, &self.recorder),
+                signing_on: None,
                 due: BTreeMap::new(),
                 finishing: false,
                 signing_off: false,
@@ -98,7 +100,8 @@ impl<N: ClientRecorder> SimulatedAgent<N> {
                 }
                 match end {
                     WorkStreamEnd::ShiftOver => break,
-                    WorkStreamEnd::Stopped => return,
+                    // The talkers report their unfinished calls as they end.
+                    WorkStreamEnd::Stopped => return session.talkers.shutdown().await,
                     WorkStreamEnd::Broken => session.nodes.fail_over().await,
                 }
             }
@@ -113,7 +116,7 @@ enum WorkStreamEnd {
     Stopped,
 }
 
-struct ShiftSession<N> {
+struct ShiftSession<N: ClientRecorder> {
     draw: Draw,
     id: String,
     shift_end: Instant,
@@ -131,8 +134,9 @@ struct ShiftSession<N> {
     talkers_started: u64,
     chats: BTreeMap<String, api::ChatPhase>,
     workload: AgentWorkload,
-    /// Requests without a response, by id, with their scheduled time.
-    in_flight: BTreeMap<String, (ClientOperation, String, Instant)>,
+    in_flight: PendingActions<N>,
+    /// Lasts from the first attempt to open a stream until a welcome.
+    signing_on: Option<PendingCall<N>>,
     /// Scheduled actions, by due time.
     due: BTreeMap<Instant, Vec<Action>>,
     finishing: bool,
@@ -142,17 +146,8 @@ struct ShiftSession<N> {
 
 impl<N: ClientRecorder> ShiftSession<N> {
     fn build_message(&mut self, action: Action, scheduled: Instant) -> api::AgentAction {
-        let operation = match &action {
-            Action::AcceptOffer(a) => Some((ClientOperation::Accept, a.chat_id.clone())),
-            Action::EndChat(e) => Some((ClientOperation::End, e.chat_id.clone())),
-            Action::FinishWrapUp(f) => Some((ClientOperation::WrapUp, f.chat_id.clone())),
-            _ => None,
-        };
         let message = self.client.build_message(action);
-        if let Some((operation, chat)) = operation {
-            self.in_flight
-                .insert(message.request_id.clone(), (operation, chat, scheduled));
-        }
+        self.in_flight.add_action(&message, scheduled);
         message
     }
 
@@ -163,7 +158,10 @@ impl<N: ClientRecorder> ShiftSession<N> {
 
     /// Runs one stream until it ends.
     async fn run_stream(&mut self) -> WorkStreamEnd {
-        let started = Instant::now();
+        self.signing_on.get_or_insert_with(|| {
+            let call = ClientCall::by_agent(ClientOperation::SignOn, &self.id, Instant::now());
+            PendingCall::new(call, &self.recorder)
+        });
         let opened = tokio::select! {
             opened = self.client.connect(&mut self.nodes) => opened,
             () = self.run_end.stopped() => return WorkStreamEnd::Stopped,
@@ -180,6 +178,7 @@ impl<N: ClientRecorder> ShiftSession<N> {
             let next_end = self.workload.find_next_end();
             let (ending, ends_at) = next_end.unwrap_or((String::new(), self.shift_end));
             let shift_over = self.run_end.wait_until(self.shift_end);
+            let retry_at = self.in_flight.find_next_retry();
             let mut scheduled = Instant::now();
             let actions = tokio::select! {
                 () = self.run_end.stopped() => return WorkStreamEnd::Stopped,
@@ -191,6 +190,14 @@ impl<N: ClientRecorder> ShiftSession<N> {
                     scheduled = ends_at;
                     self.workload.retain_chats(|chat| chat != ending, Instant::now());
                     vec![Action::EndChat(api::EndChat { chat_id: ending, last_seen_number: None })]
+                }
+                () = sleep_until(retry_at.unwrap_or(due)), if retry_at.is_some() => {
+                    if let Some(message) = self.in_flight.take_retry()
+                        && !connection.send_action(message).await
+                    {
+                        return WorkStreamEnd::Broken;
+                    }
+                    Vec::new()
                 }
                 () = shift_over, if !self.finishing => {
                     self.finishing = true;
@@ -204,7 +211,7 @@ impl<N: ClientRecorder> ShiftSession<N> {
                 }
                 event = self.client.next_event(&mut connection) => {
                     match event {
-                        Ok(Some(event)) => self.handle_event(event, started),
+                        Ok(Some(event)) => self.handle_event(event),
                         // The end of the stream is normal only after a sign-off.
                         Ok(None) if self.finishing && self.chats.is_empty() => return WorkStreamEnd::ShiftOver,
                         Ok(None) | Err(_) => return WorkStreamEnd::Broken,
@@ -226,14 +233,16 @@ impl<N: ClientRecorder> ShiftSession<N> {
         }
     }
 
-    fn handle_event(&mut self, event: Event, since: Instant) {
+    fn handle_event(&mut self, event: Event) {
         match event {
             Event::Welcome(welcome) => {
                 self.connected = true;
                 self.signing_off = false;
-                self.recorder.on_session_opened(&self.id, since.elapsed());
+                if let Some(pending) = self.signing_on.take() {
+                    self.recorder.on_session_opened(&self.id, pending.finish());
+                }
                 self.due.clear();
-                self.in_flight.clear();
+                self.in_flight.resume_session();
                 self.chats.clear();
                 if !self.finishing {
                     let presence = api::Presence::Available.into();
@@ -271,19 +280,11 @@ impl<N: ClientRecorder> ShiftSession<N> {
             Event::State(state) => self.recorder.on_agent_state(&state),
             Event::OfferWithdrawn(gone) => drop(self.chats.remove(&gone.chat_id)),
             Event::Reply(reply) => {
-                let request = self.in_flight.remove(&reply.request_id);
-                if let Some((operation, chat, scheduled)) = request.filter(|_| reply.code == 0) {
-                    // A message may resume the chat before the stream shows its wrap-up.
-                    if operation == ClientOperation::End && self.behavior.message_pause.is_some() {
-                        self.schedule_second_end(chat.clone());
-                    }
-                    let ack = OperationAck {
-                        operation,
-                        chat,
-                        agent: self.id.clone(),
-                        region: String::new(),
-                    };
-                    self.recorder.on_acknowledged(ack, scheduled.elapsed());
+                // A message may resume the chat before the stream shows its wrap-up.
+                if let Some(ended) = self.in_flight.record_reply(&reply)
+                    && self.behavior.message_pause.is_some()
+                {
+                    self.schedule_second_end(ended);
                 }
             }
             Event::Fenced(_) => {}

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::Status;
 
-use super::recorder::{ClientOperation, ClientRecorder, MessageFault};
+use super::recorder::{ClientCall, ClientOperation, ClientRecorder, MessageFault};
 
 /// Precedes the time in a text.
 const STAMP_MARK: &str = " @";
@@ -157,7 +157,14 @@ impl<N: ClientRecorder> ConversationMeter<N> {
 impl<N: ClientRecorder> Drop for ConversationMeter<N> {
     /// A stream that never returns must count too.
     fn drop(&mut self) {
-        self.record_reconnect();
+        if let Some(scheduled) = self.state.get_mut().broken_at {
+            self.recorder.on_unfinished(&ClientCall {
+                operation: ClientOperation::Reconnect,
+                agent: self.agent.clone(),
+                region: self.region.clone(),
+                scheduled,
+            });
+        }
     }
 }
 

@@ -6,6 +6,7 @@ pub mod calls;
 pub mod connection;
 mod meter;
 mod page;
+mod pending;
 pub mod recorder;
 mod talker;
 pub mod visitor;

@@ -97,6 +97,30 @@ pub struct ArrivalTime {
     pub ms: i64,
 }
 
+/// A call of a visitor or an agent.
+#[derive(Clone, Debug)]
+pub struct ClientCall {
+    /// The operation.
+    pub operation: ClientOperation,
+    /// The agent. Empty for visitor operations.
+    pub agent: String,
+    /// The visitor's region. Empty for agent operations.
+    pub region: String,
+    /// The time at which the first attempt was due.
+    pub scheduled: Instant,
+}
+
+impl ClientCall {
+    pub(super) fn by_agent(operation: ClientOperation, agent: &str, scheduled: Instant) -> Self {
+        Self {
+            operation,
+            agent: agent.to_owned(),
+            region: String::new(),
+            scheduled,
+        }
+    }
+}
+
 /// An acknowledged operation.
 #[derive(Clone, Debug)]
 pub struct OperationAck {
@@ -151,11 +175,17 @@ pub trait ClientRecorder: Send + Sync + 'static {
     fn on_chat_update(&self, _chat: &api::Chat) {}
     /// Records an acknowledged operation and its latency. Admissions go to [`Self::on_admitted`].
     fn on_acknowledged(&self, ack: OperationAck, took: Duration);
+    /// Records a call that the cluster rejected for good. Starts go to [`Self::on_rejected`].
+    fn on_failed(&self, _call: &ClientCall, problem: String) {
+        self.on_client_error(problem);
+    }
+    /// Records a call or a reconnect that its client stopped waiting for.
+    fn on_unfinished(&self, _call: &ClientCall) {}
     /// Records an acknowledged message, which must not be lost from now on.
     fn on_message_sent(&self, _chat: &str, _ack: MessageAck) {}
     /// Records entries that a visitor received.
     fn on_entries_shown(&self, _chat: &str, _entries: Vec<api::ConversationEntry>) {}
-    /// Records a delivery or a reconnect. Either `agent` or the visitor's `region` is empty.
+    /// Records a latency without an acknowledgement. `agent` or the visitor's `region` is empty.
     fn on_waited(&self, _for: ClientOperation, _agent: &str, _region: &str, _took: Duration) {}
     /// Records a lost or doubled message.
     fn on_message_fault(&self, _fault: MessageFault) {}

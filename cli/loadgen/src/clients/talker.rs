@@ -14,7 +14,8 @@ use super::ClientBehavior;
 use super::connection::ClientChannel;
 use super::meter::{ConversationMeter, stamp_text};
 use super::page::ChatPage;
-use super::recorder::{ClientOperation, ClientRecorder, MessageAck, OperationAck};
+use super::pending::PendingCall;
+use super::recorder::{ClientCall, ClientOperation, ClientRecorder, MessageAck};
 
 const VISITOR_PHRASES: [&str; 4] = [
     "It worked until yesterday, and I changed nothing.",
@@ -84,6 +85,13 @@ impl<N: ClientRecorder> Talker<N> {
             count += 1;
             let text = format!("{phrase} ({} #{count})", self.sender_id);
             let text = stamp_text(&text, scheduled);
+            let call = ClientCall {
+                operation: ClientOperation::Send,
+                agent: agent.clone(),
+                region: self.region.clone(),
+                scheduled,
+            };
+            let pending = PendingCall::new(call, &self.recorder);
             match sender.send_text(EntryList::Public, &text).await {
                 Ok(number) => {
                     self.meter.expect_message(number, text.clone());
@@ -96,18 +104,14 @@ impl<N: ClientRecorder> Talker<N> {
                             text,
                         },
                     );
-                    let ack = OperationAck {
-                        operation: ClientOperation::Send,
-                        chat: chat.clone(),
-                        agent: agent.clone(),
-                        region: self.region.clone(),
-                    };
-                    self.recorder.on_acknowledged(ack, scheduled.elapsed());
+                    pending.acknowledge(&chat);
                 }
-                Err(status) if RACE_REASONS.contains(&error_reason(&status).as_str()) => {}
+                Err(status) if RACE_REASONS.contains(&error_reason(&status).as_str()) => {
+                    pending.record_race();
+                }
                 Err(status) => {
                     let problem = format!("chat {chat} rejected a message: {}", status.message());
-                    return self.recorder.on_client_error(problem);
+                    return pending.fail(problem);
                 }
             }
         }

@@ -16,7 +16,8 @@ use tonic::Status;
 use super::ClientBehavior;
 use super::connection::{ClientChannel, ClientRotation, RunEnd};
 use super::meter::ConversationMeter;
-use super::recorder::{ArrivalTime, ClientOperation, ClientRecorder, OperationAck};
+use super::pending::PendingCall;
+use super::recorder::{ArrivalTime, ClientCall, ClientOperation, ClientRecorder};
 use super::talker::Talker;
 
 /// Separates the visitors' random streams from all others.
@@ -229,18 +230,18 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
         }
     }
 
-    fn record_ack(&self, operation: ClientOperation, chat: String, scheduled: Instant) {
-        let ack = OperationAck {
+    fn begin_call(&self, operation: ClientOperation) -> PendingCall<N> {
+        let call = ClientCall {
             operation,
-            chat,
             agent: String::new(),
             region: self.arrival.region.to_string(),
+            scheduled: Instant::now(),
         };
-        self.recorder.on_acknowledged(ack, scheduled.elapsed());
+        PendingCall::new(call, &self.recorder)
     }
 
     async fn leave_chat(&mut self, chat: &str) {
-        let scheduled = Instant::now();
+        let pending = self.begin_call(ClientOperation::Leave);
         let leave = api::LeaveChatRequest {
             request_id: format!("{}-leave-{}", self.behavior.run, self.number),
             chat_id: chat.to_owned(),
@@ -251,10 +252,10 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
         match left.await {
             Ok(answer) => {
                 let now = to_api_chat(answer.chat.unwrap_or_default());
-                self.record_ack(ClientOperation::Leave, chat.to_owned(), scheduled);
+                pending.acknowledge(chat);
                 self.recorder.on_chat_update(&now);
             }
-            Err(status) => self.recorder.on_client_error(format!(
+            Err(status) => pending.fail(format!(
                 "a visitor could not leave chat {chat}: {}",
                 status.message()
             )),
@@ -269,13 +270,13 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
             survey: api::SurveyKind::Csat.into(),
             comment: String::new(),
         };
-        let scheduled = Instant::now();
+        let pending = self.begin_call(ClientOperation::Rate);
         let rated = self.nodes.call(rate, |channel, rate| async move {
             VisitorServiceClient::new(channel).rate_chat(rate).await
         });
         match rated.await {
-            Ok(_) => self.record_ack(ClientOperation::Rate, chat, scheduled),
-            Err(status) => self.recorder.on_client_error(format!(
+            Ok(_) => pending.acknowledge(&chat),
+            Err(status) => pending.fail(format!(
                 "a visitor could not rate chat {chat}: {}",
                 status.message()
             )),

@@ -24,6 +24,12 @@ pub struct OutcomeCounts {
     pub abandoned: u64,
     /// Chats deferred, or otherwise closed without an answer.
     pub deferred: u64,
+    /// Calls and reconnects of visitors and agents, except starts, including the warm-up.
+    #[serde(default)]
+    pub calls: u64,
+    /// The `calls` that the cluster rejected for good, or had not answered by the end of the run.
+    #[serde(default)]
+    pub failed_calls: u64,
     /// Sessions that broke.
     pub sessions_broken: u64,
     /// Acknowledged messages that their conversation lacks, including the warm-up.
@@ -40,9 +46,15 @@ impl OutcomeCounts {
         self.rejected.values().sum()
     }
 
-    /// Returns the number of waits that the service level is a share of, as in the reports.
-    pub fn answered_or_abandoned(&self) -> u64 {
-        self.answered + self.abandoned
+    /// Returns the number of visitors whose chat never started.
+    pub fn failed_starts(&self) -> u64 {
+        self.rejected_total() + self.timed_out
+    }
+
+    /// Returns the number of visitors that the service level is a share of. As in the reports, it
+    /// leaves out deferred chats. Unlike them, it includes visitors whose chat never started.
+    pub fn service_level_base(&self) -> u64 {
+        self.answered + self.abandoned + self.failed_starts()
     }
 
     /// Returns true if a message was lost or doubled.
@@ -60,6 +72,8 @@ impl OutcomeCounts {
             (&mut self.on_time, other.on_time),
             (&mut self.abandoned, other.abandoned),
             (&mut self.deferred, other.deferred),
+            (&mut self.calls, other.calls),
+            (&mut self.failed_calls, other.failed_calls),
             (&mut self.sessions_broken, other.sessions_broken),
             (&mut self.messages_lost, other.messages_lost),
             (&mut self.messages_doubled, other.messages_doubled),
@@ -89,7 +103,7 @@ pub struct SecondStats {
     pub abandoned: u64,
     /// Acknowledged operations of visitors and agents.
     pub operations: u64,
-    /// Broken sessions, faulty messages and failures of simulated clients.
+    /// Failed calls, broken sessions, faulty messages and failures of simulated clients.
     #[serde(default)]
     pub errors: u64,
     /// Median admission latency, in µs.

@@ -24,6 +24,8 @@ function formatNumber(value) {
 
 function formatMs(ms) {
   if (ms == null) return "–";
+  // A report stores a failed call as a latency of one hour.
+  if (ms >= 3_600_000) return "failed";
   if (ms < 1000) return `${formatNumber(ms)} ms`;
   return `${(ms / 1000).toLocaleString("en", { maximumSignificantDigits: 3 })} s`;
 }

@@ -20,6 +20,8 @@ const sum = (values) => values.reduce((total, value) => total + value, 0);
 const nameRegion = (region) =>
   REGION_NAMES[region] ? `${REGION_NAMES[region]} (${region})` : region;
 const countRejected = (outcomes) => sum(Object.values(outcomes.rejected));
+const countWaits = (outcomes) =>
+  outcomes.answered + outcomes.abandoned + outcomes.timedOut + countRejected(outcomes);
 
 /** Parses a duration such as `2m40s`. */
 function parseMs(text) {
@@ -271,7 +273,7 @@ function buildTimeCharts() {
     ),
     drawCounts(
       "Errors per second",
-      ["Broken sessions and failed clients", "soon", "errors"],
+      ["Failed calls and broken sessions", "soon", "errors"],
       ["Rejected or timed out", "now", "rejected"],
     ),
     drawCounts("Operations per second", ["Acknowledged", "eu", "operations"]),
@@ -326,7 +328,7 @@ function buildRegions() {
     ["Rejected", (c) => formatShare(countRejected(c), c.arrived)],
     ["Timed out", (c) => formatShare(c.timedOut, c.arrived)],
     ["Answered", (c) => formatShare(c.answered, c.admitted)],
-    ["Answered on time", (c) => formatShare(c.onTime, c.answered + c.abandoned)],
+    ["Answered on time", (c) => formatShare(c.onTime, countWaits(c))],
     ["Abandoned", (c) => formatShare(c.abandoned, c.admitted)],
     ["Deferred", (c) => formatShare(c.deferred, c.admitted)],
   ].map(([name, format]) => [name, ...columns.map((c) => (c ? format(c) : "–"))]);
@@ -359,7 +361,9 @@ function buildOperations() {
     return [label, formatNumber(all.count), ...ranks.map(formatMs)];
   });
   const header = ["Operation", "Count", "p50", "p90", "p95", "p99", "p99.9", "max"];
-  const note = "Latency counts from the scheduled time. The warm-up is left out.";
+  const note =
+    "Latency counts from the scheduled time. A failed call ranks above all others. " +
+    "The warm-up is left out.";
   return buildSection("By operation", note, buildTable("By operation", header, rows));
 }
 
@@ -367,6 +371,7 @@ function buildErrors() {
   const rows = [
     ["Messages lost", counts.messagesLost],
     ["Messages doubled", counts.messagesDoubled],
+    ["Failed calls", counts.failedCalls],
     ["Sessions broken", counts.sessionsBroken],
     ["Simulated clients that failed", counts.clientErrors],
     ...Object.entries(counts.rejected).map(([reason, count]) => [`Rejected: ${reason}`, count]),

@@ -24,8 +24,7 @@ pub(crate) fn sample_report(share: LoadShare, thresholds: &str) -> LoadReport {
     let measured = LoadMeasurements {
         counts: OutcomeCounts {
             arrived: 10,
-            admitted: 8,
-            rejected: [("Unavailable: no leader".to_owned(), 2)].into(),
+            admitted: 10,
             answered: 6,
             on_time: 3,
             abandoned: 2,
@@ -50,7 +49,11 @@ pub(crate) fn sample_report(share: LoadShare, thresholds: &str) -> LoadReport {
         regions: BTreeMap::new(),
         timeline: LatencyTimeline::default(),
     };
-    let about = RunMetadata {
+    LoadReport::new(&plan, sample_metadata(share), measured)
+}
+
+fn sample_metadata(share: LoadShare) -> RunMetadata {
+    RunMetadata {
         started_ms: 1_795_478_400_000,
         share,
         nodes: vec![
@@ -60,14 +63,94 @@ pub(crate) fn sample_report(share: LoadShare, thresholds: &str) -> LoadReport {
         calls: Vec::new(),
         interrupted: false,
         version: "0".to_owned(),
+    }
+}
+
+/// Builds a sample report with errors in the region `eu`.
+pub(crate) fn report_with_errors(thresholds: &str, add: fn(&mut OutcomeCounts)) -> LoadReport {
+    let mut report = sample_report(LoadShare::WHOLE, thresholds);
+    report.counts.calls = 10;
+    report
+        .regions
+        .insert("us".to_owned(), report.counts.clone());
+    add(&mut report.counts);
+    report
+        .regions
+        .insert("eu".to_owned(), report.counts.clone());
+
+    report.evaluate_thresholds();
+    report
+}
+
+fn reject_two(counts: &mut OutcomeCounts) {
+    counts.rejected.insert("NotFound".to_owned(), 2);
+}
+
+#[test]
+fn errors_fail_a_run_unless_a_threshold_allows_them() {
+    let errors: [(&str, fn(&mut OutcomeCounts)); 3] = [
+        ("rejected", reject_two),
+        ("timed_out", |counts| counts.timed_out = 2),
+        ("failed", |counts| counts.failed_calls = 2),
+    ];
+    for (name, add) in errors {
+        for (thresholds, passes) in [
+            ("", false),
+            ("'start.p50 <= 24h'", false),
+            ("'ERROR.percent >= 0%'", false),
+            ("'ERROR.percent <= 19%'", false),
+            ("'us.ERROR.percent <= 20%'", false),
+            ("'eu.ERROR.percent <= 20%'", true),
+            ("'ERROR.percent <= 20%'", true),
+        ] {
+            let failure = report_with_errors(&thresholds.replace("ERROR", name), add).failure();
+            assert_eq!(failure.is_none(), passes, "{name}, {thresholds}");
+            assert!(failure.is_none_or(|failure| failure.contains(name)));
+        }
+    }
+
+    let other_kind = report_with_errors("'timed_out.percent <= 100%'", reject_two);
+    assert!(other_kind.failure().is_some());
+}
+
+#[tokio::test]
+async fn visitors_without_an_answer_count_against_every_figure() {
+    let plan = LoadPlan::new(sample_report(LoadShare::WHOLE, "").scenario).expect("a plan");
+    let (_, visitor) = plan.arrivals().expect("arrivals").next().expect("one");
+    let arrived = ArrivalTime {
+        at: Instant::now(),
+        ms: 0,
     };
-    LoadReport::new(&plan, about, measured)
+    let chat = |id: &str| Chat {
+        chat_id: id.to_owned(),
+        ..Chat::default()
+    };
+
+    let period = arrived.at..arrived.at + Duration::from_secs(3_600);
+    let recorder = LoadRecorder::new(period, BTreeMap::new(), HashMap::new());
+    recorder.on_admitted(&visitor, arrived, &chat("answered"));
+    recorder.on_answered(&visitor, arrived, &chat("answered"));
+    recorder.on_admitted(&visitor, arrived, &chat("stranded"));
+    recorder.on_rejected(&visitor, arrived, &tonic::Status::not_found(""));
+    recorder.on_timeout(&visitor, arrived);
+
+    let thresholds = "'start.p50 <= 24h', 'start.p75 <= 24h', 'answer.p25 <= 24h', \
+                      'answer.p50 <= 24h', 'on_time.percent >= 26%', 'abandoned.percent <= 74%'";
+    let scenario = sample_report(LoadShare::WHOLE, thresholds).scenario;
+    let plan = LoadPlan::new(scenario).expect("a plan");
+    let about = sample_metadata(LoadShare::WHOLE);
+    let report = LoadReport::new(&plan, about, recorder.measurements());
+
+    let passed: Vec<bool> = report.verdicts.iter().map(|v| v.passed).collect();
+    assert_eq!(passed, [true, false, true, false, false, false]);
+    assert_eq!(report.verdicts[1].format_measured(), "a failed call");
 }
 
 #[test]
 fn report_round_trips() {
-    let thresholds = "'start.p50 <= 3ms', 'rejected.percent <= 10%', 'on_time.percent >= 37.5%', 'rate.p99 <= 1s'";
-    let report = sample_report(LoadShare::WHOLE, thresholds);
+    let thresholds =
+        "'start.p50 <= 3ms', 'rejected.percent <= 10%', 'on_time.percent >= 30%', 'rate.p99 <= 1s'";
+    let report = report_with_errors(thresholds, reject_two);
     let passed: Vec<bool> = report.verdicts.iter().map(|v| v.passed).collect();
     assert_eq!(passed, [true, false, true, false], "{:?}", report.verdicts);
     let failure = report.failure().expect("two failed");

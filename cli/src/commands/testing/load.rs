@@ -20,7 +20,7 @@ use meridian_loadgen::time_scale::TimeScale;
 use meridian_loadgen::{LoadError, scenario};
 use tokio::sync::watch;
 
-use self::summary::{describe_step, render_summary};
+use self::summary::{describe_latency, describe_step, render_summary};
 use crate::commands::{Context, stop_signal};
 use crate::error::CliError;
 use crate::output::Output;
@@ -216,7 +216,8 @@ impl LoadCommand {
         plan: &LoadPlan,
         options: &LoadRunOptions,
     ) -> Result<LoadReport, CliError> {
-        let cluster = context.cluster.ensure_no_token()?;
+        // Clients must leave a frozen node as soon as real ones do.
+        let cluster = context.cluster.ensure_no_token()?.with_frequent_pings();
         let targets = cluster.channel_pools(self.connections.into());
         let mut live = LoadProgressBar::new(&context.output, plan);
 
@@ -324,15 +325,15 @@ impl<'a> LoadProgressBar<'a> {
         self.bar
             .set_position(u64::try_from(real - stage.began).unwrap_or(0) / 1_000);
         let (counts, second) = (&standing.counts, &standing.second);
-        let ms = |us: u64| us as f64 / 1_000.0;
+        let ms = |us: u64| describe_latency(us as f64 / 1_000.0);
         let message = format!(
-            "{} arrived, {} admitted (p50 {:.0} ms, p99 {:.0} ms), {} rejected, {} answered, {} \
+            "{} arrived, {} admitted (p50 {}, p99 {}), {} rejected, {} answered, {} \
              abandoned\n{} operations/s, {} waiting, {} active, {} agents",
             counts.arrived,
             counts.admitted,
             ms(standing.start_us.0),
             ms(standing.start_us.1),
-            counts.rejected_total() + counts.timed_out,
+            counts.failed_starts(),
             counts.answered,
             counts.abandoned,
             second.operations,

@@ -1,7 +1,7 @@
 //! The tables that `meridian load` prints. The verdict comes last, where a terminal shows it.
 
 use meridian_loadgen::measure::timeline::LatencySummary;
-use meridian_loadgen::measure::{ClientOperation, OutcomeCounts};
+use meridian_loadgen::measure::{ClientOperation, OutcomeCounts, is_failed_latency};
 use meridian_loadgen::report::{LoadReport, RampReport, RampStep};
 use meridian_loadgen::threshold::Percentile;
 
@@ -95,8 +95,8 @@ fn tabulate_outcomes(report: &LoadReport) -> SummaryTable {
     table
 }
 
-fn list_outcomes(counts: &OutcomeCounts) -> [(&'static str, String); 8] {
-    let waits = counts.answered_or_abandoned();
+fn list_outcomes(counts: &OutcomeCounts) -> [(&'static str, String); 9] {
+    let waits = counts.service_level_base();
     [
         ("arrived", counts.arrived, 0),
         ("admitted", counts.admitted, counts.arrived),
@@ -106,6 +106,7 @@ fn list_outcomes(counts: &OutcomeCounts) -> [(&'static str, String); 8] {
         ("answered on time", counts.on_time, waits),
         ("abandoned", counts.abandoned, counts.admitted),
         ("deferred", counts.deferred, counts.admitted),
+        ("failed calls", counts.failed_calls, counts.calls),
     ]
     .map(|(name, part, of)| (name, format_share(part, of)))
 }
@@ -119,6 +120,20 @@ fn format_share(part: u64, of: u64) -> String {
 
 fn format_figure(value: Option<f64>) -> TableCell {
     TableCell::from(value.map_or("-".to_owned(), |value| format!("{value:.1}")))
+}
+
+pub(super) fn describe_latency(ms: f64) -> String {
+    if is_failed_latency(ms) {
+        return "failed".to_owned();
+    }
+    format!("{ms:.0} ms")
+}
+
+fn format_latency(ms: Option<f64>) -> TableCell {
+    if ms.is_some_and(is_failed_latency) {
+        return TableCell("failed".to_owned(), Tone::Bad);
+    }
+    format_figure(ms)
 }
 
 fn format_result(passed: bool, word: &str) -> TableCell {
@@ -144,7 +159,7 @@ fn tabulate_latencies(report: &LoadReport) -> SummaryTable {
     for (operation, took) in &report.operations {
         let name = format!("{}: {}", operation.name(), operation.description());
         let mut row = vec![TableCell::from(name), TableCell::from(took.all.0.len())];
-        row.extend(PERCENTILES.map(|p| format_figure(Some(took.all.at_ms(p)))));
+        row.extend(PERCENTILES.map(|p| format_latency(Some(took.all.at_ms(p)))));
         table.rows.push(row);
     }
     table
@@ -164,7 +179,7 @@ fn tabulate_regions(report: &LoadReport) -> SummaryTable {
         let mut row = vec![TableCell::from(operation.name())];
         for region in &regions {
             let took = took.regions.get(*region);
-            row.extend(percentiles.map(|p| format_figure(took.map(|took| took.at_ms(p)))));
+            row.extend(percentiles.map(|p| format_latency(took.map(|took| took.at_ms(p)))));
         }
         table.rows.push(row);
     }
@@ -197,7 +212,7 @@ fn tabulate_periods(report: &LoadReport) -> SummaryTable {
             format_figure(Some(operations as f64 / seconds.len() as f64)),
             TableCell::from(errors),
         ];
-        row.extend(regions.iter().map(|r| format_figure(find_peak(period, r))));
+        row.extend(regions.iter().map(|r| format_latency(find_peak(period, r))));
         table.rows.push(row);
     }
     table
@@ -260,7 +275,7 @@ fn tabulate_steps(ramp: &RampReport) -> SummaryTable {
             format_figure(Some(step.chats_per_second)),
             format_figure(Some(step.operations_per_second)),
             TableCell::from(step.agents),
-            format_figure(start.map(|start| start.p95_ms)),
+            format_latency(start.map(|start| start.p95_ms)),
             format_figure(Some(step.generator_delay_ms)),
             format_result(step.failure.is_none(), "held"),
         ]);
