@@ -5,6 +5,7 @@
 //! from an operator's objects with the same ids.
 
 use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use meridian_proto::livechat::v1 as api;
 use meridian_traffic::generate::WORKSPACE_NAME;
@@ -14,6 +15,8 @@ use crate::error::LoadError;
 
 /// The start of the ids of a run's queues, agents, schedules and visitors.
 const ID_PREFIX: &str = "load-";
+/// Maximum length of an id in a cluster.
+const ID_BYTES_MAX: usize = 64;
 /// The end of the names of a run's queues, agents and schedules.
 const NAME_MARK: &str = " (load test)";
 /// The only origin of a run's widget.
@@ -25,6 +28,14 @@ const DEFAULT_WORKSPACE_NAME: &str = "Support";
 pub(crate) fn prefix_id(id: &mut String) {
     if !id.is_empty() {
         id.insert_str(0, ID_PREFIX);
+    }
+
+    // A hash keeps ids apart that differ only in the part that no longer fits.
+    if id.len() > ID_BYTES_MAX {
+        let mut hasher = DefaultHasher::new();
+        id.hash(&mut hasher);
+        let hash = format!("-{:08x}", hasher.finish() as u32);
+        id.replace_range(ID_BYTES_MAX - hash.len().., &hash);
     }
 }
 

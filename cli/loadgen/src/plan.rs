@@ -73,8 +73,7 @@ impl LoadPlan {
             field: field.to_owned(),
             rule,
         };
-        let world =
-            Demographics::load().map_err(|error| wrong("traffic data", error.to_string()))?;
+        let world = build_world(&scenario)?;
         let parameters = generate::OrganisationParameters {
             seed: scenario.seed,
             agents: scenario.agents.count,
@@ -109,12 +108,13 @@ impl LoadPlan {
         };
         let bursts = scenario.bursts.iter().enumerate().map(|(i, burst)| {
             let only = ArrivalFilter {
-                region: burst.region,
-                queue: burst.known_queue(),
+                region: burst.region.clone(),
+                queue: burst.queue.clone(),
             };
             let from_ms = stream.from_ms + burst.after.ms as i64;
             let span_ms = burst.duration.ms as i64;
-            let usual = arrivals::expected_arrivals(&world, &stream, from_ms, span_ms, only);
+            let usual =
+                arrivals::expected_arrivals(&world, &stream, from_ms, span_ms, only.clone());
             ArrivalParameters {
                 // With the same seed, the burst would repeat the visitors of the main stream.
                 seed: scenario.seed.wrapping_add(i as u64 + 1),
@@ -235,6 +235,23 @@ impl LoadPlan {
     }
 }
 
+/// Returns the bundled visitors, with the scenario's own regions and queues in place of theirs.
+fn build_world(scenario: &Scenario) -> Result<Demographics, LoadError> {
+    let mut world = Demographics::load().map_err(|error| LoadError::Field {
+        field: "traffic data".to_owned(),
+        rule: error.to_string(),
+    })?;
+
+    if !scenario.regions.is_empty() {
+        world.set_regions(&scenario.list_visitor_regions()?);
+    }
+    if !scenario.queues.is_empty() {
+        let shares = scenario.queues.iter().map(|q| (q.id.clone(), q.share));
+        world.set_queues(&Vec::from_iter(shares));
+    }
+    Ok(world)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -265,7 +282,7 @@ mod tests {
             let hour = plan.scenario.time.begins_ms() + 9 * 3_600_000;
             let all = plan.arrivals().expect("arrivals");
             let within = |a: &Arrival| (hour..hour + 3_600_000).contains(&a.at_ms);
-            let eu = |a: &Arrival| a.region.as_str() == "eu";
+            let eu = |a: &Arrival| a.region == "eu";
             all.filter(|(_, a)| within(a) && eu(a)).count() as f64
         };
         let times = count(&rush) / count(&calm);
@@ -275,6 +292,42 @@ mod tests {
         };
         assert_eq!(all_arrivals(&rush), all_arrivals(&plan_with(burst)));
         assert_eq!(all_arrivals(&rush).len() as u64, rush.arrival_count());
+    }
+
+    #[test]
+    fn own_regions_get_their_shares_languages_and_queues() {
+        let text = crate::scenario::built_in_scenario("regions").expect("built in");
+        let mut scenario = Scenario::parse(text).expect("a scenario");
+        scenario.arrivals.chats = 20_000;
+        let plan = LoadPlan::new(scenario).expect("a plan");
+        let all = Vec::from_iter(plan.arrivals().expect("arrivals").map(|(_, a)| a));
+        let check_share = |what: &str, percent: f64, is_counted: &dyn Fn(&Arrival) -> bool| {
+            let expected = all.len() as f64 * percent / 100.0;
+            let counted = all.iter().filter(|a| is_counted(a)).count() as f64;
+            let error = (counted - expected).abs();
+            assert!(
+                error < 4.0 * expected.sqrt(),
+                "{what}: {counted} for {expected}"
+            );
+        };
+
+        assert_eq!(plan.scenario.regions.len(), 4);
+        for region in &plan.scenario.regions {
+            check_share(&region.id, region.share, &|a| a.region == region.id);
+            for (tag, percent) in &region.languages {
+                let is_speaker =
+                    |a: &Arrival| a.region == region.id && a.languages == [tag.clone()];
+                check_share(tag, region.share * percent / 100.0, &is_speaker);
+                let mut spoken = plan.agents().flat_map(|(_, agent)| &agent.languages);
+                assert!(spoken.any(|spoken| spoken.language == *tag), "{tag}");
+            }
+            assert!(plan.agents().any(|(_, agent)| agent.region == region.id));
+        }
+        for queue in &plan.scenario.queues {
+            let id = format!("load-{}", queue.id);
+            check_share(&id, queue.share, &|a| a.queue == id);
+            assert!(plan.agents().all(|(_, agent)| agent.queues.contains(&id)));
+        }
     }
 
     #[test]

@@ -337,7 +337,7 @@ impl LoadRun<'_> {
     fn build_rotation(&self, routes: Vec<Route>, region: &str, number: u64) -> ClientRotation {
         let disconnects = self.plan.scenario.disconnects.iter();
         let mut cuts: Vec<Instant> = disconnects
-            .filter(|cut| cut.region.is_none_or(|only| only.as_str() == region))
+            .filter(|cut| cut.region.as_ref().is_none_or(|only| only == region))
             .map(|cut| {
                 self.time_scale
                     .wall_ms(self.time_scale.from + cut.after.ms as i64)

@@ -1,5 +1,7 @@
 //! The scenario file: arrivals, visitor and agent behaviour, and thresholds.
 
+pub(crate) mod audience;
+
 use std::path::Path;
 
 use jiff::Timestamp;
@@ -7,10 +9,9 @@ use jiff::civil::{Date, Time};
 use jiff::tz::TimeZone;
 use meridian_traffic::arrivals::{ArrivalPattern, LogNormal, PATIENCE, TALK};
 use meridian_traffic::generate::{AGENTS_MAX, AGENTS_PER_LANGUAGE_MIN, LANGUAGES_MAX};
-use meridian_traffic::topics::{BILLING, GENERAL, TECHNICAL};
-use meridian_traffic::world::RegionId;
 use serde::{Deserialize, Serialize};
 
+pub use self::audience::{QueueShare, RegionShare};
 use crate::duration::Duration;
 use crate::error::LoadError;
 use crate::threshold::Threshold;
@@ -23,12 +24,13 @@ pub fn built_in_scenario(name: &str) -> Option<&'static str> {
 }
 
 /// The built-in scenarios.
-pub const BUILT_IN_SCENARIOS: [(&str, &str); 8] = [
+pub const BUILT_IN_SCENARIOS: [(&str, &str); 9] = [
     ("day", include_str!("../scenarios/day.toml")),
     ("outage", include_str!("../scenarios/outage.toml")),
     ("quick", include_str!("../scenarios/quick.toml")),
     ("ramp", include_str!("../scenarios/ramp.toml")),
     ("reconnect", include_str!("../scenarios/reconnect.toml")),
+    ("regions", include_str!("../scenarios/regions.toml")),
     ("sale", include_str!("../scenarios/sale.toml")),
     ("steady", include_str!("../scenarios/steady.toml")),
     ("surge", include_str!("../scenarios/surge.toml")),
@@ -60,6 +62,14 @@ pub struct Scenario {
     pub time: TimeSpec,
     /// The regular arrivals.
     pub arrivals: ArrivalSpec,
+    /// The regions of visitors and agents, at most 64. Default: `eu`, `us` and `ap`, with the
+    /// world's online population and its languages.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub regions: Vec<RegionShare>,
+    /// The queues, at most 32. Every generated agent serves all of them. Default: `general`,
+    /// `billing` and `technical`, with specialists and skills.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub queues: Vec<QueueShare>,
     /// Additional arrivals. Default: none.
     #[serde(default)]
     pub bursts: Vec<Burst>,
@@ -190,19 +200,10 @@ pub struct Burst {
     pub times: f64,
     /// The affected region. Default: all.
     #[serde(default)]
-    pub region: Option<RegionId>,
-    /// The affected queue: `general`, `billing` or `technical`. Default: all.
+    pub region: Option<String>,
+    /// The affected queue. Default: all.
     #[serde(default)]
     pub queue: Option<String>,
-}
-
-impl Burst {
-    /// Returns the affected queue, if it is set and known.
-    pub fn known_queue(&self) -> Option<&'static str> {
-        let known = [GENERAL, BILLING, TECHNICAL];
-        let named = self.queue.as_deref();
-        known.into_iter().find(|known| Some(*known) == named)
-    }
 }
 
 /// A moment at which visitors and agents lose their connections, and all reconnect.
@@ -213,7 +214,7 @@ pub struct Disconnect {
     pub after: Duration,
     /// The affected region. Default: all.
     #[serde(default)]
-    pub region: Option<RegionId>,
+    pub region: Option<String>,
 }
 
 /// A log-normal distribution of durations, before speedup.
@@ -498,15 +499,8 @@ impl Scenario {
             let left = last - ms(burst.after);
             check_range(&field("duration"), "ms", ms(burst.duration), 1.0, left)?;
             check_range(&field("times"), "times", burst.times, 1.0, 1_000.0)?;
-            if burst.queue.is_some() && burst.known_queue().is_none() {
-                return Err(LoadError::Field {
-                    field: field("queue"),
-                    rule: "is not a queue of the load test; give general, billing or technical"
-                        .into(),
-                });
-            }
         }
-        Ok(())
+        self.validate_audience()
     }
 }
 
@@ -567,7 +561,7 @@ mod tests {
         let burst =
             "[[bursts]]\nname = 'b'\nafter = '1h'\nduration = '2h'\ntimes = 2\nqueue = 'x'\n";
         assert!(
-            error_for(&format!("{chats}{burst}")).starts_with("bursts[0].queue: is not a queue")
+            error_for(&format!("{chats}{burst}")).starts_with("bursts[0].queue: there is no queue")
         );
         let unknown = error_for(&format!("{chats}chatz = 1\n"));
         assert!(

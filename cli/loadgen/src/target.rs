@@ -10,7 +10,7 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::time::to_timestamp;
-use meridian_traffic::world::RegionId;
+use parking_lot::Mutex;
 use tokio::time::timeout;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::Channel;
@@ -54,32 +54,30 @@ struct TargetNode {
     channels: Vec<Channel>,
     region: String,
     /// The calls by client region.
-    calls: BTreeMap<&'static str, CallCounter>,
+    calls: Mutex<BTreeMap<String, CallCounter>>,
 }
 
 impl TargetNode {
     fn new(pool: ChannelPool, region: String) -> Self {
-        let mut calls = BTreeMap::new();
-        for client_region in RegionId::ALL {
-            let none = NodeCalls {
-                client_region: client_region.to_string(),
-                endpoint: pool.endpoint.clone(),
-                node_region: region.clone(),
-                ..NodeCalls::default()
-            };
-            calls.insert(client_region.as_str(), CallCounter::new(none));
-        }
-
         Self {
             endpoint: pool.endpoint.into(),
             channels: pool.channels,
             region,
-            calls,
+            calls: Mutex::default(),
         }
     }
 
     fn find_counter(&self, client_region: &str) -> CallCounter {
-        self.calls.get(client_region).cloned().unwrap_or_default()
+        let mut calls = self.calls.lock();
+        let counter = calls.entry(client_region.to_owned()).or_insert_with(|| {
+            CallCounter::new(NodeCalls {
+                client_region: client_region.to_owned(),
+                endpoint: self.endpoint.to_string(),
+                node_region: self.region.clone(),
+                ..NodeCalls::default()
+            })
+        });
+        counter.clone()
     }
 }
 
@@ -164,8 +162,10 @@ impl TargetCluster {
 
     /// Returns the calls that each node has answered so far, by client region.
     pub(crate) fn list_calls(&self) -> Vec<NodeCalls> {
-        let counters = self.nodes.iter().flat_map(|node| node.calls.values());
-        let mut calls: Vec<NodeCalls> = counters.map(CallCounter::read_calls).collect();
+        let mut calls = Vec::new();
+        for node in &self.nodes {
+            calls.extend(node.calls.lock().values().map(CallCounter::read_calls));
+        }
         calls.retain(|calls| calls.served + calls.throttled > 0);
         calls.sort_by(|a, b| a.client_region.cmp(&b.client_region));
         calls
@@ -200,10 +200,11 @@ impl TargetCluster {
     /// Returns all nodes, those in `region` first. `number` spreads clients across them, also after
     /// their first node has failed.
     fn order_nodes(&self, region: &str, number: u64) -> Vec<&TargetNode> {
-        let (mut near, mut far): (Vec<_>, Vec<_>) = self
-            .nodes
-            .iter()
-            .partition(|node| is_in_region(&node.region, region));
+        // The regions `us` and `us-west` may both exist.
+        let is_exact = self.nodes.iter().any(|node| node.region == region);
+        let (mut near, mut far): (Vec<_>, Vec<_>) = self.nodes.iter().partition(|node| {
+            node.region == region || (!is_exact && is_in_region(&node.region, region))
+        });
 
         let mut choice = number as usize;
         for nodes in [&mut near, &mut far] {

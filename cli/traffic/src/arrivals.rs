@@ -22,8 +22,8 @@ use meridian_proto::livechat::v1::SkillLevel;
 
 use crate::draw::Draw;
 use crate::error::{ParameterError, check_bounds};
-use crate::topics::{TOPICS, Topic};
-use crate::world::{Demographics, RegionId, Territory};
+use crate::topics::QueuedTopic;
+use crate::world::{Demographics, Territory};
 
 /// Maximum span, in days.
 pub const SPAN_DAYS_MAX: i64 = 400;
@@ -87,20 +87,24 @@ pub enum ArrivalPattern {
 }
 
 /// Restricts a stream to a region or queue.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ArrivalFilter {
     /// The visitors' region. `None` allows all regions.
-    pub region: Option<RegionId>,
-    /// A queue named in [`TOPICS`]. `None` allows all queues.
-    pub queue: Option<&'static str>,
+    pub region: Option<String>,
+    /// The visitors' queue. `None` allows all queues.
+    pub queue: Option<String>,
 }
 
 impl ArrivalFilter {
-    fn topic_weight(&self, topic: &Topic) -> f64 {
-        match self.queue {
-            Some(queue) if queue != topic.queue => 0.0,
-            _ => f64::from(topic.percent),
+    fn topic_weight(&self, topic: &QueuedTopic) -> f64 {
+        match &self.queue {
+            Some(queue) if *queue != topic.queue => 0.0,
+            _ => topic.weight,
         }
+    }
+
+    fn sum_topics(&self, world: &Demographics) -> f64 {
+        world.topics.iter().map(|t| self.topic_weight(t)).sum()
     }
 }
 
@@ -157,7 +161,7 @@ pub struct Arrival {
     /// IANA name of the territory's main time zone.
     pub time_zone: String,
     /// The cluster region the visitor connects to.
-    pub region: RegionId,
+    pub region: String,
     /// Canonical tags, best first, 1..=[`LANGUAGES_MAX`].
     pub languages: Vec<String>,
     /// The queue.
@@ -230,7 +234,7 @@ impl<'w> Arrivals<'w> {
 
         let cumulative = cumulative_intensity(world, p);
         let has_visitors = cumulative.last().is_some_and(|all| *all > 0.0);
-        let topics: f64 = TOPICS.iter().map(|t| p.only.topic_weight(t)).sum();
+        let topics = p.only.sum_topics(world);
         if p.count > 0 && !(has_visitors && topics > 0.0) {
             return Err(ParameterError::NoVisitors);
         }
@@ -302,8 +306,8 @@ impl Iterator for Arrivals<'_> {
         let home = &self.world.territories()[territory];
         let draw = &mut self.draw;
         let parameters = &self.parameters;
-        let only = parameters.only;
-        let topic = &TOPICS[draw.weighted(TOPICS.iter().map(|t| only.topic_weight(t)))];
+        let (only, topics) = (&parameters.only, &self.world.topics);
+        let topic = &topics[draw.weighted(topics.iter().map(|t| only.topic_weight(t)))];
         let skills = topic.skill.into_iter().map(|(skill, level)| SkillLevel {
             skill: skill.to_owned(),
             level,
@@ -315,8 +319,8 @@ impl Iterator for Arrivals<'_> {
             at_ms,
             territory: home.code.clone(),
             time_zone: home.zone_name.clone(),
-            region: home.region,
-            queue: topic.queue.to_owned(),
+            region: home.region.clone(),
+            queue: topic.queue.clone(),
             skills: skills.collect(),
             priority: PRIORITIES[draw.weighted(PRIORITIES.iter().map(|p| p.1))].0,
             weight: if draw.chance(0.1) { 2 } else { 1 },
@@ -361,13 +365,12 @@ pub fn expected_arrivals(
         only,
         ..stream.clone()
     };
-    let topics = |only: ArrivalFilter| -> f64 { TOPICS.iter().map(|t| only.topic_weight(t)).sum() };
     let all = |p: &ArrivalParameters| {
         cumulative_intensity(world, p)
             .last()
             .copied()
             .unwrap_or(0.0)
-            * topics(p.only)
+            * p.only.sum_topics(world)
     };
     let whole = all(stream);
     if whole > 0.0 {
@@ -402,7 +405,14 @@ fn weights(world: &Demographics, p: &ArrivalParameters, start_ms: i64) -> Vec<f6
         diurnal(minute) * if day_off { DAY_OFF_FACTOR } else { 1.0 }
     };
     let one = |territory: &Territory| match p.shape {
-        _ if p.only.region.is_some_and(|only| only != territory.region) => 0.0,
+        _ if p
+            .only
+            .region
+            .as_ref()
+            .is_some_and(|only| *only != territory.region) =>
+        {
+            0.0
+        }
         ArrivalPattern::World => territory.online() as f64 * hour(territory),
         ArrivalPattern::Flat => territory.online() as f64,
     };

@@ -18,7 +18,7 @@ use crate::draw::Draw;
 use crate::error::{ParameterError, check_bounds};
 use crate::shifts::{build_shift, select_days};
 use crate::topics::{BILLING, GENERAL, SKILLS, TECHNICAL};
-use crate::world::{Demographics, RegionId, Territory};
+use crate::world::{Demographics, Territory};
 
 /// The workspace name of every generated organisation.
 pub const WORKSPACE_NAME: &str = "Meridian Outfitters";
@@ -28,14 +28,6 @@ pub const AGENTS_MAX: u32 = 100_000;
 pub const LANGUAGES_MAX: u32 = 28;
 /// Minimum agents per language, so that it has speakers on both shifts and in every queue.
 pub const AGENTS_PER_LANGUAGE_MIN: u32 = 5;
-
-/// Regions from east to west. Their twelve-hour working days leave no gap in summer or winter:
-/// 00-12, 06/07-19 and 12/13-01 UTC.
-const REGIONS: [(RegionId, &str); 3] = [
-    (RegionId::Ap, "Asia/Singapore"),
-    (RegionId::Eu, "Europe/Berlin"),
-    (RegionId::Us, "America/New_York"),
-];
 
 /// The local hours of each region's working day.
 const WORKING_DAY: Range<u8> = 8..20;
@@ -111,12 +103,12 @@ pub fn generate(
     }
     people.sort_by(|a, b| a.id.cmp(&b.id));
 
-    let regions = REGIONS.map(|(id, zone)| Region {
-        id: id.to_string(),
-        time_zone: zone.to_owned(),
-        schedule: format!("region-{id}"),
+    let regions = Vec::from_iter(world.regions.iter().map(|region| Region {
+        id: region.id.clone(),
+        time_zone: region.zone_name.clone(),
+        schedule: format!("region-{}", region.id),
         ..Default::default()
-    });
+    }));
     let mut schedules = vec![build_billing_hours()];
     for region in &regions {
         schedules.push(build_daily_hours(
@@ -136,9 +128,9 @@ pub fn generate(
 
     Ok(Configuration {
         workspace: Some(build_workspace()),
-        regions: regions.into(),
+        regions,
         schedules,
-        queues: build_queues(),
+        queues: build_queues(world),
         agents: people,
         ..Default::default()
     })
@@ -178,6 +170,28 @@ fn generate_agent(
 ) -> Agent {
     let languages = draw_languages(served, native, nth, home, draw);
 
+    let (queues, skills) = match world.own_queues.as_slice() {
+        [] => draw_specialities(nth, draw),
+        all => (all.to_vec(), Vec::new()),
+    };
+
+    let (shift, _) = &SHIFTS[nth as usize % SHIFTS.len()];
+    let names = &world.people(native).names;
+    Agent {
+        id: format!("{}-{:03}", native.to_lowercase(), nth + 1),
+        name: names[draw.index(names.len())].clone(),
+        region: home.region.clone(),
+        schedule: format!("{}-{shift}", home.region),
+        languages,
+        skills,
+        queues,
+        capacity: draw.between(3, 5),
+        ..Default::default()
+    }
+}
+
+/// Returns an agent's bundled queues, and the skills that they need.
+fn draw_specialities(nth: u32, draw: &mut Draw) -> (Vec<String>, Vec<SkillLevel>) {
     let mut skills = Vec::new();
     let mut queues = vec![GENERAL.to_owned()];
     for (kind, (queue, known)) in SKILLS.iter().enumerate() {
@@ -194,20 +208,7 @@ fn generate_agent(
             }
         }
     }
-
-    let (shift, _) = &SHIFTS[nth as usize % SHIFTS.len()];
-    let names = &world.people(native).names;
-    Agent {
-        id: format!("{}-{:03}", native.to_lowercase(), nth + 1),
-        name: names[draw.index(names.len())].clone(),
-        region: home.region.to_string(),
-        schedule: format!("{}-{shift}", home.region),
-        languages,
-        skills,
-        queues,
-        capacity: draw.between(3, 5),
-        ..Default::default()
-    }
+    (queues, skills)
 }
 
 fn draw_languages(
@@ -290,7 +291,11 @@ fn build_billing_hours() -> Schedule {
     }
 }
 
-fn build_queues() -> Vec<Queue> {
+fn build_queues(world: &Demographics) -> Vec<Queue> {
+    if !world.own_queues.is_empty() {
+        return world.own_queues.iter().map(|id| build_queue(id)).collect();
+    }
+
     let billing = Queue {
         schedule: "billing-hours".to_owned(),
         ..build_queue(BILLING)
@@ -300,7 +305,7 @@ fn build_queues() -> Vec<Queue> {
 
 /// Builds a queue with the default policy and a wrap-up. It spells out the default timers, so that
 /// a run can shorten them.
-fn build_queue(id: &str) -> Queue {
+pub fn build_queue(id: &str) -> Queue {
     Queue {
         id: id.to_owned(),
         offer_timeout: seconds(20),

@@ -8,6 +8,7 @@
 //! network. It depends on neither the node nor the routing core.
 
 pub mod arrivals;
+pub mod audience;
 pub mod draw;
 pub mod error;
 pub mod generate;

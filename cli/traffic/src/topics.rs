@@ -20,6 +20,26 @@ pub struct Topic {
     pub percent: u32,
 }
 
+/// A topic in a queue that may be an organisation's own.
+#[derive(Clone, Debug)]
+pub(crate) struct QueuedTopic {
+    pub text: &'static str,
+    pub queue: String,
+    pub skill: Option<(&'static str, u32)>,
+    pub weight: f64,
+}
+
+impl From<&Topic> for QueuedTopic {
+    fn from(topic: &Topic) -> Self {
+        Self {
+            text: topic.text,
+            queue: topic.queue.to_owned(),
+            skill: topic.skill,
+            weight: topic.percent.into(),
+        }
+    }
+}
+
 const fn topic(
     percent: u32,
     queue: &'static str,

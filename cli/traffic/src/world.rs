@@ -5,38 +5,23 @@ use std::fmt;
 
 use jiff::civil::{Date, Weekday};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
-use serde::{Deserialize, Serialize};
 
-/// A region of the generated organisation and of the cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum RegionId {
-    /// Europe, Africa and Western Asia.
-    Eu,
-    /// The Americas.
-    Us,
-    /// The rest of Asia, and Oceania.
-    Ap,
-}
+use crate::topics::{QueuedTopic, TOPICS};
 
-impl RegionId {
-    /// All regions.
-    pub const ALL: &[Self] = &[Self::Eu, Self::Us, Self::Ap];
+/// The bundled regions and their zones, from east to west. `eu` includes Africa and Western Asia,
+/// `us` is the Americas, and `ap` is the rest. Their twelve-hour working days leave no gap in
+/// summer or winter: 00-12, 06/07-19 and 12/13-01 UTC.
+pub const REGIONS: [(&str, &str); 3] = [
+    ("ap", "Asia/Singapore"),
+    ("eu", "Europe/Berlin"),
+    ("us", "America/New_York"),
+];
 
-    /// Returns the region's id in the configuration.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Eu => "eu",
-            Self::Us => "us",
-            Self::Ap => "ap",
-        }
-    }
-}
-
-impl fmt::Display for RegionId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
-    }
+/// A region of the generated organisation, and the zone of its office.
+#[derive(Clone, Debug)]
+pub(crate) struct RegionZone {
+    pub id: String,
+    pub zone_name: String,
 }
 
 /// Returns a day's name in the configuration and in the bundled data, such as `mon`.
@@ -65,7 +50,7 @@ pub struct Territory {
     /// English name.
     pub name: String,
     /// The geographically nearest cluster region.
-    pub region: RegionId,
+    pub region: String,
     /// Main time zone.
     pub time_zone: TimeZone,
     /// The zone's IANA name.
@@ -109,10 +94,14 @@ pub struct NamesAndGreeting {
     pub names: Vec<String>,
 }
 
-/// Demographic data of all territories.
+/// The visitors of an organisation: their territories, and the topics that they ask about.
 #[derive(Clone, Debug)]
 pub struct Demographics {
-    territories: Vec<Territory>,
+    pub(crate) territories: Vec<Territory>,
+    pub(crate) regions: Vec<RegionZone>,
+    pub(crate) topics: Vec<QueuedTopic>,
+    /// The queues of [`Self::set_queues`]. Empty for the bundled ones.
+    pub(crate) own_queues: Vec<String>,
     people: BTreeMap<String, NamesAndGreeting>,
 }
 
@@ -157,13 +146,20 @@ impl Demographics {
             Ok((f[0].to_owned(), NamesAndGreeting { greeting, names }))
         })?;
         let people = people.into_iter().collect();
+        let regions = REGIONS.map(|(id, zone)| RegionZone {
+            id: id.to_owned(),
+            zone_name: zone.to_owned(),
+        });
         Ok(Self {
             territories,
+            regions: regions.into(),
+            topics: TOPICS.iter().map(QueuedTopic::from).collect(),
+            own_queues: Vec::new(),
             people,
         })
     }
 
-    /// Returns all territories, by descending online population.
+    /// Returns all territories. The bundled ones are sorted by descending online population.
     pub fn territories(&self) -> &[Territory] {
         &self.territories
     }
@@ -256,9 +252,11 @@ fn parse_language_share(text: &str) -> Result<LanguageShare, String> {
     })
 }
 
-fn parse_region(text: &str) -> Result<RegionId, String> {
-    let region = RegionId::ALL.iter().find(|region| region.as_str() == text);
-    region.copied().ok_or(format!("'{text}' is not a region"))
+fn parse_region(text: &str) -> Result<String, String> {
+    let is_known = REGIONS.iter().any(|(id, _)| *id == text);
+    is_known
+        .then(|| text.to_owned())
+        .ok_or(format!("'{text}' is not a region"))
 }
 
 /// Parses an inclusive range of days, such as `fri-sat`.

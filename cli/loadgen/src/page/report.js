@@ -5,6 +5,7 @@ const { report } = data;
 const { scenario, counts, ramp } = report;
 
 const REGION_NAMES = { ap: "Asia-Pacific", eu: "Europe", us: "Americas" };
+const REGION_TONES = ["eu", "us", "ap", "soon", "rose", "plain"];
 const UNIT_MS = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
 const TIME_STEPS = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 21_600, 86_400];
 /** Maximum number of points in a chart of counts. */
@@ -19,6 +20,10 @@ const regions = [
 const sum = (values) => values.reduce((total, value) => total + value, 0);
 const nameRegion = (region) =>
   REGION_NAMES[region] ? `${REGION_NAMES[region]} (${region})` : region;
+// The bundled regions keep their colours, and others take the free ones in turn.
+const toneRegions = [...new Set([...regions.filter((id) => REGION_NAMES[id]), ...regions])];
+const tones = [...new Set([...regions.filter((id) => REGION_NAMES[id]), ...REGION_TONES])];
+const findTone = (region) => tones[toneRegions.indexOf(region) % tones.length];
 const countRejected = (outcomes) => sum(Object.values(outcomes.rejected));
 const countWaits = (outcomes) =>
   outcomes.answered + outcomes.abandoned + outcomes.timedOut + countRejected(outcomes);
@@ -149,7 +154,7 @@ function buildLatencyChart(axis, periods, dots) {
   function draw() {
     const series = regions.map((region) => ({
       name: nameRegion(region),
-      tone: region,
+      tone: findTone(region),
       values: periods.map((summaries) => {
         const found = summaries.find((s) => s.operation === operation.value && s.region === region);
         return found?.[`${percentile.value}Ms`];
@@ -342,7 +347,7 @@ function buildRegions() {
     report.calls.length > 0 ? [["Calls served", "", ...regions.map(describeNodes)]] : [];
 
   const keys = regions.map((region) => [
-    h("span", { class: `key ${region}` }, region),
+    h("span", { class: `key ${findTone(region)}` }, region),
     h("small", {}, REGION_NAMES[region]),
   ]);
   const rows = [...nodes, ...outcomes, ...latencies];

@@ -31,8 +31,8 @@ const PROGRESS_LINE_SECONDS: u64 = 10;
 /// Arguments of `meridian load`.
 #[derive(Clone, Debug, Args)]
 pub struct LoadCommand {
-    /// Scenario file, or a built-in scenario: day, outage, quick, ramp, reconnect, sale, steady,
-    /// surge
+    /// Scenario file, or a built-in scenario: day, outage, quick, ramp, reconnect, regions, sale,
+    /// steady, surge
     #[arg(long, value_name = "FILE|NAME", required_unless_present = "add")]
     scenario: Option<String>,
     /// Merge the JSON reports of a distributed run, instead of running a scenario

@@ -89,7 +89,7 @@ fn rejects_parameters_out_of_bounds() {
         },
         ArrivalParameters {
             only: ArrivalFilter {
-                queue: Some("unknown"),
+                queue: Some("unknown".to_owned()),
                 region: None,
             },
             ..day.clone()
@@ -260,15 +260,16 @@ fn flat_pattern_has_a_constant_rate() {
 fn filters_and_merges_streams() {
     let world = world();
     let only = ArrivalFilter {
-        region: Some(meridian_traffic::world::RegionId::Eu),
-        queue: Some(meridian_traffic::topics::TECHNICAL),
+        region: Some("eu".to_owned()),
+        queue: Some(meridian_traffic::topics::TECHNICAL.to_owned()),
     };
+    let is_wanted = |a: &Arrival| a.region == "eu" && a.queue == "technical";
     let day = ArrivalParameters::day(8, TUESDAY_MS, 100_000);
     let (from_ms, span_ms) = (TUESDAY_MS + 9 * 3_600_000, 3_600_000);
-    let expected = expected_arrivals(&world, &day, from_ms, span_ms, only);
+    let expected = expected_arrivals(&world, &day, from_ms, span_ms, only.clone());
     let counted = arrivals(day.clone()).into_iter().filter(|a| {
         let within = (from_ms..from_ms + span_ms).contains(&a.at_ms);
-        within && Some(a.region) == only.region && Some(a.queue.as_str()) == only.queue
+        within && is_wanted(a)
     });
     let counted = counted.count() as f64;
     assert!(
@@ -285,11 +286,7 @@ fn filters_and_merges_streams() {
         ..day.clone()
     };
     let rush_only = arrivals(rush.clone());
-    assert!(
-        rush_only
-            .iter()
-            .all(|a| Some(a.region) == only.region && Some(a.queue.as_str()) == only.queue)
-    );
+    assert!(rush_only.iter().all(is_wanted));
     let streams = [day, rush].map(|p| Arrivals::new(&world, p).expect("parameters in bounds"));
     let both: Vec<Arrival> = merge_arrivals(streams.into()).collect();
     assert_eq!(both.len(), 100_500);

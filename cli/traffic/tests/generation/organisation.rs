@@ -10,7 +10,7 @@ use meridian_proto::livechat::v1::{Configuration, LanguageLevel};
 use meridian_traffic::error::ParameterError;
 use meridian_traffic::generate::{OrganisationParameters, generate};
 use meridian_traffic::shifts::is_open;
-use meridian_traffic::world::{Demographics, RegionId};
+use meridian_traffic::world::{Demographics, REGIONS};
 
 /// Monday 2026-11-23 00:00 UTC.
 const MONDAY_MS: i64 = 1_795_392_000_000;
@@ -92,7 +92,7 @@ fn zones_resolve_and_languages_are_canonical() {
 #[test]
 fn every_region_has_agents_who_work_only_in_its_day() {
     let organisation = organisation(OrganisationParameters::default());
-    assert_eq!(organisation.regions.len(), RegionId::ALL.len());
+    assert_eq!(organisation.regions.len(), REGIONS.len());
 
     for region in &organisation.regions {
         let agents = organisation.agents.iter().filter(|a| a.region == region.id);

@@ -1,7 +1,7 @@
 //! Tests that the bundled data matches its documented format.
 
 use jiff::civil::{Date, Weekday, date};
-use meridian_traffic::world::{Demographics, RegionId};
+use meridian_traffic::world::{Demographics, REGIONS};
 
 fn world() -> Demographics {
     Demographics::load().expect("the crate's data")
@@ -42,20 +42,20 @@ fn territories_are_sorted_and_cover_all_regions() {
             .windows(2)
             .all(|t| t[0].online() >= t[1].online())
     );
-    for region in RegionId::ALL {
+    for (region, _) in REGIONS {
         assert!(
             world
                 .territories()
                 .iter()
-                .filter(|t| t.region == *region)
+                .filter(|t| t.region == region)
                 .count()
                 > 10
         );
     }
-    let region = |code| world.territory(code).map(|t| t.region);
-    assert_eq!(region("DE"), Some(RegionId::Eu));
-    assert_eq!(region("BR"), Some(RegionId::Us));
-    assert_eq!(region("JP"), Some(RegionId::Ap));
+    let region = |code| world.territory(code).map(|t| t.region.as_str());
+    assert_eq!(region("DE"), Some("eu"));
+    assert_eq!(region("BR"), Some("us"));
+    assert_eq!(region("JP"), Some("ap"));
     assert_eq!(region("XX"), None);
 }
 
