@@ -81,6 +81,84 @@ pub(crate) fn is_test_cluster(known: &api::Configuration) -> bool {
         || names.all(|name| name.ends_with(NAME_MARK))
 }
 
+/// Returns true if an object's id and name show that a run has created it.
+pub(crate) fn is_marked(id: &str, name: &str) -> bool {
+    id.starts_with(ID_PREFIX) && name.ends_with(NAME_MARK)
+}
+
+fn is_own_widget(widget: &api::Widget) -> bool {
+    widget.id == WIDGET && widget.origins == [WIDGET_ORIGIN]
+}
+
+/// The ids of the objects that runs have added to a configuration.
+#[derive(Debug, Default, PartialEq)]
+pub(crate) struct Additions {
+    pub agents: Vec<String>,
+    pub queues: Vec<String>,
+    pub regions: Vec<String>,
+    pub schedules: Vec<String>,
+    /// The workspace without the runs' widget, if it has that.
+    pub workspace: Option<api::Workspace>,
+}
+
+/// Finds the objects to remove. A region stays, with its hours, once real people have joined it.
+pub(crate) fn find_additions(known: &api::Configuration) -> Additions {
+    let (agents, people): (Vec<_>, Vec<_>) =
+        known.agents.iter().partition(|a| is_marked(&a.id, &a.name));
+    let queues = known.queues.iter().filter(|q| is_marked(&q.id, &q.name));
+    let schedules = known.schedules.iter().filter(|s| is_marked(&s.id, &s.name));
+    let mut schedules = Vec::from_iter(schedules.map(|schedule| schedule.id.clone()));
+
+    let homes = people.iter().map(|agent| &agent.region);
+    let homes: BTreeSet<_> = homes.chain(known.teams.iter().map(|t| &t.region)).collect();
+    let (regions, kept): (Vec<_>, Vec<_>) = known
+        .regions
+        .iter()
+        .partition(|region| schedules.contains(&region.schedule) && !homes.contains(&region.id));
+    schedules.retain(|id| kept.iter().all(|region| region.schedule != *id));
+
+    let mut workspace = known.workspace.clone();
+    workspace.take_if(|workspace| !workspace.widgets.iter().any(is_own_widget));
+    if let Some(workspace) = &mut workspace {
+        workspace.widgets.retain(|widget| !is_own_widget(widget));
+    }
+
+    Additions {
+        agents: agents.iter().map(|agent| agent.id.clone()).collect(),
+        queues: queues.map(|queue| queue.id.clone()).collect(),
+        regions: regions.iter().map(|region| region.id.clone()).collect(),
+        schedules,
+        workspace,
+    }
+}
+
+/// Rejects a cluster that would pass the run's events or texts to another system.
+pub(crate) fn check_integrations(known: &api::Configuration) -> Result<(), LoadError> {
+    let Some(workspace) = &known.workspace else {
+        return Ok(());
+    };
+    let covers_run = |queues: &[String]| {
+        let mut own = known.queues.iter().filter(|q| is_marked(&q.id, &q.name));
+        queues.is_empty() || own.any(|queue| queues.contains(&queue.id))
+    };
+
+    let hooks = workspace.hooks.iter().filter(|h| covers_run(&h.queues));
+    let mut receivers = Vec::from_iter(hooks.map(|hook| format!("the hook '{}'", hook.id)));
+    let translators = workspace
+        .translators
+        .iter()
+        .filter(|t| covers_run(&t.queues));
+    receivers.extend(translators.map(|t| format!("the translator '{}'", t.id)));
+    if !workspace.embeddings_url.is_empty() && covers_run(&workspace.embeddings_queues) {
+        receivers.push("the embeddings service".to_owned());
+    }
+
+    if receivers.is_empty() {
+        return Ok(());
+    }
+    Err(LoadError::Integrations(receivers))
+}
+
 /// Rejects `wanted` if it would replace an object that no run has created.
 pub(crate) fn check_ids(
     known: &api::Configuration,
@@ -198,6 +276,59 @@ mod tests {
             unmark(&mut known);
             let put = fit_additions(&known, &wanted);
             assert!(matches!(put, Err(LoadError::IdTaken { .. })));
+        }
+    }
+
+    #[test]
+    fn finds_its_own_objects_and_spares_a_region_with_real_people() {
+        let mut known = build_wanted();
+        let own = find_additions(&known);
+        assert_eq!(own.agents.len(), known.agents.len());
+        assert_eq!(own.schedules.len(), known.schedules.len());
+        assert_eq!((own.queues.len(), own.regions.len()), (3, 3));
+        assert_eq!(own.workspace.unwrap().widgets, []);
+
+        known.queues[0].name = "Load balancers".to_owned();
+        known.agents[0].id = "ana".to_owned();
+        known.agents[0].region = "eu".to_owned();
+        let own = find_additions(&known);
+        assert!(!own.queues.contains(&known.queues[0].id));
+        assert!(!own.agents.contains(&"ana".to_owned()));
+        assert_eq!(own.regions, ["ap", "us"]);
+        assert!(!own.schedules.contains(&"load-region-eu".to_owned()));
+    }
+
+    #[test]
+    fn rejects_integrations_that_cover_its_queues() {
+        let additions: [fn(&mut api::Workspace, Vec<String>); 3] = [
+            |workspace, queues| {
+                workspace.hooks.push(api::Hook {
+                    queues,
+                    ..Default::default()
+                })
+            },
+            |workspace, queues| {
+                workspace.translators.push(api::Translator {
+                    queues,
+                    ..Default::default()
+                })
+            },
+            |workspace, queues| {
+                workspace.embeddings_url = "https://models.example".to_owned();
+                workspace.embeddings_queues = queues;
+            },
+        ];
+        for add in additions {
+            for (queue, is_allowed) in [
+                (None, false),
+                (Some("load-billing"), false),
+                (Some("billing"), true),
+            ] {
+                let mut known = build_wanted();
+                let queues = Vec::from_iter(queue.map(str::to_owned));
+                add(known.workspace.as_mut().unwrap(), queues);
+                assert_eq!(check_integrations(&known).is_ok(), is_allowed, "{queue:?}");
+            }
         }
     }
 

@@ -44,6 +44,13 @@ pub enum LoadError {
          --allow-existing-config to add the test's queues and agents to it"
     )]
     Configured(String),
+    /// These integrations would pass the run's chats to other systems.
+    #[error(
+        "the test's chats would reach {}; limit each to your own queues, or pass \
+         --allow-integrations if their receivers are meant for tests",
+        .0.join(" and ")
+    )]
+    Integrations(Vec<String>),
     /// The run needs the id of an object that no run has created.
     #[error(
         "the load test needs the id of the {kind} '{id}', which it did not create; use a test \

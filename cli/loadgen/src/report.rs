@@ -93,6 +93,9 @@ pub struct LoadReport {
     /// True if a signal ended the run early.
     #[serde(default)]
     pub interrupted: bool,
+    /// The reason for which the run's objects and chats are still in the cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cleanup_error: Option<String>,
     /// The steps of a ramp. All other fields then describe its last step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ramp: Option<RampReport>,
@@ -212,6 +215,7 @@ impl LoadReport {
             calls: about.calls,
             timeline: measured.timeline,
             interrupted: about.interrupted,
+            cleanup_error: None,
             ramp: None,
         };
         report.evaluate_thresholds();
@@ -301,7 +305,7 @@ impl LoadReport {
         Ok(())
     }
 
-    /// Describes faulty messages, failed thresholds or client errors. Returns `None` if the run
+    /// Describes faulty messages, failed thresholds or other errors. Returns `None` if the run
     /// passed. A ramp is meant to fail at last, so it passes if any rate held.
     pub fn failure(&self) -> Option<String> {
         if self.counts.has_message_faults() {
@@ -334,13 +338,12 @@ impl LoadReport {
         if !failed.is_empty() {
             return Some(format!("thresholds failed: {}", failed.join(", ")));
         }
-        (self.counts.client_errors > 0).then(|| {
+        if self.counts.client_errors > 0 {
             let first = self.client_errors.first().map_or("", String::as_str);
-            format!(
-                "{} simulated clients failed: {first}",
-                self.counts.client_errors
-            )
-        })
+            let count = self.counts.client_errors;
+            return Some(format!("{count} simulated clients failed: {first}"));
+        }
+        self.cleanup_error.clone()
     }
 
     /// Returns warnings about the validity of the measurements.
@@ -400,6 +403,9 @@ impl LoadReport {
             );
         }
         warnings.extend(self.describe_distant_clients());
+        if let Some(error) = &self.cleanup_error {
+            warnings.push(format!("{error}; run 'meridian load --clean-up' later"));
+        }
         warnings
     }
 

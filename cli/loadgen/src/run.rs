@@ -24,7 +24,7 @@ use crate::measure::{LoadMeasurements, LoadProgress, LoadRecorder};
 use crate::plan::{LoadPlan, LoadShare};
 use crate::report::{LoadReport, RunMetadata};
 use crate::scenario::Shifts;
-use crate::target::{ChannelPool, TargetCluster};
+use crate::target::{ChannelPool, KnownConfiguration, TargetCluster};
 use crate::time_scale::TimeScale;
 
 /// The rate of sign-ons before the run, and the minimum length of that phase in ms.
@@ -51,13 +51,17 @@ pub struct LoadRunOptions {
     pub start_at_ms: Option<i64>,
     /// True if a cluster with another workspace's configuration may be used.
     pub on_configured: bool,
+    /// True if hooks, translators and the embeddings service may get the run's chats.
+    pub allow_integrations: bool,
+    /// True to remove the run's objects and close its chats at the end.
+    pub cleans_up: bool,
     /// Connects the visitors, if the scenario gives them browsers.
     pub browser_connector: BrowserConnector,
     /// Ends the run early once it is true. The report then covers the time until that moment.
     pub interrupt: watch::Receiver<bool>,
 }
 
-/// Runs the plan and reports progress once per second.
+/// Runs the plan and reports progress once per second. It first cleans up after earlier runs.
 ///
 /// # Errors
 /// [`LoadError`] if the cluster is unreachable or rejects the configuration.
@@ -65,12 +69,39 @@ pub async fn run(
     plan: &LoadPlan,
     pools: Vec<ChannelPool>,
     options: &LoadRunOptions,
-    mut on_progress: impl FnMut(&TimeScale, &LoadProgress),
+    on_progress: impl FnMut(&TimeScale, &LoadProgress),
 ) -> Result<LoadReport, LoadError> {
     let cluster = TargetCluster::discover(pools).await?;
     let first = options.share.number == 1;
     let mut known = cluster.read_configuration().await?;
-    known.check_plan(plan, options.on_configured || !first)?;
+    let allow_configured = options.on_configured || !first;
+    known.check_plan(plan, allow_configured, options.allow_integrations)?;
+    if first && known.has_leftovers() {
+        cluster.remove_leftovers().await?;
+        known = cluster.read_configuration().await?;
+    }
+
+    let played = play_plan(plan, &cluster, known, options, on_progress).await;
+    if !options.cleans_up {
+        return played;
+    }
+    // A failed setup may have added objects too.
+    let cleanup_error = cluster.clean_up().await.err().map(|e| e.to_string());
+    played.map(|report| LoadReport {
+        cleanup_error,
+        ..report
+    })
+}
+
+/// Configures the cluster, and plays the visitors and agents.
+async fn play_plan(
+    plan: &LoadPlan,
+    cluster: &TargetCluster,
+    mut known: KnownConfiguration,
+    options: &LoadRunOptions,
+    mut on_progress: impl FnMut(&TimeScale, &LoadProgress),
+) -> Result<LoadReport, LoadError> {
+    let first = options.share.number == 1;
     if first {
         cluster.configure_organisation(&mut known, plan).await?;
     }
@@ -118,7 +149,7 @@ pub async fn run(
         share: options.share,
         time_scale,
         begins,
-        cluster: &cluster,
+        cluster,
         browser_connector: &options.browser_connector,
         interrupt: options.interrupt.clone(),
         agent_key,

@@ -1,5 +1,7 @@
 //! Finds and configures the cluster under test, and chooses each client's nodes.
 
+mod cleanup;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +18,11 @@ use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use crate::additions::{build_widget, check_ids, fit_additions, is_test_cluster};
+pub use self::cleanup::{CleanupCounts, clean_up};
+use crate::additions::{
+    Additions, build_widget, check_ids, check_integrations, find_additions, fit_additions,
+    is_test_cluster,
+};
 use crate::clients::browser::{Browser, BrowserConnector};
 use crate::clients::calls::{CallCounter, NodeCalls, is_in_region};
 use crate::clients::connection::Route;
@@ -93,12 +99,21 @@ impl KnownConfiguration {
         &self,
         plan: &LoadPlan,
         allow_configured: bool,
+        allow_integrations: bool,
     ) -> Result<(), LoadError> {
         if !allow_configured && !is_test_cluster(&self.objects) {
             let workspace = self.objects.workspace.clone().unwrap_or_default();
             return Err(LoadError::Configured(workspace.name));
         }
+        if !allow_integrations {
+            check_integrations(&self.objects)?;
+        }
         check_ids(&self.objects, &plan.organisation)
+    }
+
+    /// Returns true if an earlier run has left objects behind.
+    pub(crate) fn has_leftovers(&self) -> bool {
+        find_additions(&self.objects) != Additions::default()
     }
 }
 
@@ -146,10 +161,7 @@ impl TargetCluster {
     }
 
     fn admin(&self) -> AdminServiceClient<Channel> {
-        let channel = self.nodes[0].channels[0].clone();
-        AdminServiceClient::new(channel)
-            .max_encoding_message_size(MESSAGE_BYTES_MAX)
-            .max_decoding_message_size(MESSAGE_BYTES_MAX * 2)
+        connect_admin(self.nodes[0].channels[0].clone())
     }
 
     /// Returns the endpoint and the region of each node.
@@ -359,6 +371,12 @@ impl TargetCluster {
         };
         self.add_objects(known, "schedules", put).await
     }
+}
+
+fn connect_admin(channel: Channel) -> AdminServiceClient<Channel> {
+    AdminServiceClient::new(channel)
+        .max_encoding_message_size(MESSAGE_BYTES_MAX)
+        .max_decoding_message_size(MESSAGE_BYTES_MAX * 2)
 }
 
 /// Returns true for a key as a run creates it: it expires, and acts for any agent.

@@ -107,7 +107,7 @@ def play(node, scenario):
 
         start = datetime.datetime.fromtimestamp(time.time() + SETUP_S, datetime.UTC)
         flags = [f"--timeout={PATIENCE_S}s", "--scenario", path, "--start-at", start.isoformat()]
-        load = node.spawn("load", node.build_command("load", *flags))
+        load = node.spawn("load", node.build_command("load", "--keep", *flags))
         adjust_queues(node)
         if time.time() > start.timestamp():
             sys.exit(f"{node.directory}: the setup took more than {SETUP_S} s")

@@ -15,6 +15,7 @@ use meridian_loadgen::ramp::Ramp;
 use meridian_loadgen::report::LoadReport;
 use meridian_loadgen::run::{LoadRunOptions, run as play};
 use meridian_loadgen::scenario::Scenario;
+use meridian_loadgen::target::{ChannelPool, clean_up};
 use meridian_loadgen::threshold::Threshold;
 use meridian_loadgen::time_scale::TimeScale;
 use meridian_loadgen::{LoadError, scenario};
@@ -33,7 +34,7 @@ const PROGRESS_LINE_SECONDS: u64 = 10;
 pub struct LoadCommand {
     /// Scenario file, or a built-in scenario: day, outage, quick, ramp, reconnect, regions, sale,
     /// steady, surge
-    #[arg(long, value_name = "FILE|NAME", required_unless_present = "add")]
+    #[arg(long, value_name = "FILE|NAME", required_unless_present_any = ["add", "clean_up"])]
     scenario: Option<String>,
     /// Merge the JSON reports of a distributed run, instead of running a scenario
     #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with = "scenario")]
@@ -74,6 +75,15 @@ pub struct LoadCommand {
     /// Add the scenario's queues and agents even if the cluster has another configuration
     #[arg(long)]
     allow_existing_config: bool,
+    /// Run even if hooks, translators or an embeddings service would get the test's chats
+    #[arg(long)]
+    allow_integrations: bool,
+    /// Leave the test's queues, agents and open chats in the cluster
+    #[arg(long)]
+    keep: bool,
+    /// Remove what earlier runs have left in the cluster, instead of running a scenario
+    #[arg(long, conflicts_with_all = ["scenario", "add", "keep", "json", "html"])]
+    clean_up: bool,
 }
 
 /// Runs a scenario or merges reports.
@@ -82,6 +92,9 @@ pub struct LoadCommand {
 /// Fails on invalid input, an unreachable cluster, a missed threshold or a stop signal.
 pub async fn run(context: &Context, command: LoadCommand) -> Result<(), CliError> {
     let output = &context.output;
+    if command.clean_up {
+        return remove_leftovers(context).await;
+    }
     check_report_path("--json", command.json.as_deref())?;
     check_report_path("--html", command.html.as_deref())?;
 
@@ -106,13 +119,40 @@ pub async fn run(context: &Context, command: LoadCommand) -> Result<(), CliError
     for warning in report.warnings() {
         output.print_note(&output.paint_err.warn(&format!("note: {warning}")));
     }
+    if command.scenario.is_some() && !command.cleans_up() {
+        output
+            .print_note("note: the test's queues and agents stay until 'meridian load --clean-up'");
+    }
     output.print_document(&report, || render_summary(&report, output.paint))?;
 
     let failure = stopped.or_else(|| report.failure().map(CliError::Failed));
     failure.map_or(Ok(()), Err)
 }
 
+async fn remove_leftovers(context: &Context) -> Result<(), CliError> {
+    let pools = open_pools(context, 1)?;
+    let counts = clean_up(pools).await.map_err(convert_error)?;
+
+    context.output.print_document(&counts, || {
+        format!(
+            "closed {} chats, and removed {} queues and {} agents of load tests",
+            counts.closed_chats, counts.removed_queues, counts.removed_agents
+        )
+    })
+}
+
+fn open_pools(context: &Context, connections: usize) -> Result<Vec<ChannelPool>, CliError> {
+    // Clients must leave a frozen node as soon as real ones do.
+    let cluster = context.cluster.ensure_no_token()?.with_frequent_pings();
+    Ok(cluster.channel_pools(connections))
+}
+
 impl LoadCommand {
+    /// Returns true if the run removes its objects. One share cannot know that the others are done.
+    fn cleans_up(&self) -> bool {
+        !self.keep && self.share.is_none_or(|share| share == LoadShare::WHOLE)
+    }
+
     fn load_scenario(&self, name: &str) -> Result<Scenario, LoadError> {
         let path = Path::new(name);
         let mut scenario = match scenario::built_in_scenario(name) {
@@ -152,6 +192,8 @@ impl LoadCommand {
             share: self.share.unwrap_or(LoadShare::WHOLE),
             start_at_ms: self.start_at.map(Timestamp::as_millisecond),
             on_configured: self.allow_existing_config,
+            allow_integrations: self.allow_integrations,
+            cleans_up: self.cleans_up(),
             browser_connector: context.cluster.browser_connector(),
             interrupt,
         };
@@ -163,7 +205,7 @@ impl LoadCommand {
         };
 
         interrupter.send_replace(true);
-        let note = "\nending the open chats for the report; Ctrl-C quits without one";
+        let note = "\nending the open chats; Ctrl-C quits without a report or a cleanup";
         context.output.print_note(note);
         tokio::select! {
             report = running => Ok((report?, Some(stopped))),
@@ -216,9 +258,7 @@ impl LoadCommand {
         plan: &LoadPlan,
         options: &LoadRunOptions,
     ) -> Result<LoadReport, CliError> {
-        // Clients must leave a frozen node as soon as real ones do.
-        let cluster = context.cluster.ensure_no_token()?.with_frequent_pings();
-        let targets = cluster.channel_pools(self.connections.into());
+        let targets = open_pools(context, self.connections.into())?;
         let mut live = LoadProgressBar::new(&context.output, plan);
 
         let played = play(plan, targets, options, |stage, standing| {

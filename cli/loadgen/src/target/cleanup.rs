@@ -1,0 +1,265 @@
+//! Removes everything that runs have added to a cluster, and closes their chats.
+//!
+//! The marks in the configuration are the only record. Any later process can therefore clean up
+//! after a killed run, and repeating a cleanup is safe.
+
+use std::time::Duration;
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use meridian_client::{NodeRotation, error_reason};
+use meridian_proto::livechat::v1 as api;
+use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
+use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
+use serde::Serialize;
+use tokio::time::timeout;
+use tonic::transport::Channel;
+use tonic::{Code, Request, Response, Status};
+
+use super::{ACTOR, AGENTS_AT_ONCE, ChannelPool, TargetCluster, connect_admin, is_key_of_run};
+use crate::additions::{Additions, find_additions};
+use crate::error::LoadError;
+
+/// Time limit for a call with its retries. It outlasts a failover.
+const CALL_TIMEOUT: Duration = Duration::from_secs(20);
+/// Time limit for one attempt.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum attempts to remove the objects. A chat may change its phase while others are listed.
+const ROUNDS_MAX: usize = 8;
+/// Chats that are closed concurrently.
+const CLOSES_AT_ONCE: usize = 32;
+/// Chats per request for a list.
+const PAGE_SIZE: u32 = 1_000;
+const OPEN_PHASES: [api::ChatPhase; 7] = [
+    api::ChatPhase::Waiting,
+    api::ChatPhase::Offered,
+    api::ChatPhase::Active,
+    api::ChatPhase::WrapUp,
+    api::ChatPhase::Deferred,
+    api::ChatPhase::Pending,
+    api::ChatPhase::Escalated,
+];
+
+/// The work that a cleanup did.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CleanupCounts {
+    /// Chats that were still open.
+    pub closed_chats: usize,
+    /// Queues of load tests.
+    pub removed_queues: usize,
+    /// Agents of load tests.
+    pub removed_agents: usize,
+}
+
+/// Removes the objects and keys of all earlier runs, and closes their chats.
+///
+/// # Errors
+/// [`LoadError::Unreachable`], or [`LoadError::Rejected`] if something is left.
+pub async fn clean_up(pools: Vec<ChannelPool>) -> Result<CleanupCounts, LoadError> {
+    TargetCluster::discover(pools).await?.clean_up().await
+}
+
+impl TargetCluster {
+    pub(crate) async fn clean_up(&self) -> Result<CleanupCounts, LoadError> {
+        let mut cleaner = self.build_cleaner();
+        let counts = cleaner.remove_objects().await.map_err(convert_error)?;
+        cleaner.delete_keys().await.map_err(convert_error)?;
+        Ok(counts)
+    }
+
+    /// Cleans up before a run. Keys stay, because another share may have made its own already.
+    pub(crate) async fn remove_leftovers(&self) -> Result<(), LoadError> {
+        let removed = self.build_cleaner().remove_objects().await;
+        removed.map(drop).map_err(convert_error)
+    }
+
+    fn build_cleaner(&self) -> Cleaner {
+        let channels = self.nodes.iter().map(|node| node.channels[0].clone());
+        let nodes = NodeRotation::new(channels.collect());
+        Cleaner {
+            nodes: nodes.with_attempt_timeout(ATTEMPT_TIMEOUT),
+        }
+    }
+}
+
+/// Calls any node that answers, because the run may have outlived some.
+#[derive(Clone)]
+struct Cleaner {
+    nodes: NodeRotation,
+}
+
+impl Cleaner {
+    async fn remove_objects(&mut self) -> Result<CleanupCounts, Status> {
+        let mut counts = CleanupCounts::default();
+        let mut rounds = 1;
+        loop {
+            let (configuration, version) = self.read_configuration().await?;
+            let additions = find_additions(&configuration);
+            counts.removed_queues = counts.removed_queues.max(additions.queues.len());
+            counts.removed_agents = counts.removed_agents.max(additions.agents.len());
+
+            for queue in &additions.queues {
+                counts.closed_chats += self.close_chats(queue).await?;
+            }
+            match self.apply_removal(additions, version).await {
+                Err(status) if rounds < ROUNDS_MAX && may_pass(&status) => rounds += 1,
+                result => return result.map(|()| counts),
+            }
+        }
+    }
+
+    async fn read_configuration(&mut self) -> Result<(api::Configuration, u64), Status> {
+        let request = api::GetConfigurationRequest {
+            consistency: api::Consistency::Linearizable.into(),
+            ..Default::default()
+        };
+        let answer = self.call(request, |channel, request| async move {
+            connect_admin(channel).get_configuration(request).await
+        });
+
+        let answer = answer.await?;
+        Ok((answer.configuration.unwrap_or_default(), answer.version))
+    }
+
+    /// Closes a queue's open chats, and returns their number.
+    async fn close_chats(&mut self, queue: &str) -> Result<usize, Status> {
+        let mut closed = 0;
+        for phase in OPEN_PHASES {
+            let mut request = api::ListChatsRequest {
+                queue_id: queue.to_owned(),
+                phase: phase.into(),
+                page_size: PAGE_SIZE,
+                ..Default::default()
+            };
+            loop {
+                let page = self.call(request.clone(), |channel, request| async move {
+                    let client = SupervisorServiceClient::new(channel);
+                    let mut client = client.max_decoding_message_size(super::MESSAGE_BYTES_MAX);
+                    client.list_chats(request).await
+                });
+                let page = page.await?;
+
+                closed += page.chats.len();
+                let closes = page
+                    .chats
+                    .into_iter()
+                    .map(|c| self.clone().close_chat(c.chat_id));
+                let closes = stream::iter(closes).buffer_unordered(CLOSES_AT_ONCE);
+                closes.try_collect::<()>().await?;
+                if page.next_page_token.is_empty() {
+                    break;
+                }
+                request.page_token = page.next_page_token;
+            }
+        }
+        Ok(closed)
+    }
+
+    async fn close_chat(mut self, chat_id: String) -> Result<(), Status> {
+        let request = api::CloseChatRequest {
+            request_id: uuid::Uuid::now_v7().to_string(),
+            supervisor_id: ACTOR.to_owned(),
+            chat_id,
+            reason: "the load test has ended".to_owned(),
+            last_seen_number: None,
+        };
+        let closed = self.call(request, |channel, request| async move {
+            SupervisorServiceClient::new(channel)
+                .close_chat(request)
+                .await
+        });
+
+        match closed.await {
+            // The chat has closed by itself.
+            Err(status) if error_reason(&status) == "CONFLICT" => Ok(()),
+            result => result.map(drop),
+        }
+    }
+
+    /// Removes the agents in batches, then the objects that they refer to.
+    async fn apply_removal(&mut self, own: Additions, mut version: u64) -> Result<(), Status> {
+        let batches = own.agents.chunks(AGENTS_AT_ONCE);
+        let mut requests = Vec::from_iter(batches.map(|some| api::ApplyConfigurationRequest {
+            remove_agents: some.to_vec(),
+            ..Default::default()
+        }));
+        let rest = api::ApplyConfigurationRequest {
+            put: own.workspace.map(|workspace| api::Configuration {
+                workspace: Some(workspace),
+                ..Default::default()
+            }),
+            remove_queues: own.queues,
+            remove_regions: own.regions,
+            remove_schedules: own.schedules,
+            ..Default::default()
+        };
+        if rest != api::ApplyConfigurationRequest::default() {
+            requests.push(rest);
+        }
+
+        for mut request in requests {
+            request.request_id = uuid::Uuid::now_v7().to_string();
+            request.actor = ACTOR.to_owned();
+            request.if_version = Some(version);
+            let applied = self.call(request, |channel, request| async move {
+                connect_admin(channel).apply_configuration(request).await
+            });
+            version = applied.await?.version;
+        }
+        Ok(())
+    }
+
+    async fn delete_keys(&mut self) -> Result<(), Status> {
+        let listed = self.call(api::ListApiKeysRequest {}, |channel, request| async move {
+            AccessServiceClient::new(channel)
+                .list_api_keys(request)
+                .await
+        });
+
+        for key in listed.await?.api_keys.into_iter().filter(has_id_of_share) {
+            let request = api::DeleteApiKeyRequest {
+                request_id: uuid::Uuid::now_v7().to_string(),
+                api_key_id: key.api_key_id,
+                actor: ACTOR.to_owned(),
+            };
+            let deleted = self.call(request, |channel, request| async move {
+                AccessServiceClient::new(channel)
+                    .delete_api_key(request)
+                    .await
+            });
+            deleted.await?;
+        }
+        Ok(())
+    }
+
+    async fn call<Q: Clone, R, F>(
+        &mut self,
+        request: Q,
+        send: impl FnMut(Channel, Request<Q>) -> F,
+    ) -> Result<R, Status>
+    where
+        F: Future<Output = Result<Response<R>, Status>>,
+    {
+        let answer = timeout(CALL_TIMEOUT, self.nodes.call(request, send)).await;
+        let seconds = CALL_TIMEOUT.as_secs();
+        answer.map_err(|_| Status::deadline_exceeded(format!("no answer within {seconds} s")))?
+    }
+}
+
+/// Returns true for a run's key, such as `load-1`.
+fn has_id_of_share(key: &api::ApiKey) -> bool {
+    let parts = key.api_key_id.split_once('-');
+    is_key_of_run(key) && parts.is_some_and(|(name, n)| name == ACTOR && n.parse::<u32>().is_ok())
+}
+
+/// Returns true if another change came first, or if a chat may still have been open.
+fn may_pass(status: &Status) -> bool {
+    matches!(
+        status.code(),
+        Code::FailedPrecondition | Code::InvalidArgument
+    )
+}
+
+fn convert_error(status: Status) -> LoadError {
+    super::rejection_error("the cleanup", &status)
+}
