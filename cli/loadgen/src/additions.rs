@@ -24,7 +24,7 @@ const WIDGET_ORIGIN: &str = "https://load.example";
 /// The name that the desk, too, gives a workspace that has none.
 const DEFAULT_WORKSPACE_NAME: &str = "Support";
 
-/// Turns a generated id into the run's own. An empty reference stays empty.
+/// Turns a generated or copied id into the run's own. An empty reference stays empty.
 pub(crate) fn prefix_id(id: &mut String) {
     if !id.is_empty() {
         id.insert_str(0, ID_PREFIX);
@@ -39,7 +39,7 @@ pub(crate) fn prefix_id(id: &mut String) {
     }
 }
 
-/// Gives a generated organisation the run's own ids and names.
+/// Gives a generated or copied organisation the run's own ids and names.
 pub(crate) fn mark_organisation(organisation: &mut api::Configuration) {
     // A region keeps its id, which ties it to its nodes.
     for region in &mut organisation.regions {
@@ -53,12 +53,19 @@ pub(crate) fn mark_organisation(organisation: &mut api::Configuration) {
         queue.name = format!("{}{NAME_MARK}", queue.id);
         prefix_id(&mut queue.id);
         prefix_id(&mut queue.schedule);
+        for rule in &mut queue.overflow {
+            prefix_id(&mut rule.queue);
+        }
     }
     for agent in &mut organisation.agents {
         agent.name.push_str(NAME_MARK);
         prefix_id(&mut agent.id);
         prefix_id(&mut agent.schedule);
+        prefix_id(&mut agent.team);
         agent.queues.iter_mut().for_each(prefix_id);
+        for served in &mut agent.served {
+            prefix_id(&mut served.queue);
+        }
     }
 }
 

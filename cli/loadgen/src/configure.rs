@@ -1,4 +1,4 @@
-//! Adapts a generated organisation to the compressed time of a run.
+//! Adapts an organisation to the compressed time of a run.
 
 use jiff::Timestamp;
 use jiff::tz::TimeZoneDatabase;
@@ -18,6 +18,9 @@ const OFFER_TIMEOUT_MS_MIN: u64 = 3_000;
 
 /// Returns the open hours of a schedule as wall-clock spans, with margins around the run.
 pub fn spans(schedule: &api::Schedule, time_scale: &TimeScale) -> Vec<api::UtcSpan> {
+    if schedule.week.is_empty() {
+        return compress_spans(&schedule.spans, time_scale);
+    }
     let Ok(zone) = TimeZoneDatabase::bundled().get(&schedule.time_zone) else {
         return Vec::new();
     };
@@ -37,6 +40,20 @@ pub fn spans(schedule: &api::Schedule, time_scale: &TimeScale) -> Vec<api::UtcSp
         at += GRAIN_MS;
     }
     spans
+}
+
+/// Converts spans of simulated time to the wall clock, and cuts them to the run and its margins.
+fn compress_spans(simulated: &[api::UtcSpan], time_scale: &TimeScale) -> Vec<api::UtcSpan> {
+    let first = time_scale.from - BEFORE_MS;
+    let last = time_scale.from + time_scale.span_ms + AFTER_MS;
+    let convert = |at_ms: i64| time_scale.wall_ms(at_ms.clamp(first, last));
+
+    let spans = simulated.iter().filter_map(|span| {
+        let from_ms = convert(span.starts_at.to_millis());
+        let to_ms = convert(span.ends_at.to_millis());
+        (from_ms < to_ms).then(|| api::UtcSpan::from_millis(from_ms, to_ms))
+    });
+    spans.collect()
 }
 
 /// Returns the [`spans`] of the schedule with this id, or none if there is no such schedule.
@@ -89,11 +106,32 @@ fn shorten(length: &mut Option<Duration>, speedup: f64, min_ms: u64) {
     *length = to_nonzero_duration(scaled_ms(*length, speedup).max(min_ms));
 }
 
-/// Shortens every duration that a generated queue sets.
+/// Shortens the timers of a queue's routing. Those of a conversation stay in real time.
 fn speed_up_queue(queue: &mut api::Queue, speedup: f64) {
     shorten(&mut queue.offer_timeout, speedup, OFFER_TIMEOUT_MS_MIN);
     shorten(&mut queue.max_wait, speedup, 1_000);
     shorten(&mut queue.wrap_up, speedup, 0);
     shorten(&mut queue.aging, speedup, 0);
-    shorten(&mut queue.service_level_threshold, speedup, 0);
+    shorten(&mut queue.service_level_threshold, speedup, 1);
+
+    let overflows = queue.overflow.iter_mut().map(|rule| &mut rule.after);
+    let others = [
+        &mut queue.sticky,
+        &mut queue.preferred_agent_timeout,
+        &mut queue.preferred_team_timeout,
+        &mut queue.reoffer_after,
+    ];
+    for length in overflows
+        .chain(others)
+        .filter(|length| length.to_millis() > 0)
+    {
+        shorten(length, speedup, 1);
+    }
+
+    // Each step must begin after the one before.
+    let mut earliest_ms = 1;
+    for step in queue.steps.iter_mut().skip(1) {
+        shorten(&mut step.after, speedup, earliest_ms);
+        earliest_ms = step.after.to_millis() + 1;
+    }
 }

@@ -12,6 +12,7 @@
 mod additions;
 pub mod clients;
 pub mod configure;
+mod copy;
 pub mod duration;
 pub mod error;
 pub mod measure;

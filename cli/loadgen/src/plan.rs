@@ -10,6 +10,7 @@ use meridian_traffic::world::Demographics;
 use crate::additions::{mark_organisation, prefix_id};
 use crate::clients::ClientBehavior;
 use crate::configure::scaled_ms;
+use crate::copy::{copy_organisation, derive_audience};
 use crate::error::LoadError;
 use crate::scenario::Scenario;
 
@@ -68,19 +69,31 @@ impl LoadPlan {
     /// The errors of [`Scenario::validate`], and [`LoadError::Field`] for a burst that matches no
     /// visitors.
     pub fn new(scenario: Scenario) -> Result<Self, LoadError> {
+        Self::for_cluster(scenario, &api::Configuration::default())
+    }
+
+    /// Generates the plan for a scenario that may copy the configuration `cluster`. Its schedules
+    /// must have spans in the simulated time.
+    ///
+    /// # Errors
+    /// The errors of [`LoadPlan::new`], and [`LoadError::Field`] if the cluster lacks a team or an
+    /// object that the scenario names.
+    pub fn for_cluster(
+        mut scenario: Scenario,
+        cluster: &api::Configuration,
+    ) -> Result<Self, LoadError> {
         scenario.validate()?;
-        let wrong = |field: &str, rule: String| LoadError::Field {
-            field: field.to_owned(),
-            rule,
-        };
+        let mut copy = None;
+        if scenario.copy_config {
+            let copied = copy.insert(copy_organisation(cluster, scenario.agents.copies)?);
+            derive_audience(&mut scenario, &cluster.regions, copied)?;
+        }
+
         let world = build_world(&scenario)?;
-        let parameters = generate::OrganisationParameters {
-            seed: scenario.seed,
-            agents: scenario.agents.count,
-            languages: scenario.agents.languages,
+        let mut organisation = match copy {
+            Some(copy) => copy,
+            None => generate_organisation(&scenario, &world)?,
         };
-        let organisation = generate(&world, parameters);
-        let mut organisation = organisation.map_err(|error| wrong("agents", error.to_string()))?;
         mark_organisation(&mut organisation);
         for agent in &mut organisation.agents {
             agent.capacity = scenario.agents.capacity.unwrap_or(agent.capacity);
@@ -158,6 +171,10 @@ impl LoadPlan {
         let arrivals = merge_arrivals(streams).map(|mut arrival| {
             prefix_id(&mut arrival.queue);
             prefix_id(&mut arrival.visitor);
+            if self.scenario.copy_config {
+                // The workspace decides on a chat's cost.
+                arrival.weight = 0;
+            }
             arrival
         });
         Ok((0..).zip(arrivals))
@@ -233,6 +250,21 @@ impl LoadPlan {
         });
         targets.collect()
     }
+}
+
+fn generate_organisation(
+    scenario: &Scenario,
+    world: &Demographics,
+) -> Result<api::Configuration, LoadError> {
+    let parameters = generate::OrganisationParameters {
+        seed: scenario.seed,
+        agents: scenario.agents.count,
+        languages: scenario.agents.languages,
+    };
+    generate(world, parameters).map_err(|error| LoadError::Field {
+        field: "agents".to_owned(),
+        rule: error.to_string(),
+    })
 }
 
 /// Returns the bundled visitors, with the scenario's own regions and queues in place of theirs.

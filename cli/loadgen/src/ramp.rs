@@ -3,6 +3,7 @@
 //! Each step is a whole run with its own warm-up, so it is judged like any other run. The team
 //! grows with the load. A failed step is repeated once, because one stall proves little.
 
+use meridian_proto::livechat::v1 as api;
 use meridian_traffic::generate::AGENTS_MAX;
 
 use crate::error::LoadError;
@@ -42,19 +43,25 @@ impl Ramp {
     /// Plans the next step, with enough agents for its load.
     ///
     /// # Errors
-    /// The errors of [`LoadPlan::new`].
-    pub fn plan_step(&self) -> Result<LoadPlan, LoadError> {
-        let plan = LoadPlan::new(self.scenario.clone())?;
+    /// The errors of [`LoadPlan::for_cluster`].
+    pub fn plan_step(&self, cluster: &api::Configuration) -> Result<LoadPlan, LoadError> {
+        let plan = LoadPlan::for_cluster(self.scenario.clone(), cluster)?;
         let (load, capacity) = plan.offered_load();
         let growth = STAFFING_FACTOR * load / capacity as f64;
         if growth <= 1.0 || capacity == 0 {
             return Ok(plan);
         }
 
-        let mut scenario = plan.scenario;
-        let agents = (f64::from(scenario.agents.count) * growth).ceil() as u32;
-        scenario.agents.count = agents.min(AGENTS_MAX);
-        LoadPlan::new(scenario)
+        let mut scenario = self.scenario.clone();
+        let grow = |count: u32| (f64::from(count) * growth).ceil() as u32;
+        let agents = &mut scenario.agents;
+        if scenario.copy_config {
+            let most = AGENTS_MAX / cluster.agents.len() as u32;
+            agents.copies = grow(agents.copies).min(most).max(agents.copies);
+        } else {
+            agents.count = grow(agents.count).min(AGENTS_MAX);
+        }
+        LoadPlan::for_cluster(scenario, cluster)
     }
 
     /// Records the result of a step. Returns the final report if the ramp has ended.
@@ -145,7 +152,7 @@ fn summarize_step(plan: &LoadPlan, report: &LoadReport) -> RampStep {
         chats_per_second: plan.arrival_rate(),
         operations_per_second: operations.iter().sum::<u64>() as f64
             / operations.len().max(1) as f64,
-        agents: plan.scenario.agents.count,
+        agents: plan.organisation.agents.len() as u32,
         verdicts: report.verdicts.clone(),
         failure: report.failure(),
         generator_delay_ms: report.generator_delay.at_ms(Percentile::P99),
@@ -222,7 +229,7 @@ mod tests {
         let mut ended = None;
         for threshold in thresholds {
             assert!(ended.is_none(), "the ramp ended early");
-            let plan = ramp.plan_step().expect("a plan");
+            let plan = ramp.plan_step(&Default::default()).expect("a plan");
             let (load, capacity) = plan.offered_load();
             assert!(capacity as f64 > 1.5 * load, "{capacity} for {load}");
             ended = ramp.record_step(&plan, sample_report(LoadShare::WHOLE, threshold));
@@ -253,7 +260,7 @@ mod tests {
     #[test]
     fn errors_end_a_ramp_but_do_not_fail_it() {
         let mut ramp = build_ramp();
-        let plan = ramp.plan_step().expect("a plan");
+        let plan = ramp.plan_step(&Default::default()).expect("a plan");
         ramp.record_step(&plan, sample_report(LoadShare::WHOLE, HOLDS));
 
         let rejecting = report_with_errors(HOLDS, |counts| counts.timed_out = 1);
@@ -268,7 +275,7 @@ mod tests {
         let mut ramp = build_ramp();
         assert!(ramp.abort_step().is_none());
 
-        let plan = ramp.plan_step().expect("a plan");
+        let plan = ramp.plan_step(&Default::default()).expect("a plan");
         ramp.record_step(&plan, sample_report(LoadShare::WHOLE, HOLDS));
         let report = ramp.abort_step().expect("a report");
         assert!(report.failure().is_some());
@@ -282,7 +289,7 @@ mod tests {
     fn an_interrupt_hides_no_lost_message() {
         for (lost, end) in [(0, RampEnd::Interrupted), (1, RampEnd::MessageFault)] {
             let mut ramp = build_ramp();
-            let plan = ramp.plan_step().expect("a plan");
+            let plan = ramp.plan_step(&Default::default()).expect("a plan");
             ramp.record_step(&plan, sample_report(LoadShare::WHOLE, HOLDS));
 
             let mut partial = sample_report(LoadShare::WHOLE, HOLDS);

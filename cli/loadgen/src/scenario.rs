@@ -2,8 +2,6 @@
 
 pub(crate) mod audience;
 
-use std::path::Path;
-
 use jiff::Timestamp;
 use jiff::civil::{Date, Time};
 use jiff::tz::TimeZone;
@@ -57,6 +55,11 @@ pub struct Scenario {
     /// Conditions for passing, such as `start.p99 <= 250ms`. Default: none.
     #[serde(default)]
     pub thresholds: Vec<Threshold>,
+    /// True to copy the cluster's queues, team and schedules, instead of generating them. Regions,
+    /// zones, languages and queues that the scenario leaves open then follow that team. Default:
+    /// false.
+    #[serde(default)]
+    pub copy_config: bool,
     /// The simulated period and its speed.
     #[serde(default)]
     pub time: TimeSpec,
@@ -66,7 +69,7 @@ pub struct Scenario {
     /// world's online population and its languages.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub regions: Vec<RegionShare>,
-    /// The queues, at most 32. Every generated agent serves all of them. Default: `general`,
+    /// The queues. Generated agents serve all of them, and at most 32. Default: `general`,
     /// `billing` and `technical`, with specialists and skills.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub queues: Vec<QueueShare>,
@@ -266,12 +269,14 @@ pub struct VisitorsSection {
 #[serde(deny_unknown_fields, default)]
 pub struct AgentsSection {
     /// The number of agents, 5 to 100,000, spread over regions and languages by population.
-    /// Default: 300.
+    /// It does not apply with `copy_config`. Default: 300.
     pub count: u32,
+    /// With `copy_config`, the number of copies of each agent, 1 to 100,000. Default: 1.
+    pub copies: u32,
     /// The percentage of these agents that is left out, 0 to 100. The others stay the same.
     /// Default: 0.
     pub absent: u32,
-    /// The number of languages served, 1 to 28. Default: 24.
+    /// The number of languages that generated agents serve, 1 to 28. Default: 24.
     pub languages: u32,
     /// Concurrent chats of each agent, 1 to 100. Default: 3 to 5, by agent.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -340,6 +345,7 @@ impl Default for AgentsSection {
         };
         Self {
             count: 300,
+            copies: 1,
             absent: 0,
             languages: 24,
             capacity: None,
@@ -372,27 +378,22 @@ impl TimeSpec {
 }
 
 impl Scenario {
-    /// Reads a scenario file.
-    ///
-    /// # Errors
-    /// [`LoadError::File`], and the errors of [`Scenario::parse`].
-    pub fn from_file(path: &Path) -> Result<Self, LoadError> {
-        let text = std::fs::read_to_string(path).map_err(|error| LoadError::File {
-            path: path.to_owned(),
-            error,
-        })?;
-        Self::parse(&text)
-    }
-
     /// Parses and validates a scenario.
     ///
     /// # Errors
     /// [`LoadError::Scenario`] with the position and the problem.
     pub fn parse(text: &str) -> Result<Self, LoadError> {
-        let read = toml::from_str(text).map_err(|error| LoadError::Scenario(error.to_string()));
-        let scenario: Self = read?;
+        let scenario = Self::parse_unchecked(text)?;
         scenario.validate()?;
         Ok(scenario)
+    }
+
+    /// Parses a scenario that the caller will change and then validate.
+    ///
+    /// # Errors
+    /// [`LoadError::Scenario`] with the position and the problem.
+    pub fn parse_unchecked(text: &str) -> Result<Self, LoadError> {
+        toml::from_str(text).map_err(|error| LoadError::Scenario(error.to_string()))
     }
 
     /// Checks the range of every field.
@@ -453,6 +454,8 @@ impl Scenario {
             1.0,
             LANGUAGES_MAX.into(),
         )?;
+        let copies = self.agents.copies.into();
+        check_range("agents.copies", "copies", copies, 1.0, AGENTS_MAX.into())?;
         if let Some(capacity) = self.agents.capacity {
             check_range("agents.capacity", "chats", capacity.into(), 1.0, 100.0)?;
         }

@@ -117,6 +117,15 @@ impl KnownConfiguration {
     }
 }
 
+/// Reads a cluster's configuration, for a scenario that copies it.
+///
+/// # Errors
+/// [`LoadError::Unreachable`] or [`LoadError::Rejected`].
+pub async fn read_configuration(pools: Vec<ChannelPool>) -> Result<api::Configuration, LoadError> {
+    let cluster = TargetCluster::discover(pools).await?;
+    Ok(cluster.read_configuration().await?.objects)
+}
+
 /// The nodes by region.
 pub(crate) struct TargetCluster {
     nodes: Vec<TargetNode>,

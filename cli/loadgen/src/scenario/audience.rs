@@ -32,10 +32,11 @@ pub struct RegionShare {
     #[serde(default = "default_share")]
     pub share: f64,
     /// The IANA zone that sets its busy hours and its shifts, such as `America/Sao_Paulo`. Default:
-    /// UTC.
+    /// UTC, or with `copy_config` that of the cluster's region.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_zone: Option<String>,
-    /// The relative share of each language, such as `{ pt-BR = 60, es = 40 }`. Default: English.
+    /// The relative share of each language, such as `{ pt-BR = 60, es = 40 }`. Default: English,
+    /// or with `copy_config` the languages of the region's agents.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub languages: BTreeMap<String, f64>,
 }
@@ -84,6 +85,10 @@ impl Scenario {
         }
         self.list_visitor_regions()?;
 
+        // The names are then known only with the cluster's configuration.
+        if self.copy_config {
+            return Ok(());
+        }
         let count = self.queues.len() as f64;
         check_range("queues", "queues", count, 0.0, QUEUES_MAX as f64)?;
         self.check_references()

@@ -1,5 +1,6 @@
 //! `meridian load`: runs simulated regional traffic against a cluster and reports latencies.
 
+mod original;
 mod summary;
 
 use std::path::{Path, PathBuf};
@@ -21,6 +22,7 @@ use meridian_loadgen::time_scale::TimeScale;
 use meridian_loadgen::{LoadError, scenario};
 use tokio::sync::watch;
 
+use self::original::read_original;
 use self::summary::{describe_latency, describe_step, render_summary};
 use crate::commands::{Context, stop_signal};
 use crate::error::CliError;
@@ -57,6 +59,9 @@ pub struct LoadCommand {
     /// Give each visitor their own connection, with JSON and server-sent events like the widget
     #[arg(long)]
     browser: bool,
+    /// Test a copy of the cluster's own queues and team; implies --allow-existing-config
+    #[arg(long)]
+    copy_config: bool,
     /// Run one share of a distributed run, such as 1/3; requires --start-at
     #[arg(long, value_name = "NUMBER/OF", requires = "start_at")]
     share: Option<LoadShare>,
@@ -155,10 +160,17 @@ impl LoadCommand {
 
     fn load_scenario(&self, name: &str) -> Result<Scenario, LoadError> {
         let path = Path::new(name);
-        let mut scenario = match scenario::built_in_scenario(name) {
-            Some(text) if !path.exists() => Scenario::parse(text)?,
-            _ => Scenario::from_file(path)?,
+        let text = match scenario::built_in_scenario(name) {
+            Some(text) if !path.exists() => text.to_owned(),
+            _ => std::fs::read_to_string(path).map_err(|error| LoadError::File {
+                path: path.to_owned(),
+                error,
+            })?,
         };
+
+        // The flags decide which regions and queues exist, so the validation comes last.
+        let mut scenario = Scenario::parse_unchecked(&text)?;
+        scenario.copy_config |= self.copy_config;
         scenario.seed = self.seed.unwrap_or(scenario.seed);
         scenario.arrivals.chats = self.chats.unwrap_or(scenario.arrivals.chats);
         if self.messages {
@@ -191,7 +203,7 @@ impl LoadCommand {
         let options = LoadRunOptions {
             share: self.share.unwrap_or(LoadShare::WHOLE),
             start_at_ms: self.start_at.map(Timestamp::as_millisecond),
-            on_configured: self.allow_existing_config,
+            on_configured: self.allow_existing_config || self.copy_config,
             allow_integrations: self.allow_integrations,
             cleans_up: self.cleans_up(),
             browser_connector: context.cluster.browser_connector(),
@@ -219,8 +231,9 @@ impl LoadCommand {
         scenario: Scenario,
         options: &LoadRunOptions,
     ) -> Result<LoadReport, CliError> {
+        let original = read_original(context, &scenario).await?;
         let Some(section) = scenario.ramp else {
-            let plan = LoadPlan::new(scenario).map_err(convert_error)?;
+            let plan = LoadPlan::for_cluster(scenario, &original).map_err(convert_error)?;
             context.output.print_note(&describe_plan(&plan));
             return self.execute_plan(context, &plan, options).await;
         };
@@ -231,7 +244,7 @@ impl LoadCommand {
         ));
         let mut ramp = Ramp::new(scenario, section);
         loop {
-            let plan = ramp.plan_step().map_err(convert_error)?;
+            let plan = ramp.plan_step(&original).map_err(convert_error)?;
             let report = match self.execute_plan(context, &plan, options).await {
                 Ok(report) => report,
                 Err(error) => {
