@@ -68,7 +68,9 @@ impl Ramp {
     pub fn record_step(&mut self, plan: &LoadPlan, report: LoadReport) -> Option<LoadReport> {
         // An incomplete step says nothing about its rate, but its faulty messages count.
         if report.interrupted && !report.counts.has_message_faults() {
-            let report = self.last.take().unwrap_or(report);
+            let cleanup_error = report.cleanup_error.clone();
+            let mut report = self.last.take().unwrap_or(report);
+            report.cleanup_error = cleanup_error;
             return Some(self.finish_report(report, RampEnd::Interrupted));
         }
 

@@ -377,7 +377,13 @@ impl LoadReport {
                 self.share_count
             ));
         }
-        if self.offered_load > self.capacity as f64 {
+        if self.seconds.iter().all(|second| second.agents == 0) {
+            warnings.push(
+                "no agent was at work, so no chat was answered; choose a working day with \
+                 time.date, or set agents.shifts = \"always\""
+                    .to_owned(),
+            );
+        } else if self.offered_load > self.capacity as f64 {
             warnings.push(format!(
                 "the load is {:.0} concurrent chats, but the agents' total capacity is {}: waits \
                  mostly reflect the shortage of agents",

@@ -281,6 +281,8 @@ impl LoadRun<'_> {
         stop.send_replace(true);
         join_clients(recorder, "visitor", &mut visitors).await;
         join_clients(recorder, "agent", &mut agents).await;
+        // The last second holds the errors of all unfinished calls.
+        recorder.tick();
         Ok(partial)
     }
 

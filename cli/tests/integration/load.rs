@@ -1,7 +1,11 @@
 //! Tests `meridian load` on three real nodes: scenarios, shares, thresholds and the guard for
 //! configured clusters.
 
+mod faults;
+mod own_config;
+
 use std::path::Path;
+use std::process::{Child, Output};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -33,14 +37,18 @@ shifts = 'always'
 ";
 
 struct LoadTestCluster {
-    _nodes: Vec<RealNode>,
+    nodes: Vec<RealNode>,
     endpoints: String,
     dir: tempfile::TempDir,
 }
 
 impl LoadTestCluster {
     async fn start() -> Self {
-        let places = ["eu", "us", "ap"];
+        Self::start_in(&["eu", "us", "ap"]).await
+    }
+
+    /// Starts one node in each of these regions.
+    async fn start_in(places: &[&str]) -> Self {
         let nodes: Vec<RealNode> = (1..)
             .zip(places)
             .map(|(id, place)| RealNode::start_as(id, place))
@@ -59,7 +67,7 @@ impl LoadTestCluster {
         let formed = meridian(&init).await;
         assert_eq!(formed.status.code(), Some(0), "{}", err(&formed));
         Self {
-            _nodes: nodes,
+            nodes,
             endpoints: format!("--endpoint={}", urls.join(",")),
             dir: tempfile::tempdir().unwrap(),
         }
@@ -75,9 +83,35 @@ impl LoadTestCluster {
         path
     }
 
-    async fn run_load(&self, args: &[&str]) -> std::process::Output {
+    async fn run_load(&self, args: &[&str]) -> Output {
         meridian(&[&["load"], args, &[&self.endpoints]].concat()).await
     }
+
+    /// Starts a run, and returns once an agent has answered a chat.
+    async fn start_load(&self, args: &[&str]) -> Child {
+        let args = [&["load"], args, &[&self.endpoints]].concat();
+        let child = support::command(&args).spawn().unwrap();
+
+        let list = ["chats", "list", "--phase=active", "-q", &self.endpoints];
+        let listed = repeat_until(
+            async || meridian(&list).await,
+            |listed| !listed.stdout.is_empty(),
+        );
+        assert!(!listed.await.stdout.is_empty(), "no chat became active");
+        child
+    }
+
+    /// Runs a command that must succeed, and returns its output.
+    async fn operate(&self, args: &[&str]) -> String {
+        let output = meridian(&[args, &[&self.endpoints, "--timeout=30s"]].concat()).await;
+        assert_eq!(output.status.code(), Some(0), "{args:?}: {}", err(&output));
+        out(&output)
+    }
+}
+
+async fn wait_output(child: Child) -> Output {
+    let ended = tokio::task::spawn_blocking(move || child.wait_with_output());
+    ended.await.unwrap().unwrap()
 }
 
 fn read_report(path: &str) -> Value {
@@ -93,7 +127,15 @@ async fn slow_runs_a_scenario_and_writes_all_report_formats() {
     let json = cluster.temp_path("report.json");
     let html = cluster.temp_path("report.html");
     let output = cluster
-        .run_load(&["--scenario", &scenario, "--json", &json, "--html", &html])
+        .run_load(&[
+            "--scenario",
+            &scenario,
+            "--json",
+            &json,
+            "--html",
+            &html,
+            "--keep",
+        ])
         .await;
     let (stdout, stderr) = (out(&output), err(&output));
     assert_eq!(output.status.code(), Some(0), "{stdout}{stderr}");
@@ -115,7 +157,7 @@ async fn slow_runs_a_scenario_and_writes_all_report_formats() {
     };
     assert_eq!(times("start"), count("admitted"));
     assert_eq!(times("answer"), count("answered"));
-    assert_eq!(times("sign_on"), 60);
+    assert_eq!(times("sign_on"), 60 + count("sessionsBroken"));
     assert!(
         times("accept") >= count("answered") && times("notice") > 0,
         "{report}"
@@ -142,7 +184,7 @@ async fn slow_runs_a_scenario_and_writes_all_report_formats() {
     let page = std::fs::read_to_string(&html).unwrap();
     assert!(page.contains("For a test."));
 
-    // No chat is left open.
+    // The clients leave no chat open, even without a cleanup.
     for phase in ["waiting", "offered", "active", "wrap_up"] {
         let listed = [
             "chats",
@@ -157,6 +199,9 @@ async fn slow_runs_a_scenario_and_writes_all_report_formats() {
         assert_eq!(listed.status.code(), Some(0), "{}", err(&listed));
         assert_eq!(out(&listed), "", "{phase}");
     }
+
+    cluster.operate(&["load", "--clean-up"]).await;
+    assert_eq!(cluster.operate(&["agents", "list", "-q"]).await, "");
 
     // Two processes share the scenario, on the same cluster.
     let shares = ["1/2", "2/2"].map(|share| {
@@ -191,7 +236,8 @@ async fn slow_runs_a_scenario_and_writes_all_report_formats() {
     let whole: Value = serde_json::from_str(&out(&whole)).unwrap();
     assert_eq!(whole["counts"]["arrived"], 150);
     assert_eq!(whole["shares"], serde_json::json!([1, 2]));
-    assert_eq!(whole["operations"]["sign_on"]["all"]["count"], 60);
+    let broken = whole["counts"]["sessionsBroken"].as_u64().unwrap();
+    assert_eq!(whole["operations"]["sign_on"]["all"]["count"], 60 + broken);
 
     // A missed threshold fails the run and is named in the error.
     let strict = SHORT.replace("start.p99 <= 30s", "start.p50 <= 0ms");
@@ -214,26 +260,10 @@ async fn slow_an_interrupted_ramp_still_reports() {
     let long = format!("{}[ramp]\n", SHORT.replace("'4s'", "'10m'"));
     let scenario = cluster.write_scenario("long.toml", &long);
     let json = cluster.temp_path("report.json");
-    let args = [
-        "load",
-        "--scenario",
-        &scenario,
-        "--chats=1200",
-        "--json",
-        &json,
-        &cluster.endpoints,
-    ];
-    let child = support::command(&args).spawn().unwrap();
-
-    let list = ["chats", "list", "--phase=active", "-q", &cluster.endpoints];
-    repeat_until(
-        async || meridian(&list).await,
-        |listed| !listed.stdout.is_empty(),
-    )
-    .await;
+    let args = ["--scenario", &scenario, "--chats=1200", "--json", &json];
+    let child = cluster.start_load(&args).await;
     kill_process(Pid::from_child(&child), Signal::INT).unwrap();
-    let ended = tokio::task::spawn_blocking(move || child.wait_with_output());
-    let output = ended.await.unwrap().unwrap();
+    let output = wait_output(child).await;
 
     assert_eq!(output.status.code(), Some(130), "{}", err(&output));
     assert!(out(&output).contains("No rate held."), "{}", out(&output));
@@ -259,63 +289,6 @@ async fn rejects_a_configured_cluster() {
     );
     let agents = meridian(&["agents", "list", "-q", &cluster.endpoints]).await;
     assert!(out(&agents).lines().count() < 60, "{}", out(&agents));
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn only_adds_to_a_configured_cluster() {
-    let cluster = LoadTestCluster::start().await;
-    let operate = async |args: &[&str]| {
-        let output = meridian(&[args, &[&cluster.endpoints, "--timeout=30s"]].concat()).await;
-        assert_eq!(output.status.code(), Some(0), "{args:?}: {}", err(&output));
-        out(&output)
-    };
-    let read_config = async || -> Value {
-        serde_json::from_str(&operate(&["config", "show", "-o", "json"]).await).unwrap()
-    };
-    let policy = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../deploy/examples/policy.yaml"
-    );
-    operate(&["apply", "-f", policy]).await;
-    let namesakes = "queues: [{id: general}, {id: billing}, {id: technical}]";
-    operate(&[
-        "apply",
-        "-f",
-        &cluster.write_scenario("more.yaml", namesakes),
-    ])
-    .await;
-    let before = read_config().await;
-
-    let text = "
-        name = 'Guest'
-        time = { duration = '1s', client_speed = 200.0, cooldown = '1s' }
-        arrivals = { chats = 3, shape = 'flat' }
-        agents = { count = 10, shifts = 'always' }
-    ";
-    let scenario = cluster.write_scenario("guest.toml", text);
-    operate(&[
-        "load",
-        "--scenario",
-        &scenario,
-        "--browser",
-        "--allow-existing-config",
-    ])
-    .await;
-
-    let mut after = read_config().await;
-    for list in ["/schedules", "/queues", "/agents", "/workspace/widgets"] {
-        assert_ne!(after.pointer(list), before.pointer(list));
-        let objects = after.pointer_mut(list).unwrap().as_array_mut().unwrap();
-        objects.retain(|object| !object["id"].as_str().unwrap().starts_with("load"));
-    }
-    assert_eq!(after, before);
-
-    let unasked = cluster.run_load(&["--scenario", &scenario]).await;
-    assert_eq!(
-        unasked.status.code(),
-        Some(2),
-        "it is still no test cluster"
-    );
 }
 
 #[tokio::test]
@@ -427,7 +400,14 @@ async fn slow_browsers_talk_and_return_after_a_disconnect() {
     let json = cluster.temp_path("report.json");
 
     let output = cluster
-        .run_load(&["--scenario", &scenario, "--browser", "--json", &json])
+        .run_load(&[
+            "--scenario",
+            &scenario,
+            "--browser",
+            "--keep",
+            "--json",
+            &json,
+        ])
         .await;
     assert_eq!(output.status.code(), Some(0), "{}", err(&output));
 

@@ -66,8 +66,10 @@ fn sample_metadata(share: LoadShare) -> RunMetadata {
     }
 }
 
+type AddErrors = fn(&mut OutcomeCounts);
+
 /// Builds a sample report with errors in the region `eu`.
-pub(crate) fn report_with_errors(thresholds: &str, add: fn(&mut OutcomeCounts)) -> LoadReport {
+pub(crate) fn report_with_errors(thresholds: &str, add: AddErrors) -> LoadReport {
     let mut report = sample_report(LoadShare::WHOLE, thresholds);
     report.counts.calls = 10;
     report
@@ -88,7 +90,7 @@ fn reject_two(counts: &mut OutcomeCounts) {
 
 #[test]
 fn errors_fail_a_run_unless_a_threshold_allows_them() {
-    let errors: [(&str, fn(&mut OutcomeCounts)); 3] = [
+    let errors: [(&str, AddErrors); 3] = [
         ("rejected", reject_two),
         ("timed_out", |counts| counts.timed_out = 2),
         ("failed", |counts| counts.failed_calls = 2),
@@ -208,6 +210,16 @@ fn warns_of_a_region_without_a_node() {
     let mut report = sample_report(LoadShare::WHOLE, "");
     report.nodes.pop();
     assert!(report.warnings()[0].starts_with("no node answered in us,"));
+}
+
+#[test]
+fn warns_if_no_agent_was_at_work() {
+    let mut report = sample_report(LoadShare::WHOLE, "");
+    report
+        .seconds
+        .iter_mut()
+        .for_each(|second| second.agents = 0);
+    assert!(report.warnings()[0].starts_with("no agent was at work"));
 }
 
 #[test]
