@@ -1,6 +1,8 @@
 //! `meridian load`: runs simulated regional traffic against a cluster and reports latencies.
 
 mod original;
+#[cfg(test)]
+mod reference_tests;
 mod summary;
 
 use std::path::{Path, PathBuf};
