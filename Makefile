@@ -110,7 +110,7 @@ fuzz: setup ## fuzz the parsers and decoders; FUZZ="apply raft" SECONDS=60
 	@bash tests/scripts/fuzz.sh $(or $(SECONDS),60) $(FUZZ)
 
 # PROFILE=release measures the programs that we ship.
-bench: $(if $(filter release,$(PROFILE)),release,build) ## compare with etcd, RabbitMQ and PostgreSQL; BENCH=--help
+bench: $(if $(filter release,$(PROFILE)),release,build) ## measure whole clusters, beside etcd; BENCH=--help
 	@$(INSTALL) system namespaces benchmarks
 	$(if $(filter release,$(PROFILE)),$(RELEASE) --features test-util,cargo build $(CARGO_FLAGS)) --workspace --bin bench --bin sun
 	$(BIN)/bench --out target/bench $(BENCH)

@@ -375,12 +375,10 @@ install_from_conda() { # NAME PACKAGE
   exit 1
 }
 
-# Installs the systems that the benchmarks compare against, and valgrind to count instructions.
+# Installs etcd, which the benchmarks compare against, and valgrind to count instructions.
 install_benchmarks() {
   local packages=()
   has_command etcd || packages+=(etcd-server)
-  [ -x /usr/lib/rabbitmq/bin/rabbitmq-server ] || packages+=(rabbitmq-server)
-  compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || packages+=(postgresql)
   has_command valgrind || packages+=(valgrind)
 
   install_packages "${packages[@]}"

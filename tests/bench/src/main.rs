@@ -1,4 +1,4 @@
-//! Benchmarks clusters on this machine and compares them with other systems.
+//! Benchmarks clusters on this machine and compares them with etcd.
 
 mod builds;
 mod clients;
@@ -39,7 +39,7 @@ struct BenchOptions {
     /// Directory for the report
     #[arg(long, default_value = "target/bench")]
     out: PathBuf,
-    /// Data directory; must be on a disk and accessible to other users
+    /// Data directory; must be on a disk
     #[arg(long, default_value = "/var/tmp")]
     data_dir: PathBuf,
     /// Smoke test: run each benchmark once, briefly
@@ -54,7 +54,7 @@ struct BenchOptions {
     /// Another build's meridian-node; cost, overload and browsers then alternate between the builds
     #[arg(long, value_name = "PATH")]
     before: Option<PathBuf>,
-    /// Length of the flood, and of the windows of cost, fair, chats and regions
+    /// Length of the flood, and of the windows of cost, fair and regions
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: Option<u64>,
     /// Shorten overload to the capacity, the flood and the recovery

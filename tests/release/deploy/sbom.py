@@ -13,7 +13,7 @@ from cyclonedx.spdx import is_expression
 from cyclonedx.validation.json import JsonStrictValidator
 
 # Cargo.lock has these for tests, benchmarks, macros and build scripts.
-UNSHIPPED = {"proptest", "tokio-postgres", "serde_derive", "bindgen", "meridian-sim"}
+UNSHIPPED = {"proptest", "plotters", "serde_derive", "bindgen", "meridian-sim"}
 SHIPPED = {"rocksdb", "sqlite", "aws-lc", "lz4", "jemalloc", "preact", "rust-std"}
 
 

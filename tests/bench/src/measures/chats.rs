@@ -1,4 +1,4 @@
-//! Compares chat throughput with RabbitMQ and PostgreSQL.
+//! Plays whole chats, as a load for other benchmarks.
 //!
 //! Each step of a chat is durable: arrive, offer, accept and end.
 
@@ -21,14 +21,10 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 use tonic::transport::Channel;
 
-use super::durable::{ratios, reference_table, stats_row, stats_table};
 use super::visitor::{TOPIC_BYTES, failure_reason, start_chat_request};
-use crate::clients::{BenchClient, OperationStats, PAUSE, closed_loop_with_cpu};
+use crate::clients::{BenchClient, OperationStats, PAUSE};
 use crate::cluster::{BenchCluster, agent_id};
 use crate::measures::BenchContext;
-use crate::peers::postgres::Postgres;
-use crate::peers::rabbit::Rabbit;
-use crate::report::{Section, format_rounds};
 
 /// Concurrent visitors. Each starts a new chat when the previous one ends.
 const VISITORS: usize = 64;
@@ -57,27 +53,18 @@ impl ChatEndNotifier {
     }
 }
 
-/// A client that starts chats.
-pub trait ChatSource: Send + 'static {
-    /// Starts a chat and waits until it is durable.
-    ///
-    /// # Errors
-    /// A short reason, used to group failures.
-    fn arrive(&mut self, topic: String) -> impl Future<Output = Result<(), String>> + Send;
-}
-
 /// A client that starts a chat and waits until it ends.
-struct FullChatClient<A> {
+struct FullChatClient {
     number: usize,
-    arrive: A,
+    visitor: MeridianVisitor,
     ended: mpsc::UnboundedReceiver<()>,
 }
 
-impl<A: ChatSource> BenchClient for FullChatClient<A> {
+impl BenchClient for FullChatClient {
     async fn run_operation(&mut self) -> Result<(), String> {
         let topic = format!("{} ", self.number);
         let topic = topic.clone() + &"x".repeat(TOPIC_BYTES - topic.len());
-        self.arrive.arrive(topic).await?;
+        self.visitor.arrive(topic).await?;
         self.ended
             .recv()
             .await
@@ -88,30 +75,17 @@ impl<A: ChatSource> BenchClient for FullChatClient<A> {
 /// Agent tasks. They run until aborted, so an early exit is a failure.
 pub type AgentTasks = JoinSet<anyhow::Result<()>>;
 
-fn build_clients<A>(
-    visitors: Vec<A>,
+fn build_clients(
+    visitors: Vec<MeridianVisitor>,
     ended: Vec<mpsc::UnboundedReceiver<()>>,
-) -> Vec<FullChatClient<A>> {
+) -> Vec<FullChatClient> {
     let numbered = visitors.into_iter().zip(ended).enumerate();
-    let clients = numbered.map(|(number, (arrive, ended))| FullChatClient {
+    let clients = numbered.map(|(number, (visitor, ended))| FullChatClient {
         number,
-        arrive,
+        visitor,
         ended,
     });
     clients.collect()
-}
-
-/// Measures the chats of a comparison system.
-async fn run_chats<A: ChatSource>(
-    bench: &BenchContext,
-    servers: &[u32],
-    agents: AgentTasks,
-    visitors: Vec<A>,
-    ended: Vec<mpsc::UnboundedReceiver<()>>,
-) -> anyhow::Result<OperationStats> {
-    let clients = build_clients(visitors, ended);
-    let load = closed_loop_with_cpu(servers, clients, bench.warm_up(), bench.long_window());
-    run_beside_agents(agents, load).await
 }
 
 /// Awaits a load, and then stops the agents. Fails if an agent exits earlier.
@@ -128,66 +102,6 @@ async fn run_beside_agents(
     };
     agents.shutdown().await;
     Ok(stats)
-}
-
-/// Benchmarks the three systems in turn.
-///
-/// # Errors
-/// A system does not start, or a client fails.
-pub async fn measure_chats(bench: &BenchContext) -> anyhow::Result<Section> {
-    let (mut own, mut rabbit_rounds, mut postgres_rounds) = (Vec::new(), Vec::new(), Vec::new());
-    let mut versions = (String::new(), String::new());
-    for _ in 0..bench.rounds() {
-        let stats = saturate_cluster(bench, bench.long_window()).await;
-        own.push(stats.context("Meridian")?);
-
-        let mut rabbit = Rabbit::start(bench).await.context("RabbitMQ")?;
-        versions.0 = rabbit.version().await?;
-        let (notifier, ended) = ChatEndNotifier::new(VISITORS);
-        let agents = rabbit.start_agents(AGENTS, &notifier).await?;
-        let visitors = rabbit.visitors(VISITORS).await?;
-        let stats = run_chats(bench, &rabbit.pids(), agents, visitors, ended).await;
-        rabbit_rounds.push(stats.context("RabbitMQ")?);
-        rabbit.stop().await?;
-
-        let postgres = Postgres::start(bench).await.context("PostgreSQL")?;
-        versions.1 = postgres.version().await?;
-        let (notifier, ended) = ChatEndNotifier::new(VISITORS);
-        let agents = postgres.start_agents(AGENTS, &notifier).await?;
-        let visitors = postgres.visitors(VISITORS).await?;
-        let stats = run_chats(bench, &postgres.pids(), agents, visitors, ended).await;
-        postgres_rounds.push(stats.context("PostgreSQL")?);
-        postgres.stop().await?;
-    }
-    let mut table = stats_table("visitors", "chats/s");
-    let mut references = reference_table();
-    table.row(stats_row(VISITORS, "Meridian", &own));
-    for (name, stats) in [
-        ("RabbitMQ", &rabbit_rounds),
-        ("PostgreSQL", &postgres_rounds),
-    ] {
-        table.row(stats_row(VISITORS, name, stats));
-        let ratios = ratios(&own, stats, OperationStats::per_second);
-        let label = format!("chat throughput relative to {name}");
-        references.row([label, format_rounds(&ratios)]);
-    }
-    Ok(Section {
-        title: "Chat throughput".to_owned(),
-        how: format!(
-            "Three local nodes, {VISITORS} visitors and {AGENTS} agents, each with its own \
-             connection. A visitor starts a chat, an agent accepts and ends it, and the visitor \
-             repeats. Meridian: three commands; the first also makes the offer. RabbitMQ {} \
-             (Debian): quorum queues on all nodes. Start, accept and end are one \
-             majority-confirmed publish each; consumed messages are acknowledged. PostgreSQL {} \
-             (Debian): one commit per step, with offers by FOR UPDATE SKIP LOCKED. One of two \
-             standbys must fsync each commit, and agents do not poll. Latency is from the start \
-             of a chat to its end. Meridian has no warm-up, and its time runs until every node \
-             has indexed all chats.",
-            versions.0, versions.1
-        ),
-        tables: vec![table, references],
-        ..Default::default()
-    })
 }
 
 /// Runs chats back to back on a new cluster, and measures until they are indexed.
@@ -263,8 +177,9 @@ pub(super) struct MeridianVisitor {
     sequence: u64,
 }
 
-impl ChatSource for MeridianVisitor {
-    async fn arrive(&mut self, topic: String) -> Result<(), String> {
+impl MeridianVisitor {
+    /// Starts a chat and waits until it is durable. An error is a short reason, to group failures.
+    pub(super) async fn arrive(&mut self, topic: String) -> Result<(), String> {
         self.sequence += 1;
         let request = start_chat_request(format!("{}-{}", self.name, self.sequence), topic);
         let started = self.service.start_chat(request).await;

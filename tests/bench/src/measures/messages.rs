@@ -14,7 +14,7 @@ use tokio::time::{Instant, Interval, interval_at, sleep};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use super::chats::{self, ChatEndNotifier, ChatSource as _, LASTING_TOPIC, MeridianVisitor};
+use super::chats::{self, ChatEndNotifier, LASTING_TOPIC, MeridianVisitor};
 use super::visitor::{TOPIC_BYTES, failure_reason, start_chat_request};
 use crate::clients::{
     BenchClient, OperationStats, PAUSE, RESPONSE_TIMEOUT, closed_loop, closed_loop_with_cpu,

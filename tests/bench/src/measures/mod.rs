@@ -43,7 +43,7 @@ pub struct BenchContext {
     pub sun: PathBuf,
     /// Path of this binary.
     pub own: PathBuf,
-    /// Data directory, on a disk and accessible to other users.
+    /// Data directory, on a disk.
     pub data_dir: PathBuf,
     /// True for a short smoke test.
     pub quick: bool,
@@ -117,8 +117,6 @@ pub enum Benchmark {
     Fair,
     /// Durable write throughput, compared with etcd.
     Durable,
-    /// Chat throughput, compared with RabbitMQ and PostgreSQL.
-    Chats,
     /// Message throughput and cost, beside routing.
     Messages,
     /// Processor time that search and reports add to a chat.
@@ -159,7 +157,6 @@ impl Benchmark {
             Self::Cost => "processor time of a chat and a message",
             Self::Fair => "a message with a reader, compared with a watched etcd put",
             Self::Durable => "durable write throughput, compared with etcd",
-            Self::Chats => "chat throughput, compared with RabbitMQ and PostgreSQL",
             Self::Messages => "message throughput and cost, beside routing",
             Self::Indexing => "processor time that search and reports add to a chat",
             Self::Bots => "messages beside a dead bot",
@@ -196,7 +193,6 @@ impl Benchmark {
             Self::Cost => cost::measure_cost(bench).await,
             Self::Fair => fair::compare_with_etcd(bench).await,
             Self::Durable => durable::measure_throughput(bench).await,
-            Self::Chats => chats::measure_chats(bench).await,
             Self::Messages => messages::measure_messages(bench).await,
             Self::Indexing => indexing::measure_indexing(bench).await,
             Self::Bots => bots::measure_dead_bot(bench).await,

@@ -1,8 +1,6 @@
-//! Comparison systems from Debian packages, with three nodes each on the same disk.
+//! The processes of the reference system, etcd. Its members use the same disk as the nodes.
 
 pub mod etcd;
-pub mod postgres;
-pub mod rabbit;
 
 use std::fs::File;
 use std::path::Path;
@@ -24,8 +22,6 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A process and its descendants, stopped on drop.
 struct ProcessGroup {
     child: Child,
-    /// Stop signal: SIGKILL, unless the process must stop its children itself.
-    stop_signal: Signal,
 }
 
 impl ProcessGroup {
@@ -33,10 +29,10 @@ impl ProcessGroup {
         self.child.id()
     }
 
-    fn send_stop_signal(&self) -> rustix::io::Result<()> {
+    fn send_kill(&self) -> rustix::io::Result<()> {
         let pid = self.pid().and_then(|pid| i32::try_from(pid).ok());
         match pid.and_then(Pid::from_raw) {
-            Some(group) => kill_process_group(group, self.stop_signal),
+            Some(group) => kill_process_group(group, Signal::KILL),
             // The process has already been reaped.
             None => Ok(()),
         }
@@ -46,7 +42,7 @@ impl ProcessGroup {
 impl Drop for ProcessGroup {
     fn drop(&mut self) {
         // A destructor cannot handle a failed kill.
-        let _ = self.send_stop_signal();
+        let _ = self.send_kill();
         // Wait for the exit, so that the process does not write while its directory is deleted.
         // This blocks because `drop` cannot await.
         let began = Instant::now();
@@ -67,10 +63,7 @@ fn spawn(command: &mut Command, log: &Path) -> anyhow::Result<ProcessGroup> {
         .process_group(0)
         .kill_on_drop(true)
         .spawn()
-        .map(|child| ProcessGroup {
-            child,
-            stop_signal: Signal::KILL,
-        })
+        .map(|child| ProcessGroup { child })
         .with_context(|| {
             format!("{program}: is its Debian package installed? `make bench` installs it")
         })
@@ -109,7 +102,7 @@ async fn retry_until_ok<T>(
 /// Kills the processes and waits for them to exit. Their data is discarded.
 async fn kill(processes: &mut Vec<ProcessGroup>) -> anyhow::Result<()> {
     for mut process in processes.drain(..) {
-        process.send_stop_signal()?;
+        process.send_kill()?;
         match timeout(EXIT_TIMEOUT, process.child.wait()).await {
             Ok(ended) => ended.map(|_| ())?,
             Err(_) => process.child.kill().await?,
