@@ -10,7 +10,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use meridian_proto::livechat::v1 as api;
 use meridian_traffic::generate::WORKSPACE_NAME;
 
-use crate::clients::browser::WIDGET;
+use crate::clients::browser::{WIDGET, WIDGET_ORIGIN};
 use crate::error::LoadError;
 
 /// The start of the ids of a run's queues, agents, schedules and visitors.
@@ -19,8 +19,6 @@ const ID_PREFIX: &str = "load-";
 const ID_BYTES_MAX: usize = 64;
 /// The end of the names of a run's queues, agents and schedules.
 const NAME_MARK: &str = " (load test)";
-/// The only origin of a run's widget.
-const WIDGET_ORIGIN: &str = "https://load.example";
 /// The name that the desk, too, gives a workspace that has none.
 const DEFAULT_WORKSPACE_NAME: &str = "Support";
 

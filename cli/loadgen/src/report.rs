@@ -13,6 +13,8 @@ use serde::{Deserialize, Serialize};
 pub use self::ramp::{RampEnd, RampReport, RampStep};
 pub use self::verdicts::Verdict;
 use crate::clients::calls::{NodeCalls, is_in_region, merge_calls};
+use crate::clients::pages::PageKind;
+use crate::clients::pages::traffic::PageTraffic;
 use crate::error::LoadError;
 use crate::measure::timeline::LatencyTimeline;
 use crate::measure::{
@@ -43,6 +45,8 @@ pub struct RunMetadata {
     pub version: String,
     /// The calls that each node answered, by client region.
     pub calls: Vec<NodeCalls>,
+    /// The traffic of each kind of page.
+    pub pages: BTreeMap<PageKind, PageTraffic>,
     /// True if a signal ended the run early.
     pub interrupted: bool,
 }
@@ -87,6 +91,9 @@ pub struct LoadReport {
     /// The calls that each node answered, by client region.
     #[serde(default)]
     pub calls: Vec<NodeCalls>,
+    /// The traffic of each kind of page after the warm-up, in a run with browsers.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub pages: BTreeMap<PageKind, PageTraffic>,
     /// Latency over time, by operation and region.
     #[serde(default)]
     pub timeline: LatencyTimeline,
@@ -213,6 +220,7 @@ impl LoadReport {
             verdicts: Vec::new(),
             regions: measured.regions,
             calls: about.calls,
+            pages: about.pages,
             timeline: measured.timeline,
             interrupted: about.interrupted,
             cleanup_error: None,
@@ -278,6 +286,9 @@ impl LoadReport {
             }
         }
         merge_calls(&mut self.calls, other.calls);
+        for (kind, traffic) in other.pages {
+            self.pages.entry(kind).or_default().merge(traffic);
+        }
         self.timeline.merge(other.timeline);
         self.interrupted |= other.interrupted;
 
@@ -389,6 +400,13 @@ impl LoadReport {
                  mostly reflect the shortage of agents",
                 self.offered_load, self.capacity
             ));
+        }
+        if self.pages.contains_key(&PageKind::Widget) && !self.pages.contains_key(&PageKind::Desk) {
+            warnings.push(
+                "no desk was open; on a cluster with an identity provider, agents use gRPC and no \
+                 supervisor watches, so real pages cost more"
+                    .to_owned(),
+            );
         }
         if self.interrupted {
             warnings.push(format!(

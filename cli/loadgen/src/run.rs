@@ -1,5 +1,7 @@
 //! Runs a load plan against a cluster.
 
+mod browsers;
+
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +18,7 @@ use crate::clients::ClientBehavior;
 use crate::clients::agent::SimulatedAgent;
 use crate::clients::browser::BrowserConnector;
 use crate::clients::connection::{ClientRotation, Route, RunEnd, rotate_routes};
+use crate::clients::pages::PageSite;
 use crate::clients::recorder::{join_clients, record_task_result};
 use crate::clients::visitor::SimulatedVisitor;
 use crate::configure::find_spans;
@@ -55,7 +58,7 @@ pub struct LoadRunOptions {
     pub allow_integrations: bool,
     /// True to remove the run's objects and close its chats at the end.
     pub cleans_up: bool,
-    /// Connects the visitors, if the scenario gives them browsers.
+    /// Connects the browsers, if the scenario has any.
     pub browser_connector: BrowserConnector,
     /// Ends the run early once it is true. The report then covers the time until that moment.
     pub interrupt: watch::Receiver<bool>,
@@ -106,7 +109,13 @@ async fn play_plan(
         cluster.configure_organisation(&mut known, plan).await?;
     }
     let agents = plan.organisation.agents.len() as u64 / u64::from(options.share.of);
-    let sign_on = ((agents * 1_000 / SIGN_ONS_PER_SECOND) as i64).max(SIGN_ON_MS_MIN);
+    let has_browsers = plan.scenario.visitors.browser;
+    let pace = if has_browsers {
+        browsers::SIGN_INS_PER_SECOND
+    } else {
+        SIGN_ONS_PER_SECOND
+    };
+    let sign_on = ((agents * 1_000 / pace) as i64).max(SIGN_ON_MS_MIN);
     let now = Timestamp::now().as_millisecond();
     let began = options.start_at_ms.unwrap_or(now + sign_on);
     if began < now {
@@ -117,13 +126,6 @@ async fn play_plan(
         cluster
             .configure_shifts(&mut known, plan, &time_scale)
             .await?;
-    }
-
-    let mut agent_key = None;
-    if plan.scenario.visitors.browser {
-        let cooldown = plan.scenario.time.cooldown.ms;
-        let ends = time_scale.end_ms().saturating_add_unsigned(cooldown);
-        agent_key = Some(cluster.replace_agent_key(options.share, ends).await?);
     }
 
     let ahead = began - Timestamp::now().as_millisecond();
@@ -142,6 +144,20 @@ async fn play_plan(
     );
     let length_ms = plan.scenario.time.duration.ms + plan.scenario.time.cooldown.ms;
     let recorder = Arc::new(recorder.with_length(length_ms));
+
+    let mut site = None;
+    let mut agent_key = None;
+    if has_browsers {
+        let found = browsers::discover_site(cluster, &options.browser_connector, &recorder).await?;
+        found.measure_during(&(warm..warm + measure));
+        if !found.has_links {
+            let cooldown = plan.scenario.time.cooldown.ms;
+            let ends = time_scale.end_ms().saturating_add_unsigned(cooldown);
+            agent_key = Some(cluster.replace_agent_key(options.share, ends).await?);
+        }
+        site = Some(found);
+    }
+
     // Request ids must be unique across runs.
     let run = uuid::Uuid::now_v7().simple().to_string();
     let play = LoadRun {
@@ -150,7 +166,7 @@ async fn play_plan(
         time_scale,
         begins,
         cluster,
-        browser_connector: &options.browser_connector,
+        site: site.clone(),
         interrupt: options.interrupt.clone(),
         agent_key,
         behavior: Arc::new(plan.client_behavior(run)),
@@ -165,6 +181,7 @@ async fn play_plan(
         nodes: cluster.list_nodes(),
         version: cluster.version.clone(),
         calls: cluster.list_calls(),
+        pages: site.map(|site| site.read_traffic()).unwrap_or_default(),
         interrupted: partial.is_some(),
     };
     let measured = partial.unwrap_or_else(|| recorder.measurements());
@@ -178,9 +195,10 @@ struct LoadRun<'a> {
     /// The start of the run.
     begins: Instant,
     cluster: &'a TargetCluster,
-    browser_connector: &'a BrowserConnector,
+    /// Set in a run with browsers.
+    site: Option<Arc<PageSite>>,
     interrupt: watch::Receiver<bool>,
-    /// The agents' `authorization` header. Without it, they use the operator's certificate.
+    /// The `authorization` header of agents without a desk. Otherwise they use the certificate.
     agent_key: Option<AsciiMetadataValue>,
     behavior: Arc<ClientBehavior>,
     recorder: Arc<LoadRecorder>,
@@ -211,12 +229,15 @@ impl LoadRun<'_> {
         let recorder = &*self.recorder;
         let mut agents = self.spawn_agents(&run_end);
         let mut visitors = JoinSet::new();
-        let mut clock = interval_at(self.begins, Duration::from_secs(1));
+        let mut crowd = self.spawn_crowd(&run_end);
+        let one_second = Duration::from_secs(1);
+        let mut clock = interval_at(self.begins + one_second, one_second);
         clock.set_missed_tick_behavior(MissedTickBehavior::Burst);
-        tokio::select! {
-            _ = clock.tick() => {}
-            () = run_end.wait_until(self.begins + MEASURE_MAX) => {}
-        }
+        let lead = if self.site.is_some() {
+            browsers::PAGE_LEAD
+        } else {
+            SPAWN_LEAD
+        };
         let mut second = || {
             self.recorder.tick();
             on_progress();
@@ -227,17 +248,8 @@ impl LoadRun<'_> {
             .filter(|(n, _)| self.share.contains(*n))
         {
             let comes = self.instant_at(self.time_scale.wall_ms(arrival.at_ms));
-            let visitor = SimulatedVisitor {
-                number,
-                arrives_at: comes,
-                nodes: self.connect_visitor(arrival.region.as_str(), number),
-                arrival,
-                run_end: run_end.clone(),
-                behavior: self.behavior.clone(),
-                recorder: self.recorder.clone(),
-            };
             // Spawn visitors just in time, so that only active ones use memory.
-            let ready = comes.checked_sub(SPAWN_LEAD).unwrap_or(comes);
+            let ready = comes.checked_sub(lead).unwrap_or(comes);
             loop {
                 tokio::select! {
                     biased;
@@ -248,6 +260,17 @@ impl LoadRun<'_> {
             if run_end.is_interrupted() {
                 break;
             }
+            let (nodes, page) = self.open_visitor(&arrival, number);
+            let visitor = SimulatedVisitor {
+                number,
+                arrives_at: comes,
+                nodes,
+                page,
+                arrival,
+                run_end: run_end.clone(),
+                behavior: self.behavior.clone(),
+                recorder: self.recorder.clone(),
+            };
             visitors.spawn(visitor.run());
             while let Some(ended) = visitors.try_join_next() {
                 record_task_result(recorder, "visitor", ended);
@@ -281,6 +304,7 @@ impl LoadRun<'_> {
         stop.send_replace(true);
         join_clients(recorder, "visitor", &mut visitors).await;
         join_clients(recorder, "agent", &mut agents).await;
+        join_clients(recorder, "onlooker", &mut crowd).await;
         // The last second holds the errors of all unfinished calls.
         recorder.tick();
         Ok(partial)
@@ -335,11 +359,13 @@ impl LoadRun<'_> {
         shifts: Vec<(Instant, Instant)>,
         run_end: &RunEnd,
     ) -> SimulatedAgent<LoadRecorder> {
+        let (nodes, login) = self.open_agent(agent, number);
         SimulatedAgent {
             number,
             id: agent.id.clone(),
             shifts,
-            nodes: self.connect_agent(&agent.region, number),
+            nodes,
+            login,
             run_end: run_end.clone(),
             behavior: self.behavior.clone(),
             recorder: self.recorder.clone(),
@@ -352,18 +378,6 @@ impl LoadRun<'_> {
             Some(header) => nodes.with_authorization(header),
             None => nodes,
         }
-    }
-
-    fn connect_visitor(&self, region: &str, number: u64) -> ClientRotation {
-        let routes = if self.behavior.is_browser {
-            vec![
-                self.cluster
-                    .open_browser(self.browser_connector, region, number),
-            ]
-        } else {
-            self.cluster.list_routes(region, number)
-        };
-        self.build_rotation(routes, region, number)
     }
 
     /// Returns a client's rotation, with the disconnects of its region.

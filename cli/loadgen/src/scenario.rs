@@ -1,6 +1,7 @@
 //! The scenario file: arrivals, visitor and agent behaviour, and thresholds.
 
 pub(crate) mod audience;
+mod pages;
 
 use jiff::Timestamp;
 use jiff::civil::{Date, Time};
@@ -10,6 +11,7 @@ use meridian_traffic::generate::{AGENTS_MAX, AGENTS_PER_LANGUAGE_MIN, LANGUAGES_
 use serde::{Deserialize, Serialize};
 
 pub use self::audience::{QueueShare, RegionShare};
+pub use self::pages::PagesSection;
 use crate::duration::Duration;
 use crate::error::LoadError;
 use crate::threshold::Threshold;
@@ -85,6 +87,9 @@ pub struct Scenario {
     /// Agent numbers and behaviour.
     #[serde(default)]
     pub agents: AgentsSection,
+    /// Passers-by and supervisors, in a run with browsers.
+    #[serde(default)]
+    pub pages: PagesSection,
     /// The conversation in answered chats. Default: no messages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub messages: Option<MessagesSection>,
@@ -260,7 +265,7 @@ pub struct VisitorsSection {
     pub patience: DurationSpec,
     /// The percentage of visitors that rate an answered chat. Default: 100.
     pub rate: u32,
-    /// True if each visitor uses the widget's protocol on their own connection. Default: false.
+    /// True if visitors and staff send the requests of the real pages. Default: false.
     pub browser: bool,
 }
 
@@ -438,6 +443,21 @@ impl Scenario {
         let percent = |field, given: u32| check_range(field, "percent", given.into(), 0.0, 100.0);
         percent("arrivals.returning", self.arrivals.returning)?;
         percent("visitors.rate", self.visitors.rate)?;
+        check_range(
+            "pages.passers_by",
+            "a second",
+            self.pages.passers_by,
+            0.0,
+            10_000.0,
+        )?;
+        let supervisors = self.pages.supervisors.unwrap_or_default();
+        check_range(
+            "pages.supervisors",
+            "people",
+            supervisors.into(),
+            0.0,
+            10_000.0,
+        )?;
         percent("agents.absent", self.agents.absent)?;
         percent("agents.slowdown", self.agents.slowdown)?;
         check_range(

@@ -23,7 +23,6 @@ use crate::additions::{
     Additions, build_widget, check_ids, check_integrations, find_additions, fit_additions,
     is_test_cluster,
 };
-use crate::clients::browser::{Browser, BrowserConnector};
 use crate::clients::calls::{CallCounter, NodeCalls, is_in_region};
 use crate::clients::connection::Route;
 use crate::configure::{build_configuration, schedules, spans};
@@ -204,18 +203,12 @@ impl TargetCluster {
             .collect()
     }
 
-    /// Returns the route of a visitor's browser, which chooses the node itself.
-    pub(crate) fn open_browser(
-        &self,
-        connector: &BrowserConnector,
-        region: &str,
-        number: u64,
-    ) -> Route {
+    /// Returns the nodes of a browser, which chooses among them itself.
+    pub(crate) fn list_endpoints(&self, region: &str, number: u64) -> Vec<(Arc<str>, CallCounter)> {
         let nodes = self.order_nodes(region, number).into_iter();
-        let endpoints = nodes
+        nodes
             .map(|node| (node.endpoint.clone(), node.find_counter(region)))
-            .collect();
-        Route::Browser(Browser::new(connector.clone(), endpoints, number))
+            .collect()
     }
 
     /// Returns all nodes, those in `region` first. `number` spreads clients across them, also after

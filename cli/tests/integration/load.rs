@@ -389,25 +389,22 @@ async fn slow_browsers_talk_and_return_after_a_disconnect() {
     let cluster = LoadTestCluster::start().await;
     let text = "
         name = 'Browsers'
-        time = { duration = '4s', client_speed = 100.0, cooldown = '3s' }
+        time = { duration = '6s', client_speed = 100.0, cooldown = '4s' }
         arrivals = { chats = 12, shape = 'flat' }
         disconnects = [{ after = '24h' }]
         visitors.patience = { median = '30m', deviation = 0.0 }
-        agents = { count = 60, shifts = 'always', talk = { median = '1h', deviation = 0.0 } }
+        pages.passers_by = 1.0
+        agents.count = 15
+        agents.languages = 1
+        agents.shifts = 'always'
+        agents.talk = { median = '1h', deviation = 0.0 }
         [messages]
     ";
     let scenario = cluster.write_scenario("browsers.toml", text);
     let json = cluster.temp_path("report.json");
 
     let output = cluster
-        .run_load(&[
-            "--scenario",
-            &scenario,
-            "--browser",
-            "--keep",
-            "--json",
-            &json,
-        ])
+        .run_load(&["--scenario", &scenario, "--browser", "--json", &json])
         .await;
     assert_eq!(output.status.code(), Some(0), "{}", err(&output));
 
@@ -418,7 +415,11 @@ async fn slow_browsers_talk_and_return_after_a_disconnect() {
     assert!(times("deliver") > Some(12), "{report}");
     assert!(times("deliver") <= times("send"), "{report}");
     assert!(times("reconnect") > Some(6), "{report}");
-
-    let keys = out(&meridian(&["keys", "list", &cluster.endpoints]).await);
-    assert!(keys.contains("load-1"), "{keys}");
+    assert!(times("page_view") > Some(6), "{report}");
+    for page in ["widget", "desk", "now"] {
+        assert!(
+            report["pages"][page]["events"].as_u64() > Some(0),
+            "{report}"
+        );
+    }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_client::{ChatParticipant, SessionClient};
+use meridian_client::ChatParticipant;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::server_message::Event;
@@ -16,9 +16,10 @@ use tokio::time::{Instant, sleep_until};
 use super::ClientBehavior;
 use super::connection::{ClientRotation, RunEnd};
 use super::meter::ConversationMeter;
-use super::page::keep_desk_open;
+use super::pages::staff::StaffLogin;
 use super::pending::{PendingActions, PendingCall};
 use super::recorder::{ClientCall, ClientOperation, ClientRecorder, record_task_result};
+use super::session::AgentLink;
 use super::talker::Talker;
 use super::workload::AgentWorkload;
 
@@ -35,6 +36,8 @@ pub struct SimulatedAgent<N> {
     pub shifts: Vec<(Instant, Instant)>,
     /// Connections to the cluster.
     pub nodes: ClientRotation,
+    /// The agent's way to the desk that uses these connections, or `None` for a program.
+    pub login: Option<StaffLogin>,
     /// Signals the end of the run.
     pub run_end: RunEnd,
     /// Timing parameters.
@@ -55,16 +58,20 @@ impl<N: ClientRecorder> SimulatedAgent<N> {
                 return;
             }
 
-            // Dropping the set closes the desk at the end of the shift.
-            let mut desk = JoinSet::new();
-            if self.behavior.is_browser {
-                let recorder = self.recorder.clone();
-                desk.spawn(keep_desk_open(
-                    self.nodes.clone(),
-                    self.id.clone(),
-                    recorder,
-                ));
-            }
+            let call = ClientCall::by_agent(ClientOperation::SignOn, &self.id, Instant::now());
+            let signing_on = PendingCall::new(call, &self.recorder);
+            let mut run_end = self.run_end.clone();
+            let opened = tokio::select! {
+                opened = AgentLink::open(&self) => opened,
+                () = run_end.stopped() => return,
+            };
+            let client = match opened {
+                Ok(client) => client,
+                Err(status) => {
+                    let problem = format!("{} could not sign in: {}", self.id, status.message());
+                    return signing_on.fail(problem);
+                }
+            };
 
             let mut session = ShiftSession {
                 draw: Draw::new(self.behavior.seed, STREAM | self.number),
@@ -76,18 +83,14 @@ impl<N: ClientRecorder> SimulatedAgent<N> {
                 connected: false,
                 number: self.number,
                 nodes: self.nodes.clone(),
-                client: SessionClient::new(
-                    self.id.clone(),
-                    self.behavior.grace_ms,
-                    uuid::Uuid::now_v7().simple().to_string(),
-                ),
+                client,
                 conversations: BTreeMap::new(),
                 talkers: JoinSet::new(),
                 talkers_started: 0,
                 chats: BTreeMap::new(),
                 workload: AgentWorkload::new(self.behavior.slowdown),
                 in_flight: PendingActions::new(&self.id, &self.recorder),
-                signing_on: None,
+                signing_on: Some(signing_on),
                 due: BTreeMap::new(),
                 finishing: false,
                 signing_off: false,
@@ -127,7 +130,7 @@ struct ShiftSession<N: ClientRecorder> {
     connected: bool,
     number: u64,
     nodes: ClientRotation,
-    client: SessionClient,
+    client: AgentLink<N>,
     /// Controls the talker of each active chat. Talkers outlive a broken stream.
     conversations: BTreeMap<String, watch::Sender<Option<u64>>>,
     talkers: JoinSet<()>,
@@ -166,9 +169,9 @@ impl<N: ClientRecorder> ShiftSession<N> {
             opened = self.client.connect(&mut self.nodes) => opened,
             () = self.run_end.stopped() => return WorkStreamEnd::Stopped,
         };
-        let Ok(mut connection) = opened else {
+        if opened.is_err() {
             return WorkStreamEnd::Broken;
-        };
+        }
         loop {
             // Without anything to do the branch is never polled; any instant will do.
             let due = self
@@ -193,7 +196,7 @@ impl<N: ClientRecorder> ShiftSession<N> {
                 }
                 () = sleep_until(retry_at.unwrap_or(due)), if retry_at.is_some() => {
                     if let Some(message) = self.in_flight.take_retry()
-                        && !connection.send_action(message).await
+                        && !self.client.send_action(message).await
                     {
                         return WorkStreamEnd::Broken;
                     }
@@ -209,7 +212,7 @@ impl<N: ClientRecorder> ShiftSession<N> {
                     }
                     actions
                 }
-                event = self.client.next_event(&mut connection) => {
+                event = self.client.next_event() => {
                     match event {
                         Ok(Some(event)) => self.handle_event(event),
                         // The end of the stream is normal only after a sign-off.
@@ -226,7 +229,7 @@ impl<N: ClientRecorder> ShiftSession<N> {
                     continue;
                 }
                 let message = self.build_message(action, scheduled);
-                if !connection.send_action(message).await {
+                if !self.client.send_action(message).await {
                     return WorkStreamEnd::Broken;
                 }
             }
@@ -244,7 +247,8 @@ impl<N: ClientRecorder> ShiftSession<N> {
                 self.due.clear();
                 self.in_flight.resume_session();
                 self.chats.clear();
-                if !self.finishing {
+                let presence = welcome.state.as_ref().map(api::AgentState::presence);
+                if !self.finishing && presence != Some(api::Presence::Available) {
                     let presence = api::Presence::Available.into();
                     let ready = Action::SetPresence(api::SetPresence {
                         presence,
@@ -330,6 +334,8 @@ impl<N: ClientRecorder> ShiftSession<N> {
         let (active, active_epoch) = watch::channel(Some(staff.epoch));
         self.conversations.insert(chat.to_owned(), active);
         self.talkers_started += 1;
+        let desk_meter = self.client.find_meter(chat);
+        let has_feed = desk_meter.is_some();
         let talker = Talker {
             sender_id: format!(
                 "agent/{}/{}/{}",
@@ -344,9 +350,14 @@ impl<N: ClientRecorder> ShiftSession<N> {
             ),
             behavior: self.behavior.clone(),
             recorder: self.recorder.clone(),
-            meter: ConversationMeter::new(&self.id, "", self.recorder.clone()),
+            meter: desk_meter
+                .unwrap_or_else(|| ConversationMeter::new(&self.id, "", self.recorder.clone())),
         };
-        self.talkers.spawn(talker.read_and_write());
+        if has_feed {
+            self.talkers.spawn(talker.write_messages());
+        } else {
+            self.talkers.spawn(talker.read_and_write());
+        }
     }
 
     /// Records a chat update and schedules the agent's next action.

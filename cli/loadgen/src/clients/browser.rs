@@ -1,101 +1,141 @@
-//! Sends a visitor's calls as the widget does: JSON, a cookie, and server-sent events.
+//! A simulated browser: its connections, its cookie, and its choice of a node.
 //!
-//! It converts gRPC requests and responses, so the simulated visitor is the same on both paths.
+//! It sends gRPC calls as JSON, so a simulated person is the same with and without a page. The
+//! modules of [`pages`](super::pages) decide which requests it sends.
+
+mod json;
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD_NO_PAD;
-use futures::{Stream, StreamExt as _, stream};
-use http_body::Frame;
-use http_body_util::{BodyExt as _, StreamBody};
-use meridian_proto::json::JsonMessage;
-use meridian_traffic::draw::Draw;
+use futures::stream;
+use http_body_util::BodyExt as _;
 use parking_lot::Mutex;
-use prost::Message as _;
-use prost_reflect::{DynamicMessage, MessageDescriptor, MethodDescriptor};
-use serde::Deserialize;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
+use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::Bytes;
-use tonic::codegen::http::{HeaderMap, Request, Response, Uri, header};
+use tonic::codegen::http::request::Builder;
+use tonic::codegen::http::{HeaderMap, Method, Request, Response, Uri, header};
 use tonic::transport::Channel;
-use tonic::{Code, Status};
-use tonic_types::{ErrorDetails, StatusExt as _};
 
+use self::json::{
+    EventReader, build_response, decode_error, decode_message, encode_request, find_method,
+    malformed,
+};
 use super::calls::CallCounter;
 use super::connection::send_request;
+use super::pages::traffic::TrafficMeter;
+use super::pages::{PageKind, PageSite, hosts};
 
 /// The id of the load test's widget.
 pub const WIDGET: &str = "load";
-/// Size of the flag and length before a gRPC message.
-const PREFIX_BYTES: usize = 5;
-/// Interval between the events of a stream, until the node announces another.
-const ALIVE_INTERVAL: Duration = Duration::from_secs(1);
-/// Delay of an event after which the widget replaces its stream.
-const LATENESS_MAX: Duration = Duration::from_millis(3_500);
+/// The origin of the website that embeds the widget.
+pub const WIDGET_ORIGIN: &str = "https://load.example";
 /// The first source address on loopback.
 const LOOPBACK_FIRST: Ipv4Addr = Ipv4Addr::new(127, 1, 0, 0);
 /// The first forwarded address. The range is reserved, so it names no real visitor.
 const FORWARDED_FIRST: Ipv4Addr = Ipv4Addr::new(240, 0, 0, 0);
 /// Number of addresses in each range.
 const ADDRESSES: u64 = 1 << 23;
-/// The random stream for the delay after a break. The visitor's number is its seed.
-const BREAK_STREAM: u64 = 1 << 31;
+/// A node has failed if a request is given up after this time without a response.
+const PATIENCE: Duration = Duration::from_secs(5);
+/// Time limit for a request other than a call of the API.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Opens a new connection to an endpoint, without credentials, from an optional local address.
 pub type BrowserConnector = Arc<dyn Fn(&str, Option<IpAddr>) -> Channel + Send + Sync>;
 
-/// One visitor's browser. All its calls share one connection, and move together.
+/// One person's browser. All calls of its page share one connection, and move together.
 pub struct Browser {
-    connector: BrowserConnector,
+    pub(super) site: Arc<PageSite>,
+    pub(super) kind: PageKind,
     /// The nodes, nearest first.
     endpoints: Vec<(Arc<str>, CallCounter)>,
-    /// Selects the visitor's own network address.
-    number: u64,
+    /// The person's number among those with the same kind of page.
+    pub(super) number: u64,
     state: Mutex<BrowserState>,
 }
 
 #[derive(Default)]
 struct BrowserState {
-    /// Counts the connections that were given up.
+    /// Counts the nodes that were given up.
     turn: usize,
-    channel: Option<Channel>,
+    /// The page's connection to each node.
+    channels: Vec<Option<Channel>>,
     cuts: usize,
     cookie: Option<String>,
 }
 
-/// Moves the browser to the next node when dropped, unless the node has worked.
+/// An open page. Dropping it closes the page's connections, and forgets its cookie.
+pub(super) struct BrowserTab(Arc<Browser>);
+
+/// Moves the browser to the next node when dropped, if the node has failed.
 struct FailoverGuard {
     browser: Arc<Browser>,
     turn: usize,
-    is_armed: bool,
-}
-
-/// The server-sent events of one response.
-struct EventReader {
-    body: Body,
-    unread: Vec<u8>,
-    interval: Duration,
-    output: MessageDescriptor,
-    guard: FailoverGuard,
+    /// The start of a request that has no response yet. A page may cancel it for its own reasons.
+    waits_since: Option<Instant>,
+    has_failed: bool,
 }
 
 impl Browser {
     /// Creates a browser, which connects on first use. `endpoints` must not be empty.
     pub fn new(
-        connector: BrowserConnector,
+        site: Arc<PageSite>,
+        kind: PageKind,
         endpoints: Vec<(Arc<str>, CallCounter)>,
         number: u64,
     ) -> Arc<Self> {
+        let state = BrowserState {
+            channels: vec![None; endpoints.len()],
+            ..BrowserState::default()
+        };
         Arc::new(Self {
-            connector,
+            site,
+            kind,
             endpoints,
             number,
-            state: Mutex::default(),
+            state: Mutex::new(state),
         })
+    }
+
+    /// Returns a browser at another endpoint, with a copy of this one's cookie.
+    pub fn copy_to(&self, endpoint: &str) -> Arc<Self> {
+        let endpoints = vec![(endpoint.into(), CallCounter::default())];
+        let copy = Self::new(self.site.clone(), self.kind, endpoints, self.number);
+        copy.state.lock().cookie = self.state.lock().cookie.clone();
+        copy
+    }
+
+    pub(super) fn open_tab(self: &Arc<Self>) -> BrowserTab {
+        self.traffic().count_open_pages(1);
+        BrowserTab(self.clone())
+    }
+
+    /// Lists the nodes that the page addresses: all if it has a choice, or else the current one.
+    pub(super) fn list_hosts(&self) -> Vec<usize> {
+        match self.site.has_choice {
+            true => (0..self.endpoints.len()).collect(),
+            false => vec![self.current_node()],
+        }
+    }
+
+    fn current_node(&self) -> usize {
+        self.state.lock().turn % self.endpoints.len()
+    }
+
+    fn traffic(&self) -> &TrafficMeter {
+        self.site.find_meter(self.kind)
+    }
+
+    /// Returns a path below the page's own, such as `/desk/session` for `/session`.
+    pub(super) fn locate(&self, rest: &str) -> String {
+        match self.kind {
+            PageKind::Loader | PageKind::Widget => format!("/embed/{}{rest}", self.site.widget),
+            PageKind::Desk | PageKind::Now => format!("/desk{rest}"),
+        }
     }
 
     /// Sends a gRPC call as JSON. `cuts` counts the network failures so far.
@@ -107,92 +147,151 @@ impl Browser {
         let path = call.uri().path().to_owned();
         let method = find_method(&path).ok_or_else(|| Status::unimplemented(path.clone()))?;
         let json = encode_request(call.into_body(), &method).await?;
+        let request = Request::post(self.locate(&format!("/api{path}")))
+            .header(header::CONTENT_TYPE, "application/json");
 
-        let (channel, mut guard) = self.connect(cuts);
-        let response = send_request(channel, self.build_request(&path, json, guard.turn)?).await?;
-        self.store_cookie(response.headers());
-        let status = response.status();
+        self.apply_cuts(cuts);
+        let (response, mut guard) = self.send_to_current(request, json).await?;
+        let counter = &self.endpoints[guard.node()].1;
 
-        let counter = &self.endpoints[guard.turn % self.endpoints.len()].1;
-        if status.is_success() {
+        if response.status().is_success() && method.is_server_streaming() {
             counter.count_response(None);
-        }
-
-        if status.is_success() && method.is_server_streaming() {
-            guard.is_armed = false;
-            let events = EventReader {
-                body: response.into_body(),
-                unread: Vec::new(),
-                interval: ALIVE_INTERVAL,
-                output: method.output(),
-                guard,
-            };
+            guard.settle(false);
+            let events = EventReader::new(response.into_body(), method.output(), guard);
             return Ok(build_response(events.into_messages()));
         }
 
-        let json = response.into_body().collect().await?.to_bytes();
-        guard.is_armed = status.is_server_error();
-        if !status.is_success() {
-            let error = decode_error(&json);
-            counter.count_response(Some(&error));
-            return Err(error);
-        }
-        let message = decode_message(&json, method.output());
+        let json = guard.read_body(response).await;
+        counter.count_response(json.as_ref().err());
+        let message = decode_message(&json?, method.output());
         Ok(build_response(stream::iter([message])))
     }
 
-    fn connect(self: &Arc<Self>, cuts: usize) -> (Channel, FailoverGuard) {
+    /// Sends a request to the current node, and returns the response's body.
+    pub(super) async fn fetch(self: &Arc<Self>, request: Builder) -> Result<Bytes, Status> {
+        limit_fetch(async {
+            let (response, mut guard) = self.send_to_current(request, String::new()).await?;
+            guard.read_body(response).await
+        })
+        .await
+    }
+
+    /// Sends a request over the page's connection to a node. A failure does not move the page.
+    pub(super) async fn fetch_from(
+        &self,
+        node: usize,
+        request: Builder,
+        body: String,
+    ) -> Result<Bytes, Status> {
+        let request = self.add_page_headers(node, request);
+        self.fetch_over(self.find_channel(node), node, request, body)
+            .await
+    }
+
+    /// Sends a request as it is, over a connection that the caller holds.
+    pub(super) async fn fetch_over(
+        &self,
+        channel: Channel,
+        node: usize,
+        request: Builder,
+        body: String,
+    ) -> Result<Bytes, Status> {
+        limit_fetch(async {
+            let response = self.send_over(channel, node, request, body).await?;
+            self.read_body(response).await
+        })
+        .await
+    }
+
+    /// Opens a further connection to a node.
+    pub(super) fn connect(&self, node: usize) -> Channel {
+        let endpoint = &self.endpoints[node].0;
+        let source = is_loopback(endpoint).then(|| self.address_in(LOOPBACK_FIRST));
+        (self.site.connector)(endpoint, source)
+    }
+
+    /// Returns the page's connection to a node.
+    pub(super) fn find_channel(&self, node: usize) -> Channel {
+        let channel = &mut self.state.lock().channels[node];
+        channel.get_or_insert_with(|| self.connect(node)).clone()
+    }
+
+    /// Returns to the nearest node after a failure of the browser's own network.
+    fn apply_cuts(&self, cuts: usize) {
         let mut state = self.state.lock();
         if cuts > state.cuts {
-            // The nearest node was not at fault.
             state.turn = (state.turn + 1).next_multiple_of(self.endpoints.len());
-            state.channel = None;
+            state.channels.fill(None);
             state.cuts = cuts;
         }
+    }
 
-        let turn = state.turn;
-        let channel = state.channel.get_or_insert_with(|| {
-            let endpoint = self.endpoint_of(turn);
-            let source = is_loopback(endpoint).then(|| self.address_in(LOOPBACK_FIRST));
-            (self.connector)(endpoint, source)
-        });
-        let guard = FailoverGuard {
+    async fn send_to_current(
+        self: &Arc<Self>,
+        request: Builder,
+        body: String,
+    ) -> Result<(Response<Body>, FailoverGuard), Status> {
+        let turn = self.state.lock().turn;
+        let mut guard = FailoverGuard {
             browser: self.clone(),
             turn,
-            is_armed: true,
+            waits_since: Some(Instant::now()),
+            has_failed: false,
         };
-        (channel.clone(), guard)
+
+        let node = guard.node();
+        let request = self.add_page_headers(node, request);
+        let response = self.send_over(self.find_channel(node), node, request, body);
+        let response = response.await.inspect_err(|_| guard.settle(true))?;
+
+        self.store_cookie(response.headers());
+        hosts::spread_cookie(self, node, response.headers());
+        Ok((response, guard))
     }
 
-    fn endpoint_of(&self, turn: usize) -> &str {
-        &self.endpoints[turn % self.endpoints.len()].0
-    }
-
-    /// Returns this visitor's address in a range. Nodes limit each address.
-    fn address_in(&self, first: Ipv4Addr) -> IpAddr {
-        Ipv4Addr::from_bits(first.to_bits() + (self.number % ADDRESSES) as u32).into()
-    }
-
-    fn build_request(
+    async fn send_over(
         &self,
-        path: &str,
-        json: String,
-        turn: usize,
-    ) -> Result<Request<Body>, Status> {
-        let endpoint = self.endpoint_of(turn);
-        let mut request = Request::post(format!("/embed/{WIDGET}/api{path}"))
-            .header(header::CONTENT_TYPE, "application/json")
-            .header(header::ORIGIN, endpoint.trim_end_matches('/'))
-            .header("sec-fetch-site", "same-origin");
-
-        if let Some(cookie) = &self.state.lock().cookie {
-            request = request.header(header::COOKIE, cookie);
-        }
-        if !is_loopback(endpoint) {
+        channel: Channel,
+        node: usize,
+        mut request: Builder,
+        body: String,
+    ) -> Result<Response<Body>, Status> {
+        if !is_loopback(&self.endpoints[node].0) {
             let address = self.address_in(FORWARDED_FIRST).to_string();
             request = request.header("x-forwarded-for", address);
         }
-        request.body(Body::new(json)).map_err(malformed)
+        let request = request.body(Body::new(body)).map_err(malformed)?;
+
+        self.traffic().count_request();
+        send_request(channel, request).await
+    }
+
+    async fn read_body(&self, response: Response<Body>) -> Result<Bytes, Status> {
+        let status = response.status();
+        let body = response.into_body().collect().await?.to_bytes();
+        self.traffic().count_bytes(body.len());
+
+        if status.is_success() {
+            return Ok(body);
+        }
+        Err(decode_error(&body))
+    }
+
+    /// Returns this person's address in a range. Nodes limit each address.
+    fn address_in(&self, first: Ipv4Addr) -> IpAddr {
+        let place = self.number * PageKind::ALL.len() as u64 + self.kind as u64;
+        Ipv4Addr::from_bits(first.to_bits() + (place % ADDRESSES) as u32).into()
+    }
+
+    fn add_page_headers(&self, node: usize, mut request: Builder) -> Builder {
+        if request.method_ref() == Some(&Method::POST) {
+            let origin = self.endpoints[node].0.trim_end_matches('/');
+            request = request.header(header::ORIGIN, origin);
+        }
+        if let Some(cookie) = &self.state.lock().cookie {
+            request = request.header(header::COOKIE, cookie);
+        }
+        request.header("sec-fetch-site", "same-origin")
     }
 
     fn store_cookie(&self, response: &HeaderMap) {
@@ -203,198 +302,55 @@ impl Browser {
     }
 }
 
+impl Drop for BrowserTab {
+    fn drop(&mut self) {
+        self.0.traffic().count_open_pages(-1);
+
+        let mut state = self.0.state.lock();
+        state.channels.fill(None);
+        state.cookie = None;
+    }
+}
+
+impl FailoverGuard {
+    fn node(&self) -> usize {
+        self.turn % self.browser.endpoints.len()
+    }
+
+    /// Records the outcome of the request, or of its stream's newest event.
+    fn settle(&mut self, has_failed: bool) {
+        self.waits_since = None;
+        self.has_failed = has_failed;
+    }
+
+    async fn read_body(&mut self, response: Response<Body>) -> Result<Bytes, Status> {
+        let status = response.status();
+        let body = self.browser.read_body(response).await;
+
+        let has_broken = status.is_success() && body.is_err();
+        self.settle(status.is_server_error() || has_broken);
+        body
+    }
+}
+
 impl Drop for FailoverGuard {
     fn drop(&mut self) {
+        let is_silent = self.waits_since.is_some_and(|at| at.elapsed() >= PATIENCE);
         let mut state = self.browser.state.lock();
-        if self.is_armed && state.turn == self.turn {
+        if (self.has_failed || is_silent) && state.turn == self.turn {
             state.turn += 1;
-            state.channel = None;
+            state.channels[self.node()] = None;
         }
     }
 }
 
-impl EventReader {
-    fn into_messages(self) -> impl Stream<Item = Result<Bytes, Status>> {
-        stream::try_unfold(self, |mut events| async move {
-            let message = events.read_message().await;
-            events.guard.is_armed = message.as_ref().is_err_and(is_node_failure);
-            Ok(message?.map(|message| (message, events)))
-        })
-    }
-
-    /// Returns the next gRPC message, or `None` at the end of the stream.
-    async fn read_message(&mut self) -> Result<Option<Bytes>, Status> {
-        #[derive(Deserialize)]
-        #[serde(rename_all = "camelCase")]
-        struct Alive {
-            interval_ms: u64,
-        }
-
-        loop {
-            let event = self.read_event().await?;
-            let field = |name| event.lines().find_map(|line| line.strip_prefix(name));
-            let data = field("data:").unwrap_or_default().as_bytes();
-
-            match field("event:").map(str::trim) {
-                None => return decode_message(data, self.output.clone()).map(Some),
-                Some("end") => return Ok(None),
-                Some("alive") => {
-                    let alive: Alive = serde_json::from_slice(data).map_err(malformed)?;
-                    self.interval = Duration::from_millis(alive.interval_ms);
-                }
-                Some(_) => return Err(decode_error(data)),
-            }
-        }
-    }
-
-    async fn read_event(&mut self) -> Result<String, Status> {
-        loop {
-            if let Some(end) = self.unread.windows(2).position(|pair| pair == b"\n\n") {
-                let rest = self.unread.split_off(end + 2);
-                let event = std::mem::replace(&mut self.unread, rest);
-                return String::from_utf8(event).map_err(malformed);
-            }
-
-            let frame = timeout(self.interval + LATENESS_MAX, self.body.frame()).await;
-            let frame = frame.map_err(|_| Status::unavailable("the stream is silent"))?;
-            let Some(Ok(frame)) = frame else {
-                return Err(describe_break(self.interval, self.guard.browser.number));
-            };
-            self.unread.extend(frame.into_data().unwrap_or_default());
-        }
-    }
-}
-
-/// Returns the error of a visitor's broken stream. Widgets of a busy node return at random times
-/// within its announced `interval`. The error asks for that delay, so it counts as reconnect time.
-fn describe_break(interval: Duration, visitor: u64) -> Status {
-    let spread = interval.saturating_sub(ALIVE_INTERVAL);
-    let mut details = ErrorDetails::new();
-    if !spread.is_zero() {
-        let share = Draw::new(visitor, BREAK_STREAM).unit();
-        details.set_retry_info(Some(spread.mul_f64(share)));
-        details.set_error_info("OVERLOADED", "", []);
-    }
-
-    Status::with_error_details(Code::Unavailable, "the stream broke", details)
-}
-
-fn is_node_failure(status: &Status) -> bool {
-    status.code() == Code::Unavailable
+async fn limit_fetch(fetch: impl Future<Output = Result<Bytes, Status>>) -> Result<Bytes, Status> {
+    let body = timeout(FETCH_TIMEOUT, fetch).await;
+    body.map_err(|_| Status::deadline_exceeded("no response in time"))?
 }
 
 /// Returns true if this machine can reach the endpoint from any address of 127.0.0.0/8.
 fn is_loopback(endpoint: &str) -> bool {
     let uri = endpoint.parse::<Uri>().unwrap_or_default();
     cfg!(target_os = "linux") && matches!(uri.host(), Some("127.0.0.1" | "localhost"))
-}
-
-fn find_method(path: &str) -> Option<MethodDescriptor> {
-    let (service, method) = path.strip_prefix('/')?.split_once('/')?;
-    let any_message = meridian_schema::find_message("StartChatRequest");
-    let service = any_message.parent_pool().get_service_by_name(service)?;
-    service.methods().find(|known| known.name() == method)
-}
-
-async fn encode_request(body: Body, method: &MethodDescriptor) -> Result<String, Status> {
-    let frame = body.collect().await?.to_bytes();
-    let bytes = frame.get(PREFIX_BYTES..).unwrap_or_default();
-
-    let message = DynamicMessage::decode(method.input(), bytes).map_err(malformed)?;
-    serde_json::to_string(&JsonMessage(message)).map_err(malformed)
-}
-
-/// Converts JSON to a length-prefixed gRPC message.
-fn decode_message(json: &[u8], output: MessageDescriptor) -> Result<Bytes, Status> {
-    let mut json = serde_json::Deserializer::from_slice(json);
-    let message = DynamicMessage::deserialize(output, &mut json).map_err(malformed)?;
-
-    let bytes = message.encode_to_vec();
-    let length = u32::try_from(bytes.len()).map_err(malformed)?;
-    Ok([&[0][..], &length.to_be_bytes(), &bytes].concat().into())
-}
-
-/// Converts an error of the Connect protocol. Any other body counts as an unavailable node.
-fn decode_error(json: &[u8]) -> Status {
-    #[derive(Deserialize)]
-    struct ErrorBody {
-        code: String,
-        message: String,
-        #[serde(default)]
-        details: Vec<ErrorDetail>,
-    }
-    #[derive(Deserialize)]
-    struct ErrorDetail {
-        r#type: String,
-        value: String,
-    }
-
-    let Ok(error) = serde_json::from_slice::<ErrorBody>(json) else {
-        return Status::unavailable("the response is not an error of a node");
-    };
-    let name = error.code.replace('_', "");
-    let mut codes = (1..=Code::Unauthenticated as i32).map(Code::from);
-    let code = codes.find(|code| format!("{code:?}").eq_ignore_ascii_case(&name));
-
-    let details = error.details.into_iter().map(|detail| prost_types::Any {
-        type_url: format!("type.googleapis.com/{}", detail.r#type),
-        value: STANDARD_NO_PAD.decode(detail.value).unwrap_or_default(),
-    });
-    let details = tonic_types::Status {
-        details: details.collect(),
-        ..Default::default()
-    };
-    let code = code.unwrap_or(Code::Unknown);
-    Status::with_details(code, error.message, details.encode_to_vec().into())
-}
-
-fn build_response(
-    messages: impl Stream<Item = Result<Bytes, Status>> + Send + 'static,
-) -> Response<Body> {
-    let mut trailers = HeaderMap::new();
-    trailers.insert(Status::GRPC_STATUS, 0.into());
-
-    let frames = messages.map(|message| message.map(Frame::data));
-    let frames = frames.chain(stream::iter([Ok(Frame::trailers(trailers))]));
-    Response::new(Body::new(StreamBody::new(frames)))
-}
-
-fn malformed(error: impl std::fmt::Display) -> Status {
-    Status::data_loss(format!("malformed HTTP message: {error}"))
-}
-
-#[cfg(test)]
-mod tests {
-    use tonic_types::RetryInfo;
-
-    use super::*;
-
-    #[test]
-    fn only_a_crowd_spreads_its_return() {
-        let calm = describe_break(ALIVE_INTERVAL, 1);
-        assert!(calm.get_details_retry_info().is_none());
-
-        let mut per_second = [0; 14];
-        for visitor in 0..28_000 {
-            let retry = describe_break(Duration::from_secs(15), visitor).get_details_retry_info();
-            per_second[retry.unwrap().retry_delay.unwrap().as_secs() as usize] += 1;
-        }
-        assert!(
-            per_second
-                .iter()
-                .all(|count| (1_800..2_200).contains(count))
-        );
-    }
-
-    #[test]
-    fn errors_keep_their_code_and_retry_delay() {
-        let json = r#"{"code": "resource_exhausted", "message": "busy",
-            "details": [{"type": "google.rpc.RetryInfo", "value": "CgIIAg"}]}"#;
-        let status = decode_error(json.as_bytes());
-
-        assert_eq!(status.code(), Code::ResourceExhausted);
-        let retry: RetryInfo = status.get_details_retry_info().expect("a delay");
-        assert_eq!(retry.retry_delay, Some(Duration::from_secs(2)));
-        assert_eq!(decode_error(b"<html>").code(), Code::Unavailable);
-    }
 }

@@ -40,7 +40,7 @@ pub struct ClientChannel {
 pub enum Route {
     /// gRPC over a connection that other clients share, as behind a gateway.
     Grpc(Channel, CallCounter),
-    /// The widget's protocol, over the visitor's own connection.
+    /// The pages' protocol, over the person's own connection.
     Browser(Arc<Browser>),
 }
 

@@ -83,21 +83,39 @@ impl<N: ClientRecorder> ConversationMeter<N> {
     ) -> Result<Option<FollowUpdate>, Status> {
         while let Some(event) = follower.next_event().await? {
             let FollowEvent::Update(update) = event else {
-                self.state.lock().broken_at.get_or_insert_with(Instant::now);
+                self.record_break();
                 continue;
             };
 
-            self.record_reconnect();
-            let is_closed = update.chat.as_ref().map(api::VisitorChat::phase);
-            let is_closed = is_closed == Some(api::ChatPhase::Closed);
-            self.report_faults(|state| {
-                state.is_complete |= is_closed;
-                let entries = update.messages.entries.iter();
-                entries.for_each(|entry| self.record_entry(state, entry));
-            });
+            let phase = update.chat.as_ref().map(api::VisitorChat::phase);
+            self.record_update(&update.messages, phase == Some(api::ChatPhase::Closed));
             return Ok(Some(*update));
         }
         Ok(None)
+    }
+
+    /// Records the failure of the stream.
+    pub(super) fn record_break(&self) {
+        self.state.lock().broken_at.get_or_insert_with(Instant::now);
+    }
+
+    /// Records an update of the stream. `is_closed` is true if no entry can follow.
+    pub(super) fn record_update(&self, messages: &api::EntryBatch, is_closed: bool) {
+        self.record_reconnect();
+        self.report_faults(|state| {
+            state.is_complete |= is_closed;
+            let entries = messages.entries.iter();
+            entries.for_each(|entry| self.record_entry(state, entry));
+        });
+    }
+
+    /// Returns the number of the newest entry that the stream has shown; 0 = none.
+    pub(super) fn newest_number(&self) -> u32 {
+        let state = self.state.lock();
+        state
+            .shown
+            .last_key_value()
+            .map_or(0, |(number, _)| *number)
     }
 
     /// Records an own message, which the stream must show under `number`.

@@ -42,11 +42,13 @@ pub enum ClientOperation {
     Rate,
     /// An agent opens a session.
     SignOn,
+    /// A passer-by opens the website, until it shows the chat button.
+    PageView,
 }
 
 impl ClientOperation {
     /// All operations with their names.
-    pub const ALL: [(Self, &str); 13] = [
+    pub const ALL: [(Self, &str); 14] = [
         (Self::Start, "start"),
         (Self::Offer, "offer"),
         (Self::Answer, "answer"),
@@ -60,6 +62,7 @@ impl ClientOperation {
         (Self::Leave, "leave"),
         (Self::Rate, "rate"),
         (Self::SignOn, "sign_on"),
+        (Self::PageView, "page_view"),
     ];
 
     /// Returns the name used in scenarios and reports.
@@ -84,6 +87,7 @@ impl ClientOperation {
             Self::Leave => "a visitor leaves",
             Self::Rate => "a visitor rates",
             Self::SignOn => "an agent signs on",
+            Self::PageView => "until a website shows the chat button",
         }
     }
 }

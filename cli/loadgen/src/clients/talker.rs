@@ -13,7 +13,7 @@ use tonic::Code;
 use super::ClientBehavior;
 use super::connection::ClientChannel;
 use super::meter::{ConversationMeter, stamp_text};
-use super::page::ChatPage;
+use super::pages::chat::{ChatPage, PageSender};
 use super::pending::PendingCall;
 use super::recorder::{ClientCall, ClientOperation, ClientRecorder, MessageAck};
 
@@ -64,6 +64,7 @@ impl<N: ClientRecorder> Talker<N> {
         }
 
         let mut sender = MessageSender::new(self.participant.clone(), &self.sender_id);
+        let mut page_sender = self.behavior.is_browser.then(PageSender::default);
         let mut count = 0;
         while self.active_epoch.wait_for(Option::is_some).await.is_ok() {
             let scheduled = Instant::now() + self.behavior.sample_duration(&mut self.draw, pause);
@@ -92,7 +93,15 @@ impl<N: ClientRecorder> Talker<N> {
                 scheduled,
             };
             let pending = PendingCall::new(call, &self.recorder);
-            match sender.send_text(EntryList::Public, &text).await {
+            let seen_number = self.meter.newest_number();
+            let sent = match &mut page_sender {
+                Some(page) => {
+                    page.send_text(&sender.participant, &text, seen_number)
+                        .await
+                }
+                None => sender.send_text(EntryList::Public, &text).await,
+            };
+            match sent {
                 Ok(number) => {
                     self.meter.expect_message(number, text.clone());
                     let sender_id = self.sender_id.clone();
@@ -125,7 +134,7 @@ impl<N: ClientRecorder> Talker<N> {
         }
     }
 
-    /// Sends messages and follows the conversation meanwhile, as an agent's desk does.
+    /// Sends messages and follows the conversation meanwhile, over a stream of its own.
     pub async fn read_and_write(self) {
         let (chat, recorder) = (self.participant.chat_id().to_owned(), self.recorder.clone());
         let mut follower =

@@ -6,24 +6,22 @@ use jiff::Timestamp;
 use meridian_client::{ChatParticipant, ChatWatcher, ConversationFollower, FollowOptions};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
-use meridian_proto::time::to_nonzero_duration;
 use meridian_traffic::arrivals::Arrival;
 use meridian_traffic::draw::Draw;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::Instant;
 use tonic::Status;
 
 use super::ClientBehavior;
 use super::connection::{ClientChannel, ClientRotation, RunEnd};
 use super::meter::ConversationMeter;
+use super::pages::widget::WidgetPage;
 use super::pending::PendingCall;
 use super::recorder::{ArrivalTime, ClientCall, ClientOperation, ClientRecorder};
 use super::talker::Talker;
 
 /// Separates the visitors' random streams from all others.
 const STREAM: u64 = 1 << 33;
-/// Time for which the widget asks to keep an absent visitor's place, in ms.
-const WIDGET_RECONNECT_MS: u64 = 30_000;
 
 /// A simulated visitor with one chat.
 pub struct SimulatedVisitor<N> {
@@ -35,6 +33,8 @@ pub struct SimulatedVisitor<N> {
     pub arrives_at: Instant,
     /// Connections to the cluster.
     pub nodes: ClientRotation,
+    /// The page that uses these connections, or `None` for a program.
+    pub page: Option<WidgetPage>,
     /// Signals the end of the run.
     pub run_end: RunEnd,
     /// Timing parameters.
@@ -83,7 +83,14 @@ fn to_api_chat(chat: api::VisitorChat) -> api::Chat {
 impl<N: ClientRecorder> SimulatedVisitor<N> {
     /// Starts a chat, waits until it closes or patience runs out, and may rate it.
     pub async fn run(mut self) {
-        sleep_until(self.arrives_at).await;
+        if let Some(page) = &mut self.page {
+            page.open();
+        }
+        self.run_end.wait_until(self.arrives_at).await;
+        if self.run_end.is_interrupted() {
+            return;
+        }
+
         let arrived = ArrivalTime {
             at: self.arrives_at,
             ms: Timestamp::now().as_millisecond(),
@@ -134,6 +141,9 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
                 return self.recorder.on_client_error(problem);
             }
         };
+        if let Some(page) = &self.page {
+            page.show_end().await;
+        }
         // Choose by number, so that the same visitors rate in every run.
         let rates = self.number * 61 % 100 < self.behavior.rate.into();
         if closed == api::CloseReason::Answered && rates {
@@ -144,33 +154,34 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
     /// Starts the chat. Returns its id if admitted.
     async fn start_chat(&mut self, arrived: ArrivalTime) -> Option<String> {
         let arrival = &self.arrival;
-        let mut request = api::StartChatRequest {
-            request_id: format!("{}-{}", self.behavior.run, self.number),
-            queue_id: arrival.queue.clone(),
-            languages: arrival.languages.clone(),
-            accept_language: String::new(),
-            region_id: arrival.region.to_string(),
-            // Without messages, no agent would answer the question.
-            topic: match self.behavior.message_pause {
-                Some(_) => arrival.topic.clone(),
-                None => String::new(),
-            },
-            time_zone: arrival.time_zone.clone(),
-            ..Default::default()
+        // Without messages, no agent would answer the question.
+        let topic = match self.behavior.message_pause {
+            Some(_) => arrival.topic.clone(),
+            None => String::new(),
         };
-        if self.behavior.is_browser {
-            request.reconnect_timeout = to_nonzero_duration(WIDGET_RECONNECT_MS);
-        } else {
-            request.visitor_id.clone_from(&arrival.visitor);
-            request.skills.clone_from(&arrival.skills);
-            request.priority = arrival.priority;
-            request.weight = arrival.weight;
-        }
-
-        let started = self.nodes.call(request, |channel, request| async move {
-            VisitorServiceClient::new(channel).start_chat(request).await
-        });
-        match started.await.map(|s| s.chat) {
+        let started = match &mut self.page {
+            Some(page) => page.start_chat(topic).await,
+            None => {
+                let request = api::StartChatRequest {
+                    request_id: format!("{}-{}", self.behavior.run, self.number),
+                    visitor_id: arrival.visitor.clone(),
+                    queue_id: arrival.queue.clone(),
+                    languages: arrival.languages.clone(),
+                    region_id: arrival.region.to_string(),
+                    topic,
+                    time_zone: arrival.time_zone.clone(),
+                    skills: arrival.skills.clone(),
+                    priority: arrival.priority,
+                    weight: arrival.weight,
+                    ..Default::default()
+                };
+                let started = self.nodes.call(request, |channel, request| async move {
+                    VisitorServiceClient::new(channel).start_chat(request).await
+                });
+                started.await
+            }
+        };
+        match started.map(|s| s.chat) {
             Ok(Some(chat)) => {
                 let chat = to_api_chat(chat);
                 self.recorder.on_admitted(&self.arrival, arrived, &chat);
@@ -222,6 +233,9 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
             deferred = now.phase() == api::ChatPhase::Deferred;
             ever_deferred |= deferred;
             active.send_replace((now.phase() == api::ChatPhase::Active && !left).then_some(0));
+            if let Some(page) = &self.page {
+                page.show_phase(now.phase());
+            }
             self.recorder.on_chat_update(&now);
             if now.phase() == api::ChatPhase::Closed {
                 self.recorder.on_closed(&self.arrival, arrived, &now);

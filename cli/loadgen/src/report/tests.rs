@@ -54,6 +54,7 @@ pub(crate) fn sample_report(share: LoadShare, thresholds: &str) -> LoadReport {
 
 fn sample_metadata(share: LoadShare) -> RunMetadata {
     RunMetadata {
+        pages: BTreeMap::new(),
         started_ms: 1_795_478_400_000,
         share,
         nodes: vec![

@@ -9,6 +9,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use meridian_client::{NodeRotation, error_reason};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
+use meridian_proto::livechat::v1::account_service_client::AccountServiceClient;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use serde::Serialize;
 use tokio::time::timeout;
@@ -17,6 +18,7 @@ use tonic::{Code, Request, Response, Status};
 
 use super::{ACTOR, AGENTS_AT_ONCE, ChannelPool, TargetCluster, connect_admin, is_key_of_run};
 use crate::additions::{Additions, find_additions};
+use crate::clients::pages::crowd::SUPERVISOR_PREFIX;
 use crate::error::LoadError;
 
 /// Time limit for a call with its retries. It outlasts a failover.
@@ -51,7 +53,7 @@ pub struct CleanupCounts {
     pub removed_agents: usize,
 }
 
-/// Removes the objects and keys of all earlier runs, and closes their chats.
+/// Removes the objects, keys and accounts of all earlier runs, and closes their chats.
 ///
 /// # Errors
 /// [`LoadError::Unreachable`], or [`LoadError::Rejected`] if something is left.
@@ -64,6 +66,7 @@ impl TargetCluster {
         let mut cleaner = self.build_cleaner();
         let counts = cleaner.remove_objects().await.map_err(convert_error)?;
         cleaner.delete_keys().await.map_err(convert_error)?;
+        cleaner.delete_supervisors().await.map_err(convert_error)?;
         Ok(counts)
     }
 
@@ -232,6 +235,35 @@ impl Cleaner {
         Ok(())
     }
 
+    /// Deletes the accounts of simulated supervisors. An agent's account goes with the agent.
+    async fn delete_supervisors(&mut self) -> Result<(), Status> {
+        let listed = self.call(api::ListAccountsRequest {}, |channel, request| async move {
+            AccountServiceClient::new(channel)
+                .list_accounts(request)
+                .await
+        });
+
+        for account in listed
+            .await?
+            .accounts
+            .into_iter()
+            .filter(is_supervisor_of_run)
+        {
+            let request = api::DeleteAccountRequest {
+                request_id: uuid::Uuid::now_v7().to_string(),
+                name: account.name,
+                actor: ACTOR.to_owned(),
+            };
+            let deleted = self.call(request, |channel, request| async move {
+                AccountServiceClient::new(channel)
+                    .delete_account(request)
+                    .await
+            });
+            deleted.await?;
+        }
+        Ok(())
+    }
+
     async fn call<Q: Clone, R, F>(
         &mut self,
         request: Q,
@@ -250,6 +282,12 @@ impl Cleaner {
 fn has_id_of_share(key: &api::ApiKey) -> bool {
     let parts = key.api_key_id.split_once('-');
     is_key_of_run(key) && parts.is_some_and(|(name, n)| name == ACTOR && n.parse::<u32>().is_ok())
+}
+
+/// Returns true for a run's supervisor, such as `load-supervisor-1`.
+fn is_supervisor_of_run(account: &api::Account) -> bool {
+    let number = account.name.strip_prefix(SUPERVISOR_PREFIX);
+    account.email.is_empty() && number.is_some_and(|number| number.parse::<u32>().is_ok())
 }
 
 /// Returns true if another change came first, or if a chat may still have been open.

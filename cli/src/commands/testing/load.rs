@@ -58,7 +58,7 @@ pub struct LoadCommand {
     /// Exchange messages in answered chats, even if the scenario has none
     #[arg(long)]
     messages: bool,
-    /// Give each visitor their own connection, with JSON and server-sent events like the widget
+    /// Send the requests of real pages: widgets, desks, supervisors and passers-by
     #[arg(long)]
     browser: bool,
     /// Test a copy of the cluster's own queues and team; implies --allow-existing-config

@@ -18,7 +18,7 @@ async fn start_configured() -> LoadTestCluster {
     cluster
 }
 
-/// Returns all that a run may add: the configuration, the keys and the open chats.
+/// Returns all that a run may add: the configuration, the credentials and the open chats.
 async fn read_state(cluster: &LoadTestCluster) -> (Value, String, Vec<Value>) {
     let read = async |args: &[&str]| -> Value {
         serde_json::from_str(&cluster.operate(&[args, &["-o", "json"]].concat()).await).unwrap()
@@ -28,7 +28,8 @@ async fn read_state(cluster: &LoadTestCluster) -> (Value, String, Vec<Value>) {
     chats.retain(|chat| chat["phase"] != "CHAT_PHASE_CLOSED");
 
     let keys = cluster.operate(&["keys", "list"]).await;
-    (read(&["config", "show"]).await, keys, chats)
+    let accounts = cluster.operate(&["accounts", "list"]).await;
+    (read(&["config", "show"]).await, keys + &accounts, chats)
 }
 
 #[tokio::test(flavor = "multi_thread")]

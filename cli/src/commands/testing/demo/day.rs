@@ -223,6 +223,7 @@ impl DemoRun<'_> {
                     )
                 });
             let agent = SimulatedAgent {
+                login: None,
                 number: number as u64,
                 id: agent.id.clone(),
                 shifts: shifts.collect(),
@@ -246,6 +247,7 @@ impl DemoRun<'_> {
         let behavior = Arc::new(self.plan.behaviour(self.seed));
         for (number, arrival) in self.plan.arrivals.iter().cloned().enumerate() {
             let visitor = SimulatedVisitor {
+                page: None,
                 number: number as u64,
                 arrives_at: self.instant_at(self.scale.wall_ms(arrival.at_ms)),
                 nodes: rotation_from(nodes, arrival.region.as_str(), number),
