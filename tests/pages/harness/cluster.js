@@ -168,8 +168,13 @@ export class Cluster {
     return this.runWithInput("", ...words);
   }
 
-  /** Runs the command line as an operator, writes `input` to it, and returns its output. */
-  async runWithInput(input, ...words) {
+  /** Starts the command line as an operator, and returns its process. Its errors show. */
+  spawn(...words) {
+    const options = { ...this.#describeCommand(), stdio: ["ignore", "ignore", "inherit"] };
+    return spawn(join(this.binaries, "meridian"), words, options);
+  }
+
+  #describeCommand() {
     const endpoints = this.nodes.map((node) => `https://127.0.0.1:${node.port}`).join();
     const env = endpoints && {
       MERIDIAN_ENDPOINTS: endpoints,
@@ -177,7 +182,12 @@ export class Cluster {
       MERIDIAN_CERT: "certs/admin.pem",
       MERIDIAN_KEY: "certs/admin.key",
     };
-    const options = { cwd: this.directory, env: { ...env, HOME: this.directory } };
+    return { cwd: this.directory, env: { ...env, HOME: this.directory } };
+  }
+
+  /** Runs the command line as an operator, writes `input` to it, and returns its output. */
+  async runWithInput(input, ...words) {
+    const options = this.#describeCommand();
     const all = [...words, `--timeout=${TIMEOUT_MS}ms`];
     const running = promisify(execFile)(join(this.binaries, "meridian"), all, options);
     running.child.stdin.end(input || undefined);
