@@ -19,10 +19,7 @@ pub async fn alternate_builds<T>(
     bench: &BenchContext,
     play: impl AsyncFn(&BenchContext) -> anyhow::Result<T>,
 ) -> anyhow::Result<BuildRounds<T>> {
-    let other = bench.before.clone().map(|node| BenchContext {
-        node,
-        ..bench.clone()
-    });
+    let other = bench.before.as_deref().map(|path| bench.use_programs(path));
     let mut own = Vec::new();
     let mut before = Vec::new();
 

@@ -51,7 +51,11 @@ struct BenchOptions {
     /// Run only these benchmarks
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<Benchmark>,
-    /// Another build's meridian-node; cost, overload and browsers then alternate between the builds
+    /// Directory with the meridian and meridian-node to measure; by default that of this program
+    #[arg(long, value_name = "DIRECTORY")]
+    programs: Option<PathBuf>,
+    /// Another build's directory, or its meridian-node; cost, overload and browsers then alternate
+    /// between the builds. With a directory, each build's own meridian plays its pages
     #[arg(long, value_name = "PATH")]
     before: Option<PathBuf>,
     /// Length of the flood, and of the windows of cost, fair and regions
@@ -141,7 +145,8 @@ async fn run_benchmarks(options: BenchOptions) -> anyhow::Result<()> {
     println!("{machine}");
     let own = std::env::current_exe().context("cannot locate this executable")?;
     let before = options.before.map(std::fs::canonicalize).transpose();
-    let bench = BenchContext {
+    let programs = options.programs.map(std::fs::canonicalize).transpose();
+    let mut bench = BenchContext {
         before: before.context("--before")?,
         node: own.with_file_name("meridian-node"),
         cli: own.with_file_name("meridian"),
@@ -156,24 +161,35 @@ async fn run_benchmarks(options: BenchOptions) -> anyhow::Result<()> {
         contact_sizes: options.contact_sizes,
         browser_sizes: options.browser_sizes,
     };
+    if let Some(directory) = programs.context("--programs")? {
+        bench = bench.use_programs(&directory);
+    }
+    let other = bench.before.as_deref().map(|path| bench.use_programs(path));
+
     let benchmarks = if options.only.is_empty() {
         Benchmark::all()
     } else {
         options.only
     };
-    for program in benchmarks.iter().flat_map(|b| b.list_programs(&bench)) {
-        ensure!(
-            program.is_file(),
-            "{} is missing: build the whole workspace first, as `make bench` does",
-            program.display()
-        );
+    for build in [&bench].into_iter().chain(&other) {
+        for program in benchmarks.iter().flat_map(|b| b.list_programs(build)) {
+            ensure!(
+                program.is_file(),
+                "{} is missing: build the whole workspace first, as `make bench` does",
+                program.display()
+            );
+        }
     }
 
-    let limit = BENCHMARK_TIMEOUT * if bench.before.is_some() { 2 } else { 1 };
     let mut report = BenchReport::new(machine, options.quick);
     let mut written = Ok(());
     for benchmark in benchmarks {
         eprintln!("{}", benchmark.description());
+        let mut limit = BENCHMARK_TIMEOUT * if other.is_some() { 2 } else { 1 };
+        if benchmark == Benchmark::Browsers {
+            // The arrivals of one round can take many minutes.
+            limit *= bench.rounds() as u32;
+        }
         let (began, ticks) = (Instant::now(), HostTicks::read()?);
         let measured = timeout(limit, benchmark.measure(&bench)).await;
         let measured = measured.unwrap_or_else(|_| Err(anyhow!("timed out after {limit:?}")));

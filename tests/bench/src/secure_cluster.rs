@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::Stdio;
 
 use anyhow::{Context as _, ensure};
-use meridian_local_cluster::{Distance, LocalCluster, NodePlacement};
+use meridian_local_cluster::{Distance, LocalCluster, NodePlacement, free_ports};
 use meridian_tls::ca::{CA_DAYS, CLIENT_DAYS, CertificateAuthority, NODE_DAYS};
 use tempfile::TempDir;
 use tokio::process::Command;
@@ -16,7 +16,7 @@ const CLUSTER: &str = "meridian";
 /// The number of nodes.
 pub const NODES: usize = 3;
 
-/// Three nodes on loopback. Dropping the cluster kills them.
+/// Three nodes on loopback, each with its own `--node-url`. Dropping the cluster kills them.
 pub struct SecureCluster {
     /// The nodes. The first one leads.
     pub nodes: LocalCluster,
@@ -37,23 +37,33 @@ impl SecureCluster {
         let operator = authority.issue_client(CLUSTER, ("bench", "operator"), CLIENT_DAYS)?;
         operator.write_files(dir.path(), "bench", false)?;
 
+        let ports = free_ports(NODES * 2)?;
         let mut placements = Vec::new();
-        for id in 1..=NODES as u64 {
+        for (id, client) in (1..=NODES as u64).zip(&ports) {
             let name = format!("node{id}");
             let issued = authority.issue_node((CLUSTER, id), &[], NODE_DAYS)?;
             let (cert, key) = issued.write_files(dir.path(), &name, false)?;
             let files = [("ca", &ca), ("cert", &cert), ("key", &key)];
-            placements.push(NodePlacement {
-                arguments: files
-                    .map(|(flag, file)| format!("--{flag}={}", file.display()))
-                    .into(),
-                ..NodePlacement::new(name, "here")
-            });
+            let mut placement = NodePlacement::new(name, "here");
+            placement.arguments = files
+                .map(|(flag, file)| format!("--{flag}={}", file.display()))
+                .into();
+            placement
+                .arguments
+                .push(format!("--node-url=https://{client}"));
+            placements.push(placement);
         }
 
         let program = bench.node.clone();
-        let mut nodes =
-            LocalCluster::prepare(program, dir.path(), &placements, Distance::None, &[]).await?;
+        let nodes = LocalCluster::prepare_on_ports(
+            program,
+            dir.path(),
+            &placements,
+            Distance::None,
+            &[],
+            &ports,
+        );
+        let mut nodes = nodes.await?;
         for node in 0..NODES {
             nodes.launch(node)?;
         }

@@ -19,7 +19,7 @@ pub mod regions;
 pub mod scale;
 pub mod sun;
 pub mod visitor;
-pub mod widget;
+pub mod visits;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -35,7 +35,7 @@ use crate::report::Section;
 pub struct BenchContext {
     /// Path of the node binary.
     pub node: PathBuf,
-    /// Path of another build's node binary, for comparison.
+    /// Another build, for comparison, as [`Self::use_programs`] takes it.
     pub before: Option<PathBuf>,
     /// Path of the command line.
     pub cli: PathBuf,
@@ -62,6 +62,18 @@ pub struct BenchContext {
 }
 
 impl BenchContext {
+    /// Returns the settings for another build: a directory with its programs, or its node alone.
+    pub fn use_programs(&self, path: &Path) -> Self {
+        let mut other = self.clone();
+        if path.is_dir() {
+            other.node = path.join("meridian-node");
+            other.cli = path.join("meridian");
+        } else {
+            other.node = path.to_owned();
+        }
+        other
+    }
+
     /// Creates a temporary directory, deleted on drop.
     ///
     /// # Errors
@@ -107,7 +119,7 @@ impl BenchContext {
 /// A benchmark. Each produces one section of the report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Benchmark {
-    /// Open conversations on the browser's path, and the death of a node.
+    /// Arrivals and open conversations on the real pages, and the death of a node.
     Browsers,
     /// Delivery across regions, and the start of a returning visitor.
     Regions,

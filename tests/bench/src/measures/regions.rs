@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use super::chats::{ChatEndNotifier, start_agents};
 use super::messages::{CAPACITY, MessageClient, pace_clients};
 use super::planet::move_leader;
-use super::widget::{StartTimes, VisitResult, add_widget, play_visit};
+use super::visits::{VisitResult, add_widget, play_visit};
 use crate::clients::{OperationStats, closed_loop};
 use crate::cluster::BenchCluster;
 use crate::measures::BenchContext;
@@ -112,34 +112,18 @@ fn report_deliveries(rounds: &[RegionsRound], section: &mut Section) {
 }
 
 fn report_visits(rounds: &[RegionsRound], section: &mut Section) {
-    type ReadTime = fn(StartTimes) -> f64;
-    let spans: [(&str, ReadTime); 2] = [
-        ("StartChat alone", |times| times.call_ms),
-        ("all of the widget's calls", |times| times.whole_ms),
-    ];
-    let columns = ["", "new visitor", "returning visitor"];
-    let mut table = Table::new("Median start from ap, ms", &columns);
-
-    for (name, read_time) in spans {
-        let new = list_medians(rounds, |visit| read_time(visit.new));
-        let returning = list_medians(rounds, |visit| read_time(visit.returning));
-        table.row([
-            name.to_owned(),
-            format_rounds(&new),
-            format_rounds(&returning),
-        ]);
-
-        let ratios = Vec::from_iter(
-            returning
-                .iter()
-                .zip(&new)
-                .map(|(again, first)| again / first),
-        );
-        let label = format!("a returning visitor's start relative to a new one's, {name}");
-        let goal = GoalResult::ratio_at_most(&label, &ratios, GOAL_RETURNING);
-        section.reaches.push(goal);
-    }
+    let new = list_medians(rounds, |visit| visit.new_ms);
+    let returning = list_medians(rounds, |visit| visit.returning_ms);
+    let mut table = Table::new("Median start from ap", &["visitor", "ms"]);
+    table.row(["new".to_owned(), format_rounds(&new)]);
+    table.row(["returning".to_owned(), format_rounds(&returning)]);
     section.tables.push(table);
+
+    let pairs = returning.iter().zip(&new);
+    let ratios = Vec::from_iter(pairs.map(|(again, first)| again / first));
+    let label = "a returning visitor's start relative to a new one's";
+    let goal = GoalResult::ratio_at_most(label, &ratios, GOAL_RETURNING);
+    section.reaches.push(goal);
 
     for (first, place) in ["the same node", "the leader"].into_iter().enumerate() {
         let visits = rounds
@@ -203,13 +187,13 @@ async fn start_cluster(bench: &BenchContext) -> anyhow::Result<BenchCluster> {
 }
 
 async fn play_visits(cluster: &BenchCluster) -> anyhow::Result<Vec<VisitResult>> {
-    add_widget(cluster).await?;
+    let site = &add_widget(cluster).await?;
 
     let uris = &cluster.uris();
     let visits = (0..VISITORS).map(|n| async move {
         sleep(VISITOR_GAP * n as u32).await;
         let sign_out_node = if n.is_multiple_of(2) { FAR } else { LEADER };
-        play_visit(n, &uris[FAR], &uris[sign_out_node]).await
+        play_visit(site, n, &uris[FAR], &uris[sign_out_node]).await
     });
     try_join_all(visits).await
 }
