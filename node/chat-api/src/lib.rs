@@ -17,6 +17,7 @@ mod pages;
 mod preview;
 mod reference;
 mod source_limits;
+pub mod stream_form;
 mod supervisor;
 mod thread;
 mod topic_guess;

@@ -252,7 +252,8 @@ export function watch(method, buildRequest, onMessage, { onEnd, silenceMs = 20_0
       connection = new AbortController();
       ticket = "";
       try {
-        const headers = poll ? { "meridian-poll": poll } : undefined;
+        const accept = "text/event-stream; form=lean";
+        const headers = { accept, ...(poll && { "meridian-poll": poll }) };
         const response = await post(method, buildRequest(), connection.signal, headers);
         for await (const { type, data } of readEvents(response)) {
           if (type === "end" || isEnded()) return;

@@ -3,6 +3,7 @@
 //!
 //! Requests are converted to gRPC first, so all protocols share the same handlers and access rules.
 
+mod accept;
 mod alive;
 mod api;
 mod assets;

@@ -35,6 +35,7 @@ use tonic::body::Body;
 use tower::service_fn;
 
 use crate::WebGateway;
+use crate::accept::read_stream_form;
 use crate::assets::{Assets, DocumentOptions, read_page_files};
 use crate::branding::{has_remote_pictures, serve_image, serve_launcher};
 use crate::cookies::{WebPage, is_same_origin};
@@ -375,6 +376,9 @@ impl PageServer {
     ) -> Result<Response, Status> {
         let uri = shorten_path(request.uri(), path);
         *request.uri_mut() = uri.ok_or_else(|| invalid("path", "is malformed"))?;
+        let form = read_stream_form(request.headers());
+        request.extensions_mut().insert(form);
+
         let has_bearer = request.headers().contains_key(header::AUTHORIZATION);
         let visit = match page {
             WebPage::Embed(widget) => Some(self.attach_visit(widget, &mut request)?),

@@ -24,8 +24,10 @@ use tonic::Status;
 use super::list::{PAGE_SIZE, PAGE_SIZE_MAX, PageStart, read_page};
 use crate::chat_list::describe_steady_chat;
 use crate::chat_stream::choose_poll_interval;
+use crate::stream_form::StreamForm;
 
-/// Time after which an idle chat gets an update. Clients expect one within 15 s.
+/// Time after which an idle chat is compared again. Clients of the whole form then get an update,
+/// because they expect one within 15 s.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(14);
 /// Heartbeats wait for a tick of this period, in ms. They then share wake-ups and packets.
 const HEARTBEAT_TICK_MS: u64 = 100;
@@ -74,6 +76,7 @@ pub(super) struct ChatDelta {
 /// Follows one chat for one reader.
 pub(super) struct ChatFollower {
     pub(super) id: ChatId,
+    form: StreamForm,
     sent: ReaderView,
     sent_staff_chat: Option<Box<api::Chat>>,
     /// The log index of the chat at the last comparison.
@@ -88,10 +91,11 @@ pub(super) struct ChatFollower {
 }
 
 impl ChatFollower {
-    pub(super) fn new(id: ChatId) -> Self {
+    pub(super) fn new(id: ChatId, form: StreamForm) -> Self {
         let now = Instant::now();
         Self {
             id,
+            form,
             sent: ReaderView::default(),
             sent_staff_chat: None,
             compared_index: 0,
@@ -129,15 +133,16 @@ impl ChatFollower {
         };
 
         let now = Instant::now();
-        let is_unchanged = view == self.sent && staff_chat.is_none();
-        let is_current = is_unchanged && !is_behind(cursor) && now < self.heartbeat_at;
-        if !is_current {
+        let has_news = view != self.sent || staff_chat.is_some() || is_behind(cursor);
+        let is_heartbeat = now >= self.heartbeat_at;
+        if has_news || is_heartbeat {
             let past_tick_ms = driver.wall_clock().as_millis().unsigned_abs() % HEARTBEAT_TICK_MS;
             let to_tick = Duration::from_millis(HEARTBEAT_TICK_MS - past_tick_ms);
             self.heartbeat_at = now + HEARTBEAT_INTERVAL + to_tick;
         }
         self.due = expiry.map_or(self.heartbeat_at, |at| at.min(self.heartbeat_at));
-        if is_current {
+        let must_repeat = is_heartbeat && self.form == StreamForm::Whole;
+        if !has_news && !must_repeat {
             return Ok(None);
         }
 

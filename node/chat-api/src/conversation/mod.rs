@@ -37,6 +37,7 @@ use meridian_rpc::rate_limit::RateLimiter;
 use tonic::{Request, Response, Status};
 
 use self::activity::ActivityBatcher;
+use crate::stream_form::StreamForm;
 use crate::visitor_presence::VisitorPresence;
 
 /// A burst of messages may use the allowance of this many seconds.
@@ -115,10 +116,11 @@ impl ConversationService for ConversationHandler {
         request: Request<WatchConversationRequest>,
     ) -> Result<Response<Self::WatchConversationStream>, Status> {
         let caller = caller_of(&request, &None)?;
+        let form = StreamForm::from_request(&request);
         let (headers, _, request) = request.into_parts();
         let after = cursor::last_event_id(&headers)
             .map_or(Ok(request.after_number), cursor::parse_visitor_id)?;
-        let stream = self.stream_to_visitor(caller, request.chat_id.into(), after);
+        let stream = self.stream_to_visitor(caller, request.chat_id.into(), after, form);
         stream.await.map(Response::new)
     }
 
@@ -129,13 +131,14 @@ impl ConversationService for ConversationHandler {
         request: Request<WatchStaffConversationsRequest>,
     ) -> Result<Response<Self::WatchStaffConversationsStream>, Status> {
         let principal = principal_of(&request);
+        let form = StreamForm::from_request(&request);
         let (headers, _, mut request) = request.into_parts();
         let caller = ChatCaller::identify(principal, Some(request.staff.unwrap_or_default()))?;
         let caller = caller.allow_lookup();
         if let Some(id) = cursor::last_event_id(&headers) {
             cursor::apply_staff_id(id, &mut request.chats)?;
         }
-        self.stream_to_staff(caller, request.chats)
+        self.stream_to_staff(caller, request.chats, form)
             .await
             .map(Response::new)
     }

@@ -27,6 +27,7 @@ use super::cursor::format_staff_id;
 use super::follow::{ChatDelta, ChatFollower};
 use super::list::catch_up;
 use crate::drain::wait_redirect;
+use crate::stream_form::StreamForm;
 
 /// Maximum chats of one staff stream.
 const CHATS_MAX: usize = 100;
@@ -38,6 +39,7 @@ impl ConversationHandler {
         caller: ChatCaller,
         id: ChatId,
         after_number: u32,
+        form: StreamForm,
     ) -> Result<BoxStream<'static, Result<ConversationUpdate, Status>>, Status> {
         let cursor = ConversationCursor {
             chat_id: id.to_string(),
@@ -47,7 +49,7 @@ impl ConversationHandler {
         let chat = check_cursor(&self.driver, &caller, &cursor).await?;
         let is_live = chat.tracks_presence();
         let page = is_live.then(|| self.presence.register_page(&self.driver, id));
-        let watch = ConversationWatch::new(&self.driver, caller, vec![cursor]);
+        let watch = ConversationWatch::new(&self.driver, caller, vec![cursor], form);
         let updates = try_unfold((watch, page), |(mut watch, page)| async move {
             let Some((_, delta)) = watch.next_delta().await? else {
                 return Ok(None);
@@ -70,6 +72,7 @@ impl ConversationHandler {
         &self,
         caller: ChatCaller,
         cursors: Vec<ConversationCursor>,
+        form: StreamForm,
     ) -> Result<BoxStream<'static, Result<StaffUpdate, Status>>, Status> {
         if !(1..=CHATS_MAX).contains(&cursors.len()) {
             return Err(invalid(
@@ -86,7 +89,7 @@ impl ConversationHandler {
         if let Some(status) = errors.find(|status| none_readable || !is_unreadable(status)) {
             return Err(status);
         }
-        let watch = ConversationWatch::new(&self.driver, caller, cursors);
+        let watch = ConversationWatch::new(&self.driver, caller, cursors, form);
         let updates = try_unfold(watch, |mut watch| async move {
             let Some((i, delta)) = watch.next_delta().await? else {
                 return Ok(None);
@@ -177,7 +180,12 @@ struct ConversationWatch {
 }
 
 impl ConversationWatch {
-    fn new(driver: &Arc<Driver>, caller: ChatCaller, cursors: Vec<ConversationCursor>) -> Self {
+    fn new(
+        driver: &Arc<Driver>,
+        caller: ChatCaller,
+        cursors: Vec<ConversationCursor>,
+        form: StreamForm,
+    ) -> Self {
         let ids = cursors
             .iter()
             .map(|cursor| ChatId::from(cursor.chat_id.as_str()));
@@ -186,7 +194,7 @@ impl ConversationWatch {
             caller,
             cluster_uuid: driver.cluster_uuid(),
             signal: driver.subscriptions().subscribe_chats(ids.clone()),
-            followers: ids.map(ChatFollower::new).collect(),
+            followers: ids.map(|id| ChatFollower::new(id, form)).collect(),
             cursors,
             turn: 0,
             timer: Box::pin(sleep_until(Instant::now())),

@@ -47,6 +47,7 @@ use self::reader::InboxReader;
 use crate::chat_list::{ChatRows, HEARTBEAT_INTERVAL, SentChatList};
 use crate::drain::wait_redirect;
 use crate::now::NowFeed;
+use crate::stream_form::StreamForm;
 
 const PAGE_SIZE_DEFAULT: u32 = 50;
 const PAGE_SIZE_MAX: u32 = 1_000;
@@ -122,6 +123,7 @@ impl InboxService for InboxHandler {
             inbox: self.clone(),
             reader,
             query,
+            form: StreamForm::from_request(&request),
             compared: None,
             sent_counts: None,
             sent_chats: SentChatList::default(),
@@ -165,6 +167,7 @@ struct InboxWatch {
     inbox: InboxHandler,
     reader: InboxReader,
     query: ListQuery,
+    form: StreamForm,
     /// The log index of the last ranking that was compared, and the time of the next one.
     compared: Option<(u64, Instant)>,
     sent_counts: Option<InboxCounts>,
@@ -198,7 +201,8 @@ impl InboxWatch {
             }
 
             let has_changes = update.counts.is_some() || update.chats.is_some();
-            if has_changes || Instant::now() >= heartbeat_at {
+            let must_repeat = self.form == StreamForm::Whole && Instant::now() >= heartbeat_at;
+            if has_changes || must_repeat {
                 return Ok(update);
             }
         }

@@ -1,0 +1,21 @@
+//! Reads what a page asks of a stream, as in `Accept: text/event-stream; form=lean`.
+//!
+//! A header of our own would cost a preflight during a failover. A field of the request would be
+//! rejected by an older node during a rolling upgrade.
+
+use axum::http::{HeaderMap, header};
+use meridian_chat_api::stream_form::StreamForm;
+
+/// Returns the form that a page asks for. The pages of earlier releases name none.
+pub(super) fn read_stream_form(headers: &HeaderMap) -> StreamForm {
+    match find_parameter(headers, "form") {
+        Some("lean") => StreamForm::Lean,
+        _ => StreamForm::Whole,
+    }
+}
+
+fn find_parameter<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    let accepted = headers.get(header::ACCEPT)?.to_str().ok()?;
+    let mut parameters = accepted.strip_prefix("text/event-stream;")?.split(';');
+    parameters.find_map(|parameter| parameter.trim().strip_prefix(name)?.strip_prefix('='))
+}
