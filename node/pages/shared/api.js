@@ -39,6 +39,10 @@ const SILENCE_MS = 4000;
 /** New streams poll for this long after one was held back. */
 const POLLING_MS = 600_000;
 let pollUntil = 0;
+/** The streams of a desk that name the same id take turns to send the event of each second. */
+let pageId = createId();
+/** The time of the last event on any stream. */
+let heardAt = 0;
 /** Fires "success" after each successful call. */
 const calls = new EventTarget();
 
@@ -242,6 +246,8 @@ export function watch(method, buildRequest, onMessage, { onEnd, silenceMs = 20_0
       let error = new ApiError({});
       let isBuffered = false;
       let slackMs = 0;
+      let turnMs = 0;
+      const sentId = pageId;
       let watchdog = setTimeout(
         () => {
           isBuffered = !poll;
@@ -252,17 +258,23 @@ export function watch(method, buildRequest, onMessage, { onEnd, silenceMs = 20_0
       connection = new AbortController();
       ticket = "";
       try {
-        const accept = "text/event-stream; form=lean";
+        const accept = `text/event-stream; form=lean; page=${sentId}`;
         const headers = { accept, ...(poll && { "meridian-poll": poll }) };
         const response = await post(method, buildRequest(), connection.signal, headers);
         for await (const { type, data } of readEvents(response)) {
           if (type === "end" || isEnded()) return;
           if (type === "error") throw new ApiError(data);
           clearTimeout(watchdog);
-          // The second timer lets a page that was busy read its events first.
-          const expire = () => (watchdog = setTimeout(reconnect, 500));
           if (type === "alive" && !poll) patienceMs = slackMs = (data.intervalMs ?? 1000) - 1000;
+          if (type === "alive") turnMs = ((data.streams ?? 1) - 1) * 1000;
           const limitMs = Math.min(silenceMs, SILENCE_MS + slackMs);
+          const turnAt = (heardAt = performance.now()) + turnMs;
+          const expire = () => {
+            // Until this stream's turn, the events of the others count for it.
+            const leftMs = Math.min(heardAt, turnAt) + limitMs - performance.now();
+            // The last timer lets a page that was busy read its events first.
+            watchdog = leftMs > 0 ? setTimeout(expire, leftMs) : setTimeout(reconnect, 500);
+          };
           watchdog = setTimeout(expire, poll ? silenceMs : limitMs);
           nodes?.hear(slackMs);
           attempt = 0;
@@ -280,6 +292,8 @@ export function watch(method, buildRequest, onMessage, { onEnd, silenceMs = 20_0
 
       if (isBuffered) pollUntil = performance.now() + POLLING_MS;
       if (isBuffered || ticket) continue;
+      // The node may not know that the stream is lost, and would go on giving it turns.
+      if (state.peek() === "live" && sentId === pageId) pageId = createId();
       if (slackMs && !connection.signal.aborted) await waitTurn(slackMs, connection.signal);
       if (isEnded()) return;
 

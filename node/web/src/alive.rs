@@ -10,14 +10,14 @@ use std::time::Duration;
 
 use axum::response::sse::Event;
 use futures::stream::BoxStream;
-use futures::{Stream, StreamExt as _, stream};
+use futures::{StreamExt as _, stream};
 use tokio::time::timeout;
+
+use crate::heartbeat::{DeskHeartbeats, PAGE_INTERVAL, PageId};
 
 /// The events of a streaming call. The last is `end` or `error`.
 pub(super) type EventStream = BoxStream<'static, Event>;
 
-/// A page that has another node to go to notices silence after little more than this.
-const PAGE_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval for clients other than pages, and the longest for widgets.
 const INTERVAL_MAX: Duration = Duration::from_secs(15);
 /// Events per second that the widgets of one node share.
@@ -29,8 +29,10 @@ pub(super) enum AlivePace {
     /// A client other than a page.
     #[default]
     Api,
-    /// A desk or a wallboard. An agent must move before the session expires.
+    /// A wallboard, or the desk of an earlier release.
     Staff,
+    /// A desk, whose streams share one heartbeat. An agent must move before the session expires.
+    Desk(DeskHeartbeats, PageId),
     /// A visitor's widget.
     Widget(WidgetStreams),
 }
@@ -56,7 +58,11 @@ pub(super) fn alive_event(interval: Duration) -> Event {
 ///
 /// A widget in a crowd learns its interval first. A lagging node would miss the usual interval, and
 /// the widget would connect again.
-pub(super) fn add_alive_events(events: EventStream, pace: AlivePace) -> impl Stream<Item = Event> {
+pub(super) fn add_alive_events(events: EventStream, pace: AlivePace) -> EventStream {
+    if let AlivePace::Desk(heartbeats, page) = pace {
+        return heartbeats.add_alive_events(page, events);
+    }
+
     let mut paced = PacedStream::new(events, pace);
     let expected = paced.interval;
     let announcement = Some(paced.announce_interval()).filter(|_| paced.interval > expected);
@@ -68,7 +74,7 @@ pub(super) fn add_alive_events(events: EventStream, pace: AlivePace) -> impl Str
         };
         Some((event, paced))
     });
-    stream::iter(announcement).chain(events)
+    stream::iter(announcement).chain(events).boxed()
 }
 
 impl PacedStream {
@@ -79,7 +85,7 @@ impl PacedStream {
 
         let interval = match pace {
             AlivePace::Api => INTERVAL_MAX,
-            AlivePace::Staff | AlivePace::Widget(_) => PAGE_INTERVAL,
+            AlivePace::Staff | AlivePace::Desk(..) | AlivePace::Widget(_) => PAGE_INTERVAL,
         };
         Self {
             events,
@@ -112,7 +118,7 @@ mod tests {
     use super::*;
 
     fn open_idle_stream(pace: AlivePace) -> EventStream {
-        add_alive_events(stream::pending().boxed(), pace).boxed()
+        add_alive_events(stream::pending().boxed(), pace)
     }
 
     /// Returns the seconds until the next event, and checks the interval that it announces.

@@ -21,9 +21,11 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 use tonic::Status;
 
+use crate::accept::read_page_id;
 use crate::alive::{AlivePace, WidgetStreams};
 use crate::cookies::WebPage;
 use crate::errors::JSON;
+use crate::heartbeat::DeskHeartbeats;
 use crate::origins::{PREFLIGHT_MAX_AGE, SITE};
 use crate::sign_in::WALLBOARD_COOKIE_MS;
 use crate::tickets::{Ticket, UsedTickets};
@@ -66,6 +68,7 @@ pub(super) struct Failover {
     used: Mutex<UsedTickets>,
     started: Instant,
     widget_streams: WidgetStreams,
+    desk_heartbeats: DeskHeartbeats,
 }
 
 impl Failover {
@@ -77,6 +80,7 @@ impl Failover {
             used: Mutex::default(),
             started: Instant::now(),
             widget_streams: WidgetStreams::default(),
+            desk_heartbeats: DeskHeartbeats::default(),
         }
     }
 
@@ -97,9 +101,10 @@ impl Failover {
         let (page, rest) = WebPage::split_path(request.uri().path())?;
         let cookie = page.cookie_name();
         let is_method = rest.starts_with("/api/livechat.");
-        let pace = match page {
-            WebPage::Embed(_) => AlivePace::Widget(self.widget_streams.clone()),
-            WebPage::Desk | WebPage::Wall => AlivePace::Staff,
+        let pace = match (page, read_page_id(request.headers())) {
+            (WebPage::Embed(_), _) => AlivePace::Widget(self.widget_streams.clone()),
+            (WebPage::Desk, Some(id)) => AlivePace::Desk(self.desk_heartbeats.clone(), id),
+            (WebPage::Desk, None) | (WebPage::Wall, _) => AlivePace::Staff,
         };
         request.extensions_mut().insert(pace);
 

@@ -11,6 +11,7 @@ mod branding;
 pub mod cookies;
 mod errors;
 mod failover;
+mod heartbeat;
 mod hsts;
 mod invitations;
 mod json_request;
