@@ -1,6 +1,6 @@
 //! Builds the response of `GetDesk`.
 //!
-//! Every desk repeats the call, so a response omits the parts whose digests the caller names. The
+//! Desks repeat the call, so a response omits the parts whose digests the caller names. The
 //! node builds each part anew for each call, so a lost right is a change like any other.
 
 use std::collections::BTreeSet;

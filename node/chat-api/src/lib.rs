@@ -7,6 +7,7 @@ mod chat_stream;
 mod contacts;
 pub mod conversation;
 mod desk;
+pub mod desk_watch;
 mod drain;
 mod inbox;
 pub mod invitations;

@@ -39,15 +39,12 @@ use crate::wallboard::WallboardFeed;
 
 /// Serves `PageService`.
 pub(super) fn install(context: &NodeContext, integrations: &Integrations, registry: &mut Registry) {
-    let email_from = context.settings.email.email_from.as_ref();
     let handler = PageHandler {
         driver: context.driver.clone(),
         board: WallboardFeed::new(context.driver.clone()),
         matcher: integrations.matcher.clone(),
         replies: ReplyIndex::default(),
-        email_from: email_from
-            .map(|from| from.email.to_string())
-            .unwrap_or_default(),
+        email_from: read_email_from(context),
     };
     registry.add_service(PageServiceServer::new(handler));
 }
@@ -60,6 +57,48 @@ pub struct PageHandler {
     replies: ReplyIndex,
     /// The address from which this node sends email; empty = none.
     email_from: String,
+}
+
+/// Returns the address from which this node sends email; empty = none.
+pub(crate) fn read_email_from(context: &NodeContext) -> String {
+    let from = context.settings.email.email_from.as_ref();
+    from.map(|from| from.email.to_string()).unwrap_or_default()
+}
+
+/// Builds the response of `WhoAmI`.
+pub(crate) fn describe_caller(
+    driver: &Driver,
+    principal: &Principal,
+    email_from: &str,
+) -> WhoAmIResponse {
+    let now = driver.now();
+    let name = principal.audit_name(String::new());
+    let may_work = !matches!(principal.role, AccessRole::Wallboard | AccessRole::Auditor);
+    let state = driver.state();
+    let agent = state
+        .agents()
+        .get(&AgentId::from(name.as_str()))
+        .filter(|_| may_work);
+    let (agent_id, agent_name) = agent
+        .map(|agent| (name.clone(), agent.config.name.clone()))
+        .unwrap_or_default();
+    let workspace = state.workspace();
+    let author = agent.map_or_else(|| state.supervisor_name(&name), |a| a.config.name.as_str());
+    let email_signature = format_signature(&workspace.email_signature, author, &workspace.name);
+
+    WhoAmIResponse {
+        email_from: email_from.to_owned(),
+        email_signature,
+        role: principal.role.as_str().to_owned(),
+        actor: Actor::new("supervisor", &name).into(),
+        display_name: state.supervisor_name(&name).to_owned(),
+        name,
+        agent_id,
+        agent_name,
+        workspace_name: state.workspace().name.clone(),
+        example_until: to_timestamp(state.meta().example_until),
+        cluster_time: to_timestamp(now),
+    }
 }
 
 /// Describes a chat for replies that the caller sends. A supervisor may be an agent too.
@@ -173,33 +212,8 @@ impl PageService for PageHandler {
         &self,
         request: Request<WhoAmIRequest>,
     ) -> Result<Response<WhoAmIResponse>, Status> {
-        let (principal, now_ms) = (principal_of(&request), self.driver.now());
-        let name = principal.audit_name(String::new());
-        let may_work = !matches!(principal.role, AccessRole::Wallboard | AccessRole::Auditor);
-        let state = self.driver.state();
-        let agent = state
-            .agents()
-            .get(&AgentId::from(name.as_str()))
-            .filter(|_| may_work);
-        let (agent_id, agent_name) = agent
-            .map(|agent| (name.clone(), agent.config.name.clone()))
-            .unwrap_or_default();
-        let workspace = state.workspace();
-        let author = agent.map_or_else(|| state.supervisor_name(&name), |a| a.config.name.as_str());
-        let email_signature = format_signature(&workspace.email_signature, author, &workspace.name);
-        Ok(Response::new(WhoAmIResponse {
-            email_from: self.email_from.clone(),
-            email_signature,
-            role: principal.role.as_str().to_owned(),
-            actor: Actor::new("supervisor", &name).into(),
-            display_name: state.supervisor_name(&name).to_owned(),
-            name,
-            agent_id,
-            agent_name,
-            workspace_name: state.workspace().name.clone(),
-            example_until: to_timestamp(state.meta().example_until),
-            cluster_time: to_timestamp(now_ms),
-        }))
+        let caller = describe_caller(&self.driver, &principal_of(&request), &self.email_from);
+        Ok(Response::new(caller))
     }
 
     async fn get_desk(

@@ -42,9 +42,23 @@ import {
 } from "./state.js";
 import { joinParts, t } from "./text.js";
 import { hasUnfinishedActions } from "./turn.js";
-import { closeSession, findSession, handover, offers, phase, reconnectAfterSleep } from "./work.js";
+import {
+  brokenAt,
+  closeSession,
+  findSession,
+  getsSummaries,
+  handover,
+  offers,
+  phase,
+  reconnectAfterSleep,
+} from "./work.js";
 
 const REFRESH_MS = 30_000;
+
+/** Tells the other tabs of a sign-in, which replaces their cookie. */
+const signIns = new BroadcastChannel("desk.signIn");
+/** True if the cookie or the node's settings may have changed. No summary would show that. */
+let needsRefresh = false;
 
 const isLoaded = signal(false);
 /** A sign-in link that waits for the user's consent. */
@@ -141,13 +155,27 @@ async function loadDesk() {
   }
   problem.value = "";
   signedOut.value = undefined;
+  signIns.postMessage("");
   if (me.value.agentId) await findSession();
   pollQuality();
   isLoaded.value = true;
 }
 
 function refresh() {
-  if (isLoaded.value && !signedOut.value) refreshDesk().catch(checkSignIn);
+  if (!isLoaded.value || signedOut.value) return;
+  needsRefresh = false;
+  refreshDesk().catch((error) => (needsRefresh = checkSignIn(error).transient));
+}
+
+/** Refreshes the desk periodically, unless its session's stream says when that is needed. */
+function keepFresh() {
+  const requestRefresh = () => (needsRefresh = true);
+  signIns.addEventListener("message", requestRefresh);
+  // A tab at another node's address cannot send that message.
+  addEventListener("focus", requestRefresh);
+  brokenAt.subscribe((at) => at && requestRefresh());
+
+  setInterval(() => (needsRefresh || !getsSummaries.value) && refresh(), REFRESH_MS);
 }
 
 /** Minimum time between two reports of activity. */
@@ -180,7 +208,7 @@ function watchActivity() {
 }
 
 render(confineFailure("desk", h(Page, {})), document.body);
-setInterval(refresh, REFRESH_MS);
+keepFresh();
 watchActivity();
 startTooltips();
 startClock((sleptMs) => {

@@ -82,11 +82,13 @@ export const settings = {
   customerPane: createSetting("desk.customerPane"),
 };
 
+/** Without authentication the caller has no name, but a supervisor needs one. @param {Api.WhoAmIResponse} caller */
+const nameCaller = (caller) =>
+  caller.name ? caller : { ...caller, name: "local", actor: "supervisor:local" };
+
 /** Reads the caller, the cluster's time and the directory. */
 export async function refreshDesk() {
-  const caller = await call("PageService/WhoAmI", {});
-  // Without authentication the caller has no name, but a supervisor needs one.
-  if (!caller.name) Object.assign(caller, { name: "local", actor: "supervisor:local" });
+  const caller = nameCaller(await call("PageService/WhoAmI", {}));
   // Another tab has signed in as someone else.
   if (me.value.role && caller.actor !== me.value.actor) {
     throw new ApiError({ code: "unauthenticated" });
@@ -98,6 +100,28 @@ export async function refreshDesk() {
   ]);
   fileOptions.value = options;
   me.value = caller;
+}
+
+/** Returns true if two objects have the same JSON, in any order. @param {any} a @param {any} b @returns {boolean} */
+function isSame(a, b) {
+  if (typeof a !== "object" || typeof b !== "object") return a === b;
+  return Object.keys({ ...a, ...b }).every((key) => isSame(a[key], b[key]));
+}
+
+/**
+ * Reads the desk's data again if it differs from the node's summary.
+ * @param {{ caller: Api.WhoAmIResponse, desk: Api.GetDeskResponse }} summary
+ */
+export function compareSummary({ caller, desk }) {
+  const { clusterTime } = caller;
+  setClock(parseTimestamp(clusterTime));
+
+  const { digests, shifts, breaks, hasLookups } = directory.value;
+  const isCurrent =
+    isSame(nameCaller(caller), { ...me.value, clusterTime }) &&
+    isSame(desk, { digests, shifts, breaks, hasLookups });
+  // After a failure, the next summary differs too.
+  if (!isCurrent) refreshDesk().catch(checkSignIn);
 }
 
 /**

@@ -20,6 +20,7 @@ import { agentFeed } from "./feed.js";
 import {
   announce,
   attempt,
+  compareSummary,
   directory,
   me,
   problem,
@@ -43,6 +44,9 @@ export const offers = signal(/** @type {DeskOffer[]} */ ([]));
 
 /** The computer's time at which the stream broke; 0 = connected. */
 export const brokenAt = signal(0);
+
+/** True while the session's stream says when the desk's data changes. An older node's does not. */
+export const getsSummaries = signal(false);
 
 /** The module for the hand-over, once the agent has a shift or stops work. */
 export const handover = signal(
@@ -173,9 +177,16 @@ function subscribe() {
     "AgentService/Subscribe",
     buildHello,
     (message) => batch(() => handleMessage(message)),
-    { onEnd: handleEnd },
+    {
+      onEnd: handleEnd,
+      onSummary(summary) {
+        getsSummaries.value = stream?.state.value === "live";
+        compareSummary(summary);
+      },
+    },
   );
   stream.state.subscribe((state) => {
+    if (state !== "live") getsSummaries.value = false;
     if (state !== "broken") return;
     brokenAt.value ||= Date.now();
     offers.value.forEach(removeOffer);

@@ -223,9 +223,14 @@ async function* readEvents(response) {
  * @param {M} method
  * @param {() => Api.Streams[M]["request"]} buildRequest
  * @param {(message: Api.Streams[M]["response"]) => void} onMessage
- * @param {{ onEnd?: (error?: ApiError) => void, silenceMs?: number }} [options]
+ * @param {{ onEnd?: (error?: ApiError) => void, onSummary?: (summary: any) => void, silenceMs?: number }} [options]
  */
-export function watch(method, buildRequest, onMessage, { onEnd, silenceMs = 20_000 } = {}) {
+export function watch(
+  method,
+  buildRequest,
+  onMessage,
+  { onEnd, onSummary, silenceMs = 20_000 } = {},
+) {
   const state = signal(/** @type {"connecting" | "live" | "broken" | "ended"} */ ("connecting"));
   let connection = new AbortController();
   const reconnect = () => connection.abort();
@@ -281,6 +286,7 @@ export function watch(method, buildRequest, onMessage, { onEnd, silenceMs = 20_0
           state.value = "live";
           // A bug in the handler must not look like a network error.
           if (!type) queueMicrotask(() => onMessage(data));
+          if (type === "summary") queueMicrotask(() => onSummary?.(data));
         }
         ticket = response.headers.get("meridian-poll") ?? "";
       } catch (cause) {

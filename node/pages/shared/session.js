@@ -84,6 +84,9 @@ export async function resumeSession() {
  */
 export function reloadOnNewVersion(mayReload = () => true) {
   setInterval(async () => {
+    // A working desk would probe its node in vain.
+    if (!mayReload()) return;
+
     const isOutdated = !import.meta.url.includes(nodeVersion) || (await nodes?.isOutdated());
     const writing = [...document.querySelectorAll("textarea")].some((field) => field.value);
     if (isOutdated && !writing && mayReload()) reloadPage();

@@ -5,6 +5,7 @@ use std::convert::Infallible;
 use axum::response::IntoResponse as _;
 use axum::response::sse::{Event, Sse};
 use futures::{Stream, StreamExt as _, stream};
+use meridian_chat_api::desk_watch::{DeskSummary, DeskWatch};
 use meridian_proto::json::JsonMessage;
 use meridian_rpc::protocol::{ADMIN_BYTES_MAX, STALE_HEADER};
 use prost_reflect::{DynamicMessage, MessageDescriptor, MethodDescriptor};
@@ -21,14 +22,19 @@ const UNBUFFERED: HeaderName = HeaderName::from_static("x-accel-buffering");
 
 /// Converts a gRPC response to JSON. `respond` turns the events of a stream into the response.
 pub(super) async fn transcode_response<F: Future<Output = Response<Body>>>(
-    response: Response<Body>,
+    mut response: Response<Body>,
     method: &MethodDescriptor,
     respond: impl FnOnce(EventStream) -> F,
 ) -> Response<Body> {
     let stale = response.headers().get(STALE_HEADER).cloned();
+    let desk = response.extensions_mut().remove::<DeskWatch>();
     let converted = match decode_messages(response, method.output()) {
         Ok(messages) if method.is_server_streaming() => {
-            Ok(respond(event_stream(messages).fuse().boxed()).await)
+            let mut events = event_stream(messages).fuse().boxed();
+            if let Some(desk) = desk {
+                events = add_summaries(events, desk);
+            }
+            Ok(respond(events).await)
         }
         Ok(messages) => unary_response(messages).await,
         Err(status) => Err(status),
@@ -94,6 +100,24 @@ fn event_stream(messages: Streaming<DynamicMessage>) -> impl Stream<Item = Event
         };
         Some((event, more))
     })
+}
+
+/// Adds a desk's summaries to the events of its session. They end with the session's stream, and
+/// thus with the right to read them.
+fn add_summaries(events: EventStream, desk: DeskWatch) -> EventStream {
+    let streams = (events, desk.into_summaries().fuse());
+    let merged = stream::unfold(streams, |(mut events, mut summaries)| async move {
+        let event = tokio::select! {
+            biased;
+            event = events.next() => event?,
+            Some(DeskSummary { caller, desk }) = summaries.next() => {
+                let data = serde_json::json!({ "caller": caller, "desk": desk });
+                Event::default().event("summary").data(data.to_string())
+            }
+        };
+        Some((event, (events, summaries)))
+    });
+    merged.fuse().boxed()
 }
 
 /// Converts a message to an event. A field named `event_id` becomes the event's `id`.

@@ -46,8 +46,11 @@ use tracing::{Instrument as _, Span};
 
 use self::sent_state::SentState;
 use self::team::TeamHandler;
+use crate::desk_watch::DeskWatch;
 use crate::drain::DrainTimer;
+use crate::pages::read_email_from;
 use crate::preview::{PreviewAuthors, read_handover_summary, read_preview};
+use crate::stream_form::StreamForm;
 
 /// Default grace period of a session, in ms.
 const DEFAULT_GRACE_MS: Millis = Millis::from_secs(15);
@@ -60,6 +63,7 @@ const CHANNEL_CAPACITY: usize = 64;
 pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
     let handler = AgentHandler {
         driver: context.driver.clone(),
+        email_from: read_email_from(context),
     };
     registry.add_service(AgentServiceServer::new(handler));
 
@@ -70,6 +74,8 @@ pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
 /// Implements `AgentService`.
 pub struct AgentHandler {
     driver: Arc<Driver>,
+    /// The address from which this node sends email; empty = none.
+    email_from: String,
 }
 
 type ServerMessageSender = mpsc::Sender<Box<Result<ServerMessage, Status>>>;
@@ -108,11 +114,24 @@ impl AgentService for AgentHandler {
     ) -> Result<Response<ServerMessageStream>, Status> {
         let origin = origin_of(&request);
         let principal = principal_of(&request);
+        let is_lean = StreamForm::from_request(&request) == StreamForm::Lean;
+        let hello = request.into_inner();
+        let desk = is_lean.then(|| DeskWatch {
+            driver: self.driver.clone(),
+            principal: principal.clone(),
+            agent_id: hello.agent_id.clone(),
+            email_from: self.email_from.clone(),
+        });
 
         let id = self.driver.new_id().into();
         let silent = stream::pending().boxed();
-        self.start_session(principal, origin, id, request.into_inner(), silent)
-            .await
+        let mut response = self
+            .start_session(principal, origin, id, hello, silent)
+            .await?;
+        if let Some(desk) = desk {
+            response.extensions_mut().insert(desk);
+        }
+        Ok(response)
     }
 
     async fn perform_action(
