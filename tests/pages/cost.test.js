@@ -34,7 +34,7 @@ function callAsDesk({ page }, method, request) {
   );
 }
 
-/** Runs the refresh that a desk repeats twice a minute. Returns the data that the desk then has. */
+/** Runs the refresh of a desk without a session. Returns the data that the desk then has. */
 function refreshDesk({ page }) {
   return page.evaluate(async () => {
     const main = document.querySelector("script[src$='/desk/main.js']").src;

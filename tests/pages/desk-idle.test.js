@@ -1,0 +1,157 @@
+// Counts the events and calls of an idle desk, and checks that changes and faults still reach it.
+import assert from "node:assert/strict";
+import { setTimeout as sleep } from "node:timers/promises";
+import { NETWORK_ERRORS } from "./harness/browser.js";
+import { Desk, Office, planShift } from "./harness/office.js";
+import { test } from "./harness/test.js";
+import { eventually } from "./harness/wait.js";
+
+/** The time for which an idle desk is watched. The whole form repeats every chat within it. */
+const IDLE_MS = 15_000;
+
+/**
+ * Lists a page's requests and events in `window.traffic`. `window.runMinute` runs the timers of one
+ * minute. A stream in `window.streams` delivers nothing once it has `isMuted`.
+ */
+function recordTraffic({ asksAsBefore }) {
+  const { fetch, setInterval } = window;
+  const timers = [];
+  window.traffic = { calls: [], events: [] };
+  window.streams = {};
+
+  window.setInterval = (run, ms) => (ms < 10_000 ? setInterval(run, ms) : timers.push({ run, ms }));
+  window.runMinute = () => {
+    for (const { run, ms } of timers) for (let at = ms; at <= 60_000; at += ms) run();
+  };
+
+  window.fetch = async (url, options) => {
+    const name = url.split("/").at(-1);
+    const headers = new Headers(options.headers);
+    if (asksAsBefore) headers.delete("accept");
+    window.traffic.calls.push(name);
+    const response = await fetch(url, { ...options, headers });
+    if (response.headers.get("content-type") !== "text/event-stream") return response;
+
+    const stream = (window.streams[name] = { isMuted: false });
+    function transform(chunk, output) {
+      for (const [, type = name] of new TextDecoder()
+        .decode(chunk)
+        .matchAll(/^(?:event: (\w+)\n)?data:/gm)) {
+        window.traffic.events.push(type);
+      }
+      if (!stream.isMuted) output.enqueue(chunk);
+    }
+    return new Response(response.body.pipeThrough(new TransformStream({ transform })), response);
+  };
+}
+
+/** Returns the traffic of `IDLE_MS`, with the calls of a minute's timers. */
+async function measureTraffic({ page }) {
+  const began = performance.now();
+  await page.evaluate(() => {
+    window.traffic = { calls: [], events: [] };
+    window.runMinute();
+  });
+  await sleep(IDLE_MS);
+
+  const { calls, events } = await page.evaluate(() => window.traffic);
+  const seconds = (performance.now() - began) / 1000;
+  console.log(`${(events.length / seconds).toFixed(1)} events a second, ${calls.length} calls`);
+  return { calls, events, seconds };
+}
+
+/** Returns the data that a desk has now. */
+function readState({ page }) {
+  return page.evaluate(async () => {
+    const main = document.querySelector("script[src$='/desk/main.js']").src;
+    const { me, directory } = await import(new URL("state.js", main));
+    return { ...me.value, ...directory.value };
+  });
+}
+
+test.describe("an idle desk", () => {
+  const office = new Office({ size: 2, nodeUrls: true });
+
+  /** Returns a desk that holds a chat, and thus has three streams. */
+  async function startDesk(agentId, { asksAsBefore = false, ...options } = {}) {
+    const prepare = (page) => page.addInitScript(recordTraffic, { asksAsBefore });
+    const desk = await office.startWork(agentId, { prepare, ...options });
+    const chat = await office.addChat("Hello");
+    await desk.accept("Hello");
+    await desk.say("Welcome");
+    await desk.waitForThread(["Hello", "Welcome"]);
+    return { desk, chat };
+  }
+
+  test("gets one event a second and makes no call, unless it asks as 0.2 did", async () => {
+    const [olga] = await office.hire("before", ["Olga"]);
+    const { desk: oldDesk } = await startDesk(olga, { asksAsBefore: true });
+    const [bruno] = await office.hire("idle", ["Bruno"]);
+    const { desk } = await startDesk(bruno);
+
+    // The pending list changes without the session or the configuration.
+    const pending = await office.addChat("Later");
+    await desk.accept("Later");
+    await desk.page.evaluate(async (chatId) => {
+      const main = document.querySelector("script[src$='/desk/main.js']").src;
+      await (await import(new URL("work.js", main))).perform({ setPending: { chatId } });
+    }, pending.chatId);
+    await eventually(async () => assert.equal((await readState(desk)).pendingChats?.length, 1));
+
+    // The desk must have chosen its node, and the effects of the last action must have arrived.
+    await desk.page.evaluate(() => window.runMinute());
+    await eventually(async () => {
+      await desk.page.evaluate(() => (window.traffic.events = []));
+      await desk.page.waitForFunction(() => window.traffic.events.length > 3);
+      const { events } = await desk.page.evaluate(() => window.traffic);
+      assert.deepEqual(new Set(events), new Set(["alive"]));
+    });
+
+    // A measurement that meets a reconnect on a busy machine is repeated.
+    await eventually(async () => {
+      const [lean, whole] = await Promise.all([desk, oldDesk].map(measureTraffic));
+      assert.deepEqual(lean.calls, []);
+      assert.deepEqual(new Set([...lean.events, "summary"]), new Set(["alive", "summary"]));
+      assert.ok(lean.events.length <= lean.seconds + 2, `${lean.events.length} events`);
+
+      assert.ok(whole.events.length > 2 * lean.events.length);
+      assert.ok(whole.events.includes("WatchStaffConversations"));
+      assert.ok(whole.events.includes("WatchInbox"));
+      assert.ok(whole.calls.includes("GetDesk"), "without summaries, the desk polls");
+    });
+
+    await pending.call("SupervisorService/CloseChat", { requestId: "close" });
+    await eventually(async () => assert.equal((await readState(desk)).pendingChats, undefined));
+    await desk.page.waitForFunction(() => window.traffic.events.includes("summary"));
+  });
+
+  test("learns of a new name, shift or saved reply, and of another tab's sign-in", async () => {
+    const [bruno, carla] = await office.hire("changes", ["Bruno", "Carla"]);
+    const { desk } = await startDesk(bruno, { expectedErrors: /status of 401/ });
+    const waitForState = (check) => eventually(async () => assert.ok(check(await readState(desk))));
+
+    await office.hire("changes", ["Bruno B."]);
+    await waitForState(({ agentName }) => agentName === "Bruno B.");
+    await office.cluster.apply({ saved_replies: [{ id: "bye", text: "Goodbye" }] });
+    await waitForState(({ savedReplies }) => savedReplies.some(({ id }) => id === "bye"));
+    await office.hire("changes", ["Bruno B."], planShift("day", -1, 4));
+    await waitForState(({ shifts }) => shifts?.length);
+
+    const tab = new Desk(await desk.page.context().newPage());
+    await tab.page.goto(`${office.cluster.origin}/desk#key=${await office.createKey(carla)}`);
+    await tab.page.locator("main button:not(.primary)").click();
+    await eventually(async () => {
+      await desk.page.evaluate(() => window.runMinute());
+      assert.ok(await desk.page.getByText("Your sign-in has expired").isVisible());
+    });
+  });
+
+  test("replaces one dead stream, although the others have their turns", async () => {
+    const [bruno] = await office.hire("dead", ["Bruno"]);
+    const { desk, chat } = await startDesk(bruno, { expectedErrors: NETWORK_ERRORS });
+
+    await desk.page.evaluate(() => (window.streams.WatchStaffConversations.isMuted = true));
+    await chat.say("Are you there?");
+    await desk.waitForThread(["Hello", "Welcome", "Are you there?"]);
+  });
+});
