@@ -50,6 +50,7 @@ function describeRequest({ headers, body }) {
     .replace("/api/livechat.v1.", " ");
   const name = `${headers[":method"]} ${path}`;
   const fields = path.includes("Service/") ? listFields(JSON.parse(body)) : [];
+  if (/form=lean; page=[0-9a-f]{32}$/.test(headers.accept)) fields.push("lean");
   return [name, ...fields.map((field) => `${name} ${field}`)];
 }
 
@@ -76,6 +77,8 @@ class Traffic {
       // The staff has the desk's files in its cache. Only a slow node causes a second ticket.
       const ignored = role === "visitor" ? /favicon|ticket/ : /assets|favicon|ticket/;
       for (const line of lines) if (!ignored.test(line)) kinds.add(`${role}: ${line}`);
+      // A working desk refreshes only after a change, such as the queues that the load test adds.
+      kinds.delete("desk: POST /desk PageService/GetDesk .known");
       const used = new Set(requests.map(({ node, port }) => `${node}:${port}`));
       (connections[role] ??= []).push(used.size);
     }

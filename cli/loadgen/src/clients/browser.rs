@@ -27,7 +27,7 @@ use self::json::{
 use super::calls::CallCounter;
 use super::connection::send_request;
 use super::pages::traffic::TrafficMeter;
-use super::pages::{PageKind, PageSite, hosts};
+use super::pages::{PageKind, PageSite, create_id, hosts};
 
 /// The id of the load test's widget.
 pub const WIDGET: &str = "load";
@@ -66,6 +66,9 @@ struct BrowserState {
     channels: Vec<Option<Channel>>,
     cuts: usize,
     cookie: Option<String>,
+    /// The id of the page's streams. It changes after a failure, because a node may go on giving
+    /// heartbeats to a lost stream.
+    page_id: Option<String>,
 }
 
 /// An open page. Dropping it closes the page's connections, and forgets its cookie.
@@ -147,10 +150,13 @@ impl Browser {
         let path = call.uri().path().to_owned();
         let method = find_method(&path).ok_or_else(|| Status::unimplemented(path.clone()))?;
         let json = encode_request(call.into_body(), &method).await?;
-        let request = Request::post(self.locate(&format!("/api{path}")))
+        let mut request = Request::post(self.locate(&format!("/api{path}")))
             .header(header::CONTENT_TYPE, "application/json");
 
         self.apply_cuts(cuts);
+        if method.is_server_streaming() {
+            request = request.header(header::ACCEPT, self.format_stream_type());
+        }
         let (response, mut guard) = self.send_to_current(request, json).await?;
         let counter = &self.endpoints[guard.node()].1;
 
@@ -165,6 +171,13 @@ impl Browser {
         counter.count_response(json.as_ref().err());
         let message = decode_message(&json?, method.output());
         Ok(build_response(stream::iter([message])))
+    }
+
+    /// Returns the `Accept` header with which a page asks for lean streams and one heartbeat.
+    fn format_stream_type(&self) -> String {
+        let mut state = self.state.lock();
+        let id = state.page_id.get_or_insert_with(create_id);
+        format!("text/event-stream; form=lean; page={id}")
     }
 
     /// Sends a request to the current node, and returns the response's body.
@@ -223,6 +236,7 @@ impl Browser {
             state.turn = (state.turn + 1).next_multiple_of(self.endpoints.len());
             state.channels.fill(None);
             state.cuts = cuts;
+            state.page_id = None;
         }
     }
 
@@ -339,6 +353,7 @@ impl Drop for FailoverGuard {
         let mut state = self.browser.state.lock();
         if (self.has_failed || is_silent) && state.turn == self.turn {
             state.turn += 1;
+            state.page_id = None;
             state.channels[self.node()] = None;
         }
     }

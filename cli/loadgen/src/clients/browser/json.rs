@@ -35,6 +35,8 @@ pub(super) struct EventReader {
     body: Body,
     unread: Vec<u8>,
     interval: Duration,
+    /// The number of streams that take turns to send the event of each interval.
+    streams: u32,
     output: MessageDescriptor,
     guard: FailoverGuard,
 }
@@ -45,6 +47,7 @@ impl EventReader {
             body,
             unread: Vec::new(),
             interval: ALIVE_INTERVAL,
+            streams: 1,
             output,
             guard,
         }
@@ -66,6 +69,7 @@ impl EventReader {
         #[serde(rename_all = "camelCase")]
         struct Alive {
             interval_ms: u64,
+            streams: Option<u32>,
         }
 
         loop {
@@ -81,7 +85,10 @@ impl EventReader {
                 Some("alive") => {
                     let alive: Alive = serde_json::from_slice(data).map_err(malformed)?;
                     self.interval = Duration::from_millis(alive.interval_ms);
+                    self.streams = alive.streams.unwrap_or(1);
                 }
+                // A run changes no desk's data, so no summary causes a refresh.
+                Some("summary") => {}
                 Some(_) => return Err(decode_error(data)),
             }
         }
@@ -95,7 +102,11 @@ impl EventReader {
                 return String::from_utf8(event).map_err(malformed);
             }
 
-            let frame = timeout(self.interval + LATENESS_MAX, self.body.frame()).await;
+            let frame = timeout(
+                self.interval * self.streams + LATENESS_MAX,
+                self.body.frame(),
+            )
+            .await;
             let frame = frame.map_err(|_| Status::unavailable("the stream is silent"))?;
             let Some(Ok(frame)) = frame else {
                 return Err(describe_break(self.interval, self.guard.browser.number));

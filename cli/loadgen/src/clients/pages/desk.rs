@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use meridian_client::error_reason;
@@ -84,7 +85,9 @@ impl<N: ClientRecorder> DeskPage<N> {
 
     /// Opens or resumes the session. After `SESSION_FENCED`, the next attempt opens a new one.
     pub async fn subscribe(&mut self, nodes: &mut ClientRotation) -> Result<(), Status> {
-        self.events = None;
+        if self.events.take().is_some() {
+            self.page.needs_refresh.store(true, Ordering::Relaxed);
+        }
         self.actions = JoinSet::new();
         let opened = nodes.call_once(self.hello.clone(), |channel, hello| async move {
             AgentServiceClient::new(channel).subscribe(hello).await

@@ -3,6 +3,7 @@
 //! The staff opens the desk every day, so its files come from the browser's cache.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use meridian_proto::livechat::v1 as api;
@@ -17,9 +18,9 @@ use super::{PageKind, call, create_id, fetch_patiently, hosts, request_file, sta
 use crate::clients::browser::{Browser, BrowserTab};
 use crate::clients::connection::ClientRotation;
 
-/// Interval in which the desk reads the caller and the directory again.
+/// Interval in which a desk without a session reads the caller and the directory again.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(30);
-/// Interval in which the desk looks for a new version or new nodes.
+/// Interval in which a desk without a session looks for a new version or new nodes.
 const VERSION_INTERVAL: Duration = Duration::from_secs(60);
 /// Links that a person tries. A link is used up even if its response is lost.
 const LINKS_MAX: usize = 5;
@@ -44,6 +45,8 @@ pub(super) struct StaffPage {
     pub browser: Arc<Browser>,
     pub nodes: ClientRotation,
     pub tasks: JoinSet<()>,
+    /// True after a broken session. A working desk refreshes only then.
+    pub needs_refresh: Arc<AtomicBool>,
     _tab: BrowserTab,
 }
 
@@ -55,6 +58,7 @@ impl StaffLogin {
             browser: browser.clone(),
             nodes,
             tasks: JoinSet::new(),
+            needs_refresh: Arc::default(),
             _tab: browser.open_tab(),
         };
 
@@ -65,9 +69,15 @@ impl StaffLogin {
 
         let mut request = api::GetDeskRequest::default();
         read_desk(&page.nodes, &mut request).await?;
-        page.tasks
-            .spawn(refresh_desk(browser.clone(), page.nodes.clone(), request));
-        page.tasks.spawn(check_version(browser.clone()));
+        page.tasks.spawn(refresh_desk(
+            browser.clone(),
+            page.nodes.clone(),
+            page.needs_refresh.clone(),
+            request,
+        ));
+        if browser.kind == PageKind::Now {
+            page.tasks.spawn(check_version(browser.clone()));
+        }
         Ok(page)
     }
 
@@ -119,13 +129,16 @@ impl StaffLogin {
 async fn refresh_desk(
     browser: Arc<Browser>,
     nodes: ClientRotation,
+    needs_refresh: Arc<AtomicBool>,
     mut request: api::GetDeskRequest,
 ) {
     let mut timer = start_timer(REFRESH_INTERVAL, browser.number);
     loop {
         timer.tick().await;
-        let read = read_desk(&nodes, &mut request).await;
-        browser.site.check_call("a desk's refresh", read);
+        if needs_refresh.swap(false, Ordering::Relaxed) || browser.kind == PageKind::Now {
+            let read = read_desk(&nodes, &mut request).await;
+            browser.site.check_call("a desk's refresh", read);
+        }
     }
 }
 
