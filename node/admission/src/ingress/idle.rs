@@ -13,9 +13,18 @@
 //! The new client does not wait for that round trip, because the displaced connection moves to one
 //! of a few spare places. It is dropped at once if none is free, so the sockets stay bounded.
 //!
+//! Most browsers only load the chat's button, and never call again. A connection that has carried
+//! nothing but such page views therefore closes after the much shorter [`PAGE_VIEW_TIMEOUT`].
+//!
+//! Open chats are never idle, so they could still take every place and lock out the agents who
+//! would end them. Widgets may therefore keep only most of the connections busy. The others are
+//! free or idle, unless the staff or a program uses them.
+//!
 //! # Rejected alternatives
 //! - Timing the silence of the socket. Pings would count as work, and a quiet stream would not.
 //! - A timeout alone. A rush of page views fills the limit in less time.
+//! - Closing with the response to a page view. A script that imports another would connect twice.
+//! - Reserving places when a connection is accepted. Only a request shows whose it is.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -29,11 +38,15 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until};
 
+use super::purpose::RequestPurpose;
 use super::{LimitExceeded, PerAddressLimit, Permit};
 
 /// Idle time after which a connection is asked to close. It lies between the usual polling
 /// intervals, so that a client's calls do not keep coinciding with the close.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(45);
+/// Replaces [`IDLE_TIMEOUT`] on a connection that has carried only page views. It covers the round
+/// trip between a script and its imports.
+const PAGE_VIEW_TIMEOUT: Duration = Duration::from_secs(2);
 /// Idle time after which a connection that was asked to close is dropped.
 const CLOSE_GRACE: Duration = Duration::from_secs(10);
 /// Time for a new connection to make its first call before it counts as idle. Without it, the new
@@ -42,11 +55,15 @@ const FIRST_CALL_GRACE: Duration = Duration::from_secs(1);
 /// Maximum number of displaced connections that are still closing. They use the node's reserve of
 /// file descriptors.
 const SPARE_PLACES_MAX: usize = 128;
+/// Widgets leave one in this many places to the staff and to programs.
+const STAFF_SHARE_DIVISOR: usize = 10;
 
 /// The connections of one listener.
 pub(super) struct ConnectionTable {
     places: PerAddressLimit,
     spare_places: PerAddressLimit,
+    /// Limits the connections that widgets keep busy.
+    widget_places: PerAddressLimit,
     ledger: Arc<Mutex<ConnectionLedger>>,
 }
 
@@ -60,11 +77,23 @@ struct ConnectionEntry {
     number: u64,
     /// A regular place, or a spare one if the connection is displaced.
     place: Permit,
+    /// Held from a widget's call until the connection is idle.
+    widget_place: Option<Permit>,
     open_calls: usize,
+    /// `None` until the first call.
+    has_only_page_views: Option<bool>,
     /// Has no meaning while a call is open.
     idle_since: Instant,
     is_displaced: bool,
-    displaced: Arc<Notify>,
+    signals: Arc<ConnectionSignals>,
+}
+
+/// Wakes the task of a connection.
+#[derive(Default)]
+struct ConnectionSignals {
+    displaced: Notify,
+    /// The first call was a page view, so the idle timeout has become shorter.
+    page_viewed: Notify,
 }
 
 /// The numbers of the connections that can be displaced, the longest idle first.
@@ -82,8 +111,9 @@ pub(super) struct ConnectionPlace(ConnectionActivity);
 #[derive(Clone)]
 pub(super) struct ConnectionActivity {
     ledger: Arc<Mutex<ConnectionLedger>>,
+    widget_places: PerAddressLimit,
     number: u64,
-    displaced: Arc<Notify>,
+    signals: Arc<ConnectionSignals>,
 }
 
 /// Keeps a connection from being idle until it is dropped.
@@ -91,9 +121,11 @@ pub(super) struct OpenCall(ConnectionActivity);
 
 impl ConnectionTable {
     pub(super) fn new(max_connections: usize) -> Self {
+        let staff_places = max_connections / STAFF_SHARE_DIVISOR;
         Self {
             places: PerAddressLimit::new(max_connections),
             spare_places: PerAddressLimit::new(max_connections.min(SPARE_PLACES_MAX)),
+            widget_places: PerAddressLimit::new(max_connections - staff_places),
             ledger: Arc::default(),
         }
     }
@@ -110,21 +142,24 @@ impl ConnectionTable {
             self.places.try_acquire(address)
         })?;
 
-        let displaced = Arc::new(Notify::new());
+        let signals = Arc::new(ConnectionSignals::default());
         let entry = ConnectionEntry {
             number,
             place,
+            widget_place: None,
             open_calls: 0,
+            has_only_page_views: None,
             idle_since: Instant::now() + FIRST_CALL_GRACE,
             is_displaced: false,
-            displaced: displaced.clone(),
+            signals: signals.clone(),
         };
         ledger.idle.insert(&entry);
         ledger.by_number.insert(number, entry);
         Ok(ConnectionPlace(ConnectionActivity {
             ledger: self.ledger.clone(),
+            widget_places: self.widget_places.clone(),
             number,
-            displaced,
+            signals,
         }))
     }
 
@@ -141,7 +176,7 @@ impl ConnectionTable {
         };
 
         metrics::observe_idle_close(reason);
-        entry.displaced.notify_one();
+        entry.signals.displaced.notify_one();
         if let Ok(spare) = self.spare_places.try_acquire(entry.place.address) {
             entry.place = spare;
             entry.is_displaced = true;
@@ -157,15 +192,27 @@ impl ConnectionLedger {
         Some(entry)
     }
 
-    fn begin_call(&mut self, number: u64) {
+    /// Counts a call even if it is rejected.
+    fn begin_call(
+        &mut self,
+        number: u64,
+        purpose: RequestPurpose,
+        widget_places: &PerAddressLimit,
+    ) -> Result<(), LimitExceeded> {
         let Some(entry) = self.by_number.get_mut(&number) else {
-            return;
+            return Ok(());
         };
 
         entry.open_calls += 1;
         if entry.open_calls == 1 {
             self.idle.remove(entry);
         }
+
+        entry.record_purpose(purpose);
+        if purpose.is_widget && entry.widget_place.is_none() {
+            entry.widget_place = Some(widget_places.try_acquire(entry.place.address)?);
+        }
+        Ok(())
     }
 
     fn end_call(&mut self, number: u64) {
@@ -175,10 +222,22 @@ impl ConnectionLedger {
 
         entry.open_calls -= 1;
         if entry.open_calls == 0 {
+            entry.widget_place = None;
             entry.idle_since = Instant::now();
             if !entry.is_displaced {
                 self.idle.insert(entry);
             }
+        }
+    }
+}
+
+impl ConnectionEntry {
+    fn record_purpose(&mut self, purpose: RequestPurpose) {
+        if !purpose.is_page_view {
+            self.has_only_page_views = Some(false);
+        } else if self.has_only_page_views.is_none() {
+            self.has_only_page_views = Some(true);
+            self.signals.page_viewed.notify_one();
         }
     }
 }
@@ -215,14 +274,19 @@ impl Drop for ConnectionPlace {
 }
 
 impl ConnectionActivity {
-    pub(super) fn open_call(&self) -> OpenCall {
-        self.ledger.lock().begin_call(self.number);
-        OpenCall(self.clone())
+    /// Begins a call. Rejects that of a widget if it would take a place from the staff.
+    pub(super) fn open_call(&self, purpose: RequestPurpose) -> Result<OpenCall, LimitExceeded> {
+        let places = &self.widget_places;
+        let admitted = self.ledger.lock().begin_call(self.number, purpose, places);
+
+        // A rejected call ends here, so its connection can give way at once.
+        let call = OpenCall(self.clone());
+        admitted.map(|()| call)
     }
 
     /// Waits until a new client has taken the connection's place.
     pub(super) async fn wait_displaced(&self) {
-        self.displaced.notified().await;
+        self.signals.displaced.notified().await;
     }
 
     /// Serves a connection. Closes it once it is idle or displaced, or when `stop` changes.
@@ -236,7 +300,7 @@ impl ConnectionActivity {
             biased;
             _ = stop.changed() => {}
             () = self.wait_displaced() => {}
-            () = self.wait_idle(IDLE_TIMEOUT) => metrics::observe_idle_close("timeout"),
+            () = self.wait_idle(|| self.choose_timeout()) => metrics::observe_idle_close("timeout"),
             ended = &mut connection => return ended,
         }
 
@@ -245,7 +309,7 @@ impl ConnectionActivity {
             tokio::select! {
                 biased;
                 () = self.wait_displaced() => {}
-                () = self.wait_idle(CLOSE_GRACE) => break,
+                () = self.wait_idle(|| CLOSE_GRACE) => break,
                 ended = &mut connection => return ended,
             }
         }
@@ -258,11 +322,24 @@ impl ConnectionActivity {
 
     /// Waits until the connection has been idle for `length`, counted from now at the earliest.
     /// It checks only when that could be true, so that calls need not reset a timer.
-    async fn wait_idle(&self, length: Duration) {
-        let mut due = Instant::now() + length;
+    async fn wait_idle(&self, length: impl Fn() -> Duration) {
+        let mut due = Instant::now() + length();
         while due > Instant::now() {
-            sleep_until(due).await;
-            due = self.read_idle_since().unwrap_or_else(Instant::now) + length;
+            tokio::select! {
+                biased;
+                () = self.signals.page_viewed.notified() => {}
+                () = sleep_until(due) => {}
+            }
+            due = self.read_idle_since().unwrap_or_else(Instant::now) + length();
+        }
+    }
+
+    fn choose_timeout(&self) -> Duration {
+        let ledger = self.ledger.lock();
+        let entry = ledger.by_number.get(&self.number);
+        match entry.and_then(|entry| entry.has_only_page_views) {
+            Some(true) => PAGE_VIEW_TIMEOUT,
+            Some(false) | None => IDLE_TIMEOUT,
         }
     }
 

@@ -17,6 +17,7 @@ pub mod lists;
 pub mod peers;
 mod pings;
 pub mod proxies;
+mod purpose;
 pub mod serve;
 #[cfg(test)]
 mod test_server;

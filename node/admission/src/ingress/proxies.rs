@@ -9,7 +9,7 @@ use tonic::codegen::http::HeaderMap;
 
 /// Each proxy appends its client's address to this header. Few proxies write RFC 7239's
 /// `forwarded`.
-const FORWARDED_FOR: &str = "x-forwarded-for";
+pub(super) const FORWARDED_FOR: &str = "x-forwarded-for";
 
 /// The networks of trusted proxies. Cheap to clone.
 #[derive(Clone, Debug)]

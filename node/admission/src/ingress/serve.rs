@@ -34,8 +34,9 @@ use tower::{Service, ServiceExt as _, service_fn};
 use super::connection_limiter::{ClientConnection, limit_label};
 use super::idle::OpenCall;
 use super::pings::{PING_INTERVAL, PingTimer, WIDGET_PREFIX};
+use super::purpose::RequestPurpose;
 use super::unsent::{SEND_TIMEOUT, SendBudget, StreamExecutor};
-use super::{Caller, PerAddressLimit, unread};
+use super::{Caller, LimitExceeded, PerAddressLimit, unread};
 
 /// Maximum concurrent streams per HTTP/2 connection. A gateway may multiplex many agents and
 /// visitors.
@@ -76,8 +77,9 @@ struct ResponseLimits {
 
 /// Serves `clients` until `stopped`, then waits for their connections to close.
 ///
-/// Requests beyond `response_limit` responses in flight get a plain HTTP 503. New chats over gRPC
-/// never reach `service` while `writes` has no room for them.
+/// Requests beyond `response_limit` responses in flight get a plain HTTP 503, and so do those of
+/// widgets beyond their share of the connections. New chats over gRPC never reach `service` while
+/// `writes` has no room for them.
 pub async fn serve_http<S>(
     service: S,
     clients: BoxStream<'static, ClientConnection>,
@@ -129,7 +131,10 @@ pub async fn serve_http<S>(
             let pings = PingTimer::default();
             http.http2().timer(pings.clone());
             let handler = TowerToHyperService::new(service_fn(move |request: Request<_>| {
-                let call = activity.open_call();
+                let call = match activity.open_call(RequestPurpose::from_request(&request)) {
+                    Ok(call) => call,
+                    Err(full) => return ready(Ok(reject_request("connection", full))).boxed(),
+                };
                 pings.record_request(request.method(), request.uri().path());
                 let caller = caller.for_request(request.headers());
                 if let Some(writes) = &writes
@@ -176,12 +181,7 @@ where
 {
     let permit = match limits.count.try_acquire(caller.source.address) {
         Ok(permit) => permit,
-        Err(full) => {
-            metrics::observe_rejection("call", limit_label(full));
-            let mut response = Response::new(Body::empty());
-            *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
-            return Ok(response);
-        }
+        Err(full) => return Ok(reject_request("call", full)),
     };
     if is_paced_chat(&request) {
         // Boxed to keep the future of every other request small.
@@ -206,6 +206,15 @@ where
     shorten_error(response.headers_mut());
     add_date(response.headers_mut());
     Ok(response.map(|body| exchange.meter_body(body)))
+}
+
+/// Counts a rejection by the limit on `kind`, and returns its response.
+fn reject_request(kind: &'static str, full: LimitExceeded) -> Response<Body> {
+    metrics::observe_rejection(kind, limit_label(full));
+
+    let mut response = Response::new(Body::empty());
+    *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+    response
 }
 
 /// Returns true for a widget's request that starts a chat and is small enough to wait.

@@ -23,7 +23,7 @@ use super::connection_limiter::accept_clients;
 use super::proxies::TrustedProxies;
 use super::serve::serve_http;
 
-/// A server that answers `/N` with N bytes, and other paths with a stream that stays quiet.
+/// A server that answers a path that ends in `/N` with N bytes, and others with a quiet stream.
 pub(super) struct TestServer {
     connections: mpsc::UnboundedSender<std::io::Result<IncomingConnection>>,
     pub(super) responses: PerAddressLimit,
@@ -41,7 +41,8 @@ impl TestServer {
             listener,
         );
         let service = service_fn(|request: Request<Body>| async move {
-            let content = match request.uri().path()[1..].parse() {
+            let (_, last) = request.uri().path().rsplit_once('/').unwrap();
+            let content = match last.parse() {
                 Ok(bytes) => axum::body::Body::from(vec![0_u8; bytes]),
                 Err(_) => axum::body::Body::from_stream(pending::<std::io::Result<Bytes>>()),
             };

@@ -1,10 +1,12 @@
 //! Tests the real HTTP server on pipes, with a paused clock.
 
 use futures::FutureExt as _;
+use h2::RecvStream;
 use h2::client::SendRequest;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, copy_bidirectional, duplex};
 use tokio::time::{sleep, timeout};
 use tonic::codegen::Bytes;
+use tonic::codegen::http::{Request, Response, StatusCode};
 
 use super::*;
 use crate::ingress::test_server::{TestServer, read_body, request_bytes, request_path};
@@ -22,11 +24,25 @@ async fn make_call(client: &SendRequest<Bytes>) {
 }
 
 /// Connects a client that makes one call and keeps its connection.
-async fn view_page(server: &TestServer, last: u8) -> SendRequest<Bytes> {
+async fn call_once(server: &TestServer, last: u8) -> SendRequest<Bytes> {
     let client = server.connect_h2(last, WINDOW).await;
     make_call(&client).await;
     sleep(MOMENT).await;
     client
+}
+
+async fn fetch_script(client: &SendRequest<Bytes>) {
+    let body = request_path(client, "assets/1").await;
+    assert_eq!(read_body(body, Duration::ZERO).await.unwrap(), 1);
+}
+
+/// Connects a widget that opens a quiet stream.
+async fn open_chat(server: &TestServer, last: u8) -> Response<RecvStream> {
+    let mut client = server.connect_h2(last, WINDOW).await;
+    let request = Request::get("http://node/embed/shop/quiet").body(());
+
+    let (response, _) = client.send_request(request.unwrap(), true).unwrap();
+    response.await.unwrap()
 }
 
 /// Connects a client that sends `bytes` and then answers nothing.
@@ -54,7 +70,7 @@ async fn is_closed(pipe: &mut DuplexStream) -> bool {
 #[tokio::test(start_paused = true)]
 async fn the_timeout_counts_from_the_last_call() {
     let server = TestServer::start(10);
-    let client = view_page(&server, 1).await;
+    let client = call_once(&server, 1).await;
     sleep(IDLE_TIMEOUT / 2).await;
     make_call(&client).await;
 
@@ -62,6 +78,56 @@ async fn the_timeout_counts_from_the_last_call() {
     assert!(!was_sent_away(&client).await);
     sleep(MOMENT * 2).await;
     assert!(was_sent_away(&client).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_page_view_keeps_its_connection_only_for_its_imports() {
+    let server = TestServer::start(10);
+    let client = server.connect_h2(1, WINDOW).await;
+    // A browser may connect long before it needs to.
+    sleep(PAGE_VIEW_TIMEOUT * 3).await;
+
+    for _ in 0..3 {
+        fetch_script(&client).await;
+        sleep(PAGE_VIEW_TIMEOUT - MOMENT).await;
+        assert!(!was_sent_away(&client).await);
+    }
+    sleep(MOMENT * 2).await;
+    assert!(was_sent_away(&client).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn any_other_call_earns_the_whole_timeout() {
+    let server = TestServer::start(10);
+    let client = server.connect_h2(1, WINDOW).await;
+    fetch_script(&client).await;
+    make_call(&client).await;
+    fetch_script(&client).await;
+
+    sleep(IDLE_TIMEOUT - MOMENT).await;
+    assert!(!was_sent_away(&client).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn widgets_leave_room_for_the_staff() {
+    // The visitors have addresses of their own, or share that of a proxy with the staff.
+    for (step, places) in [(1, 18), (0, 9)] {
+        let server = TestServer::start(20);
+        let mut chats = Vec::new();
+        for number in 0..25 {
+            chats.push(open_chat(&server, number * step).await);
+            sleep(MOMENT).await;
+        }
+        let (served, rejected) = chats.split_at(places);
+        assert!(served.iter().all(|chat| chat.status() == StatusCode::OK));
+        assert!(rejected.iter().all(|chat| chat.status() == 503));
+
+        call_once(&server, 0).await;
+
+        drop(chats.remove(0));
+        sleep(MOMENT).await;
+        assert_eq!(open_chat(&server, 0).await.status(), StatusCode::OK);
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -100,11 +166,11 @@ async fn quiet_streams_and_slow_downloads_are_not_idle() {
 #[tokio::test(start_paused = true)]
 async fn the_longest_idle_connection_gives_way() {
     let server = TestServer::start(2);
-    let first = view_page(&server, 1).await;
-    let second = view_page(&server, 2).await;
+    let first = call_once(&server, 1).await;
+    let second = call_once(&server, 2).await;
     make_call(&first).await;
 
-    view_page(&server, 3).await;
+    call_once(&server, 3).await;
     assert!(was_sent_away(&second).await);
     assert!(!was_sent_away(&first).await);
 }
@@ -112,10 +178,10 @@ async fn the_longest_idle_connection_gives_way() {
 #[tokio::test(start_paused = true)]
 async fn an_address_with_its_whole_share_displaces_only_its_own() {
     let server = TestServer::start(2);
-    let stranger = view_page(&server, 2).await;
-    let own = view_page(&server, 1).await;
+    let stranger = call_once(&server, 2).await;
+    let own = call_once(&server, 1).await;
 
-    let next = view_page(&server, 1).await;
+    let next = call_once(&server, 1).await;
     assert!(was_sent_away(&own).await);
 
     let _stream = request_path(&next, "quiet").await;
@@ -139,7 +205,7 @@ async fn clients_that_answer_nothing_give_way_too() {
         let mut mute = connect_mute(&server, 1, sent).await;
         sleep(FIRST_CALL_GRACE).await;
 
-        view_page(&server, 2).await;
+        call_once(&server, 2).await;
         sleep(CLOSE_GRACE).await;
         assert!(is_closed(&mut mute).await, "{sent:?}");
     }
@@ -174,7 +240,7 @@ async fn a_call_that_crosses_the_goaway_is_served_to_its_end() {
 
     let mut call = Box::pin(request_bytes(&client, 4 << 20));
     assert!((&mut call).now_or_never().is_none());
-    view_page(&server, 2).await;
+    call_once(&server, 2).await;
     tokio::spawn(link);
 
     let body = read_body(call.await, Duration::from_secs(1));
@@ -187,11 +253,16 @@ fn a_closed_connection_leaves_nothing_behind() {
     let table = ConnectionTable::new(4);
     let idle = table.admit_connection(1, None).unwrap();
     let busy = table.admit_connection(2, None).unwrap();
-    drop(idle.activity().open_call());
-    let call = busy.activity().open_call();
+    let purpose = RequestPurpose {
+        is_page_view: false,
+        is_widget: true,
+    };
+    drop(idle.activity().open_call(purpose));
+    let call = busy.activity().open_call(purpose);
     drop((idle, busy, call));
 
     let ledger = table.ledger.lock();
     assert!(ledger.idle.all.is_empty() && ledger.idle.by_address.is_empty());
     assert_eq!(table.places.in_use(), 0);
+    assert_eq!(table.widget_places.in_use(), 0);
 }

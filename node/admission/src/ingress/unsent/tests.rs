@@ -5,6 +5,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use super::*;
 use crate::ingress::PerAddressLimit;
 use crate::ingress::idle::ConnectionTable;
+use crate::ingress::purpose::RequestPurpose;
 use crate::ingress::test_server::{TestServer, read_body, request_bytes};
 
 const MIB: usize = 1 << 20;
@@ -69,7 +70,10 @@ async fn a_sweep_forgets_an_address_only_after_its_last_chunk() {
     let responses = PerAddressLimit::new(2);
     let permit = responses.try_acquire(None).unwrap();
     let place = ConnectionTable::new(1).admit_connection(1, None).unwrap();
-    let call = place.activity().open_call();
+    let call = place
+        .activity()
+        .open_call(RequestPurpose::default())
+        .unwrap();
     let exchange = budget.open_exchange(permit, call, AbortHandle::new_pair().0, SEND_TIMEOUT);
     let chunk = exchange.meter_chunk(Bytes::from_static(b"text"));
     drop(exchange);
