@@ -103,6 +103,8 @@
     unread: new Set(),
   };
   const nodes = new Set();
+  /** The nodes of the later tags, until a frame has loaded. @type {string[]} */
+  const rivals = [];
   let origin = home;
   let ready = false;
   let wanted = false;
@@ -220,7 +222,7 @@
   const readSettings = async (node = "", query = "") =>
     (await import(`${node}/embed/${widget}/launcher${query}`)).default;
 
-  /** Loads the frame from another node if its own does not answer. */
+  /** Loads the frame from another node if its own does not answer, or is much slower. */
   function checkNode() {
     let isFound = false;
     async function ask(node = origin) {
@@ -232,6 +234,9 @@
       reload();
     }
     ask();
+    // A cached tag runs first even if its node is far. A known visitor stays, for their draft.
+    const nearer = rivals.splice(0).filter((node) => node !== origin && !readFlag());
+    setTimeout(() => isFound || nearer.forEach(ask), 250);
     setTimeout(() => isFound || nodes.forEach(ask), 1500);
   }
 
@@ -513,16 +518,33 @@
     else resolve(null);
   });
   let isStarted = false;
+  let endHeadStart = () => {};
+  /** Only the first tag's node is asked at first, because each question costs a connection. */
+  const headStart = new Promise((resolve) => {
+    endHeadStart = () => resolve(null);
+    setTimeout(resolve, 750);
+  });
+
+  /** Gives the other nodes time to answer, before the button appears without its settings. */
+  function yieldToOthers() {
+    endHeadStart();
+    return new Promise((resolve) => setTimeout(resolve, 1500, {}));
+  }
 
   /** @param {string} node */
   async function addNode(node) {
     refresh();
     nodes.add(node);
+    if (node !== home) {
+      if (!frame.src && !rivals.includes(node)) rivals.push(node);
+      await headStart;
+    }
     if (isStarted) return;
-    const found = await readSettings(node).catch(() => ({}));
-    await parsed;
+    const found = await readSettings(node).catch(yieldToOthers);
     if (isStarted) return;
     isStarted = true;
+    origin = node;
+    await parsed;
     start(found);
     if (!found.invitations || !canChat) return;
 

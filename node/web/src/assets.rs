@@ -145,10 +145,11 @@ impl Assets {
         Some(([("access-control-allow-origin", "*")], response).into_response())
     }
 
-    /// Serves the script that websites embed. Browsers revalidate it on every page view.
+    /// Serves the script that websites embed. Its address has no version, so browsers keep it only
+    /// for a few minutes. That spares most page views of a visit a connection to every node.
     pub(super) fn serve_loader(&self, request: &HeaderMap) -> Option<Response> {
         let tag = format!("W/\"{}\"", self.version);
-        let mut response = self.serve_file("widget.js", request, "no-cache")?;
+        let mut response = self.serve_file("widget.js", request, "public, max-age=300")?;
         if request
             .get(header::IF_NONE_MATCH)
             .is_some_and(|cached| *cached == tag)

@@ -8,6 +8,8 @@ export class Forwarder {
   delayMs = 0;
   /** The bytes that have passed, in both directions. */
   bytes = 0;
+  /** The connections so far, and those of them that the target has not closed. */
+  connections = { opened: 0, open: 0 };
   #sockets = new Set();
   #mode = "open";
   #server = createServer({ noDelay: true }, (client) => this.#forward(client));
@@ -50,6 +52,9 @@ export class Forwarder {
     const port = this.pickPort();
     if (this.#mode === "refusing" || !port) return client.destroy();
     const node = connect({ port, host: "127.0.0.1", noDelay: true });
+    this.connections.opened++;
+    this.connections.open++;
+    node.on("close", () => this.connections.open--);
     // A client sends nothing until the round trip of its TCP handshake has ended.
     const opened = this.delayMs ? sleep(2 * this.delayMs) : Promise.resolve();
     this.#relay(client, node, opened);

@@ -45,3 +45,20 @@ export async function startWebsite(cluster) {
 
   return { origin, publish, serve, stop };
 }
+
+/**
+ * Stops the loader's timeouts, so that a busy machine does not make it try other nodes. The
+ * website's `passTime(ms)` runs those that are due by then.
+ */
+export function holdTimeouts(page) {
+  return page.addInitScript(() => {
+    if (window !== top) return;
+    const held = new Set();
+    let now = 0;
+    window.setTimeout = (run, ms, value) => void held.add({ run, due: now + ms, value });
+    window.passTime = (ms) => {
+      now += ms;
+      for (const timer of held) if (timer.due <= now && held.delete(timer)) timer.run(timer.value);
+    };
+  });
+}
