@@ -8,6 +8,7 @@ import { startRecorder } from "./harness/recorder.js";
 import { Visitor } from "./harness/shop.js";
 import { onTestEnd, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
+import { holdTimeouts } from "./harness/website.js";
 
 /** The periods of the pages' long timers, in seconds. The driver has those that make requests. */
 const TIMERS = {
@@ -131,7 +132,7 @@ test.describe("the load test's browsers", () => {
   async function playPages() {
     const [bruno] = await office.hire("lamps", ["Bruno"], { queue: { wrap_up: "5m" } });
     const site = { data: { queue: "lamps" } };
-    const passerBy = await office.browse({ site, userAgent: "passer-by" });
+    const passerBy = await office.browse({ site, userAgent: "passer-by", prepare: holdTimeouts });
     await passerBy.locator("meridian-chat button").waitFor();
 
     const supervisor = await signIn("sara", "supervisor");
@@ -140,7 +141,8 @@ test.describe("the load test's browsers", () => {
     await desk.waitForText("Hello, Bruno");
     await desk.startWork();
 
-    const page = await office.browse({ site, userAgent: "visitor", prepare: holdTimers });
+    const prepare = (page) => Promise.all([holdTimers(page), holdTimeouts(page)]);
+    const page = await office.browse({ site, userAgent: "visitor", prepare });
     const visitor = await Visitor.openWidget(page);
     await visitor.say("Hello");
     await desk.offer.waitFor();

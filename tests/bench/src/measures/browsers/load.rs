@@ -29,7 +29,8 @@ pub struct LoadSize {
 }
 
 impl LoadSize {
-    /// Returns the most connections that are open at once. A page view opens two to each node.
+    /// Returns a bound on the connections that are open at once. A page view opens at most two to
+    /// a node.
     fn count_sockets(self) -> u64 {
         let idle = self.views_per_second * IDLE_SECONDS * 2;
         self.visitors + (self.agents + idle) * NODES as u64
