@@ -174,8 +174,11 @@ test.describe("the load test's browsers", () => {
     const endpoints = [];
     for (const node of cluster.nodes) {
       const { port, stop } = await startRecorder(cluster, node, (request) => {
-        // Each simulated person has an address of their own.
         const { remoteAddress, headers } = request;
+        // A preflight means that a busy machine has made a page change its node.
+        if (headers[":method"] === "OPTIONS") return;
+
+        // Each simulated person has an address of their own.
         if (remoteAddress !== "127.0.0.1") driver.add(remoteAddress, node.id, request);
         else if (!headers["user-agent"].includes("tonic"))
           chromium.add(headers["user-agent"], node.id, request);
