@@ -14,6 +14,9 @@ use crate::plan::SimFault;
 
 /// Time limit for finishing an upgrade after the last fault.
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(120);
+/// Time after which the operator waits for the barrier before installing, as the runbook says.
+/// A hasty one can restart a majority again and again, each time before it has elected a leader.
+const HASTE_TIME: Duration = Duration::from_secs(60);
 /// Time for which a request for a barrier may be retried or delayed.
 const REQUEST_LIFETIME: Duration = Duration::from_secs(16);
 /// Pause between the operator's checks of an unfinished upgrade.
@@ -54,7 +57,8 @@ impl SimNemesis {
             return Ok(());
         };
 
-        let deadline = Instant::now() + UPGRADE_TIMEOUT;
+        let began = Instant::now();
+        let deadline = began + UPGRADE_TIMEOUT;
         loop {
             self.switch_exited_nodes().await?;
             self.replace_exited().await?;
@@ -70,8 +74,18 @@ impl SimNemesis {
                 self.request_barrier(one);
             }
             sleep(CHECK_INTERVAL).await;
-            self.install_wanted_build(0.3, &mut rng).await?;
+            if began.elapsed() < HASTE_TIME || self.has_reached_barrier() {
+                self.install_wanted_build(0.3, &mut rng).await?;
+            }
         }
+    }
+
+    /// Returns true if the newest barrier that any node knows leads to the wanted build.
+    fn has_reached_barrier(&self) -> bool {
+        let wanted = self.environment.builds.wanted().rules();
+        let groups = self.nodes.iter().filter_map(SimNode::group);
+        let newest = groups.map(|group| group.gate()).max_by_key(|g| g.barrier);
+        newest.is_some_and(|gate| gate.next.or(gate.rules) == Some(wanted))
     }
 
     /// Returns true if every member runs the wanted build, and holds nothing for the other one.
