@@ -82,12 +82,6 @@ impl<C: Transport> NodeRotation<C> {
         self
     }
 
-    /// Sends no `authorization` header, so only the connection's certificate counts.
-    pub fn without_authorization(mut self) -> Self {
-        self.authorization = None;
-        self
-    }
-
     pub(crate) fn has_authorization(&self) -> bool {
         self.authorization.is_some()
     }
