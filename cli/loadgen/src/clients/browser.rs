@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use futures::stream;
 use http_body_util::BodyExt as _;
+use meridian_client::generate_request_id;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 use tonic::Status;
@@ -27,7 +28,7 @@ use self::json::{
 use super::calls::CallCounter;
 use super::connection::send_request;
 use super::pages::traffic::TrafficMeter;
-use super::pages::{PageKind, PageSite, create_id, hosts};
+use super::pages::{PageKind, PageSite, hosts};
 
 /// The id of the load test's widget.
 pub const WIDGET: &str = "load";
@@ -176,7 +177,7 @@ impl Browser {
     /// Returns the `Accept` header with which a page asks for lean streams and one heartbeat.
     fn format_stream_type(&self) -> String {
         let mut state = self.state.lock();
-        let id = state.page_id.get_or_insert_with(create_id);
+        let id = state.page_id.get_or_insert_with(generate_request_id);
         format!("text/event-stream; form=lean; page={id}")
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use meridian_client::{SessionClient, SessionConnection};
+use meridian_client::{SessionClient, SessionConnection, generate_request_id};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::server_message::Event;
@@ -11,7 +11,6 @@ use tonic::Status;
 use super::agent::SimulatedAgent;
 use super::connection::ClientRotation;
 use super::meter::ConversationMeter;
-use super::pages::create_id;
 use super::pages::desk::DeskPage;
 use super::recorder::ClientRecorder;
 
@@ -27,7 +26,7 @@ impl<N: ClientRecorder> AgentLink<N> {
     pub async fn open(agent: &SimulatedAgent<N>) -> Result<Self, Status> {
         let grace_ms = agent.behavior.grace_ms;
         let Some(login) = &agent.login else {
-            let client = SessionClient::new(agent.id.clone(), grace_ms, create_id());
+            let client = SessionClient::new(agent.id.clone(), grace_ms, generate_request_id());
             return Ok(Self::Program(client, None));
         };
 
@@ -61,7 +60,7 @@ impl<N: ClientRecorder> AgentLink<N> {
         match self {
             Self::Program(client, _) => client.build_message(action),
             Self::Desk(_) => api::AgentAction {
-                request_id: create_id(),
+                request_id: generate_request_id(),
                 action: Some(action),
             },
         }

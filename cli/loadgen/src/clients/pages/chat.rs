@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_client::{ChatParticipant, EntryList};
+use meridian_client::{ChatParticipant, EntryList, generate_request_id};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::conversation_service_client::ConversationServiceClient;
 use tokio::sync::watch;
@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
 use super::widget::PAGE_URL;
-use super::{call, create_id, describe_rejection};
+use super::{call, describe_rejection};
 use crate::clients::connection::ClientChannel;
 use crate::clients::recorder::ClientRecorder;
 
@@ -92,7 +92,7 @@ impl PageSender {
     ) -> Result<u32, Status> {
         let first_sequence = std::mem::take(&mut self.sequence) + 1;
         if first_sequence == 1 {
-            self.sender_id = create_id();
+            self.sender_id = generate_request_id();
         }
 
         let mut request = api::SendMessagesRequest {

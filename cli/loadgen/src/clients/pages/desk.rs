@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use meridian_client::error_reason;
+use meridian_client::{error_reason, generate_request_id};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
@@ -21,7 +21,7 @@ use tonic::{Code, Status, Streaming};
 
 use super::feed::DeskFeed;
 use super::staff::{StaffLogin, StaffPage};
-use super::{call, create_id, keep_watching, start_timer};
+use super::{call, keep_watching, start_timer};
 use crate::clients::browser::Browser;
 use crate::clients::connection::ClientRotation;
 use crate::clients::meter::ConversationMeter;
@@ -213,7 +213,7 @@ async fn send_action(
         && let Some(Action::EndChat(end)) = &mut message.action
     {
         end.last_seen_number = None;
-        message.request_id = create_id();
+        message.request_id = generate_request_id();
         reply = call!(&nodes, AgentServiceClient::perform_action, request).await;
     }
 

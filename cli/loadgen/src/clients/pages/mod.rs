@@ -173,11 +173,6 @@ fn describe_rejection(call: &str, status: &Status) -> Option<String> {
     (is_lasting && !is_race).then(|| format!("a node rejected {call}: {}", status.message()))
 }
 
-/// Returns a new id for a request or a sender.
-pub(super) fn create_id() -> String {
-    uuid::Uuid::now_v7().simple().to_string()
-}
-
 /// Returns the request for a file, which the node compresses.
 fn request_file(path: &str) -> Builder {
     Request::get(path).header(header::ACCEPT_ENCODING, "gzip, deflate, br, zstd")

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use meridian_client::generate_request_id;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::account_service_client::AccountServiceClient;
 use meridian_proto::livechat::v1::file_service_client::FileServiceClient;
@@ -14,7 +15,7 @@ use tokio::task::JoinSet;
 use tonic::codegen::http::{Request, header};
 use tonic::{Code, Status};
 
-use super::{PageKind, call, create_id, fetch_patiently, hosts, request_file, start_timer};
+use super::{PageKind, call, fetch_patiently, hosts, request_file, start_timer};
 use crate::clients::browser::{Browser, BrowserTab};
 use crate::clients::connection::ClientRotation;
 
@@ -100,7 +101,7 @@ impl StaffLogin {
             "agent"
         };
         let request = api::CreateSignInLinkRequest {
-            request_id: create_id(),
+            request_id: generate_request_id(),
             name: self.name.clone(),
             role: role.to_owned(),
             actor: ACTOR.to_owned(),

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use meridian_client::generate_request_id;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::file_service_client::FileServiceClient;
 use meridian_proto::livechat::v1::page_service_client::PageServiceClient;
@@ -18,7 +19,7 @@ use tokio::task::JoinSet;
 use tonic::Status;
 use tonic::codegen::http::Request;
 
-use super::{call, create_id, fetch_patiently, hosts, loader, request_file, start_timer};
+use super::{call, fetch_patiently, hosts, loader, request_file, start_timer};
 use crate::clients::browser::{Browser, BrowserTab};
 use crate::clients::connection::ClientRotation;
 
@@ -120,7 +121,7 @@ impl WidgetPage {
         self.wait_loaded().await?;
 
         let request = api::StartChatRequest {
-            request_id: create_id(),
+            request_id: generate_request_id(),
             queue_chosen: true,
             topic,
             ..self.frame.describe_chat()
@@ -172,7 +173,7 @@ impl WidgetFrame {
         // stand for that.
         drop(loader::view_website(browser).await);
         if browser.list_hosts().len() > 1 {
-            let check = browser.locate(&format!("/launcher?{}", create_id()));
+            let check = browser.locate(&format!("/launcher?{}", generate_request_id()));
             let browser = browser.clone();
             probes.spawn(async move { drop(browser.fetch(request_file(&check)).await) });
         }
