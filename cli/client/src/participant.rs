@@ -146,6 +146,7 @@ impl<C: Transport> ChatParticipant<C> {
     /// The attempt failed.
     pub async fn set_typing(&mut self, list: EntryList) -> Result<(), Status> {
         let request = api::SetTypingRequest {
+            duration: None,
             chat_id: self.chat_id.clone(),
             staff: self.staff.clone(),
             internal: list == EntryList::Internal,

@@ -10,8 +10,8 @@ use meridian_core::state::{Chat, State};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// Time for which a notice shows.
-const LIFETIME: Duration = Duration::from_secs(6);
+/// Time for which a notice shows, unless its sender has named one.
+pub const LIFETIME_DEFAULT: Duration = Duration::from_secs(6);
 /// Time for which a repeated notice is dropped. Clients repeat after 4 s, give or take network
 /// delays.
 const REPEAT_AFTER: Duration = Duration::from_secs(3);
@@ -28,16 +28,19 @@ pub struct TypingNotice {
     /// Sequence and number of the participant's previous message. A newer message ends the notice,
     /// whichever of the two reaches a node first.
     pub last_message: (u32, u32),
+    /// The time for which the notice shows. Zero only ends the participant's previous notice.
+    pub lifetime: Duration,
 }
 
 impl TypingNotice {
     /// Creates a notice for the participant's next message.
-    pub fn new(chat: &Chat, by: Participant, list: EntryList) -> Self {
+    pub fn new(chat: &Chat, by: Participant, list: EntryList, lifetime: Duration) -> Self {
         Self {
             chat: chat.id.clone(),
             last_message: find_last_message(chat, &by.person),
             by,
             list,
+            lifetime,
         }
     }
 
@@ -73,14 +76,15 @@ impl TypingTable {
     pub fn insert(&self, notice: TypingNotice) {
         let (now, mut table) = (Instant::now(), self.0.lock());
         if table.next_sweep < Some(now) {
-            table.next_sweep = Some(now + LIFETIME);
+            table.next_sweep = Some(now + LIFETIME_DEFAULT);
             table
                 .chats
                 .retain(|_, notices| notices.iter().any(|(_, until)| *until > now));
         }
         let notices = table.chats.entry(notice.chat.clone()).or_default();
         notices.retain(|(known, until)| known.by.person != notice.by.person && *until > now);
-        notices.push((notice, now + LIFETIME));
+        let until = now + notice.lifetime;
+        notices.push((notice, until));
     }
 
     /// Returns a chat's unexpired notices with their expiry times.
@@ -92,7 +96,7 @@ impl TypingTable {
 
     /// Returns true if an equal notice is too recent to repeat.
     pub fn is_throttled(&self, notice: &TypingNotice) -> bool {
-        let recent = Instant::now() + (LIFETIME - REPEAT_AFTER);
+        let recent = Instant::now() + notice.lifetime.saturating_sub(REPEAT_AFTER);
         self.notices_of(&notice.chat)
             .iter()
             .any(|(known, until)| known == notice && *until > recent)
@@ -103,14 +107,33 @@ impl TypingTable {
 mod tests {
     use super::*;
 
-    #[tokio::test(start_paused = true)]
-    async fn notices_are_throttled_then_expire_then_leave_memory() {
-        let notice = |chat: &str| TypingNotice {
+    fn build_notice(chat: &str, seconds: u64) -> TypingNotice {
+        TypingNotice {
             chat: chat.into(),
             by: Participant::VISITOR,
             list: EntryList::Public,
             last_message: (0, 0),
-        };
+            lifetime: Duration::from_secs(seconds),
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_long_notice_lasts_until_it_is_ended() {
+        let table = TypingTable::default();
+        table.insert(build_notice("c1", 20));
+        tokio::time::advance(Duration::from_secs(19)).await;
+        assert_eq!(table.notices_of(&"c1".into()).len(), 1);
+
+        table.insert(build_notice("c1", 20));
+        assert!(!table.is_throttled(&build_notice("c1", 0)));
+        table.insert(build_notice("c1", 0));
+        assert_eq!(table.notices_of(&"c1".into()), []);
+        assert!(!table.is_throttled(&build_notice("c1", 20)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn notices_are_throttled_then_expire_then_leave_memory() {
+        let notice = |chat| build_notice(chat, 6);
         let table = TypingTable::default();
         table.insert(notice("c1"));
         assert!(table.is_throttled(&notice("c1")));

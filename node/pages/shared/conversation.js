@@ -1,6 +1,7 @@
 // The state of one conversation, for visitors and staff. The page feeds it from its stream.
 import { batch, signal } from "@preact/signals";
 import { API, ApiError, call, createId, fetchChecked, retry } from "./api.js";
+import { toDuration } from "./time.js";
 
 /**
  * A message that the stream has not shown yet.
@@ -19,6 +20,10 @@ import { API, ApiError, call, createId, fetchChecked, retry } from "./api.js";
 
 /** An upload fails after this many attempts that broke although the node was reachable. */
 const UPLOAD_ATTEMPTS = 3;
+/** A typing notice is renewed after this time, and lasts for one more pause. */
+const TYPING_RENEWAL_MS = 15_000;
+/** A person who presses no key for this long is no longer typing. */
+const TYPING_PAUSE_MS = 5000;
 /** The fields that a removal changes in its message. */
 const REMOVED = { removed: true, text: "", spans: [], attachment: undefined, envelope: undefined };
 
@@ -60,7 +65,9 @@ export class Conversation {
   findPageUrl = async () => undefined;
   #sender = { senderId: "", sequence: 0 };
   #queue = Promise.resolve();
-  #typedAt = -Infinity;
+  /** The typing notice that the others see. @type {{ internal: boolean, at: number } | undefined} */
+  #typing;
+  #pauseTimer = 0;
   #readNumber = 0;
   #caller;
   #isStaff;
@@ -112,7 +119,9 @@ export class Conversation {
    *   `others` are files that are stored together with it, so that they make one email.
    */
   send(message, { internal = false, file, others = [], lastSeenNumber } = {}) {
-    this.#typedAt = -Infinity;
+    // The message ends the typing notice.
+    clearTimeout(this.#pauseTimer);
+    this.#typing = undefined;
     const enclosures = others.map((other) => ({ file: other }));
     this.enqueue({ message, internal, file, enclosures, lastSeenNumber, state: "sending" });
   }
@@ -198,14 +207,27 @@ export class Conversation {
     );
   }
 
-  /** Reports typing, at most every 4 s. */
+  /** Reports a keystroke. One notice lasts for most messages, and a pause ends it. */
   setTyping(internal = false) {
-    if (performance.now() - this.#typedAt < 4000) return;
-    this.#typedAt = performance.now();
-    call("ConversationService/SetTyping", { ...this.#caller(), internal }).then(
-      this.#expect,
-      () => {},
-    );
+    // A message that is still on its way would end the new notice.
+    if (this.unsent.value.some(({ state }) => state !== "failed")) return;
+
+    clearTimeout(this.#pauseTimer);
+    this.#pauseTimer = setTimeout(() => this.#reportTyping(internal, 0), TYPING_PAUSE_MS);
+    const shown = this.#typing;
+    if (shown?.internal === internal && performance.now() < shown.at + TYPING_RENEWAL_MS) return;
+    this.#reportTyping(internal, TYPING_RENEWAL_MS + TYPING_PAUSE_MS);
+  }
+
+  /** @param {boolean} internal @param {number} ms */
+  async #reportTyping(internal, ms) {
+    this.#typing = ms ? { internal, at: performance.now() } : undefined;
+    try {
+      const request = { ...this.#caller(), internal, duration: toDuration(ms) };
+      this.#expect(await call("ConversationService/SetTyping", request));
+    } catch {
+      // A late notice would mislead, so there is no retry.
+    }
   }
 
   /** @param {Unsent} unsent @returns {Promise<void>} */

@@ -7,7 +7,7 @@ use meridian_admission::registry::Registry;
 use meridian_core::command::Command;
 use meridian_core::ids::Actor;
 use meridian_core::limits::READ_MARKS_MAX;
-use meridian_core::model::conversation::{EntryList, Participant, Person, ReadMark};
+use meridian_core::model::conversation::{Participant, Person, ReadMark};
 use meridian_core::state::Chat;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
@@ -64,15 +64,8 @@ impl ActivityBatcher {
         Ok(stored?)
     }
 
-    /// Shows a participant as typing on all nodes.
-    pub(super) fn announce_typing(
-        &self,
-        driver: &Driver,
-        chat: &Chat,
-        by: Participant,
-        list: EntryList,
-    ) {
-        let notice = TypingNotice::new(chat, by, list);
+    /// Shows a typing notice on all nodes.
+    pub(super) fn announce_typing(&self, driver: &Driver, notice: TypingNotice) {
         if !driver.subscriptions().typing().is_throttled(&notice) {
             driver.subscriptions().notify_typing(notice.clone());
             // A notice may be lost under overload.

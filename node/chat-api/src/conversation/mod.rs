@@ -22,8 +22,10 @@ use meridian_admission::request::{origin_of, principal_of};
 use meridian_core::ids::ChatId;
 use meridian_core::model::conversation::{EntryList, Person};
 use meridian_engine::context::NodeContext;
+use meridian_engine::convert::time_fields::read_duration;
 use meridian_engine::driver::{Driver, WriteOrigin};
 use meridian_engine::rewrite::rewrite_closed_chat;
+use meridian_engine::typing::{LIFETIME_DEFAULT, TypingNotice};
 use meridian_integrations::Integrations;
 use meridian_integrations::attachment_store::AttachmentStore;
 use meridian_integrations::email::service::EmailHandler;
@@ -34,6 +36,7 @@ use meridian_proto::livechat::v1::conversation_service_server::{
 };
 use meridian_proto::livechat::v1::*;
 use meridian_rpc::rate_limit::RateLimiter;
+use meridian_time::Millis;
 use tonic::{Request, Response, Status};
 
 use self::activity::ActivityBatcher;
@@ -42,6 +45,8 @@ use crate::visitor_presence::VisitorPresence;
 
 /// A burst of messages may use the allowance of this many seconds.
 const BURST_SECONDS: u32 = 4;
+/// The bounds of a typing notice's duration.
+const TYPING_MS: (Millis, Millis) = (Millis::ZERO, Millis::from_secs(30));
 
 /// Serves `ConversationService`.
 pub(super) fn install(
@@ -220,12 +225,17 @@ impl ConversationService for ConversationHandler {
         let caller = caller_of(&request, &request.get_ref().staff)?;
         let request = request.into_inner();
         let list = EntryList::from_internal(request.internal);
+        let lifetime = read_duration("duration", request.duration, TYPING_MS)?;
+        let lifetime = lifetime.map_or(LIFETIME_DEFAULT, Millis::to_std);
         let chat = caller
             .authorize_write(&self.driver, &request.chat_id.into(), list)
             .await?;
-        self.activity
-            .announce_typing(&self.driver, &chat, caller.participant.clone(), list);
-        activity::keep_with_typist(&self.driver, &chat, caller.participant).await;
+
+        let notice = TypingNotice::new(&chat, caller.participant.clone(), list, lifetime);
+        self.activity.announce_typing(&self.driver, notice);
+        if !lifetime.is_zero() {
+            activity::keep_with_typist(&self.driver, &chat, caller.participant).await;
+        }
 
         let newest_number = chat.conversation.public_count;
         Ok(Response::new(SetTypingResponse { newest_number }))

@@ -5,9 +5,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_client::{ChatParticipant, EntryList, generate_request_id};
+use meridian_client::{ChatParticipant, generate_request_id};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::conversation_service_client::ConversationServiceClient;
+use meridian_proto::time::to_duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
@@ -19,8 +20,10 @@ use crate::clients::recorder::ClientRecorder;
 
 /// Time in which a person types one message.
 const TYPING_TIME: Duration = Duration::from_secs(12);
-/// Interval between the typing notices of a page.
-const TYPING_INTERVAL: Duration = Duration::from_secs(4);
+/// The duration that a page gives to a typing notice, in ms.
+const TYPING_NOTICE_MS: u64 = 20_000;
+/// A person pauses in one of this many messages, which costs two more notices.
+const MESSAGES_PER_PAUSE: usize = 4;
 
 /// One person's page in one chat.
 pub(crate) struct ChatPage<N> {
@@ -31,15 +34,24 @@ pub(crate) struct ChatPage<N> {
 }
 
 impl<N: ClientRecorder> ChatPage<N> {
-    /// Sends the typing notices for a message that is due at `sends_at`.
-    pub async fn report_typing(mut self, sends_at: Instant) {
-        for at in list_typing_times(Instant::now(), sends_at) {
+    /// Sends the typing notices for the message with this `count`, which is due at `sends_at`.
+    pub async fn report_typing(mut self, count: usize, sends_at: Instant) {
+        for (at, duration_ms) in list_typing_notices(Instant::now(), count, sends_at) {
             sleep_until(at).await;
             if !self.follow_session() {
                 return;
             }
 
-            if let Err(status) = self.participant.set_typing(EntryList::Public).await {
+            let request = api::SetTypingRequest {
+                chat_id: self.participant.chat_id().to_owned(),
+                staff: self.participant.staff.clone(),
+                internal: false,
+                duration: to_duration(duration_ms),
+            };
+            let sent = self.participant.nodes.call_once(request, |channel, request| async move {
+                ConversationServiceClient::new(channel).set_typing(request).await
+            });
+            if let Err(status) = sent.await {
                 self.report_rejection("a typing notice", &status);
             }
         }
@@ -118,11 +130,17 @@ impl PageSender {
     }
 }
 
-/// Returns the times of the typing notices before a message. None is earlier than `now`.
-fn list_typing_times(now: Instant, sends_at: Instant) -> Vec<Instant> {
+/// Returns the time and duration of each typing notice before a message. None precedes `now`.
+fn list_typing_notices(now: Instant, count: usize, sends_at: Instant) -> Vec<(Instant, u64)> {
     let length = sends_at.saturating_duration_since(now).min(TYPING_TIME);
-    let times = (0..).map(|n| sends_at - length + TYPING_INTERVAL * n);
-    times.take_while(|at| *at < sends_at).collect()
+    let begins_at = sends_at - length;
+
+    let mut notices = vec![(begins_at, TYPING_NOTICE_MS)];
+    if (count + 1).is_multiple_of(MESSAGES_PER_PAUSE) {
+        notices.push((begins_at + length / 2, 0));
+        notices.push((begins_at + length * 3 / 4, TYPING_NOTICE_MS));
+    }
+    notices
 }
 
 #[cfg(test)]
@@ -132,9 +150,9 @@ mod tests {
     #[test]
     fn typing_notices_precede_the_message() {
         let now = Instant::now();
-        for (pause, expected) in [(60, vec![48, 52, 56]), (5, vec![0, 4]), (0, vec![])] {
-            let times = list_typing_times(now, now + Duration::from_secs(pause));
-            let seconds = Vec::from_iter(times.iter().map(|at| (*at - now).as_secs()));
+        for (count, wait, expected) in [(0, 60, vec![48]), (0, 5, vec![0]), (3, 60, vec![48, 54, 57])] {
+            let notices = list_typing_notices(now, count, now + Duration::from_secs(wait));
+            let seconds = Vec::from_iter(notices.iter().map(|(at, _)| (*at - now).as_secs()));
             assert_eq!(seconds, expected);
         }
     }
