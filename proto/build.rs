@@ -29,6 +29,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".meridian.log.v1.Entry.command")
         // A chat is by far the largest entity, and the most common one.
         .boxed(".meridian.log.v1.Entity.entity.chat")
+        .boxed(".livechat.v1.StaffUpdate.chat_progress")
         .compile_fds(descriptors)?;
 
     for package in ["livechat.v1", "meridian.peer.v1"] {

@@ -8,8 +8,8 @@ pub enum StreamForm {
     /// An update at least every 15 s, even without a change.
     #[default]
     Whole,
-    /// A whole first update, and then updates only after changes. The page learns from `alive`
-    /// events that its stream works.
+    /// A whole first update, and then updates only after changes. They leave out what the page has
+    /// already, and it learns from `alive` events that its stream works.
     Lean,
 }
 

@@ -66,6 +66,8 @@ export class DeskChat {
   #isHeld = signal(false);
   /** The chat as the conversation's stream has it. */
   #streamed = signal(/** @type {Api.Chat | undefined} */ (undefined));
+  /** That chat without the fields that every message changes. @type {Api.Chat | undefined} */
+  #steadyPart;
   #hasStreamEnded = false;
   #isAfterwordOver = signal(false);
   #contextRequests = 0;
@@ -392,7 +394,7 @@ export class DeskChat {
   receive(update) {
     const unread = this.unread;
     const { last } = this.conversation.messages;
-    this.statedPermissions.value = update.permissions;
+    if (update.permissions) this.statedPermissions.value = update.permissions;
     // A later mark may be that of a reply, which can cross a message that nobody has seen.
     if (!last && this.isOwned) this.#readNumber.value = update.activity?.agentReadNumber ?? 0;
     this.conversation.apply(update);
@@ -406,7 +408,10 @@ export class DeskChat {
 
     if (this.isHeld && this.unread > unread) this.#alert(last > 0);
 
-    if (update.chat) this.#follow((this.#streamed.value = update.chat));
+    this.#steadyPart = update.chat ?? this.#steadyPart;
+    if (this.#steadyPart && (update.chat || update.chatProgress)) {
+      this.#follow((this.#streamed.value = { ...this.#steadyPart, ...update.chatProgress }));
+    }
     if (update.last) this.endStream();
   }
 

@@ -125,8 +125,8 @@ fn message_event(message: &DynamicMessage) -> Result<Event, Status> {
     let event = Event::default().data(message_json(message)?);
     let id = message.get_field_by_name("event_id");
     Ok(match id.as_ref().and_then(|id| id.as_str()) {
+        Some("") | None => event,
         Some(id) => event.id(id),
-        None => event,
     })
 }
 

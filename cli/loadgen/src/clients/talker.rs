@@ -69,7 +69,10 @@ impl<N: ClientRecorder> Talker<N> {
         while self.active_epoch.wait_for(Option::is_some).await.is_ok() {
             let scheduled = Instant::now() + self.behavior.sample_duration(&mut self.draw, pause);
             if self.behavior.is_browser {
-                tokio::spawn(self.open_page(&sender.participant).report_typing(count, scheduled));
+                tokio::spawn(
+                    self.open_page(&sender.participant)
+                        .report_typing(count, scheduled),
+                );
             }
             tokio::select! {
                 biased;

@@ -104,8 +104,15 @@ impl AgentService for AgentHandler {
             return Err(invalid("action", "the first message must be hello"));
         };
 
-        self.start_session(principal, origin, id, hello, messages.boxed())
-            .await
+        let request = SessionRequest {
+            principal,
+            origin,
+            id,
+            hello,
+            form: StreamForm::Whole,
+            messages: messages.boxed(),
+        };
+        self.start_session(request).await
     }
 
     async fn subscribe(
@@ -114,20 +121,24 @@ impl AgentService for AgentHandler {
     ) -> Result<Response<ServerMessageStream>, Status> {
         let origin = origin_of(&request);
         let principal = principal_of(&request);
-        let is_lean = StreamForm::from_request(&request) == StreamForm::Lean;
+        let form = StreamForm::from_request(&request);
         let hello = request.into_inner();
-        let desk = is_lean.then(|| DeskWatch {
+        let desk = (form == StreamForm::Lean).then(|| DeskWatch {
             driver: self.driver.clone(),
             principal: principal.clone(),
             agent_id: hello.agent_id.clone(),
             email_from: self.email_from.clone(),
         });
 
-        let id = self.driver.new_id().into();
-        let silent = stream::pending().boxed();
-        let mut response = self
-            .start_session(principal, origin, id, hello, silent)
-            .await?;
+        let request = SessionRequest {
+            principal,
+            origin,
+            id: self.driver.new_id().into(),
+            hello,
+            form,
+            messages: stream::pending().boxed(),
+        };
+        let mut response = self.start_session(request).await?;
         if let Some(desk) = desk {
             response.extensions_mut().insert(desk);
         }
@@ -158,17 +169,14 @@ impl AgentService for AgentHandler {
 }
 
 impl AgentHandler {
-    /// Starts a session that reads `messages`, and returns its event stream.
+    /// Starts a session, and returns its event stream.
     async fn start_session(
         &self,
-        principal: Arc<Principal>,
-        origin: WriteOrigin,
-        id: RequestKey,
-        hello: Hello,
-        messages: AgentActionStream,
+        request: SessionRequest,
     ) -> Result<Response<ServerMessageStream>, Status> {
+        let hello = &request.hello;
         check_accepts_sessions(&self.driver)?;
-        principal.check_agent(&hello.agent_id)?;
+        request.principal.check_agent(&hello.agent_id)?;
         let grace_ms = read_duration("grace_period", hello.grace_period, GRACE_MS)?;
 
         // A new session fences any other, so a node that was frozen or isolated must not open one
@@ -184,12 +192,8 @@ impl AgentHandler {
         spawn_task(run_session(
             self.driver.clone(),
             PendingSession {
-                principal,
-                id,
-                hello,
+                request,
                 grace_ms: grace_ms.unwrap_or(DEFAULT_GRACE_MS),
-                origin,
-                messages,
                 out,
                 opened,
             },
@@ -213,14 +217,21 @@ fn check_accepts_sessions(driver: &Driver) -> Result<(), Status> {
     Ok(())
 }
 
-/// The request and channels of a session that is not open yet.
-struct PendingSession {
+/// A client's request for a session.
+struct SessionRequest {
     principal: Arc<Principal>,
+    origin: WriteOrigin,
     id: RequestKey,
     hello: Hello,
-    grace_ms: Millis,
-    origin: WriteOrigin,
+    form: StreamForm,
+    /// The actions that follow the hello.
     messages: AgentActionStream,
+}
+
+/// The request and channels of a session that is not open yet.
+struct PendingSession {
+    request: SessionRequest,
+    grace_ms: Millis,
     out: ServerMessageSender,
     opened: oneshot::Sender<Result<(), Status>>,
 }
@@ -232,13 +243,14 @@ async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
         return;
     }
 
+    let request = opening.request;
     let Hello {
         agent_id,
         resume_epoch,
         available,
         pulls_mail,
         ..
-    } = opening.hello;
+    } = request.hello;
     let agent = AgentId::from(agent_id);
     let wake = driver.subscriptions().subscribe_agent(agent.clone());
     let placeholder = driver.sessions().register_opening(agent.clone());
@@ -252,9 +264,9 @@ async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
         pulls_mail,
     };
     let actor = Actor::new("agent", agent.as_str());
-    let origin = opening.origin;
+    let origin = request.origin;
     let source = origin.source;
-    let written = driver.write(opening.id, actor, origin, command).await;
+    let written = driver.write(request.id, actor, origin, command).await;
 
     let epoch = match written.map(|w| w.answer) {
         Ok(Answer::Session { epoch }) => epoch,
@@ -273,17 +285,17 @@ async fn run_session(driver: Arc<Driver>, opening: PendingSession) {
 
     let session = StreamSession {
         driver,
-        principal: opening.principal,
+        principal: request.principal,
         agent,
         epoch,
         source,
         out: opening.out,
         wake,
-        sent: SentState::default(),
+        sent: SentState::new(request.form),
         signing_off: false,
         in_flight: 0,
     };
-    session.run(opening.messages).await;
+    session.run(request.messages).await;
     drop(registration);
 }
 

@@ -14,9 +14,12 @@ use meridian_proto::livechat::v1::{
 use meridian_proto::time::to_timestamp;
 use meridian_time::Millis;
 
+use crate::stream_form::StreamForm;
+
 /// The state last sent to the client.
 #[derive(Default)]
 pub(super) struct SentState {
+    form: StreamForm,
     /// Has no log index, because a new index alone is not a change.
     state: Option<AgentState>,
     /// The assignment number of each open offer.
@@ -27,6 +30,13 @@ pub(super) struct SentState {
 }
 
 impl SentState {
+    pub(super) fn new(form: StreamForm) -> Self {
+        Self {
+            form,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn has_offers(&self) -> bool {
         !self.offers.is_empty()
     }
@@ -120,6 +130,13 @@ impl SentState {
     /// Returns a held chat's view if it has changed, and records it as sent.
     fn update_chat(&mut self, state: &State, chat: &state::Chat, agent: &AgentId) -> Option<Chat> {
         let sent = self.chats.get(&chat.id);
+        // A desk learns all other changes from the conversation's stream, which has no assists.
+        let has_same_phase =
+            sent.is_some_and(|sent| sent.phase() == view::phase_to_api(&chat.phase));
+        if self.form == StreamForm::Lean && has_same_phase && chat.assist.is_none() {
+            return None;
+        }
+
         // Each message wakes the agent's stream, and a bot may hold hundreds of chats.
         if self.basis == read_basis(state) && sent.is_some_and(|sent| is_current(sent, state, chat))
         {

@@ -22,6 +22,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use super::list::{PAGE_SIZE, PAGE_SIZE_MAX, PageStart, read_page};
+use super::sent_chat::{SentStaffChat, StaffChatChanges};
 use crate::chat_list::describe_steady_chat;
 use crate::chat_stream::choose_poll_interval;
 use crate::stream_form::StreamForm;
@@ -66,11 +67,14 @@ pub(super) struct ChatDelta {
     pub(super) notes: Option<EntryBatch>,
     pub(super) activity: ConversationActivity,
     pub(super) typing_notes: Vec<Author>,
+    /// `None` for a visitor, and in the lean form if they are unchanged.
     pub(super) permissions: Option<ChatPermissions>,
     /// The visitor's chat, if it changed.
     pub(super) chat: Option<VisitorChat>,
     /// The staff's chat, if it changed or is closed.
     pub(super) staff_chat: Option<Box<api::Chat>>,
+    /// The fields that the lean form has taken out of `staff_chat`.
+    pub(super) chat_progress: Option<Box<api::Chat>>,
 }
 
 /// Follows one chat for one reader.
@@ -78,7 +82,7 @@ pub(super) struct ChatFollower {
     pub(super) id: ChatId,
     form: StreamForm,
     sent: ReaderView,
-    sent_staff_chat: Option<Box<api::Chat>>,
+    sent_staff_chat: SentStaffChat,
     /// The log index of the chat at the last comparison.
     compared_index: u64,
     /// True if the audit log may lack this read, because the agent was involved in the chat.
@@ -97,7 +101,7 @@ impl ChatFollower {
             id,
             form,
             sent: ReaderView::default(),
-            sent_staff_chat: None,
+            sent_staff_chat: SentStaffChat::default(),
             compared_index: 0,
             is_unaudited: false,
             heartbeat_at: now,
@@ -120,12 +124,16 @@ impl ChatFollower {
             mut view,
             expiry,
             index,
-            mut staff_chat,
+            staff_chat,
             is_involved,
         } = self.read_chat(driver, caller).await?;
         self.compared_index = index;
         self.is_unaudited |= is_involved;
-        staff_chat.take_if(|chat| !view.closed && self.sent_staff_chat.as_ref() == Some(&*chat));
+        let changes = staff_chat.map(|chat| self.sent_staff_chat.replace_chat(chat, self.form));
+        let StaffChatChanges {
+            chat: staff_chat,
+            progress: chat_progress,
+        } = changes.unwrap_or_default();
 
         let (newest_message, newest_note) = (view.newest_message, view.newest_note);
         let is_behind = |cursor: &ConversationCursor| {
@@ -133,7 +141,8 @@ impl ChatFollower {
         };
 
         let now = Instant::now();
-        let has_news = view != self.sent || staff_chat.is_some() || is_behind(cursor);
+        let has_chat_news = staff_chat.is_some() || chat_progress.is_some();
+        let has_news = view != self.sent || has_chat_news || is_behind(cursor);
         let is_heartbeat = now >= self.heartbeat_at;
         if has_news || is_heartbeat {
             let past_tick_ms = driver.wall_clock().as_millis().unsigned_abs() % HEARTBEAT_TICK_MS;
@@ -186,16 +195,16 @@ impl ChatFollower {
             view.chat = None;
         }
 
-        if staff_chat.is_some() {
-            self.sent_staff_chat.clone_from(&staff_chat);
-        }
+        let knows_permissions =
+            self.form == StreamForm::Lean && view.permissions == self.sent.permissions;
         let delta = ChatDelta {
             staff_chat,
+            chat_progress,
             messages,
             notes,
             activity: view.activity.clone(),
             typing_notes: view.typing_notes.clone(),
-            permissions: view.permissions,
+            permissions: view.permissions.filter(|_| !knows_permissions),
             chat: view
                 .chat
                 .as_ref()

@@ -7,6 +7,7 @@ mod follow_up;
 mod formatting;
 mod list;
 mod send;
+mod sent_chat;
 #[cfg(test)]
 mod tests;
 mod translate;

@@ -59,7 +59,7 @@ impl ConversationHandler {
                 messages: Some(delta.messages),
                 activity: Some(delta.activity),
                 chat: delta.chat,
-                event_id: watch.cursors[0].after_number.to_string(),
+                event_id: watch.format_event_id(|cursors| cursors[0].after_number.to_string()),
                 cluster_uuid: std::mem::take(&mut watch.cluster_uuid),
             };
             Ok(Some((update, (watch, page))))
@@ -97,7 +97,7 @@ impl ConversationHandler {
             let mut update = StaffUpdate {
                 chat_id: watch.cursors[i].chat_id.clone(),
                 last: watch.followers[i].finished,
-                event_id: format_staff_id(&watch.cursors),
+                event_id: watch.format_event_id(format_staff_id),
                 cluster_uuid: std::mem::take(&mut watch.cluster_uuid),
                 ..StaffUpdate::default()
             };
@@ -109,6 +109,7 @@ impl ConversationHandler {
                     update.typing_notes = delta.typing_notes;
                     update.permissions = delta.permissions;
                     update.chat = delta.staff_chat.map(|chat| *chat);
+                    update.chat_progress = delta.chat_progress;
                 }
                 Err(status) if is_unreadable(&status) => {
                     update.permissions = Some(ChatPermissions::default());
@@ -165,6 +166,7 @@ async fn check_cursor(
 struct ConversationWatch {
     driver: Arc<Driver>,
     caller: ChatCaller,
+    form: StreamForm,
     /// Empty after the first update.
     cluster_uuid: String,
     cursors: Vec<ConversationCursor>,
@@ -192,6 +194,7 @@ impl ConversationWatch {
         Self {
             driver: driver.clone(),
             caller,
+            form,
             cluster_uuid: driver.cluster_uuid(),
             signal: driver.subscriptions().subscribe_chats(ids.clone()),
             followers: ids.map(|id| ChatFollower::new(id, form)).collect(),
@@ -238,6 +241,14 @@ impl ConversationWatch {
                 () = self.signal.notified() => self.mark_due(),
                 () = &mut self.timer => {}
             }
+        }
+    }
+
+    /// Returns the stream's position. Our pages need none, because their requests name it.
+    fn format_event_id(&self, format: fn(&[ConversationCursor]) -> String) -> String {
+        match self.form {
+            StreamForm::Whole => format(&self.cursors),
+            StreamForm::Lean => String::new(),
         }
     }
 

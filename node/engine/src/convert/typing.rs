@@ -26,7 +26,9 @@ pub fn write_notices(notices: &[TypingNotice]) -> peer::TypingNotices {
 /// Converts another node's notices, and skips incomplete ones.
 pub fn read_notices(message: peer::TypingNotices) -> impl Iterator<Item = TypingNotice> {
     message.notices.into_iter().filter_map(|notice| {
-        let lifetime = notice.lifetime_ms.map(|ms| Duration::from_millis(ms.into()));
+        let lifetime = notice
+            .lifetime_ms
+            .map(|ms| Duration::from_millis(ms.into()));
         Some(TypingNotice {
             chat: notice.chat.into(),
             by: read_participant(notice.by).ok()?,

@@ -48,9 +48,14 @@ impl<N: ClientRecorder> ChatPage<N> {
                 internal: false,
                 duration: to_duration(duration_ms),
             };
-            let sent = self.participant.nodes.call_once(request, |channel, request| async move {
-                ConversationServiceClient::new(channel).set_typing(request).await
-            });
+            let sent = self
+                .participant
+                .nodes
+                .call_once(request, |channel, request| async move {
+                    ConversationServiceClient::new(channel)
+                        .set_typing(request)
+                        .await
+                });
             if let Err(status) = sent.await {
                 self.report_rejection("a typing notice", &status);
             }
@@ -150,7 +155,11 @@ mod tests {
     #[test]
     fn typing_notices_precede_the_message() {
         let now = Instant::now();
-        for (count, wait, expected) in [(0, 60, vec![48]), (0, 5, vec![0]), (3, 60, vec![48, 54, 57])] {
+        for (count, wait, expected) in [
+            (0, 60, vec![48]),
+            (0, 5, vec![0]),
+            (3, 60, vec![48, 54, 57]),
+        ] {
             let notices = list_typing_notices(now, count, now + Duration::from_secs(wait));
             let seconds = Vec::from_iter(notices.iter().map(|(at, _)| (*at - now).as_secs()));
             assert_eq!(seconds, expected);
