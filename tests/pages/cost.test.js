@@ -1,4 +1,4 @@
-// Counts the waits for the leader that each action costs, and the bytes of an idle desk.
+// Counts the waits for the leader that each action costs, and the traffic of messages and desks.
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { ScriptedAgent } from "./harness/agent.js";
@@ -12,6 +12,34 @@ import { eventually } from "./harness/wait.js";
 const IDLE_BYTES_MAX = 5000;
 /** The time for which an idle page's streams are measured. */
 const IDLE_MS = 3000;
+
+/** The bytes of all events that one message causes, at the visitor and the agent together. */
+const MESSAGE_BYTES_MAX = 3000;
+
+/** Collects the data of a page's events, except for heartbeats and summaries, in `window.events`. */
+function recordEvents(page) {
+  return page.addInitScript(() => {
+    const send = window.fetch;
+    window.events = [];
+    async function readEvents({ body }) {
+      let rest = "";
+      for await (const chunk of body.pipeThrough(new TextDecoderStream())) {
+        const events = (rest + chunk).split("\n\n");
+        rest = events.pop();
+        window.events.push(...events.filter((event) => event.startsWith("data:")));
+      }
+    }
+    window.fetch = async (...request) => {
+      const response = await send(...request);
+      const isStream = response.headers.get("content-type") === "text/event-stream";
+      if (isStream) readEvents(response.clone()).catch(() => {});
+      return response;
+    };
+  });
+}
+
+/** Returns the events that `recordEvents` has collected since the last call. */
+const takeEvents = (frame) => frame.evaluate(() => window.events.splice(0));
 
 /** Answers the reads that fill side panels. They run beside an action, which does not wait. */
 async function stubSideReads(page) {
@@ -113,6 +141,68 @@ test.describe("the cost of the desk", () => {
     await expectMarks(["agent", "visitor"]);
     await visitor.say("Thanks");
     await expectMarks(["agent", "visitor", "agent"]);
+  });
+
+  test("spends three calls on a typed message, and sends its changes once", async () => {
+    const [bruno] = await office.hire("lean", ["Bruno"]);
+    const desk = await office.startWork(bruno, { prepare: recordEvents });
+    const visitor = await office.visit({ prepare: recordEvents });
+    await visitor.say("Hello");
+    await desk.accept("Hello");
+    await desk.say("Welcome");
+    await visitor.waitForThread(["Hello", "Welcome"]);
+
+    const calls = [];
+    for (const { page } of [desk, visitor]) {
+      page.on("request", (request) =>
+        calls.push(...(request.url().match(/(?<=Conv.*\/).*/) ?? [])),
+      );
+    }
+    const typing = desk.page.getByText(/is typing/);
+    // A measurement that meets the end of the greeting is repeated.
+    await eventually(async () => {
+      await Promise.all([desk.page, visitor.frame].map(takeEvents));
+      calls.length = 0;
+
+      await visitor.field.pressSequentially("Where is my lamp?");
+      await typing.first().waitFor();
+      await visitor.field.press("Enter");
+      await visitor.frame.locator(".message", { hasText: "seen" }).waitFor();
+      const events = (await Promise.all([desk.page, visitor.frame].map(takeEvents))).flat();
+      await desk.say("One moment");
+      await visitor.frame.locator(".bubble").last().getByText("One moment").waitFor();
+
+      console.log(`a message: ${events.length} events, ${events.join("").length} bytes`);
+      assert.deepEqual(calls.slice(0, 3), ["SetTyping", "SendMessages", "MarkRead"]);
+      assert.ok(events.join("").length < MESSAGE_BYTES_MAX, events.join("\n"));
+      assert.doesNotMatch(events.join(""), /queueId|permissions/);
+    });
+
+    // The page ends a notice well before it would expire.
+    await visitor.field.pressSequentially("Never mind");
+    await typing.first().waitFor();
+    await visitor.page.waitForRequest((request) => request.postData()?.includes('"duration":"0s"'));
+    await typing.first().waitFor({ state: "hidden", timeout: 10_000 });
+  });
+
+  test("lets a crowded list of all chats rest, while its counts go on", async () => {
+    const [bruno] = await office.hire("crowd", ["Bruno"]);
+    const chats = [];
+    while (chats.length < 150) chats.push(await office.addChat(`Lamp ${chats.length}`));
+    const desk = await office.signIn(bruno, { prepare: recordEvents });
+    await desk.showList("all");
+    await desk.waitForText("Lamp 49");
+    await takeEvents(desk.page);
+
+    // Every chat that leaves changes both the list and its count.
+    await eventually(async () => {
+      for (const chat of chats.splice(0, Math.min(10, chats.length - 60))) {
+        await chat.call("VisitorService/LeaveChat", { requestId: chat.chatId });
+      }
+      const events = await desk.page.waitForFunction(() => window.events.shift());
+      assert.match(await events.jsonValue(), /^data: {"counts":{[^}]*}}$/);
+    });
+    await desk.page.locator(`.chat-item[data-chat="${chats[49].chatId}"]`).waitFor();
   });
 
   test("keeps an idle desk and Now quiet, with 200 saved replies and 100 agents", async () => {

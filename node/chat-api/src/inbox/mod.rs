@@ -12,6 +12,9 @@
 //! A ranking holds no content, and may be a second old. The rights are checked again when a row is
 //! read from the state.
 //!
+//! In a large cluster, the counts change every second, and the top of the list "All" is replaced
+//! every few. The streams of our pages then *rest* between updates, because nobody reads that fast.
+//!
 //! # Rejected alternatives
 //! - A sorted index in the core. Every message would pay for it, also on nodes without a desk.
 //! - Waking streams at each change. The work would grow with the product of desks and commands.
@@ -22,6 +25,7 @@ mod ranking;
 mod reader;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, try_unfold};
@@ -51,6 +55,11 @@ use crate::stream_form::StreamForm;
 
 const PAGE_SIZE_DEFAULT: u32 = 50;
 const PAGE_SIZE_MAX: u32 = 1_000;
+/// The time for which a crowded list rests for each row that it has sent.
+const REST_PER_ROW: Duration = Duration::from_millis(400);
+/// The time for which a stream without a list rests for each open chat that it counts.
+const REST_PER_CHAT: Duration = Duration::from_millis(4);
+const REST_MAX: Duration = Duration::from_secs(15);
 
 /// Serves `InboxService`.
 pub(super) fn install(context: &NodeContext, rows: Arc<ChatRows>, registry: &mut Registry) {
@@ -127,6 +136,7 @@ impl InboxService for InboxHandler {
             compared: None,
             sent_counts: None,
             sent_chats: SentChatList::default(),
+            rests_until: None,
             redirect: wait_redirect(self.driver.clone()).boxed(),
         };
         let updates = try_unfold(watch, |mut watch| async move {
@@ -172,6 +182,8 @@ struct InboxWatch {
     compared: Option<(u64, Instant)>,
     sent_counts: Option<InboxCounts>,
     sent_chats: SentChatList,
+    /// The time before which the list is not sent again, or the counts of a stream without a list.
+    rests_until: Option<Instant>,
     /// Completes when the client must use another node.
     redirect: BoxFuture<'static, Status>,
 }
@@ -196,8 +208,16 @@ impl InboxWatch {
 
             let before = self.compared.replace((ranking.index, expiry));
             let mut update = InboxUpdate::default();
-            if before.is_none_or(|(index, _)| index != ranking.index) {
+            let has_rested = self
+                .rests_until
+                .take_if(|at| *at <= Instant::now())
+                .is_some();
+            if has_rested || before.is_none_or(|(index, _)| index != ranking.index) {
                 update = self.compare_ranking(&ranking).await;
+            }
+            if before.is_none() {
+                // The first update has every row, however calm the list is.
+                self.rests_until = None;
             }
 
             let has_changes = update.counts.is_some() || update.chats.is_some();
@@ -209,32 +229,66 @@ impl InboxWatch {
     }
 
     async fn compare_ranking(&mut self, ranking: &ChatRanking) -> InboxUpdate {
-        self.reader.refresh_rights(&self.inbox.driver.state());
+        if self.reader.refresh_rights(&self.inbox.driver.state()) {
+            // The reader may have lost a queue, whose chats must leave the list at once.
+            self.rests_until = None;
+        }
         let mut counts = ranking.count_chats(&self.reader);
         if let Some(agent) = &self.reader.agent {
             let state = self.inbox.driver.state();
             ranking.pile.count_next_mail(&state, agent, &mut counts);
         }
-        let is_unchanged = self.sent_counts.replace(counts) == Some(counts);
 
         InboxUpdate {
-            counts: (!is_unchanged).then_some(counts),
+            counts: self.compare_counts(counts),
             chats: self.compare_list(ranking).await,
         }
     }
 
+    fn compare_counts(&mut self, counts: InboxCounts) -> Option<InboxCounts> {
+        let has_list = self.query.list != InboxList::Unspecified;
+        // People expect to see the result of their own actions at once.
+        let has_same_own = self
+            .sent_counts
+            .is_some_and(|sent| sent.mine == counts.mine);
+        let is_resting = !has_list && has_same_own && self.rests_until.is_some();
+        if is_resting || self.sent_counts.replace(counts) == Some(counts) {
+            return None;
+        }
+
+        if !has_list {
+            self.start_rest(REST_PER_CHAT * counts.all);
+        }
+        Some(counts)
+    }
+
+    fn start_rest(&mut self, length: Duration) {
+        if self.form == StreamForm::Lean {
+            self.rests_until = Some(Instant::now() + length.min(REST_MAX));
+        }
+    }
+
     async fn compare_list(&mut self, ranking: &ChatRanking) -> Option<ChatListUpdate> {
-        if self.query.list == InboxList::Unspecified {
+        if self.query.list == InboxList::Unspecified || self.rests_until.is_some() {
             return None;
         }
 
         let reader = &self.reader;
         let mut ids = ranking.list_chats(reader, &self.query);
         let has_more = ids.len() > self.query.page_size;
+        // Live chats come first. A page with other chats is calm, and people clear it in bulk.
+        let is_crowded = ids
+            .get(self.query.page_size)
+            .is_some_and(|id| ranking.is_live(id));
         ids.truncate(self.query.page_size);
 
         let is_shown = |chat: &Chat| reader.may_see(chat);
         let rows = self.inbox.rows.load_rows(&ids, is_shown).await;
-        self.sent_chats.replace_rows(rows, has_more)
+        let update = self.sent_chats.replace_rows(rows, has_more)?;
+
+        if is_crowded && self.query.list == InboxList::All {
+            self.start_rest(REST_PER_ROW * update.changed.len() as u32);
+        }
+        Some(update)
     }
 }

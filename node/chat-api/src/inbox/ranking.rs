@@ -254,6 +254,13 @@ impl ChatRanking {
         }
     }
 
+    /// Returns true if a chat is ranked, and is live.
+    pub(super) fn is_live(&self, id: &ChatId) -> bool {
+        self.by_id
+            .get(id)
+            .is_some_and(|rank| self.chats[*rank].is_live)
+    }
+
     /// Returns the sizes of a reader's lists.
     pub(super) fn count_chats(&self, reader: &InboxReader) -> InboxCounts {
         let personal = self.find_personal_ranks(reader);

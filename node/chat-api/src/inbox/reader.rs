@@ -63,10 +63,11 @@ impl InboxReader {
         })
     }
 
-    /// Brings the rights up to date.
-    pub(super) fn refresh_rights(&mut self, state: &State) {
+    /// Brings the rights up to date. Returns true if the configuration has changed since last time.
+    pub(super) fn refresh_rights(&mut self, state: &State) -> bool {
         let version = state.meta().version;
-        if self.version.replace(version) != Some(version) {
+        let has_changed = self.version.replace(version) != Some(version);
+        if has_changed {
             self.agent.take_if(|agent| is_bot(state, agent));
             self.queues = self.list_queues(state);
         }
@@ -77,6 +78,7 @@ impl InboxReader {
             let assists = accepted.filter_map(|chat| chat.assist.as_ref());
             self.assisted.extend(assists.map(|(of, _)| of.clone()));
         }
+        has_changed
     }
 
     fn list_queues(&self, state: &State) -> BTreeSet<QueueId> {
