@@ -11,9 +11,9 @@ use std::time::Duration;
 use axum::response::sse::Event;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, stream};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout_at};
 
-use crate::heartbeat::{DeskHeartbeats, PAGE_INTERVAL, PageId};
+use crate::heartbeat::{BeatTicks, DeskHeartbeats, PAGE_INTERVAL, PageId};
 
 /// The events of a streaming call. The last is `end` or `error`.
 pub(super) type EventStream = BoxStream<'static, Event>;
@@ -39,12 +39,16 @@ pub(super) enum AlivePace {
 
 /// Counts the open streams of widgets. Clones share the count.
 #[derive(Clone, Default)]
-pub(super) struct WidgetStreams(Arc<AtomicU32>);
+pub(super) struct WidgetStreams {
+    count: Arc<AtomicU32>,
+    ticks: BeatTicks,
+}
 
 /// A stream and the interval that its client expects.
 struct PacedStream {
     events: EventStream,
-    pace: AlivePace,
+    /// The streams with which a widget shares its rate; `None` for other clients.
+    widgets: Option<WidgetStreams>,
     interval: Duration,
 }
 
@@ -59,16 +63,17 @@ pub(super) fn alive_event(interval: Duration) -> Event {
 /// A widget in a crowd learns its interval first. A lagging node would miss the usual interval, and
 /// the widget would connect again.
 pub(super) fn add_alive_events(events: EventStream, pace: AlivePace) -> EventStream {
-    if let AlivePace::Desk(heartbeats, page) = pace {
-        return heartbeats.add_alive_events(page, events);
-    }
-
-    let mut paced = PacedStream::new(events, pace);
+    let mut paced = match pace {
+        AlivePace::Desk(heartbeats, page) => return heartbeats.add_alive_events(page, events),
+        AlivePace::Api => PacedStream::new(events, None, INTERVAL_MAX),
+        AlivePace::Staff => PacedStream::new(events, None, PAGE_INTERVAL),
+        AlivePace::Widget(widgets) => PacedStream::new(events, Some(widgets), PAGE_INTERVAL),
+    };
     let expected = paced.interval;
     let announcement = Some(paced.announce_interval()).filter(|_| paced.interval > expected);
 
     let events = stream::unfold(paced, |mut paced| async move {
-        let event = match timeout(paced.interval, paced.events.next()).await {
+        let event = match timeout_at(paced.choose_deadline(), paced.events.next()).await {
             Ok(event) => event?,
             Err(_) => paced.announce_interval(),
         };
@@ -78,25 +83,29 @@ pub(super) fn add_alive_events(events: EventStream, pace: AlivePace) -> EventStr
 }
 
 impl PacedStream {
-    fn new(events: EventStream, pace: AlivePace) -> Self {
-        if let AlivePace::Widget(open) = &pace {
-            open.0.fetch_add(1, Ordering::Relaxed);
+    fn new(events: EventStream, widgets: Option<WidgetStreams>, interval: Duration) -> Self {
+        if let Some(widgets) = &widgets {
+            widgets.count.fetch_add(1, Ordering::Relaxed);
         }
-
-        let interval = match pace {
-            AlivePace::Api => INTERVAL_MAX,
-            AlivePace::Staff | AlivePace::Desk(..) | AlivePace::Widget(_) => PAGE_INTERVAL,
-        };
         Self {
             events,
-            pace,
+            widgets,
             interval,
         }
     }
 
+    /// Returns the time of the next `alive`, unless another event comes first.
+    fn choose_deadline(&self) -> Instant {
+        match &self.widgets {
+            Some(widgets) => widgets.ticks.choose_tick(self.interval),
+            None => Instant::now() + self.interval,
+        }
+    }
+
     fn announce_interval(&mut self) -> Event {
-        if let AlivePace::Widget(open) = &self.pace {
-            let share = Duration::from_secs(open.0.load(Ordering::Relaxed).into()) / WIDGET_RATE;
+        if let Some(widgets) = &self.widgets {
+            let count = widgets.count.load(Ordering::Relaxed);
+            let share = Duration::from_secs(count.into()) / WIDGET_RATE;
             self.interval = share.clamp(PAGE_INTERVAL, INTERVAL_MAX);
         }
         alive_event(self.interval)
@@ -105,16 +114,14 @@ impl PacedStream {
 
 impl Drop for PacedStream {
     fn drop(&mut self) {
-        if let AlivePace::Widget(open) = &self.pace {
-            open.0.fetch_sub(1, Ordering::Relaxed);
+        if let Some(widgets) = &self.widgets {
+            widgets.count.fetch_sub(1, Ordering::Relaxed);
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use tokio::time::Instant;
-
     use super::*;
 
     fn open_idle_stream(pace: AlivePace) -> EventStream {

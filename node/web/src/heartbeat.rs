@@ -28,13 +28,42 @@ use tokio::time::{Instant, sleep_until};
 /// A page that has another node to go to notices silence after little more than this.
 pub(super) const PAGE_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The period of [`BeatTicks`], in ms.
+const TICK_MS: u128 = 100;
+
+/// The instants at which a node sends `alive` events. Waking a thread costs more than sending an
+/// event, so all streams share a few instants.
+#[derive(Clone, Copy)]
+pub(super) struct BeatTicks {
+    first: Instant,
+}
+
+impl Default for BeatTicks {
+    fn default() -> Self {
+        Self {
+            first: Instant::now(),
+        }
+    }
+}
+
+impl BeatTicks {
+    /// Returns the last tick within `interval` from now, so that no event is later than announced.
+    pub(super) fn choose_tick(self, interval: Duration) -> Instant {
+        let latest_ms = (self.first.elapsed() + interval).as_millis();
+        self.first + Duration::from_millis((latest_ms - latest_ms % TICK_MS) as u64)
+    }
+}
+
 /// The random id that a page gives to its streams.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct PageId(pub(super) u128);
 
 /// The heartbeats of the desks that have a stream at this node. Clones share them.
 #[derive(Clone, Default)]
-pub(super) struct DeskHeartbeats(Arc<Mutex<HashMap<PageId, Heartbeat>>>);
+pub(super) struct DeskHeartbeats {
+    pages: Arc<Mutex<HashMap<PageId, Heartbeat>>>,
+    ticks: BeatTicks,
+}
 
 /// The heartbeat of one page. It numbers the page's streams.
 struct Heartbeat {
@@ -77,11 +106,11 @@ impl DeskHeartbeats {
 
     /// Returns the last place in a page's line, and the line's length.
     fn join_line(self, page: PageId) -> (HeartbeatShare, usize) {
-        let mut pages = self.0.lock();
+        let mut pages = self.pages.lock();
         let heartbeat = pages.entry(page).or_insert_with(|| Heartbeat {
             line: VecDeque::new(),
             sender: None,
-            next_beat_at: Instant::now() + PAGE_INTERVAL,
+            next_beat_at: self.ticks.choose_tick(PAGE_INTERVAL),
             next_number: 0,
         });
 
@@ -115,13 +144,13 @@ impl HeartbeatShare {
     /// blocked by its reader therefore delays no other.
     fn take_turn(&mut self) -> Option<usize> {
         let now = Instant::now();
-        let mut pages = self.heartbeats.0.lock();
+        let mut pages = self.heartbeats.pages.lock();
         let heartbeat = pages.get_mut(&self.page)?;
 
         if now >= heartbeat.next_beat_at {
             heartbeat.sender = heartbeat.line.pop_front();
             heartbeat.line.extend(heartbeat.sender);
-            heartbeat.next_beat_at = now + PAGE_INTERVAL;
+            heartbeat.next_beat_at = self.heartbeats.ticks.choose_tick(PAGE_INTERVAL);
         }
         self.wake_at = heartbeat.next_beat_at;
 
@@ -132,7 +161,7 @@ impl HeartbeatShare {
 
 impl Drop for HeartbeatShare {
     fn drop(&mut self) {
-        let mut pages = self.heartbeats.0.lock();
+        let mut pages = self.heartbeats.pages.lock();
         let Some(heartbeat) = pages.get_mut(&self.page) else {
             return;
         };
@@ -194,7 +223,20 @@ mod tests {
         }
 
         drop((streams, other_page));
-        assert!(heartbeats.0.lock().is_empty());
+        assert!(heartbeats.pages.lock().is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn pages_that_begin_close_together_beat_together() {
+        let heartbeats = DeskHeartbeats::default();
+        let mut first = [open_idle_stream(&heartbeats, 1)];
+        tokio::time::advance(Duration::from_millis(60)).await;
+        let mut second = [open_idle_stream(&heartbeats, 2)];
+
+        time_beat(&mut first, 1).await;
+        let beaten_at = Instant::now();
+        time_beat(&mut second, 1).await;
+        assert_eq!(Instant::now(), beaten_at);
     }
 
     #[tokio::test(start_paused = true)]
