@@ -110,6 +110,24 @@ impl SecureCluster {
         command
     }
 
+    /// Returns the position of the leader.
+    ///
+    /// # Errors
+    /// No leader is known.
+    pub async fn find_leader(&self) -> anyhow::Result<usize> {
+        let mut ask = self.build_command(&Vec::from_iter(0..NODES));
+        ask.args(["cluster", "leader", "--output=json"])
+            .stdout(Stdio::piped());
+        let output = ask.output().await.context("cannot run the command line")?;
+        let error = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.success(), "no leader is known: {error}");
+
+        let shown: serde_json::Value = serde_json::from_slice(&output.stdout)?;
+        let id: u64 = shown["leaderId"].as_str().unwrap_or_default().parse()?;
+        let leader = self.nodes.nodes.iter().position(|node| node.id == id);
+        leader.context("the leader is an unknown node")
+    }
+
     /// Returns the process ID of a node.
     ///
     /// # Errors

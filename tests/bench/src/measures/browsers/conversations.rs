@@ -1,4 +1,4 @@
-//! Plays one load in three phases: arrivals, a steady state, and the death of a node.
+//! Plays one load in three phases: arrivals, a steady state, and the leader's death.
 
 use meridian_loadgen::measure::ClientOperation;
 use meridian_loadgen::measure::timeline::LatencySummary;
@@ -88,6 +88,7 @@ pub async fn play_conversations(
     let all = Vec::from_iter(0..NODES);
     let pids = all.iter().map(|node| cluster.pid(*node));
     let pids: Vec<u32> = pids.collect::<Result<_, _>>()?;
+    let first_leader = cluster.find_leader().await?;
     let scenario = write_scenario(bench, conversations, size, phases);
     let load = RunningLoad::start(&cluster, &all, &scenario, size)?;
 
@@ -95,7 +96,9 @@ pub async fn play_conversations(
     let steady = measure_cores(&load, &pids, settled, measured).await?;
 
     load.wait_second(measured + 1).await;
-    cluster.nodes.kill(0).await?;
+    // An overloaded cluster may not answer, and its figures must still be reported.
+    let leader = cluster.find_leader().await.unwrap_or(first_leader);
+    cluster.nodes.kill(leader).await?;
     let report = load.read_report(&cluster).await?;
     cluster.nodes.stop().await;
 

@@ -74,7 +74,7 @@ pub async fn measure_browsers(bench: &BenchContext) -> anyhow::Result<Section> {
              agents watches Now. {passers_by} passers-by a second only load the website. First, \
              {arrival_rate} visitors a second arrive. In the steady state, chats last about ten \
              minutes, and new ones replace them. Each has a message every {pause} s, \
-             timed until the other side sees it. Then the first node is killed. Nodes and clients \
+             timed until the other side sees it. Then the leader is killed. Nodes and clients \
              share all processors. A further cluster has waiting visitors and desks with silent \
              chats. Memory is the growth of their follower, less that of a follower without them."
         ),
