@@ -423,3 +423,33 @@ async fn slow_browsers_talk_and_return_after_a_disconnect() {
         );
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn slow_browsers_keep_the_stream_of_a_quiet_chat() {
+    let cluster = LoadTestCluster::start().await;
+    // The chats stay quiet for longer than a gRPC client would wait for an update.
+    let text = "
+        name = 'Quiet'
+        time = { duration = '2s', client_speed = 1.0, cooldown = '25s' }
+        arrivals = { chats = 4, shape = 'flat' }
+        visitors.patience = { median = '1h', deviation = 0.0 }
+        pages = { passers_by = 0.0, supervisors = 0 }
+        agents.count = 5
+        agents.languages = 1
+        agents.shifts = 'always'
+        agents.accept_delay = { median = '100ms', deviation = 0.0 }
+        agents.talk = { median = '1h', deviation = 0.0 }
+    ";
+    let scenario = cluster.write_scenario("quiet.toml", text);
+    let json = cluster.temp_path("report.json");
+
+    let output = cluster
+        .run_load(&["--scenario", &scenario, "--browser", "--json", &json])
+        .await;
+    assert_eq!(output.status.code(), Some(0), "{}", err(&output));
+
+    let report = read_report(&json);
+    let reconnects = report["operations"]["reconnect"]["all"]["count"].as_u64();
+    assert!(reconnects < Some(3), "{report}");
+}

@@ -1,6 +1,7 @@
 //! A simulated visitor, over the same API as a real one.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use jiff::Timestamp;
 use meridian_client::{ChatParticipant, ChatWatcher, ConversationFollower, FollowOptions};
@@ -19,6 +20,10 @@ use super::pages::widget::WidgetPage;
 use super::pending::PendingCall;
 use super::recorder::{ArrivalTime, ClientCall, ClientOperation, ClientRecorder};
 use super::talker::Talker;
+
+/// A widget's stream has no updates while its chat is quiet. The browser watches its `alive` events
+/// instead, so the follower must never give up by itself.
+const LEAN_SILENCE_LIMIT: Duration = Duration::from_secs(365 * 86_400);
 
 /// Separates the visitors' random streams from all others.
 const STREAM: u64 = 1 << 33;
@@ -113,7 +118,11 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
         let participant = ChatParticipant::new(self.nodes.clone(), &chat, None);
         let meter = ConversationMeter::new("", self.arrival.region.as_str(), self.recorder.clone());
         let feed = if self.behavior.is_browser || self.behavior.message_pause.is_some() {
-            let follower = ConversationFollower::new(participant.clone(), FollowOptions::default());
+            let mut options = FollowOptions::default();
+            if self.behavior.is_browser {
+                options.silence_limit = LEAN_SILENCE_LIMIT;
+            }
+            let follower = ConversationFollower::new(participant.clone(), options);
             VisitorFeed::Conversation(follower, meter.clone())
         } else {
             VisitorFeed::Chat(Box::new(ChatWatcher::new(self.nodes.clone(), &chat)))
