@@ -14,7 +14,7 @@ const IDLE_BYTES_MAX = 5000;
 const IDLE_MS = 3000;
 
 /** The bytes of all events that one message causes, at the visitor and the agent together. */
-const MESSAGE_BYTES_MAX = 3000;
+const MESSAGE_BYTES_MAX = 2500;
 
 /** Collects the data of a page's events, except for heartbeats and summaries, in `window.events`. */
 function recordEvents(page) {
@@ -167,7 +167,11 @@ test.describe("the cost of the desk", () => {
       await visitor.field.pressSequentially("Where is my lamp?");
       await typing.first().waitFor();
       await visitor.field.press("Enter");
-      await visitor.frame.locator(".message", { hasText: "seen" }).waitFor();
+      await visitor.frame
+        .locator(".message")
+        .last()
+        .filter({ hasText: /lamp.*seen/ })
+        .waitFor();
       const events = (await Promise.all([desk.page, visitor.frame].map(takeEvents))).flat();
       await desk.say("One moment");
       await visitor.frame.locator(".bubble").last().getByText("One moment").waitFor();
@@ -175,7 +179,8 @@ test.describe("the cost of the desk", () => {
       console.log(`a message: ${events.length} events, ${events.join("").length} bytes`);
       assert.deepEqual(calls.slice(0, 3), ["SetTyping", "SendMessages", "MarkRead"]);
       assert.ok(events.join("").length < MESSAGE_BYTES_MAX, events.join("\n"));
-      assert.doesNotMatch(events.join(""), /queueId|permissions/);
+      // Only the staff's whole chat has the time zone.
+      assert.doesNotMatch(events.join(""), /timeZone/);
     });
 
     // The page ends a notice well before it would expire.
@@ -189,18 +194,17 @@ test.describe("the cost of the desk", () => {
     const [bruno] = await office.hire("crowd", ["Bruno"]);
     const chats = [];
     while (chats.length < 150) chats.push(await office.addChat(`Lamp ${chats.length}`));
-    const desk = await office.signIn(bruno, { prepare: recordEvents });
+    const desk = await office.startWork(bruno, { prepare: recordEvents });
     await desk.showList("all");
     await desk.waitForText("Lamp 49");
     await takeEvents(desk.page);
 
     // Every chat that leaves changes both the list and its count.
     await eventually(async () => {
-      for (const chat of chats.splice(0, Math.min(10, chats.length - 60))) {
-        await chat.call("VisitorService/LeaveChat", { requestId: chat.chatId });
-      }
-      const events = await desk.page.waitForFunction(() => window.events.shift());
-      assert.match(await events.jsonValue(), /^data: {"counts":{[^}]*}}$/);
+      const chat = chats.length > 60 && chats.shift();
+      if (chat) await chat.call("VisitorService/LeaveChat", { requestId: chat.chatId });
+      const events = await takeEvents(desk.page);
+      assert.ok(events.some((event) => event.includes('"counts"') && !event.includes('"chats"')));
     });
     await desk.page.locator(`.chat-item[data-chat="${chats[49].chatId}"]`).waitFor();
   });
