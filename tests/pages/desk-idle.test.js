@@ -127,7 +127,8 @@ test.describe("an idle desk", () => {
 
   test("learns of a new name, shift or saved reply, and of another tab's sign-in", async () => {
     const [bruno, carla] = await office.hire("changes", ["Bruno", "Carla"]);
-    const { desk } = await startDesk(bruno, { expectedErrors: /status of 401/ });
+    // Bruno's tab may still ask for his chat with Carla's cookie, which the node refuses.
+    const { desk } = await startDesk(bruno, { expectedErrors: /status of 40[13]/ });
     const waitForState = (check) => eventually(async () => assert.ok(check(await readState(desk))));
 
     await office.hire("changes", ["Bruno B."]);
