@@ -1,5 +1,6 @@
 // The rail, and the notices of the sheet.
 import { h } from "preact";
+import { service } from "../shared/api.js";
 import { tags } from "../shared/elements.js";
 import { formatWait } from "../shared/wait.js";
 import { formatDuration, formatTime } from "../shared/words.js";
@@ -36,6 +37,8 @@ function renderNotice(urgency, text, extra) {
 }
 
 function renderOutage() {
+  // The grace period starts anew after an outage, so there is nothing to count down.
+  if (service.value === "down") return renderNotice("now", t("outage"));
   if (!brokenAt.value) {
     const isStale =
       isNowStale.value || isListStale.value || agentFeed.isBroken || supervisorFeed.isBroken;

@@ -2,7 +2,7 @@
 import { effect, signal } from "@preact/signals";
 import { h, render } from "preact";
 import { useLayoutEffect } from "preact/hooks";
-import { ApiError, reloadPage, retry } from "../shared/api.js";
+import { ApiError, reloadPage, retry, service } from "../shared/api.js";
 import { tags } from "../shared/elements.js";
 import { reloadOnNewVersion, reportActivity, resumeSession } from "../shared/session.js";
 import { formatDuration } from "../shared/words.js";
@@ -124,7 +124,7 @@ function Page() {
     return h(SignInLinkScreen, { ...signInLink.value, onDone: settleSignInLink });
   if (pendingLink.value) return h(SwitchScreen, { link: pendingLink.value, onDone: settleLink });
   if (signedOut.value) return h(SignInScreen, { onSignIn: loadDesk });
-  if (!isLoaded.value) return renderScreen(t("connecting"));
+  if (!isLoaded.value) return renderScreen(t("connecting"), service.value === "down" && t("outage"));
   const showsDesk = phase.value === "working" || (phase.value === "idle" && isSupervisor.value);
   return h(showsDesk ? Desk : StartScreen, {});
 }

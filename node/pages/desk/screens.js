@@ -1,7 +1,7 @@
 // The screens without a chat: sign-in and the start of work.
 import { signal } from "@preact/signals";
 import { h } from "preact";
-import { ApiError, locate } from "../shared/api.js";
+import { ApiError, locate, service } from "../shared/api.js";
 import { tags } from "../shared/elements.js";
 import { redeemLink, requestLink, signIn } from "../shared/session.js";
 import { COMMANDS } from "./commands.js";
@@ -150,7 +150,8 @@ export function SwitchScreen({ link, onDone }) {
 /** Explains why this tab has no session, and offers to open one. */
 export function StartScreen() {
   const { agentId, agentName = "", name = "" } = me.value;
-  const footer = [renderButton(COMMANDS.signOut, "quiet"), renderError(problem.value)];
+  const error = service.value === "down" ? t("outage") : problem.value;
+  const footer = [renderButton(COMMANDS.signOut, "quiet"), renderError(error)];
   if (!agentId) return renderScreen(t("noAgent"), t("noAgentHint", { name }), footer);
   if (phase.value === "otherTab" || phase.value === "fenced") {
     const workHere = renderButton({ label: t("workHere"), run: startWork }, "primary");

@@ -2,6 +2,7 @@
 import { useSignal } from "@preact/signals";
 import { h } from "preact";
 import { useLayoutEffect, useMemo } from "preact/hooks";
+import { service } from "../shared/api.js";
 import { FilePreview } from "../shared/composer.js";
 import { renderContent, renderDate, stripDirection } from "../shared/content.js";
 import { tags } from "../shared/elements.js";
@@ -176,7 +177,9 @@ function renderUnsent({ conversation, draft, mayWriteNotes, state: info }, unsen
     renderButton(discard, "quiet"),
   ];
   const delay = info.value.translatedLanguage && !internal ? "translating" : "waitingForNetwork";
-  const progress = t(state === "delayed" ? delay : "sending");
+  const progress = t(
+    service.value === "down" ? "notSentYet" : state === "delayed" ? delay : "sending",
+  );
   return div(
     { class: `message hollow ${internal ? "internal" : "staff"}` },
     div(

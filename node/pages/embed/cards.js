@@ -31,6 +31,7 @@ import {
   isBlocked,
   isInLine,
   isMine,
+  isOutage,
   isRunning,
   outlook,
   readClock,
@@ -214,6 +215,17 @@ function drawWaiting() {
 
 const nameAddressLink = () => (panel.value?.email ? "byEmail" : "askAddress");
 
+export function drawOutage() {
+  return (
+    isOutage.value &&
+    div(
+      { key: "outage", class: "outage", role: "alert" },
+      drawIcon("cloud-off"),
+      div({}, h2({}, t("outage")), p({}, t("outageHelp"))),
+    )
+  );
+}
+
 export function drawState() {
   const { phase, snoozed, leftOpen, dueAt } = chat.value;
   if (waiting.value.length) return;
@@ -221,6 +233,8 @@ export function drawState() {
     return drawStatement(drawEmblem("ban"), h2({}, t("blocked")), p({}, t("blockedHelp")));
   if (!phase) return drawOutlook();
   if (ended.value) return drawEnded();
+  // The place in line is unknown, and a visitor with an unsent message does need to stay.
+  if (isOutage.value) return;
   if (isInLine.value) return drawWaiting();
   if (phase === "CHAT_PHASE_ACTIVE")
     return [drawChatLanguage(), chat.value.agentIsBot && bot.value?.drawBotButtons()];

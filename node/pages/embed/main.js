@@ -11,7 +11,7 @@ import {
 } from "../shared/composer.js";
 import { ErrorBoundary, tags } from "../shared/elements.js";
 import { applyBrand } from "./brand.js";
-import { drawView } from "./cards.js";
+import { drawOutage, drawView } from "./cards.js";
 import { drawFace, drawIcon, drawPicture } from "./parts.js";
 import { draft, isReloadUnsafe, sendDraft } from "./sending.js";
 import {
@@ -31,18 +31,20 @@ import {
   fileOptions,
   isBlocked,
   isInLine,
+  isOutage,
   isTeamAway,
   notice,
   offline,
   outlook,
   refresh,
   report,
+  shownChats,
   unread,
   view,
   waitsForTeam,
 } from "./state.js";
 import { drawThread, nameAuthor } from "./thread.js";
-import { panel, t } from "./words.js";
+import { branding, panel, t } from "./words.js";
 
 const { bdi, button, div, footer, h1, header, main, p } = tags;
 
@@ -94,7 +96,7 @@ function describePhase() {
 
 function drawHeader() {
   const { phase, agentName: name = "", agentIsBot, agentPictureUrl } = chat.value;
-  const title = panel.value?.title ?? t("chat");
+  const title = branding.value.title ?? t("chat");
   const active = phase === "CHAT_PHASE_ACTIVE";
   /** @type {Api.Author} */
   const agent = {
@@ -106,7 +108,7 @@ function drawHeader() {
   const status = active ? title : describePhase();
   return header(
     {},
-    active ? drawFace(agent) : drawPicture("logo", panel.value?.logo),
+    active ? drawFace(agent) : drawPicture("logo", branding.value.logo),
     div(
       {},
       h1({}, bdi({}, active ? nameAuthor(agent) : title)),
@@ -143,6 +145,7 @@ function Composer() {
       { class: "composer" },
       renderMessageField(draft, { onSend: send, onType: reportTyping }, props),
       !!fileOptions.value.maxAttachmentBytes &&
+        !isOutage.value &&
         drawTool("attach", "paperclip", () => draft.chooseFiles()),
       drawTool("send", "arrow-up", send, draft.isEmpty ? "idle" : "primary"),
     ),
@@ -152,14 +155,15 @@ function Composer() {
 function Widget() {
   useLayoutEffect(focusField, [openings.value, view.value, chat.value.surveyAnswered]);
   const chatting = view.value === "chat";
+  const isReconnecting = offline.value && !(chatting && isOutage.value);
   return div(
     { class: isFramed ? "widget" : "widget alone", ...acceptDrops(draft) },
     drawHeader(),
     main(
-      { tabIndex: 0, class: chatting && current.value ? "thread" : "" },
-      div({ key: view.value }, chatting && drawThread(), drawView()),
+      { tabIndex: 0, class: chatting && (shownChats.value.length || isOutage.value) ? "thread" : "" },
+      div({ key: view.value }, chatting && drawThread(), drawView(), chatting && drawOutage()),
     ),
-    p({ role: "status", class: "notice" }, notice.value || (offline.value && t("offline"))),
+    p({ role: "status", class: "notice" }, notice.value || (isReconnecting && t("offline"))),
     // A draft stays in sight, so that its writer can copy it.
     chatting && !(isBlocked.value && draft.isEmpty) && h(Composer, {}),
   );
@@ -213,7 +217,7 @@ addEventListener("keydown", (event) => {
   if (event.key === "Escape" && !isComposing(event)) (view.value === "chat" ? close : goBack)();
 });
 effect(() => {
-  const { color, title = t("chat") } = panel.value ?? {};
+  const { color, title = t("chat") } = branding.value;
   applyBrand(color);
   document.title = unread.value ? `(${unread.value}) ${title}` : title;
   postToSite({ type: "unread", count: unread.value });

@@ -1,4 +1,5 @@
 // Says what a new chat can expect: the opening view, and the view while the team is away.
+import { service } from "../shared/api.js";
 import { formatDay, stripDirection } from "../shared/content.js";
 import { tags } from "../shared/elements.js";
 import { parseDuration, parseTimestamp } from "../shared/time.js";
@@ -7,7 +8,7 @@ import { drawCallLink, drawPreChatForm, listHours } from "./contact.js";
 import { describeLanguage, drawLanguageNotice, drawOutlookChoice } from "./language.js";
 import { drawEmblem, drawFaces, drawIcon, drawStatement } from "./parts.js";
 import { invitation } from "./site.js";
-import { current, isTeamAway, outlook, readClock } from "./state.js";
+import { current, isOutage, isTeamAway, offline, outlook, readClock } from "./state.js";
 import { drawSunArc } from "./sun.js";
 import { dates, findGreeting, isReplaced, t } from "./words.js";
 
@@ -91,19 +92,23 @@ function drawNames(people) {
 function drawFacts(hasLanguage) {
   const { availability, botAvailable, expectedWait, team } = outlook.value;
   const wait = availability === "AVAILABILITY_OPEN" ? t("free") : describeWait(expectedWait);
+  // A node without a leader reports the team as it last saw it.
+  const isCurrent = service.value === "up" && !offline.value;
+  const promise = !isCurrent ? t("waitUnknown") : botAvailable ? t("botFree") : wait;
   const language = hasLanguage && describeLanguage(outlook.value);
   return div(
     { key: "facts", class: "card facts" },
     team &&
       div({ class: "team" }, drawFaces(team), div({}, drawNames(team), small({}, t("atWork")))),
     language && p({}, drawIcon("languages"), language),
-    p({}, drawIcon(botAvailable ? "bot" : "clock"), botAvailable ? t("botFree") : wait),
+    p({}, drawIcon(botAvailable ? "bot" : "clock"), promise),
   );
 }
 
 /** Draws the outlook of a new chat. Below a thread, it leaves out the welcome. */
 export function drawOutlook() {
   const { availability, botAvailable } = outlook.value;
+  if (isOutage.value) return drawPreChatForm();
   if (!availability) return;
   if (availability === "AVAILABILITY_FULL" && !botAvailable)
     return drawStatement(drawEmblem("clock"), h2({}, t("full")), p({}, t("fullHelp")));

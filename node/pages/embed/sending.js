@@ -44,7 +44,7 @@ export const draft = new Draft(t, () => fileOptions.value);
 /** The messages that wait for their chat to start. */
 export const waiting = signal(/** @type {Message[]} */ ([]));
 /** The unsent messages of the previous page, until the thread has loaded. */
-const inherited = signal(memory.unsent ?? []);
+export const inherited = signal(memory.unsent ?? []);
 const hasWritten = signal(false);
 /** @type {Promise<void> | undefined} */
 let starting;
@@ -147,7 +147,9 @@ export async function sendDraft() {
 /** Queues the messages that the previous page could not send. Each is stored once. */
 function resumeInherited() {
   const messages = inherited.value;
-  inherited.value = [];
+  // In an outage, the visitor may have written more meanwhile.
+  const later = waiting.value;
+  inherited.value = waiting.value = [];
   for (const [index, { chatId, text, ...sender }] of messages.entries()) {
     const store = thread.value.find(({ id }) => id === chatId)?.store;
     const isTopic = !index && isRunning(chat.value) && chat.value.topic === text;
@@ -155,6 +157,7 @@ function resumeInherited() {
     else if (chatId) returnToDraft([{ text }]);
     else if (!isTopic) sendMessages([{ text }]);
   }
+  waiting.value = [...waiting.value, ...later];
 }
 
 /** Returns true if a reload would lose a text, a file, or the chat itself. */
@@ -175,10 +178,13 @@ function saveMemory(isPageEnding = false) {
   const messages = [...queued, ...waiting.value];
   const unsent = [...inherited.value, ...messages.filter(({ text }) => text)];
   const files = [...messages.flatMap(({ file }) => file ?? []), ...draft.files.value];
-  const isUsed = !!(draft.text.value || unsent.length || files.length || thread.value.length);
+  const hasChat = panel.value ? thread.value.length : shownChatId;
+  const isUsed = !!(draft.text.value || unsent.length || files.length || hasChat);
+  const shown = thread.value.find(({ id }) => id === shownChatId);
   const state = {
     open: open.value,
     chatId: shownChatId,
+    lastNumber: shown?.store.messages.last || memory.lastNumber,
     draft: draft.text.value,
     language: chosenLanguage.value,
     invitation: invitation.value,

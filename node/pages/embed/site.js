@@ -24,6 +24,7 @@ import { readBrowserToken, storeBrowserToken, updateBrowserToken } from "./token
  * @property {number} [pages] The length of the tab's history.
  * @property {boolean} [open]
  * @property {string} [chatId] The open chat that this tab has shown.
+ * @property {number} [lastNumber] The newest entry of that chat.
  * @property {string} [draft]
  * @property {Context["invitation"]} [invitation]
  * @property {string} [language] The language that the visitor chose.

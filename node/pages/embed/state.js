@@ -1,6 +1,6 @@
 // The visitor's thread of chats, and the calls that load and change it.
 import { batch, computed, effect, signal } from "@preact/signals";
-import { ApiError, call, createId, restores, retry, watch } from "../shared/api.js";
+import { API, ApiError, call, createId, restores, retry, service, watch } from "../shared/api.js";
 import { Conversation } from "../shared/conversation.js";
 import { playChime } from "../shared/elements.js";
 import { parseTimestamp, toDuration } from "../shared/time.js";
@@ -18,7 +18,7 @@ import {
   adoptChatToken,
   wakeUps,
 } from "./site.js";
-import { panel, t } from "./words.js";
+import { panel, publicPanel, t } from "./words.js";
 
 /** The visitor counts as absent after this time without a stream. */
 const RECONNECT_TIMEOUT_MS = 30_000;
@@ -100,12 +100,21 @@ export const waitsForTeam = computed(() => {
   return phase === "CHAT_PHASE_WAITING" && !!(queueClosed || opensAt || isTeamAway.value);
 });
 export const offline = computed(() => retrying.value || stream.value?.state.value === "broken");
+/** True if the team cannot be reached, unless the browser knows that it has no network. */
+export const isOutage = computed(
+  () =>
+    service.value === "down" || (service.value === "silent" && offline.value && navigator.onLine),
+);
 export const unread = computed(() => thread.value.reduce((sum, item) => sum + item.unread, 0));
 /** @type {import("@preact/signals").ReadonlySignal<Api.ContactDetails>} */
 export const details = computed(
   () => (isRunning(chat.value) ? chat.value : panel.value)?.contactDetails ?? {},
 );
-export const shownChats = computed(() => thread.value.slice(-shownCount.value));
+/** The previous page's chat, while an outage keeps the thread from loading. It takes no messages. */
+const recalled = signal(/** @type {ThreadChat[]} */ ([]));
+export const shownChats = computed(() =>
+  panel.value ? thread.value.slice(-shownCount.value) : recalled.value,
+);
 
 let clockOffset = 0;
 /** The visitor whom the thread was loaded for. @type {string | undefined} */
@@ -261,6 +270,35 @@ export async function loadOutlook() {
   if (!isRunning(chat.value) || !queueId || queueId === nameChatQueue()) outlook.value = found;
 }
 
+/** Shows the chat as the previous page left it. A node needs no leader for entries that it has. */
+async function recallChat() {
+  const { chatId, lastNumber = 0 } = memory;
+  if (!chatId) return;
+
+  // The node may have missed the very last entries.
+  for (let last = lastNumber; last > Math.max(0, lastNumber - 3) && !panel.value; last--) {
+    const request = { chatId, beforeNumber: last + 1 };
+    const page = await call("ConversationService/ListMessages", request).catch(() => {});
+    if (!page) continue;
+
+    const item = Object.assign(new ThreadChat({ chatId }), { isRequested: true });
+    item.store.messages.merge(page.entries);
+    recalled.value = [item];
+    return;
+  }
+}
+
+/** Loads the settings as a stranger would. Only the list of a visitor's chats needs a leader. */
+async function loadPublicPanel() {
+  const response = await fetch(`${API}/livechat.v1.PageService/GetWidget`, {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: "{}",
+    credentials: "omit",
+  });
+  if (response.ok) publicPanel.value = await response.json();
+}
+
 /** Loads the data that only an open panel shows. */
 function loadPanelExtras() {
   if (!fileOptions.value.maxAttachmentBytes) {
@@ -336,6 +374,17 @@ restores.subscribe((count) => {
   follow();
   refresh().catch(report);
 });
+
+service.subscribe((state) => {
+  if (state === "up" || state === "silent" || panel.peek()) return;
+  if (!publicPanel.peek()) loadPublicPanel().catch(() => {});
+  if (!recalled.peek().length) recallChat();
+});
+
+// The outlook from before an outage is out of date.
+effect(() =>
+  isOutage.value ? () => void (open.peek() && loadOutlook().catch(() => {})) : undefined,
+);
 
 wakeUps.subscribe((count) => count && refresh().catch(report));
 

@@ -6,13 +6,14 @@ import { tags } from "../shared/elements.js";
 import { parseTimestamp } from "../shared/time.js";
 import { formatTime } from "../shared/words.js";
 import { drawFace, drawIcon } from "./parts.js";
-import { draft, isStranded, waiting } from "./sending.js";
+import { draft, inherited, isStranded, waiting } from "./sending.js";
 import { invitation } from "./site.js";
 import {
   current,
   explain,
   findOlder,
   isMine,
+  isOutage,
   isRunning,
   offline,
   readClock,
@@ -166,6 +167,7 @@ function drawFailure(unsent, store) {
 /** @param {Unsent} unsent @param {Conversation} [store] */
 function drawUnsent(unsent, store) {
   const { message, file, state } = unsent;
+  const progress = offline.value || state === "delayed" ? "delayed" : "sending";
   return div(
     { class: "message mine" },
     div(
@@ -174,7 +176,7 @@ function drawUnsent(unsent, store) {
     ),
     store && state === "failed" && !isStranded(unsent)
       ? drawFailure(unsent, store)
-      : small({ class: "byline" }, t(offline.value || state === "delayed" ? "delayed" : "sending")),
+      : small({ class: "byline" }, t(isOutage.value ? "notSentYet" : progress)),
   );
 }
 
@@ -210,6 +212,8 @@ export function drawThread() {
     .filter(isShown);
   const now = readClock();
   const showOlder = findOlder();
+  /** @type {{ text?: string, file?: File }[]} */
+  const kept = [...inherited.value, ...waiting.value];
   return [
     showOlder && button({ class: "plain", onClick: showOlder }, t("older")),
     div(
@@ -227,7 +231,7 @@ export function drawThread() {
     ),
     drawTyping(),
     drawInvitation(invitation.value?.text),
-    waiting.value.map(({ text, file }) =>
+    kept.map(({ text, file }) =>
       drawUnsent({ message: { text }, file, internal: false, state: "sending" }),
     ),
   ];

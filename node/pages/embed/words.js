@@ -1,8 +1,12 @@
 // The widget's settings, and its texts with the website's replacements.
-import { signal } from "@preact/signals";
+import { computed, signal } from "@preact/signals";
 import { findLanguage, loadWords, locale, readerLanguages } from "../shared/words.js";
 
 export const panel = signal(/** @type {Api.GetWidgetResponse | null} */ (null));
+/** The settings without the visitor's chats, which a node can serve in an outage. */
+export const publicPanel = signal(/** @type {Api.GetWidgetResponse | null} */ (null));
+/** The widget's title, colour, logo and texts. */
+export const branding = computed(() => panel.value ?? publicPanel.value ?? {});
 
 /**
  * Returns the configured text for the first of some languages, or else the one for all languages.
@@ -27,7 +31,7 @@ const textLanguages = [
 
 /** @param {string} key */
 const findReplacement = (key) =>
-  pickText(panel.value?.texts?.filter((text) => text.key === key) ?? [], textLanguages);
+  pickText(branding.value.texts?.filter((text) => text.key === key) ?? [], textLanguages);
 
 /** @type {import("../shared/words.js").Translate<typeof import("../words/embed/en.json")>} */
 export const t = await loadWords("embed", { findReplacement });

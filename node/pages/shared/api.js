@@ -46,6 +46,68 @@ let heardAt = 0;
 /** Fires "success" after each successful call. */
 const calls = new EventTarget();
 
+/** An outage is announced after this time without a ready node. A failover ends sooner. */
+const OUTAGE_MS = 5000;
+/** The interval of the probes while no node is ready, and the time that each may take. */
+const PROBE_MS = 3000;
+/** A stream that stays broken for this long causes a probe. One that changes its node does not. */
+const BROKEN_MS = 2000;
+
+/**
+ * The cluster as this page finds it. It is "down" if nodes answer, but none is ready, so the
+ * person's network works. It is "silent" if no node answers, which may have either cause.
+ * It is "doubtful" before either has lasted.
+ */
+export const service = signal(/** @type {"up" | "doubtful" | "down" | "silent"} */ ("up"));
+let isCheckingService = false;
+
+/** Asks every node whether it is ready. Returns as soon as one is. */
+async function probeService() {
+  const signal = AbortSignal.timeout(PROBE_MS);
+  /** @type {"down" | "silent"} */
+  let failure = "silent";
+
+  /** @param {string} host */
+  async function probe(host) {
+    const url = `${host}${location.pathname}/node`;
+    const { isReady } = await (await fetch(url, { cache: "no-store", signal })).json();
+    if (isReady === false) failure = "down";
+    return isReady ? /** @type {const} */ ("up") : Promise.reject();
+  }
+
+  const hosts = new Set([location.origin, ...(nodes ? `${dataset.nodes}`.split(" ") : [])]);
+  return Promise.any([...hosts].map(probe)).catch(() => failure);
+}
+
+/**
+ * Keeps `service` current until a node is ready. Only a sign of trouble starts this.
+ * @param {number} [staleMs] The time for which a node says that it has had no leader.
+ */
+async function checkService(staleMs = 0) {
+  if (staleMs && service.peek() === "up") service.value = "doubtful";
+  if (isCheckingService) return;
+
+  isCheckingService = true;
+  const dueAt = performance.now() - staleMs + OUTAGE_MS;
+  for (;;) {
+    const pause = new Promise((resolve) => setTimeout(resolve, PROBE_MS));
+    const found = await probeService();
+    if (found === "up") break;
+
+    service.value = performance.now() < dueAt ? "doubtful" : found;
+    await pause;
+  }
+  isCheckingService = false;
+  service.value = "up";
+}
+
+// A node takes some seconds to notice that the others are gone, and counts as ready until then.
+if (nodes) {
+  nodes.page.onMinority = () => {
+    for (let round = 1; round <= 5; round++) setTimeout(checkService, round * PROBE_MS);
+  };
+}
+
 /**
  * The status codes of gRPC, as the JSON API spells them.
  * @typedef {"canceled" | "unknown" | "invalid_argument" | "deadline_exceeded" | "not_found"
@@ -134,6 +196,8 @@ export async function fetchChecked(url, options = {}, chatId = url.match(/chat_i
       given = credentials.getHeaders(chatId);
       response = await send();
     }
+    const staleMs = Number(response.headers.get("meridian-stale-ms"));
+    if (staleMs) checkService(staleMs);
     nodeVersion = response.headers.get("meridian-pages") ?? "";
     const knownUuid = clusterUuid;
     clusterUuid = response.headers.get("meridian-cluster-uuid") || knownUuid;
@@ -198,6 +262,7 @@ export async function retry(action, onRetry) {
       }
       // An agent is also fenced while the desk resumes its session.
       if (!error.transient && error.reason !== "SESSION_FENCED") throw error;
+      if (TRANSIENT_CODES.includes(error.code)) checkService();
       onRetry?.(error);
       await backOff(attempt, error, wakeUp);
     }
@@ -304,6 +369,8 @@ export function watch(
       if (isEnded()) return;
 
       state.value = "broken";
+      if (TRANSIENT_CODES.includes(error.code))
+        setTimeout(() => state.peek() === "broken" && checkService(), BROKEN_MS);
       await backOff(attempt, error, wakeUp);
     }
   }

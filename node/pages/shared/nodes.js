@@ -42,8 +42,12 @@ export let origin = HOME;
 export const move = new Occasion();
 /** A move, or a stream that works again. Both make a retry worthwhile. */
 export const recovery = new Occasion();
-/** A page sets `isBusy` to delay a move that is not urgent. */
-export const page = { isBusy: () => false };
+export const page = {
+  /** A page sets this to delay a move that is not urgent. */
+  isBusy: () => false,
+  /** Runs if the comparison of the nodes finds no working majority. */
+  onMinority() {},
+};
 
 let connection = new AbortController();
 let callsInFlight = 0;
@@ -220,6 +224,8 @@ async function approachNearest() {
   const current = origin;
   const hosts = [...new Set([current, ...NODES])];
   const times = await Promise.all(hosts.map(measureRoundTrip));
+  const working = NODES.filter((node) => times[hosts.indexOf(node)] < Infinity);
+  if (2 * working.length <= NODES.length) page.onMinority();
   const best = Math.min(...times);
   const nearest = best + NEARER_MS < times[0] ? hosts[times.indexOf(best)] : current;
 
