@@ -65,14 +65,21 @@
       width: 380px; height: min(640px, 100% - 20px - var(--meridian-bottom, 20px));
       border-radius: 16px;
     }
+    .compact iframe { max-height: calc(var(--content) + 2px); }
     @media (max-width: 480px), (max-height: 480px) {
       iframe {
         z-index: 2147483647; inset: var(--corner); width: var(--width); height: var(--height);
         border: 0; border-radius: 0; background: #000;
         padding: env(safe-area-inset-top) env(safe-area-inset-right) env(safe-area-inset-bottom) env(safe-area-inset-left);
       }
+      .compact iframe {
+        --sheet: calc(var(--content) + env(safe-area-inset-bottom));
+        max-height: var(--sheet); margin-top: max(0px, var(--height) - var(--sheet));
+        padding-top: 0; border-radius: 16px 16px 0 0;
+      }
+      .compact::before { content: ""; position: fixed; z-index: 2147483647; inset: 0; background: #0005; }
     }
-    @media print { button, iframe { display: none; } }`;
+    @media print { button, iframe, .compact::before { display: none; } }`;
 
   customElements.define(
     "meridian-chat",
@@ -213,6 +220,7 @@
     if (frame.parentNode || !settings || !canChat) return;
     const language = read("language");
     frame.src = `${origin}/embed/${widget}${language ? `?language=${encodeURIComponent(language)}` : ""}`;
+    fitContent();
     panel.append(frame);
     clearTimeout(loadTimer);
     loadTimer = setTimeout(giveUp, 30000);
@@ -369,6 +377,7 @@
             language: read("language") || "",
             pageUrl: readPageUrl(),
             answersPage: true,
+            fitsHeight: true,
             wanted,
             signOut,
             isUsedTab,
@@ -402,9 +411,16 @@
     frame.style.setProperty("--height", `${height}px`);
   }
 
+  /** Shortens the panel to its content. 0 restores the full height, which a new frame expects. */
+  function fitContent(height = 0) {
+    panel.classList.toggle("compact", height > 0);
+    frame.style.setProperty("--content", `${height}px`);
+  }
+
   /** Adds the widget to the page. Its frame loads anew. @param {Element} parent */
   function place(parent) {
     ready = false;
+    fitContent();
     draw();
     parent.append(host);
   }
@@ -468,6 +484,7 @@
     if (data.type === "context") sendContext();
     if (data.type === "page") post({ type: "page", pageUrl: readPageUrl() });
     if (data.type === "chatStarted") emit("chatStarted");
+    if (data.type === "height") fitContent(data.height);
     if (data.type === "lock") lock();
     if (data.type === "unlock") unlock();
     if (data.type === "close") close();

@@ -255,8 +255,12 @@ test.describe("the widget on a website", () => {
     const page = await shop.browse({ site: { head }, viewport, isMobile: true });
     const visitor = await Visitor.openWidget(page, (button) => button.dispatchEvent("click"));
 
-    const size = await visitor.frame.evaluate(() => ({ width: innerWidth, height: innerHeight }));
-    assert.deepEqual(size, viewport);
+    const readSize = () => ({ width: innerWidth, height: innerHeight });
+    const { y, height } = await page.locator("iframe").boundingBox();
+    assert.equal(y + height, viewport.height);
+
+    await visitor.say("Hello");
+    await eventually(async () => assert.deepEqual(await visitor.frame.evaluate(readSize), viewport));
   });
 
   test("cannot be framed by another website", async () => {

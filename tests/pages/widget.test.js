@@ -344,21 +344,56 @@ test.describe("the widget", () => {
     await (await Visitor.findWidget(page)).waitForThread(["Hello", "Still there?"]);
   });
 
-  test("fills a small phone, in German with text of double size", async () => {
+  test("opens only as tall as its content, and grows upwards for the chat", async () => {
+    await shop.openQueue();
+    const visitor = await shop.visit({ viewport: { width: 800, height: 720 } });
+    const panel = visitor.page.locator("iframe");
+    const main = visitor.frame.locator("main");
+    const waitForFit = () =>
+      eventually(async () => {
+        const spare = (main) => main.offsetHeight - main.firstElementChild.offsetHeight;
+        assert.ok([0, 1].includes(await main.evaluate(spare)));
+        assert.ok((await panel.boundingBox()).height < 400);
+      });
+    await visitor.waitForText("Someone is free");
+    await waitForFit();
+    const field = await visitor.field.boundingBox();
+    await savePictures(visitor.page, "widget-compact");
+
+    await visitor.field.fill("One\nTwo\nThree");
+    await waitForFit();
+    await visitor.say("Hello");
+    await visitor.waitForThread(["Hello"]);
+    await eventually(async () => {
+      assert.equal((await panel.boundingBox()).height, 640);
+      assert.deepEqual(await visitor.field.boundingBox(), field);
+    });
+  });
+
+  test("is a sheet on a small phone and then fills it, in German with text of double size", async () => {
     await shop.openQueue();
     const viewport = { width: 320, height: 640 };
     const visitor = await shop.visit({ locale: "de-DE", viewport });
     await visitor.waitForText("Wie können wir helfen?");
-    assert.deepEqual(await visitor.page.locator("iframe").boundingBox(), {
-      x: 0,
-      y: 0,
-      ...viewport,
-    });
+    const panel = visitor.page.locator("iframe");
+    const { x, y, width, height } = await panel.boundingBox();
+    assert.deepEqual([x, width, y + height], [0, viewport.width, viewport.height]);
+    assert.ok(y > 200, `the sheet starts at ${y}`);
+    await savePictures(visitor.page, "widget-sheet");
+    await visitor.page.mouse.click(100, 100);
+    await panel.waitFor({ state: "hidden" });
+    await visitor.launcher.click();
+
     const overflows = await visitor.frame.locator("html, main").evaluateAll((all) => {
       document.documentElement.style.fontSize = "200%";
       return all.map((element) => element.scrollWidth - element.clientWidth);
     });
     assert.deepEqual(overflows, [0, 0]);
     await inspect(visitor.frame, "widget-de-large");
+
+    await visitor.say("Hallo");
+    await eventually(async () =>
+      assert.deepEqual(await panel.boundingBox(), { x: 0, y: 0, ...viewport }),
+    );
   });
 });

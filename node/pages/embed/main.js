@@ -12,6 +12,7 @@ import {
 import { ErrorBoundary, tags } from "../shared/elements.js";
 import { applyBrand } from "./brand.js";
 import { drawOutage, drawView } from "./cards.js";
+import { askFullHeight, followHeight, isCompact } from "./height.js";
 import { drawFace, drawIcon, drawPicture } from "./parts.js";
 import { draft, isReloadUnsafe, sendDraft } from "./sending.js";
 import {
@@ -154,13 +155,18 @@ function Composer() {
 
 function Widget() {
   useLayoutEffect(focusField, [openings.value, view.value, chat.value.surveyAnswered]);
+  useLayoutEffect(followHeight);
+  const form = !isFramed ? "alone" : isCompact.value ? "compact" : "";
   const chatting = view.value === "chat";
   const isReconnecting = offline.value && !(chatting && isOutage.value);
   return div(
-    { class: isFramed ? "widget" : "widget alone", ...acceptDrops(draft) },
+    { class: `widget ${form}`, ...acceptDrops(draft) },
     drawHeader(),
     main(
-      { tabIndex: 0, class: chatting && (shownChats.value.length || isOutage.value) ? "thread" : "" },
+      {
+        tabIndex: 0,
+        class: chatting && (shownChats.value.length || isOutage.value) ? "thread" : "",
+      },
       div({ key: view.value }, chatting && drawThread(), drawView(), chatting && drawOutage()),
     ),
     p({ role: "status", class: "notice" }, notice.value || (isReconnecting && t("offline"))),
@@ -174,6 +180,8 @@ function Widget() {
  * @param {import("../shared/elements.js").FailureProps} props
  */
 function Failure({ retry }) {
+  useLayoutEffect(askFullHeight, []);
+
   function onClick() {
     goBack();
     if (isReloadUnsafe()) retry();

@@ -73,7 +73,7 @@ function drawAway(hasPicture, language) {
 }
 
 function drawHero() {
-  const hello = isReplaced("welcome") ? "" : `${t("hello")}\n`;
+  const hello = isReplaced("welcome") ? "" : `${t("hello")} `;
   const greeting = findGreeting() ?? hello + t("welcome");
   const style = greeting.length > SHORT_GREETING_MAX ? "greeting long" : "greeting";
   return div({ key: "hero", class: "hero" }, h2({ class: style, dir: "auto" }, greeting));
@@ -88,7 +88,7 @@ function drawNames(people) {
   );
 }
 
-/** Draws the people at work, the language and the wait. @param {boolean} hasLanguage */
+/** Draws the people at work, the wait and the language. @param {boolean} hasLanguage */
 function drawFacts(hasLanguage) {
   const { availability, botAvailable, expectedWait, team } = outlook.value;
   const wait = availability === "AVAILABILITY_OPEN" ? t("free") : describeWait(expectedWait);
@@ -97,11 +97,11 @@ function drawFacts(hasLanguage) {
   const promise = !isCurrent ? t("waitUnknown") : botAvailable ? t("botFree") : wait;
   const language = hasLanguage && describeLanguage(outlook.value);
   return div(
-    { key: "facts", class: "card facts" },
+    { key: "facts", class: "facts" },
     team &&
       div({ class: "team" }, drawFaces(team), div({}, drawNames(team), small({}, t("atWork")))),
-    language && p({}, drawIcon("languages"), language),
     p({}, drawIcon(botAvailable ? "bot" : "clock"), promise),
+    language && p({}, drawIcon("languages"), language),
   );
 }
 

@@ -11,6 +11,7 @@ import { readBrowserToken, storeBrowserToken, updateBrowserToken } from "./token
  * @property {string} [language] The page's language; empty = none. The loader of 0.1 omits it.
  * @property {string} [pageUrl]
  * @property {boolean} [answersPage] True if the loader answers "page". That of 0.1 does not.
+ * @property {boolean} [fitsHeight] True if the loader follows "height". That of 0.2 does not.
  * @property {boolean} [wanted] True if the panel opens as soon as the frame is ready.
  * @property {boolean} [signOut] True if a sign-out is owed.
  * @property {boolean} [isUsedTab] True if the visitor has used the chat in this tab and origin.

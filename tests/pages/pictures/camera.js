@@ -47,10 +47,13 @@ export async function capturePanel({ page, frame }) {
   return page.screenshot({ clip: await page.locator("meridian-chat iframe").boundingBox() });
 }
 
-/** Saves rows of PNGs as one picture. Each row fills the width, and its parts have one height. */
-export async function saveSheet(browser, name, width, rows) {
+/**
+ * Saves rows of PNGs as one picture. Each row fills the width. Its parts have one height, or with
+ * `sameWidth` one width.
+ */
+export async function saveSheet(browser, name, width, rows, { sameWidth = false } = {}) {
   function drawPart(png) {
-    const ratio = png.readUInt32BE(16) / png.readUInt32BE(20);
+    const ratio = sameWidth ? 1 : png.readUInt32BE(16) / png.readUInt32BE(20);
     const source = `data:image/png;base64,${png.toString("base64")}`;
     return `<img style="flex: ${ratio * 100} 0 0" src="${source}">`;
   }
@@ -58,7 +61,7 @@ export async function saveSheet(browser, name, width, rows) {
   const page = await browser.newPage({ ...LAPTOP, viewport: { width, height: 1 } });
   await page.setContent(`<style>
       body { display: flex; flex-direction: column; gap: 16px; margin: 0 }
-      div { display: flex; align-items: start; gap: 16px }
+      div { display: flex; align-items: end; gap: 16px }
       img { width: 0; border-radius: 17px; outline: 1px solid #c9c6be; outline-offset: -1px }
     </style>${rows.map((row) => `<div>${row.map(drawPart).join("")}</div>`).join("")}`);
   savePicture(name, await page.screenshot({ fullPage: true, omitBackground: true }));

@@ -88,7 +88,7 @@ test.describe("Acme's widget", () => {
     });
     await away.frame.locator(".statement").waitFor();
     panels.push(await capturePanel(away));
-    await saveSheet(office.browser, "widget", 1568, [panels]);
+    await saveSheet(office.browser, "widget", 1568, [panels], { sameWidth: true });
   });
 
   test("settings", async () => {

@@ -42,12 +42,15 @@ function useScene(scene) {
     /** The widget asks for its context before it makes any call. @param {MessageEvent} event */
     function answerWidget({ source, origin, data }) {
       const widget = frame.current?.contentWindow;
-      if (source !== widget || origin !== location.origin || data?.type !== "context") return;
+      if (source !== widget || origin !== location.origin) return;
+      if (data?.type === "height" && frame.current)
+        frame.current.style.maxBlockSize = data.height ? `${data.height}px` : "";
+      if (data?.type !== "context") return;
 
       Object.assign(widget ?? {}, {
         fetch: async (/** @type {string} */ url) => answerCall(url, newest.current),
       });
-      widget?.postMessage({ type: "context", wanted: true });
+      widget?.postMessage({ type: "context", wanted: true, fitsHeight: true });
     }
     addEventListener("message", answerWidget);
     return () => removeEventListener("message", answerWidget);
