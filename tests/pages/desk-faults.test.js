@@ -31,9 +31,12 @@ test.describe("the desk under faults", () => {
     const tab = new Desk(await desk.page.context().newPage());
     await tab.page.goto(desk.page.url());
     await tab.waitForText("open in another tab");
+    await tab.waitForThread(["Hello"]);
+    assert.equal(await tab.field.count(), 0, "a second tab only reads");
     await inspect(tab.page, "desk-second-tab");
     assert.ok(await desk.field.isEditable(), "a second tab alone takes nothing");
-    await tab.startWork();
+    await tab.click("Work here");
+    await tab.waitForPresence("AVAILABLE");
     await desk.waitForText("open in another tab");
     await tab.say("From the tab");
     await tab.waitForThread(["Hello", "From the tab"]);
@@ -47,6 +50,41 @@ test.describe("the desk under faults", () => {
     await laptop.waitForText("moved to another desk");
     await desk.click("Send");
     await visitor.waitForThread(["Hello", "From the tab", "A draft"]);
+  });
+
+  test("keeps the status and the chat if a second tab takes over and closes", async () => {
+    const { desk, visitor } = await startChat("closing");
+    const tab = new Desk(await desk.page.context().newPage());
+    await tab.page.goto(desk.page.url());
+    await visitor.say("Are you there?");
+    await tab.waitForThread(["Hello", "Are you there?"]);
+
+    await tab.click("Work here");
+    await desk.waitForText("open in another tab");
+    await tab.page.locator(".inbox > .status > button").click();
+    await tab.pick("Take a break");
+    await tab.waitForPresence("BREAK");
+    await tab.page.reload();
+    await tab.waitForPresence("BREAK");
+
+    await tab.page.close();
+    await desk.waitForPresence("BREAK");
+    await desk.rows.click();
+    await desk.say("I am");
+    await visitor.waitForThread(["Hello", "Are you there?", "I am"]);
+    await desk.waitForPresence("BREAK");
+  });
+
+  test("does not go back to work in one tab after the agent has stopped in another", async () => {
+    const [agent] = await office.hire("stopping", ["Bruno"]);
+    const desk = await office.startWork(agent, { expectedErrors });
+    const tab = new Desk(await desk.page.context().newPage());
+    await tab.page.goto(desk.page.url());
+    await tab.waitForText("open in another tab");
+
+    await desk.page.locator(".inbox > .status > button").click();
+    await desk.pick("Stop work");
+    await tab.waitForText("Hello, Bruno");
   });
 
   test("sends a rejected message again, and signs out once its key is deleted", async () => {

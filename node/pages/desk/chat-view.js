@@ -16,7 +16,7 @@ import { SameSender, Situation } from "./situation.js";
 import { isNarrow, settings } from "./state.js";
 import { t } from "./text.js";
 import { Thread } from "./thread.js";
-import { handover } from "./work.js";
+import { handover, phase as workPhase } from "./work.js";
 
 /** @import { DeskChat } from "./chats.js" */
 
@@ -122,6 +122,8 @@ export function ChatView({ chat }) {
 
   const extra = isNarrow.value ? listChatCommands(chat).filter((one) => one.isPrimary) : [];
   const isArchive = chat.group === "opened" && chat.isClosed && !chat.mayWriteNotes;
+  // The drafts belong to the tab in which the agent works.
+  const isReading = workPhase.value === "reading" && !chat.mayWriteNotes;
   return [
     main(
       { class: "chat", ...acceptDrops(chat.draft) },
@@ -132,7 +134,7 @@ export function ChatView({ chat }) {
       h(SameSender, { chat }),
       h(Thread, { chat }),
       messenger.value && h(messenger.value.ReplyWindow, { chat }),
-      !(isArchive && chat.drafts.isEmpty) && h(Composer, { chat }),
+      !isReading && !(isArchive && chat.drafts.isEmpty) && h(Composer, { chat }),
     ),
     showsCustomer() && h(Details, { chat }),
   ];

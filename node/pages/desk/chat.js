@@ -202,6 +202,8 @@ export class DeskChat {
   get permissions() {
     const stated = this.statedPermissions.value ?? guessPermissions(this);
     if (this.#isAfterwordOver.value || this.isUnreadable.value) return {};
+    // The node states the agent's permissions, but only the tab with the session can write.
+    if (!this.feed.hasSession()) return {};
 
     // The session's stream may report a loss first, so these can be those of the held chat.
     const { addNotes, setTags, takeChat } = stated;

@@ -54,6 +54,11 @@ function renderOutage() {
 }
 
 function renderPresenceNotice() {
+  if (phase.value === "reading") {
+    const workHere = renderButton({ label: t("workHere"), run: COMMANDS.startWork.run });
+    return renderNotice("soon", t("otherTab"), workHere);
+  }
+
   const { presence, onShift, overtime, breakDue } = agent.value;
   if (presence === "PRESENCE_NOT_RESPONDING") {
     return renderNotice("now", t("notResponding"), renderButton(COMMANDS.takeChats));

@@ -124,8 +124,12 @@ function Page() {
     return h(SignInLinkScreen, { ...signInLink.value, onDone: settleSignInLink });
   if (pendingLink.value) return h(SwitchScreen, { link: pendingLink.value, onDone: settleLink });
   if (signedOut.value) return h(SignInScreen, { onSignIn: loadDesk });
-  if (!isLoaded.value) return renderScreen(t("connecting"), service.value === "down" && t("outage"));
-  const showsDesk = phase.value === "working" || (phase.value === "idle" && isSupervisor.value);
+  if (!isLoaded.value)
+    return renderScreen(t("connecting"), service.value === "down" && t("outage"));
+  const showsDesk =
+    phase.value === "working" ||
+    phase.value === "reading" ||
+    (phase.value === "idle" && isSupervisor.value);
   return h(showsDesk ? Desk : StartScreen, {});
 }
 

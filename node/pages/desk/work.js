@@ -37,8 +37,15 @@ import { joinParts, t, translateName } from "./text.js";
 export const GRACE_MS = 60_000;
 const TAB_LOCK = "desk.work";
 const STORED_EPOCH = "desk.epoch";
+/** The agent and the epoch of the working tab's session, for the other tabs. */
+const SHARED_SESSION = "desk.session";
+/** A working tab that is gone for longer than this was closed, and is not reloading. */
+const RELOAD_MS = 3000;
 
-export const phase = signal(/** @type {"idle" | "working" | "otherTab" | "fenced"} */ ("idle"));
+/** Another tab works in two phases: it was first if "reading", and has taken over if "otherTab". */
+export const phase = signal(
+  /** @type {"idle" | "working" | "reading" | "otherTab" | "fenced"} */ ("idle"),
+);
 export const agent = signal(/** @type {Api.AgentState} */ ({}));
 export const offers = signal(/** @type {DeskOffer[]} */ ([]));
 
@@ -101,14 +108,56 @@ export async function findSession() {
   );
   const stored = sessionStorage.getItem(`${STORED_EPOCH}.${me.value.agentId}`);
   // A duplicated tab also inherits the stored epoch.
-  if (stored && navigation.type === "reload") return openSession(stored);
+  if (stored && navigation.type === "reload") return openSession(readSharedEpoch() ?? stored);
   const { held } = await navigator.locks.query();
-  if (held?.some(({ name }) => name === TAB_LOCK)) phase.value = "otherTab";
+  if (!held?.some(({ name }) => name === TAB_LOCK)) return;
+
+  phase.value = "reading";
+  standBy();
 }
 
-/** Opens a new session. It takes over the chats of any other tab or desk. */
+const isStandingBy = () => phase.value === "reading" || phase.value === "otherTab";
+
+function readSharedEpoch() {
+  const [agentId, shared] = JSON.parse(localStorage.getItem(SHARED_SESSION) ?? "[]");
+  return agentId === me.value.agentId ? String(shared) : undefined;
+}
+
+function shareEpoch() {
+  try {
+    localStorage.setItem(SHARED_SESSION, JSON.stringify([me.value.agentId, epoch]));
+  } catch {
+    // The storage is full, so another tab must start a session of its own.
+    localStorage.removeItem(SHARED_SESSION);
+  }
+}
+
+/** Resumes another tab's session, with its presence. Returns false if that has ended. */
+function takeOverSession() {
+  const shared = readSharedEpoch();
+  wantedPresence = undefined;
+  if (shared) openSession(shared);
+  return Boolean(shared);
+}
+
+/** Waits until the working tab closes, and carries on with its session. */
+async function standBy() {
+  let isStolen = false;
+  // Holding the lock keeps further tabs waiting. A tab that has only reloaded steals it back.
+  async function takeTurn() {
+    if (isStandingBy()) await new Promise((resolve) => setTimeout(resolve, RELOAD_MS));
+    if (!isStolen && isStandingBy() && !takeOverSession()) phase.value = "idle";
+  }
+
+  await navigator.locks.request(TAB_LOCK, takeTurn).catch(() => (isStolen = true));
+  if (isStolen && isStandingBy()) standBy();
+}
+
+/** Starts work in this tab. It takes over the chats of any other tab or desk. */
 export function startWork() {
   requestNotifications();
+  if (isStandingBy() && takeOverSession()) return;
+
   wantedPresence = { presence: "PRESENCE_AVAILABLE" };
   opensAvailable = true;
   openSession("0");
@@ -141,7 +190,10 @@ function openSession(resumeEpoch) {
   };
   navigator.locks
     .request(TAB_LOCK, { steal: true }, holdLock)
-    .catch(() => closeSession("otherTab"))
+    .catch(() => {
+      closeSession("otherTab");
+      standBy();
+    })
     .finally(() => (releaseTabLock = undefined));
 }
 
@@ -149,6 +201,8 @@ function openSession(resumeEpoch) {
 export function closeSession(nextPhase) {
   stream?.close();
   sessionStorage.removeItem(`${STORED_EPOCH}.${me.value.agentId}`);
+  if (phase.peek() === "working" && nextPhase !== "otherTab")
+    localStorage.removeItem(SHARED_SESSION);
   for (const chat of agentFeed.heldChats) chat.release();
   agentFeed.open();
   if (nextPhase === "idle") releaseTabLock?.();
@@ -242,6 +296,7 @@ function handleOffer(offer, /** @type {Api.Chat} */ chat) {
 function handleWelcome({ epoch: newEpoch = "0", state = {}, chats = [] }) {
   epoch = newEpoch;
   sessionStorage.setItem(`${STORED_EPOCH}.${me.value.agentId}`, epoch);
+  shareEpoch();
   opensAvailable = false;
   const wasAwayLong = isAwayLong();
   recoveredAt = brokenAt.value && Date.now();

@@ -11,7 +11,7 @@ import { Toast } from "../header.js";
 import { renderEmpty, renderIcon, renderTabs } from "../kit/kit.js";
 import { directory, findAgentName, isNarrow, isSupervisor, me, problem } from "../state.js";
 import { t } from "../text.js";
-import { pendingChats } from "../work.js";
+import { pendingChats, phase } from "../work.js";
 import {
   FILTERS,
   LISTS,
@@ -199,7 +199,9 @@ function MyChats() {
     renderSection(t("leftOpen"), leftOpen.map(renderParked), renderButton(closeAll, "link")),
     renderSection(t("snoozed"), snoozed.map(renderParked)),
     renderSection(t("group_pending"), pending.map(renderParked)),
-    !own.length && !parked.length && p({ class: "soft nothing" }, t("empty_mine")),
+    !own.length &&
+      !parked.length &&
+      p({ class: "soft nothing" }, t(phase.value === "reading" ? "otherTab" : "empty_mine")),
     hidden > 0 && renderButton(showAll, "more"),
     renderClosedLink(),
   );

@@ -94,7 +94,7 @@ function Shift() {
 }
 
 export function Status() {
-  if (!me.value.agentId) return null;
+  if (!me.value.agentId || phase.value === "reading") return null;
   if (phase.value !== "working") return div({ class: "status" }, renderButton(COMMANDS.startWork));
 
   const { presence, load = 0, capacity = 0, onShift, overtime } = agent.value;
