@@ -3,9 +3,13 @@
 // to parse this file, which rules out `?.` and `??`.
 /** @typedef {{ color?: string, texts?: { language?: string, key?: string, text?: string }[], nodes?: string[], code?: string, message?: string }} Settings */
 (() => {
-  let script = /** @type {HTMLScriptElement} */ (document.currentScript);
+  /** The tag with the options: a script, or the link that the snippet's stub has run. */
+  let script = /** @type {HTMLElement} */ (document.currentScript);
+  const readUrl = (/** @type {any} */ tag) => new URL(tag.src || tag.href || location.href);
   const globals = /** @type {Record<string, any>} */ (window);
-  const home = new URL(script.src).origin;
+  const { origin: home, href: address } = readUrl(script);
+  /** An optimiser may have copied this file to the website, where it cannot find its node. */
+  const mayBeCopy = home === location.origin || readUrl(script).pathname !== "/widget.js";
   // Each node may have a tag, and some sites run them again on every page.
   const stub = globals.meridianChat;
   if (stub && !stub.early) return stub.addNode(home);
@@ -19,12 +23,16 @@
       [
         options[name],
         script.getAttribute(`data-${name}`),
-        new URL(script.src).searchParams.get(name),
+        readUrl(script).searchParams.get(name),
       ].find((value) => value != null)
     );
   const complain = (/** @type {string} */ text) => console.error(`Meridian chat: ${text}`);
   const widget = read("widget");
-  if (!widget) return complain('the script tag needs data-widget="ID", or ?widget=ID in its src');
+  const copyAdvice = `${address} seems to be a copy; exclude widget.js from the website's optimiser`;
+  if (!widget)
+    return complain(
+      mayBeCopy ? copyAdvice : 'the script tag needs data-widget="ID", or ?widget=ID in its src',
+    );
 
   const flag = `meridian-chat-${widget}`;
   // These are the newest features that the chat needs: Safari 16.4, Chrome 105 and Firefox 121.
@@ -250,7 +258,10 @@
 
   /** Lets the next click try again. */
   function giveUp() {
-    complain(`${frame.src} does not load; check the network, and frame-src in the security policy`);
+    complain(
+      `${frame.src} does not load; check the network, frame-src in the security policy, ` +
+        "and that no optimiser has copied widget.js to another host",
+    );
     wanted = false;
     frame.remove();
     draw();
@@ -330,9 +341,11 @@
   }
 
   function readTag() {
-    script =
-      [...document.scripts].reverse().find(({ src }) => src.startsWith(`${home}/widget.js`)) ||
-      script;
+    const url = `${home}/widget.js`;
+    const tags = document.querySelectorAll(
+      `script[src^="${url}"], link[href^="${url}"][data-widget]`,
+    );
+    script = /** @type {HTMLElement} */ (tags[tags.length - 1] || script);
     const found = script.dataset.visitor;
     if (found === tagToken) return;
     tagToken = found;
@@ -557,7 +570,11 @@
       await headStart;
     }
     if (isStarted) return;
-    const found = await readSettings(node).catch(yieldToOthers);
+    const isSuspect = mayBeCopy && node === home;
+    const found = await readSettings(node).catch(() =>
+      isSuspect ? endHeadStart() : yieldToOthers(),
+    );
+    if (!found) return complain(copyAdvice);
     if (isStarted) return;
     isStarted = true;
     origin = node;

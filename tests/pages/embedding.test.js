@@ -201,6 +201,27 @@ test.describe("the widget on a website", () => {
     }
   });
 
+  test("says in the console that an optimiser has copied it to the website", async () => {
+    const page = await openPage(shop.browser, { expectedErrors: /^Meridian chat: |\/launcher/ });
+    const loader = readFileSync(new URL("../../node/pages/widget.js", import.meta.url), "utf8");
+    const copy = shop.website.serve(
+      loader,
+      { "content-type": "text/javascript" },
+      "/min/widget.js",
+    );
+    for (const tag of [
+      `<script async src="${copy}" data-widget="shop"></script>`,
+      `<script src="${copy}"></script>`,
+      `<script data-widget="shop">${loader}</script>`,
+    ]) {
+      await Promise.all([
+        page.waitForEvent("console", (line) => /a copy; exclude widget\.js/.test(line.text())),
+        page.goto(shop.website.serve(`<!doctype html><h1>Shop</h1>${tag}`)),
+      ]);
+      assert.equal(await page.locator("meridian-chat").count(), 0);
+    }
+  });
+
   test("starts one chat from two tabs", async () => {
     await shop.openQueue();
     const first = await shop.visit();
@@ -260,7 +281,9 @@ test.describe("the widget on a website", () => {
     assert.equal(y + height, viewport.height);
 
     await visitor.say("Hello");
-    await eventually(async () => assert.deepEqual(await visitor.frame.evaluate(readSize), viewport));
+    await eventually(async () =>
+      assert.deepEqual(await visitor.frame.evaluate(readSize), viewport),
+    );
   });
 
   test("cannot be framed by another website", async () => {

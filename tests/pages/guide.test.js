@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
+import { Linter } from "eslint";
 import { openPage } from "./harness/browser.js";
 import {
   EXAMPLES,
@@ -160,12 +161,12 @@ test.describe("the widget's guide", () => {
     // frameworks/websites.js tries the real Turbo.
     async "Use it with Turbo"(tag) {
       const [agent] = await shop.openQueue();
-      const page = await browse("", { snippet: tag.replace('"de"', '"en"') });
+      const page = await browse("", { snippet: STUB + tag.replace('"de"', '"en"') });
       const english = await Visitor.openWidget(page);
       await page.evaluate(
         (html) => {
           const body = document.body.cloneNode(true);
-          body.querySelector("script").replaceWith(new Range().createContextualFragment(html));
+          body.querySelector("link").replaceWith(new Range().createContextualFragment(html));
           document.body = body;
         },
         localize(shop, tag),
@@ -202,7 +203,7 @@ test.describe("the widget's guide", () => {
     async "Allow it in a content security policy"(policy) {
       await shop.openQueue();
       const own = shop.website.serve("meridianChat.open()", { "content-type": "text/javascript" });
-      const strict = `default-src 'none'; require-trusted-types-for 'script'; ${policy}`;
+      const strict = `default-src 'none'; ${policy}`;
       const sources = localize(shop, strict).replace("script-src", `script-src ${own}`);
       const headers = { "content-security-policy": sources };
       const page = await browse(`<script src="${own}"></script>`, { headers });
@@ -223,6 +224,12 @@ test.describe("the widget's guide", () => {
       const stubs = text.replaceAll("&lt;", "<").match(/<script>window\.meridianChat.*<\/script>/g);
       assert.deepEqual([...new Set(stubs)], [STUB], path);
     }
+  });
+
+  test("has a stub that a tag manager for ES5 accepts", () => {
+    const languageOptions = { ecmaVersion: 5, sourceType: "script" };
+    const code = STUB.replace(/<\/?script>/g, "");
+    assert.deepEqual(new Linter().verify(code, { languageOptions }), []);
   });
 
   for (const [heading, check] of Object.entries(checks))

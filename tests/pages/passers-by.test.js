@@ -5,6 +5,7 @@ import { once } from "node:events";
 import { request } from "node:https";
 import { json } from "node:stream/consumers";
 import { NETWORK_ERRORS, openPage } from "./harness/browser.js";
+import { STUB, TAG, publishExample } from "./harness/guide.js";
 import { Office } from "./harness/office.js";
 import { Visitor } from "./harness/shop.js";
 import { expect, onTestEnd, test } from "./harness/test.js";
@@ -80,6 +81,34 @@ test.describe("a passer-by", () => {
       await visitor.waitForThread(["Hello"]);
     });
   }
+
+  const formatTags = () =>
+    nodes.map(({ origin }) => TAG.replace("https://chat.shop.example", origin)).join("");
+
+  test("gets the page's load event and a chat while a node drops packets", async () => {
+    const page = await openPage(office.browser, { expectedErrors: NETWORK_ERRORS });
+    const ended = [];
+    for (const event of ["requestfinished", "requestfailed"])
+      page.on(event, (request) => ended.push(request.url()));
+    nodes[0].network.freeze();
+
+    await page.goto(publishExample(office, "", { snippet: STUB + formatTags() }));
+    assert.ok(!ended.includes(`${nodes[0].origin}/widget.js`), "the load event did not wait");
+    const visitor = await Visitor.openWidget(page);
+    await visitor.say("Hello");
+    await visitor.waitForThread(["Hello"]);
+    assert.equal(ended.filter((url) => url === `${nodes[1].origin}/widget.js`).length, 1);
+  });
+
+  test("gets the button if a consent manager runs the stub after the tags have loaded", async () => {
+    const page = await openPage(office.browser);
+    const snippet = formatTags().replaceAll("<link", '<link onload="this.title = 1"');
+    await page.goto(publishExample(office, "", { snippet }));
+    await expect(page.locator("link[title]")).toHaveCount(nodes.length);
+
+    await page.addScriptTag({ content: STUB.replace(/<\/?script>/g, "") });
+    await findButton(page).waitFor();
+  });
 
   test("does not wait for a far node's frame because its tag was cached", async () => {
     const page = await viewFirstPage({ origins: [nodes[0].origin] });
