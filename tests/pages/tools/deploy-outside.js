@@ -76,7 +76,7 @@ const actions = {
   /** Puts the snippet from the output of `meridian deploy` on the website. */
   publish(output) {
     snippet = decode(output)
-      .match(/<script.*<\/script>/g)
+      .match(/<(script|link).*>/g)
       .join("\n");
   },
 

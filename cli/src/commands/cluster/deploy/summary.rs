@@ -8,8 +8,9 @@ use super::node_env::BACKUP_TO;
 use super::record::Deployment;
 use super::team::{DeskAccess, LINK_MINUTES};
 
-/// Queues a website's calls until the widget has loaded. Websites allow this text by its hash.
-const EARLY_CALLS: &str = "<script>window.meridianChat??=new Proxy({early:[],then:0},{get:(o,k)=>o[k]??((...a)=>new Promise(r=>o.early.push([k,a,r])))})</script>";
+/// Queues a website's calls, and runs the loader once a tag has fetched it. Websites allow this
+/// text by its hash.
+const STUB: &str = "<script>window.meridianChat||function(d,q){window.meridianChat=new Proxy({early:[],then:0},{get:function(o,k){return k in o?o[k]:function(){var a=arguments;return new Promise(function(r){o.early.push([k,a,r])})}}});d.addEventListener('load',function(e){var l=e.target,s;if(l.matches(q)){s=d.createElement('script');s.src=l.href;s.nonce=l.nonce;Object.assign(s.dataset,l.dataset);d.head.appendChild(s).remove()}},true);d.querySelectorAll(q).forEach(function(l){l.replaceWith(l.cloneNode())})}(document,'link[rel=preload][as=script][data-widget]')</script>";
 
 /// The addresses of a running deployment.
 #[derive(Serialize)]
@@ -102,7 +103,9 @@ impl DeploySummary {
 /// Returns the stub and one tag for each node, so that the chat loads while a region is down.
 fn format_snippet(nodes: &[String], widget: &str) -> String {
     let tags = nodes.iter().map(|node| {
-        format!(r#"<script async src="{node}/widget.js" data-widget="{widget}"></script>"#)
+        format!(
+            r#"<link rel="preload" as="script" href="{node}/widget.js" data-widget="{widget}">"#
+        )
     });
-    format!("{EARLY_CALLS}\n{}", tags.collect::<Vec<_>>().join("\n"))
+    format!("{STUB}\n{}", tags.collect::<Vec<_>>().join("\n"))
 }
