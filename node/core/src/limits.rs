@@ -73,7 +73,7 @@ pub const MESSENGER_HOLD_MS_MAX: Millis = Millis::from_hours(12);
 /// The part of an agent's shift for which a chat waits if its snooze has ended before.
 pub const SNOOZE_HOLD_MS: Millis = Millis::HOUR;
 
-/// Maximum API keys. Guards against accidental creation, since the list is not paginated.
+/// Maximum API keys that have not expired. Guards against accidental creation.
 pub const API_KEYS_MAX: usize = 1_000;
 /// Time for which a revocation of sessions is kept: longer than any accepted token lives.
 pub const REVOCATION_KEPT_MS: Millis = Millis::from_days(3);

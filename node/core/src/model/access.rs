@@ -139,7 +139,9 @@ impl Keyring {
                 name: known.id.to_string(),
             }));
         }
-        if self.api_keys.len() >= API_KEYS_MAX {
+        // Expired keys stay until they are deleted, because a revocation follows their trail.
+        let valid = self.api_keys.values().filter(|key| now < key.until);
+        if valid.count() >= API_KEYS_MAX {
             return Err(Reject::full("api_keys", API_KEYS_MAX as u64, Millis::ZERO));
         }
 
@@ -264,6 +266,25 @@ mod tests {
         apply(&mut state, remove()).expect("it goes");
         assert!(apply(&mut state, remove()).is_err());
         assert!(state.keyring().api_keys().is_empty());
+    }
+
+    #[test]
+    fn only_valid_keys_count_towards_the_limit() {
+        let mut keyring = Keyring::default();
+        let expiry = UtcTime::from_millis(2_000);
+        let mut put = |key: ApiKey, now| keyring.put_api_key(&key, &Actor::default(), now);
+        let brief = ApiKey {
+            until: expiry,
+            ..key("brief", 1)
+        };
+        put(brief, UtcTime::EPOCH).expect("a key");
+        for number in 1..API_KEYS_MAX {
+            put(key(&format!("k{number}"), 1), UtcTime::EPOCH).expect("a key");
+        }
+
+        assert!(put(key("next", 1), expiry - Millis::ONE).is_err());
+        assert!(put(key("next", 1), expiry).is_ok());
+        assert!(put(key("last", 1), expiry).is_err());
     }
 
     fn sign_out(name: &str, number: usize) -> Command {
