@@ -63,6 +63,7 @@ fn entry_to_api(entry: ical::CalendarEntry) -> CalendarEntry {
         ical::SuggestionReason::Free => SuggestionReason::Free,
         ical::SuggestionReason::Frequent => SuggestionReason::Frequent,
         ical::SuggestionReason::Long => SuggestionReason::Long,
+        ical::SuggestionReason::Unclear => SuggestionReason::Unclear,
     };
 
     CalendarEntry {

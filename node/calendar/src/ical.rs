@@ -124,10 +124,12 @@ pub fn list_entries(
     let started = Instant::now();
     let calendar = parse_calendar(file)?;
     let expander = EventExpander::new(&calendar, zone, window);
+    let events = calendar.components.iter().filter(|c| is_held_event(c));
+    let is_mixed = suggestion::has_mixed_labels(events.clone());
 
     let mut listing = CalendarListing::default();
     let mut offered = 0;
-    for event in calendar.components.iter().filter(|c| is_held_event(c)) {
+    for event in events {
         if started.elapsed() > READING_TIME_MAX
             || expander.expanded_times.get() > EXPANDED_TIMES_MAX
         {
@@ -141,7 +143,7 @@ pub fn list_entries(
             continue;
         };
 
-        let reason = suggestion::find_reason(event, &series);
+        let reason = suggestion::find_reason(event, &series, is_mixed);
         for period in series.periods {
             offered += period.count_days();
             listing.entries.push(CalendarEntry {

@@ -62,7 +62,7 @@ impl EventTime {
 /// Expands the events of one calendar.
 pub(super) struct EventExpander<'a> {
     zone_names: TzResolver<&'a str>,
-    /// The schedule's zone. It also applies to times without a known zone.
+    /// The schedule's zone. It also applies to times without a zone.
     zone: &'a TimeZone,
     window: Range<Date>,
     /// The `RECURRENCE-ID` of each instance that another event moves or cancels, by `UID`.
@@ -90,7 +90,8 @@ impl<'a> EventExpander<'a> {
         }
     }
 
-    /// Returns `None` if the event's start, end or rule cannot be read.
+    /// Returns `None` if the event's start, end or rule cannot be read, or if it has hours to offer
+    /// in an unknown zone.
     pub(super) fn expand_event(&self, event: &ICalendarComponent) -> Option<EventSeries> {
         let start = self.read_time(event.property(&ICalendarProperty::Dtstart)?)?;
         let length = self.read_length(event, &start)?;
@@ -125,13 +126,30 @@ impl<'a> EventExpander<'a> {
             offered += period.count_days();
             has_room
         });
+        let periods = Vec::from_iter(periods);
+
+        let mut zone_names = event.entries.iter().filter_map(ICalendarEntry::tz_id);
+        if !is_all_day && !periods.is_empty() && zone_names.any(|name| !self.is_known_zone(name)) {
+            return None;
+        }
 
         Some(EventSeries {
-            periods: periods.collect(),
+            periods,
             length,
             is_all_day,
             is_frequent,
         })
+    }
+
+    /// Returns false for a zone that only the file defines. Its rules are not read, and a guess
+    /// would move a closure without anybody noticing.
+    fn is_known_zone(&self, name: &str) -> bool {
+        match self.zone_names.resolve(name) {
+            // From a name such as "(UTC+01:00) Office", `calcard` guesses the winter's whole hours.
+            Some(Tz::Tz(zone)) => !(name.starts_with('(') && zone.name().starts_with("Etc/")),
+            Some(Tz::Fixed(_)) => true,
+            Some(Tz::Floating) | None => false,
+        }
     }
 
     /// Returns the length on the wall clock. An event without one lasts until midnight.

@@ -182,6 +182,53 @@ fn suggests_with_a_reason() {
 }
 
 #[test]
+fn suggests_only_the_known_days_off_of_a_calendar_with_labels() {
+    use SuggestionReason::*;
+
+    for (descriptions, expected) in [
+        (["Día festivo", "Celebración"], [WholeDay, Observance]),
+        (["Nationale feestdag", "Viering"], [WholeDay, Unclear]),
+        (["祝日", "祭日\\n祭日を非表示にする"], [WholeDay, Unclear]),
+        (["Yleinen vapaapäivä", "Merkkipäivä"], [Unclear, Unclear]),
+        (["Kontoret er stengt", "Kontoret er stengt"], [WholeDay; 2]),
+        (["Break", "Nobody is in the office today"], [WholeDay; 2]),
+    ] {
+        let [first, second] = descriptions;
+        let file = build_file(&[
+            &format!("DTSTART:20270101\nDESCRIPTION:{first}"),
+            &format!("DTSTART:20270209\nDESCRIPTION:{second}"),
+        ]);
+
+        let entries = list_file(file).unwrap().entries;
+        let reasons = Vec::from_iter(entries.iter().map(|entry| entry.reason));
+        assert_eq!(reasons, expected, "{descriptions:?}");
+    }
+}
+
+#[test]
+fn names_hours_in_a_zone_that_only_the_file_defines() {
+    for name in [
+        "Customized Time Zone",
+        "(UTC+01:00) Office",
+        "(UTC+05:30) Office",
+    ] {
+        let start = format!("DTSTART;TZID=\"{name}\"");
+        let file = build_file(&[
+            &format!("SUMMARY:Party\n{start}:20270701T140000\nDURATION:PT2H"),
+            &format!("SUMMARY:Past\n{start}:20200701T140000\nDURATION:PT2H"),
+            &format!("SUMMARY:Whole day\n{start}:20270702T000000\nDURATION:P1D"),
+        ]);
+        let zone = format!("BEGIN:VTIMEZONE\r\nTZID:{name}\r\nEND:VTIMEZONE\r\nBEGIN:VEVENT");
+        let file = file.replacen("BEGIN:VEVENT", &zone, 1);
+
+        let listing = list_file(file).unwrap();
+        assert_eq!(listing.unreadable, ["Party"], "{name}");
+        let names = Vec::from_iter(listing.entries.iter().map(|entry| entry.name.as_str()));
+        assert_eq!(names, ["Whole day"], "{name}");
+    }
+}
+
+#[test]
 fn rejects_incomplete_and_excessive_files() {
     let daily = build_file(&["DTSTART:20261101\nRRULE:FREQ=DAILY\nDURATION:P99D"]);
     for (text, expected) in [

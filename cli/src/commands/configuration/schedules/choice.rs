@@ -189,6 +189,7 @@ fn describe_reason(reason: SuggestionReason) -> &'static str {
         SuggestionReason::Free => "marked as free or tentative",
         SuggestionReason::Frequent => "repeats often",
         SuggestionReason::Long => "over two weeks",
+        SuggestionReason::Unclear => "may not be a day off",
     }
 }
 
