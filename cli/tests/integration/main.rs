@@ -15,6 +15,7 @@ mod docs;
 mod drill;
 mod files;
 mod hooks;
+mod hung_reads;
 mod json;
 mod load;
 mod output;

@@ -1,6 +1,7 @@
 //! Tests TLS between real nodes, the CLI and untrusted clients.
 
 mod acme;
+mod expiry;
 mod libraries;
 mod revocation;
 

@@ -95,7 +95,7 @@ pub fn install(
     registry.add_task(archive::scrub_files(driver.clone()));
     registry.add_task(archive::repair_files(driver.clone()));
     registry.add_task(isolation::monitor_isolation(driver.clone(), timing.clone()));
-    registry.add_task(outage::monitor_outages(driver.clone()));
+    registry.add_task(outage::monitor_outages(driver.clone(), context.tls.clone()));
     registry.add_task(divergence::monitor_divergence(driver.clone()));
     registry.add_task(succession::monitor_successors(driver.clone()));
     registry.add_task(succession::announce_succession(driver.clone()));

@@ -24,8 +24,8 @@ impl ReplicaFault {
 /// The known cause of a stall. It chooses the operator's cure, and decides nothing else.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum StallCause {
-    /// The member reports that its fsync does not return.
-    #[error("its fsync hangs")]
+    /// The member reports that its fsync or its reads do not return.
+    #[error("its disk hangs")]
     HungDisk,
     /// It lacks entries that it had acknowledged. Only the leader knows this.
     #[error("it has lost log entries that it had acknowledged")]

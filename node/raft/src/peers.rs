@@ -146,8 +146,8 @@ struct PeersInner {
     campaign_until: Mutex<Option<Instant>>,
     campaign_deferred_until: Mutex<Option<Instant>>,
     lags: Mutex<LinkLags>,
-    /// The start of the doubt about each link that no large ping has passed since.
-    unproven_links: Mutex<BTreeMap<NodeId, Instant>>,
+    /// The links that no large ping has passed since they came into doubt.
+    unproven_links: Mutex<BTreeMap<NodeId, links::UnprovenLink>>,
     health: Mutex<OwnHealth>,
 }
 

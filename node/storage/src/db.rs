@@ -214,6 +214,11 @@ impl Db {
         self.engine.stats()
     }
 
+    /// Lists small files that a check of the disk can read. Empty for in-memory storage.
+    pub fn list_probe_files(&self) -> Vec<PathBuf> {
+        self.engine.list_probe_files()
+    }
+
     /// Returns a channel that closes when the database has released its directory.
     pub fn closed(&self) -> watch::Receiver<()> {
         self.closed.subscribe()

@@ -5,7 +5,7 @@
 //! ones.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -115,6 +115,12 @@ pub trait Engine: Send + Sync {
     /// Returns statistics, or `None` for an in-memory engine.
     fn stats(&self) -> Option<EngineStats> {
         None
+    }
+
+    /// Lists small files that a check of the disk can read at any time. Empty for an in-memory
+    /// engine.
+    fn list_probe_files(&self) -> Vec<PathBuf> {
+        Vec::new()
     }
 
     /// Flushes the memtables, which otherwise happens when they are full.

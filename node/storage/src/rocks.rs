@@ -1,7 +1,7 @@
 //! The engine of a real node: RocksDB. None of its types are known outside this file.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use meridian_runtime::blocking::run_background;
@@ -29,6 +29,8 @@ const WRITEBACK_BYTES: u64 = 1 << 20;
 const INFO_LOG_BYTES_MAX: usize = 1 << 20;
 /// The file that says which files make up the database.
 const CURRENT: &str = "CURRENT";
+/// The file with the database's random id.
+const IDENTITY: &str = "IDENTITY";
 /// The property that reports a family's write slowdowns and stops, as text.
 const STALLS: &str = "rocksdb.cf-write-stall-stats";
 /// A family every RocksDB has; nothing is kept in it.
@@ -237,6 +239,10 @@ impl Engine for RocksEngine {
             .filter_map(|file| Some(file.metadata().ok()?.len()))
             .sum();
         Some(sum)
+    }
+
+    fn list_probe_files(&self) -> Vec<PathBuf> {
+        Vec::from([CURRENT, IDENTITY].map(|name| self.0.path().join(name)))
     }
 
     fn compact_tables(&self) -> Result<(), EngineError> {

@@ -94,12 +94,25 @@ impl CertificateAuthority {
     /// [`TlsError::Name`].
     pub fn issue_node(
         &self,
-        (cluster, id): (&str, u64),
+        owner: (&str, u64),
         addresses: &[String],
         days: u32,
     ) -> Result<IssuedCertificate, TlsError> {
+        self.issue_node_for(owner, addresses, DAY * days)
+    }
+
+    /// Issues a node certificate like [`Self::issue_node`], with a lifetime of any length.
+    ///
+    /// # Errors
+    /// [`TlsError::Name`].
+    pub fn issue_node_for(
+        &self,
+        (cluster, id): (&str, u64),
+        addresses: &[String],
+        lifetime: Duration,
+    ) -> Result<IssuedCertificate, TlsError> {
         let own = node_name(cluster, id)?.to_str().into_owned();
-        let mut params = self.leaf_params(&format!("node {id} of {cluster}"), days);
+        let mut params = self.leaf_params(&format!("node {id} of {cluster}"), lifetime);
         let mut names = vec![
             dns_name(&own)?,
             dns_name("localhost")?,
@@ -136,7 +149,7 @@ impl CertificateAuthority {
         days: u32,
     ) -> Result<IssuedCertificate, TlsError> {
         let uri = client_uri(cluster, role, name)?;
-        let mut params = self.leaf_params(name, days);
+        let mut params = self.leaf_params(name, DAY * days);
         // A revocation must tell this certificate from its successor, and validity is backdated.
         let issued = format!("{ISSUED_PREFIX}{}", Timestamp::now());
         params
@@ -147,9 +160,9 @@ impl CertificateAuthority {
         self.issue(params)
     }
 
-    /// Returns parameters that are valid for `days`, but no longer than the CA.
-    fn leaf_params(&self, name: &str, days: u32) -> CertificateParams {
-        base_params(name, self.until.min(SystemTime::now() + DAY * days))
+    /// Returns parameters that are valid for `lifetime`, but no longer than the CA.
+    fn leaf_params(&self, name: &str, lifetime: Duration) -> CertificateParams {
+        base_params(name, self.until.min(SystemTime::now() + lifetime))
     }
 
     fn issue(&self, mut params: CertificateParams) -> Result<IssuedCertificate, TlsError> {

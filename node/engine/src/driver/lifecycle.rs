@@ -19,6 +19,7 @@ pub struct Lifecycle {
     superseded: watch::Sender<bool>,
     is_fit: AtomicBool,
     is_shutting_down: AtomicBool,
+    is_certificate_expired: AtomicBool,
     outage: watch::Sender<bool>,
     stop: watch::Sender<bool>,
 }
@@ -55,6 +56,23 @@ impl Lifecycle {
     pub fn set_outage(&self, is_in_outage: bool) {
         self.outage.send_replace(is_in_outage);
         self.update_readiness();
+    }
+
+    /// Returns true if this node's certificate or its CA has expired.
+    pub(super) fn is_certificate_expired(&self) -> bool {
+        self.is_certificate_expired.load(Ordering::SeqCst)
+    }
+
+    /// Marks the certificate as expired, or clears the mark.
+    ///
+    /// The node then fails the checks of readiness, but keeps its streams and accepts writes. All
+    /// certificates usually expire together, and the open connections still carry the cluster.
+    pub fn set_certificate_expired(&self, is_expired: bool) {
+        let was_expired = &self.is_certificate_expired;
+        if was_expired.swap(is_expired, Ordering::SeqCst) != is_expired {
+            // Wakes the tasks that report readiness.
+            self.update_readiness();
+        }
     }
 
     fn update_readiness(&self) {

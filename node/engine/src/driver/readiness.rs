@@ -11,7 +11,9 @@ use super::Driver;
 impl Driver {
     /// Returns true if this node serves clients. Every check of readiness uses this definition.
     pub fn can_serve(&self) -> bool {
-        self.lifecycle.is_ready() && self.drain_deadline().borrow().is_none()
+        self.lifecycle.is_ready()
+            && self.drain_deadline().borrow().is_none()
+            && !self.lifecycle.is_certificate_expired()
     }
 
     /// Returns the time since this node applied a command, or else since it started.
@@ -23,7 +25,8 @@ impl Driver {
     /// Returns true if this node has been unable to get writes applied for too long (invariant 28).
     ///
     /// The leader's probes show whether any write commits. They pass a link that drops only large
-    /// packets, and a node applies them before its own disk has synced them.
+    /// packets, and a node applies them before its own disk has synced them. They read nothing,
+    /// whereas a returning visitor's chat cannot start without a read.
     pub fn is_in_outage(&self) -> bool {
         let Ok(group) = self.group() else {
             return false;
@@ -31,6 +34,7 @@ impl Driver {
 
         self.last_write_age() >= OUTAGE_AFTER
             || group.sync_running_for() >= OUTAGE_AFTER
+            || group.are_reads_hung()
             || group.is_leader_link_stuck()
     }
 
@@ -41,6 +45,14 @@ impl Driver {
         }
         if let Some(reason) = self.superseded_reason() {
             return Some(reason);
+        }
+        // This comes early, because it causes most of the faults below.
+        if self.lifecycle.is_certificate_expired() {
+            return Some(
+                "its certificate or CA has expired, so new connections fail: renew it before you \
+                 restart any node (docs/operate/runbooks/certificate-expires.md)"
+                    .to_owned(),
+            );
         }
         if self.lifecycle.is_ready() && self.drain_deadline().borrow().is_some() {
             let (id, state) = (self.node, self.state());
@@ -76,6 +88,9 @@ impl Driver {
             let s = group.sync_running_for().as_secs();
             return Some(format!("its fsync has hung for {s} s: check its disk"));
         }
+        if group.are_reads_hung() {
+            return Some("the reads of its data hang: check its disk".to_owned());
+        }
         if let Some(next) = group.gate().next {
             return Some(format!(
                 "an upgrade has paused writes until a majority of the voters runs rules {next}"
@@ -89,10 +104,13 @@ impl Driver {
             ));
         }
         if let Some(leader) = status.leader.filter(|_| group.is_leader_link_stuck()) {
-            return Some(format!(
-                "large packets do not pass between it and the leader, node {leader}: check the MTU \
-                 of that path"
-            ));
+            return Some(match group.find_link_error(leader) {
+                Some(error) => format!("it cannot connect to the leader, node {leader}: {error}"),
+                None => format!(
+                    "large packets do not pass between it and the leader, node {leader}: check \
+                     the MTU of that path"
+                ),
+            });
         }
         if self.lifecycle.is_lagging() {
             return Some(match group.leader_lag() {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::RaftGroup;
+use crate::peers::PingError;
 use crate::types::NodeId;
 
 impl RaftGroup {
@@ -25,6 +26,11 @@ impl RaftGroup {
         self.peers.own_condition().is_leader_link_stuck
     }
 
+    /// Returns the error of the last check of the unproven link to `id`, unless it timed out.
+    pub fn find_link_error(&self, id: NodeId) -> Option<PingError> {
+        self.peers.find_link_error(id)
+    }
+
     /// Returns the time of the last request from a leader, if that was the leader of `term`.
     pub fn find_leader_contact(&self, term: u64) -> Option<Instant> {
         let (from_term, at) = self.leader_contact.last_request()?;
@@ -35,6 +41,11 @@ impl RaftGroup {
     pub fn find_recent_transfer(&self, term: u64) -> Option<Instant> {
         let (from_term, began) = self.leader_contact.last_transfer()?;
         (from_term == term && began.elapsed() < self.timing.failover_bound()).then_some(began)
+    }
+
+    /// Returns true if the reads of this node's disk have hung for [`crate::OUTAGE_AFTER`].
+    pub fn are_reads_hung(&self) -> bool {
+        self.peers.own_condition().are_reads_hung
     }
 
     /// Returns the age of this node's fsync in progress, or zero.

@@ -25,6 +25,7 @@
 mod disk;
 mod leader;
 mod pace;
+mod reads;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -39,6 +40,7 @@ use tokio_util::task::AbortOnDropHandle;
 use self::disk::RecentSyncs;
 use self::leader::{LeaderProgress, StuckLeader};
 pub use self::pace::{Pace, PaceTracker};
+use self::reads::ReadProbe;
 use crate::peers::{OwnCondition, Peers};
 use crate::state_machine::StateReader;
 use crate::status::{RaftRole, RaftStatus};
@@ -67,6 +69,7 @@ pub(crate) struct HealthMonitor {
     timing: Timing,
     syncs: SyncMonitor,
     recent_syncs: RecentSyncs,
+    reads: ReadProbe,
     link_checks: BTreeMap<NodeId, AbortOnDropHandle<()>>,
     /// The time at which this node last fell silent as a leader.
     silenced_at: Option<Instant>,
@@ -93,6 +96,7 @@ impl HealthMonitor {
             timing,
             syncs,
             recent_syncs: RecentSyncs::default(),
+            reads: ReadProbe::new(reader.db().list_probe_files()),
             link_checks: BTreeMap::new(),
             silenced_at: None,
             leadership: (0, None),
@@ -182,8 +186,10 @@ impl HealthMonitor {
         });
 
         let counts = self.syncs.take_counts();
+        let are_reads_hung = self.reads.take_sample();
         self.peers.set_own_condition(OwnCondition {
-            is_disk_hung: self.syncs.running_for() > self.timing.stall_limit(),
+            is_disk_hung: are_reads_hung || self.syncs.running_for() > self.timing.stall_limit(),
+            are_reads_hung,
             is_disk_slow: self.recent_syncs.record_counts(counts, SAMPLE_INTERVAL),
             has_stuck_writes: was_silenced || lacks_majority,
             is_leader_link_stuck,

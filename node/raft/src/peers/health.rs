@@ -25,6 +25,7 @@ pub(super) struct OwnHealth {
 #[derive(Clone, Copy, Default)]
 pub(crate) struct OwnCondition {
     pub is_disk_hung: bool,
+    pub are_reads_hung: bool,
     pub is_disk_slow: bool,
     pub has_stuck_writes: bool,
     pub is_leader_link_stuck: bool,
@@ -106,7 +107,7 @@ impl Peers {
                 is_disk_hung: ping.disk_hangs,
                 is_disk_slow: ping.disk_slow,
                 has_stuck_writes: ping.writes_stuck,
-                is_leader_link_stuck: false,
+                ..OwnCondition::default()
             })
     }
 
