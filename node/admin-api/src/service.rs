@@ -85,6 +85,7 @@ pub(super) fn install(
         has_oidc_sign_in: context.settings.has_oidc_sign_in(),
         lacks_authserv_id: context.settings.email.email_reply_to.is_some()
             && context.settings.email.email_authserv_id.is_none(),
+        public_url: context.public_url(),
         cached_configuration: Mutex::new(None),
         diagnostics_lock: Arc::default(),
         backups: BackupHandler::new(
@@ -109,6 +110,8 @@ pub struct AdminHandler {
     has_oidc_sign_in: bool,
     /// True if the node receives email, and trusts no mail server to check senders.
     lacks_authserv_id: bool,
+    /// The address in this node's emails and links.
+    public_url: Option<String>,
     /// The most recently requested past configuration.
     cached_configuration: Mutex<Option<Arc<State>>>,
     /// Allows one diagnostics run at a time, because each copies the whole state.
@@ -464,7 +467,11 @@ impl AdminService for AdminHandler {
             });
             invited.collect()
         };
-        let foundings = self.driver.history().read_cluster_origins().await?;
+        // A read from a hung disk must not hide the cause either.
+        let foundings = match group.are_reads_hung() {
+            true => Vec::new(),
+            false => self.driver.history().read_cluster_origins().await?,
+        };
         Ok(Response::new(GetClusterStatusResponse {
             cluster_id: self.cluster_id.clone(),
             group_id: 1,
@@ -754,6 +761,12 @@ impl AdminService for AdminHandler {
         _: Request<DiagnoseRequest>,
     ) -> Result<Response<DiagnoseResponse>, Status> {
         let group = self.driver.group()?;
+        if group.are_reads_hung() {
+            return Err(conflict(
+                "the checks need the disk, whose reads hang".to_owned(),
+            ));
+        }
+
         let (now_ms, began) = (self.driver.wall_clock(), Instant::now());
         let guard = self.diagnostics_lock.clone().lock_owned().await;
         let files = FileFacts::collect(&self.integrations).await;
@@ -777,12 +790,14 @@ impl AdminService for AdminHandler {
         let backup_age = backups
             .newest_age()
             .and_then(|age| to_duration(age.as_millis() as u64));
-        let facts = NodeFacts {
+        // Some facts come from the disk, which may have just begun to hang.
+        let facts = block_in_place(|| NodeFacts {
             uptime: self.started_at.elapsed(),
+            public_url: self.public_url.clone(),
             backups,
             store: self.reporting.report_health(),
             ..NodeFacts::collect(group, &self.dial, replayed, times, files, deliveries)
-        };
+        });
         let successor = succession::describe_successor(&self.driver);
         // Hold the lock until the work ends, even if the caller has disconnected.
         let findings = spawn_blocking(move || {

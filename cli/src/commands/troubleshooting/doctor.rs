@@ -230,7 +230,7 @@ async fn diagnose_node(
     endpoint: String,
     cluster: &ClusterClient,
 ) -> Result<(NodeDiagnosis, Option<DoctorFinding>), CliError> {
-    let status = crate::commands::cluster::fetch_status(cluster).await?.value;
+    let mut status = fetch_status(cluster).await?.value;
     let is_out_of_order = readiness::is_out_of_order(&status);
     let client = if is_out_of_order {
         cluster.with_max_timeout(OUTAGE_DIAGNOSTICS_TIMEOUT)
@@ -240,9 +240,16 @@ async fn diagnose_node(
 
     let (began, before) = (Instant::now(), now_ms());
     let examined = client.call(api::DiagnoseRequest {}, AdminServiceClient::diagnose);
-    let examined = match examined.await {
+    let examined = tokio::select! {
+        answer = examined => answer,
+        newer = readiness::wait_out_of_order(cluster), if !is_out_of_order => {
+            status = newer;
+            Err(CliError::Failed("it stopped being ready".to_owned()))
+        }
+    };
+    let examined = match examined {
         Ok(answer) => answer.value,
-        Err(why) if is_out_of_order => {
+        Err(why) if readiness::is_out_of_order(&status) => {
             let failure = readiness::describe_skipped_checks(status.node_id, &why);
             let node = NodeDiagnosis {
                 endpoint,

@@ -26,6 +26,7 @@ mod acme;
 mod archive;
 mod backups;
 mod bot_turns;
+mod certificates;
 mod deliveries;
 mod files;
 mod nodes;
@@ -75,6 +76,10 @@ pub struct NodeFacts {
     pub certificate_left: Option<Duration>,
     /// Time until the certificate that browsers see expires, if there is one.
     pub public_certificate_left: Option<Duration>,
+    /// The address in this node's emails and links, if it has one.
+    pub public_url: Option<String>,
+    /// The version of the program's time-zone rules, such as `2026a`.
+    pub zone_data: &'static str,
     /// The state of the ACME certificates, if the node obtains any.
     pub acme: Option<AcmeStatus>,
     /// Free space on the data disk, in percent, if known.
@@ -125,6 +130,8 @@ impl NodeFacts {
             timing: group.timing().clone(),
             certificate_left: dial.certificate_expires_in(),
             public_certificate_left: dial.public_certificate_expires_in(),
+            public_url: None,
+            zone_data: meridian_calendar::zone_data_version(),
             acme: dial.acme_status(),
             disk_free: disk.map(|disk| disk.f_bavail * 100 / disk.f_blocks),
             slow_syncs: metrics::slow_syncs(group.timing().slowest_sync()),
@@ -172,12 +179,14 @@ pub fn diagnose(state: &State, facts: &NodeFacts) -> Vec<Finding> {
     schedules::check_ended_schedules(state, &mut found);
     schedules::check_horizons(state, &mut found);
     schedules::check_holidays(state, &mut found);
+    schedules::check_zone_data(state, facts, &mut found);
     nodes::check_session_nodes(state, facts, &mut found);
     nodes::check_voters_reachable(facts, &mut found);
     nodes::check_round_trips(facts, &mut found);
     nodes::check_leader_pin(state, facts, &mut found);
     nodes::check_drains(state, facts, &mut found);
-    check_certificates(facts, &mut found);
+    nodes::check_shared_name(state, facts, &mut found);
+    certificates::check_certificates(facts, &mut found);
     acme::check_acme(facts, &mut found);
     check_disk(facts, &mut found);
     archive::check_run(state, facts, &mut found);
@@ -319,40 +328,6 @@ fn check_api_keys(state: &State, found: &mut Vec<Finding>) {
         "it has expired: calls with it are rejected",
         "delete it with `meridian keys delete`",
     );
-}
-
-/// Reports certificates that expire soon.
-fn check_certificates(facts: &NodeFacts, found: &mut Vec<Finding>) {
-    let soon = EXPIRES_SOON_MS.to_std();
-    if facts.acme.is_none()
-        && let Some(left) = facts.public_certificate_left.filter(|left| *left < soon)
-    {
-        let days = left.as_secs() / 86_400 + 1;
-        found.push(facts.build_finding(
-            Severity::Warning,
-            &format!(
-                "the certificate that browsers see expires within {days} days: they will then \
-                 reject this node"
-            ),
-            "replace the files of --listen-cert and --listen-key",
-        ));
-    }
-    let Some(left) = facts.certificate_left.filter(|left| *left < soon) else {
-        return;
-    };
-    let days = left.as_secs() / 86_400 + 1;
-    let id = facts.node_id;
-    found.push(facts.build_finding(
-        Severity::Warning,
-        &format!(
-            "its certificate or CA expires within {days} days: nodes and clients will then reject \
-             it"
-        ),
-        &format!(
-            "find out which with `meridian certs show`; renew the certificate (`meridian certs \
-             node {id} --address HOST --force`) or rotate the CA (docs/operate/security.md)"
-        ),
-    ));
 }
 
 /// Reports a disk that is nearly full, or too slow for the election timeout.

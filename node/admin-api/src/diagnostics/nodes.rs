@@ -1,4 +1,4 @@
-//! Checks the cluster's nodes: reachability, round trips, the leadership pin and drains.
+//! Checks the cluster's nodes: reachability, round trips, the leadership pin, drains and names.
 
 use meridian_time::Millis;
 
@@ -161,4 +161,44 @@ pub(super) fn check_drains(state: &State, facts: &NodeFacts, found: &mut Vec<Fin
             fix: format!("run `meridian cluster drain {id} --undo` when maintenance is done"),
         });
     }
+}
+
+/// Reports mailed links and webhooks that name one of several nodes. Only pages can change nodes.
+pub(super) fn check_shared_name(state: &State, facts: &NodeFacts, found: &mut Vec<Finding>) {
+    let node_urls = BTreeSet::from_iter(state.meta().node_urls.values());
+    if node_urls.len() < 2 {
+        return;
+    }
+    let names_one_node = |url: &str| {
+        let mut paths = node_urls
+            .iter()
+            .filter_map(|node| url.strip_prefix(node.as_str()));
+        paths.any(|path| path.is_empty() || path.starts_with('/'))
+    };
+
+    let channels = &facts.deliveries.channels;
+    if (state.sends_email() || !channels.is_empty())
+        && facts.public_url.as_deref().is_some_and(names_one_node)
+    {
+        add_findings(
+            found,
+            (Severity::Notice, "cluster"),
+            vec![String::new()],
+            "links in emails and messengers' webhooks name a single node: they fail while it is \
+             down",
+            "add a DNS name with every node's address, and give it to all nodes as --public-url \
+             (`meridian deploy --set MERIDIAN_PUBLIC_URL=https://NAME`); see \
+             docs/operate/pages.md#failover",
+        );
+    }
+
+    // A provider keeps the old address after the nodes have got a shared name.
+    let bound = channels.iter().filter(|c| names_one_node(&c.webhook_url));
+    add_findings(
+        found,
+        (Severity::Notice, "channel"),
+        bound.map(|channel| channel.id.clone()).collect(),
+        "its webhook names a single node: no message arrives while that node is down",
+        "run `meridian channels connect ID` once all nodes share one --public-url",
+    );
 }

@@ -1,12 +1,14 @@
-//! Checks for schedules whose shifts or holidays run out.
+//! Checks for schedules whose shifts or holidays run out, and for outdated time-zone rules.
 
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
 use meridian_core::state::State;
 use meridian_engine::convert::api::configuration_to_api;
 use meridian_maintenance::timers::days_left;
 use meridian_proto::livechat::v1::{Finding, Severity};
 use meridian_roster::holidays::list_ending_holidays;
 
-use super::add_findings;
+use super::{NodeFacts, add_findings};
 
 /// Reports agents and queues whose schedule has no future hours.
 pub(super) fn check_ended_schedules(state: &State, found: &mut Vec<Finding>) {
@@ -73,5 +75,25 @@ pub(super) fn check_holidays(state: &State, found: &mut Vec<Finding>) {
             "add the next year's in the desk's Settings or with `meridian schedules import`; if \
              there are none, remove the past ones",
         );
+    }
+}
+
+/// Reports time-zone rules that are over a year old.
+///
+/// Their version names only a year, so they count as published on its last day. This is a notice,
+/// because most zones never change, and a passing date must not fail a script that runs `doctor`.
+pub(super) fn check_zone_data(state: &State, facts: &NodeFacts, found: &mut Vec<Finding>) {
+    let version = facts.zone_data;
+    let published = version.get(..4).and_then(|year| year.parse::<i16>().ok());
+    let now = Timestamp::from_millisecond(state.meta().now.as_millis()).unwrap_or_default();
+    let this_year = TimeZone::UTC.to_datetime(now).year();
+
+    if published.is_some_and(|year| this_year > year + 1) {
+        let problem = format!(
+            "its time-zone rules, {version}, are over a year old: shifts and opening hours are \
+             wrong in any zone that has changed since"
+        );
+        let fix = "upgrade to a newer release, which brings newer rules";
+        found.push(facts.build_finding(Severity::Notice, &problem, fix));
     }
 }

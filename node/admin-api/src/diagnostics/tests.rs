@@ -33,6 +33,8 @@ impl DiagnosticsFixture {
                 timing: Timing::derive(220, 50).expect("they fit"),
                 certificate_left: None,
                 public_certificate_left: None,
+                public_url: None,
+                zone_data: "2027a",
                 acme: None,
                 disk_free: Some(DISK_FREE_MIN),
                 slow_syncs: SLOW_SYNCS_MAX,
@@ -627,6 +629,8 @@ fn reports_expiring_certificates() {
     assert_eq!(world.findings(), []);
     world.facts.certificate_left = days(13);
     world.assert_one_finding(Severity::Warning, "node 1", "within 14 days");
+    world.facts.certificate_left = days(0);
+    world.assert_one_finding(Severity::Critical, "node 1", "or CA has expired");
     world.facts.certificate_left = None;
     world.facts.public_certificate_left = days(3);
     world.assert_one_finding(
@@ -634,6 +638,55 @@ fn reports_expiring_certificates() {
         "node 1",
         "browsers see expires within 4 days",
     );
+}
+
+#[test]
+fn notes_time_zone_rules_that_are_over_a_year_old() {
+    // It is January 2027, so the last rules of 2026 are only weeks old.
+    let mut world = DiagnosticsFixture::new();
+    world.facts.zone_data = "2026a";
+    assert_eq!(world.findings(), []);
+    world.facts.zone_data = "2025c";
+    world.assert_one_finding(Severity::Notice, "node 1", "2025c, are over a year old");
+}
+
+#[test]
+fn notes_links_and_webhooks_that_name_one_of_several_nodes() {
+    use meridian_proto::livechat::v1::ChannelStatus;
+
+    const OWN: &str = "https://chat.example";
+    const SHARED: &str = "https://chat.example.com";
+    let announce = |node, url: &str| Command::SetNodeUrl {
+        node,
+        url: Some(url.to_owned()),
+    };
+    let connect = |origin: &str| {
+        vec![ChannelStatus {
+            id: "telegram".to_owned(),
+            webhook_url: format!("{origin}/channels/telegram"),
+            ..Default::default()
+        }]
+    };
+
+    let mut world = DiagnosticsFixture::new();
+    world.facts.public_url = Some(OWN.to_owned());
+    world.facts.deliveries.channels = connect(OWN);
+    world.apply(announce(1, OWN));
+    assert_eq!(world.findings(), [], "there is no other node to name");
+
+    world.apply(announce(2, "https://us.chat.example"));
+    world.facts.deliveries.channels.clear();
+    assert_eq!(world.findings(), [], "nothing uses the address");
+    for node in 1..=3 {
+        world.apply(Command::SetEmailNode { node, sends: true });
+    }
+    world.assert_one_finding(Severity::Notice, "cluster ", "name a single node");
+
+    world.facts.public_url = Some(SHARED.to_owned());
+    world.facts.deliveries.channels = connect(OWN);
+    world.assert_one_finding(Severity::Notice, "channel telegram", "names a single node");
+    world.facts.deliveries.channels = connect(SHARED);
+    assert_eq!(world.findings(), []);
 }
 
 #[test]

@@ -2,8 +2,9 @@
 
 use meridian_proto::livechat::v1 as api;
 
-use super::{DoctorFinding, NodeDiagnosis, Severity};
-use crate::commands::cluster::failure_reason;
+use super::{DoctorFinding, NodeDiagnosis, OUTAGE_DIAGNOSTICS_TIMEOUT, Severity};
+use crate::client::ClusterClient;
+use crate::commands::cluster::{failure_reason, fetch_status};
 use crate::error::CliError;
 use crate::render::{describe_barrier, is_paused_by_barrier};
 
@@ -11,6 +12,19 @@ use crate::render::{describe_barrier, is_paused_by_barrier};
 /// if it would otherwise be ready.
 pub(super) fn is_out_of_order(status: &api::GetClusterStatusResponse) -> bool {
     !status.not_ready.is_empty() && !status.not_ready.starts_with("drained by ")
+}
+
+/// Waits until a node is out of order, and returns that status. A node needs some seconds to tell
+/// a hung disk from a slow one, so its checks may begin to hang while it is still ready.
+pub(super) async fn wait_out_of_order(node: &ClusterClient) -> api::GetClusterStatusResponse {
+    loop {
+        tokio::time::sleep(OUTAGE_DIAGNOSTICS_TIMEOUT).await;
+        if let Ok(status) = fetch_status(node).await
+            && is_out_of_order(&status.value)
+        {
+            return status.value;
+        }
+    }
 }
 
 /// Reports members that are out of order. A fault replaces that finding, unless no node works.
