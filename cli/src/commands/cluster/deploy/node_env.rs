@@ -9,6 +9,8 @@ use super::{CLIENT_PORT, PEER_PORT};
 pub const ATTACHMENTS: &str = "MERIDIAN_ATTACHMENTS";
 /// The variable for the backup store.
 pub const BACKUP_TO: &str = "MERIDIAN_BACKUP_TO";
+/// The variable for the address in emails, links and webhooks.
+pub const PUBLIC_URL: &str = "MERIDIAN_PUBLIC_URL";
 /// The attachment store of a single server.
 pub const LOCAL_ATTACHMENTS: &str = "/var/lib/meridian/attachments";
 /// The variables that `--set` rejects.

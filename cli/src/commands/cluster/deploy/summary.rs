@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 
 use serde::Serialize;
 
-use super::node_env::BACKUP_TO;
-use super::record::Deployment;
+use super::node_env::{BACKUP_TO, PUBLIC_URL};
+use super::record::{Deployment, DeploymentRecord};
 use super::team::{DeskAccess, LINK_MINUTES};
 
 /// Queues a website's calls, and runs the loader once a tag has fetched it. Websites allow this
@@ -25,6 +25,8 @@ pub struct DeploySummary {
     /// `None` if the configuration has no widget.
     chat_page: Option<String>,
     snippet: Option<String>,
+    #[serde(skip)]
+    shared_name_advice: Option<String>,
     backups: Option<String>,
     directory: String,
 }
@@ -48,6 +50,7 @@ impl DeploySummary {
                 || record.find_setting("MERIDIAN_OIDC_ISSUER").is_some(),
             chat_page: widget.map(|widget| format!("{first}/embed/{widget}")),
             snippet: widget.map(|widget| format_snippet(&nodes, widget)),
+            shared_name_advice: advise_shared_name(record),
             backups: record.find_setting(BACKUP_TO).map(str::to_owned),
             directory: deployment.path.display().to_string(),
             nodes,
@@ -82,6 +85,10 @@ impl DeploySummary {
             let _ = writeln!(text, "Or try the chat now:\n  {page}\n");
         }
 
+        if let Some(advice) = &self.shared_name_advice {
+            let _ = writeln!(text, "{advice}\n");
+        }
+
         let directory = &self.directory;
         let _ = match &self.backups {
             Some(store) => writeln!(
@@ -98,6 +105,24 @@ impl DeploySummary {
         };
         text
     }
+}
+
+/// Returns the steps to a name that several servers share, unless they have one.
+pub(super) fn advise_shared_name(record: &DeploymentRecord) -> Option<String> {
+    let hosts = record.list_hosts();
+    let is_shared = record.find_setting(PUBLIC_URL).is_some_and(|url| {
+        let host = url.trim_start_matches("https://").trim_end_matches('/');
+        !hosts.iter().any(|own| own.eq_ignore_ascii_case(host))
+    });
+
+    (hosts.len() > 1 && !is_shared).then(|| {
+        format!(
+            "Links in emails and messengers' webhooks name one server, and fail while it is down.\n\
+             Add a DNS name with the addresses of all {} servers, and then run:\n  \
+             meridian deploy --set {PUBLIC_URL}=https://NAME",
+            hosts.len()
+        )
+    })
 }
 
 /// Returns the stub and one tag for each node, so that the chat loads while a region is down.

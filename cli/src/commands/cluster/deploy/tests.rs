@@ -12,6 +12,7 @@ use super::package::{choose_package, find_package};
 use super::record::{DeploymentRecord, ServerRecord};
 use super::rollout::{MemberStep, choose_step};
 use super::ssh::SshTarget;
+use super::summary::advise_shared_name;
 use super::team::build_starter_team;
 use crate::commands::cluster::barrier::needs_barrier;
 
@@ -124,6 +125,21 @@ fn turning_attachments_off_never_strands_files_silently() {
         run_line(&mut record, "--attachments off").unwrap();
         assert_eq!(record.find_setting("MERIDIAN_ATTACHMENTS"), None);
     }
+}
+
+#[test]
+fn several_servers_are_led_to_a_shared_name() {
+    assert_eq!(advise_shared_name(&record_of(SINGLE)), None);
+
+    let three = "eu.example.com us.example.com ap.example.com";
+    let mut record = record_of(&format!("{three} --website example.com --attachments off"));
+    let advice = advise_shared_name(&record).unwrap();
+    let (_, options) = advice.split_once("meridian deploy ").unwrap();
+
+    run_line(&mut record, &options.replace("NAME", "eu.example.com/")).unwrap();
+    assert!(advise_shared_name(&record).is_some(), "one server's name");
+    run_line(&mut record, &options.replace("NAME", "chat.example.com")).unwrap();
+    assert_eq!(advise_shared_name(&record), None);
 }
 
 #[test]
