@@ -113,9 +113,13 @@ pub enum Mutant {
     LinkInheritsContact,
     /// An address that the staff set becomes the contact's.
     StaffAddressSticks,
+    /// A supervisor may add people to the overflow queue of another's restricted queue.
+    RosterIgnoresOverflow,
+    /// A hook gets a chat's contact wherever the chat has moved since the event.
+    HookIgnoresMove,
 }
 
-/// The mutants that the simulation catches. The search for leaks has three of its own.
+/// The mutants that the simulation catches. The search for leaks has others of its own.
 pub const ALL: [Mutant; 49] = [
     Mutant::AcceptsOldOffers,
     Mutant::AcceptsWithoutOffer,

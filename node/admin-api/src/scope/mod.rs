@@ -9,12 +9,13 @@ use meridian_core::model::account::AccountRole;
 use meridian_core::state::State;
 use meridian_engine::convert::api::configuration_to_api;
 use meridian_identity::credentials::AccessRole;
+use meridian_mutants::{self as mutants, Mutant};
 use meridian_proto::livechat::v1::{Agent, ChangeKind, Configuration, ObjectChange, SavedReply};
 use meridian_roster::teams::list_break_schedules;
 use meridian_rpc::status::permission_denied;
 use tonic::Status;
 
-use self::overflow::OverflowMap;
+use self::overflow::{OverflowMap, list_restricted_readers};
 
 /// The queues that a caller supervises.
 pub(super) struct RosterScope {
@@ -100,7 +101,32 @@ impl RosterScope {
                 self.require("team", &agent.team, reach)?;
             }
         }
-        Ok(())
+        self.check_new_readers(before, after)
+    }
+
+    /// Rejects a new reader of a restricted queue that the caller does not supervise.
+    ///
+    /// Overflow offers that queue's chats to the agents of the caller's own queues. Any new agent
+    /// counts, because a supervisor can sign in as a person whom they have added.
+    fn check_new_readers(
+        &self,
+        before: &Configuration,
+        after: &Configuration,
+    ) -> Result<(), Status> {
+        if self.is_operator || mutants::is(Mutant::RosterIgnoresOverflow) {
+            return Ok(());
+        }
+
+        let old = list_restricted_readers(before);
+        let new = list_restricted_readers(after);
+        let mut added = new.difference(&old);
+        match added.find(|(queue, _)| !self.queues.contains(queue)) {
+            Some((queue, agent)) => Err(permission_denied(format!(
+                "agent '{agent}' would get the chats that overflow from restricted queue \
+                 '{queue}', which you do not supervise; ask its supervisor or an operator"
+            ))),
+            None => Ok(()),
+        }
     }
 
     fn require(&self, kind: &str, id: &str, reach: &Reach) -> Result<(), Status> {

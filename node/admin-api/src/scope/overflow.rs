@@ -2,9 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use meridian_proto::livechat::v1::Queue;
+use meridian_proto::livechat::v1::{Configuration, Queue};
 
 use super::Reach;
+
+/// Returns the id of each restricted queue with that of each agent who can get its chats.
+pub(crate) fn list_restricted_readers(configuration: &Configuration) -> BTreeSet<(String, &str)> {
+    let overflow = OverflowMap::of(&configuration.queues);
+    let mut readers = BTreeSet::new();
+    for (id, queues) in overflow.list_restricted() {
+        let agents = configuration.agents.iter();
+        let serving = agents.filter(|agent| agent.queues.iter().any(|q| queues.contains(q)));
+        readers.extend(serving.map(|agent| (id.clone(), agent.id.as_str())));
+    }
+    readers
+}
 
 /// The overflow rules of a configuration, followed to their ends.
 pub(crate) struct OverflowMap {
@@ -49,7 +61,7 @@ impl OverflowMap {
     }
 
     /// Returns each restricted queue, with the queues whose agents can get its chats.
-    pub(crate) fn list_restricted(&self) -> impl Iterator<Item = (&String, &Reach)> {
+    fn list_restricted(&self) -> impl Iterator<Item = (&String, &Reach)> {
         let all = self.downstream.iter();
         all.filter(|(id, _)| self.restricted.contains(*id))
     }

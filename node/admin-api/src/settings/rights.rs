@@ -1,6 +1,6 @@
 //! Decides which settings a supervisor may change, beyond the rules of the roster.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use meridian_proto::livechat::v1::{
     Configuration, ReadOnlyReason, ReadOnlySetting, Schedule, SettingChange,
@@ -11,7 +11,7 @@ use meridian_schema::{find_message, list_settings};
 use tonic::Status;
 
 use crate::field_changes::FieldChange;
-use crate::scope::overflow::OverflowMap;
+use crate::scope::overflow::{OverflowMap, list_restricted_readers};
 use crate::scope::{Reach, ReachMap, RosterScope};
 
 /// The kinds of objects that the roster's rules cover, with all their fields.
@@ -96,7 +96,9 @@ pub(super) fn check_changes(
         }
     }
 
-    if old.list_restricted_readers() != new.list_restricted_readers() {
+    // The roster's rules let a queue's own supervisors choose its people. An undo must not do that
+    // as a side effect.
+    if list_restricted_readers(before) != list_restricted_readers(after) {
         return Err(permission_denied(
             "this changes who reads the chats of a restricted queue; ask an operator",
         ));
@@ -182,17 +184,6 @@ impl<'a> SettingsRights<'a> {
             _ => false,
         };
         moves_restricted.then_some(ReadOnlyReason::RestrictedQueue)
-    }
-
-    /// Returns the agents who can get the chats of each restricted queue.
-    fn list_restricted_readers(&self) -> BTreeMap<&String, BTreeSet<&String>> {
-        let mut readers = BTreeMap::new();
-        for (id, queues) in self.overflow.list_restricted() {
-            let agents = self.configuration.agents.iter();
-            let serving = agents.filter(|agent| agent.queues.iter().any(|q| queues.contains(q)));
-            readers.insert(id, serving.map(|agent| &agent.id).collect());
-        }
-        readers
     }
 
     /// Lists the settings that the caller cannot change.

@@ -135,7 +135,9 @@ impl State {
         let accounts = state.accounts.by_name.iter();
         let ended: Vec<(String, Account)> = accounts
             .filter(|(name, account)| {
-                let supervisor = account.introduced_by.as_ref();
+                // A sponsor has no link yet, but could still make one.
+                let sponsor = account.sponsor.as_ref().map(|sponsor| &sponsor.actor);
+                let supervisor = account.introduced_by.as_ref().or(sponsor);
                 supervisor.is_some_and(|supervisor| is_over(state, name, supervisor))
             })
             .map(|(name, account)| (name.clone(), account.clone()))
@@ -147,18 +149,22 @@ impl State {
         }
     }
 
-    /// Returns true if the agent serves a restricted queue that does not name the supervisor.
+    /// Returns true if the agent can get the chats of a restricted queue that does not name the
+    /// supervisor, by serving that queue or one into which it overflows.
     fn serves_beyond(&self, name: &str, supervisor: &Actor) -> bool {
         let Some(agent) = self.agents.get(&AgentId::from(name)) else {
             return false;
         };
 
         let supervisor = supervisor.strip_kind("supervisor").unwrap_or_default();
-        let assignments = agent.config.queues.iter();
-        let mut queues = assignments.filter_map(|assignment| self.queues().get(&assignment.queue));
-        queues.any(|queue| {
+        let mut barred = self.queues().values().filter(|queue| {
             let names = &queue.supervisors;
             !names.is_empty() && !names.iter().any(|listed| listed == supervisor)
+        });
+        barred.any(|queue| {
+            let reach = self.reachable_queue_ids(queue);
+            let mut assignments = agent.config.queues.iter();
+            assignments.any(|assignment| reach.contains(&assignment.queue))
         })
     }
 }

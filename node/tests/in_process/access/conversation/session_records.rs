@@ -235,6 +235,17 @@ async fn a_supervisor_loses_the_session_of_a_person_whom_they_added() {
         let link = fixture.node.driver().state().accounts()[name].link;
         assert_eq!(link.is_some(), is_kept, "{name}");
     }
+
+    // The restricted queue begins to overflow into the person's. Sara has made no link for Ole yet.
+    let borrowed = borrow_link(&fixture, "uma").await;
+    put_agent(&fixture, "of-sara", "ole", &["q"]).await;
+    let bank = json!({"id": "bank", "supervisors": ["sam"], "overflow": [{"queue": "q"}]});
+    let put = json!({"put": {"queues": [bank]}});
+    let applied = write(&fixture, "operator", "AdminService/ApplyConfiguration", put).await;
+    applied.expect("an overflow");
+    assert!(!is_valid(&fixture, &borrowed).await);
+    let ole = fixture.node.driver().state().accounts()["ole"].clone();
+    assert!(ole.sponsor.is_none());
     fixture.node.stop().await;
 }
 

@@ -11,6 +11,7 @@ async fn a_supervisor_changes_only_their_own_settings() {
     check_secrets(&fixture).await;
     check_own_settings(&fixture).await;
     check_restricted_people(&fixture).await;
+    check_overflow_people(&fixture).await;
     fixture.0.node.stop().await;
 }
 
@@ -196,4 +197,57 @@ async fn check_restricted_people(fixture: &SettingsFixture) {
     }
     let undone = fixture.undo(SARA, fixture.version()).await;
     assert_eq!(error_code(undone), Code::PermissionDenied);
+}
+
+/// The agents of `front` get the chats of `hr`, which Sara must not read.
+async fn check_overflow_people(fixture: &SettingsFixture) {
+    let model = fixture.stored().agents.remove(0);
+    let person = |id: &str, queue: &str| Agent {
+        id: id.into(),
+        queues: vec![queue.into()],
+        ..model.clone()
+    };
+    let team = |queue: &str| Team {
+        id: "crew".into(),
+        queues: vec![queue.into()],
+        ..Default::default()
+    };
+    let edit = |agents, teams| EditRosterRequest {
+        agents,
+        teams,
+        ..Default::default()
+    };
+
+    let member = Agent {
+        team: "crew".into(),
+        ..person("mia", "q")
+    };
+    let own = edit(vec![member, person("vera", "vip")], vec![team("q")]);
+    fixture.edit_people(own).await.expect("her own queues");
+
+    for (way, attack) in [
+        ("herself", edit(vec![person("sara", "front")], vec![])),
+        ("a new person", edit(vec![person("new", "front")], vec![])),
+        ("her own hire", edit(vec![person("vera", "front")], vec![])),
+        ("a whole team", edit(vec![], vec![team("front")])),
+    ] {
+        let denied = fixture.edit_people(attack).await.expect_err(way);
+        assert_eq!(denied.code(), Code::PermissionDenied, "{way}: {denied}");
+        assert!(denied.message().contains("'hr'"), "{way}: {denied}");
+    }
+
+    // She still manages the people whom an operator has put there, and can end their access.
+    let put = Configuration {
+        agents: vec![person("fay", "front")],
+        ..Default::default()
+    };
+    fixture.apply(put).await.unwrap();
+    let busier = Agent {
+        capacity: 7,
+        ..person("fay", "front")
+    };
+    for agent in [busier, person("fay", "q")] {
+        let saved = fixture.edit_people(edit(vec![agent], vec![]));
+        saved.await.expect("no new reader");
+    }
 }
