@@ -6,6 +6,7 @@ use meridian_core::model::conversation::EntryList;
 use meridian_core::model::hooks::{BAD_RATING, CHAT_ANSWERED, MESSAGE_ADDED};
 use meridian_core::model::{Hook, HookFormat};
 use meridian_core::state::Chat;
+use meridian_mutants::{self as mutants, Mutant};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::event::Fact;
 use meridian_proto::time::ToMillis as _;
@@ -109,7 +110,18 @@ impl HookCaller {
         self.build_cloud_event(id, "test", "", json!({"hookId": hook.id.as_str()}))
     }
 
+    /// Returns true if a hook may get a chat's personal data today.
+    ///
+    /// An event names the queue of its time, but a replay or a retry reads the chat as it is now.
+    fn may_read(&self, hook: &Hook, chat: &Chat) -> bool {
+        hook.queues.is_empty()
+            || hook.queues.contains(&chat.queue)
+            || !self.driver.state().is_restricted(&chat.queue)
+            || mutants::is(Mutant::HookIgnoresMove)
+    }
+
     /// Adds a link, the contact and a message's text, unless the chat is erased or has expired.
+    /// A chat that the hook may no longer read gets only the link.
     async fn add_chat_data(
         &self,
         hook: &Hook,
@@ -128,6 +140,10 @@ impl HookCaller {
             let chat: String = form_urlencoded::byte_serialize(event.chat_id.as_bytes()).collect();
             data["deskUrl"] = json!(format!("{origin}/desk#/inbox?chat={chat}"));
         }
+        if !self.may_read(hook, &chat) {
+            return Ok(());
+        }
+
         if hook.include_contact {
             data["contact"] = describe_contact(&chat);
             if !chat.reference().is_empty() {
