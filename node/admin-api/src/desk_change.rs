@@ -1,17 +1,25 @@
 //! The checks that every change from the desk passes, whether of people or of settings.
+//!
+//! Planning a change resolves a year of each of its schedules. No command applies while the state
+//! is locked, so the planning works on a copy of the configuration, in a [`PlanningTurn`].
+
+use std::sync::Arc;
 
 use meridian_admission::access::Principal;
 use meridian_core::command::ConfigChange;
-use meridian_core::model::Span;
+use meridian_core::model::{Span, Team};
 use meridian_core::state::State;
+use meridian_engine::convert::ConfigValue as _;
 use meridian_engine::convert::api::HORIZON_DAYS_LEFT;
+use meridian_engine::driver::Driver;
 use meridian_proto::livechat::v1::{ApplyConfigurationRequest, Configuration, OpenedGap};
 use meridian_roster::RosterError;
 use meridian_roster::coverage::Schedules;
 use meridian_roster::opened_gaps::{StaffPlan, find_opened_gaps};
-use meridian_rpc::status::{StatusReason, invalid, status_with_reason};
-use meridian_runtime::blocking::spawn_blocking;
+use meridian_rpc::status::invalid;
+use meridian_runtime::blocking::block_in_place;
 use meridian_time::{Millis, UtcTime};
+use tokio::sync::Mutex;
 use tonic::Status;
 
 use crate::plan::ApplyPlan;
@@ -19,6 +27,20 @@ use crate::scope::{RosterScope, protect_supervisors};
 
 /// Maximum number of gaps in a response.
 const GAPS_MAX: usize = 100;
+/// Maximum number of schedules in a supervisor's change, including those of break groups.
+const SCHEDULES_MAX: usize = 500;
+
+/// Lets a node plan one change from the desk at a time, so that planning takes at most one thread.
+#[derive(Clone, Default)]
+pub(super) struct PlanningTurn(Arc<Mutex<()>>);
+
+impl PlanningTurn {
+    /// Waits for the turn, and runs `work` without stalling other tasks.
+    pub(super) async fn run<T>(&self, work: impl FnOnce() -> T) -> T {
+        let _turn = self.0.lock().await;
+        block_in_place(work)
+    }
+}
 
 /// A valid change that affects only the caller's queues.
 pub(super) struct DeskChange {
@@ -31,18 +53,24 @@ pub(super) struct DeskChange {
 }
 
 impl DeskChange {
+    /// Plans a change on `state`, a copy of the configuration. The caller must hold no lock.
     pub(super) fn from_request(
+        driver: &Driver,
         state: &State,
         principal: &Principal,
         request: &ApplyConfigurationRequest,
         now: UtcTime,
     ) -> Result<Self, Status> {
+        let scope = RosterScope::of(state, principal);
+        if let Some(put) = request.put.as_ref().filter(|_| !scope.is_operator) {
+            check_schedule_count(state, put)?;
+        }
+
         let plan = ApplyPlan::from_request(state, request, now)?;
         let after = plan.build_result();
-
-        let scope = RosterScope::of(state, principal);
         scope.check_changes(&plan.diff, &plan.before, &after)?;
-        protect_supervisors(state, principal, &plan.diff)?;
+        protect_supervisors(&driver.state(), principal, &plan.diff)?;
+        plan.check_open_chats(&driver.state())?;
 
         let schedules = state.schedules().values().filter(|_| request.dry_run);
         Ok(Self {
@@ -54,9 +82,8 @@ impl DeskChange {
     }
 
     /// Returns the earliest gaps that a dry run opens in the caller's queues, and their total.
-    pub(super) async fn find_gaps(self, now: UtcTime) -> Result<(Vec<OpenedGap>, u32), Status> {
-        let gaps = spawn_blocking(move || self.list_gaps(now)).await;
-        let gaps = gaps.map_err(|e| status_with_reason(StatusReason::Internal, e.to_string()))?;
+    pub(super) fn find_gaps(self, now: UtcTime) -> Result<(Vec<OpenedGap>, u32), Status> {
+        let gaps = self.list_gaps(now);
         let mut gaps = gaps.map_err(|e| invalid(&e.field, &e.problem))?;
 
         let count = gaps.len() as u32;
@@ -94,4 +121,26 @@ impl DeskChange {
             window,
         )
     }
+}
+
+/// Rejects a change with too many schedules, before any of them is copied or resolved.
+fn check_schedule_count(state: &State, put: &Configuration) -> Result<(), Status> {
+    let mut count = put.schedules.len();
+    count += put.teams.iter().map(|t| t.breaks.len()).sum::<usize>();
+    // The break groups of the other teams follow their team's schedule.
+    for team in state.roster().teams().values().map(Team::to_proto) {
+        let is_put = put.teams.iter().any(|given| given.id == team.id);
+        if !is_put && put.schedules.iter().any(|given| given.id == team.schedule) {
+            count += team.breaks.len();
+        }
+    }
+    if count <= SCHEDULES_MAX {
+        return Ok(());
+    }
+
+    let problem = format!(
+        "has {count} schedules with those of break groups, at most {SCHEDULES_MAX} are allowed; \
+         save the change in parts, or ask an operator"
+    );
+    Err(invalid("schedules", &problem))
 }

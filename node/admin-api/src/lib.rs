@@ -20,7 +20,7 @@ mod privacy;
 mod roster;
 mod scope;
 mod service;
-pub mod settings;
+mod settings;
 mod succession;
 mod time;
 mod upgrade;
@@ -34,6 +34,8 @@ use meridian_integrations::Integrations;
 use meridian_maintenance::Backups;
 use meridian_reports::Reporting;
 
+use crate::desk_change::PlanningTurn;
+
 /// Adds the services of this crate to a node.
 pub fn install(
     context: &NodeContext,
@@ -45,9 +47,10 @@ pub fn install(
 ) {
     access::install(context, access_control.clone(), registry);
     accounts::install(context, access_control, registry);
-    plan_service::install(context, registry);
+    let planning = PlanningTurn::default();
+    plan_service::install(context, planning.clone(), registry);
     privacy::install(context, integrations, registry);
-    roster::install(context, registry);
-    settings::install(context, registry);
+    roster::install(context, planning.clone(), registry);
+    settings::install(context, planning, registry);
     service::install(context, integrations, reporting, backups, registry);
 }

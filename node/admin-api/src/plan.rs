@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use meridian_core::command::{Command, ConfigChange};
 use meridian_core::ids::*;
 use meridian_core::model;
+use meridian_core::model::conflict::Conflict;
 use meridian_core::model::effect::Reject;
 use meridian_core::model::retention::ArchivePlan;
 use meridian_core::model::roster::{RosterEntry, RosterKind};
@@ -44,6 +45,8 @@ pub struct ApplyPlan {
 
 impl ApplyPlan {
     /// Validates the request against the state and computes its changes.
+    ///
+    /// Resolving schedules is slow, so a node passes a copy of its configuration and holds no lock.
     pub fn from_request(
         state: &State,
         request: &ApplyConfigurationRequest,
@@ -91,6 +94,22 @@ impl ApplyPlan {
             before,
             wanted,
         })
+    }
+
+    /// Rejects the removal of an agent or a queue with open chats, which a copy of the
+    /// configuration does not know. `live` is the node's own state.
+    pub(super) fn check_open_chats(&self, live: &State) -> Result<(), Status> {
+        use ConfigChange::{RemoveAgent, RemoveQueue};
+        let mut changes = self.changes.iter();
+        if !changes.any(|change| matches!(change, RemoveAgent(_) | RemoveQueue(_))) {
+            return Ok(());
+        }
+
+        match live.validate_changes(&self.changes) {
+            // The write reports an outdated plan, and its caller may then plan again.
+            Ok(()) | Err(Reject::Conflict(Conflict::StaleVersion { .. })) => Ok(()),
+            Err(reject) => Err(reject_status(&reject)),
+        }
     }
 
     /// Returns the whole configuration after the plan.

@@ -8,9 +8,11 @@ use meridian_admission::access::redaction::redact_workspace;
 use meridian_admission::registry::Registry;
 use meridian_admission::request::{audit_actor, origin_of, principal_of, request_key};
 use meridian_core::command::Command;
+use meridian_core::ids::Actor;
 use meridian_core::state::State;
 use meridian_engine::context::NodeContext;
 use meridian_engine::convert::api::{configuration_to_api, schedule_to_api};
+use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::Driver;
 use meridian_identity::credentials::AccessRole;
 use meridian_proto::livechat::v1::roster_service_server::{RosterService, RosterServiceServer};
@@ -24,7 +26,7 @@ use meridian_time::{Millis, UtcTime};
 use tonic::{Request, Response, Status};
 
 use crate::calendar;
-use crate::desk_change::DeskChange;
+use crate::desk_change::{DeskChange, PlanningTurn};
 use crate::desk_edits::name_object;
 use crate::scope::{ReachMap, RosterScope};
 
@@ -32,9 +34,10 @@ use crate::scope::{ReachMap, RosterScope};
 const ABSENCE_LISTED_MS: Millis = Millis::from_days(30);
 
 /// Serves `RosterService`.
-pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
+pub(super) fn install(context: &NodeContext, planning: PlanningTurn, registry: &mut Registry) {
     let handler = RosterHandler {
         driver: context.driver.clone(),
+        planning,
         calendar_turn: Arc::default(),
     };
     registry.add_service(RosterServiceServer::new(handler));
@@ -43,8 +46,48 @@ pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
 /// Implements `RosterService`.
 pub struct RosterHandler {
     driver: Arc<Driver>,
+    planning: PlanningTurn,
     /// Lets the node read one calendar at a time.
     calendar_turn: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl RosterHandler {
+    /// Checks an edit. Returns its response, and its command if there is anything to write.
+    fn plan_edit(
+        &self,
+        principal: &Principal,
+        request: &EditRosterRequest,
+        id: &RequestKey,
+        actor: &Actor,
+    ) -> Result<(EditRosterResponse, Option<Command>), Status> {
+        let mut response = EditRosterResponse::default();
+        let copy = {
+            let state = self.driver.state();
+            response.version = state.meta().version;
+            let done = state.requests().find(actor, &id.id);
+            if let Some(done) = done.filter(|_| !request.dry_run) {
+                done.check_repeat(&id.digest)
+                    .map_err(|r| reject_status(&r))?;
+                return Ok((response, None));
+            }
+            state.clone_configuration()
+        };
+
+        let now = self.driver.now();
+        let apply = build_apply_request(&copy, request);
+        let mut edit = DeskChange::from_request(&self.driver, &copy, principal, &apply, now)?;
+        edit.plan.record_desk_edits(&copy, &apply, actor, now);
+        edit.plan.check_size()?;
+        response.changes.clone_from(&edit.plan.diff);
+        response.warnings = list_warnings(&edit.plan.before, &edit.after, now);
+
+        if request.dry_run {
+            (response.gaps, response.gap_count) = edit.find_gaps(now)?;
+            return Ok((response, None));
+        }
+        let command = Command::Configure(edit.plan.changes);
+        Ok((response, edit.plan.has_changes.then_some(command)))
+    }
 }
 
 impl RosterService for RosterHandler {
@@ -74,35 +117,11 @@ impl RosterService for RosterHandler {
         let actor = audit_actor(&principal, request.actor.clone())?;
         self.driver.wait_linearizable().await?;
 
-        let now = self.driver.now();
-        let mut response = EditRosterResponse::default();
-        let edit = {
-            let state = self.driver.state();
-            response.version = state.meta().version;
-            if let Some(done) = state
-                .requests()
-                .find(&actor, &id.id)
-                .filter(|_| !request.dry_run)
-            {
-                done.check_repeat(&id.digest)
-                    .map_err(|r| reject_status(&r))?;
-                return Ok(Response::new(response));
-            }
+        let plan = || self.plan_edit(&principal, &request, &id, &actor);
+        let (mut response, command) = self.planning.run(plan).await?;
 
-            let apply = build_apply_request(&state, &request);
-            let mut edit = DeskChange::from_request(&state, &principal, &apply, now)?;
-            edit.plan.record_desk_edits(&state, &apply, &actor, now);
-            edit
-        };
-        edit.plan.check_size()?;
-        response.changes.clone_from(&edit.plan.diff);
-        response.warnings = list_warnings(&edit.plan.before, &edit.after, now);
-
-        if request.dry_run {
-            (response.gaps, response.gap_count) = edit.find_gaps(now).await?;
-        } else if edit.plan.has_changes {
-            // The plan names its version, so the core rejects it if the checks above are outdated.
-            let command = Command::Configure(edit.plan.changes);
+        if let Some(command) = command {
+            // The plan names its version, so the core rejects it if its checks are outdated.
             self.driver.write(id, actor, origin, command).await?;
             response.version = request.if_version + 1;
         }

@@ -150,7 +150,7 @@ impl AdminHandler {
     ) -> Result<Option<ApplyConfigurationResponse>, Status> {
         self.driver.wait_linearizable().await?;
         let now = self.driver.now();
-        let mut plan = {
+        let copy = {
             let state = self.driver.state();
             if let Some(done) = state
                 .requests()
@@ -166,10 +166,14 @@ impl AdminHandler {
                     ..Default::default()
                 }));
             }
-            let mut plan = ApplyPlan::from_request(&state, request, now)?;
-            plan.check_desk_edits(&state, request, now)?;
-            plan
+            state.clone_configuration()
         };
+        let mut plan = block_in_place(move || {
+            let mut plan = ApplyPlan::from_request(&copy, request, now)?;
+            plan.check_open_chats(&self.driver.state())?;
+            plan.check_desk_edits(&copy, request, now)?;
+            Ok::<_, Status>(plan)
+        })?;
         if plan.has_changes {
             let is_confirmed = request.delete_chats || request.dry_run;
             plan.check_effects(&self.driver, &self.secrets, now, is_confirmed)

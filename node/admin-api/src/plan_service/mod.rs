@@ -33,6 +33,7 @@ use tokio::time::{sleep, timeout};
 use tonic::{Request, Response, Status};
 
 use self::setup::PlanJob;
+use crate::desk_change::PlanningTurn;
 
 /// A plan is killed after this time, so that the waiting ones get their turn.
 const PLAN_TIMEOUT: Duration = Duration::from_secs(15 * 60);
@@ -42,9 +43,10 @@ const SILENT_WAIT: Duration = Duration::from_millis(500);
 const SIGKILL: i32 = 9;
 
 /// Serves `PlanService`.
-pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
+pub(super) fn install(context: &NodeContext, planning: PlanningTurn, registry: &mut Registry) {
     let handler = PlanHandler {
         driver: context.driver.clone(),
+        planning,
         program: context.env.own_program.clone(),
         turn: Arc::default(),
         callers: Arc::default(),
@@ -56,6 +58,7 @@ pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
 #[derive(Clone)]
 struct PlanHandler {
     driver: Arc<Driver>,
+    planning: PlanningTurn,
     program: Option<PathBuf>,
     /// The running plan holds it. The others get it in the order of their calls.
     turn: Arc<tokio::sync::Mutex<()>>,
@@ -122,7 +125,8 @@ impl PlanService for PlanHandler {
         let caller = audit_actor(&principal, String::new())?;
         self.driver.wait_linearizable().await?;
         let now = self.driver.now();
-        let job = PlanJob::from_request(&self.driver.state(), &principal, request, now)?;
+        let check = || PlanJob::from_request(&self.driver, &principal, request, now);
+        let job = self.planning.run(check).await?;
         stream.version = job.version;
         stream.send_plan(Plan::default()).await;
 

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use meridian_admission::access::Principal;
 use meridian_core::state::State;
 use meridian_engine::convert::api::configuration_to_api;
+use meridian_engine::driver::Driver;
 use meridian_identity::credentials::AccessRole;
 use meridian_plan_process::STAFFING_DAYS;
 use meridian_proto::livechat::v1::{
@@ -34,12 +35,13 @@ pub(super) struct PlanJob {
 
 impl PlanJob {
     pub fn from_request(
-        state: &State,
+        driver: &Driver,
         principal: &Principal,
         request: RunPlanRequest,
         now: UtcTime,
     ) -> Result<Self, Status> {
         check_bounds(&request)?;
+        let state = &driver.state().clone_configuration();
         let queue_ids = select_queues(state, principal, request.queue_ids)?;
         let managed = list_managed_agents(principal, state);
         if let Some(question) = &request.staffing {
@@ -50,7 +52,7 @@ impl PlanJob {
             // The process builds its own state, which has another version.
             Some(edit) => Some(ApplyConfigurationRequest {
                 if_version: None,
-                ..build_apply_request(state, principal, edit, now)?
+                ..build_apply_request(driver, state, principal, edit, now)?
             }),
             None => None,
         };

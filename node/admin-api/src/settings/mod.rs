@@ -36,7 +36,7 @@ use tonic::{Request, Response, Status};
 
 use self::merge::{Versions, merge_edit};
 use self::rights::SettingsRights;
-use crate::desk_change::DeskChange;
+use crate::desk_change::{DeskChange, PlanningTurn};
 use crate::field_changes::list_changes;
 use crate::plan::{APPLY_ATTEMPTS_MAX, read_configuration, report_contention};
 use crate::scope::RosterScope;
@@ -45,20 +45,22 @@ use crate::scope::RosterScope;
 const WORKSPACE_NAME: &str = "Support";
 
 /// Serves `SettingsService`.
-pub(super) fn install(context: &NodeContext, registry: &mut Registry) {
+pub(super) fn install(context: &NodeContext, planning: PlanningTurn, registry: &mut Registry) {
     let handler = SettingsHandler {
         driver: context.driver.clone(),
+        planning,
         secrets: context.secrets.clone(),
         region: context.settings.region.clone(),
     };
     registry.add_service(SettingsServiceServer::new(handler));
 }
 
-/// Returns the request that makes an edit of the settings, for the current version.
+/// Returns the request that makes an edit of the settings, for the version of the copy `state`.
 ///
 /// # Errors
 /// Fails if the edit is invalid, outdated, or beyond the principal's rights.
-pub fn build_apply_request(
+pub(super) fn build_apply_request(
+    driver: &Driver,
     state: &State,
     principal: &Principal,
     edit: &SettingsEdit,
@@ -67,7 +69,7 @@ pub fn build_apply_request(
     check_kinds(edit)?;
 
     let request = merge_request(state, principal, edit)?;
-    plan_change(state, principal, &request, now)?;
+    plan_change(driver, state, principal, &request, now)?;
     Ok(request)
 }
 
@@ -112,12 +114,13 @@ fn merge_request(
 
 /// Validates a request and checks the principal's rights. Returns it with its changed fields.
 fn plan_change(
+    driver: &Driver,
     state: &State,
     principal: &Principal,
     request: &ApplyConfigurationRequest,
     now: UtcTime,
 ) -> Result<(DeskChange, Vec<SettingChange>), Status> {
-    let change = DeskChange::from_request(state, principal, request, now)
+    let change = DeskChange::from_request(driver, state, principal, request, now)
         .map_err(|status| rename_field(status, |field| name_by_id(field, request)))?;
 
     let mut before = read_configuration(state);
@@ -186,6 +189,7 @@ struct ChangeCall {
 /// Implements `SettingsService`.
 pub struct SettingsHandler {
     driver: Arc<Driver>,
+    planning: PlanningTurn,
     secrets: SecretStore,
     /// The id of this node's region.
     region: String,
@@ -207,6 +211,37 @@ impl SettingsHandler {
         Err(report_contention())
     }
 
+    /// Checks an edit. Returns its response, and its change unless the call is a retry.
+    fn plan_edit(
+        &self,
+        call: &ChangeCall,
+        edit: &SettingsEdit,
+        now: UtcTime,
+    ) -> Result<(EditSettingsResponse, Option<DeskChange>), Status> {
+        let mut response = EditSettingsResponse::default();
+        let copy = {
+            let state = self.driver.state();
+            response.version = state.meta().version;
+            let done = state.requests().find(&call.actor, &call.id.id);
+            if let Some(done) = done.filter(|_| !call.is_dry_run) {
+                done.check_repeat(&call.id.digest)
+                    .map_err(|r| reject_status(&r))?;
+                return Ok((response, None));
+            }
+            state.clone_configuration()
+        };
+
+        let mut request = merge_request(&copy, &call.principal, edit)?;
+        request.dry_run = call.is_dry_run;
+        let (mut change, changes) =
+            plan_change(&self.driver, &copy, &call.principal, &request, now)?;
+        change
+            .plan
+            .record_desk_edits(&copy, &request, &call.actor, now);
+        response.changes = changes;
+        Ok((response, Some(change)))
+    }
+
     /// Plans and writes an edit. Returns `None` if the configuration changed in between.
     async fn try_save(
         &self,
@@ -214,29 +249,11 @@ impl SettingsHandler {
         edit: &SettingsEdit,
     ) -> Result<Option<EditSettingsResponse>, Status> {
         let now = self.driver.now();
-        let mut response = EditSettingsResponse::default();
-        let mut change = {
-            let state = self.driver.state();
-            response.version = state.meta().version;
-            let done = state.requests().find(&call.actor, &call.id.id);
-            if let Some(done) = done.filter(|_| !call.is_dry_run) {
-                done.check_repeat(&call.id.digest)
-                    .map_err(|r| reject_status(&r))?;
-                return Ok(Some(response));
-            }
-
-            let mut request = merge_request(&state, &call.principal, edit)?;
-            request.dry_run = call.is_dry_run;
-            let (mut change, changes) = plan_change(&state, &call.principal, &request, now)?;
-            change
-                .plan
-                .record_desk_edits(&state, &request, &call.actor, now);
-            response.changes = changes;
-            change
-        };
-        if !change.plan.has_changes {
+        let plan = || self.plan_edit(call, edit, now);
+        let (mut response, change) = self.planning.run(plan).await?;
+        let Some(mut change) = change.filter(|change| change.plan.has_changes) else {
             return Ok(Some(response));
-        }
+        };
 
         // No call from the desk deletes chats.
         let plan = &mut change.plan;
@@ -244,7 +261,8 @@ impl SettingsHandler {
             .await?;
         response.warnings = list_warnings(&change.plan.before, &change.after, now);
         if call.is_dry_run {
-            (response.gaps, response.gap_count) = change.find_gaps(now).await?;
+            (response.gaps, response.gap_count) =
+                self.planning.run(|| change.find_gaps(now)).await?;
             return Ok(Some(response));
         }
 

@@ -1,5 +1,6 @@
 //! Tests settings at the desk: a supervisor's limits, simultaneous saves, the history and undo.
 
+mod planning;
 mod rights;
 
 use meridian_proto::livechat::v1::roster_service_client::RosterServiceClient;
