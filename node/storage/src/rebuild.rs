@@ -26,7 +26,7 @@ const OUTDATED_PREFIX: &str = "outdated-";
 /// The fate of the data that a rebuild replaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OldData {
-    /// It may show the cause of a fault, so it stays until an operator deletes it.
+    /// It may show the cause of a fault, so it stays until [`delete_old_data`].
     Suspect,
     /// It only needs other rules, so [`delete_outdated_data`] deletes it.
     Outdated,
@@ -114,4 +114,19 @@ pub fn delete_outdated_data(db: &Db) -> Result<(), StorageError> {
         std::fs::remove_dir_all(&folder).map_err(StorageError::io(&folder))?;
     }
     db.files().sync_dir(&db.data_dir().join(REPLACED))
+}
+
+/// Deletes the old data of all rebuilds. Returns true if there was any.
+///
+/// # Errors
+/// [`StorageError::Io`].
+pub fn delete_old_data(db: &Db) -> Result<bool, StorageError> {
+    let replaced = db.data_dir().join(REPLACED);
+    if !replaced.is_dir() {
+        return Ok(false);
+    }
+
+    std::fs::remove_dir_all(&replaced).map_err(StorageError::io(&replaced))?;
+    db.files().sync_dir(db.data_dir())?;
+    Ok(true)
 }

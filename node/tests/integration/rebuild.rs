@@ -79,4 +79,12 @@ async fn slow_a_follower_that_lost_entries_is_rebuilt_by_one_command() {
     start_chat(faulty, "second").await;
     let refused = admin.rebuild_node(request).await.unwrap_err();
     assert!(refused.message().contains("majority"), "{refused}");
+
+    // Erasure and retention cannot reach into the old data, so the archive run deletes it.
+    for node in [leader, faulty] {
+        node.kill();
+        node.arguments.push("--archive-interval-ms=2000".to_owned());
+        node.restart();
+    }
+    wait_until("the old data is deleted", async || !kept.exists()).await;
 }

@@ -63,7 +63,7 @@ pub enum ClusterCommand {
     ///
     /// The node must be running. It exits, and copies the data from the leader at its next start.
     /// It keeps its id and its certificate. Its old data stays in the folder `replaced` of its data
-    /// directory, so the disk needs room for a second copy.
+    /// directory until the next daily archive run, so the disk needs room for a second copy.
     ///
     /// Rejected if the other voters would not form a majority.
     Rebuild(RebuildArgs),

@@ -40,7 +40,7 @@ use meridian_proto::log::v1 as log;
 use meridian_raft::RaftGroup;
 use meridian_raft::state_machine::ArchiveEditor;
 use meridian_runtime::blocking::spawn_blocking;
-use meridian_storage::StorageError;
+use meridian_storage::{StorageError, rebuild};
 use meridian_time::{Backoff, Millis};
 use tokio::time::{sleep, timeout};
 
@@ -136,6 +136,10 @@ async fn execute_run(driver: &Driver) -> anyhow::Result<()> {
     .await?;
     archive_events(group, &plan).await?;
     delete_replaced_data(driver, plan.log_expired_through()).await?;
+    // A rebuilt node at once repeats the newest run. Sparing that one leaves time for an analysis.
+    if completed.index != 0 && completed.index != run.index {
+        delete_data_before_rebuild(group).await?;
+    }
 
     pruned?;
     spawn_blocking(move || reader.complete_archive_run(run)).await??;
@@ -163,6 +167,22 @@ async fn delete_replaced_data(driver: &Driver, expired: u64) -> anyhow::Result<(
         .context("the snapshot or the log purge timed out")??;
 
     edit_archive(driver.group()?, ArchiveEditor::delete_unused_files).await
+}
+
+/// Deletes the data that a finished rebuild has set aside.
+///
+/// It cannot stay any longer. Its log may hold a chat that was erased six days before the rebuild,
+/// and that chat must have left the node on the seventh.
+async fn delete_data_before_rebuild(group: &RaftGroup) -> anyhow::Result<()> {
+    if group.is_rebuilding() {
+        return Ok(());
+    }
+
+    let reader = group.state_reader().clone();
+    if spawn_blocking(move || rebuild::delete_old_data(reader.db())).await?? {
+        tracing::info!("the data from before the rebuild is deleted");
+    }
+    Ok(())
 }
 
 /// Takes a snapshot without the packed and deleted data, then deletes the log through `expired`.
