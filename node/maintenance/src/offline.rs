@@ -403,7 +403,7 @@ async fn restore_cluster(
     .await
 }
 
-/// Returns the summary's lines about API keys.
+/// Returns the summary's lines about API keys and revoked certificates.
 fn describe_keys(keys: &RestoredKeys) -> String {
     let mut lines = String::new();
     if !keys.deleted.is_empty() {
@@ -421,6 +421,13 @@ fn describe_keys(keys: &RestoredKeys) -> String {
             keys.known_through
         );
     }
+
+    // The cluster keeps no list of valid certificates, so the summary cannot name them.
+    lines += &format!(
+        "\nWARNING: certificates that were revoked after log index {} work again. Repeat each such \
+         `meridian certs revoke` as soon as the node runs.",
+        keys.known_through
+    );
     lines
 }
 

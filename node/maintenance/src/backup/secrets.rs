@@ -21,7 +21,10 @@ A backup holds no signing secret, so this cluster has a new one.
   Ended: sessions at the desk (the staff signs in again), sign-in links and email codes.
     A reply to an email already sent starts a new chat. The email's link still opens the old one.
     Blocks of visitors now cover only their contacts, not their network addresses.
-  If you ran `meridian keys revoke-tokens` or `revoke-sessions` after the backup, run it again.";
+  If you ran `meridian keys revoke-tokens` or `revoke-sessions` after the backup, run it again.
+WARNING: people who lost their access after the backup have it back, and can sign in again.
+  Repeat each `meridian accounts delete`, and each change of a role, a sign-in address, an agent
+  or a queue's supervisors. Later blocks and sign-outs of visitors are undone too.";
 
 /// The filter of every backup.
 pub(super) const REMOVE_SECRETS: StateFilter = StateFilter {

@@ -218,6 +218,8 @@ impl DisasterFixture {
         let restored = self.restore(&self.early_backup, 8, &[&identity, "--skip-attachments"]);
         assert_prints(&restored, true, "Attachments: 1 skipped");
         assert_prints(&restored, true, "stay deleted: leaked.");
+        assert_prints(&restored, true, "WARNING: certificates that were revoked");
+        assert_prints(&restored, true, "WARNING: people who lost their access");
 
         self.start_restored(8, &[]).await;
         let keys = self.f.call("AccessService/ListApiKeys", json!({})).await;
