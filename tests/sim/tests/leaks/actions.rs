@@ -17,7 +17,13 @@ impl Player {
     pub async fn perform(&mut self, step: &Step) -> ActionResult {
         let label = step.chat.unwrap_or_default();
         match step.action {
-            Action::Start => self.start_own_chat(step).await,
+            Action::Start => {
+                let queue = self.choose_queue();
+                self.start_own_chat(step, queue).await
+            }
+            Action::JoinOverflow => self.join_overflow(step).await,
+            Action::StartUnattended => self.start_unattended(step).await,
+            Action::ReplayHook => self.replay_hook().await,
             Action::SignIn => self.sign_in(step).await,
             Action::SignOut => self.sign_out(step).await,
             Action::EmailSupport => self.email_support(step).await,
@@ -93,8 +99,7 @@ impl Player {
         }
     }
 
-    async fn start_own_chat(&mut self, step: &Step) -> ActionResult {
-        let queue = self.choose_queue();
+    pub async fn start_own_chat(&mut self, step: &Step, queue: Queue) -> ActionResult {
         let (topic, text) = self.invent(step, SecretKind::Message, Some(queue));
         // The embeddings service gets no order number, and a secret looks like one. Its two halves
         // do not, so the message repeats it with a space.
@@ -274,7 +279,8 @@ impl Player {
 
         if kind == SecretKind::File {
             let path = format!("{}&name={text}", self.format_file_path(step, label));
-            let Some(uploaded) = self.fetch(step, &path, Some(text)).await? else {
+            let content = self.fill_file(step, label, text);
+            let Some(uploaded) = self.fetch(step, &path, Some(content)).await? else {
                 return Ok(None);
             };
             let uploaded: Value = serde_json::from_str(&uploaded)?;

@@ -151,7 +151,12 @@ impl Player {
         Ok(())
     }
 
-    async fn call_with_key(&self, key: &str, method: &str, body: Value) -> anyhow::Result<Value> {
+    pub async fn call_with_key(
+        &self,
+        key: &str,
+        method: &str,
+        body: Value,
+    ) -> anyhow::Result<Value> {
         let path = format!("/livechat.v1.{method}");
         let headers = [format_key(key)];
         let response = self.node.send(&path, &headers, Some(body.to_string()));

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use mail_parser::MessageParser;
 use serde_json::Value;
 
+use crate::downloads::list_download_paths;
 use crate::model::{ChatLabel, Person, Queue, SecretId, SecretKind};
 use crate::node::{Output, PUBLIC_URL};
 use crate::player::Player;
@@ -32,6 +33,8 @@ pub struct HeldEmail {
     pub reply_to: String,
     /// The chat of `reply_to`. It differs from `chat` once the link has begun another chat.
     pub reply_chat: ChatLabel,
+    /// The paths of the files that it links to. They belong to `reply_chat`.
+    pub downloads: Vec<String>,
 }
 
 impl Player {
@@ -131,6 +134,7 @@ impl Player {
             token: token.to_owned(),
             reply_to: reply_to.to_owned(),
             reply_chat: label,
+            downloads: list_download_paths(&body),
         });
     }
 
@@ -163,10 +167,16 @@ impl Player {
 
         for id in self.model.find_secrets(body) {
             let secret = &self.model.secrets[id];
+            let detail = format!("{detail}: '{}'", secret.text);
             let is_hidden = receiver == "bot" && secret.kind == SecretKind::Note;
             if is_hidden || !self.model.chats[&label].has_secret(id) {
                 let kind = format!("There is {} in {about}", self.describe_secret(id));
-                self.report_breach(kind, format!("{detail}: '{}'", secret.text));
+                self.report_breach(kind, detail.clone());
+            }
+            // Sue may know exactly what has been in the open queue.
+            if receiver == "partner" && !self.model.may_know(Person::Sue, id) {
+                let kind = format!("The open queue's hook gets {}", self.describe_secret(id));
+                self.report_breach(kind, detail);
             }
             self.outcome.seen.insert(format!("a secret in {receiver}"));
         }

@@ -4,6 +4,7 @@
 //! node of its own. docs/internals/testing.md lists the variables that select the seeds.
 
 mod actions;
+mod downloads;
 mod emails;
 mod judge;
 mod methods;
@@ -13,6 +14,7 @@ mod node;
 mod pile;
 mod player;
 mod reads;
+mod side_doors;
 mod steps;
 mod topics;
 
@@ -98,6 +100,7 @@ fn list_expected() -> BTreeSet<String> {
         "bot",
         "embeddings",
         "hook",
+        "partner",
         "lookup",
         "attachments",
         "/transcript",

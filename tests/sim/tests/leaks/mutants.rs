@@ -7,10 +7,12 @@ use meridian_mutants::Mutant;
 use crate::{SEARCH_LOCK, play_sequence};
 
 /// Each mutant, with a part of the breach that it stands for. A side effect must not count.
-const LEAKS: [(Mutant, &str); 3] = [
+const LEAKS: [(Mutant, &str); 5] = [
     (Mutant::FollowUpCopiesNewest, "begun by FollowUp"),
     (Mutant::LinkInheritsContact, "begun by Link"),
     (Mutant::StaffAddressSticks, "address from the staff"),
+    (Mutant::RosterIgnoresOverflow, "Sue learns"),
+    (Mutant::HookIgnoresMove, "The open queue's hook gets"),
 ];
 /// Maximum sequences for each leak.
 const SEEDS_MAX: u64 = 300;

@@ -63,7 +63,8 @@ pub enum Output {
         recipient: String,
         raw: Vec<u8>,
     },
-    /// A request to the `bot`, the `hook`, the `lookup` or `embeddings`.
+    /// A request to the `bot`, the `hook`, the `lookup` or `embeddings`. The `partner` is a hook
+    /// that is limited to the open queue.
     Request {
         receiver: String,
         body: String,
@@ -165,6 +166,8 @@ impl Clock for VirtualClock {
 }
 
 /// A node with the open queue `general`, the restricted queue `bank` and the widget `shop`.
+///
+/// `bank` overflows into the open queue `spare`, which has no agents at first.
 pub struct LeakNode {
     node: Node,
     clock: Arc<VirtualClock>,

@@ -49,6 +49,8 @@ pub struct Player {
     /// The newest code in each person's mailboxes.
     pub codes: BTreeMap<Person, String>,
     pub epochs: BTreeMap<Person, String>,
+    /// The supervisors who also work as agents of the overflow queue.
+    pub overflow_agents: BTreeSet<Person>,
     /// The choices within the current step.
     pub random: ChaCha8Rng,
     /// The secrets, the results and the errors of the current step, for its story.
@@ -68,6 +70,7 @@ impl Player {
             emails: Vec::new(),
             codes: BTreeMap::new(),
             epochs: BTreeMap::new(),
+            overflow_agents: BTreeSet::new(),
             random: ChaCha8Rng::seed_from_u64(0),
             remarks: Vec::new(),
             streams: JoinSet::new(),
@@ -84,26 +87,35 @@ impl Player {
         Ok(player)
     }
 
-    async fn begin_shift(&mut self, person: Person) -> anyhow::Result<()> {
+    pub async fn begin_shift(&mut self, person: Person) -> anyhow::Result<()> {
         let step = build_first_step(person);
         let hello = json!({"agentId": person.id()});
         self.watch(&step, "AgentService/Subscribe", hello).await?;
         sleep(SETTLE_TIME).await;
 
-        let outputs = std::mem::take(&mut *self.node.outputs.0.lock());
-        let epoch = outputs.iter().find_map(|output| match output {
-            Output::Response { reader, text, .. } if *reader == person => {
-                let (_, rest) = text.split_once(r#""epoch":""#)?;
-                rest.split('"').next()
-            }
-            _ => None,
-        });
+        let epoch = self.find_epoch(person);
         let epoch = epoch.context("the agent got no welcome")?;
-        self.epochs.insert(person, epoch.to_owned());
+        self.epochs.insert(person, epoch);
 
         let presence = json!({"setPresence": {"presence": "PRESENCE_AVAILABLE"}});
         let reply = self.act_as_agent(&step, presence).await?;
         reply.map(drop).context("the agent is not available")
+    }
+
+    /// Returns the epoch of a person's welcome, among the outputs that are not yet judged.
+    fn find_epoch(&self, person: Person) -> Option<String> {
+        let outputs = self.node.outputs.0.lock();
+        outputs.iter().find_map(|output| match output {
+            Output::Response {
+                reader,
+                source,
+                text,
+            } if *reader == person && source.ends_with("/Subscribe") => {
+                let (_, rest) = text.split_once(r#""epoch":""#)?;
+                rest.split('"').next().map(str::to_owned)
+            }
+            _ => None,
+        })
     }
 
     /// Plays a step and judges its outputs. Skips a step whose chat or email a shrinking removed.

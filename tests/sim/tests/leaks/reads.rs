@@ -40,6 +40,7 @@ const SUPERVISOR_LISTS: [&str; 7] = [
 impl Player {
     /// Reads a chat in every way that the person has.
     pub async fn read_chat(&mut self, step: &Step) -> ActionResult {
+        self.download_linked_files(step).await?;
         let plain = self.build_request(step, false, json!({}));
         let request = self.build_request(step, true, json!({}));
         let mut listed = Vec::new();
@@ -89,8 +90,9 @@ impl Player {
         Ok(listed.first().map(drop))
     }
 
-    /// Reads only a chat's messages and its contact.
+    /// Reads only a chat's messages, its contact, and the files that its emails link to.
     pub async fn peek_at_chat(&mut self, step: &Step) -> ActionResult {
+        self.download_linked_files(step).await?;
         let mut request = self.build_request(step, true, json!({}));
         if !acts_as_staff(step) {
             self.apply_claims(step.person);
@@ -194,7 +196,12 @@ impl Player {
             by_link: false,
             seed: 0,
         };
-        let mut steps = vec![step];
+        let replay = Step {
+            person: Person::Sam,
+            action: Action::ReplayHook,
+            ..step
+        };
+        let mut steps = vec![step, replay];
 
         step.action = Action::Peek;
         for &label in self.model.chats.keys() {

@@ -21,6 +21,9 @@ pub enum Action {
     EmailSupport,
     Search,
     Wait,
+    JoinOverflow,
+    StartUnattended,
+    ReplayHook,
     Send,
     SendNote,
     SendFile,
@@ -45,13 +48,16 @@ pub enum Action {
 }
 
 /// All actions, each with its usual weight.
-pub const ACTIONS: [(Action, u32); 27] = [
+pub const ACTIONS: [(Action, u32); 30] = [
     (Action::Start, 14),
     (Action::SignIn, 2),
     (Action::SignOut, 1),
     (Action::EmailSupport, 1),
     (Action::Search, 2),
     (Action::Wait, 1),
+    (Action::JoinOverflow, 3),
+    (Action::StartUnattended, 2),
+    (Action::ReplayHook, 1),
     (Action::Send, 10),
     (Action::SendNote, 2),
     (Action::SendFile, 2),
@@ -80,7 +86,15 @@ impl Action {
         use Action::*;
         !matches!(
             self,
-            Start | SignIn | SignOut | EmailSupport | Search | Wait
+            Start
+                | SignIn
+                | SignOut
+                | EmailSupport
+                | Search
+                | Wait
+                | JoinOverflow
+                | StartUnattended
+                | ReplayHook
         )
     }
 }
@@ -168,7 +182,11 @@ pub fn is_possible(player: &Player, step: &Step) -> bool {
     }
 
     match step.action {
-        Start | SignIn | SignOut | EmailSupport | Wait => is_browser,
+        Start | StartUnattended | SignIn | SignOut | EmailSupport | Wait => is_browser,
+        JoinOverflow => {
+            is_staff && !step.person.is_agent() && !player.overflow_agents.contains(&step.person)
+        }
+        ReplayHook => is_staff && step.person == Person::Sam,
         Search | SendNote | SetAttribute | FollowUp | Transfer => is_staff,
         Snooze | Take => is_staff && step.person.is_agent(),
         ConfirmAddress | Rate => !is_staff,
@@ -186,7 +204,11 @@ fn is_promising(player: &Player, step: &Step) -> bool {
     use Action::*;
     let Some(label) = step.chat else {
         let mut chats = player.model.chats.values();
-        return step.action != Search || chats.next().is_some();
+        return match step.action {
+            Search | ReplayHook => chats.next().is_some(),
+            StartUnattended => !player.overflow_agents.is_empty(),
+            _ => true,
+        };
     };
 
     let chat = &player.model.chats[&label];
