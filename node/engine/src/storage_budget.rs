@@ -2,6 +2,9 @@
 //!
 //! An answer refunds a chat. The bytes of a chat that closes unanswered return within a day. Each
 //! node counts for itself and grants an equal part of the budget, so using all nodes gains nothing.
+//!
+//! A sender can choose a new address, and with it a new budget. Files therefore also count towards
+//! a budget that all sources share. Text has none, because a flood would then silence customers.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -9,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use meridian_core::ids::{ChatId, OrEmpty};
+use meridian_core::model::conversation::VisitorProof;
 use meridian_core::state::{Chat, State};
 use parking_lot::Mutex;
 
@@ -16,6 +20,10 @@ use parking_lot::Mutex;
 pub const SETTLE_INTERVAL: Duration = Duration::from_secs(60);
 /// Number of settlements in which a whole budget returns: those of one day.
 const SETTLEMENTS_PER_BUDGET: u64 = 24 * 60;
+/// Size of a shared budget for files in the whole cluster.
+const SHARED_FILE_BYTES: u64 = 20_000_000_000;
+/// Maximum part of the attachment store's disk that a shared budget grants, as a divisor.
+const SHARED_DISK_DIVISOR: u64 = 4;
 
 /// The party whose budget pays for a visitor's write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -49,7 +57,7 @@ impl StorageKind {
 
     /// Returns the size up to which a chat may use the last quarter of a budget. One flooded chat
     /// thus leaves a question and a screenshot to each colleague at the same address.
-    fn small_chat_bytes(self) -> u64 {
+    pub(crate) fn small_chat_bytes(self) -> u64 {
         match self {
             Self::Text => 8_000,
             Self::Files => 2_000_000,
@@ -66,6 +74,9 @@ pub enum StorageRefusal {
     /// The source has used its budget for files.
     #[error("too many files from you or your network are unanswered; wait for an answer")]
     Files,
+    /// All sources together have used their budget for files.
+    #[error("the room for files in unanswered chats is full; send it again after an answer")]
+    SharedFiles,
     /// A disk has reached its reserve.
     #[error("the server is short of disk space; retry later (--disk-reserve-mib)")]
     DiskLow,
@@ -84,11 +95,38 @@ pub struct StorageClaim<'a> {
     pub bytes: u64,
 }
 
+/// The facts that set the size of this node's budgets.
+#[derive(Clone, Copy)]
+pub struct StorageCapacity {
+    /// The number of the cluster's members.
+    pub nodes: usize,
+    /// The size of the attachment store's disk; 0 if it is unknown, as with S3.
+    pub store_bytes: u64,
+}
+
+impl StorageCapacity {
+    fn find_source_budget(self, kind: StorageKind) -> u64 {
+        kind.cluster_bytes() / self.nodes.max(1) as u64
+    }
+
+    fn find_shared_budget(self) -> u64 {
+        let cluster_bytes = match self.store_bytes {
+            0 => SHARED_FILE_BYTES,
+            size => SHARED_FILE_BYTES.min(size / SHARED_DISK_DIVISOR),
+        };
+        cluster_bytes / self.nodes.max(1) as u64
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Source {
     Address(Option<IpAddr>),
     Contact(String),
     Chat(ChatId),
+    /// All browsers. They count apart, so that a flood of email leaves their uploads alone.
+    AllBrowsers,
+    /// All visitors of mail servers, messengers and gateways.
+    AllContacts,
 }
 
 type AccountKey = (Source, StorageKind);
@@ -98,6 +136,8 @@ type AccountKey = (Source, StorageKind);
 struct Account {
     open: BTreeMap<ChatId, u64>,
     closed: u64,
+    /// The budget at the last claim, which sets the pace at which `closed` returns.
+    budget: u64,
 }
 
 /// The accounts of all sources on this node. Clones share them.
@@ -109,6 +149,8 @@ pub struct StorageBudget(Arc<Mutex<BTreeMap<AccountKey, Account>>>);
 pub struct StorageCharge {
     /// `None` for a free claim.
     account: Option<(StorageBudget, AccountKey, ChatId)>,
+    /// The shared account, if that pays too.
+    shared: Option<AccountKey>,
     bytes: u64,
     /// Set it before the data may be stored, so that a client gains nothing by disconnecting.
     pub is_kept: bool,
@@ -123,14 +165,14 @@ pub fn is_answered(state: &State, chat: &Chat) -> bool {
 }
 
 impl StorageBudget {
-    /// Charges a claim to its source, in a cluster of `nodes` members.
+    /// Charges a claim to its source, and a file also to the budget that its source shares.
     ///
     /// # Errors
-    /// The source has used this node's part of its budget.
+    /// This node's part of either budget is used.
     pub fn charge(
         &self,
         state: &State,
-        nodes: usize,
+        capacity: StorageCapacity,
         budget_scope: BudgetScope,
         claim: StorageClaim<'_>,
     ) -> Result<StorageCharge, StorageRefusal> {
@@ -150,27 +192,44 @@ impl StorageBudget {
         let key = (source, claim.kind);
         let mut accounts = self.0.lock();
         let account = accounts.entry(key.clone()).or_default();
-        account.refund_answered(state);
-        if !account.has_room(claim, node_bytes(claim.kind, nodes)) {
+        if !account.make_room(state, claim, capacity.find_source_budget(claim.kind)) {
             return Err(match claim.kind {
                 StorageKind::Text => StorageRefusal::Text,
                 StorageKind::Files => StorageRefusal::Files,
             });
         }
 
-        *account.open.entry(claim.chat.clone()).or_default() += claim.bytes;
+        let is_shared =
+            claim.kind == StorageKind::Files && !chat.is_some_and(|chat| continues_thread(chat));
+        let shared = is_shared.then_some(match key.0 {
+            Source::Address(_) => (Source::AllBrowsers, claim.kind),
+            _ => (Source::AllContacts, claim.kind),
+        });
+        if let Some(shared) = &shared {
+            let account = accounts.entry(shared.clone()).or_default();
+            if !account.make_room(state, claim, capacity.find_shared_budget()) {
+                return Err(StorageRefusal::SharedFiles);
+            }
+        }
+
+        for key in shared.iter().chain([&key]) {
+            if let Some(account) = accounts.get_mut(key) {
+                *account.open.entry(claim.chat.clone()).or_default() += claim.bytes;
+            }
+        }
         Ok(StorageCharge {
             account: Some((self.clone(), key, claim.chat.clone())),
+            shared,
             bytes: claim.bytes,
             is_kept: false,
         })
     }
 
     /// Refunds answered chats before they leave the state, and a part of the closed ones.
-    pub fn settle_accounts(&self, state: &State, nodes: usize) {
-        self.0.lock().retain(|(_, kind), account| {
+    pub fn settle_accounts(&self, state: &State) {
+        self.0.lock().retain(|_, account| {
             account.refund_answered(state);
-            let refund = node_bytes(*kind, nodes).div_ceil(SETTLEMENTS_PER_BUDGET);
+            let refund = account.budget.div_ceil(SETTLEMENTS_PER_BUDGET);
             account.closed = account.closed.saturating_sub(refund);
 
             account.open.retain(|id, bytes| {
@@ -185,18 +244,33 @@ impl StorageBudget {
     }
 }
 
-fn node_bytes(kind: StorageKind, nodes: usize) -> u64 {
-    kind.cluster_bytes() / nodes.max(1) as u64
+/// Returns true if a reply to one of the team's emails began a chat. Such a chat keeps the contact
+/// of the earlier one, so its sender cannot choose a new budget.
+fn continues_thread(chat: &Chat) -> bool {
+    chat.visit.previous_chat.is_some() && chat.visit.proof == VisitorProof::Email
 }
 
 impl Account {
+    /// Returns true if a claim fits. Looks for refunds only if it needs them, because a shared
+    /// account has many chats.
+    fn make_room(&mut self, state: &State, claim: StorageClaim<'_>, budget: u64) -> bool {
+        self.budget = budget;
+        if self.has_room(claim) {
+            return true;
+        }
+
+        self.refund_answered(state);
+        self.has_room(claim)
+    }
+
     fn refund_answered(&mut self, state: &State) {
         let chats = state.chats();
         self.open
             .retain(|id, _| !chats.get(id).is_some_and(|chat| is_answered(state, chat)));
     }
 
-    fn has_room(&self, claim: StorageClaim<'_>, budget: u64) -> bool {
+    fn has_room(&self, claim: StorageClaim<'_>) -> bool {
+        let budget = self.budget;
         let used = self.closed + self.open.values().sum::<u64>();
         let own = self.open.get(claim.chat).copied().unwrap_or(0);
         let is_small = own + claim.bytes <= claim.kind.small_chat_bytes();
@@ -213,12 +287,15 @@ impl Drop for StorageCharge {
             return;
         };
 
-        if let Some(account) = budget.0.lock().get_mut(key)
-            && let Some(bytes) = account.open.get_mut(chat)
-        {
-            *bytes = bytes.saturating_sub(self.bytes);
-            if *bytes == 0 {
-                account.open.remove(chat);
+        let mut accounts = budget.0.lock();
+        for key in self.shared.iter().chain([key]) {
+            if let Some(account) = accounts.get_mut(key)
+                && let Some(bytes) = account.open.get_mut(chat)
+            {
+                *bytes = bytes.saturating_sub(self.bytes);
+                if *bytes == 0 {
+                    account.open.remove(chat);
+                }
             }
         }
     }
@@ -230,6 +307,10 @@ mod tests {
     use crate::convert::tests::support::Play;
 
     const OFFICE: BudgetScope = BudgetScope::Address(None);
+    const FOUR_NODES: StorageCapacity = StorageCapacity {
+        nodes: 4,
+        store_bytes: 0,
+    };
 
     fn start_chats() -> Play {
         let mut play = Play::default();
@@ -260,7 +341,8 @@ mod tests {
             bytes: 1_000,
         };
 
-        let charges = (0..10_000).map_while(|_| budget.charge(state, 4, budget_scope, claim).ok());
+        let charges =
+            (0..10_000).map_while(|_| budget.charge(state, FOUR_NODES, budget_scope, claim).ok());
         let kept = charges.map(|mut charge| {
             charge.is_kept = true;
             claim.bytes
@@ -293,6 +375,63 @@ mod tests {
         }
     }
 
+    /// Charges a file of 19 MB in each of 1,000 new chats. Returns the charges that fit.
+    fn flood_with_files(
+        budget: &StorageBudget,
+        store_bytes: u64,
+        choose_scope: impl Fn(u16) -> BudgetScope,
+    ) -> Vec<StorageCharge> {
+        let state = State::default();
+        let capacity = StorageCapacity {
+            nodes: 1,
+            store_bytes,
+        };
+
+        let charges = (0..1_000).filter_map(|number| {
+            let name = format!("sender{number}");
+            let claim = StorageClaim {
+                chat: &name.as_str().into(),
+                contact: &name,
+                kind: StorageKind::Files,
+                bytes: 19_000_000,
+            };
+            budget
+                .charge(&state, capacity, choose_scope(number), claim)
+                .ok()
+        });
+        charges.collect()
+    }
+
+    #[test]
+    fn changing_senders_and_addresses_share_a_budget_for_files() {
+        let changing_address =
+            |number| BudgetScope::Address(Some(IpAddr::from([0x2001, number, 0, 0, 0, 0, 0, 0])));
+
+        for (store_bytes, admitted) in [(500_000_000, 4), (0, 789)] {
+            let budget = StorageBudget::default();
+            let mailed = flood_with_files(&budget, store_bytes, |_| BudgetScope::Contact);
+            let uploaded = flood_with_files(&budget, store_bytes, changing_address);
+            assert_eq!([mailed.len(), uploaded.len()], [admitted; 2]);
+
+            // Files that were not stored return to both budgets.
+            drop(mailed);
+            let again = flood_with_files(&budget, store_bytes, |_| BudgetScope::Contact);
+            assert_eq!(again.len(), admitted);
+        }
+    }
+
+    #[test]
+    fn a_flood_of_files_leaves_room_for_text() {
+        let budget = StorageBudget::default();
+        let _flood = flood_with_files(&budget, 500_000_000, |_| BudgetScope::Contact);
+
+        let state = start_chats().state;
+        assert_eq!(
+            fill_chat(&budget, &state, BudgetScope::Contact, "c1"),
+            1_500_000
+        );
+    }
+
     #[test]
     fn only_closed_chats_stop_counting_and_only_with_time() {
         let mut play = start_chats();
@@ -300,15 +439,15 @@ mod tests {
         fill_chat(&budget, &play.state, OFFICE, "c1");
 
         for _ in 0..SETTLEMENTS_PER_BUDGET {
-            budget.settle_accounts(&play.state, 4);
+            budget.settle_accounts(&play.state);
         }
         play.line("leave c1");
-        budget.settle_accounts(&play.state, 4);
+        budget.settle_accounts(&play.state);
         assert_eq!(fill_chat(&budget, &play.state, OFFICE, "c2"), 8_000);
 
         play.line("leave c2");
         for _ in 0..SETTLEMENTS_PER_BUDGET {
-            budget.settle_accounts(&play.state, 4);
+            budget.settle_accounts(&play.state);
         }
         assert!(budget.0.lock().is_empty());
     }

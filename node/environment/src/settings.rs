@@ -146,8 +146,9 @@ pub struct NodeSettings {
     /// are rejected.
     #[arg(long, env = "MERIDIAN_MAX_CALLS", default_value_t = 50_000, value_parser = parse_limit)]
     pub max_calls: usize,
-    /// Free disk space, in MiB, below which visitors can store nothing. Answered chats go on until
-    /// half of it is left. By default 5% of the disk, and at most 2048.
+    /// Free disk space, in MiB, below which visitors can store nothing. Files and email stop
+    /// earlier, and answered chats go on until half of it is left. By default 5% of the disk, and
+    /// at most 2048.
     #[arg(long, env = "MERIDIAN_DISK_RESERVE_MIB", value_name = "MIB")]
     pub disk_reserve_mib: Option<u64>,
     /// Trust `X-Forwarded-For` from these proxy addresses or networks, such as 10.0.0.0/8.

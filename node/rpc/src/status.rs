@@ -14,8 +14,6 @@ use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
 const DOMAIN: &str = "meridian";
-/// The subject of the limit that a nearly full disk causes.
-pub const DISK_SUBJECT: &str = "disk";
 /// The usual retry delay of an overloaded node, in ms.
 pub const OVERLOAD_RETRY_MS: u64 = 200;
 
@@ -351,12 +349,6 @@ pub fn quota_used_up(subject: &str, message: &str) -> Status {
     status_with_details(StatusReason::Limit, message, |d| {
         d.add_quota_failure_violation(subject, message);
     })
-}
-
-/// Returns true if an error says that a disk is nearly full.
-pub fn is_disk_low(status: &Status) -> bool {
-    let failure = status.get_details_quota_failure();
-    failure.is_some_and(|failure| failure.violations.iter().any(|v| v.subject == DISK_SUBJECT))
 }
 
 /// Returns a STARTING error for a request that needs data this node lacks so far.

@@ -6,8 +6,7 @@ use meridian_core::model::effect::Reject;
 use meridian_environment::delivery::DeliveryError;
 use meridian_raft::{MemberError, NodeId, ProposeError, ReadError};
 use meridian_rpc::status::{
-    DISK_SUBJECT, StatusReason, conflict, limit_exceeded, rate_limited, reject_status,
-    status_with_reason,
+    StatusReason, conflict, limit_exceeded, rate_limited, reject_status, status_with_reason,
 };
 use tonic::Status;
 
@@ -97,7 +96,7 @@ impl From<WriteError> for Status {
         let reason = match &error {
             WriteError::Rejected(reject) => return reject_status(reject),
             WriteError::Storage(StorageRefusal::DiskLow) => {
-                return limit_exceeded(DISK_SUBJECT, &error.to_string());
+                return limit_exceeded("disk", &error.to_string());
             }
             WriteError::Storage(_) => return limit_exceeded("storage", &error.to_string()),
             WriteError::Busy => StatusReason::Overloaded,

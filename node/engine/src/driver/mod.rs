@@ -52,6 +52,7 @@ use crate::subscriptions::Subscriptions;
 pub use self::error::WriteError;
 pub use self::leader::ForwardHandler;
 pub use self::lifecycle::Lifecycle;
+pub use self::storage::DiskSpace;
 pub use self::write::{WriteOrigin, WriteOutcome, WriteReservation};
 
 /// Timeout for getting a write permit, and again for the write itself, including leader changes.

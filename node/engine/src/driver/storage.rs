@@ -1,4 +1,7 @@
 //! Admits the data of visitors: within the budget of its source, and while the disk has room.
+//!
+//! A filling disk closes to one kind of data after another, and first to the kinds that cost a
+//! stranger least. A flood of files thus stops before email does, and email before web chat.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,14 +17,16 @@ use tokio::time::{Instant, sleep};
 use super::{Driver, WriteError, WriteOrigin};
 use crate::convert::command::{self, RequestKey};
 use crate::storage_budget::{
-    BudgetScope, SETTLE_INTERVAL, StorageCharge, StorageClaim, StorageKind, StorageRefusal,
-    is_answered,
+    BudgetScope, SETTLE_INTERVAL, StorageCapacity, StorageCharge, StorageClaim, StorageKind,
+    StorageRefusal, is_answered,
 };
 
 /// The default reserve of a disk, as a percentage of its size.
 const RESERVE_PERCENT: u64 = 5;
 /// Maximum of the default reserve.
 const RESERVE_BYTES_MAX: u64 = 2 << 30;
+/// The free space at which the first kind of data stops, as a percentage of the reserve.
+const FLOOR_PERCENT_MAX: u64 = 200;
 /// Approximate size of a chat's record, which a new chat costs besides its text.
 const CHAT_OVERHEAD_BYTES: usize = 1_000;
 /// Approximate size of an entry without its text.
@@ -70,38 +75,68 @@ impl Driver {
         self.disk_reserve.get_or_init(|| bytes);
     }
 
-    /// Charges a visitor's data to its source.
+    /// Charges a visitor's file to its budgets. `store` is the attachment store's disk, and
+    /// `in_flight_bytes` the size of all visitors' files in flight, including this one.
     ///
     /// # Errors
-    /// [`WriteError::Storage`] if the budget is used, or this node's disk is nearly full.
-    pub fn admit_storage(
+    /// [`WriteError::Storage`] if a budget is used, or a disk is nearly full.
+    pub fn admit_file(
         &self,
         budget_scope: BudgetScope,
         claim: StorageClaim<'_>,
+        store: DiskSpace,
+        in_flight_bytes: u64,
     ) -> Result<StorageCharge, WriteError> {
-        self.check_disk(self.read_disk_space()?, claim)?;
+        // A file is spooled and then stored, and one disk may hold both copies.
+        let peak = StorageClaim {
+            bytes: 2 * in_flight_bytes,
+            ..claim
+        };
+        self.check_disk(store, budget_scope, peak)?;
+        self.check_disk(self.read_disk_space()?, budget_scope, peak)?;
+
+        self.charge_budget(budget_scope, claim, store)
+    }
+
+    fn charge_budget(
+        &self,
+        budget_scope: BudgetScope,
+        claim: StorageClaim<'_>,
+        store: DiskSpace,
+    ) -> Result<StorageCharge, WriteError> {
         if budget_scope == BudgetScope::Exempt {
             return Ok(StorageCharge::default());
         }
 
-        let nodes = self.count_members();
+        let capacity = StorageCapacity {
+            nodes: self.count_members(),
+            store_bytes: store.size,
+        };
         let charged = self
             .storage
-            .charge(&self.state(), nodes, budget_scope, claim);
+            .charge(&self.state(), capacity, budget_scope, claim);
         charged.map_err(|refusal| {
             metrics::observe_rejection("call", "storage_budget");
             WriteError::Storage(refusal)
         })
     }
 
-    /// Checks that a visitor's data leaves a disk its reserve. Answered chats may use half of it.
-    ///
-    /// # Errors
-    /// [`WriteError::Storage`].
-    pub fn check_disk(&self, disk: DiskSpace, claim: StorageClaim<'_>) -> Result<(), WriteError> {
+    /// Checks that a visitor's data leaves a disk the free space that its kind requires.
+    fn check_disk(
+        &self,
+        disk: DiskSpace,
+        budget_scope: BudgetScope,
+        claim: StorageClaim<'_>,
+    ) -> Result<(), WriteError> {
         let free = disk.free.saturating_sub(claim.bytes);
         let reserve = self.find_reserve(disk.size);
-        if disk.size == 0 || free >= reserve || free >= reserve / 2 && self.has_answer(claim.chat) {
+        let leaves = |percent| free >= (reserve / 100).saturating_mul(percent);
+        if disk.size == 0 || leaves(FLOOR_PERCENT_MAX) {
+            return Ok(());
+        }
+
+        let is_answered = self.has_answer(claim.chat);
+        if leaves(choose_floor_percent(budget_scope, claim, is_answered)) {
             return Ok(());
         }
 
@@ -110,6 +145,7 @@ impl Driver {
             tracing::error!(
                 free,
                 reserve,
+                kind = ?claim.kind,
                 "a disk is nearly full; rejecting visitors' writes"
             );
         }
@@ -137,8 +173,7 @@ impl Driver {
     pub async fn run_storage_settlements(self: Arc<Self>) {
         loop {
             sleep(SETTLE_INTERVAL).await;
-            let nodes = self.count_members();
-            self.storage.settle_accounts(&self.state(), nodes);
+            self.storage.settle_accounts(&self.state());
         }
     }
 
@@ -183,7 +218,8 @@ impl Driver {
             bytes: (command::encode(UtcTime::EPOCH, request, actor, "", command).len() + overhead)
                 as u64,
         };
-        self.admit_storage(origin.budget_scope, claim)
+        self.check_disk(self.read_disk_space()?, origin.budget_scope, claim)?;
+        self.charge_budget(origin.budget_scope, claim, DiskSpace::default())
     }
 
     /// Returns true if this replica has applied the same request.
@@ -205,9 +241,49 @@ impl Driver {
     }
 }
 
+/// Returns the space that a claim must leave free, as a percentage of the disk's reserve.
+fn choose_floor_percent(scope: BudgetScope, claim: StorageClaim<'_>, is_answered: bool) -> u64 {
+    let is_long = claim.bytes > claim.kind.small_chat_bytes();
+    match (claim.kind, scope) {
+        (StorageKind::Text, _) if is_answered => 50,
+        (StorageKind::Text, BudgetScope::Exempt | BudgetScope::Address(_)) => 100,
+        (StorageKind::Text, BudgetScope::Contact) if !is_long => 125,
+        (StorageKind::Text, BudgetScope::Contact) => 175,
+        (StorageKind::Files, _) if is_answered => 175,
+        (StorageKind::Files, _) => FLOOR_PERCENT_MAX,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn files_stop_before_email_and_email_before_web_chat() {
+        let floor = |scope, kind, bytes, is_answered| {
+            let claim = StorageClaim {
+                chat: &"c".into(),
+                contact: "",
+                kind,
+                bytes,
+            };
+            choose_floor_percent(scope, claim, is_answered)
+        };
+        let browser = BudgetScope::Address(None);
+        let mail = BudgetScope::Contact;
+
+        let floors = [
+            floor(mail, StorageKind::Text, 300_000, true),
+            floor(browser, StorageKind::Text, 16_000, false),
+            floor(mail, StorageKind::Text, 2_000, false),
+            floor(mail, StorageKind::Text, 300_000, false),
+            floor(browser, StorageKind::Files, 4_096, false),
+        ];
+        assert!(floors.is_sorted_by(|a, b| a < b), "{floors:?}");
+
+        let answered_file = floor(mail, StorageKind::Files, 19_000_000, true);
+        assert!(floors[2] < answered_file && answered_file < floors[4]);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_reading_of_the_disk_is_reused_only_briefly() {

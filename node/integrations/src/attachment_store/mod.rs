@@ -13,6 +13,7 @@ mod sweep;
 use std::fmt::Display;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use axum::body::{Body, BodyDataStream};
@@ -23,12 +24,12 @@ use meridian_core::ids::ChatId;
 use meridian_core::model::conversation::{Attachment, EntryList, Person, ScanVerdict};
 use meridian_core::model::effect::Reject;
 use meridian_engine::context::NodeContext;
-use meridian_engine::driver::Driver;
+use meridian_engine::driver::{DiskSpace, Driver};
 use meridian_engine::grants::UploadScope;
 use meridian_engine::storage_budget::{BudgetScope, StorageCharge, StorageClaim, StorageKind};
 use meridian_environment::settings::files::AttachmentSettings;
 use meridian_rpc::status::{
-    StatusReason, file_too_large, invalid, is_disk_low, reject_status, status_with_reason,
+    StatusReason, file_too_large, invalid, reject_status, status_with_reason,
 };
 use meridian_runtime::blocking::block_in_place;
 use meridian_telemetry::metrics::{Operation, count_result};
@@ -72,6 +73,7 @@ pub(crate) fn install(
         settings: settings.files.clone(),
         spool: settings.data_dir.clone(),
         storing: Semaphore::new(STORING_MAX),
+        in_flight_bytes: AtomicU64::new(0),
     });
     registry.add_task(store.clone().run_sweeps());
     Ok(Some(store))
@@ -97,6 +99,27 @@ pub struct AttachmentStore {
     /// The directory for the unnamed files of uploads in progress.
     spool: PathBuf,
     storing: Semaphore,
+    /// The size of the visitors' files in flight. The disks do not show it yet.
+    in_flight_bytes: AtomicU64,
+}
+
+/// Counts a file as in flight until it is dropped.
+struct InFlightFile<'a> {
+    total: &'a AtomicU64,
+    bytes: u64,
+}
+
+impl<'a> InFlightFile<'a> {
+    fn new(total: &'a AtomicU64, bytes: u64) -> Self {
+        total.fetch_add(bytes, Ordering::SeqCst);
+        Self { total, bytes }
+    }
+}
+
+impl Drop for InFlightFile<'_> {
+    fn drop(&mut self) {
+        self.total.fetch_sub(self.bytes, Ordering::SeqCst);
+    }
 }
 
 impl AttachmentStore {
@@ -128,9 +151,9 @@ impl AttachmentStore {
             Err(status) => status,
         };
 
-        // The sender retries, so a full disk loses no file.
+        // A limit may last for days, and the message's text must not wait for its files.
         let is_limit = status.code() == Code::ResourceExhausted;
-        if is_disk_low(&status) || (!is_limit && status.get_details_retry_info().is_some()) {
+        if !is_limit && status.get_details_retry_info().is_some() {
             return Err(status);
         }
         let reason = status.message().trim_start_matches("name: ");
@@ -156,7 +179,7 @@ impl AttachmentStore {
             return Err(invalid("file", &format!("is empty; send 1 to {max} bytes")));
         }
 
-        let mut charge = self.admit_upload(scope, budget_scope, length)?;
+        let (mut charge, _in_flight) = self.admit_upload(scope, budget_scope, length)?;
         let mut file = self.spool_body(length, body).await?;
         let _permit = self.storing.acquire().await;
         let mut content = Vec::with_capacity(length as usize);
@@ -189,15 +212,15 @@ impl AttachmentStore {
         Ok(attachment)
     }
 
-    /// Charges a visitor's file to its source, and checks the room in a store that is a directory.
+    /// Charges a visitor's file to its budgets, and checks the room on the disks.
     fn admit_upload(
         &self,
         scope: UploadScope<'_>,
         budget_scope: BudgetScope,
         length: u64,
-    ) -> Result<StorageCharge, Status> {
+    ) -> Result<(StorageCharge, Option<InFlightFile<'_>>), Status> {
         if scope.person.is_staff() {
-            return Ok(StorageCharge::default());
+            return Ok((StorageCharge::default(), None));
         }
 
         let claim = StorageClaim {
@@ -207,12 +230,14 @@ impl AttachmentStore {
             bytes: length.max(BLOCK_BYTES),
         };
         // The location of an S3 store is no path.
-        if let Some(location) = &self.settings.attachments
-            && let Ok(disk) = block_in_place(|| rustix::fs::statvfs(location))
-        {
-            self.driver.check_disk(disk.into(), claim)?;
-        }
-        Ok(self.driver.admit_storage(budget_scope, claim)?)
+        let location = self.settings.attachments.as_ref();
+        let disk = location.and_then(|path| block_in_place(|| rustix::fs::statvfs(path)).ok());
+        let disk = disk.map(DiskSpace::from).unwrap_or_default();
+
+        let in_flight = InFlightFile::new(&self.in_flight_bytes, claim.bytes);
+        let total = self.in_flight_bytes.load(Ordering::SeqCst);
+        let charge = self.driver.admit_file(budget_scope, claim, disk, total)?;
+        Ok((charge, Some(in_flight)))
     }
 
     /// Writes a body to disk, so that slow uploads hold no memory.

@@ -47,6 +47,33 @@ impl FilesFixture {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_filling_disk_leaves_out_files_while_email_and_web_chat_go_on() {
+    let dir = tempfile::tempdir().unwrap();
+    let disk = rustix::fs::statvfs(dir.path()).unwrap();
+    let free_mib = (disk.f_bavail * disk.f_frsize) >> 20;
+    let mut flags = smtp::SmtpServer::new(dir.path()).node_flags("smtp");
+    flags.push("--email-reply-to=reply@example.com".into());
+    // About 1.6 reserves are free, which is too little for files and enough for short text.
+    flags.push(format!("--disk-reserve-mib={}", free_mib * 5 / 8));
+    let mut f = FilesFixture::start(dir.path(), &flags, 0).await;
+
+    let stored = f.ask_support(0, KIM, QUESTION).await;
+    assert_eq!(stored["result"], "EMAIL_RESULT_STORED");
+    let chat = f.anna.accept_next().await;
+    let entries = f.list_emailed_entries(&chat).await;
+    assert!(text_of(&entries[0]["text"]).ends_with("Is it large?"));
+    let notice = text_of(&entries[1]["text"]);
+    assert!(
+        notice.contains("bill.txt (the server is short of disk space"),
+        "{notice}"
+    );
+    assert!(f.list_store("chats").is_empty());
+
+    let web_chat = f.start_chat("v1", "").await;
+    f.send_text(&web_chat, &VISITOR, "Hello").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs aiosmtpd"]
 async fn a_new_email_starts_one_unverified_chat_and_is_answered_in_its_thread() {
     let dir = tempfile::tempdir().unwrap();

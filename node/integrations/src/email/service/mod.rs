@@ -29,6 +29,7 @@ use meridian_core::state::Chat;
 use meridian_engine::context::NodeContext;
 use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::{Driver, WriteOrigin};
+use meridian_engine::storage_budget::BudgetScope;
 use meridian_proto::livechat::v1::email_service_server::{EmailService, EmailServiceServer};
 use meridian_proto::livechat::v1::{
     DiscardHeldEmailsRequest, DiscardHeldEmailsResponse, ListHeldEmailsRequest,
@@ -125,14 +126,18 @@ impl EmailCaller {
             || !state.queues().contains_key(&chat.queue)
     }
 
-    /// Rejects the credentials that a visitor's browser can have.
-    fn check_mail_server(&self) -> Result<(), Status> {
-        if self.in_widget || !matches!(self.principal.scope, Scope::Any | Scope::One(_)) {
+    /// Reads a caller that delivers email. Rejects the credentials that a browser can have.
+    fn from_mail_server<T>(request: &Request<T>) -> Result<Self, Status> {
+        let mut caller = Self::from_request(request);
+        if caller.in_widget || !matches!(caller.principal.scope, Scope::Any | Scope::One(_)) {
             return Err(permission_denied(
                 "only an API key or a certificate may deliver email",
             ));
         }
-        Ok(())
+
+        // Strangers write the emails, even if an operator's key delivers them.
+        caller.origin.budget_scope = BudgetScope::Contact;
+        Ok(caller)
     }
 }
 
@@ -228,8 +233,7 @@ impl EmailHandler {
         request: axum::extract::Request,
     ) -> Result<ReceiveEmailResponse, Status> {
         let request = Request::from_http(request);
-        let caller = EmailCaller::from_request(&request);
-        caller.check_mail_server()?;
+        let caller = EmailCaller::from_mail_server(&request)?;
 
         // The rest of a large email is read too. A sender that is cut off would retry for days.
         let mut chunks = request.into_inner().into_data_stream();
@@ -270,8 +274,7 @@ impl EmailService for EmailHandler {
         &self,
         request: Request<ReceiveEmailRequest>,
     ) -> Result<Response<ReceiveEmailResponse>, Status> {
-        let caller = EmailCaller::from_request(&request);
-        caller.check_mail_server()?;
+        let caller = EmailCaller::from_mail_server(&request)?;
 
         let email = request.get_ref();
         let response = self
