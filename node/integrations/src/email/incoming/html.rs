@@ -2,7 +2,8 @@
 //!
 //! The converter of `mail-parser` loses what replies need: blocks, quotes, tables and links.
 
-use mail_parser::decoders::html::add_html_token;
+use html5gum::emitters::callback::{CallbackEmitter, CallbackEvent};
+use html5gum::{Span, State, Tokenizer};
 
 use super::TEXT_BYTES_MAX;
 use super::table::Table;
@@ -25,14 +26,26 @@ const BLOCKS: [&str; 16] = [
     "h6",
     "blockquote",
 ];
+/// The elements whose content is neither shown nor markup.
 const HIDDEN: [&str; 3] = ["style", "script", "title"];
 /// Deeper quotes get no further marks, so that the text cannot outgrow the HTML by much.
 const QUOTE_MARKS_MAX: usize = 4;
-/// The length of the longest named entity.
-const ENTITY_BYTES_MAX: usize = 33;
+
+/// A tag, with the few attributes that affect the text.
+#[derive(Default)]
+struct Tag {
+    name: String,
+    href: Option<String>,
+    colspan: Option<String>,
+    role: Option<String>,
+}
 
 #[derive(Default)]
 struct TextWriter {
+    /// The start tag that is being read.
+    tag: Tag,
+    /// The name of the attribute whose value comes next.
+    attribute: Vec<u8>,
     text: String,
     line: String,
     quote_depth: usize,
@@ -49,41 +62,84 @@ struct TextWriter {
 /// Returns the text of an HTML document. Quoted lines begin with `>`, and rows of data with `|`.
 pub(super) fn convert_html(html: &str) -> String {
     let mut writer = TextWriter::default();
-    let mut rest = html;
 
-    while let Some(start) = find_tag(rest) {
-        writer.write_text(&rest[..start]);
-        let markup = &rest[start + 1..];
-        let end = if markup.starts_with("!--") {
-            "-->"
-        } else {
-            ">"
-        };
-        let (tag, after) = markup.split_once(end).unwrap_or((markup, ""));
-        writer.write_tag(tag);
-        rest = after;
+    // The callback keeps no tokens, so a tag with a million attributes costs no memory.
+    let callback = |event: CallbackEvent<'_>, _: Span<()>| writer.write_event(event);
+    let mut tokenizer = Tokenizer::new_with_emitter(html, CallbackEmitter::new(callback));
+    while let Some(Ok(state)) = tokenizer.next() {
+        tokenizer.set_state(state);
     }
+    drop(tokenizer);
 
-    writer.write_text(rest);
     writer.end_line();
     writer.text
 }
 
-fn find_tag(html: &str) -> Option<usize> {
-    let mut pairs = html.as_bytes().windows(2);
-    pairs.position(|two| {
-        two[0] == b'<' && (two[1].is_ascii_alphabetic() || b"/!?".contains(&two[1]))
-    })
+impl Tag {
+    fn new(name: &[u8]) -> Self {
+        Self {
+            name: String::from_utf8_lossy(name).into_owned(),
+            ..Self::default()
+        }
+    }
+
+    /// Keeps the first value of an attribute, as a browser does.
+    fn set_value(&mut self, attribute: &[u8], value: &[u8]) {
+        let field = match attribute {
+            b"href" => &mut self.href,
+            b"colspan" => &mut self.colspan,
+            b"role" => &mut self.role,
+            _ => return,
+        };
+        field.get_or_insert_with(|| String::from_utf8_lossy(value).trim().to_owned());
+    }
+
+    fn is_layout(&self) -> bool {
+        self.role.as_deref() == Some("presentation")
+    }
+
+    fn count_columns(&self) -> usize {
+        let span = self.colspan.as_deref().and_then(|span| span.parse().ok());
+        span.unwrap_or(1)
+    }
+
+    /// Returns the address of a link to the web, on one line.
+    fn find_link_target(&self) -> Option<String> {
+        let href = self.href.as_ref().filter(|href| href.starts_with("http"))?;
+        Some(href.replace(' ', "%20").replace(char::is_whitespace, ""))
+    }
 }
 
 impl TextWriter {
-    fn write_text(&mut self, html: &str) {
+    /// Writes one event. Returns the state in which the tokenizer must go on, if that changes.
+    fn write_event(&mut self, event: CallbackEvent<'_>) -> Option<State> {
+        match event {
+            CallbackEvent::String { value } => self.write_text(&String::from_utf8_lossy(value)),
+            CallbackEvent::OpenStartTag { name } => self.tag = Tag::new(name),
+            CallbackEvent::AttributeName { name } => name.clone_into(&mut self.attribute),
+            CallbackEvent::AttributeValue { value } => self.tag.set_value(&self.attribute, value),
+            CallbackEvent::CloseStartTag { self_closing } => {
+                let tag = std::mem::take(&mut self.tag);
+                self.write_tag(&tag, true);
+                // Some programs write XHTML, whose `<title/>` must not hide the whole email.
+                self.is_hidden = HIDDEN.contains(&tag.name.as_str()) && !self_closing;
+                return self.is_hidden.then_some(State::RawText);
+            }
+            CallbackEvent::EndTag { name } => {
+                self.is_hidden = false;
+                self.write_tag(&Tag::new(name), false);
+            }
+            _ => {}
+        }
+        None
+    }
+
+    fn write_text(&mut self, text: &str) {
         if self.is_hidden {
             return;
         }
 
-        let text = decode_entities(html);
-        self.write_cell(&text);
+        self.write_cell(text);
         for c in text.chars() {
             if self.is_preformatted && c == '\n' {
                 self.end_line();
@@ -95,17 +151,14 @@ impl TextWriter {
         }
     }
 
-    fn write_tag(&mut self, tag: &str) {
-        let opens = !tag.starts_with('/');
-        let mut words = tag.split(|c: char| c == '/' || c.is_whitespace());
-        let name = words.find(|word| !word.is_empty()).unwrap_or_default();
-        let name = name.to_ascii_lowercase();
-        if BLOCKS.contains(&name.as_str()) && !self.line.is_empty() {
+    fn write_tag(&mut self, tag: &Tag, opens: bool) {
+        let name = tag.name.as_str();
+        if BLOCKS.contains(&name) && !self.line.is_empty() {
             self.end_line();
         }
-        self.track_table(&name, tag, opens);
+        self.track_table(tag, opens);
 
-        match name.as_str() {
+        match name {
             "br" => self.end_line(),
             "p" if !opens => self.end_line(),
             "td" | "th" => self.write_text(" "),
@@ -113,9 +166,8 @@ impl TextWriter {
             "pre" => self.is_preformatted = opens,
             "blockquote" if opens => self.quote_depth += 1,
             "blockquote" => self.quote_depth = self.quote_depth.saturating_sub(1),
-            "a" if opens => self.link = find_link_target(tag),
+            "a" if opens => self.link = tag.find_link_target(),
             "a" => self.end_link(),
-            name if HIDDEN.contains(&name) => self.is_hidden = opens,
             _ => {}
         }
     }
@@ -133,10 +185,11 @@ impl TextWriter {
     }
 
     /// Collects a table beside its plain text. Only its end shows if it holds data.
-    fn track_table(&mut self, name: &str, tag: &str, opens: bool) {
+    fn track_table(&mut self, tag: &Tag, opens: bool) {
+        let name = tag.name.as_str();
         match (name, opens, &mut self.table) {
             // This drops an outer table, which only arranges the page.
-            ("table", true, _) => self.table = (!tag.contains("presentation")).then(Table::default),
+            ("table", true, _) => self.table = (!tag.is_layout()).then(Table::default),
             ("table", false, _) => self.end_table(),
             ("tr", true, Some(table)) => {
                 if table.is_empty() {
@@ -144,7 +197,7 @@ impl TextWriter {
                 }
                 table.begin_row();
             }
-            ("td" | "th", true, Some(table)) => table.begin_cell(find_column_span(tag)),
+            ("td" | "th", true, Some(table)) => table.begin_cell(tag.count_columns()),
             _ if name == "br" || BLOCKS.contains(&name) => self.write_cell(" "),
             _ => {}
         }
@@ -184,33 +237,40 @@ impl TextWriter {
     }
 }
 
-fn find_column_span(tag: &str) -> usize {
-    let value = tag.split_once("colspan=").unwrap_or_default().1;
-    let mut numbers = value
-        .trim_start_matches(['"', '\''])
-        .split(|c: char| !c.is_ascii_digit());
-    numbers.next().and_then(|n| n.parse().ok()).unwrap_or(1)
-}
+#[cfg(test)]
+mod tests {
+    use super::convert_html;
 
-fn find_link_target(tag: &str) -> Option<String> {
-    let (_, value) = tag.split_once("href=")?;
-    let value = value.trim_start_matches(['"', '\'']);
-    let target = value.split(['"', '\'', ' ']).next()?;
-    target.starts_with("http").then(|| decode_entities(target))
-}
-
-fn decode_entities(html: &str) -> String {
-    let mut text = String::new();
-    let mut rest = html;
-
-    while let Some(start) = rest.find('&') {
-        text += &rest[..start];
-        let after = rest.bytes().skip(start + 1).take(ENTITY_BYTES_MAX);
-        let name = after.take_while(|byte| byte.is_ascii_alphanumeric() || *byte == b'#');
-        let end = start + 1 + name.count();
-        let end = end + usize::from(rest[end..].starts_with(';'));
-        add_html_token(&mut text, &rest.as_bytes()[start..end], false);
-        rest = &rest[end..];
+    #[test]
+    fn markup_ends_where_a_browser_ends_it() {
+        for (html, text) in [
+            (r#"A<img alt="a > b">B"#, "AB"),
+            ("A<p title='<b>x</b>'>B", "A\nB"),
+            ("<script>if (a<b) c = '<!--'</script>A", "A"),
+            ("<style>a::after { content: '</title>' }</STYLE>A", "A"),
+            ("<title/>A<!-->B<!-- c --!>C", "ABC"),
+            ("<noscript><b>A</b></noscript>", "A"),
+            (
+                r#"<a title="href=http://x" HREF = "http://a/?b&copy=1">A</a>"#,
+                "A <http://a/?b&copy=1>",
+            ),
+            ("<a href='http://a/b c\nd'>A</a>", "A <http://a/b%20cd>"),
+        ] {
+            assert_eq!(convert_html(html).trim(), text, "{html}");
+        }
     }
-    text + rest
+
+    /// A reader that searched the rest of the text at each piece would not finish in time.
+    #[test]
+    fn long_runs_of_unfinished_markup_are_read_once() {
+        for (start, piece) in [
+            ("<p ", "a=b "),
+            ("<p a='", "&am"),
+            ("<!--", "<!-"),
+            ("<style>", "</s"),
+        ] {
+            let html = format!("A{start}{}", piece.repeat(200_000));
+            assert_eq!(convert_html(&html).trim(), "A", "{start}");
+        }
+    }
 }
