@@ -22,7 +22,13 @@ workspace:
     - {channel: sms, weight: 1, interrupting: true}
   email_unread_after: 5m
   email_signature: "Kind regards,\n{{agent_name}} · {{workspace_name}}"
-  support_addresses: [{address: help@shop.example, queue: support, topic_queues: [sales], language: en}]
+  support_addresses:
+    - address: help@shop.example
+      queue: support
+      topic_queues: [sales]
+      language: en
+      email_from: Shop Support <help@shop.example>
+      email_signature: "{{agent_name}} · Support"
   review_sample_size: 5
   scorecard:
     - {id: solved, text: "Was the request solved?", weight: 3}

@@ -23,7 +23,7 @@ use meridian_engine::images::format_image_url;
 use meridian_identity::credentials::AccessRole;
 use meridian_integrations::Integrations;
 use meridian_integrations::bots::answers::{ReplyAudience, ReplyContext, ReplyIndex};
-use meridian_integrations::email::format_signature;
+use meridian_integrations::email::{choose_signature, format_signature};
 use meridian_integrations::matching::{QuestionMatcher, QuestionSource};
 use meridian_proto::livechat::v1::page_service_server::{PageService, PageServiceServer};
 use meridian_proto::livechat::v1::*;
@@ -84,11 +84,26 @@ pub(crate) fn describe_caller(
         .unwrap_or_default();
     let workspace = state.workspace();
     let author = agent.map_or_else(|| state.supervisor_name(&name), |a| a.config.name.as_str());
-    let email_signature = format_signature(&workspace.email_signature, author, &workspace.name);
+    let sign = |support| {
+        let template = choose_signature(workspace, support);
+        format_signature(template, author, &workspace.name)
+    };
+
+    let supports = workspace.support_addresses.iter();
+    let special = supports.filter(|s| !s.email_from.is_empty() || !s.email_signature.is_empty());
+    let address_senders = special.map(|support| AddressSender {
+        support_address: support.address.clone(),
+        email_from: support
+            .split_sender()
+            .map_or(email_from, |own| own.1)
+            .to_owned(),
+        email_signature: sign(Some(support)),
+    });
 
     WhoAmIResponse {
         email_from: email_from.to_owned(),
-        email_signature,
+        email_signature: sign(None),
+        address_senders: address_senders.collect(),
         role: principal.role.as_str().to_owned(),
         actor: Actor::new("supervisor", &name).into(),
         display_name: state.supervisor_name(&name).to_owned(),

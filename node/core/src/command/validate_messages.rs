@@ -137,6 +137,12 @@ impl VisitContext {
             0,
             EMAIL_HEADER_BYTES_MAX,
         )?;
+        check_length(
+            "to",
+            self.support_address.or_empty(),
+            0,
+            EMAIL_HEADER_BYTES_MAX,
+        )?;
         check_length("subject", &self.email_subject, 0, EMAIL_HEADER_BYTES_MAX)?;
         check_length(
             "message_id",

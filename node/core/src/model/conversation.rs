@@ -582,6 +582,8 @@ pub struct VisitContext {
     pub email_message_id: Option<String>,
     /// The `From` of the email that started the thread, if any.
     pub email_from: Option<String>,
+    /// The support address that received the email that started the thread, if any.
+    pub support_address: Option<String>,
     /// True if the mail server has proven `email_from`.
     pub sender_verified: bool,
     /// True if the conversation happens in another system. The core sets it.

@@ -1,6 +1,7 @@
-//! The addresses of a message by email.
+//! The addresses of a message by email, and the sender of a support address.
 
 use crate::limits::EMAIL_HEADER_BYTES_MAX;
+use crate::model::SupportAddress;
 use crate::model::validate::{CheckResult, check_count, check_length};
 
 /// The channel of the chats that an email starts.
@@ -9,6 +10,17 @@ pub const EMAIL_CHANNEL: &str = "email";
 pub const RECIPIENTS_SHOWN_MAX: usize = 20;
 /// Maximum ids of earlier emails that a received email keeps.
 pub const REFERENCES_MAX: usize = 10;
+
+impl SupportAddress {
+    /// Returns the name and the address in `email_from`, if it is set. The name may be empty.
+    pub fn split_sender(&self) -> Option<(&str, &str)> {
+        let sender = self.email_from.trim();
+        let named = sender.strip_suffix('>').and_then(|s| s.rsplit_once('<'));
+        let (name, address) = named.unwrap_or(("", sender));
+
+        (!sender.is_empty()).then_some((name.trim().trim_matches('"'), address))
+    }
+}
 
 /// The mail server's verdict on an email's author. The numbers are those of the public API.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, strum::FromRepr)]

@@ -284,6 +284,7 @@ convert_record! {
         email_subject,
         email_message_id,
         email_from,
+        support_address,
         sender_verified,
         widget,
         signed_out,

@@ -135,6 +135,7 @@ pub fn chat_to_api(state: &State, c: &Chat) -> api::Chat {
         escalation_reference,
         topic: c.topic.clone(),
         subject: c.visit.email_subject.clone(),
+        support_address: c.visit.support_address.or_empty().into(),
         turn: c.bot.turn.map(super::bot::turn_to_api),
         note: c.note.clone(),
         shift_handover: state

@@ -10,6 +10,7 @@ use lettre::message::header::{HeaderName, HeaderValue};
 use lettre::message::{Mailbox, MessageBuilder, MultiPart, SinglePart};
 use lettre::{Address, Message};
 use meridian_core::ids::OrEmpty;
+use meridian_core::model::SupportAddress;
 use meridian_core::model::conversation::ScanVerdict;
 use meridian_core::model::copies::CopyId;
 use meridian_core::model::outbox::{Delivery, DeliveryId, Email, EmailKind};
@@ -28,7 +29,7 @@ use super::draft::EmailDraft;
 use super::enclosures::read_enclosures;
 use super::incoming::NO_ANSWER_HEADER;
 use super::letter::{Brand, Letter, clean_line};
-use super::personal::{PersonalLetter, format_signature};
+use super::personal::{PersonalLetter, choose_signature, format_signature};
 use super::reply_address::sign_reply_address;
 use super::sign_in::write_sign_in_letter;
 use super::smtp::to_ascii_domain;
@@ -123,7 +124,7 @@ impl Mailer {
                 self.link_files(&driver.state(), &draft.chat, &mut letter, now);
             }
 
-            let sender = self.name_sender(&draft, &letter);
+            let sender = name_sender(&draft, &letter);
             let start = start_message(sender, &letter, &draft.words, to.clone(), delivery.due);
             let mut start = start.message_id(Some(draft.number_message_id(emails.len())));
             let has_person = letter.messages.iter().any(|message| message.by_person);
@@ -131,7 +132,7 @@ impl Mailer {
                 start = add_header(start, AUTOMATIC_HEADER);
             }
 
-            let message = self.build_message(start, &draft, &letter, files);
+            let message = build_message(start, &draft, &letter, files);
             emails.push(ComposedEmail {
                 message: message.map_err(report_malformed)?,
                 is_personal: has_person && email.kind == EmailKind::Unread,
@@ -156,7 +157,7 @@ impl Mailer {
         let message_id = self.format_message_id(&state, id)?;
         drop(state);
 
-        let sender = self.name_team(&draft.brand);
+        let sender = self.name_team(&draft.brand, None);
         let message = start_message(sender, &draft.letter, &draft.words, to, due);
         let message = add_header(message, AUTOMATIC_HEADER);
         let body = MultiPart::alternative_plain_html(
@@ -199,10 +200,16 @@ impl Mailer {
             Some(first) => format!("<{first}>"),
         };
 
+        let workspace = state.workspace();
+        let mut supports = workspace.support_addresses.iter();
+        let support = supports.find(|s| chat.visit.support_address.as_ref() == Some(&s.address));
+        let brand = find_brand(state, &chat, &self.public_url);
+
         Some(EmailDraft {
             kind: email.kind,
             words: choose_words(state, &chat),
-            brand: find_brand(state, &chat, &self.public_url),
+            from: self.name_team(&brand, support),
+            brand,
             zone: zone.unwrap_or(TimeZone::UTC),
             is_verified: is_own && chat.details.email_verified,
             code: verification.and_then(|open| derive_code(&chat.id, open, state)),
@@ -211,8 +218,8 @@ impl Mailer {
             reply_to: mailbox.and_then(|mailbox| sign_reply_address(mailbox, &chat, state)),
             message_id: self.format_message_id(state, id)?,
             thread_id,
-            organisation: state.workspace().name.clone(),
-            signature: state.workspace().email_signature.clone(),
+            organisation: workspace.name.clone(),
+            signature: choose_signature(workspace, support).to_owned(),
             thread: None,
             chat,
         })
@@ -242,56 +249,61 @@ impl Mailer {
         }
     }
 
-    fn name_team(&self, brand: &Brand) -> Mailbox {
-        let name = self.from.name.as_ref().unwrap_or(&brand.team);
-        Mailbox::new(Some(clean_line(name)), self.from.email.clone())
+    /// Returns the sender of a support address, or else the node's.
+    fn name_team(&self, brand: &Brand, support: Option<&SupportAddress>) -> Mailbox {
+        let own = support.and_then(SupportAddress::split_sender);
+        let own_name = own.map(|(name, _)| name).filter(|name| !name.is_empty());
+        let own_address = own.and_then(|(_, address)| address.parse().ok());
+
+        let name = own_name.or(self.from.name.as_deref());
+        let address = own_address.unwrap_or_else(|| self.from.email.clone());
+        Mailbox::new(Some(clean_line(name.unwrap_or(&brand.team))), address)
+    }
+}
+
+/// Returns the `From` of an email. A letter has its author's name before the team's.
+fn name_sender(draft: &EmailDraft, letter: &Letter) -> Mailbox {
+    let mut sender = draft.from.clone();
+    let first = letter.messages.first().filter(|_| draft.is_letter());
+    if let Some(message) = first.filter(|message| !message.author.is_empty()) {
+        let author = clean_line(&message.author);
+        sender.name = sender.name.map(|team| format!("{author} ({team})"));
+    }
+    sender
+}
+
+fn build_message(
+    mut message: MessageBuilder,
+    draft: &EmailDraft,
+    letter: &Letter,
+    files: Vec<SinglePart>,
+) -> Result<Message, lettre::error::Error> {
+    let name = draft.from.name.clone();
+    for copy in letter
+        .copies
+        .iter()
+        .filter_map(|copy| parse_recipient(copy))
+    {
+        message = message.cc(to_ascii_domain(copy).into());
+    }
+    if let Some(address) = draft.reply_to.clone() {
+        message = message.reply_to(Mailbox::new(name, to_ascii_domain(address)));
+    }
+    if draft.kind != EmailKind::Unread {
+        message = add_header(message, (NO_ANSWER_HEADER, "yes"));
+    }
+    if draft.kind != EmailKind::Verification {
+        let references = list_references(draft, letter);
+        let parent = references.last().cloned().unwrap_or_default();
+        message = message.in_reply_to(parent).references(references.join(" "));
     }
 
-    /// Returns the `From` of an email. A letter has its author's name before the team's.
-    fn name_sender(&self, draft: &EmailDraft, letter: &Letter) -> Mailbox {
-        let mut sender = self.name_team(&draft.brand);
-        let first = letter.messages.first().filter(|_| draft.is_letter());
-        if let Some(message) = first.filter(|message| !message.author.is_empty()) {
-            let author = clean_line(&message.author);
-            sender.name = sender.name.map(|team| format!("{author} ({team})"));
-        }
-        sender
+    let body = render_body(draft, letter);
+    if files.is_empty() {
+        return message.multipart(body);
     }
-
-    fn build_message(
-        &self,
-        mut message: MessageBuilder,
-        draft: &EmailDraft,
-        letter: &Letter,
-        files: Vec<SinglePart>,
-    ) -> Result<Message, lettre::error::Error> {
-        let name = self.name_team(&draft.brand).name;
-        for copy in letter
-            .copies
-            .iter()
-            .filter_map(|copy| parse_recipient(copy))
-        {
-            message = message.cc(to_ascii_domain(copy).into());
-        }
-        if let Some(address) = draft.reply_to.clone() {
-            message = message.reply_to(Mailbox::new(name, to_ascii_domain(address)));
-        }
-        if draft.kind != EmailKind::Unread {
-            message = add_header(message, (NO_ANSWER_HEADER, "yes"));
-        }
-        if draft.kind != EmailKind::Verification {
-            let references = list_references(draft, letter);
-            let parent = references.last().cloned().unwrap_or_default();
-            message = message.in_reply_to(parent).references(references.join(" "));
-        }
-
-        let body = render_body(draft, letter);
-        if files.is_empty() {
-            return message.multipart(body);
-        }
-        let mixed = MultiPart::mixed().multipart(body);
-        message.multipart(files.into_iter().fold(mixed, MultiPart::singlepart))
-    }
+    let mixed = MultiPart::mixed().multipart(body);
+    message.multipart(files.into_iter().fold(mixed, MultiPart::singlepart))
 }
 
 /// Sets the headers that all emails have.

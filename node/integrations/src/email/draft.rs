@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use jiff::tz::TimeZone;
 use lettre::Address;
+use lettre::message::Mailbox;
 use meridian_core::model::conversation::{ConversationEntry, MessageContent, ScanVerdict};
 use meridian_core::model::email::Envelope;
 use meridian_core::model::outbox::{Delivery, EmailKind};
@@ -39,6 +40,8 @@ pub(super) struct EmailDraft {
     pub(super) code: Option<String>,
     pub(super) link: Option<String>,
     pub(super) survey_link: Option<String>,
+    /// The team's name and address.
+    pub(super) from: Mailbox,
     pub(super) reply_to: Option<Address>,
     pub(super) message_id: String,
     /// The id that all emails of the chat refer to, so that they form one thread.

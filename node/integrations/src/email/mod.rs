@@ -28,7 +28,7 @@ use meridian_environment::env::MailServer;
 
 pub(crate) use self::brand::choose_words;
 pub(crate) use self::compose::Mailer;
-pub use self::personal::format_signature;
+pub use self::personal::{choose_signature, format_signature};
 use self::sender::{EmailSender, announce_email_node};
 use self::service::EmailHandler;
 use self::smtp::SmtpRelay;

@@ -4,6 +4,7 @@
 
 use maud::{DOCTYPE, Markup, html};
 use meridian_core::model::reply_variable::{ReplyVariable, fill_variables};
+use meridian_core::model::{SupportAddress, Workspace};
 
 use super::letter::{Letter, LetterMessage, clean_line, render_part};
 use super::thread::Quote;
@@ -18,6 +19,16 @@ pub(super) struct PersonalLetter<'a> {
     pub(super) words: &'a Words,
     pub(super) signature: String,
     pub(super) quote: Option<Quote>,
+}
+
+/// Returns the template of a support address's signature, or else that of the workspace.
+pub fn choose_signature<'a>(
+    workspace: &'a Workspace,
+    support: Option<&'a SupportAddress>,
+) -> &'a str {
+    let own = support.map(|support| support.email_signature.trim());
+    own.filter(|template| !template.is_empty())
+        .unwrap_or(&workspace.email_signature)
 }
 
 /// Returns the author's name and the team's signature. An empty `template` stands for the team.

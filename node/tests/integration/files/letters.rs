@@ -4,6 +4,7 @@ use super::smtp::SmtpServer;
 use super::*;
 
 const KIM: &str = "kim@example.com";
+const SALES: &str = "sales@example.com";
 const PASS: &str = "Authentication-Results: mx.example; dmarc=pass header.from=example.com";
 const FAIL: &str = "Authentication-Results: mx.example; dmarc=fail header.from=example.com";
 /// No test waits this long, so each letter that arrives has left at once.
@@ -17,16 +18,21 @@ struct Correspondence {
 }
 
 impl Correspondence {
-    async fn start(dir: &Path) -> Self {
+    async fn start(dir: &Path, unread_after_ms: u64) -> Self {
         let mut smtp = SmtpServer::new(dir);
         smtp.listen("starttls", "smtp").await;
         let mut flags = smtp.node_flags("smtp");
         flags.push("--email-reply-to=reply@example.com".into());
         flags.push("--email-authserv-id=mx.example".into());
-        let mut f = FilesFixture::start(dir, &flags, UNREAD_AFTER_MS).await;
+        let mut f = FilesFixture::start(dir, &flags, unread_after_ms).await;
 
         let mut config = f.call("AdminService/GetConfiguration", json!({})).await;
         config["configuration"]["workspace"]["emailSignature"] = json!("Billing, Lisbon");
+        let addresses = &mut config["configuration"]["workspace"]["supportAddresses"];
+        addresses.as_array_mut().unwrap().push(json!({
+            "address": SALES, "queue": "support", "emailFrom": format!("Sales <{SALES}>"),
+            "emailSignature": "{{agent_name}} of Sales",
+        }));
         let request = json!({"requestId": unique_id(), "put": config["configuration"]});
         f.call("AdminService/ApplyConfiguration", request).await;
 
@@ -76,6 +82,7 @@ impl Correspondence {
         assert_eq!(first["subject"], "Re: Lamp");
         assert_eq!(first["parent"], "<1@example.com>");
         assert!(text_of(&first["sender"]).starts_with("Anna B ("), "{first}");
+        assert_eq!(first["from"], "help@example.com");
         assert!(first["automatic"].is_null(), "{first}");
 
         self.reply(&first, FAIL, "<3@example.com>", "Cheap pills")
@@ -101,11 +108,7 @@ impl Correspondence {
         let letter = self.answer(files).await;
         assert_eq!(letter["files"], json!({"small.txt": "SMALL"}));
 
-        let text = text_of(&letter["text"]);
-        let link = text.lines().find_map(|line| line.split_once("/download?"));
-        let url = self
-            .f
-            .url(2, &format!("/download?{}", link.expect("a link").1));
+        let url = self.find_link(&letter, "/download?");
         let download = curl(&["-H", "sec-fetch-site: cross-site", &url]).await;
         assert_eq!(download.body.len(), content.len());
         assert_eq!(curl(&[&format!("{url}x")]).await.status, 401);
@@ -165,13 +168,57 @@ impl Correspondence {
         let query = format!("chat_id={}&number={number}", self.chat);
         assert_eq!(self.f.download_file(&query).await.status, 200);
     }
+
+    /// Returns the URL on a node of the link in an email whose path begins with `start`.
+    fn find_link(&self, email: &Value, start: &str) -> String {
+        let text = text_of(&email["text"]);
+        let link = text.lines().find_map(|line| line.split_once(start));
+        self.f.url(2, &format!("{start}{}", link.expect(&text).1))
+    }
+
+    async fn check_sales_thread(&mut self) {
+        let question = "Subject: Offer\n\nHow much?";
+        expect_json(self.f.post_email(0, KIM, SALES, question).await);
+        self.chat = self.f.anna.accept_next().await;
+        let letter = self.answer(json!([{"text": "Ten"}])).await;
+        assert_sent_by_sales(&letter, "Ten");
+
+        // The reply goes to the signed address, and starts another chat after the close.
+        self.f.close_chat(&self.chat).await;
+        assert_eq!(self.smtp.next_email().await["from"], SALES, "the survey");
+        self.reply(&letter, FAIL, "<5@example.com>", "And two?")
+            .await;
+        self.chat = self.f.anna.accept_next().await;
+        assert_sent_by_sales(&self.answer(json!([{"text": "Twenty"}])).await, "Twenty");
+
+        let described = self.f.describe_chat(&self.chat).await;
+        assert_eq!(described["supportAddress"], SALES);
+        let caller = self.f.call("PageService/WhoAmI", json!({})).await;
+        assert_eq!(caller["addressSenders"][0]["emailFrom"], SALES);
+    }
+}
+
+#[track_caller]
+fn assert_sent_by_sales(letter: &Value, answer: &str) {
+    assert_eq!(letter["from"], SALES);
+    assert_eq!(letter["sender"], "Anna B (Sales)");
+    let text = format!("{answer}\n\nAnna B of Sales");
+    assert_eq!(text_of(&letter["text"]).trim_end(), text);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
+async fn a_support_address_answers_with_its_own_sender_and_signature() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut correspondence = Correspondence::start(dir.path(), 1).await;
+    correspondence.check_sales_thread().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs aiosmtpd"]
 async fn a_customer_who_wrote_an_email_gets_letters_in_one_thread() {
     let dir = tempfile::tempdir().unwrap();
-    let mut correspondence = Correspondence::start(dir.path()).await;
+    let mut correspondence = Correspondence::start(dir.path(), UNREAD_AFTER_MS).await;
 
     correspondence.check_thread().await;
     correspondence.check_large_file().await;

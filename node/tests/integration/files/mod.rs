@@ -112,8 +112,7 @@ impl FilesFixture {
         workspace.support_addresses = vec![SupportAddress {
             address: SUPPORT_ADDRESS.into(),
             queue: "support".into(),
-            language: String::new(),
-            topic_queues: Vec::new(),
+            ..SupportAddress::default()
         }];
         apply_config(&nodes[..2], config).await;
         let mut anna = Desktop::open(&nodes[0], 0).await.unwrap();

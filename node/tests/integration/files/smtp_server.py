@@ -47,6 +47,7 @@ class Handler:
         }
         fields |= {"parent": message["In-Reply-To"], "automatic": message["Auto-Submitted"]}
         fields["sender"] = message["From"].addresses[0].display_name
+        fields["from"] = message["From"].addresses[0].addr_spec
         fields["raw"] = envelope.content.decode(errors="replace")
         if message["Reply-To"]:
             fields["reply_to"] = message["Reply-To"].addresses[0].addr_spec

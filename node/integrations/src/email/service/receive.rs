@@ -197,7 +197,10 @@ impl EmailHandler {
             .iter()
             .chain(&self.reply_to)
             .map(AsRef::<str>::as_ref);
-        let mut all = own.chain(support.map(|support| support.address.as_str()));
+        let senders = support.clone().filter_map(|s| Some(s.split_sender()?.1));
+        let mut all = own
+            .chain(support.map(|support| support.address.as_str()))
+            .chain(senders);
 
         let mailbox = remove_tag(address);
         all.any(|own| remove_tag(own).eq_ignore_ascii_case(&mailbox))

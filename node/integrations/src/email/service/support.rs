@@ -261,6 +261,7 @@ fn describe_chat(
             email_subject: author.envelope.subject.clone(),
             email_message_id: non_empty(email.message_id.as_str()),
             email_from: non_empty(author.envelope.from.as_str()),
+            support_address: non_empty(entry_point.address.as_str()),
             sender_verified: author.envelope.is_proven_from(&author.address),
             ..VisitContext::default()
         }),
@@ -293,6 +294,8 @@ mod tests {
                 queue: "mail".into(),
                 language: None,
                 topic_queues: Vec::new(),
+                email_from: String::new(),
+                email_signature: String::new(),
             }],
             ..Workspace::default()
         };
