@@ -12,7 +12,7 @@ use meridian_identity::credentials::tokens::{sign_value, verify_value};
 use meridian_identity::credentials::visitor_tokens::{
     VISITOR_TOKEN_MS_MAX, sign_visitor_value, verify_visitor_value,
 };
-use meridian_identity::credentials::widget_tokens::LinkToken;
+use meridian_identity::credentials::widget_tokens::{LinkToken, digest_recipient};
 use meridian_proto::log::v1 as log;
 use meridian_rpc::protocol::{DOWNLOAD_PATH, TRANSCRIPT_PATH};
 use meridian_time::{Millis, UtcTime};
@@ -76,6 +76,26 @@ pub fn issue_chat_link(chat: &Chat, state: &State, until: UtcTime) -> Option<Str
     Some(format!("/embed/{}#link={}", link.widget, link.sign(state)?))
 }
 
+/// The address to which a link was emailed. The link ends when its chat gets another address,
+/// because the former one may be a stranger's.
+///
+/// It is a digest. The links of version 0.2.0 and earlier have none, and last until they expire.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LinkRecipient(pub Option<String>);
+
+impl LinkRecipient {
+    /// Returns the recipient of a chat's emails.
+    pub fn from_chat(chat: &Chat) -> Self {
+        let digest = digest_recipient(chat.id.as_str(), &chat.details.email);
+        Self(Some(digest))
+    }
+
+    /// Returns true if the chat still has this address.
+    pub fn is_current(&self, chat: &Chat) -> bool {
+        self.0.is_none() || *self == Self::from_chat(chat)
+    }
+}
+
 /// The permission to read a visitor's transcript.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TranscriptLink {
@@ -116,12 +136,14 @@ pub struct FileLink {
     pub chat: ChatId,
     /// The number of the message.
     pub number: u32,
+    /// The chat's address when the link was sent.
+    pub recipient: LinkRecipient,
 }
 
 impl FileLink {
     /// Returns the signed link below `public_url`. It lasts as long as an email's other links.
     pub fn sign_url(&self, state: &State, public_url: &str, now: UtcTime) -> Option<String> {
-        let claim = (self.chat.as_str(), self.number);
+        let claim = (self.chat.as_str(), self.number, &self.recipient.0);
         let until = now + VISITOR_TOKEN_MS_MAX;
         let token = sign_visitor_value(FILE_LINK_PREFIX, &claim, state, until)?;
         Some(format!("{public_url}{DOWNLOAD_PATH}?token={token}"))
@@ -132,11 +154,17 @@ impl FileLink {
         // A node whose clock is behind must accept a new link.
         let lifetime_max = VISITOR_TOKEN_MS_MAX.saturating_add(Millis::HOUR);
         let token = find_token(query)?;
-        let (chat, number): (String, u32) =
-            verify_visitor_value(FILE_LINK_PREFIX, token, state, now, lifetime_max)?;
+        let claim = verify_visitor_value(FILE_LINK_PREFIX, token, state, now, lifetime_max);
+        let (chat, number, recipient): (String, u32, Option<String>) = claim.or_else(|| {
+            let (chat, number) =
+                verify_visitor_value(FILE_LINK_PREFIX, token, state, now, lifetime_max)?;
+            Some((chat, number, None))
+        })?;
+
         Some(Self {
             chat: chat.into(),
             number,
+            recipient: LinkRecipient(recipient),
         })
     }
 }
@@ -162,4 +190,27 @@ pub fn disguise_email_id(state: &State, id: &DeliveryId) -> Option<String> {
         UtcTime::EPOCH,
     )?;
     token.rsplit('.').next().map(str::to_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use meridian_core::model::access::Secret;
+    use meridian_core::state::Entity;
+
+    use super::*;
+
+    #[test]
+    fn a_file_link_of_an_earlier_release_still_opens() {
+        let state = State::restore([Entity::TokenSecret(Secret([1; 32]))]);
+        let until = UtcTime::EPOCH + Millis::DAY;
+        let token = sign_visitor_value(FILE_LINK_PREFIX, &("c1", 3), &state, until).unwrap();
+
+        let expected = FileLink {
+            chat: "c1".into(),
+            number: 3,
+            recipient: LinkRecipient(None),
+        };
+        let link = FileLink::from_query(&state, &format!("token={token}"), UtcTime::EPOCH);
+        assert_eq!(link, Some(expected));
+    }
 }

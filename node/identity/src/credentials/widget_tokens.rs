@@ -95,7 +95,7 @@ impl LinkToken {
             queue: chat.queue.to_string(),
             chat: chat.id.to_string(),
             until,
-            address: digest_pair(chat.id.as_str(), &normalize_address(&chat.details.email)),
+            address: digest_recipient(chat.id.as_str(), &chat.details.email),
         }
     }
 
@@ -112,8 +112,13 @@ impl LinkToken {
 
     /// Returns true if the link was sent to this address.
     pub fn was_sent_to(&self, address: &str) -> bool {
-        self.address == digest_pair(&self.chat, &normalize_address(address))
+        self.address == digest_recipient(&self.chat, address)
     }
+}
+
+/// Returns the digest that ties an emailed link to its recipient without showing the address.
+pub fn digest_recipient(chat: &str, address: &str) -> String {
+    digest_pair(chat, &normalize_address(address))
 }
 
 fn digest_pair(salt: &str, value: &str) -> String {

@@ -18,7 +18,7 @@ use meridian_core::state::{Chat, State};
 use meridian_engine::contacts::THREAD_KEPT_MS;
 use meridian_engine::context::NodeContext;
 use meridian_engine::driver::{Driver, WriteError};
-use meridian_engine::grants::{FileLink, disguise_email_id, issue_chat_link};
+use meridian_engine::grants::{FileLink, LinkRecipient, disguise_email_id, issue_chat_link};
 use meridian_environment::delivery::DeliveryError;
 use meridian_identity::address::{normalize_address, parse_recipient};
 use meridian_time::UtcTime;
@@ -244,6 +244,7 @@ impl Mailer {
             let link = FileLink {
                 chat: chat.id.clone(),
                 number: message.number,
+                recipient: LinkRecipient::from_chat(chat),
             };
             message.download = link.sign_url(state, &self.public_url, now);
         }

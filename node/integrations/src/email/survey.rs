@@ -7,6 +7,7 @@ use meridian_core::ids::ChatId;
 use meridian_core::model::event::SurveyKind;
 use meridian_core::model::quality::SURVEY_OPEN_MS;
 use meridian_core::state::{Chat, State};
+use meridian_engine::grants::LinkRecipient;
 use meridian_identity::credentials::visitor_tokens::{sign_visitor_value, verify_visitor_value};
 use meridian_rpc::protocol::SURVEY_PATH;
 use meridian_time::{Millis, UtcTime};
@@ -43,18 +44,27 @@ pub(super) fn sign_survey_link(state: &State, chat: &Chat, now: UtcTime) -> Opti
         return None;
     }
 
-    let token = sign_visitor_value(TOKEN_PREFIX, &chat.id.as_str(), state, until)?;
+    let claim = (chat.id.as_str(), LinkRecipient::from_chat(chat).0);
+    let token = sign_visitor_value(TOKEN_PREFIX, &claim, state, until)?;
     Some(format!("{SURVEY_PATH}?token={token}"))
 }
 
-/// Returns the chat of a link's query, or `None` if the link is forged, revoked or expired.
-pub(crate) fn verify_survey_link(state: &State, query: &str, now: UtcTime) -> Option<ChatId> {
+/// Returns the chat and the recipient of a link, or `None` if it is forged, revoked or expired.
+pub(crate) fn verify_survey_link(
+    state: &State,
+    query: &str,
+    now: UtcTime,
+) -> Option<(ChatId, LinkRecipient)> {
     // Mail programs may append parameters of their own.
     let token = query
         .split('&')
         .find_map(|pair| pair.strip_prefix("token="))?;
-    let chat: String = verify_visitor_value(TOKEN_PREFIX, token, state, now, LIFETIME_MS_MAX)?;
-    Some(chat.into())
+    let claim = verify_visitor_value(TOKEN_PREFIX, token, state, now, LIFETIME_MS_MAX);
+    let (chat, recipient): (String, Option<String>) = claim.or_else(|| {
+        let chat = verify_visitor_value(TOKEN_PREFIX, token, state, now, LIFETIME_MS_MAX)?;
+        Some((chat, None))
+    })?;
+    Some((chat.into(), LinkRecipient(recipient)))
 }
 
 /// Returns the question of a survey.

@@ -135,7 +135,7 @@ impl FileHandler {
         self.serve_file(&chat.id, list, number, permit).await
     }
 
-    /// Serves the file of a letter's link. The removal of its message ends the link.
+    /// Serves the file of a letter's link. A new address or the message's removal ends the link.
     async fn download_linked_file(&self, head: Parts) -> Result<Response, Status> {
         let query = head.uri.query().unwrap_or_default();
         let now = self.driver.now();
@@ -144,6 +144,10 @@ impl FileHandler {
         let permit = acquire_transfer(&self.visitor_slots.downloads, &head, &link.chat)?;
 
         self.driver.wait_linearizable().await?;
+        let chat = self.driver.history().find_chat(&link.chat).await?;
+        if !chat.is_some_and(|chat| link.recipient.is_current(&chat)) {
+            return Err(report_expired_link());
+        }
         self.serve_file(&link.chat, EntryList::Public, link.number, permit)
             .await
     }

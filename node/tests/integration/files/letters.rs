@@ -196,6 +196,30 @@ impl Correspondence {
         let caller = self.f.call("PageService/WhoAmI", json!({})).await;
         assert_eq!(caller["addressSenders"][0]["emailFrom"], SALES);
     }
+
+    async fn check_corrected_address(&mut self) {
+        let large = self.upload("name=large.txt", &"x".repeat(7_000_001)).await;
+        let letter = self.answer(json!([{"attachmentReceipt": large}])).await;
+        self.f.close_chat(&self.chat).await;
+        let question = self.smtp.next_email().await;
+        let download = self.find_link(&letter, "/download?");
+        let survey = self.find_link(&question, "/survey?");
+        assert_eq!(curl(&[&download]).await.status, 200);
+        assert_eq!(curl(&[&survey]).await.status, 200);
+
+        let request = json!({
+            "requestId": unique_id(), "chatId": self.chat, "staff": self.f.as_anna(),
+            "email": "lee@example.com",
+        });
+        self.f.call("ContactService/UpdateContact", request).await;
+        assert_eq!(curl(&[&download]).await.status, 401);
+        assert_eq!(curl(&["-d", "score=1", &survey]).await.status, 410);
+
+        let again = self.smtp.next_email().await;
+        assert_eq!(again["to"], "lee@example.com");
+        let download = self.find_link(&again, "/download?");
+        assert_eq!(curl(&[&download]).await.status, 200);
+    }
 }
 
 #[track_caller]
@@ -204,6 +228,14 @@ fn assert_sent_by_sales(letter: &Value, answer: &str) {
     assert_eq!(letter["sender"], "Anna B (Sales)");
     let text = format!("{answer}\n\nAnna B of Sales");
     assert_eq!(text_of(&letter["text"]).trim_end(), text);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
+async fn a_corrected_address_ends_the_links_of_earlier_emails() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut correspondence = Correspondence::start(dir.path(), 1).await;
+    correspondence.check_corrected_address().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

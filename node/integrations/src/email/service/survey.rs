@@ -57,12 +57,13 @@ impl SurveyHandler {
     async fn respond(&self, head: Parts, body: Body) -> Result<Response, Status> {
         let query = head.uri.query().unwrap_or_default();
         let now = self.driver.now();
-        let id = verify_survey_link(&self.driver.state(), query, now);
-        let Some(id) = id else {
+        let link = verify_survey_link(&self.driver.state(), query, now);
+        let Some((id, recipient)) = link else {
             return Ok(self.show_expired(&head));
         };
 
-        let mut survey = self.find_survey(&id).await?;
+        let survey = self.find_survey(&id).await?;
+        let mut survey = survey.filter(|(chat, _)| recipient.is_current(chat));
         if let Some((chat, kind)) = &survey
             && head.method == Method::POST
             && chat.quality.score.is_none()
