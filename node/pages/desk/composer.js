@@ -367,7 +367,7 @@ export function Composer({ chat }) {
     isLetter && renderRecipients(chat),
     suggester.value && h(suggester.value.Suggestions, { chat }),
     field,
-    isLetter && renderSignature(),
+    isLetter && renderSignature(chat),
     mayWrite &&
       h(FormatChoice, { key: draft, formatting: draft.formatting, onSwitch: focusComposer }),
     // A screen reader does not repeat the label of the field that has the focus.

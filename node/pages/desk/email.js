@@ -139,10 +139,15 @@ function renderCopyChoice({ draft: { copies } }, address) {
   );
 }
 
+/** Returns the sender and the signature of a chat's emails. @param {DeskChat} chat */
+const findSender = ({ original }) =>
+  me.value.addressSenders?.find((own) => own.supportAddress === original.supportAddress) ??
+  me.value;
+
 /** Shows where an answer goes, and offers the other people as copies. @param {DeskChat} chat */
 export function renderRecipients(chat) {
   const { email = "" } = chat.details;
-  const { emailFrom } = me.value;
+  const { emailFrom } = findSender(chat);
   const trusted = listEnvelopes(chat).filter((envelope) => !hasFailed(envelope));
   const named = trusted.flatMap(({ fromAddress, replyTo, copies = [] }) => [
     replyTo ?? fromAddress ?? "",
@@ -165,9 +170,11 @@ export function renderRecipients(chat) {
   );
 }
 
-/** Shows the lines that the node adds below an answer. */
-export const renderSignature = () =>
-  div({ class: "signature", dir: "auto", title: t("signatureAdded") }, me.value.emailSignature);
+/** Shows the lines that the node adds below an answer. @param {DeskChat} chat */
+export function renderSignature(chat) {
+  const { emailSignature } = findSender(chat);
+  return div({ class: "signature", dir: "auto", title: t("signatureAdded") }, emailSignature);
+}
 
 /** @param {Api.IgnoredEmail} email */
 function describeIgnored({ receivedAt, fromAddress, subject, reason, count }) {
