@@ -168,7 +168,7 @@ async fn report_health(driver: Arc<Driver>, health: HealthReporter, names: Vec<&
     let mut drained = driver.drain_deadline();
 
     loop {
-        let is_serving = driver.can_serve();
+        let is_serving = driver.can_serve_connected();
         for &name in &names {
             // Operators create and inspect a cluster through nodes that are not ready yet.
             let status = if is_serving || name == admin_service_server::SERVICE_NAME {

@@ -206,7 +206,7 @@ impl Failover {
     /// Tells a page whether it can work here. Browsers would log any other status than 200.
     pub(super) fn describe_node(&self, page: WebPage<'_>, request: &HeaderMap) -> Response {
         let body = serde_json::json!({
-            "isReady": self.driver.can_serve(),
+            "isReady": self.driver.can_serve_connected(),
             // The disk reserve limits only visitors.
             "isFull": matches!(page, WebPage::Embed(_)) && !self.driver.has_disk_room(0),
             "hasSession": self.find_session(page, request).is_some(),

@@ -10,7 +10,7 @@ pub(crate) fn answer_readiness<B>(driver: &Driver, request: &Request<B>) -> Opti
         return None;
     }
 
-    let (status, text) = if driver.can_serve() {
+    let (status, text) = if driver.can_serve_connected() {
         (StatusCode::OK, "ready\n")
     } else {
         (StatusCode::SERVICE_UNAVAILABLE, "not ready\n")

@@ -41,13 +41,13 @@ async fn slow_a_node_names_its_expired_certificate_and_keeps_its_clients() {
         written.unwrap();
         node.send_sighup();
     };
-    let ask_readiness = async || {
+    let fetch = async |url: String| {
         let mut curl = Command::new("curl");
         curl.args(["--silent", "--insecure", "--noproxy", "*"]);
         curl.args(["--write-out", "%{http_code}"]);
-        let answer = curl.arg(format!("https://{metrics}/readyz")).output();
-        out(&answer.await.unwrap())
+        out(&curl.arg(url).output().await.unwrap())
     };
+    let ask_readiness = async || fetch(format!("https://{metrics}/readyz")).await;
 
     install(LIFETIME);
     let cause = "its certificate or CA has expired";
@@ -69,6 +69,11 @@ async fn slow_a_node_names_its_expired_certificate_and_keeps_its_clients() {
         answer.contains(cause) && answer.ends_with("503"),
         "{answer}"
     );
+
+    // A page or a load balancer that can connect must not see an outage.
+    let for_page = fetch(format!("{}/desk/node", node.url())).await;
+    assert!(for_page.contains(r#""isReady":true"#), "{for_page}");
+    assert_eq!(fetch(format!("{}/readyz", node.url())).await, "ready\n200");
 
     // A certificate is valid to the end of its last second.
     for args in [&["cluster", "status"][..], &["doctor"]] {

@@ -65,7 +65,7 @@ impl Lifecycle {
 
     /// Marks the certificate as expired, or clears the mark.
     ///
-    /// The node then fails the checks of readiness, but keeps its streams and accepts writes. All
+    /// The node then reports that it is not ready, but keeps its streams and accepts writes. All
     /// certificates usually expire together, and the open connections still carry the cluster.
     pub fn set_certificate_expired(&self, is_expired: bool) {
         let was_expired = &self.is_certificate_expired;

@@ -9,11 +9,17 @@ use tokio::sync::watch;
 use super::Driver;
 
 impl Driver {
-    /// Returns true if this node serves clients. Every check of readiness uses this definition.
+    /// Returns true if this node serves clients. Every report to operators uses this definition.
     pub fn can_serve(&self) -> bool {
-        self.lifecycle.is_ready()
-            && self.drain_deadline().borrow().is_none()
-            && !self.lifecycle.is_certificate_expired()
+        self.can_serve_connected() && !self.lifecycle.is_certificate_expired()
+    }
+
+    /// Returns true if this node serves the clients that reach it.
+    ///
+    /// Pages and load balancers ask this, and their question proves that they can connect. All
+    /// certificates usually expire together, so counting that would leave them without any node.
+    pub fn can_serve_connected(&self) -> bool {
+        self.lifecycle.is_ready() && self.drain_deadline().borrow().is_none()
     }
 
     /// Returns the time since this node applied a command, or else since it started.
