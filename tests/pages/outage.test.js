@@ -7,6 +7,7 @@ import { expect, test } from "./harness/test.js";
 
 /** A desk's write is fenced while its session resumes, and then repeated. */
 const expectedErrors = new RegExp(`${NETWORK_ERRORS.source}|status of 409`);
+const HELP = "help@acme.example";
 const WIDGET_NOTICE = "We cannot be reached right now";
 const DESK_NOTICE = "The chat service has an outage";
 /** Everybody must have read the truth after this time. */
@@ -30,7 +31,8 @@ test.describe("the pages while nodes die", () => {
     const { cluster } = office;
     const [eu, us, ap] = cluster.nodes;
     await cluster.moveLeader(eu);
-    const [agentId] = await office.hire("outage", ["Bruno"]);
+    const workspace = { support_addresses: [{ address: HELP, queue: "outage" }] };
+    const [agentId] = await office.hire("outage", ["Bruno"], { workspace });
     const desk = await office.startWork(agentId, { expectedErrors });
     const site = { origins: [ap.origin] };
     let visitor = await office.visit({ site, expectedErrors });
@@ -70,6 +72,8 @@ test.describe("the pages while nodes die", () => {
       await newcomer.waitForText("only while this page is open");
       await visitor.waitForThread(texts);
       await visitor.waitForText("Acme Support");
+      for (const { frame } of [visitor, newcomer])
+        await expect(frame.getByRole("link")).toHaveAttribute("href", `mailto:${HELP}`);
       await inspect(newcomer.frame, "widget-outage");
     });
 

@@ -367,8 +367,12 @@ impl PageService for PageHandler {
             .iter()
             .filter_map(|id| state.queues().get(id));
         let queues = queues.map(|queue| view::widget_queue_to_api(&state, queue, now_ms));
+        let supports = &state.workspace().support_addresses;
+        let mut queue_ids = visit.widget.queues.iter();
+        let support = queue_ids.find_map(|id| supports.iter().find(|s| s.queue == *id));
         let branding = visit.widget.to_proto();
         Ok(Response::new(GetWidgetResponse {
+            support_address: support.map(|s| s.address.clone()).unwrap_or_default(),
             call_back: branding.call_back,
             color: branding.color,
             email: state.sends_email(),

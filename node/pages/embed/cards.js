@@ -40,11 +40,11 @@ import {
   waitsForTeam,
 } from "./state.js";
 import { endsWithPage } from "./token.js";
-import { dates, panel, t } from "./words.js";
+import { branding, dates, panel, t } from "./words.js";
 
 /** @import { ComponentChildren } from "preact" */
 
-const { button, div, h2, input, label, p, small, span, textarea } = tags;
+const { a, button, div, h2, input, label, p, small, span, textarea } = tags;
 
 /** The widget asks for an address if the visitor has waited this long, or is expected to. */
 const LONG_WAIT_MS = 90_000;
@@ -215,13 +215,24 @@ function drawWaiting() {
 
 const nameAddressLink = () => (panel.value?.email ? "byEmail" : "askAddress");
 
+/** Offers the team's address. A mail server keeps an email until the nodes are back. */
+function drawSupportAddress() {
+  const address = branding.value.supportAddress;
+  if (!address) return;
+
+  const [before, after] = t("outageEmail").split("{email}");
+  // A website's security policy would block the link inside this frame.
+  const link = a({ href: `mailto:${address}`, target: "_blank", dir: "ltr" }, address);
+  return p({ class: "instead" }, before, link, after);
+}
+
 export function drawOutage() {
   return (
     isOutage.value &&
     div(
       { key: "outage", class: "outage", role: "alert" },
       drawIcon("cloud-off"),
-      div({}, h2({}, t("outage")), p({}, t("outageHelp"))),
+      div({}, h2({}, t("outage")), p({}, t("outageHelp")), drawSupportAddress()),
     )
   );
 }
