@@ -3,11 +3,14 @@
 //! A row overrides a file, and a newer file overrides an older one.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
 use std::ops::RangeInclusive;
+use std::path::Path;
 
 use meridian_proto::log::v1 as pb;
 use parking_lot::RwLockReadGuard;
 
+use super::file::corrupt_archive;
 use super::{ArchiveDir, BufferView, Manifest, OWNER, read_block_at};
 use crate::{ReadView, StorageError, keys, record};
 
@@ -127,8 +130,6 @@ impl<'a> HistoryView<'a> {
 
     /// Reads the packed records of the bundle `id` whose keys are in `range`.
     ///
-    /// A client can make a bundle very large, so a binary search finds the blocks to read.
-    ///
     /// # Errors
     /// [`StorageError`].
     pub fn read_packed(
@@ -136,15 +137,29 @@ impl<'a> HistoryView<'a> {
         id: &[u8],
         range: RangeInclusive<&[u8]>,
     ) -> Result<HistoryRecords, StorageError> {
+        self.read_located(id, &self.locate_bundle(id)?, range)
+    }
+
+    /// Reads the records of the bundle `id` whose keys are in `range`, from some of the blocks that
+    /// [`HistoryView::locate_bundle`] has found.
+    ///
+    /// A client can make a bundle very large, so a binary search finds the blocks to read.
+    ///
+    /// # Errors
+    /// [`StorageError`].
+    pub fn read_located(
+        &self,
+        id: &[u8],
+        located: &[(pb::ArchiveFile, u64)],
+        range: RangeInclusive<&[u8]>,
+    ) -> Result<HistoryRecords, StorageError> {
         let read_part = |(file, offset): &(pb::ArchiveFile, u64)| {
-            let bundles = read_block_at(&self.archive.file_path(&file.digest), *offset)
-                .inspect_err(|_| self.archive.damage().suspect_file(&file.digest))?;
-            let own = bundles.into_iter().filter(|bundle| bundle.key.id == id);
-            Ok::<Vec<_>, StorageError>(own.flat_map(|bundle| bundle.records).collect())
+            read_bundle_part(&self.archive.file_path(&file.digest), *offset, id)
+                .inspect_err(|_| self.archive.damage().suspect_file(&file.digest))
         };
         let reaches = |part: &[pb::KeyValue], key: &[u8]| part.iter().any(|r| &r.key[..] >= key);
         let mut records = HistoryRecords::new();
-        for blocks in self.locate_bundle(id)?.chunk_by(|a, b| a.0 == b.0) {
+        for blocks in located.chunk_by(|a, b| a.0 == b.0) {
             let (mut low, mut high) = (0, blocks.len() - 1);
             while low < high {
                 let middle = usize::midpoint(low, high);
@@ -195,4 +210,28 @@ impl<'a> HistoryView<'a> {
         }
         Ok(ids)
     }
+}
+
+/// Reads the records of the bundle `id` from the block at which the index has found it.
+fn read_bundle_part(
+    path: &Path,
+    offset: u64,
+    id: &[u8],
+) -> Result<Vec<pb::KeyValue>, StorageError> {
+    let mut bundles = read_block_at(path, offset).map_err(|error| match error {
+        StorageError::Io { source, .. } if source.kind() == ErrorKind::NotFound => {
+            corrupt_archive(path, "it is missing")
+        }
+        other => other,
+    })?;
+
+    // Another archive file under this name passes every checksum of a single block.
+    bundles.retain(|bundle| bundle.key.id == id);
+    if bundles.is_empty() {
+        return Err(corrupt_archive(path, "its content has changed"));
+    }
+    Ok(bundles
+        .into_iter()
+        .flat_map(|bundle| bundle.records)
+        .collect())
 }
