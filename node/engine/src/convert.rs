@@ -31,6 +31,7 @@ pub mod outbox;
 pub mod quality;
 mod reply;
 mod roster;
+pub mod series;
 pub(crate) mod stored;
 pub mod time_fields;
 mod timeline;

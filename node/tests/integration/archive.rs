@@ -155,6 +155,37 @@ async fn count_exported(node: &Process, visitor: &str) -> [usize; 3] {
     [chats, messages, notes]
 }
 
+/// Lists the whole audit log, and checks that it has no gap and ends at the chain's head.
+pub(crate) async fn list_audit_log(node: &Process) -> Vec<AuditRecord> {
+    let request = ListAuditRecordsRequest {
+        from_number: 1,
+        page_size: 1_000,
+    };
+    let page = call_node(node, request, async |c, r| {
+        AccessServiceClient::new(c).list_audit_records(r).await
+    })
+    .await;
+
+    let numbers = page.records.iter().map(|record| record.number);
+    assert!(numbers.eq(1..=page.last_number), "{page:?}");
+    let last = page.records.last().expect("a record");
+    assert_eq!(last.digest, page.last_digest);
+    page.records
+}
+
+/// Adds a record to the audit log, and nothing that grows to the state.
+async fn write_audit_record(node: &Process) {
+    let request = RevokeSessionsRequest {
+        request_id: uuid::Uuid::now_v7().to_string(),
+        name: "sara".into(),
+        ..Default::default()
+    };
+    call_node(node, request, async |c, r| {
+        AccessServiceClient::new(c).revoke_sessions(r).await
+    })
+    .await;
+}
+
 /// Restarts the nodes with their clocks `hours` ahead, and waits for their archive runs.
 pub(crate) async fn jump_ahead(nodes: &mut [Process], hours: u32) {
     let count_runs = |node: &Process| node.log().matches("the archive run is complete").count();
@@ -286,12 +317,8 @@ async fn slow_erased_word_is_in_no_file_and_no_restored_backup() {
     let chats = [packed, closed, active];
     assert_eq!(erased.chat_ids, chats);
     assert_eq!(count_exported(&nodes[1], ERASED).await, [0; 3]);
-    let audit = call_node(
-        &nodes[0],
-        ListAuditRecordsRequest::default(),
-        async |c, r| AccessServiceClient::new(c).list_audit_records(r).await,
-    );
-    assert!(format!("{:?}", audit.await).contains(&format!("erased chat {}", chats.join(", "))));
+    let audit = list_audit_log(&nodes[0]).await;
+    assert!(format!("{audit:?}").contains(&format!("erased chat {}", chats.join(", "))));
     for chat in &chats {
         assert_eq!(phase(&nodes[1], chat).await, None);
     }
@@ -333,7 +360,7 @@ async fn slow_erased_word_is_in_no_file_and_no_restored_backup() {
     }
 }
 
-/// Returns true if an archive file holds chats. The bundles of events have no owner.
+/// Returns true if an archive file holds chats. The bundles of a series have no owner.
 fn holds_chats(path: &Path) -> bool {
     let mut has_owner = false;
     let read = read_blocks(path, |_, block| {
@@ -422,6 +449,8 @@ async fn slow_damaged_files_are_repaired_from_other_nodes() {
 
     // The scrub at startup finds a missing file without any read.
     let events = list_events(&nodes[1]).await;
+    let audit = list_audit_log(&nodes[1]).await;
+    assert_eq!(find_word(&dir.join("2/archive"), "erased chat").len(), 1);
     nodes[1].kill();
     let names = archive_names(dir, 2);
     std::fs::remove_dir_all(dir.join("2/archive")).expect("the archive is removed");
@@ -429,6 +458,7 @@ async fn slow_damaged_files_are_repaired_from_other_nodes() {
     wait_repaired(&nodes[1], names.len()).await;
     assert_eq!(count_exported(&nodes[1], KEPT).await, [1, 20, 0]);
     assert_eq!(list_events(&nodes[1]).await[..events.len()], events);
+    assert_eq!(list_audit_log(&nodes[1]).await[..audit.len()], audit);
 }
 
 /// A start reads the snapshot and the state, so their size stands for its time. The benchmark
@@ -447,8 +477,10 @@ async fn slow_snapshots_do_not_grow_and_new_nodes_copy_the_archive() {
     .await;
     let mut sizes = Vec::new();
     for (chats, hours) in [(1, 25), (CHATS, 50)] {
-        let visits = (0..chats)
-            .map(async |_| leave_chat(&nodes, &write_chat(&nodes[0], "support", KEPT).await).await);
+        let visits = (0..chats).map(async |_| {
+            leave_chat(&nodes, &write_chat(&nodes[0], "support", KEPT).await).await;
+            write_audit_record(&nodes[0]).await;
+        });
         futures::stream::iter(visits)
             .buffer_unordered(8)
             .count()
@@ -486,6 +518,8 @@ async fn slow_snapshots_do_not_grow_and_new_nodes_copy_the_archive() {
         assert_eq!(archive_names(dir, id), archive_names(dir, 1), "node {id}");
     }
 
+    let audit = list_audit_log(&nodes[0]).await;
+    assert_eq!(list_audit_log(&nodes[3]).await[..audit.len()], audit);
     let events = list_events(&nodes[0]).await;
     drop(nodes);
     let survivor = dir.join("4").display().to_string();
@@ -494,6 +528,7 @@ async fn slow_snapshots_do_not_grow_and_new_nodes_copy_the_archive() {
     let (recovered, _) = restore_and_start(new_dir.path(), 4, &recover);
     assert_eq!(count_exported(&recovered, KEPT).await, all);
     assert_eq!(list_events(&recovered).await[..events.len()], events);
+    assert_eq!(list_audit_log(&recovered).await[..audit.len()], audit);
 }
 
 async fn assert_shorter_retention_asks(node: &Process) {
@@ -540,6 +575,7 @@ async fn slow_retention_deletes_only_its_queue_and_past_backups_unpack_chats() {
         .expect("a workspace")
         .event_retention_days = 2;
     apply_config(&nodes, config).await;
+    write_audit_record(&nodes[0]).await;
     let kept = write_chat(&nodes[0], "support", KEPT).await;
     let backup = restored.join("backup");
     let while_open = download_backup(&nodes[0], None, &backup).await.log_index;
@@ -556,6 +592,8 @@ async fn slow_retention_deletes_only_its_queue_and_past_backups_unpack_chats() {
     let events = list_events(&past).await;
     assert!(events.iter().any(|event| event.chat_id == kept));
     assert!(events.iter().all(|event| event.queue_id != "brief"));
+    let audit = list_audit_log(&past).await;
+    assert_eq!(list_audit_log(&nodes[0]).await[..2], audit[..2]);
     assert_eq!(find_word(restored, ERASED), [] as [PathBuf; 0]);
 
     jump_ahead(&mut nodes, 4 * 24 + 1).await;
@@ -570,5 +608,6 @@ async fn slow_retention_deletes_only_its_queue_and_past_backups_unpack_chats() {
     jump_ahead(&mut nodes, 7 * 24).await;
     let events = list_events(&nodes[0]).await;
     assert!(events.iter().all(|event| event.chat_id.is_empty()));
+    assert_eq!(list_audit_log(&nodes[0]).await[..2], audit[..2]);
     assert_eq!(count_exported(&nodes[0], KEPT).await, [1, 20, 0]);
 }

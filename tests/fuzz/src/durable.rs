@@ -4,6 +4,7 @@ use std::convert::identity;
 
 use meridian_core::command::version::ConfigVersion;
 use meridian_core::model::effect::Reject;
+use meridian_engine::convert::series::Series;
 use meridian_engine::convert::{CodecError, command as commands, entity, history};
 use meridian_time::UtcTime;
 
@@ -102,7 +103,7 @@ pub fn state(data: &[u8]) {
     match history::decode_record(data) {
         Ok(record) => {
             let (key, bytes) = history::encode_record(&record);
-            assert_eq!(key, history::record_key(record.number));
+            assert_eq!(key, Series::AuditLog.key(record.number));
             assert_eq!(history::decode_record(&bytes), Ok(record));
         }
         Err(error) => check_decode_error(&error),

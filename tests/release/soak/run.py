@@ -33,9 +33,8 @@ KIB, MIB = 1 << 10, 1 << 20
 INFO_LOG_BYTES_MAX = 2 * MIB
 # Diagnostic logs, SQLite's journal and unfinished files. Their sizes depend on the moment.
 PASSING_FILES = re.compile(r"^LOG|-wal$|\.tmp$")
-# The audit log is kept forever, so a figure may rise by the new records in each of its copies.
-# The data directory holds both the snapshot and the database.
-AUDIT_COPIES = {"snapshot KiB": 1, "database KiB": 1, "data directory KiB": 2}
+# The archive keeps the audit log forever, so these figures may rise by its new records.
+AUDIT_FIGURES = {"archive KiB", "data directory KiB"}
 AUDIT_RECORD_BYTES = 160
 
 TOLERANCES = {
@@ -213,9 +212,9 @@ def check_logs(cluster):
 
 def judge_figure(rows, figure):
     trend = measure_trend([row[figure] for row in rows], TOLERANCES[figure])
-    if copies := AUDIT_COPIES.get(figure):
+    if figure in AUDIT_FIGURES:
         records = measure_trend([row["audit records"] for row in rows], Tolerance(0))
-        trend.rise_max += copies * (records.late - records.early) * AUDIT_RECORD_BYTES / KIB
+        trend.rise_max += (records.late - records.early) * AUDIT_RECORD_BYTES / KIB
     return trend
 
 

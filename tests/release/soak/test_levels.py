@@ -37,16 +37,16 @@ class LevelTest(unittest.TestCase):
         self.assertTrue(is_level([1000 + day for day in DAYS], tolerance))
         self.assertFalse(is_level([100 + day for day in DAYS], tolerance))
 
-    def test_the_data_directory_may_hold_the_audit_log_twice(self):
-        def is_level_with(copies):
-            figure = "data directory KiB"
+    def test_only_the_archive_may_hold_the_audit_log(self):
+        def is_level_with(figure, copies):
             rows = [{"audit records": 300 * day} for day in DAYS]
             for row in rows:
                 row[figure] = copies * row["audit records"] * AUDIT_RECORD_BYTES / KIB
             return judge_figure(rows, figure).is_level()
 
-        self.assertTrue(is_level_with(2))
-        self.assertFalse(is_level_with(3))
+        self.assertTrue(is_level_with("archive KiB", 1))
+        self.assertFalse(is_level_with("archive KiB", 2))
+        self.assertFalse(is_level_with("snapshot KiB", 1))
 
     def test_a_short_run_has_no_verdict(self):
         with self.assertRaises(ValueError):

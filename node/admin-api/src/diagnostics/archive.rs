@@ -41,7 +41,7 @@ pub(super) fn check_damage(facts: &NodeFacts, found: &mut Vec<Finding>) {
         found.push(facts.build_finding(
             Severity::Warning,
             &format!("it has repaired {repaired} of its archive files since its start"),
-            "no chat is lost; check its disk, which may be failing",
+            "nothing is lost; check its disk, which may be failing",
         ));
     }
 }

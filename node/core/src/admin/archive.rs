@@ -36,6 +36,7 @@ impl State {
     pub(crate) fn plan_archive_run(&mut self, before: UtcTime) -> Result<Answer, Reject> {
         self.begin_archive_days();
         self.meta.archive.last_event = self.meta.last_event;
+        self.meta.archive.last_audit_record = self.meta.audit.records;
         self.meta.untracked_change = self.meta.index;
         self.emit_online_agents();
         self.prune_ignored_emails();

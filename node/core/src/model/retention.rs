@@ -43,6 +43,8 @@ pub struct ArchivePlan {
     pub erased_chats: u64,
     /// Events through this number are packed.
     pub last_event: u64,
+    /// Audit records through this number are packed. They never expire.
+    pub last_audit_record: u64,
     /// Events that were packed on an earlier day are deleted.
     pub first_event_day: i64,
 }

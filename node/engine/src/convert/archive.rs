@@ -118,6 +118,7 @@ convert_record! {
         log_days,
         erased_chats,
         last_event,
+        last_audit_record,
         first_event_day,
     }
 }

@@ -11,31 +11,12 @@ use prost::Message as _;
 use super::CodecError;
 use super::invitation::counts_to_api;
 use super::model::decode_stored;
-
-/// Key prefix of event rows.
-pub const EVENT_PREFIX: u8 = b'n';
-/// An archive bundle holds the events whose numbers have the same quotient by this.
-pub const BUNDLE_EVENTS: u64 = 512;
-
-/// Returns the storage key of an event.
-pub fn event_key(number: u64) -> Vec<u8> {
-    [&[EVENT_PREFIX][..], &number.to_be_bytes()].concat()
-}
-
-/// Returns the number in an event's storage key, or `None` for another key.
-pub fn number_of_key(key: &[u8]) -> Option<u64> {
-    let number = key.strip_prefix(&[EVENT_PREFIX])?;
-    Some(u64::from_be_bytes(number.try_into().ok()?))
-}
-
-/// Returns the id of the archive bundle that holds an event. No chat id starts with a zero byte.
-pub fn bundle_id(number: u64) -> Vec<u8> {
-    [&[0][..], &(number / BUNDLE_EVENTS).to_be_bytes()].concat()
-}
+use super::series::Series;
 
 /// Encodes an event as a key and a value.
 pub fn encode_event(event: &Event) -> (Vec<u8>, Vec<u8>) {
-    (event_key(event.number), event_to_api(event).encode_to_vec())
+    let key = Series::Events.key(event.number);
+    (key, event_to_api(event).encode_to_vec())
 }
 
 /// Decodes a stored event.

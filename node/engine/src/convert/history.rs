@@ -12,6 +12,7 @@ use prost::Message as _;
 use super::access::read_exact_digest;
 use super::command::{read_change, write_change};
 use super::model::{decode_stored, require_field};
+use super::series::{AUDIT_PREFIX, EVENT_PREFIX, Series};
 use super::stored::{Stored as _, read_record};
 use super::{CodecError, archive, channel, conversation, event};
 
@@ -144,11 +145,6 @@ pub fn decode_change(bytes: &[u8]) -> Result<UndoEntry, CodecError> {
     })
 }
 
-/// Returns the storage key of an audit record.
-pub fn record_key(number: u64) -> Vec<u8> {
-    [&b"a"[..], &number.to_be_bytes()].concat()
-}
-
 /// Encodes an audit record as a key and a value.
 pub fn encode_record(record: &AuditEntry) -> (Vec<u8>, Vec<u8>) {
     let value = log::AuditRecord {
@@ -159,7 +155,7 @@ pub fn encode_record(record: &AuditEntry) -> (Vec<u8>, Vec<u8>) {
         action: record.what.clone(),
         digest: record.digest.to_vec(),
     };
-    (record_key(record.number), value.encode_to_vec())
+    (Series::AuditLog.key(record.number), value.encode_to_vec())
 }
 
 /// Decodes an audit record without verifying its digest.
@@ -206,13 +202,13 @@ pub fn decode_cluster_origin(bytes: &[u8]) -> Result<log::ClusterOrigin, CodecEr
 /// The record has an unknown kind, field or value.
 pub fn check_record(key: &[u8], value: &[u8]) -> Result<(), CodecError> {
     match key.first().copied() {
-        Some(b'a') => decode_record(value).map(drop),
+        Some(AUDIT_PREFIX) => decode_record(value).map(drop),
         Some(b'c') => decode_chat(value).map(drop),
         Some(b'm') => conversation::decode_entry(value).map(drop),
         Some(b'v') => decode_version(value).map(drop),
         Some(b'w') => decode_change(value).map(drop),
         Some(CLUSTER_ORIGIN_PREFIX) => decode_cluster_origin(value).map(drop),
-        Some(event::EVENT_PREFIX) => event::decode_event(value).map(drop),
+        Some(EVENT_PREFIX) => event::decode_event(value).map(drop),
         // These values are not messages.
         Some(
             archive::OWNER_PREFIX

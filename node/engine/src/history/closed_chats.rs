@@ -15,6 +15,7 @@ use meridian_storage::StorageError;
 use meridian_storage::archive::{HistoryRecords, HistoryView};
 use prost::Message as _;
 
+use super::series::copy_records;
 use super::{HistoryError, HistoryReader};
 use crate::convert::archive::{
     OWNER_PREFIX, TOMBSTONE_PREFIX, chat_of_key, digest_address, digest_reference, digest_visitor,
@@ -24,8 +25,6 @@ use crate::convert::history;
 
 /// A reply to a peer ends with the chat that reaches this size.
 const COPY_BYTES: usize = 1 << 20;
-/// Maximum events in a reply to a peer.
-const COPY_EVENTS: usize = 4_096;
 
 impl HistoryReader {
     /// Reads a closed chat from this replica's history.
@@ -183,19 +182,18 @@ impl HistoryReader {
             .await
     }
 
-    /// Reads all records of the first chats or events that a peer asks for.
+    /// Reads the first of the chats, events or audit records that a peer asks for.
     pub(crate) async fn copy_chats(
         &self,
         request: CopyChatsRequest,
     ) -> Result<Vec<log::BundleContent>, HistoryError> {
         self.replica.wait_applied(request.min_index).await?;
-        if request.first_event > 0 {
-            let copied = self.copy_events(request.first_event, request.last_event, COPY_EVENTS);
-            let records = copied.await?;
-            return Ok(vec![log::BundleContent { records }]);
-        }
 
         let copied = self.with_history_view(move |view| {
+            if let Some(records) = copy_records(view, &request)? {
+                return Ok(vec![log::BundleContent { records }]);
+            }
+
             let mut chats = Vec::new();
             let mut bytes = 0;
             for id in request.chats {

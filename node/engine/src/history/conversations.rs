@@ -13,6 +13,7 @@ use super::{HistoryError, HistoryReader};
 use crate::convert::archive::{chat_of_key, parse_chat_id, tombstone_key};
 use crate::convert::conversation::{decode_entry, entry_key};
 use crate::convert::history;
+use crate::convert::series::Series;
 
 /// A read ends with the chat that reaches this size.
 const READ_BYTES: usize = 4 << 20;
@@ -97,7 +98,9 @@ impl HistoryReader {
     /// [`HistoryError`].
     pub async fn list_archive_digests(&self) -> Result<Vec<Vec<u8>>, HistoryError> {
         let files = self.with_history_view(|view| view.list_files()).await?;
-        let of_chats = files.into_iter().filter(|file| file.first_event == 0);
+        let of_chats = files
+            .into_iter()
+            .filter(|file| Series::of_file(file).is_none());
         Ok(of_chats.map(|file| file.digest).collect())
     }
 

@@ -3,15 +3,14 @@
 use std::time::Duration;
 
 use meridian_proto::livechat::v1 as api;
-use meridian_proto::log::v1 as log;
 use meridian_storage::StorageError;
-use meridian_storage::archive::{HistoryRecords, HistoryView};
+use meridian_storage::archive::HistoryView;
 use tokio::time::sleep;
 
+use super::series::read_consecutive;
 use super::{HistoryError, HistoryReader};
-use crate::convert::event::{
-    BUNDLE_EVENTS, EVENT_PREFIX, bundle_id, decode_event, event_key, number_of_key,
-};
+use crate::convert::event::decode_event;
+use crate::convert::series::{EVENT_PREFIX, Series};
 
 /// The pause of a waiting reader while the Raft group starts or stops.
 const GROUP_PAUSE: Duration = Duration::from_millis(100);
@@ -59,7 +58,7 @@ impl HistoryReader {
 
         self.read_blocking(move |reader| {
             let view = reader.view_history()?;
-            let mut rows = read_consecutive(&view, after + 1, last, limit)?;
+            let mut rows = read_consecutive(&view, Series::Events, after + 1..=last, limit)?;
             if rows.is_empty()
                 && let Some(oldest) = find_oldest(&view)?
             {
@@ -67,7 +66,7 @@ impl HistoryReader {
                     let problem = format!("the history lacks event {}", after + 1);
                     return Err(HistoryError::Missing(problem));
                 }
-                rows = read_consecutive(&view, oldest, last, limit)?;
+                rows = read_consecutive(&view, Series::Events, oldest..=last, limit)?;
             }
 
             let events = rows.iter().map(|row| decode_event(&row.value));
@@ -75,55 +74,6 @@ impl HistoryReader {
         })
         .await
     }
-
-    /// Reads the rows of up to `limit` events for a peer, from `first` through `last`.
-    pub(super) async fn copy_events(
-        &self,
-        first: u64,
-        last: u64,
-        limit: usize,
-    ) -> Result<Vec<log::KeyValue>, HistoryError> {
-        self.read_blocking(move |reader| {
-            Ok(read_consecutive(
-                &reader.view_history()?,
-                first,
-                last,
-                limit,
-            )?)
-        })
-        .await
-    }
-}
-
-/// Reads up to `limit` events from `first` through `last`. Stops at the first that is not stored.
-fn read_consecutive(
-    view: &HistoryView,
-    first: u64,
-    last: u64,
-    limit: usize,
-) -> Result<Vec<log::KeyValue>, StorageError> {
-    let last = last.min(first.saturating_add(limit as u64 - 1));
-    let mut ahead = HistoryRecords::new();
-    let mut rows = Vec::new();
-
-    for number in first..=last {
-        let key = event_key(number);
-        if !ahead.contains_key(&key) {
-            // The prefix bounds the scan to the keys that differ in their last byte.
-            let count = (last - number + 1) as usize;
-            ahead = view.read_rows(&key[..key.len() - 1], &event_key(number - 1), count)?;
-        }
-        if !ahead.contains_key(&key) {
-            let end = event_key(number.saturating_add(BUNDLE_EVENTS));
-            ahead = view.read_packed(&bundle_id(number), &key[..]..=&end[..])?;
-        }
-
-        let Some(value) = ahead.remove(&key) else {
-            break;
-        };
-        rows.push(log::KeyValue { key, value });
-    }
-    Ok(rows)
 }
 
 /// Returns the number of the oldest stored event.
@@ -132,7 +82,9 @@ fn find_oldest(view: &HistoryView) -> Result<Option<u64>, StorageError> {
     let rows = view.read_rows(&[EVENT_PREFIX], &[], 1)?;
 
     let packed = files.iter().map(|file| file.first_event).filter(|n| *n > 0);
-    let unpacked = rows.keys().filter_map(|key| number_of_key(key));
+    let unpacked = rows
+        .keys()
+        .filter_map(|key| Series::Events.number_of_key(key));
     Ok(packed.chain(unpacked).min())
 }
 

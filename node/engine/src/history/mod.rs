@@ -9,6 +9,7 @@ mod entries;
 mod error;
 mod events;
 mod mentions;
+mod series;
 
 use std::sync::Arc;
 
@@ -25,8 +26,10 @@ use meridian_runtime::blocking::spawn_blocking;
 pub use self::closed_chats::read_whole_chat;
 pub use self::conversations::WholeConversation;
 pub use self::error::HistoryError;
+use self::series::read_consecutive;
 use crate::convert::entry_view::pictured_entry_to_api;
 use crate::convert::history;
+use crate::convert::series::Series;
 use crate::local_replica::LocalReplica;
 
 /// Reads this replica's closed chats, messages, configuration versions and audit records.
@@ -146,19 +149,20 @@ impl HistoryReader {
         max: u64,
     ) -> Result<Vec<AuditEntry>, HistoryError> {
         let end = self.replica.lock_state().meta().audit.records;
-        let numbers = from.max(1)..=end.min(from.saturating_add(max).saturating_sub(1));
+        let numbers = from.max(1)..=end;
+        let limit = max as usize;
         self.wait_current().await?;
 
         self.read_blocking(move |reader| {
-            let mut records = Vec::new();
-            for number in numbers {
-                let Some(bytes) = reader.read_history(&history::record_key(number))? else {
-                    let problem = format!("the history lacks record {number}");
-                    return Err(HistoryError::Missing(problem));
-                };
-                records.push(history::decode_record(&bytes)?);
+            let view = reader.view_history()?;
+            let rows = read_consecutive(&view, Series::AuditLog, numbers.clone(), limit)?;
+            if let Some(number) = numbers.take(limit).nth(rows.len()) {
+                let problem = format!("the audit log lacks record {number}");
+                return Err(HistoryError::Missing(problem));
             }
-            Ok(records)
+
+            let records = rows.iter().map(|row| history::decode_record(&row.value));
+            Ok(records.collect::<Result<_, _>>()?)
         })
         .await
     }

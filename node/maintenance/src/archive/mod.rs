@@ -27,6 +27,7 @@
 mod events;
 mod pack;
 mod repair;
+mod series;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -134,7 +135,7 @@ async fn execute_run(driver: &Driver) -> anyhow::Result<()> {
         pack::delete_old_digests(editor, &shared)
     })
     .await?;
-    archive_events(group, &plan).await?;
+    let pruned = pruned.and(archive_series(group, &plan).await);
     delete_replaced_data(driver, plan.log_expired_through()).await?;
     // A rebuilt node at once repeats the newest run. Sparing that one leaves time for an analysis.
     if completed.index != 0 && completed.index != run.index {
@@ -147,12 +148,17 @@ async fn execute_run(driver: &Driver) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Packs the events of a plan, and unlists the expired ones.
-async fn archive_events(group: &RaftGroup, plan: &Arc<ArchivePlan>) -> anyhow::Result<()> {
-    let mut has_more = true;
-    while has_more {
-        let plan = plan.clone();
-        has_more = edit_archive(group, move |editor| events::pack_events(editor, &plan)).await?;
+/// Packs the events and the audit records of a plan, and unlists the expired events.
+async fn archive_series(group: &RaftGroup, plan: &Arc<ArchivePlan>) -> anyhow::Result<()> {
+    for job in series::list_jobs(plan) {
+        let mut has_more = true;
+        while has_more {
+            let (plan, job) = (plan.clone(), job.clone());
+            let step = edit_archive(group, move |editor| {
+                series::pack_records(editor, &plan, &job)
+            });
+            has_more = step.await?;
+        }
     }
 
     let plan = plan.clone();

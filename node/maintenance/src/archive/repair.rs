@@ -1,9 +1,10 @@
-//! Finds damaged archive files, and rebuilds them from the chats or events of other nodes.
+//! Finds damaged archive files, and rebuilds them from the records of other nodes.
 //!
 //! Another node may have no identical file: it may have packed or erased on other days. The local
 //! index names the chats of a file, so the repair asks for those.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use anyhow::{Context as _, bail, ensure};
 use meridian_core::ids::ChatId;
 use meridian_engine::convert::archive::{parse_chat_id, tombstone_key};
 use meridian_engine::convert::history::chat_key;
+use meridian_engine::convert::series::Series;
 use meridian_engine::driver::Driver;
 use meridian_proto::log::v1 as log;
 use meridian_proto::peer::v1 as peer;
@@ -23,8 +25,8 @@ use meridian_time::Backoff;
 use prost::Message as _;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::events::add_events;
 use super::pack::{bundle_chat, decode_chat_row};
+use super::series::add_rows;
 use super::{CHECK_INTERVAL, delete_replaced_data, edit_archive};
 
 /// The pause between two scrubs of all files.
@@ -115,9 +117,12 @@ async fn repair_file(driver: &Driver, digest: &[u8]) -> anyhow::Result<()> {
         tracing::error!(%problem, "an archive file is damaged; repairing it from other nodes");
     }
 
-    let (rebuilt, last_index) = match file.first_event {
-        0 => rebuild_file(group, &file).await?,
-        _ => (rebuild_event_file(group, &file).await?, file.last_index),
+    let (rebuilt, last_index) = match Series::of_file(&file) {
+        None => rebuild_file(group, &file).await?,
+        Some((series, numbers)) => {
+            let rebuilt = rebuild_series_file(group, series, numbers, file.last_index);
+            (rebuilt.await?, file.last_index)
+        }
     };
     edit_archive(group, move |editor| {
         editor.replace_damaged_file(file, rebuilt, last_index)
@@ -187,30 +192,36 @@ async fn rebuild_file(
     Ok((writer, last_index))
 }
 
-/// Writes the events of `file` into a new one.
-async fn rebuild_event_file(
+/// Writes the records with these numbers into a new file. The log has them all by `min_index`.
+async fn rebuild_series_file(
     group: &RaftGroup,
-    file: &log::ArchiveFile,
+    series: Series,
+    numbers: RangeInclusive<u64>,
+    min_index: u64,
 ) -> anyhow::Result<ArchiveWriter> {
     let mut writer = read_archive(group, |reader| {
         ArchiveWriter::create(reader.archive().temp_file())
     })
     .await?;
 
-    let mut next = file.first_event;
-    while next <= file.last_event {
-        let request = peer::CopyChatsRequest {
-            chats: Vec::new(),
-            min_index: file.last_index,
-            first_event: next,
-            last_event: file.last_event,
+    let (mut next, last) = numbers.into_inner();
+    while next <= last {
+        let mut request = peer::CopyChatsRequest {
+            min_index,
+            ..Default::default()
         };
-        let rows = copy_from_any_peer(group, request, move |copies| take_events(next, copies));
+        match series {
+            Series::Events => (request.first_event, request.last_event) = (next, last),
+            Series::AuditLog => {
+                (request.first_audit_record, request.last_audit_record) = (next, last);
+            }
+        }
+        let rows = copy_from_any_peer(group, request, move |copies| take_rows(next, copies));
         let rows = rows.await?;
         next += rows.len() as u64;
 
         writer = read_archive(group, move |_| {
-            add_events(&mut writer, rows)?;
+            add_rows(&mut writer, series, &rows)?;
             Ok(writer)
         })
         .await?;
@@ -279,13 +290,13 @@ async fn copy_from_peer(
     Ok(peer::ForwardedResponse::decode(&reply[..])?.chats)
 }
 
-/// Returns the rows of consecutive events from `first`, at least one.
-fn take_events(
+/// Returns consecutive rows of a series from the number `first`, at least one.
+fn take_rows(
     first: u64,
     mut copies: Vec<log::BundleContent>,
 ) -> anyhow::Result<Vec<log::KeyValue>> {
     let rows = copies.pop().unwrap_or_default().records;
-    ensure!(!rows.is_empty(), "it lacks event {first}");
+    ensure!(!rows.is_empty(), "it lacks record {first}");
     Ok(rows)
 }
 

@@ -18,7 +18,8 @@ use meridian_core::ids::{Actor, ChatId};
 use meridian_core::model::conversation::EntryList;
 use meridian_core::state::State;
 use meridian_engine::RULES;
-use meridian_engine::convert::{archive, command, conversation, entity, event, history};
+use meridian_engine::convert::series::{AUDIT_PREFIX, EVENT_PREFIX};
+use meridian_engine::convert::{archive, command, conversation, entity, history};
 use meridian_engine::driver::Driver;
 use meridian_engine::replay::{ReplayPoint, state_at, to_stamp_time};
 use meridian_engine::replica::{self, encode_records};
@@ -148,10 +149,10 @@ fn history_value_at(then: &State, key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
             }
         }
         (b'v' | b'w', rest) => (number(rest)? <= then.meta().version).then(|| value.to_vec()),
-        (b'a', rest) => (number(rest)? <= then.meta().audit.records).then(|| value.to_vec()),
-        (&event::EVENT_PREFIX, rest) => {
-            (number(rest)? <= then.meta().last_event).then(|| value.to_vec())
+        (&AUDIT_PREFIX, rest) => {
+            (number(rest)? <= then.meta().audit.records).then(|| value.to_vec())
         }
+        (&EVENT_PREFIX, rest) => (number(rest)? <= then.meta().last_event).then(|| value.to_vec()),
         // Going back in time does not undo an erasure.
         (&(archive::TOMBSTONE_PREFIX | archive::REDACTED_PREFIX), _) => Some(value.to_vec()),
         (&history::CLUSTER_ORIGIN_PREFIX, _) => {

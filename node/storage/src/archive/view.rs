@@ -114,6 +114,15 @@ impl<'a> HistoryView<'a> {
         self.manifest.find_file(&*self.view, digest)
     }
 
+    /// Reads a whole file to verify its digest, and asks for its repair if that fails. Other reads
+    /// check only the checksums of their blocks.
+    ///
+    /// # Errors
+    /// [`StorageError::CorruptArchive`] or [`StorageError::Io`].
+    pub fn verify_digest(&self, file: &pb::ArchiveFile) -> Result<(), StorageError> {
+        self.archive.visit_blocks(&file.digest, |_| Ok(()))
+    }
+
     /// Returns the files and offsets of the blocks that hold the bundle `id`, oldest first.
     ///
     /// # Errors

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use data_encoding::HEXLOWER;
 use meridian_local_cluster::free_ports;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 use meridian_proto::livechat::v1::{
@@ -10,8 +11,8 @@ use meridian_proto::livechat::v1::{
 
 use super::disaster::{assert_prints, list_files};
 use super::*;
-use crate::archive::find_word;
-use crate::backup::{download_backup, run_offline};
+use crate::archive::{find_word, list_audit_log};
+use crate::backup::{download_backup, restore_and_start, run_offline};
 use crate::cluster::spawn_node;
 
 /// Each of these visitors has one chat, whose state the id describes.
@@ -226,4 +227,43 @@ async fn every_stored_sample_opens() {
         println!("checking {}", sample.display());
         tokio::join!(check_data_directory(sample), check_backup(sample));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_audit_log_of_0_2_0_leaves_the_backups_and_keeps_its_checkpoint() {
+    // The sample's second record, and its digest as 0.2.0 stored it.
+    let action = "requested a backup from node 1";
+    let checkpoint = "cb165efd69b6fbaf2adf51eb98b0762105a6bac00cddf4aad5fc920efa7534d0";
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/samples/0.2.0/data");
+    write_tree(&dir.join("1"), read_tree(&sample));
+    let file = "chats/1mb8vvyn5c2cvejtvvr5xhd/visitor-1mb8vvypz0j9j477f4hcyke";
+    write_tree(&dir.join("store"), [(file.into(), FILE.into())].into());
+
+    let store = format!("--attachments={}/store", dir.display());
+    let node = spawn_server(dir, &[&store, "--archive-interval-ms=2000"]);
+    wait_until("a file has the record", async || {
+        !find_word(&dir.join("1/archive"), action).is_empty()
+    })
+    .await;
+    let count_runs = || node.log().matches("the archive run is complete").count();
+    let before = count_runs();
+    wait_until("its row is deleted", async || count_runs() > before).await;
+
+    let audit = list_audit_log(&node).await;
+    assert_eq!(HEXLOWER.encode(&audit[1].digest), checkpoint);
+
+    let backup = dir.join("backup");
+    download_backup(&node, None, &backup).await;
+    let bytes = std::fs::read(&backup).unwrap();
+    let has_row = |number: u64| {
+        let key = [&b"a"[..], &number.to_be_bytes()].concat();
+        bytes.windows(key.len()).any(|part| part == key)
+    };
+    assert_eq!([1, 2].map(has_row), [true, false]);
+
+    let from = format!("--from={}", backup.display());
+    let (restored, _) = restore_and_start(dir, 2, &["restore", &from, "--skip-attachments"]);
+    assert_eq!(list_audit_log(&restored).await[..2], audit[..2]);
 }
