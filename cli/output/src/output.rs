@@ -1,5 +1,7 @@
 //! Writes results as tables, JSON or YAML.
 
+mod page;
+
 use std::io::{IsTerminal as _, Write as _};
 
 use clap::ValueEnum;
@@ -8,6 +10,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use jiff::tz::TimeZone;
 use serde::{Deserialize, Serialize};
 
+pub use self::page::PagePlace;
 use crate::error::CliError;
 
 /// The value of `--output`.

@@ -1,5 +1,6 @@
 //! Implements `--watch`. Redraws the page on a terminal; otherwise prints one line per change.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use tonic::{Code, Status, Streaming};
 use super::Context;
 use crate::client::NodeResponse;
 use crate::error::{CliError, ServerError};
-use crate::output::{DisplayClock, Format, Output, Tabular, printable};
+use crate::output::{DisplayClock, Format, Output, PagePlace, Tabular, printable};
 
 /// Interval between checks for a pending redraw.
 const TICK: Duration = Duration::from_millis(250);
@@ -238,6 +239,40 @@ pub async fn poll_list<V: Tabular>(
         Ok(())
     };
     poll_until_interrupted(context, fetch, show).await
+}
+
+/// Polls a list that only grows, and prints each new row until Ctrl-C. `fetch_next` returns some of
+/// the rows that it has not returned yet, or none.
+///
+/// # Errors
+/// See [`poll_list`].
+pub async fn poll_new_rows<V: Tabular>(
+    context: &Context,
+    fetch_next: impl AsyncFn() -> Result<Vec<V>, CliError>,
+) -> Result<(), CliError> {
+    let output = &context.output;
+    let is_first = Cell::new(true);
+    let print_new = async || -> Result<(), CliError> {
+        loop {
+            let rows = fetch_next().await?;
+            if rows.is_empty() {
+                return Ok(());
+            }
+
+            if can_redraw(output) {
+                let place = PagePlace {
+                    is_first: is_first.replace(false),
+                    is_last: false,
+                };
+                output.print_page(&rows, place)?;
+            } else {
+                for row in &rows {
+                    output.print_event(row, || format_change(output, row))?;
+                }
+            }
+        }
+    };
+    poll_until_interrupted(context, print_new, Ok).await
 }
 
 /// Polls a document and shows its changes until Ctrl-C.

@@ -1,8 +1,11 @@
 //! `meridian audit`: lists and verifies the audit log.
+//!
+//! The log is kept forever, so each command holds only one page of it.
+
+use std::cell::Cell;
 
 use clap::{Args, Subcommand};
-use meridian_core::model::access::Digest;
-use meridian_core::model::audit::AuditEntry;
+use meridian_core::model::audit::{AuditChain, AuditEntry};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::time::ToMillis as _;
@@ -12,7 +15,7 @@ use serde::Serialize;
 use crate::args::WatchArgs;
 use crate::commands::{Context, pagination, watch};
 use crate::error::CliError;
-use crate::output::pluralize;
+use crate::output::{PagePlace, pluralize};
 use crate::render::format_hex;
 
 const AFTER_HELP: &str = "\
@@ -75,38 +78,53 @@ struct AuditVerification {
 /// Fails if a request fails or the hash chain is broken.
 pub async fn run(context: &Context, command: &AuditCommand) -> Result<(), CliError> {
     match command {
-        AuditCommand::List(list) if list.watch.watch => {
-            watch::poll_list(context, async || fetch_rows(context, list.from).await).await
+        AuditCommand::List(list) if list.watch.watch => watch_records(context, list.from).await,
+        AuditCommand::List(list) => {
+            let output = &context.output;
+            visit_pages(context, list.from, |page, place| {
+                output.print_page(&page.records, place)
+            })
+            .await
         }
-        AuditCommand::List(list) => context
-            .output
-            .print_list(&fetch_rows(context, list.from).await?),
-        AuditCommand::Verify(verify) => {
-            let (records, last) = fetch_records(context, 1).await?;
-            let end =
-                verify_chain(&records, verify.checkpoint.as_ref()).map_err(CliError::Failed)?;
-            if end != last {
-                return Err(CliError::Failed(
-                    "records are missing: the last digest does not match the cluster state"
-                        .to_owned(),
-                ));
-            }
-            let verified = AuditVerification {
-                records: records.len() as u64,
-                last_digest: format_hex(&end),
-            };
-            context
-                .output
-                .print_document(&verified, || match records.len() {
-                    0 => "There are no records yet.\n".to_owned(),
-                    count => format!(
-                        "{}, none changed. Store this outside the cluster: {count}:{}\n",
-                        pluralize(count, "record"),
-                        verified.last_digest
-                    ),
-                })
-        }
+        AuditCommand::Verify(verify) => verify_log(context, verify.checkpoint.as_ref()).await,
     }
+}
+
+async fn watch_records(context: &Context, from: u64) -> Result<(), CliError> {
+    let next = Cell::new(from);
+
+    watch::poll_new_rows(context, async || {
+        let records = fetch_page(context, next.get()).await?.records;
+        next.set(records.last().map_or(next.get(), |last| last.number + 1));
+        Ok(records)
+    })
+    .await
+}
+
+async fn verify_log(context: &Context, checkpoint: Option<&(u64, String)>) -> Result<(), CliError> {
+    let mut chain = AuditChain::default();
+    visit_pages(context, 1, |page, place| {
+        extend_chain(&mut chain, &page.records, checkpoint).map_err(CliError::Failed)?;
+        if place.is_last {
+            check_end(&chain, &page.last_digest, checkpoint).map_err(CliError::Failed)?;
+        }
+        Ok(())
+    })
+    .await?;
+
+    let verified = AuditVerification {
+        records: chain.records,
+        last_digest: format_hex(last_digest(&chain)),
+    };
+    let describe = || match chain.records {
+        0 => "There are no records yet.\n".to_owned(),
+        count => format!(
+            "{}, none changed. Store this outside the cluster: {count}:{}\n",
+            pluralize(count as usize, "record"),
+            verified.last_digest
+        ),
+    };
+    context.output.print_document(&verified, describe)
 }
 
 /// Fetches the last `count` records, with free-text reasons removed.
@@ -115,13 +133,14 @@ pub(crate) async fn fetch_latest_redacted(
     count: u64,
 ) -> Result<Vec<api::AuditRecord>, CliError> {
     // The page is empty, but the response has the number of the last record.
-    let request = api::ListAuditRecordsRequest {
-        from_number: u64::MAX,
-        page_size: 1,
-    };
-    let answer = context.call(request, AccessServiceClient::list_audit_records);
-    let last = answer.await?.last_number;
-    let mut latest = fetch_rows(context, last.saturating_sub(count) + 1).await?;
+    let last = fetch_page(context, u64::MAX).await?.last_number;
+    let mut latest = Vec::new();
+    visit_pages(context, last.saturating_sub(count) + 1, |page, _| {
+        latest.extend(page.records);
+        Ok(())
+    })
+    .await?;
+
     for record in &mut latest {
         // A reason follows the action after ": ". Configuration changes have none.
         if !record.action.starts_with("configuration ") {
@@ -132,79 +151,104 @@ pub(crate) async fn fetch_latest_redacted(
     Ok(latest)
 }
 
-async fn fetch_rows(context: &Context, from: u64) -> Result<Vec<api::AuditRecord>, CliError> {
-    let (records, _) = fetch_records(context, from).await?;
-    Ok(records)
+async fn fetch_page(
+    context: &Context,
+    from_number: u64,
+) -> Result<api::ListAuditRecordsResponse, CliError> {
+    let request = api::ListAuditRecordsRequest {
+        from_number,
+        page_size: pagination::PAGE_SIZE,
+    };
+    let answer = context.call(request, AccessServiceClient::list_audit_records);
+    answer.await
 }
 
-/// Fetches all records starting at `from`, and the last digest in the cluster state.
-async fn fetch_records(
+/// Passes each page to `each`, from the record `from` to the end of the log.
+async fn visit_pages(
     context: &Context,
     from: u64,
-) -> Result<(Vec<api::AuditRecord>, Vec<u8>), CliError> {
-    let mut all = Vec::new();
-    let mut from_number = from;
-    loop {
-        let request = api::ListAuditRecordsRequest {
-            from_number,
-            page_size: pagination::PAGE_SIZE,
+    mut each: impl FnMut(api::ListAuditRecordsResponse, PagePlace) -> Result<(), CliError>,
+) -> Result<(), CliError> {
+    let mut next = Some(from);
+    while let Some(from_number) = next {
+        let page = fetch_page(context, from_number).await?;
+        let reached = page.records.last().map(|record| record.number);
+        next = reached.filter(|n| *n < page.last_number).map(|n| n + 1);
+
+        let place = PagePlace {
+            is_first: from_number == from,
+            is_last: next.is_none(),
         };
-        let answer = context.call(request, AccessServiceClient::list_audit_records);
-        let page = answer.await?;
-        let Some(last) = page.records.last() else {
-            return Ok((all, page.last_digest));
-        };
-        from_number = last.number + 1;
-        let ends = last.number >= page.last_number;
-        all.extend(page.records);
-        if ends {
-            return Ok((all, page.last_digest));
-        }
+        each(page, place)?;
     }
+    Ok(())
 }
 
-/// Verifies the hash chain from the first record, and returns the last digest.
-fn verify_chain(
+/// Verifies that `records` continue a chain, and moves its head to the last of them.
+fn extend_chain(
+    chain: &mut AuditChain,
     records: &[api::AuditRecord],
-    known: Option<&(u64, String)>,
-) -> Result<Vec<u8>, String> {
-    let mut before = Digest::default();
-    for (record, number) in records.iter().zip(1..) {
+    checkpoint: Option<&(u64, String)>,
+) -> Result<(), String> {
+    for record in records {
+        let number = chain.records + 1;
+        if record.number != number {
+            return Err(format!("record {number} is missing"));
+        }
+
         let entry = AuditEntry {
-            number: record.number,
+            number,
             index: record.log_index,
             at: UtcTime::from_millis(record.created_at.to_millis()),
             actor: record.actor.as_str().into(),
             what: record.action.clone(),
-            digest: before,
+            digest: chain.digest,
         };
-        if record.number != number {
-            return Err(format!("record {number} is missing"));
-        }
-        before = entry.digest_after(&before);
-        if before[..] != record.digest[..] {
+        let digest = entry.digest_after(&chain.digest);
+        if digest[..] != record.digest[..] {
             return Err(format!("record {number}, or one before it, was changed"));
         }
-        let noted = known.filter(|(known, _)| *known == number);
-        if noted.is_some_and(|(_, digest)| !format_hex(&before).starts_with(digest.as_str())) {
+
+        let noted = checkpoint.filter(|(noted, _)| *noted == number);
+        if noted.is_some_and(|(_, noted)| !format_hex(&digest).starts_with(noted.as_str())) {
             return Err(format!(
                 "the digest of record {number} does not match --checkpoint"
             ));
         }
+        (chain.records, chain.digest) = (number, digest);
     }
-    if let Some((number, _)) = known.filter(|(number, _)| *number > records.len() as u64) {
+    Ok(())
+}
+
+/// Checks that a verified chain includes the checkpoint, and ends where the cluster's state does.
+fn check_end(
+    chain: &AuditChain,
+    state_digest: &[u8],
+    checkpoint: Option<&(u64, String)>,
+) -> Result<(), String> {
+    if let Some((number, _)) = checkpoint.filter(|(number, _)| *number > chain.records) {
         return Err(format!(
             "record {number} from --checkpoint no longer exists"
         ));
     }
-    Ok(match records.is_empty() {
-        true => Vec::new(),
-        false => before.to_vec(),
-    })
+    if last_digest(chain) != state_digest {
+        let problem = "records are missing: the last digest does not match the cluster state";
+        return Err(problem.to_owned());
+    }
+    Ok(())
+}
+
+/// Returns the digest of a chain's last record, which is empty if there is none.
+fn last_digest(chain: &AuditChain) -> &[u8] {
+    match chain.records {
+        0 => &[],
+        _ => &chain.digest,
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use meridian_core::model::access::Digest;
     use meridian_proto::time::to_timestamp;
 
     use super::*;
@@ -234,11 +278,24 @@ mod tests {
         records.collect()
     }
 
+    /// Verifies `records`, one in each page, against the state of the whole chain.
+    fn verify_chain(
+        records: &[api::AuditRecord],
+        checkpoint: Option<&(u64, String)>,
+    ) -> Result<(), String> {
+        let mut head = AuditChain::default();
+        for page in records.chunks(1) {
+            extend_chain(&mut head, page, checkpoint)?;
+        }
+        check_end(&head, &chain()[2].digest, checkpoint)
+    }
+
     #[test]
     fn detects_changed_missing_and_recomputed_records() {
         let whole = chain();
-        let end = verify_chain(&whole, None).unwrap();
-        assert_eq!(end, whole[2].digest);
+        verify_chain(&whole, None).unwrap();
+        let cut = verify_chain(&whole[..2], None).unwrap_err();
+        assert!(cut.starts_with("records are missing"), "{cut}");
         let noted = parse_checkpoint(&format!("2:{}", format_hex(&whole[1].digest))).unwrap();
         assert!(verify_chain(&whole, Some(&noted)).is_ok());
 
