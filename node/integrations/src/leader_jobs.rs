@@ -1,14 +1,18 @@
 //! Runs the jobs that the replicated state asks for, while this node leads.
 //!
 //! A new leader starts them again. Most need no claim, because the core rejects a second result.
+//!
+//! A job's panic must not stop the node, because each leader in turn would run the same job. So
+//! [`contain_panic`] turns it into an ordinary failure of that turn, email or event.
 
 use std::collections::BTreeSet;
 use std::future::pending;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
 use meridian_admission::registry::Registry;
 use meridian_core::command::Command;
 use meridian_engine::context::NodeContext;
@@ -21,6 +25,23 @@ use tokio::time::sleep;
 pub(crate) const WRITE_RETRY: Duration = Duration::from_millis(200);
 /// Maximum sleep before a due time is checked again. Cluster time may step.
 const SLEEP_MAX: Duration = Duration::from_secs(10);
+/// Delay before a job starts again if it has panicked without recording a failure.
+const PANIC_RETRY: Duration = Duration::from_secs(30);
+
+/// The failure of work that has panicked. The panic's message may quote a customer, so only the
+/// node's log has it.
+#[derive(Debug, thiserror::Error)]
+#[error("it hit a bug in Meridian; see the log of the node")]
+pub(crate) struct JobPanicked;
+
+/// Awaits `work`, and returns its panic as an error.
+pub(crate) fn contain_panic<F: Future>(
+    work: F,
+) -> impl Future<Output = Result<F::Output, JobPanicked>> {
+    // Jobs only read the replicated state, and their locks are not poisoned.
+    let caught = AssertUnwindSafe(work).catch_unwind();
+    caught.map(|result| result.map_err(|_| JobPanicked))
+}
 
 /// One kind of work for the leader.
 pub(crate) trait LeaderJobs: Send + Sync + 'static {
@@ -112,7 +133,10 @@ async fn run_leader_jobs<J: LeaderJobs>(driver: Arc<Driver>, jobs: J) {
 }
 
 async fn run_job<J: LeaderJobs>(driver: &Driver, jobs: &J, key: J::Key) -> J::Key {
-    jobs.run(driver, key.clone()).await;
+    if let Err(error) = contain_panic(jobs.run(driver, key.clone())).await {
+        tracing::error!(%error, "a job failed, and starts again later");
+        driver.lifecycle().pause(PANIC_RETRY).await;
+    }
     key
 }
 

@@ -23,7 +23,9 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::leader_jobs::{self, LeaderJobs, WRITE_RETRY, sleep_until_due, write_report};
+use crate::leader_jobs::{
+    self, LeaderJobs, WRITE_RETRY, contain_panic, sleep_until_due, write_report,
+};
 
 /// Maximum delay before an unavailable destination is tried again.
 const UNAVAILABLE_MS_MAX: Millis = Millis::from_secs(30);
@@ -202,8 +204,12 @@ async fn attempt_delivery<S: DeliverySender>(
         deadline,
     } = claim;
     let mut copies = CopyResults::default();
-    let sent = timeout_at(deadline, sender.send(driver, &id, &delivery, &mut copies)).await;
-    let sent = sent.unwrap_or_else(|_| Err(DeliveryError::Transient("timed out".into())));
+    let call = contain_panic(sender.send(driver, &id, &delivery, &mut copies));
+    let sent = match timeout_at(deadline, call).await {
+        Ok(Ok(sent)) => sent,
+        Ok(Err(panicked)) => Err(DeliveryError::Permanent(panicked.to_string())),
+        Err(_) => Err(DeliveryError::Transient("timed out".into())),
+    };
 
     let overdue = driver.now() - delivery.due >= S::KIND.policy().retry_for_ms;
     let (result, label) = classify_attempt(&sent, overdue);

@@ -3,7 +3,11 @@
 //! They are active only with the `enabled` feature, which release builds never enable. One mutant
 //! can be selected per process.
 
+mod poison;
+
 use std::cell::Cell;
+
+pub use self::poison::trip_on;
 
 /// A deliberate bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

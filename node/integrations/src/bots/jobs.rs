@@ -21,7 +21,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::sleep;
 
 use super::{BotCaller, CalledBot, TurnError};
-use crate::leader_jobs::{LeaderJobs, WRITE_RETRY};
+use crate::leader_jobs::{LeaderJobs, WRITE_RETRY, contain_panic};
 
 /// Delay before each probe.
 const PROBE_BACKOFF: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(30));
@@ -110,7 +110,7 @@ impl BotJobs {
 
         // The visitor may have written during the wait.
         let chat = open.read_chat(driver).unwrap_or_else(|| open.chat.clone());
-        self.caller.ask_turn(&open.bot, &chat, open.turn).await
+        contain_panic(self.caller.ask_turn(&open.bot, &chat, open.turn)).await?
     }
 
     fn find_permits(&self, bot: &BotResponder) -> Arc<Semaphore> {

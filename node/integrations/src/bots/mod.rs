@@ -39,7 +39,7 @@ use crate::bots::answers::{
     ReplyAudience, ReplyIndex, ReplyLibrary, compose_answer, read_open_question,
 };
 use crate::hooks::{CallError, CallTarget};
-use crate::leader_jobs;
+use crate::leader_jobs::{self, JobPanicked};
 use crate::matching::QuestionMatcher;
 use crate::spending::SpendingBudget;
 
@@ -79,6 +79,8 @@ pub(crate) enum TurnError {
     History(#[from] HistoryError),
     #[error("the cluster rejected the answer; check its size, `skills` and `queueId`")]
     Rejected,
+    #[error(transparent)]
+    Panicked(#[from] JobPanicked),
 }
 
 /// A bot that the cluster calls, as configured.
@@ -136,6 +138,7 @@ impl BotCaller {
         chat: &Chat,
         turn: BotTurn,
     ) -> Result<Option<TurnAnswer>, TurnError> {
+        meridian_mutants::trip_on(&chat.topic, "job");
         self.check_pause(bot)?;
         let mut question = self.read_question(bot, chat, turn).await?;
 

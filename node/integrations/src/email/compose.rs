@@ -99,6 +99,7 @@ impl Mailer {
         let Some(chat) = driver.history().find_chat(&id.chat).await? else {
             return Ok(Vec::new());
         };
+        meridian_mutants::trip_on(&chat.topic, "job");
 
         let now = driver.now();
         let draft = self.prepare_draft(&driver.state(), chat, id, email, now);

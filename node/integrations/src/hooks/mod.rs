@@ -29,7 +29,7 @@ pub use self::gauges::register_hook_gauges;
 pub(crate) use self::lookup::is_verified;
 use self::payload::Payload;
 pub(crate) use self::payload::{describe_contact, find_subject, find_type, is_subscribed};
-use crate::leader_jobs;
+use crate::leader_jobs::{self, JobPanicked, contain_panic};
 
 /// Maximum duration of one call of a hook.
 const CALL_TIMEOUT: Duration = HOOK_POLICY.timeout_ms.to_std();
@@ -66,6 +66,8 @@ pub(crate) enum CallError {
     InvalidResponse,
     #[error("the event cannot be read: {0}")]
     History(#[from] HistoryError),
+    #[error(transparent)]
+    Panicked(#[from] JobPanicked),
 }
 
 impl CallError {
@@ -73,7 +75,7 @@ impl CallError {
     pub(crate) fn suggests_outage(&self) -> bool {
         match self {
             Self::Status(status) => matches!(status, 300..=399 | 401 | 403 | 408 | 429 | 502..=504),
-            Self::InvalidResponse | Self::History(_) => false,
+            Self::InvalidResponse | Self::History(_) | Self::Panicked(_) => false,
             Self::Secret(_) | Self::InvalidKey(_) | Self::Http(_) => true,
         }
     }
@@ -162,7 +164,7 @@ impl HookCaller {
             let payload = self.build_event_payload(hook, event).await?;
             self.post(hook.into(), payload).await
         };
-        check_status(&limit_time(CALL_TIMEOUT, call).await?)
+        check_status(&contain_panic(limit_time(CALL_TIMEOUT, call)).await??)
     }
 
     /// Sends an event that exists only for this call.

@@ -23,7 +23,7 @@ use meridian_environment::secrets::uses::{ConfigSecrets, SecretUse};
 use meridian_runtime::log_throttle::LogThrottle;
 use tokio::time::timeout;
 
-use crate::leader_jobs;
+use crate::leader_jobs::{self, JobPanicked, contain_panic};
 use crate::spending::{SpendingBudget, SpendingLimit};
 
 /// The text that `doctor` translates.
@@ -53,6 +53,8 @@ enum TranslationError {
     Limit(#[from] SpendingLimit),
     #[error("the translation exceeds {TRANSLATION_BYTES_MAX} bytes")]
     TooLong,
+    #[error(transparent)]
+    Panicked(#[from] JobPanicked),
 }
 
 /// Returns the URL that receives a translator's texts and its key.
@@ -119,9 +121,9 @@ impl TranslationCaller {
         spender: Option<&Chat>,
         message: &mut MessageContent,
     ) {
-        let result = self
-            .translate_text(translator, languages, spender, &message.text)
-            .await;
+        let call = self.translate_text(translator, languages, spender, &message.text);
+        let result = contain_panic(call).await;
+        let result = result.unwrap_or_else(|panicked| Err(panicked.into()));
         if let Err(error) = &result
             && self.log_throttle.should_log(translator.id.clone())
         {

@@ -90,6 +90,59 @@ async fn no_bot_mails_a_visitors_text_to_an_unverified_address() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs aiosmtpd"]
+async fn a_turn_or_an_email_that_panics_fails_alone() {
+    let mut company = Company::start("example.com").await;
+    let node = &company.nodes[0];
+
+    let poisoned = TestChat::start(node, "own", "panic in job").await;
+    poisoned.wait_failure().await;
+    let sound = TestChat::start(node, "own", "opening hours").await;
+    sound.wait_entry(is_from_bot).await;
+
+    // The chat has gone to people. Its transcript needs a reply.
+    let mut anna = sign_on_anna(&company.nodes).await;
+    assert_eq!(anna.accept_next().await, poisoned.id);
+    let reply = SendMessagesRequest {
+        chat_id: poisoned.id.clone(),
+        staff: Some(StaffMember {
+            agent_id: "anna".into(),
+            epoch: anna.epoch,
+            ..Default::default()
+        }),
+        sender_id: "desk".into(),
+        first_sequence: 1,
+        messages: vec![OutgoingMessage {
+            text: "Hello".into(),
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    let mut client = ConversationServiceClient::new(node.channel.clone());
+    client.send_messages(reply).await.unwrap();
+
+    for (chat, address) in [(&poisoned, "kim@example.org"), (&sound, "lee@example.org")] {
+        let request = EmailTranscriptRequest {
+            request_id: address.into(),
+            chat_id: chat.id.clone(),
+            address: address.into(),
+            ..Default::default()
+        };
+        let mut client = FileServiceClient::new(node.channel.clone());
+        client.email_transcript(request).await.unwrap();
+    }
+
+    assert_eq!(company.smtp.next_email().await["to"], "lee@example.org");
+    wait_until("the other email has failed for good", async || {
+        let logs: String = company.nodes.iter().map(Process::log).collect();
+        let mut failures = logs.lines().filter(|line| line.contains("delivery failed"));
+        failures.any(|line| line.contains("rejected") && line.contains("hit a bug"))
+    })
+    .await;
+    company.nodes.iter_mut().for_each(Process::assert_alive);
+}
+
 /// A cluster whose answer bot has the queue of its support address.
 struct Company {
     nodes: Vec<Process>,

@@ -142,7 +142,8 @@ pub fn set_clock_offset(dir: &Path, id: u64, seconds: u32) {
 
 fn spawn_child(dir: &Path, id: u64, arguments: &[String], hours_ahead: u32) -> NodeChild {
     let mut command = Command::new(PROGRAM);
-    command.args(arguments);
+    // The deliberate bugs strike only at texts such as "panic in timer".
+    command.args(arguments).env("MERIDIAN_POISON", "1");
 
     let clock = clock_path(dir, id);
     if hours_ahead > 0 {
