@@ -81,15 +81,38 @@ pub struct Outcome {
     pub received: Option<(MessageDigest, UtcTime)>,
 }
 
+/// A part of the work for one command, to which a recovery can attribute a crash or a loop.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ApplyStep {
+    /// A timer of this chat, or of one of its assists.
+    Timer(ChatId),
+    /// A timer that belongs to no chat, such as the end of a shift.
+    Shared,
+    /// The matching that follows the timers.
+    Matching,
+    /// The command itself, and the matching that follows it.
+    Command,
+}
+
 impl State {
     /// Applies one command.
     ///
     /// Due deadlines fire first, in order, at the time of the command. After an outage, new
     /// timeouts therefore start now rather than in the past.
     pub fn apply(&mut self, stamped: &StampedCommand) -> Outcome {
+        self.apply_in_steps(stamped, &mut |_| {})
+    }
+
+    /// Applies one command like [`State::apply`], and calls `on_step` before each step.
+    pub fn apply_in_steps(
+        &mut self,
+        stamped: &StampedCommand,
+        on_step: &mut dyn FnMut(ApplyStep),
+    ) -> Outcome {
         self.advance_to(stamped);
         self.start_missing_clocks();
-        self.fire_due_deadlines();
+        self.fire_due_deadlines(on_step);
+        on_step(ApplyStep::Command);
 
         // A retry has advanced the time too, so its outcome carries the deadlines' changes.
         if let Some(cached) = self.cached_answer(stamped) {
@@ -450,13 +473,17 @@ impl State {
     ///
     /// This terminates: each deadline removes itself, and sets only later deadlines or advances a
     /// step.
-    pub(crate) fn fire_due_deadlines(&mut self) {
+    pub(crate) fn fire_due_deadlines(&mut self, on_step: &mut dyn FnMut(ApplyStep)) {
         let mut changed_schedules = Vec::new();
         // A deadline may add or remove others, so each round reads the first one again.
         while let Some((at, deadline)) = self.index.deadlines.first().cloned() {
             if at > self.meta.now {
                 break;
             }
+
+            let chat = self.find_timer_chat(&deadline);
+            on_step(chat.map_or(ApplyStep::Shared, |chat| ApplyStep::Timer(chat.id.clone())));
+            mutants::trip_on(chat.map_or("", |chat| &chat.topic), "timer");
 
             if self.postpone_after_outage(&deadline) {
                 continue;
@@ -518,9 +545,11 @@ impl State {
 
         // Handovers come last, because colleagues' shifts may start or end at the same time.
         for (schedule, at) in changed_schedules {
+            on_step(ApplyStep::Shared);
             self.start_shift_handovers(&schedule, at);
             self.drop_past_extension(&schedule);
         }
+        on_step(ApplyStep::Matching);
         self.match_waiting_chats();
     }
 
@@ -635,7 +664,7 @@ impl State {
         self.work.record = Some(record);
     }
 
-    fn take_outcome(&mut self, result: Result<Answer, Reject>) -> Outcome {
+    pub(crate) fn take_outcome(&mut self, result: Result<Answer, Reject>) -> Outcome {
         self.work.touched.sort_unstable();
         self.work.touched.dedup();
         self.shrink_excess();

@@ -227,7 +227,7 @@ fn name_variant(variant: impl Debug + Copy) -> String {
 
 /// Returns the one chat that a command names. The write of any other command stays in its caller's
 /// trace, and the chats that it changes link to it.
-pub(crate) fn find_named_chat(command: &Command) -> Option<&ChatId> {
+pub fn find_named_chat(command: &Command) -> Option<&ChatId> {
     match command {
         Command::StartChat(new) => Some(&new.chat),
         Command::FollowUpChat(follow_up) => Some(&follow_up.new.chat),

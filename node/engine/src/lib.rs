@@ -21,6 +21,7 @@ pub mod membership;
 pub mod overload;
 pub mod pagination;
 pub mod prepare;
+pub mod refusal;
 pub mod replay;
 pub mod replica;
 pub mod rewrite;

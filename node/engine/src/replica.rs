@@ -91,6 +91,8 @@ pub struct ReplicaProgress {
     /// The hash to compare with other replicas. `None` until a minute has ended since this replica
     /// started.
     pub checkpoint: Option<HashCheckpoint>,
+    /// True if the state refuses some commands. Without any, a proposal need not lock the state.
+    pub has_refusals: bool,
 }
 
 /// The state hash at the end of a minute, which is the same on every replica.
@@ -219,6 +221,7 @@ impl RoutingStateMachine {
             next_deadline: state.next_deadline(),
             log_time,
             checkpoint: self.checkpoint,
+            has_refusals: !state.meta().refused_commands.is_empty(),
         };
 
         let drain = state.meta().drains.get(&self.node);

@@ -4,6 +4,7 @@ use std::num::NonZeroU64;
 
 use meridian_core::command::Command;
 use meridian_core::ids::{Actor, ChatId};
+use meridian_core::model::conflict::Conflict;
 use meridian_core::model::effect::Reject;
 use meridian_core::state::Chat;
 use meridian_engine::contacts::is_in_thread;
@@ -47,7 +48,7 @@ pub(crate) async fn return_evicted_answer(
         .await
     {
         Ok(_) => {}
-        Err(WriteError::Rejected(reject)) if !matches!(reject, Reject::Conflict(_)) => {
+        Err(WriteError::Rejected(reject)) if is_final(&reject) => {
             tracing::warn!(chat = %id, ?reject, "a failed answer reached nobody");
         }
         Err(error) => return Err(error.into()),
@@ -55,4 +56,12 @@ pub(crate) async fn return_evicted_answer(
 
     let mark = |chat: &mut Chat| chat.record_failure(reason);
     rewrite_closed_chat(driver, id, mark).await.map(drop)
+}
+
+/// Returns true if a retry would meet the same rejection.
+fn is_final(reject: &Reject) -> bool {
+    match reject {
+        Reject::Conflict(conflict) => *conflict == Conflict::RequestRefused,
+        _ => true,
+    }
 }

@@ -8,7 +8,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::backup::{
-    self, RestoreAudit, RestoreInputs, RestoredKeys, VerifiedBackup, last_applied_index,
+    self, PoisonArgs, RestoreAudit, RestoreInputs, RestoredKeys, SalvageError, VerifiedBackup,
+    last_applied_index,
 };
 use clap::{Args, Parser};
 use futures::future::LocalBoxFuture;
@@ -57,9 +58,9 @@ pub enum OfflineCommand {
         /// Private key from `meridian backup keygen`, for an encrypted backup
         #[arg(long, value_name = "FILE")]
         identity: Option<PathBuf>,
-        /// For a data directory: show what `recover --before-index` would keep and discard
-        #[arg(long, value_name = "INDEX")]
-        before_index: Option<u64>,
+        /// The flags of `recover`, whose effect is only shown
+        #[command(flatten)]
+        poison: PoisonArgs,
     },
     /// Create the first node of a new cluster from a backup
     ///
@@ -88,9 +89,9 @@ pub enum OfflineCommand {
         /// Confirm that the majority is permanently lost, and accept losing data that only it had
         #[arg(long)]
         accept_loss: bool,
-        /// Discard this log entry and all later ones, because its command crashes every node
-        #[arg(long, value_name = "INDEX")]
-        before_index: Option<u64>,
+        /// The entry that stops every node, if any
+        #[command(flatten)]
+        poison: PoisonArgs,
     },
 }
 
@@ -211,6 +212,9 @@ pub enum OfflineError {
     /// The file or directory is unusable.
     #[error(transparent)]
     Restore(#[from] RestoreError),
+    /// The data directory gives no state.
+    #[error(transparent)]
+    Salvage(#[from] SalvageError),
 }
 
 impl OfflineCommand {
@@ -245,10 +249,12 @@ impl OfflineCommand {
 
         match self {
             Self::CheckData { data_dir } => run_blocking(move || check_data(&env, &data_dir)).await,
-            Self::Verify {
-                file, before_index, ..
-            } if is_data_directory(&file).await => {
-                run_blocking(move || verify_directory(&env, &file, before_index, &scratch)).await
+            Self::Verify { file, poison, .. } if is_data_directory(&file).await => {
+                let poison = PoisonArgs {
+                    rehearse_at: Some(env.clock.now()),
+                    ..poison
+                };
+                run_blocking(move || verify_directory(&env, &file, &poison, &scratch)).await
             }
             Self::Verify { file, identity, .. } => {
                 let download = DownloadedBackup::fetch(&file, identity.as_deref(), scratch).await?;
@@ -260,11 +266,10 @@ impl OfflineCommand {
             Self::Recover {
                 from,
                 first,
-                before_index,
+                poison,
                 ..
             } => {
-                run_blocking(move || recover_cluster(&env, &from, before_index, &first, &scratch))
-                    .await
+                run_blocking(move || recover_cluster(&env, &from, &poison, &first, &scratch)).await
             }
         }
     }
@@ -305,10 +310,10 @@ fn check_data(env: &Environment, data: &Path) -> Result<String, OfflineError> {
 fn verify_directory(
     env: &Environment,
     data: &Path,
-    before_index: Option<u64>,
+    poison: &PoisonArgs,
     scratch: &Path,
 ) -> Result<String, OfflineError> {
-    let salvaged = backup::salvage(&*env.storage, data, scratch.join("copy"), before_index)?;
+    let salvaged = backup::salvage(&*env.storage, data, scratch.join("copy"), poison)?;
     let folder = archive::directory_in(data);
     for file in &salvaged.file.header().archive {
         meridian_raft::backup::visit_archive_file(&folder, file, |_, _| Ok(()))
@@ -322,11 +327,11 @@ fn verify_directory(
 fn recover_cluster(
     env: &Environment,
     from: &Path,
-    before_index: Option<u64>,
+    poison: &PoisonArgs,
     first: &NewClusterArgs,
     scratch: &Path,
 ) -> Result<String, OfflineError> {
-    let salvaged = backup::salvage(&*env.storage, from, scratch.join("copy"), before_index)?;
+    let salvaged = backup::salvage(&*env.storage, from, scratch.join("copy"), poison)?;
     let backup = VerifiedBackup::open(salvaged.file.path())?;
     first.check_former_member(backup.header())?;
     let keys = backup.sort_api_keys(None)?;

@@ -386,6 +386,11 @@ impl OfflineStore {
         })
     }
 
+    /// Returns the directory of the database, for errors.
+    pub fn dir(&self) -> &Path {
+        self.db.dir()
+    }
+
     /// The last entry.
     pub fn last_log_id(&self) -> LogId {
         self.end
@@ -442,10 +447,9 @@ impl OfflineStore {
     pub fn read_state(&self) -> Result<Vec<StateRecord>, StorageError> {
         let mut state = Vec::new();
         let view = self.db.view();
-        snapshots::visit_records(&self.db, &*view, GROUP, &mut |family, key, value| {
-            if family == pb::Family::State {
-                state.push((key.to_vec(), value.to_vec()));
-            }
+        let family = Some(pb::Family::State);
+        snapshots::visit_family(&self.db, &*view, GROUP, family, &mut |_, key, value| {
+            state.push((key.to_vec(), value.to_vec()));
             Ok(())
         })?;
         Ok(state)

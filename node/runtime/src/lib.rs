@@ -2,6 +2,7 @@
 
 pub mod blocking;
 pub mod clock;
+pub mod cpu_stopwatch;
 pub mod inline_runner;
 pub mod log_throttle;
 pub mod open_files;

@@ -126,9 +126,9 @@ pub enum StorageError {
     },
     /// A command in the log crashes the state machine, and will do so on every node.
     #[error(
-        "log entry {index} ({kind}) cannot be applied: {what}. A restart will not help. To discard \
-         it and all later entries, run `meridian cluster recover --before-index {index}` as \
-         docs/operate/runbooks/command-crashes.md describes"
+        "log entry {index} ({kind}) cannot be applied: {what}. A restart will not help. Follow \
+         docs/operate/runbooks/command-crashes.md, which checks all nodes before `meridian cluster \
+         recover --before-index {index}` discards it"
     )]
     CommandCrashed {
         /// The command's log index.

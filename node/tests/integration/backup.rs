@@ -152,8 +152,9 @@ async fn download_part(node: &Process, ticket: &str, name: String, folder: &Path
 
 pub fn run_offline(arguments: &[&str]) -> Output {
     let program = env!("CARGO_BIN_EXE_meridian-node");
-    let done = Command::new(program).args(arguments).output();
-    done.expect("it runs")
+    let mut command = Command::new(program);
+    command.args(arguments).env("MERIDIAN_POISON", "1");
+    command.output().expect("it runs")
 }
 
 pub fn output_text(output: &Output) -> String {

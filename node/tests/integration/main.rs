@@ -28,6 +28,7 @@ mod logging;
 mod observe;
 mod oidc;
 mod pages;
+mod poison;
 mod rebuild;
 mod references;
 mod replay;

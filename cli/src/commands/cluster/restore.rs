@@ -35,9 +35,13 @@ pub struct RecoverArgs {
     /// Confirm that the majority is permanently lost, and accept possible data loss
     #[arg(long)]
     accept_loss: bool,
-    /// Discard this log entry and all later ones, because its command crashes every node
+    /// Discard this log entry and all later ones, because it stops every node. The new cluster
+    /// refuses its request
     #[arg(long, value_name = "INDEX")]
     before_index: Option<u64>,
+    /// Close this chat and keep its transcript, because its timer stops every node; repeatable
+    #[arg(long, value_name = "CHAT", requires = "before_index")]
+    set_aside: Vec<String>,
     /// Skip the prompt for the old cluster's name
     #[arg(long)]
     yes: bool,
@@ -126,16 +130,19 @@ pub async fn recover_cluster(output: &Output, command: RecoverArgs) -> Result<()
         first,
         accept_loss,
         before_index,
+        set_aside,
         yes,
     } = command;
     let program = first.program.resolve_path()?;
     let stop = before_index.map(|index| format_flag("before-index", index.to_string()));
+    let mut flags = Vec::from_iter(stop);
+    flags.extend(set_aside.iter().map(|chat| format_flag("set-aside", chat)));
 
     // Without `--accept-loss` the node binary fails with an explanation, so no prompt is needed.
     if accept_loss && !yes {
         confirm::require_terminal("Recovery abandons the old cluster.")?;
         let mut verify: Vec<OsString> = vec!["verify".into(), from.clone().into()];
-        verify.extend(stop.clone());
+        verify.extend(flags.iter().cloned());
         let summary = run_node_binary(&program, &verify).await?;
         let question = format!(
             "{summary}\n\
@@ -148,7 +155,6 @@ pub async fn recover_cluster(output: &Output, command: RecoverArgs) -> Result<()
         confirm::confirm_by_name(&question, is_named)?;
     }
 
-    let mut flags = Vec::from_iter(stop);
     flags.extend(accept_loss.then(|| OsString::from("--accept-loss")));
     first
         .create_node(output, &program, "recover", &from, flags)

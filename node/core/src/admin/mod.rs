@@ -8,5 +8,6 @@ mod configure;
 mod due_times;
 mod emergency_close;
 mod outage;
+pub mod recovery;
 mod set_time;
 mod undo;

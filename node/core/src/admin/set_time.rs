@@ -154,7 +154,7 @@ impl State {
         self.reschedule_deferred_chats();
 
         // User-chosen times may now be due.
-        self.fire_due_deadlines();
+        self.fire_due_deadlines(&mut |_| {});
         Ok(Answer::Done)
     }
 

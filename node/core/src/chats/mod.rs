@@ -198,6 +198,7 @@ impl State {
         new: &NewChat,
         received: Option<&ReceivedMessage>,
     ) -> Result<Answer, Reject> {
+        meridian_mutants::trip_on(&new.topic, "command");
         self.check_may_start(new)?;
         self.check_source_share(new)?;
 

@@ -1,10 +1,10 @@
-//! Names the timers of chats, for traces.
+//! Names the timers of chats, for traces and recoveries.
 
 use meridian_time::UtcTime;
 
 use crate::ids::ChatId;
-use crate::state::State;
 use crate::state::index::Deadline;
+use crate::state::{Chat, State};
 
 impl State {
     /// Lists the timers of open chats that are due for a command with this stamp, earliest first.
@@ -13,6 +13,20 @@ impl State {
         let due = self.index.deadlines.iter().take_while(|(at, _)| *at <= now);
         due.filter_map(|(_, timer)| name_chat_timer(timer))
             .collect()
+    }
+
+    /// Returns the chat that a timer belongs to. For the timer of an assist, returns its parent.
+    pub(crate) fn find_timer_chat(&self, timer: &Deadline) -> Option<&Chat> {
+        let id = match timer {
+            Deadline::Evict(id) => id,
+            timer => name_chat_timer(timer)?.0,
+        };
+
+        let chat = self.chats.get(id)?;
+        match &chat.assist {
+            Some((parent, _)) => self.chats.get(parent).map(|parent| &**parent),
+            None => Some(&**chat),
+        }
     }
 }
 

@@ -71,6 +71,7 @@ impl State {
                 continue;
             }
 
+            mutants::trip_on(&content.text, "command");
             let mut content = content.clone();
             self.settle_translation(batch, &mut content);
             let entry = ConversationEntry {

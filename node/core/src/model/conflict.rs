@@ -16,6 +16,11 @@ pub enum Conflict {
          an id of its own"
     )]
     RequestIdReused { request_id: String },
+    #[error(
+        "this request stopped the cluster because of a bug, and is refused until an upgrade; \
+         change it, or ask your operator"
+    )]
+    RequestRefused,
 
     // The start and the course of a chat.
     /// The proposer's view of the contact is stale. It may read the contact again and retry.

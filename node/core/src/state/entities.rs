@@ -78,6 +78,9 @@ pub struct Meta {
     pub rejected_arrivals: BTreeMap<QueueId, u32>,
     /// The switches of the outbox.
     pub outbox: OutboxControl,
+    /// The fingerprints of commands that a recovery has discarded, each with the id of the rules
+    /// that failed on it. A leader with those rules proposes no such command.
+    pub refused_commands: BTreeMap<u64, u64>,
 }
 
 /// Cumulative chat counts. `received` is the sum of the open chats and the five outcomes.

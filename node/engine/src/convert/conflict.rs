@@ -53,6 +53,7 @@ macro_rules! convert_conflicts {
 convert_conflicts! {
     RequestErased {},
     RequestIdReused { request_id },
+    RequestRefused {},
     ContactChanged {},
     ChatExists { chat },
     ReferenceInUse {},

@@ -77,6 +77,7 @@ convert_record! {
         pin,
         last_event,
         rejected_arrivals,
+        refused_commands,
     }
     write(meta) {
         has_clocks: meta.has_clocks,

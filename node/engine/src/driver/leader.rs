@@ -1,9 +1,12 @@
 //! The leader's side: stamps and proposes commands, and handles forwarded requests.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use meridian_core::command::Command;
 use meridian_core::ids::Actor;
+use meridian_core::model::conflict::Conflict;
+use meridian_core::model::effect::Reject;
 use meridian_proto::peer::v1 as peer;
 use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
 use meridian_raft::{
@@ -23,10 +26,11 @@ use crate::convert::command::{self, RequestKey};
 use crate::convert::typing;
 use crate::leadership::PlacementInput;
 use crate::membership;
+use crate::refusal::is_refused;
 
 impl Driver {
     /// Stamps the commands of node `from` with this leader's time, and commits them together. A
-    /// command that does not decode fails alone.
+    /// command that does not decode, or that a recovery has refused, fails alone.
     pub(super) async fn propose(
         &self,
         from: NodeId,
@@ -43,11 +47,18 @@ impl Driver {
         let group = self.group().map_err(retryable)?;
         let NextStamp { at, gap } = self.next_stamp()?;
         let term = group.leader_term();
+        let refused = self.list_refused_commands();
 
         let mut results = vec![peer::CommandResult::default(); commands.len()];
         let mut stamped = Vec::with_capacity(commands.len());
         let mut spans = Vec::with_capacity(commands.len());
         for (bytes, result) in commands.iter().zip(&mut results) {
+            if is_refused(&refused, group.rules(), bytes) {
+                let refusal = Reject::Conflict(Conflict::RequestRefused);
+                result.reply = command::encode_reply(&Err(refusal));
+                continue;
+            }
+
             // A local command already has the span of its write.
             let span = if from == self.node {
                 Span::none()
@@ -78,12 +89,21 @@ impl Driver {
         drop(spans);
 
         let applied = applied.into_iter().skip(usize::from(ends_outage));
-        let proposed = results.iter_mut().filter(|result| result.fault.is_empty());
+        let proposed = results
+            .iter_mut()
+            .filter(|result| result.fault.is_empty() && result.reply.is_empty());
         for (result, (index, reply)) in proposed.zip(applied) {
             result.index = index;
             result.reply = reply;
         }
         Ok(results)
+    }
+
+    fn list_refused_commands(&self) -> BTreeMap<u64, u64> {
+        if !self.progress.borrow().has_refusals {
+            return BTreeMap::new();
+        }
+        self.state().meta().refused_commands.clone()
     }
 
     /// Handles a request for the leader, from this node or a peer. A follower returns a leader hint

@@ -13,6 +13,7 @@ use meridian_core::limits::{MESSAGE_BYTES_MAX, NAME_BYTES_MAX};
 use meridian_core::model::MessengerChannel;
 use meridian_core::model::bot::CHOICE_PERSON;
 use meridian_core::model::channel::*;
+use meridian_core::model::conflict::Conflict;
 use meridian_core::model::contact::PHONE_BYTES_MAX;
 use meridian_core::model::conversation::{Attachment, EntryList, MessageContent};
 use meridian_core::model::effect::{Answer, Reject};
@@ -72,6 +73,7 @@ impl From<WriteError> for ReceiveError {
             // An error would make the provider repeat it, and delay other visitors' messages.
             WriteError::Rejected(
                 Reject::Invalid { .. }
+                | Reject::Conflict(Conflict::RequestRefused)
                 | Reject::Full {
                     retry_ms: Millis::ZERO,
                     ..

@@ -7,6 +7,8 @@ mod certificates;
 mod compatibility;
 mod erasure;
 mod pause;
+mod poison;
+pub(crate) mod rehearsal;
 pub mod schedule;
 mod secrets;
 pub mod source;
@@ -17,9 +19,8 @@ use std::path::{Path, PathBuf};
 use meridian_core::ids::{Actor, ChatId};
 use meridian_core::model::conversation::EntryList;
 use meridian_core::state::State;
-use meridian_engine::RULES;
 use meridian_engine::convert::series::{AUDIT_PREFIX, EVENT_PREFIX};
-use meridian_engine::convert::{archive, command, conversation, entity, history};
+use meridian_engine::convert::{archive, conversation, entity, history};
 use meridian_engine::driver::Driver;
 use meridian_engine::replay::{ReplayPoint, state_at, to_stamp_time};
 use meridian_engine::replica::{self, encode_records};
@@ -29,9 +30,8 @@ use meridian_raft::backup::{
     self, HistoryFilter, OfflineStore, ReplayedState, RestoreEdits, RestoreError, SeedNode,
     StateRecord,
 };
-use meridian_raft::machine::catch_panic;
+use meridian_storage::Storage;
 use meridian_storage::snapshot::{SnapshotFile, TempFile};
-use meridian_storage::{Storage, StorageError};
 use meridian_time::UtcTime;
 use parking_lot::Mutex;
 
@@ -39,6 +39,8 @@ pub use self::api_keys::RestoredKeys;
 pub use self::attachments::SentFile;
 pub use self::certificates::ListedRevocation;
 pub use self::compatibility::{check_data, reject_newer_data};
+pub use self::poison::PoisonArgs;
+pub use self::rehearsal::SalvageError;
 pub use self::secrets::RESTORE_NOTICE;
 pub use meridian_raft::backup::ensure_empty;
 
@@ -301,45 +303,28 @@ pub struct SalvagedBackup {
 
 /// Writes a backup from the data directory of a stopped node, without changing the directory.
 ///
-/// Includes every log entry, committed or not, or only those before `before_index`. Use it only if
-/// the old cluster can never run again.
+/// Includes every log entry, committed or not, unless `poison` discards some. Use it only if the
+/// old cluster can never run again.
 ///
 /// # Errors
-/// [`RestoreError`].
+/// [`SalvageError`].
 pub fn salvage(
     storage: &dyn Storage,
     data: &Path,
     into: PathBuf,
-    before_index: Option<u64>,
-) -> Result<SalvagedBackup, RestoreError> {
+    poison: &PoisonArgs,
+) -> Result<SalvagedBackup, SalvageError> {
     let mut remains = OfflineStore::open(storage, data)?;
-    let mut warnings = match before_index {
-        Some(index) => discard_entries(&mut remains, index)?,
-        None => String::new(),
-    };
+    let (kept, mut warnings) = poison::prepare_state(&mut remains, poison)?;
     if remains.is_diverged()? {
         warnings += "\nWarning: this node's state differs from the majority's. Recover from \
                      another node or restore a backup, if you can.";
     }
 
-    let entities = remains.read_state()?;
-    let entities = entities.iter().map(|(_, value)| entity::decode(value));
-    let entities: Result<Vec<_>, _> = entities.collect();
-    let entities = entities.map_err(|error| StorageError::NewerData {
-        place: data.display().to_string(),
-        what: error.to_string(),
-    })?;
-    let mut state = State::restore(entities);
-    let mut added: Result<BTreeMap<Vec<u8>, Vec<u8>>, StorageError> = Ok(BTreeMap::new());
-    remains.visit_unapplied(RULES, &mut |index, bytes| {
-        let Ok(rows) = &mut added else { return };
-        match apply_command(&mut state, index, bytes) {
-            // The last value of a key wins, as on disk.
-            Ok(new) => rows.extend(new),
-            Err(error) => added = Err(error),
-        }
-    })?;
-    let added = added?;
+    let state = kept.state;
+    // The last value of a key wins, as on disk.
+    let mut added: BTreeMap<Vec<u8>, Vec<u8>> = BTreeMap::new();
+    added.extend(kept.history);
 
     let records: Vec<StateRecord> = encode_records(&state).collect();
     let known = added.clone();
@@ -364,39 +349,4 @@ pub fn salvage(
     };
     let file = remains.write_backup(whole, secrets::KEEP_SECRETS, backup, TempFile::new(into))?;
     Ok(SalvagedBackup { file, warnings })
-}
-
-/// Applies a logged command, and returns its history records.
-fn apply_command(
-    state: &mut State,
-    index: u64,
-    bytes: &[u8],
-) -> Result<Vec<StateRecord>, StorageError> {
-    let crashed = |what: String| StorageError::CommandCrashed {
-        index,
-        kind: command::decode_name(bytes),
-        what,
-    };
-
-    let (stamped, _) = command::decode(index, bytes).map_err(|error| crashed(error.to_string()))?;
-    let outcome = catch_panic(|| state.apply(&stamped)).map_err(crashed)?;
-    Ok(history::encode_outcome(&outcome).collect())
-}
-
-/// Makes `remains` ignore the entries from `first` on. Returns the summary's line about them.
-fn discard_entries(remains: &mut OfflineStore, first: u64) -> Result<String, RestoreError> {
-    let last = remains.last_log_id().index;
-    let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
-    remains.visit_unapplied(RULES, &mut |index, bytes| {
-        if index >= first {
-            *counts.entry(command::decode_name(bytes)).or_default() += 1;
-        }
-    })?;
-    remains.stop_before(first)?;
-
-    let counts = counts.iter().map(|(name, count)| format!("{count} {name}"));
-    Ok(format!(
-        "\nDiscarded: log entries {first} to {last}, with these commands: {}.",
-        Vec::from_iter(counts).join(", ")
-    ))
 }

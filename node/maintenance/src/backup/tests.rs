@@ -198,7 +198,13 @@ async fn salvage_stops_before_a_command_that_cannot_be_applied() {
     let data = dir.path().join("1");
     let lived = write_log_only_node(&data, commands()).await;
     break_command(&data, 3);
-    let salvage_before = |index| salvage(&RocksStorage, &data, dir.path().join("copy"), index);
+    let salvage_before = |before_index| {
+        let poison = PoisonArgs {
+            before_index,
+            ..PoisonArgs::default()
+        };
+        salvage(&RocksStorage, &data, dir.path().join("copy"), &poison)
+    };
 
     for (index, expected) in [
         (None, "recover --before-index 3`"),
@@ -226,11 +232,28 @@ async fn salvage_stops_before_a_command_that_cannot_be_applied() {
 }
 
 #[tokio::test]
+async fn a_rehearsal_warns_against_discarding_a_sound_entry() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let data = dir.path().join("1");
+    write_log_only_node(&data, commands()).await;
+
+    let poison = PoisonArgs {
+        before_index: Some(3),
+        rehearse_at: Some(UtcTime::EPOCH),
+        ..PoisonArgs::default()
+    };
+    let salvaged = salvage(&RocksStorage, &data, dir.path().join("copy"), &poison);
+    let warnings = salvaged.expect("salvaged").warnings;
+    assert!(warnings.contains("3 applies without a fault"), "{warnings}");
+}
+
+#[tokio::test]
 async fn salvage_rebuilds_history_from_the_log() {
     let dir = tempfile::tempdir().expect("a directory");
     let data = dir.path().join("1");
     let lived = write_log_only_node(&data, commands()).await;
-    let whole = salvage(&RocksStorage, &data, dir.path().join("whole"), None).expect("salvaged");
+    let into = dir.path().join("whole");
+    let whole = salvage(&RocksStorage, &data, into, &PoisonArgs::default()).expect("salvaged");
     let mut found = BTreeMap::new();
     let read = whole.file.read_records(|records| {
         if records.family() == log::Family::History {

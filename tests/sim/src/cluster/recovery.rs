@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use meridian_core::ids::Actor;
-use meridian_maintenance::backup::{RestoreAudit, RestoreInputs, VerifiedBackup, salvage};
+use meridian_maintenance::backup::{
+    PoisonArgs, RestoreAudit, RestoreInputs, VerifiedBackup, salvage,
+};
 use meridian_raft::RaftNode;
 use meridian_raft::backup::SeedNode;
 use meridian_runtime::clock::Clock as _;
@@ -20,7 +22,7 @@ impl SimNode {
     pub fn recover_cluster(&mut self) -> anyhow::Result<()> {
         let name = format!("recovered-{}-{}", self.id, self.incarnation);
         let copy = self.environment.dir.join(format!("{name}-copy"));
-        let salvaged = salvage(&self.disk, &self.dir, copy, None)?;
+        let salvaged = salvage(&self.disk, &self.dir, copy, &PoisonArgs::default())?;
         let backup = VerifiedBackup::open(salvaged.file.path())?;
 
         let dir = self.environment.dir.join(&name);
