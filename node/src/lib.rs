@@ -189,7 +189,9 @@ impl Node {
             &mut registry,
         );
 
-        let group = context.start_raft(machine, reject_newer_data).await?;
+        let start = context.start_raft(machine, reject_newer_data);
+        let (group, scrapes) = exporter::explain_stuck_start(&context, scrapes, start).await;
+        let group = group?;
         let exporters = exporter::start_exporters(&context, reporting, backups.schedule, scrapes);
         let metrics_task = spawn_task(exporters.map_err(NodeError::Metrics)?);
 

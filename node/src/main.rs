@@ -147,7 +147,8 @@ async fn shutdown_signal() -> anyhow::Result<()> {
 }
 
 /// Starts the node. First waits for a rebuild if its data needs other rules.
-async fn start_node(settings: &NodeSettings, environment: Environment) -> Result<Node, NodeError> {
+async fn start_node(settings: NodeSettings, environment: Environment) -> Result<Node, NodeError> {
+    let settings = &settings;
     match Node::start(settings, environment.clone()).await {
         Err(NodeError::Raft(StartError::Rules(refusal))) => {
             let time_limit = std::env::var_os("NOTIFY_SOCKET").map(|_| SYSTEMD_REBUILD_TIMEOUT);
@@ -206,11 +207,13 @@ async fn run_node(mut settings: NodeSettings, mut environment: Environment) -> a
         .start(collector)
         .map_err(|e| anyhow!("telemetry: {e}"))?;
     let mut stop = pin!(shutdown_signal());
+    // A stuck log entry blocks the task that starts the node, which would then miss the signal.
+    let start = async { tokio::spawn(start_node(settings.clone(), environment)).await };
     let node = tokio::select! {
         // The handlers must be installed before the node serves, or a signal would kill it.
         biased;
         asked = &mut stop => return asked,
-        node = start_node(settings, environment) => node?,
+        node = start => node.context("the start failed")??,
     };
     // Lets systemd start dependent units. Does nothing without systemd.
     if let Err(e) = sd_notify::notify(&[NotifyState::Ready]) {
@@ -230,7 +233,13 @@ async fn run_node(mut settings: NodeSettings, mut environment: Environment) -> a
         tracing::error!(reason, "this node cannot continue");
     }
     tracing::info!("stopping");
-    node.stop().await;
+    let apply_watch = node.driver().replica().apply_watch().clone();
+    tokio::select! {
+        biased;
+        // A graceful stop would wait for the entry. The log has all that a crash may not lose.
+        stuck = apply_watch.wait_stuck() => return Err(anyhow!("the node stopped while {stuck}")),
+        () = node.stop() => {}
+    }
     telemetry.stop();
     match failure {
         None => Ok(()),

@@ -455,13 +455,15 @@ impl AdminService for AdminHandler {
         let group = self.driver.group()?;
         let status = group.status();
         let (applied_index, state_hash) = block_in_place(|| {
-            if self.driver.lifecycle().is_ready() {
-                return group.state_hash();
+            // A stuck entry or a write to a hung disk holds the lock, and must not hide the cause.
+            loop {
+                let hash = group.state_reader().state_hash_within(STATE_HASH_WAIT);
+                if hash.is_some() || !self.driver.lifecycle().is_ready() {
+                    return hash.unwrap_or((status.applied, 0));
+                }
             }
-            // A write to a hung disk holds the state's lock, and must not hide the cause.
-            let hash = group.state_reader().state_hash_within(STATE_HASH_WAIT);
-            hash.unwrap_or((status.applied, 0))
         });
+        let stuck = self.driver.replica().apply_watch().find_stuck();
         let mut waits = membership::promotion_blockers(self.driver.state(), group, &status);
         let invited = {
             let state = self.driver.state();
@@ -499,6 +501,7 @@ impl AdminService for AdminHandler {
                 .map(view::cluster_origin_to_api)
                 .collect(),
             not_ready: self.driver.not_ready_reason().unwrap_or_default(),
+            stuck_index: stuck.map_or(0, |stuck| stuck.index),
             replica_faults: members::list_replica_faults(&status),
             join_tokens: invited,
             unreachable_members: members::list_unreachable_members(group, &status),

@@ -67,6 +67,7 @@ impl NodeContext {
             &timing,
         );
         machine.tracer = build_tracer(&driver);
+        machine.apply_watch = driver.replica().apply_watch().clone();
         if let Some(mib) = settings.disk_reserve_mib {
             driver.set_disk_reserve(mib.saturating_mul(1 << 20));
         }

@@ -3,6 +3,7 @@
 #![recursion_limit = "256"]
 
 pub mod actions;
+pub mod apply_watch;
 pub mod card_numbers;
 pub mod cluster_time;
 mod command_trace;

@@ -12,10 +12,13 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tonic::Status;
 
+use crate::apply_watch::ApplyWatch;
 use crate::replica::SharedState;
 
 /// Time to wait for the state lock before moving other tasks off the thread.
 const STATE_LOCK_WAIT: Duration = Duration::from_millis(1);
+/// Time after which a reader that waits for the state looks for a stand-in.
+const STAND_IN_INTERVAL: Duration = Duration::from_millis(250);
 /// Time to wait for this replica to apply a committed entry.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(15);
 /// History reads that run at once. Each needs a thread, and a mass reconnect asks for thousands.
@@ -49,6 +52,7 @@ impl From<ReplicaError> for Status {
 /// The state and the Raft group of this node.
 pub struct LocalReplica {
     state: SharedState,
+    apply_watch: Arc<ApplyWatch>,
     /// Empty until the group has started.
     group: OnceLock<RaftGroup>,
     /// Limits the reads of the history.
@@ -62,6 +66,7 @@ impl LocalReplica {
     pub fn new(state: SharedState) -> Arc<Self> {
         Arc::new(Self {
             state,
+            apply_watch: Arc::default(),
             group: OnceLock::new(),
             reads: Arc::new(Semaphore::new(READS_MAX)),
             owner_filter_load: Once::new(),
@@ -79,11 +84,30 @@ impl LocalReplica {
         self.group.get().ok_or(ReplicaError::Starting)
     }
 
+    /// Returns the watch on the entry that is being applied.
+    pub fn apply_watch(&self) -> &Arc<ApplyWatch> {
+        &self.apply_watch
+    }
+
     /// Locks the state for reading. Hold the guard briefly: it blocks applying commands.
     pub(super) fn lock_state(&self) -> RwLockReadGuard<'_, State> {
         // If a slow command holds the lock, move the other tasks off this thread.
-        let soon = self.state.try_read_for(STATE_LOCK_WAIT);
-        soon.unwrap_or_else(|| block_in_place(|| self.state.read()))
+        let soon = self.try_lock_state(STATE_LOCK_WAIT);
+        soon.unwrap_or_else(|| block_in_place(|| self.wait_for_state()))
+    }
+
+    fn wait_for_state(&self) -> RwLockReadGuard<'_, State> {
+        loop {
+            if let Some(state) = self.try_lock_state(STAND_IN_INTERVAL) {
+                return state;
+            }
+        }
+    }
+
+    /// Locks the state within `limit`, or its stand-in while an entry is stuck.
+    fn try_lock_state(&self, limit: Duration) -> Option<RwLockReadGuard<'_, State>> {
+        let stand_in = self.apply_watch.read_stand_in();
+        stand_in.or_else(|| self.state.try_read_for(limit))
     }
 
     /// Waits until this replica has applied `index` and written its history records.

@@ -38,6 +38,7 @@ use parking_lot::RwLock;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::apply_watch::ApplyWatch;
 use crate::cluster_time::LogTime;
 use crate::command_trace::CommandTracer;
 use crate::convert::{command, entity, history};
@@ -75,6 +76,9 @@ pub struct RoutingStateMachine {
     apply_observer: Option<Arc<dyn ApplyObserver>>,
     /// Set if this process exports traces.
     pub(crate) tracer: Option<CommandTracer>,
+    pub(crate) apply_watch: Arc<ApplyWatch>,
+    /// True if an unflushed entry was stuck. A recovery would blame it, although it has finished.
+    has_slow_command: bool,
 }
 
 /// The progress of the state machine.
@@ -131,6 +135,8 @@ impl RoutingStateMachine {
             rules,
             apply_observer,
             tracer: None,
+            apply_watch: Arc::default(),
+            has_slow_command: false,
         };
         (machine, shared, receiver)
     }
@@ -313,6 +319,8 @@ impl StateMachine for RoutingStateMachine {
 
     fn apply(&mut self, index: u64, bytes: &[u8]) -> ApplyOutput {
         let (mut stamped, traceparent) = self.decode_or_panic(index, bytes);
+        let apply_watch = self.apply_watch.clone();
+        let _running = apply_watch.begin_entry(index, stamped.command.name());
         if mutants::is(Mutant::ReplicasDiffer) {
             stamped.at += Millis::new(self.node as i64);
         }
@@ -362,6 +370,7 @@ impl StateMachine for RoutingStateMachine {
         let history = history::encode_outcome(&outcome);
         let history = history.map(|(k, v)| (k, Some(v))).collect();
         self.pending.extend(outcome.effects);
+        self.has_slow_command |= apply_watch.find_stuck().is_some();
 
         metrics::observe_apply(stamped.command.name(), began.elapsed());
         ApplyOutput {
@@ -378,7 +387,12 @@ impl StateMachine for RoutingStateMachine {
         self.changed.len()
     }
 
+    fn has_slow_command(&self) -> bool {
+        self.has_slow_command
+    }
+
     fn take_changes(&mut self) -> WriteSet {
+        self.has_slow_command = false;
         let shared = self.shared.clone();
         let state = shared.read();
 

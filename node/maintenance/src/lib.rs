@@ -17,6 +17,7 @@ mod outage;
 mod placement;
 mod promotion;
 mod start;
+mod stuck_entry;
 mod succession;
 pub mod timers;
 
@@ -76,6 +77,7 @@ pub fn install(
     let join_client =
         JoinClient::new(settings, peer_listen, &context.dial).map_err(MaintenanceError::Join)?;
 
+    stuck_entry::start_watching(driver);
     registry.add_task(timers::run_ticks(driver.clone()));
     registry.add_task(timers::detect_lost_nodes(
         driver.clone(),

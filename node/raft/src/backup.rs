@@ -372,7 +372,12 @@ impl OfflineStore {
     /// [`RestoreError`].
     pub fn open(storage: &dyn Storage, data_dir: &Path) -> Result<Self, RestoreError> {
         let nothing = || RestoreError::NoState(data_dir.to_owned());
-        let db = Db::open_existing(storage, data_dir)?.ok_or_else(nothing)?;
+        Self::from_db(Db::open_existing(storage, data_dir)?.ok_or_else(nothing)?)
+    }
+
+    /// Checks the log of an open database, whose state must not change while it is read.
+    pub(crate) fn from_db(db: std::sync::Arc<Db>) -> Result<Self, RestoreError> {
+        let nothing = || RestoreError::NoState(db.dir().to_owned());
         let identity = db.owner()?.ok_or_else(nothing)?;
         let applied: pb::Applied = db.get_meta(GROUP, MetaKey::Applied)?.unwrap_or_default();
         let last = convert::decode_log_id_opt(applied.last_applied.as_ref());

@@ -45,6 +45,12 @@ pub trait StateMachine: Send + 'static {
         0
     }
 
+    /// Returns true if a command since the last [`StateMachine::take_changes`] was so slow that no
+    /// restart or recovery should have to apply it again.
+    fn has_slow_command(&self) -> bool {
+        false
+    }
+
     /// Returns the current value of each state key that changed since the last call or restore.
     fn take_changes(&mut self) -> WriteSet;
 

@@ -106,6 +106,7 @@ impl LiveState {
 
         unflushed.members
             || unflushed.barrier
+            || self.machine.has_slow_command()
             || records >= UNFLUSHED_RECORDS_MAX
             || unflushed.bytes >= UNFLUSHED_BYTES_MAX
     }

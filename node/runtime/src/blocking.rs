@@ -16,7 +16,7 @@ pub static BLOCKING_CALLS: AtomicU64 = AtomicU64::new(0);
 
 /// Returns true on a current-thread runtime, as in tests and the simulation. A helper thread would
 /// make those nondeterministic.
-fn is_single_threaded() -> bool {
+pub fn is_single_threaded() -> bool {
     let runtime = Handle::try_current();
     runtime.is_ok_and(|runtime| runtime.runtime_flavor() == RuntimeFlavor::CurrentThread)
 }

@@ -1,9 +1,11 @@
 //! Follows the runbook for a log entry that stops a node, with the deliberate bugs of `trip_on`.
 
 use std::path::Path;
+use std::time::Duration;
 
-use meridian_local_cluster::{STEADY_FLAGS, free_ports};
+use meridian_local_cluster::{STEADY_FLAGS, Signal, free_ports};
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
+use meridian_proto::livechat::v1::conversation_service_client::ConversationServiceClient;
 use meridian_proto::livechat::v1::history_service_client::HistoryServiceClient;
 use meridian_proto::livechat::v1::privacy_service_client::PrivacyServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
@@ -53,6 +55,21 @@ async fn ask_question(channel: Channel, topic: &str) -> Result<(), Status> {
     };
     let mut client = VisitorServiceClient::new(channel);
     client.start_chat(request).await.map(drop)
+}
+
+async fn send_text(channel: Channel, chat_id: String, text: &str) -> Result<(), Status> {
+    let request = SendMessagesRequest {
+        chat_id,
+        sender_id: "page".into(),
+        first_sequence: 1,
+        messages: vec![OutgoingMessage {
+            text: text.into(),
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    let mut client = ConversationServiceClient::new(channel);
+    client.send_messages(request).await.map(drop)
 }
 
 /// Returns all that `verify` prints about the old node's data.
@@ -153,4 +170,50 @@ async fn a_chat_whose_timer_panics_is_set_aside() {
     let erased = privacy.erase_visitor(erasure).await.unwrap().into_inner();
     assert_eq!(erased.chat_ids, [chat_id]);
     assert_eq!(phase(&node, chat_id).await, None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn slow_a_command_that_loops_is_named_and_nothing_hangs() {
+    let dir = tempfile::tempdir().unwrap();
+    let dir = dir.path();
+    let metrics = free_ports(1).unwrap()[0];
+    let flag = format!("--metrics-listen={metrics}");
+    let (mut node, chat) = start_with_chat(dir, Queue::default(), &[flag.as_str()]).await;
+
+    let poison = send_text(node.channel.clone(), chat.clone(), "loop in command");
+    tokio::spawn(poison);
+    wait_until("the status names the entry", async || {
+        let status = node.status().await;
+        status.is_some_and(|status| {
+            status
+                .not_ready
+                .contains("(send_messages) has not finished")
+        })
+    })
+    .await;
+
+    let client = reqwest::Client::builder().no_proxy();
+    let client = client.timeout(Duration::from_secs(60)).build().unwrap();
+    for (path, expected) in [
+        ("readyz", "(send_messages) has not finished"),
+        ("metrics", "meridian_chats{"),
+    ] {
+        let response = client.get(format!("http://{metrics}/{path}")).send().await;
+        let text = response.unwrap().text().await.unwrap();
+        assert!(text.contains(expected), "{text}");
+    }
+
+    node.signal(Signal::TERM);
+    node.exit().await;
+    let error = verify_data(dir, &["--entry-seconds-max=1"]);
+    assert!(error.contains("its command has not finished"), "{error}");
+    let flags = parse_advice(&error);
+    let entry = format!("log entry {} (send_messages)", flags[1]);
+    assert!(node.log_tail().contains(&entry), "{}", node.log_tail());
+
+    let node = recover_node(dir, &flags).await;
+    assert_refused(send_text(node.channel.clone(), chat.clone(), "loop in command").await);
+    let sent = send_text(node.channel.clone(), chat, "hello").await;
+    sent.unwrap();
 }

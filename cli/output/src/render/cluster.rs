@@ -51,6 +51,7 @@ impl ClusterReport {
         problems.extend(find_disagreements(&responses, &status));
         problems.extend(find_failing_voters(&responses, &status));
         problems.extend(find_replica_faults(&responses));
+        problems.extend(find_passed_entries(&responses));
         problems
             .extend(describe_barrier(&status).map(|(problem, fix)| format!("{problem}; {fix}")));
 
@@ -257,6 +258,21 @@ fn find_replica_faults(responses: &[(&str, &api::GetClusterStatusResponse)]) -> 
         .collect()
 }
 
+/// Warns against discarding an entry on which one node is stuck, if another has applied it.
+fn find_passed_entries(responses: &[(&str, &api::GetClusterStatusResponse)]) -> Vec<String> {
+    let statuses = || responses.iter().map(|(_, status)| *status);
+    let passed = statuses().filter_map(|stuck| {
+        let index = Some(stuck.stuck_index).filter(|index| *index > 0)?;
+        let ahead = statuses().find(|s| s.applied_index >= index && is_same_cluster(s, stuck))?;
+        Some(format!(
+            "node {} has applied log entry {index}, so do not discard it: wait for node {}, or \
+             replace it",
+            ahead.node_id, stuck.node_id
+        ))
+    });
+    passed.collect()
+}
+
 /// Reports voters that lag, or that neither this command nor another node can reach.
 fn find_failing_voters(
     responses: &[(&str, &api::GetClusterStatusResponse)],
@@ -400,6 +416,23 @@ mod tests {
             (third.applied_index, third.state_hash) = (8, 5);
         });
         assert_eq!(reported, ["n1 and n2 hold different states at index 9"]);
+    }
+
+    #[test]
+    fn warns_against_discarding_an_entry_that_a_node_has_applied() {
+        let stuck_on = |index| {
+            problems_after(|answers| {
+                let third = response_mut(answers, 2);
+                (third.applied_index, third.stuck_index) = (8, index);
+            })
+        };
+        assert_eq!(stuck_on(10), Vec::<String>::new());
+        assert_eq!(
+            stuck_on(9),
+            [
+                "node 1 has applied log entry 9, so do not discard it: wait for node 3, or replace it"
+            ]
+        );
     }
 
     #[test]

@@ -42,6 +42,7 @@ impl Driver {
             || group.sync_running_for() >= OUTAGE_AFTER
             || group.are_reads_hung()
             || group.is_leader_link_stuck()
+            || self.replica.apply_watch().find_stuck().is_some()
     }
 
     /// Returns the reason why this node accepts no agents, or `None` if it is ready.
@@ -51,6 +52,9 @@ impl Driver {
         }
         if let Some(reason) = self.superseded_reason() {
             return Some(reason);
+        }
+        if let Some(stuck) = self.replica.apply_watch().find_stuck() {
+            return Some(stuck.to_string());
         }
         // This comes early, because it causes most of the faults below.
         if self.lifecycle.is_certificate_expired() {

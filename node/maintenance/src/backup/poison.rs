@@ -13,6 +13,7 @@ use meridian_core::command::{Command, StampedCommand};
 use meridian_core::ids::{Actor, ChatId};
 use meridian_core::state::State;
 use meridian_engine::RULES;
+use meridian_engine::apply_watch::STUCK_AFTER;
 use meridian_engine::convert::{command, history};
 use meridian_engine::refusal::{find_named_chat, list_fingerprints};
 use meridian_raft::backup::OfflineStore;
@@ -23,8 +24,6 @@ use super::rehearsal::{
     EntryFault, RehearsedState, SalvageError, rehearse_command, rehearse_log, run_guarded,
 };
 
-/// The processor time after which an entry is stuck.
-const STUCK_AFTER: Duration = Duration::from_secs(5);
 /// The time from now whose timers a rehearsal fires.
 const LOOKAHEAD_MS: Millis = Millis::from_mins(30);
 /// Maximum ticks for those timers. Timers that are close together share one.

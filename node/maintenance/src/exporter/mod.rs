@@ -36,7 +36,7 @@ mod routing;
 mod system;
 mod waiting;
 
-pub use self::waiting::serve_waiting_probes;
+pub use self::waiting::{explain_stuck_start, serve_waiting_probes};
 
 /// Registers the instruments for Prometheus, an OTLP collector, or both. The returned future serves
 /// and exports until the node stops.

@@ -11,7 +11,7 @@ use meridian_storage::{Db, StorageError};
 use tokio::sync::watch;
 
 use super::StoreInner;
-use crate::backup::{self, BackupView, ReplayedState, StateFilter};
+use crate::backup::{self, BackupView, OfflineStore, ReplayedState, RestoreError, StateFilter};
 use crate::replay::ReplayLog;
 use crate::snapshot_pacer::SnapshotPacer;
 use crate::types::{LogId, NodeId, RaftNode};
@@ -67,6 +67,15 @@ impl StateReader {
     /// The database that the state is in.
     pub fn db(&self) -> &Db {
         &self.0.db
+    }
+
+    /// Opens the state on disk and the log, without waiting for the entry that is being applied.
+    /// The result is valid until that entry ends. Blocks on the disk.
+    ///
+    /// # Errors
+    /// [`RestoreError`].
+    pub fn open_store(&self) -> Result<OfflineStore, RestoreError> {
+        OfflineStore::from_db(self.0.db.clone())
     }
 
     /// Returns the write failure, if any. openraft receives the same error and stops.
