@@ -351,4 +351,20 @@ test.describe("the settings", () => {
     );
     assert.doesNotMatch(await settings.rows.innerText(), /Queue Sales\s+(New|Wrap-up)/);
   });
+
+  test("keeps a removed queue apart from a new one with its name", async () => {
+    await office.cluster.apply({ queues: [{ id: "legal", name: "Law", supervisors: ["sara"] }] });
+    await office.cluster.run("config", "delete", "queue", "legal", "--yes");
+    const settings = await signIn("olga");
+
+    await settings.desk.goTo("Reports");
+    await settings.page.getByLabel("Queue", { exact: true }).selectOption({ label: "Law" });
+    await settings.open("queues", "sales");
+    await settings.desk.click("Add a queue");
+    await settings.dialog.getByLabel("Name", { exact: true }).fill("Legal");
+    await settings.desk.submit();
+    await settings.review();
+    await settings.save();
+    assert.equal((await readQueue("legal-2")).name, "Legal");
+  });
 });

@@ -82,7 +82,7 @@ fn describe_person(state: &State, name: &str) -> RevokeSessionsResponse {
     let own = keys.filter(|key| key.subject.as_ref().unwrap_or(&key.id) == name);
     let api_key_ids: Vec<_> = own.map(|key| key.id.clone()).collect();
 
-    let mut supervisors = state.queues().values().flat_map(|queue| &queue.supervisors);
+    let mut supervisors = state.queues_ever().flat_map(|queue| &queue.supervisors);
     let known = !api_key_ids.is_empty()
         || state.agents().contains_key(&name.into())
         || state.accounts().contains_key(name)

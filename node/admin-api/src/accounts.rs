@@ -133,7 +133,7 @@ fn parse_email(text: &str) -> Result<String, Status> {
 fn is_newcomer_of(actor: &Actor, state: &State, name: &str, now: UtcTime) -> bool {
     let account = state.accounts().get(name);
     let mut keys = state.keyring().api_keys().values();
-    let mut supervisors = state.queues().values().flat_map(|queue| &queue.supervisors);
+    let mut supervisors = state.queues_ever().flat_map(|queue| &queue.supervisors);
 
     account.is_some_and(|account| account.is_sponsored_by(actor, now))
         && !keys.any(|key| key.subject.as_deref() == Some(name) || key.id == name)

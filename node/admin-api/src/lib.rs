@@ -17,6 +17,7 @@ mod nodes;
 pub mod plan;
 mod plan_service;
 mod privacy;
+mod removed_queues;
 mod roster;
 mod scope;
 mod service;

@@ -25,6 +25,7 @@ use meridian_time::UtcTime;
 use tonic::Status;
 
 use crate::diff;
+use crate::removed_queues::check_old_removals;
 
 /// Maximum number of times that a change is planned, if it names no version.
 pub(super) const APPLY_ATTEMPTS_MAX: usize = 32;
@@ -148,6 +149,7 @@ impl ApplyPlan {
         may_delete_chats: bool,
     ) -> Result<(), Status> {
         self.check_size()?;
+        check_old_removals(driver, &self.changes).await?;
 
         let secrets = ConfigSecrets::new(secrets.clone());
         for change in &self.changes {

@@ -122,10 +122,13 @@ fn describe_steady_parts(
         service_level_threshold: to_duration(queue.service_level_threshold_ms),
         ..Default::default()
     });
+    let removed = state.removed_queues().keys().map(ToString::to_string);
+    let removed = removed.filter(|id| principal.supervises_queue(state, &caller, id));
     let skills = state.skills().take(SKILLS_MAX);
 
     Ok(GetDeskResponse {
         queues: queues.collect(),
+        removed_queue_ids: removed.collect(),
         region_ids: state.regions().keys().map(ToString::to_string).collect(),
         names: Some(list_display_names(state)),
         shifts: days.shifts,

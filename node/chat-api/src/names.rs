@@ -5,7 +5,7 @@ use meridian_proto::livechat::v1::DisplayNames;
 
 /// Returns the names of all queues, regions, teams and topics that have one.
 pub(super) fn list_display_names(state: &State) -> DisplayNames {
-    let queues = state.queues().values();
+    let queues = state.queues_ever();
     let regions = state.regions().values();
     let teams = state.roster().teams().values();
     let topics = state.workspace().topics.iter();

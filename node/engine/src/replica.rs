@@ -292,6 +292,7 @@ fn concerns_outbox(key: &EntityKey) -> bool {
         | EntityKey::Region(_)
         | EntityKey::Schedule(_)
         | EntityKey::Queue(_)
+        | EntityKey::RemovedQueue(_)
         | EntityKey::Roster(_)
         | EntityKey::Agent(_)
         | EntityKey::Chat(_)

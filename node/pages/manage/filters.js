@@ -121,7 +121,9 @@ export function useFilters(page, values, merge, error) {
   function renderQueues() {
     const all = directory.value.queues ?? [];
     const own = all.filter(({ supervised, served }) => (isSupervisor.value ? supervised : served));
-    const choices = own.map(({ queueId = "" }) => [queueId, queueName(queueId)]);
+    const removed = directory.value.removedQueueIds ?? [];
+    const ids = [...own.map(({ queueId = "" }) => queueId), ...removed];
+    const choices = ids.map((id) => [id, queueName(id)]);
     return renderSelect("queue", deskText("queue"), [["", deskText("all")], ...choices]);
   }
 

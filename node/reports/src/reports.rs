@@ -2,6 +2,7 @@
 
 use meridian_admission::access::Principal;
 use meridian_admission::request::principal_of;
+use meridian_core::model;
 use meridian_core::state::State;
 use meridian_proto::livechat::v1::report_service_server::ReportService;
 use meridian_proto::livechat::v1::*;
@@ -15,7 +16,7 @@ use super::Reporting;
 
 /// Returns the current names of everything that an export names by id.
 fn list_export_names(state: &State) -> ExportNames {
-    let queues = state.queues().values();
+    let queues = state.queues_ever();
     let regions = state.regions().values();
     let teams = state.roster().teams().values();
     let agents = state.agents().values().map(|agent| &agent.config);
@@ -49,7 +50,8 @@ impl Reporting {
             return Err(permission_denied(message));
         }
 
-        let exists = self.driver.state().queues().contains_key(&queue.into());
+        let is_named = |known: &model::Queue| known.id.as_str() == queue;
+        let exists = self.driver.state().queues_ever().any(is_named);
         let filter = ReportFilter {
             queue_id: Some(queue.to_owned()),
             ..ReportFilter::default()

@@ -20,7 +20,7 @@ const ROSTER_KINDS: [&str; 5] = ["schedule", "team", "agent", "absence", "saved_
 /// Returns true if supervisors may change a field. An empty one stands for adding or removing.
 ///
 /// A field stays with operators until it is listed here. A new queue could take the id of a removed
-/// restricted one, and with it that queue's closed chats.
+/// one, and with it that queue's closed chats.
 fn is_open_to_supervisors(kind: &str, field: &str) -> bool {
     let open: &[&str] = match kind {
         "workspace" => &["name", "emailSignature", "topics"],

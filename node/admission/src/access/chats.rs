@@ -39,8 +39,11 @@ impl Principal {
         if self.role != AccessRole::Supervisor {
             return self.role == AccessRole::Operator;
         }
-        // Deleting a queue must not open its chats to all supervisors.
-        let listed = state.queues().get(&queue.into()).map(|q| &q.supervisors);
+        // A removed queue's past stays with its last supervisors. An unknown queue has none.
+        let id = QueueId::from(queue);
+        let known = state.queues().get(&id);
+        let known = known.or_else(|| state.removed_queues().get(&id));
+        let listed = known.map(|q| &q.supervisors);
         self.covers_queue(queue)
             && listed.is_some_and(|names| names.is_empty() || names.iter().any(|n| n == name))
     }
@@ -86,11 +89,16 @@ impl Principal {
         )))
     }
 
-    /// Returns the queues whose past the principal may see.
+    /// Returns the queues whose past the principal may see, including removed ones.
     pub fn queue_scope(&self, state: &State) -> QueueScope {
+        let all = state.queues_ever().map(|queue| queue.id.to_string());
         match self.role {
             AccessRole::Operator => QueueScope::All,
-            AccessRole::Supervisor => QueueScope::Only(self.list_supervised_queues(state)),
+            AccessRole::Supervisor => {
+                let name = self.audit_name(String::new());
+                let own = all.filter(|queue| self.supervises_queue(state, &name, queue));
+                QueueScope::Only(own.collect())
+            }
             AccessRole::Node
             | AccessRole::Visitor
             | AccessRole::Wallboard
@@ -99,7 +107,6 @@ impl Principal {
                 if self.queues.is_empty() {
                     return QueueScope::All;
                 }
-                let all = state.queues().keys().map(ToString::to_string);
                 QueueScope::Only(all.filter(|queue| self.covers_queue(queue)).collect())
             }
         }
@@ -123,7 +130,7 @@ impl Principal {
         QueueScope::Only(served.map(ToString::to_string).collect())
     }
 
-    /// Returns the queues that the principal supervises. A name in a request cannot add any.
+    /// Returns the current queues that the principal supervises. A name in a request adds none.
     pub fn list_supervised_queues(&self, state: &State) -> Vec<String> {
         let name = self.audit_name(String::new());
         let all = state.queues().keys().map(ToString::to_string);

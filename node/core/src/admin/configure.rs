@@ -213,6 +213,10 @@ impl State {
             }
             ConfigChange::PutQueue(queue) => {
                 self.record_retention(queue);
+                if self.removed_queues.remove(&queue.id).is_some() {
+                    let removed = EntityKey::RemovedQueue(queue.id.clone());
+                    self.work.dirty.push(removed);
+                }
                 self.queues.insert(queue.id.clone(), queue.clone());
                 EntityKey::Queue(queue.id.clone())
             }
@@ -248,7 +252,8 @@ impl State {
                 EntityKey::Schedule(id.clone())
             }
             ConfigChange::RemoveQueue(id) => {
-                self.queues.remove(id);
+                self.removed_queues.extend(self.queues.remove_entry(id));
+                self.work.dirty.push(EntityKey::RemovedQueue(id.clone()));
                 self.remove_emergency_close(&CloseTarget::Queue(id.clone()));
                 if self.statistics.by_queue.remove(id).is_some() {
                     self.work.dirty.push(EntityKey::Stats(id.clone()));

@@ -61,6 +61,7 @@ impl State {
             regions: self.regions.clone(),
             schedules: self.schedules.clone(),
             queues: self.queues.clone(),
+            removed_queues: self.removed_queues.clone(),
             roster: self.roster.clone(),
             agents: self.agents.clone(),
             languages: self.languages.clone(),

@@ -339,6 +339,8 @@ pub enum EntityKey {
     Schedule(ScheduleId),
     /// [`Queue`].
     Queue(QueueId),
+    /// [`Queue`] as it was at its removal.
+    RemovedQueue(QueueId),
     /// [`RosterEntry`].
     Roster(RosterKey),
     /// [`AgentState`].
@@ -392,6 +394,8 @@ pub enum Entity {
     Schedule(Schedule),
     /// See [`EntityKey::Queue`].
     Queue(Queue),
+    /// See [`EntityKey::RemovedQueue`].
+    RemovedQueue(Queue),
     /// See [`EntityKey::Roster`].
     Roster(RosterEntry),
     /// See [`EntityKey::Agent`].

@@ -51,6 +51,7 @@ pub struct State {
     pub(crate) regions: BTreeMap<RegionId, Region>,
     pub(crate) schedules: BTreeMap<ScheduleId, Schedule>,
     pub(crate) queues: BTreeMap<QueueId, Queue>,
+    pub(crate) removed_queues: BTreeMap<QueueId, Queue>,
     pub(crate) roster: Roster,
     // Large values live outside the map: nearly half of a B-tree is slack, and removals move
     // neighbours. `Arc` also lets storage and subscribers use them without a copy.
@@ -153,6 +154,7 @@ impl State {
                 Entity::Region(region) => drop(state.regions.insert(region.id.clone(), region)),
                 Entity::Schedule(s) => drop(state.schedules.insert(s.id.clone(), s)),
                 Entity::Queue(queue) => drop(state.queues.insert(queue.id.clone(), queue)),
+                Entity::RemovedQueue(q) => drop(state.removed_queues.insert(q.id.clone(), q)),
                 Entity::Roster(entry) => state.roster.insert(entry),
                 Entity::Agent(a) => drop(state.agents.insert(a.config.id.clone(), a)),
                 Entity::Chat(chat) => drop(state.chats.insert(chat.id.clone(), chat)),
@@ -199,6 +201,9 @@ impl State {
             EntityKey::Region(id) => Entity::Region(self.regions.get(id)?.clone()),
             EntityKey::Schedule(id) => Entity::Schedule(self.schedules.get(id)?.clone()),
             EntityKey::Queue(id) => Entity::Queue(self.queues.get(id)?.clone()),
+            EntityKey::RemovedQueue(id) => {
+                Entity::RemovedQueue(self.removed_queues.get(id)?.clone())
+            }
             EntityKey::Roster(key) => Entity::Roster(self.roster.get(key)?),
             EntityKey::Agent(id) => Entity::Agent(self.agents.get(id)?.clone()),
             EntityKey::Chat(id) => Entity::Chat(self.chats.get(id)?.clone()),
@@ -246,6 +251,7 @@ impl State {
         add_keys(&mut keys, &self.regions, EntityKey::Region);
         add_keys(&mut keys, &self.schedules, EntityKey::Schedule);
         add_keys(&mut keys, &self.queues, EntityKey::Queue);
+        add_keys(&mut keys, &self.removed_queues, EntityKey::RemovedQueue);
         keys.extend(self.roster.keys().map(EntityKey::Roster));
         add_keys(&mut keys, &self.agents, EntityKey::Agent);
         add_keys(&mut keys, &self.chats, EntityKey::Chat);
@@ -290,6 +296,14 @@ impl State {
     /// Queues by id.
     pub fn queues(&self) -> &BTreeMap<QueueId, Queue> {
         &self.queues
+    }
+    /// Returns the removed queues, whose last settings say who may see their past.
+    pub fn removed_queues(&self) -> &BTreeMap<QueueId, Queue> {
+        &self.removed_queues
+    }
+    /// Returns the current queues, and then the removed ones.
+    pub fn queues_ever(&self) -> impl Iterator<Item = &Queue> {
+        self.queues.values().chain(self.removed_queues.values())
     }
     /// Returns the teams, absences and saved replies.
     pub fn roster(&self) -> &Roster {

@@ -28,6 +28,7 @@ pub fn encode_key(key: &EntityKey) -> Vec<u8> {
         EntityKey::Region(id) => (b'r', id.as_str().as_bytes()),
         EntityKey::Schedule(id) => (b's', id.as_str().as_bytes()),
         EntityKey::Queue(id) => (b'q', id.as_str().as_bytes()),
+        EntityKey::RemovedQueue(id) => (b'Q', id.as_str().as_bytes()),
         EntityKey::Roster(key) => {
             return format!("T{}/{}", key.kind.as_str(), key.id).into_bytes();
         }
@@ -145,6 +146,7 @@ pub fn encode(entity: &Entity) -> Vec<u8> {
         Entity::Region(r) => Out::Region(r.to_proto()),
         Entity::Schedule(s) => Out::Schedule(model::write_schedule(s)),
         Entity::Queue(q) => Out::Queue(q.to_proto()),
+        Entity::RemovedQueue(q) => Out::RemovedQueue(q.to_proto()),
         Entity::Roster(entry) => Out::Roster(super::roster::write_entry(entry)),
         Entity::Agent(a) => Out::Agent(AgentState::to_stored(a)),
         Entity::Chat(c) => Out::Chat(Box::new(Chat::to_stored(c))),
@@ -213,6 +215,7 @@ pub fn decode(bytes: &[u8]) -> Result<Entity, CodecError> {
         In::Schedule(s) => Entity::Schedule(model::read_schedule(s)?),
         In::Roster(entry) => Entity::Roster(super::roster::read_entry(entry)?),
         In::Queue(q) => Entity::Queue(read_stored(&q, "queue")?),
+        In::RemovedQueue(q) => Entity::RemovedQueue(read_stored(&q, "removed_queue")?),
         In::Agent(a) => Entity::Agent(Arc::new(read_record(a)?)),
         In::Chat(c) => Entity::Chat(Arc::new(read_record(*c)?)),
         In::Stats(s) => Entity::Stats(s.queue.as_str().into(), read_record(s)?),

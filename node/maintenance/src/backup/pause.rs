@@ -40,6 +40,7 @@ pub(super) fn pause_deliveries(
             | Entity::Region(_)
             | Entity::Schedule(_)
             | Entity::Queue(_)
+            | Entity::RemovedQueue(_)
             | Entity::Roster(_)
             | Entity::Agent(_)
             | Entity::Chat(_)

@@ -60,6 +60,7 @@ fn remove_secret(key: &[u8], value: &[u8]) -> Option<StateRecord> {
         | Entity::Region(_)
         | Entity::Schedule(_)
         | Entity::Queue(_)
+        | Entity::RemovedQueue(_)
         | Entity::Roster(_)
         | Entity::Agent(_)
         | Entity::Chat(_)

@@ -1,5 +1,6 @@
 // The one draft of all sections. It outlasts a visit to another page of the desk.
 import { batch, computed, signal } from "@preact/signals";
+import { directory } from "../../desk/state.js";
 import { call } from "../../shared/api.js";
 import {
   LISTS,
@@ -122,10 +123,12 @@ export function deriveId(kind, name, list) {
     .toLowerCase()
     .match(/[a-z0-9]+/g);
   const stem = words?.join("-").slice(0, 48) ?? kind;
+  // The id of a removed queue would bring its reports and its closed chats along.
+  const removed = kind === "queue" ? directory.value.removedQueueIds : undefined;
   for (let number = 1; ; number++) {
     const id = number > 1 ? `${stem}-${number}` : stem;
     const { value, saved } = list?.at({ id }) ?? findSetting(/** @type {Kind} */ (kind), id);
-    if (!value && !saved) return id;
+    if (!value && !saved && !removed?.includes(id)) return id;
   }
 }
 

@@ -7,12 +7,39 @@ use meridian_time::Millis;
 use super::PendingConfig;
 use crate::ids::*;
 use crate::limits::*;
+use crate::model::effect::Reject;
 use crate::model::validate::{CheckResult, invalid, unknown_object};
 use crate::model::*;
+
+impl Queue {
+    /// Checks a queue that takes the id of `removed`, and with it that queue's closed chats. `at`
+    /// names the queue in the error.
+    ///
+    /// # Errors
+    /// The removed queue was restricted, and this one admits other supervisors.
+    pub fn check_successor(&self, removed: &Queue, at: &str) -> Result<(), Reject> {
+        let (former, names) = (&removed.supervisors, &self.supervisors);
+        let is_as_narrow = !names.is_empty() && names.iter().all(|name| former.contains(name));
+        if former.is_empty() || is_as_narrow {
+            return Ok(());
+        }
+
+        let id = &self.id;
+        let former = former.join(", ");
+        Err(invalid(
+            format!("{at}.supervisors"),
+            format!("would open the closed chats of the removed restricted queue '{id}'"),
+            format!("give the new queue another id, or bring the old one back with [{former}]"),
+        ))
+    }
+}
 
 impl PendingConfig<'_> {
     pub(super) fn check_queue(&self, queue: &Queue, at: &str) -> CheckResult {
         queue.check_fields(at, self)?;
+        if let Some(removed) = self.state.removed_queues.get(&queue.id) {
+            queue.check_successor(removed, at)?;
+        }
         if let (Some(warning), Some(timeout)) = (queue.idle_warning_ms, queue.idle_timeout_ms)
             && timeout <= warning
         {

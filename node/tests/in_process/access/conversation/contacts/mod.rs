@@ -7,6 +7,7 @@ mod inheritance;
 mod links;
 mod records;
 mod restricted;
+mod retention;
 mod table;
 mod team;
 
