@@ -367,4 +367,20 @@ test.describe("the settings", () => {
     await settings.save();
     assert.equal((await readQueue("legal-2")).name, "Legal");
   });
+
+  test("announces a shorter retention until an operator undoes it", async () => {
+    // A cluster without chats has nothing to wait for.
+    const chat = { requestId: crypto.randomUUID(), queueId: "support", languages: ["en"] };
+    await office.cluster.call("VisitorService/StartChat", chat);
+    await office.cluster.apply({ workspace: { event_retention_days: 4 } });
+    const settings = await signIn("olga");
+    const notice = settings.page.getByText(/^From .*, reports go back only 4 days/);
+
+    await settings.open("history");
+    await notice.waitFor();
+    await inspect(settings.page, "settings-retention");
+    await settings.desk.click("Undo", settings.rows.getByRole("listitem").first());
+    await settings.desk.submit();
+    await notice.waitFor({ state: "detached" });
+  });
 });

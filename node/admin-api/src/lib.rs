@@ -18,6 +18,7 @@ pub mod plan;
 mod plan_service;
 mod privacy;
 mod removed_queues;
+mod retention;
 mod roster;
 mod scope;
 mod service;

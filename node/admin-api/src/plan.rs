@@ -7,7 +7,7 @@ use meridian_core::ids::*;
 use meridian_core::model;
 use meridian_core::model::conflict::Conflict;
 use meridian_core::model::effect::Reject;
-use meridian_core::model::retention::ArchivePlan;
+use meridian_core::model::retention::Shortenings;
 use meridian_core::model::roster::{RosterEntry, RosterKind};
 use meridian_core::state::State;
 use meridian_engine::convert::command::{self, RequestKey};
@@ -42,6 +42,10 @@ pub struct ApplyPlan {
     pub(super) before: Configuration,
     /// The objects to put, with canonical tags and defaults filled in.
     pub(super) wanted: Configuration,
+    /// The retentions that this plan shortens, or whose wait it ends.
+    pub(super) shortenings: Shortenings,
+    /// A notice of every shorter retention that waits after the plan.
+    pub(super) notices: Vec<ConfigurationWarning>,
 }
 
 impl ApplyPlan {
@@ -88,13 +92,17 @@ impl ApplyPlan {
             .map_err(|r| reject_status(&r))?;
         let has_changes = changes.iter().any(|change| changes_state(state, change));
         let diff = diff::diff_configuration(&before, &wanted, &removed);
-        Ok(Self {
+        let mut plan = Self {
             changes,
             diff,
             has_changes,
             before,
             wanted,
-        })
+            shortenings: Shortenings::new(),
+            notices: Vec::new(),
+        };
+        plan.plan_retentions(state, request.delete_now, now);
+        Ok(plan)
     }
 
     /// Rejects the removal of an agent or a queue with open chats, which a copy of the
@@ -159,8 +167,7 @@ impl ApplyPlan {
             }
         }
 
-        let archive = driver.state().meta().archive.clone();
-        self.check_deletions(driver.history(), &archive, now, may_delete_chats)
+        self.check_deletions(driver.history(), now, may_delete_chats)
             .await
     }
 
@@ -171,18 +178,13 @@ impl ApplyPlan {
     async fn check_deletions(
         &mut self,
         history: &HistoryReader,
-        archive: &ArchivePlan,
         now: UtcTime,
         is_confirmed: bool,
     ) -> Result<(), Status> {
         let mut lost = Vec::new();
-        for change in &self.changes {
-            let ConfigChange::PutQueue(queue) = change else {
-                continue;
-            };
-            let days = archive.days_lost_by(&queue.id, queue.retention_days, now);
-            if !days.is_empty() {
-                lost.push((queue.id.as_str(), days));
+        for (queue, shortening) in &self.shortenings {
+            if let Some(queue) = queue {
+                lost.push((queue.as_str(), shortening.list_lost_days(now)));
             }
         }
         if lost.is_empty() {
@@ -403,6 +405,7 @@ fn changes_state(state: &State, change: &ConfigChange) -> bool {
         ConfigChange::PutRoster(entry) => state.roster().get(&entry.key()).as_ref() != Some(entry),
         ConfigChange::IfVersion(_) => false,
         ConfigChange::LearnLanguage(_)
+        | ConfigChange::EndRetentionWait(_)
         | ConfigChange::RemoveRoster(_)
         | ConfigChange::RemoveRegion(_)
         | ConfigChange::RemoveSchedule(_)

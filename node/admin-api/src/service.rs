@@ -51,7 +51,7 @@ use tonic::{Request, Response, Status};
 use crate::backup::{BackupHandler, PartStream};
 use crate::diagnostics::{DeliveryFacts, FileFacts, NodeFacts, TimeFacts, diagnose};
 use crate::plan::{APPLY_ATTEMPTS_MAX, ApplyPlan, report_contention};
-use crate::{leadership, members, nodes, succession, time, upgrade};
+use crate::{leadership, members, nodes, retention, succession, time, upgrade};
 
 /// Maximum size of an unpaginated configuration: the message limit minus the envelope.
 const UNPAGED_BYTES_MAX: usize = ADMIN_BYTES_MAX - 1_024;
@@ -179,7 +179,8 @@ impl AdminHandler {
             plan.check_effects(&self.driver, &self.secrets, now, is_confirmed)
                 .await?;
         }
-        let warnings = list_warnings(&plan.before, &plan.build_result(), now);
+        let mut warnings = list_warnings(&plan.before, &plan.build_result(), now);
+        warnings.append(&mut plan.notices);
         if request.dry_run || !plan.has_changes {
             return Ok(Some(ApplyConfigurationResponse {
                 changes: plan.diff,
@@ -473,6 +474,7 @@ impl AdminService for AdminHandler {
             });
             invited.collect()
         };
+        let notices = retention::list_findings(&self.driver.state());
         // A read from a hung disk must not hide the cause either.
         let foundings = match group.are_reads_hung() {
             true => Vec::new(),
@@ -504,6 +506,7 @@ impl AdminService for AdminHandler {
             stuck_index: stuck.map_or(0, |stuck| stuck.index),
             replica_faults: members::list_replica_faults(&status),
             join_tokens: invited,
+            notices,
             unreachable_members: members::list_unreachable_members(group, &status),
             writes_in_flight: self.driver.write_queue().in_flight() as u32,
             writes_waiting: self.driver.write_queue().waiting() as u32,

@@ -32,6 +32,7 @@ use meridian_telemetry::logging;
 use meridian_time::Millis;
 
 use self::acme::AcmeClient;
+pub use self::archive::format_day;
 use self::backup::schedule::BackupSchedule;
 use self::backup::source::BackupSource;
 use self::join_request::JoinClient;

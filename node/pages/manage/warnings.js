@@ -1,7 +1,7 @@
 // Words the node's warnings of likely mistakes, for every page that saves the configuration.
 import { tags } from "../shared/elements.js";
 import { parseDuration } from "../shared/time.js";
-import { formatDuration, loadWords, locale } from "../shared/words.js";
+import { formatDuration, formatUnit, loadWords, locale } from "../shared/words.js";
 import { formatDay, nameZone } from "./people/text.js";
 
 /** @type {import("../shared/words.js").Translate<typeof import("../words/manage/en.json")["warnings"]>} */
@@ -64,6 +64,10 @@ export function describeWarning({ kind, name = "", value = "", end, suggestion, 
       return t("withoutEntrance", { name, queue: value });
     case "WARNING_KIND_MISSING_HOLIDAY":
       return t("lacksHoliday", { name, date: formatDay(value) });
+    case "WARNING_KIND_SHORTER_RETENTION": {
+      const values = { name, date: formatDay(end ?? ""), length: formatUnit(Number(value), "day") };
+      return `${t(warning.objectId ? "shorterChats" : "shorterEvents", values)} ${t("putBack")}`;
+    }
     default:
       return warning.text ?? "";
   }

@@ -99,6 +99,10 @@ impl ClusterReport {
         for join_token in &status.join_tokens {
             text += &format!("\n{}\n", describe_join_token(join_token));
         }
+        for notice in &status.notices {
+            let (problem, fix) = (printable(&notice.problem), printable(&notice.fix));
+            text += &format!("\nnotice: {problem}; {fix}\n");
+        }
         if !status.origins.is_empty() {
             let newest_first: Vec<_> = status.origins.iter().rev().map(describe_origin).collect();
             text += &format!("\n{}\n", newest_first.join("\n"));

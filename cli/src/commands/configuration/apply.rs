@@ -31,6 +31,9 @@ pub struct ApplyCommand {
     /// Do not ask before objects or closed chats are deleted
     #[arg(long)]
     yes: bool,
+    /// End the 7-day wait of the file's shorter retentions
+    #[arg(long)]
+    delete_now: bool,
     /// Undo changes that supervisors made at the desk, where the file differs from them
     #[arg(long)]
     overwrite: bool,
@@ -121,6 +124,7 @@ async fn send_apply(
         if_version,
         delete_chats: command.yes,
         overwrite: command.overwrite,
+        delete_now: command.delete_now,
         ..Default::default()
     };
     let sent = send_request(context, file, request.clone()).await;

@@ -191,6 +191,7 @@ pub fn diagnose(state: &State, facts: &NodeFacts) -> Vec<Finding> {
     check_disk(facts, &mut found);
     archive::check_run(state, facts, &mut found);
     archive::check_damage(facts, &mut found);
+    found.extend(crate::retention::list_findings(state));
     store::check_store(facts, &mut found);
     files::check_files(facts.node_id, &facts.files, &mut found);
     deliveries::check_deliveries(state, facts, &mut found);

@@ -39,6 +39,7 @@ use self::rights::SettingsRights;
 use crate::desk_change::{DeskChange, PlanningTurn};
 use crate::field_changes::list_changes;
 use crate::plan::{APPLY_ATTEMPTS_MAX, read_configuration, report_contention};
+use crate::retention::list_notices;
 use crate::scope::RosterScope;
 
 /// The name of a new workspace, unless the edit gives one.
@@ -374,5 +375,6 @@ fn build_settings(state: &State, principal: &Principal, now: UtcTime) -> GetSett
         operator: scope.is_operator,
         queue_ids: scope.queues.into_iter().collect(),
         cluster_time: to_timestamp(now),
+        notices: list_notices(state, &state.meta().archive.shortenings),
     }
 }

@@ -1,13 +1,17 @@
 //! Plans archive runs and erases chats.
 
 use std::collections::BTreeSet;
+use std::num::NonZeroU32;
 
 use meridian_time::UtcTime;
 
-use crate::ids::{ChatId, ContactId};
+use crate::command::ConfigChange;
+use crate::ids::{ChatId, ContactId, QueueId};
 use crate::model::effect::{Answer, Reject};
 use crate::model::event::Fact;
-use crate::model::retention::{EXPIRY_STEP_DAYS, LOG_DAYS, day_of};
+use crate::model::retention::{
+    EXPIRY_STEP_DAYS, LOG_DAYS, Shortening, Shortenings, day_of, find_days_in_force, find_start_day,
+};
 use crate::model::{Party, Queue};
 use crate::state::{CachedRequest, State};
 
@@ -32,6 +36,62 @@ impl State {
         }
     }
 
+    /// Returns the shortened retentions after `changes`: those that wait, and those that the
+    /// changes apply at once. A retention that is put back, or made longer still, is not listed.
+    pub fn plan_shortenings(&self, changes: &[ConfigChange], now: UtcTime) -> Shortenings {
+        let plan = &self.meta.archive;
+        let mut shortenings = plan.shortenings.clone();
+        for change in changes {
+            let (queue, setting, days) = match change {
+                ConfigChange::PutWorkspace(workspace) => {
+                    (None, self.workspace.event_days(), workspace.event_days())
+                }
+                ConfigChange::PutQueue(queue) => {
+                    let setting = plan.queues.get(&queue.id).and_then(|known| known.days);
+                    (Some(queue.id.clone()), setting, queue.retention_days)
+                }
+                ConfigChange::EndRetentionWait(queue) => {
+                    if let Some(shortening) = shortenings.get_mut(queue) {
+                        shortening.starts_on = 0;
+                    }
+                    continue;
+                }
+                _ => continue,
+            };
+
+            let former_days = find_days_in_force(&shortenings, queue.as_ref(), setting);
+            let waiting = shortenings.remove(&queue);
+            let Some(days) = days.filter(|days| former_days.is_none_or(|former| *days < former))
+            else {
+                continue;
+            };
+
+            let starts_on = match waiting {
+                // The notice has already announced this loss, or a larger one.
+                Some(waiting) if waiting.days <= days.get() => waiting.starts_on,
+                _ if self.may_have_past(queue.as_ref()) => find_start_day(now),
+                _ => 0,
+            };
+            let shortening = Shortening {
+                former_days,
+                days: days.get(),
+                starts_on,
+            };
+            shortenings.insert(queue, shortening);
+        }
+        shortenings
+    }
+
+    /// Returns false for a new queue, and for a cluster that has had no chat.
+    fn may_have_past(&self, queue: Option<&QueueId>) -> bool {
+        let plan = &self.meta.archive;
+        // Of a queue that an earlier release removed, at most the retention is left.
+        let is_known = |id: &QueueId| {
+            plan.queues.contains_key(id) || self.queues_ever().any(|queue| queue.id == *id)
+        };
+        !plan.log_days.is_empty() && queue.is_none_or(is_known)
+    }
+
     /// Moves all cut-offs to `before`.
     pub(crate) fn plan_archive_run(&mut self, before: UtcTime) -> Result<Answer, Reject> {
         self.begin_archive_days();
@@ -39,23 +99,35 @@ impl State {
         self.meta.archive.last_audit_record = self.meta.audit.records;
         self.meta.untracked_change = self.meta.index;
         self.emit_online_agents();
-        self.prune_ignored_emails();
 
         let (now, plan) = (self.meta.now, &mut self.meta.archive);
         (plan.index, plan.pack_before) = (self.meta.index, before.clamp(UtcTime::EPOCH, now));
         let today = day_of(plan.pack_before);
         plan.expiry_day = today.min(plan.expiry_day.saturating_add(EXPIRY_STEP_DAYS));
-        plan.first_event_day = plan.expiry_day - self.workspace.event_days();
-        for queue in plan.queues.values_mut() {
+        let expiry_day = plan.expiry_day;
+        plan.shortenings.retain(|_, shortening| {
+            // A wait must not last for years after the time was set back.
+            shortening.starts_on = shortening.starts_on.min(find_start_day(now));
+            shortening.starts_on > expiry_day
+        });
+
+        let first_kept =
+            |days: Option<NonZeroU32>| days.map_or(0, |days| expiry_day - i64::from(days.get()));
+        let event_days = find_days_in_force(&plan.shortenings, None, self.workspace.event_days());
+        plan.first_event_day = first_kept(event_days);
+        for (id, queue) in &mut plan.queues {
+            let days = find_days_in_force(&plan.shortenings, Some(id), queue.days);
             // New chats must not count as expired after the time was set back.
-            queue.first_day = queue.first_day_on(plan.expiry_day).min(today);
+            queue.first_day = queue.first_day.max(first_kept(days)).min(today);
         }
+
         let first_of_today = plan.log_days.split_off(&today).into_values().next();
         plan.log_days
             .insert(today, first_of_today.unwrap_or(plan.index));
         // Nodes have the last of the days to carry out the run.
         plan.log_days.retain(|day, _| today - day < LOG_DAYS - 1);
 
+        self.prune_ignored_emails();
         // Cached answers name visitors, and an idle cluster would never evict them.
         let evicted = self.requests.evict_expired(now, EVICTIONS_MAX);
         self.work.mark_requests_dirty(evicted);

@@ -23,6 +23,7 @@ impl State {
         // Any visitor can add a language tag, and that changes no hours.
         let is_tag = |change: &ConfigChange| matches!(change, ConfigChange::LearnLanguage(_));
         let hours = (!changes.iter().all(is_tag)).then(|| self.record_coming_hours());
+        let shortenings = self.plan_shortenings(changes, self.meta.now);
         let mut languages_changed = false;
         let mut recorded = Vec::new();
         for change in changes {
@@ -41,6 +42,8 @@ impl State {
                 change => self.apply_change(change),
             }
         }
+        let waiting = shortenings.into_iter().filter(|(_, s)| s.waits());
+        self.meta.archive.shortenings = waiting.collect();
         if !recorded.is_empty() {
             self.end_outgrown_introductions();
             self.meta.version += 1;
@@ -70,6 +73,14 @@ impl State {
             if let ConfigChange::PutRoster(RosterEntry::Absence(absence)) = change {
                 self.start_absence_handovers(absence);
             }
+        }
+
+        // A full disk cannot wait for the night, so the newest run is repeated with the new
+        // retention.
+        let is_urgent = |change: &ConfigChange| matches!(change, ConfigChange::EndRetentionWait(_));
+        if changes.iter().any(is_urgent) {
+            self.begin_archive_days();
+            return self.plan_archive_run(self.meta.archive.pack_before);
         }
         Ok(Answer::Done)
     }
@@ -105,6 +116,7 @@ impl State {
                 | ConfigChange::PutRoster(_)
                 | ConfigChange::RemoveRoster(_)
                 | ConfigChange::LearnLanguage(_)
+                | ConfigChange::EndRetentionWait(_)
                 | ConfigChange::IfVersion(_) => {}
             }
         }
@@ -193,7 +205,9 @@ impl State {
             ConfigChange::ExtendSchedule(schedule) if !self.is_current_extension(schedule) => {
                 return;
             }
-            ConfigChange::LearnLanguage(_) | ConfigChange::IfVersion(_) => return,
+            ConfigChange::LearnLanguage(_)
+            | ConfigChange::EndRetentionWait(_)
+            | ConfigChange::IfVersion(_) => return,
             ConfigChange::PutWorkspace(workspace) => {
                 self.workspace = workspace.clone();
                 self.hooks

@@ -18,6 +18,11 @@ impl State {
         let removal = match change {
             PutRoster(RosterEntry::DeskEdit(_)) => return None,
             RemoveRoster(key) if key.kind == RosterKind::DeskEdit => return None,
+            // It cannot be undone, but its version tells the audit log who asked for it.
+            EndRetentionWait(_) => {
+                let (kind, undo) = (EditKind::Replaced, change.clone());
+                return Some(UndoEntry { kind, undo });
+            }
             PutRegion(region) => Some(RemoveRegion(region.id.clone())),
             PutSchedule(schedule) => Some(RemoveSchedule(schedule.id.clone())),
             PutQueue(queue) => Some(RemoveQueue(queue.id.clone())),
@@ -49,7 +54,7 @@ impl State {
             RemoveAgent(id) => PutAgent(self.agents.get(id)?.config.clone()),
             RemoveRoster(key) => PutRoster(self.roster.get(key)?),
             PutRegion(_) | PutSchedule(_) | ExtendSchedule(_) | PutQueue(_) | PutAgent(_)
-            | LearnLanguage(_) | IfVersion(_) | PutRoster(_) => return None,
+            | LearnLanguage(_) | IfVersion(_) | PutRoster(_) | EndRetentionWait(_) => return None,
         })
     }
 
@@ -89,6 +94,7 @@ impl State {
                 ConfigChange::RemoveRoster(key) => self.roster.remove(&key),
                 ConfigChange::ExtendSchedule(_)
                 | ConfigChange::LearnLanguage(_)
+                | ConfigChange::EndRetentionWait(_)
                 | ConfigChange::IfVersion(_) => {}
             }
         }

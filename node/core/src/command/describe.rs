@@ -145,5 +145,11 @@ fn describe_change(change: &UndoEntry) -> String {
         ConfigChange::RemoveRoster(key) => format!("{how} {key}"),
         ConfigChange::LearnLanguage(l) => format!("{how} language '{}'", l.language),
         ConfigChange::IfVersion(version) => format!("{how} version {version}"),
+        ConfigChange::EndRetentionWait(None) => {
+            "applied the shorter retention of events at once".to_owned()
+        }
+        ConfigChange::EndRetentionWait(Some(id)) => {
+            format!("applied the shorter retention of queue '{id}' at once")
+        }
     }
 }

@@ -768,6 +768,9 @@ pub enum ConfigChange {
     PutRoster(RosterEntry),
     /// Removes a team, an absence, a saved reply or a desk edit.
     RemoveRoster(RosterKey),
+    /// Applies the shorter retention of a queue, or else that of events, without its wait. Starts
+    /// an archive run. It follows the change that shortens the retention, if the set has one.
+    EndRetentionWait(Option<QueueId>),
 }
 
 /// The parameters of a new chat.

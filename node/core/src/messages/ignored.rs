@@ -18,6 +18,7 @@ use crate::model::effect::{Answer, Reject};
 use crate::model::ignored::{
     HELD_EMAILS_MAX, HELD_FILE_BYTES_MAX, HELD_TEXT_BYTES_MAX, HeldTotals, IgnoredEmail,
 };
+use crate::model::retention::find_days_in_force;
 use crate::state::{EntityKey, State};
 
 /// Maximum records of one queue and reason within an hour.
@@ -167,11 +168,13 @@ impl State {
     /// Deletes the records that have expired. A queue's shorter retention applies to held content.
     pub(crate) fn prune_ignored_emails(&mut self) {
         let now = self.meta.now;
-        let queues = &self.meta.archive.queues;
+        let plan = &self.meta.archive;
         let dirty = &mut self.work.dirty;
         self.ignored_emails.retain(|id, email| {
             let queue = email.queue.as_ref().filter(|_| email.held.is_some());
-            let days = queue.and_then(|queue| queues.get(queue)?.days);
+            let days = queue.and_then(|id| {
+                find_days_in_force(&plan.shortenings, Some(id), plan.queues.get(id)?.days)
+            });
             let kept_ms = days.map_or(IGNORED_KEPT_MS, |days| Millis::from_days(days.get().into()));
 
             let is_kept = email.at >= now - kept_ms.min(IGNORED_KEPT_MS);

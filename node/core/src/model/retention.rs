@@ -17,13 +17,21 @@ pub const BACKUP_DAYS: i64 = 30;
 /// ahead thus cannot delete all chats.
 pub const EXPIRY_STEP_DAYS: i64 = 7;
 /// Events are kept for this many days, unless the workspace sets another number.
-pub const EVENT_DAYS: i64 = 400;
+pub const EVENT_DAYS: u32 = 400;
+/// A shorter retention waits for this many whole days, so that a mistake can be taken back. It is
+/// at least [`EXPIRY_STEP_DAYS`], so one run after a jump of the time cannot skip the whole wait.
+pub const WAIT_DAYS: i64 = 7;
 /// Maximum chats per erasure command. Its audit record names them all.
 pub const ERASED_CHATS_MAX: usize = 100;
 
 /// Returns the UTC days since 1970.
 pub fn day_of(at: UtcTime) -> i64 {
     at.period(Millis::DAY)
+}
+
+/// Returns the day on which a retention begins that is shortened at `now`.
+pub(crate) fn find_start_day(now: UtcTime) -> i64 {
+    day_of(now) + WAIT_DAYS + 1
 }
 
 /// The cut-offs of the newest archive run. Each node carries them out in the background.
@@ -47,6 +55,36 @@ pub struct ArchivePlan {
     pub last_audit_record: u64,
     /// Events that were packed on an earlier day are deleted.
     pub first_event_day: i64,
+    /// The shorter retentions that still wait.
+    pub shortenings: Shortenings,
+}
+
+/// Shortened retentions by their queue; `None` = that of events.
+pub type Shortenings = BTreeMap<Option<QueueId>, Shortening>;
+
+/// A change to a shorter retention. The former one stays in force until this one starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Shortening {
+    /// The former retention; `None` = forever.
+    pub former_days: Option<NonZeroU32>,
+    /// The new retention.
+    pub days: u32,
+    /// The day whose archive run first applies the new retention; 0 = it does not wait.
+    pub starts_on: i64,
+}
+
+impl Shortening {
+    /// Returns true if the new retention starts only on a later day.
+    pub fn waits(&self) -> bool {
+        self.starts_on > 0
+    }
+
+    /// Returns the days that the next run would keep under the former retention, but not under the
+    /// new one.
+    pub fn list_lost_days(&self, now: UtcTime) -> Range<i64> {
+        let first_kept = |days: u32| day_of(now) + 1 - i64::from(days);
+        self.former_days.map_or(0, |days| first_kept(days.get()))..first_kept(self.days)
+    }
 }
 
 /// The retention of one queue.
@@ -59,23 +97,20 @@ pub struct QueueRetention {
 }
 
 impl Workspace {
-    /// Returns the number of days for which events are kept.
-    pub(crate) fn event_days(&self) -> i64 {
-        match self.event_retention_days {
-            None => EVENT_DAYS,
-            Some(days) => days.get().into(),
-        }
+    /// Returns the retention of events. Unlike a queue's, it is never `None`.
+    pub(crate) fn event_days(&self) -> Option<NonZeroU32> {
+        self.event_retention_days.or(NonZeroU32::new(EVENT_DAYS))
     }
 }
 
-impl QueueRetention {
-    /// Returns the first day whose chats are still kept on `day`.
-    pub(crate) fn first_day_on(self, day: i64) -> i64 {
-        match self.days {
-            None => self.first_day,
-            Some(days) => self.first_day.max(day - i64::from(days.get())),
-        }
-    }
+/// Returns the retention in force for a queue, or for events, whose setting is `setting`.
+pub(crate) fn find_days_in_force(
+    shortenings: &Shortenings,
+    queue: Option<&QueueId>,
+    setting: Option<NonZeroU32>,
+) -> Option<NonZeroU32> {
+    let waiting = shortenings.get(&queue.cloned());
+    waiting.map_or(setting, |waiting| waiting.former_days)
 }
 
 impl ArchivePlan {
@@ -86,18 +121,11 @@ impl ArchivePlan {
             .is_some_and(|retention| day < retention.first_day)
     }
 
-    /// Returns the days whose chats the next run deletes only if the queue's retention becomes
-    /// `days`.
-    pub fn days_lost_by(
-        &self,
-        queue: &QueueId,
-        days: Option<NonZeroU32>,
-        now: UtcTime,
-    ) -> Range<i64> {
-        let current = self.queues.get(queue).copied().unwrap_or_default();
-        let tomorrow = day_of(now) + 1;
-
-        current.first_day_on(tomorrow)..QueueRetention { days, ..current }.first_day_on(tomorrow)
+    /// Starts the wait of every shorter retention again.
+    pub fn restart_waits(&mut self, now: UtcTime) {
+        for shortening in self.shortenings.values_mut() {
+            shortening.starts_on = find_start_day(now);
+        }
     }
 
     /// Returns the last log index that is too old to keep; 0 = none.

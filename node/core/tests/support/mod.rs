@@ -450,11 +450,21 @@ impl Play {
                     .queues
                     .iter()
                     .map(|(id, q)| format!("  {id} keeps day {} and later", q.first_day));
+                let events = (plan.first_event_day > 0)
+                    .then(|| format!("  events keep day {} and later", plan.first_event_day));
+                let waits = plan.shortenings.iter().map(|(queue, wait)| {
+                    let name = queue.as_ref().map_or("events", |id| id.as_str());
+                    format!("  {name}: {} days from day {}", wait.days, wait.starts_on)
+                });
                 let log = format!(
                     "  the log keeps entries after {}",
                     plan.log_expired_through()
                 );
-                return queues.chain([log]).collect();
+                return queues.chain(events).chain(waits).chain([log]).collect();
+            }
+            "deletenow" => {
+                let queue = args.words.get(1).map(|id| (*id).into());
+                Command::Configure(vec![ConfigChange::EndRetentionWait(queue)])
             }
             "erase" => Command::EraseChats {
                 chats: args.words[1..].iter().map(|id| (*id).into()).collect(),

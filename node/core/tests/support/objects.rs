@@ -256,7 +256,7 @@ pub fn parse_workspace(args: &Args<'_>) -> Command {
         min_break_ms: args.ms("min_break", 0),
         scorecard: super::quality::parse_scorecard(args),
         review_sample_size: 3,
-        event_retention_days: None,
+        event_retention_days: NonZeroU32::new(args.number("events", 0) as u32),
         channels: Vec::new(),
         hooks: Vec::new(),
         lookups: Vec::new(),

@@ -1,7 +1,7 @@
 //! Encodes the archive plan, and the history keys that find and erase closed chats.
 
 use meridian_core::ids::{ChatId, ContactId};
-use meridian_core::model::retention::{ArchivePlan, QueueRetention};
+use meridian_core::model::retention::{ArchivePlan, QueueRetention, Shortening};
 use meridian_core::state::Chat;
 use meridian_identity::address::normalize_address;
 use meridian_proto::log::v1 as log;
@@ -108,6 +108,7 @@ pub fn chat_of_key(key: &[u8]) -> Option<ChatId> {
 }
 
 convert_record! { QueueRetention as log::QueueRetention { days, first_day } }
+convert_record! { Shortening as log::Shortening { former_days, days, starts_on } }
 
 convert_record! {
     ArchivePlan as log::ArchivePlan {
@@ -120,5 +121,6 @@ convert_record! {
         last_event,
         last_audit_record,
         first_event_day,
+        shortenings,
     }
 }

@@ -421,6 +421,7 @@ pub(super) fn write_change(change: &ConfigChange) -> log::ConfigChange {
         ConfigChange::RemoveSchedule(id) => Out::RemoveSchedule(id.to_string()),
         ConfigChange::RemoveQueue(id) => Out::RemoveQueue(id.to_string()),
         ConfigChange::RemoveAgent(id) => Out::RemoveAgent(id.to_string()),
+        ConfigChange::EndRetentionWait(queue) => Out::EndRetentionWait(queue.or_empty().to_owned()),
     };
     log::ConfigChange { change: Some(out) }
 }
@@ -446,6 +447,7 @@ pub(super) fn read_change(change: log::ConfigChange) -> Result<ConfigChange, Cod
             In::RemoveSchedule(id) => ConfigChange::RemoveSchedule(ScheduleId::from(id)),
             In::RemoveQueue(id) => ConfigChange::RemoveQueue(QueueId::from(id)),
             In::RemoveAgent(id) => ConfigChange::RemoveAgent(AgentId::from(id)),
+            In::EndRetentionWait(queue) => ConfigChange::EndRetentionWait(non_empty(queue)),
         },
     )
 }

@@ -627,6 +627,8 @@ fn object_change(change: &UndoEntry) -> api::ObjectChange {
         RemoveRoster(key) => (key.kind.as_str(), key.id.clone()),
         LearnLanguage(r) => ("language", r.language.to_string()),
         IfVersion(version) => ("version", version.to_string()),
+        EndRetentionWait(None) => ("workspace", String::new()),
+        EndRetentionWait(Some(id)) => ("queue", id.to_string()),
     };
     api::ObjectChange {
         kind: kind.to_owned(),

@@ -11,7 +11,7 @@ use anyhow::Context as _;
 use meridian_core::ids::{ChatId, NodeId};
 use meridian_core::state::Chat;
 use meridian_engine::history::HistoryReader;
-use meridian_time::Millis;
+use meridian_time::{Millis, UtcTime};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{AttachmentStore, CHATS_FOLDER, chat_folder, record_store_failure};
@@ -50,7 +50,7 @@ impl AttachmentStore {
             sleep(RETRY_DELAY).await;
         }
         loop {
-            let began = Instant::now();
+            let (began, run) = (Instant::now(), self.read_archive_run());
             let delay = if !self.driver.is_leader() || lifecycle.is_superseded() {
                 POLL_INTERVAL
             } else if let Err(error) = self.sweep_store().await {
@@ -59,7 +59,28 @@ impl AttachmentStore {
             } else {
                 interval.saturating_sub(began.elapsed())
             };
-            sleep(delay).await;
+            // A timeout only means that the next sweep is due.
+            let _ = timeout(delay, self.wait_for_urgent_run(run)).await;
+        }
+    }
+
+    /// Returns the log index and the cut-off of the newest archive run.
+    fn read_archive_run(&self) -> (u64, UtcTime) {
+        let state = self.driver.state();
+        let plan = &state.meta().archive;
+        (plan.index, plan.pack_before)
+    }
+
+    /// Waits until an archive run is repeated, as for `apply --delete-now`. The files of its chats
+    /// must not wait for the next day either.
+    async fn wait_for_urgent_run(&self, mut last: (u64, UtcTime)) {
+        loop {
+            sleep(POLL_INTERVAL).await;
+            let (index, cutoff) = self.read_archive_run();
+            if index != last.0 && cutoff == last.1 {
+                return;
+            }
+            last = (index, cutoff);
         }
     }
 

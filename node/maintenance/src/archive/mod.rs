@@ -42,7 +42,7 @@ use meridian_raft::RaftGroup;
 use meridian_raft::state_machine::ArchiveEditor;
 use meridian_runtime::blocking::spawn_blocking;
 use meridian_storage::{StorageError, rebuild};
-use meridian_time::{Backoff, Millis};
+use meridian_time::{Backoff, Millis, UtcTime};
 use tokio::time::{sleep, timeout};
 
 pub use self::repair::{repair_files, scrub_files};
@@ -52,6 +52,13 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const BACKOFF: Backoff = Backoff::new(CHECK_INTERVAL, Duration::from_secs(600));
 /// Timeout for the snapshot and the log purge together.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(3_600);
+
+/// Formats a day of an [`ArchivePlan`] as `YYYY-MM-DD`.
+pub fn format_day(day: i64) -> String {
+    let at = UtcTime::from_period(day, Millis::DAY);
+    let at = jiff::Timestamp::from_millisecond(at.as_millis()).unwrap_or_default();
+    at.strftime("%Y-%m-%d").to_string()
+}
 
 /// Proposes a run after each interval of cluster time, while this node leads. Runs until aborted.
 pub async fn propose_runs(driver: Arc<Driver>, interval_ms: Millis) {

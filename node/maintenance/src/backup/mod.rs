@@ -275,7 +275,7 @@ impl VerifiedBackup {
             &audit.actor,
         )?;
         changes.history.push(record);
-        let mut state = pause::pause_deliveries(&self.file, changes.state)?;
+        let mut state = pause::pause_work(&self.file, changes.state, audit.at)?;
         let audit_records = api_keys::delete_keys(&mut state, inputs.deleted_keys, &audit.actor);
         changes.history.extend(audit_records);
         let revoked = inputs.revoked_certificates;

@@ -1,22 +1,25 @@
-//! Pauses the deliveries in a backup's state during a restore.
+//! Pauses the deliveries and the shorter retentions in a backup's state during a restore.
 //!
-//! The original cluster may have made them already, or may still run.
+//! The original cluster may have made the deliveries already, or may still run. A shorter retention
+//! may be the very reason for the restore, and its wait may be over by now.
 
 use meridian_core::state::Entity;
 use meridian_engine::convert::entity;
 use meridian_proto::log::v1 as log;
 use meridian_raft::backup::{RestoreError, StateRecord};
 use meridian_storage::snapshot::SnapshotFile;
+use meridian_time::UtcTime;
 
-/// Returns the `edited` state, or else the backup's, with deliveries paused. A cluster without
-/// destinations and deliveries stays as it is.
+/// Returns the `edited` state, or else the backup's, with deliveries paused and with the waits of
+/// retentions counted from `now`. A cluster without destinations and deliveries is not paused.
 #[deny(
     clippy::wildcard_enum_match_arm,
     clippy::match_wildcard_for_single_variants
 )]
-pub(super) fn pause_deliveries(
+pub(super) fn pause_work(
     backup: &SnapshotFile,
     edited: Option<Vec<StateRecord>>,
+    now: UtcTime,
 ) -> Result<Vec<StateRecord>, RestoreError> {
     let mut records = match edited {
         Some(records) => records,
@@ -61,8 +64,11 @@ pub(super) fn pause_deliveries(
         }
     }
 
-    if let Some((value, mut meta)) = meta_record.filter(|_| delivers) {
-        meta.outbox.paused = true;
+    if let Some((value, mut meta)) = meta_record
+        && (delivers || !meta.archive.shortenings.is_empty())
+    {
+        meta.outbox.paused |= delivers;
+        meta.archive.restart_waits(now.max(meta.now));
         *value = entity::encode(&Entity::Meta(meta));
     }
     Ok(records)

@@ -163,6 +163,32 @@ fn write_backup_of(path: &Path, family: log::Family, record: &StateRecord) {
 }
 
 #[test]
+fn a_restore_starts_the_wait_of_a_shorter_retention_again() {
+    use meridian_core::model::retention::Shortening;
+    use meridian_core::state::{Entity, Meta};
+
+    let mut meta = Meta::default();
+    let shortening = Shortening {
+        former_days: None,
+        days: 4,
+        starts_on: 8,
+    };
+    meta.archive.shortenings.insert(None, shortening);
+    let record = (b"m".to_vec(), entity::encode(&Entity::Meta(meta)));
+    let dir = tempfile::tempdir().expect("a directory");
+    let path = dir.path().join("backup");
+    write_backup_of(&path, log::Family::State, &record);
+
+    let backup = SnapshotFile::open(&path).expect("a backup");
+    let day_20 = UtcTime::from_period(20, meridian_time::Millis::DAY);
+    let records = pause::pause_work(&backup, None, day_20).expect("a state");
+    let Ok(Entity::Meta(meta)) = entity::decode(&records[0].1) else {
+        panic!("the record is lost");
+    };
+    assert_eq!(meta.archive.shortenings[&None].starts_on, 28);
+}
+
+#[test]
 fn backup_of_a_newer_build_is_rejected() {
     let dir = tempfile::tempdir().expect("a directory");
     let path = dir.path().join("backup");

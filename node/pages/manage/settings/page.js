@@ -25,6 +25,7 @@ import { loadStyle, locatePage, openPage } from "../../desk/pages.js";
 import { isNarrow } from "../../desk/state.js";
 import { t as desk } from "../../desk/text.js";
 import { renderFailure, useLoad } from "../load.js";
+import { describeWarning } from "../warnings.js";
 import { Bar } from "./bar.js";
 import { changes, refreshSettings, stored } from "./draft.js";
 import { section as email } from "./email.js";
@@ -174,6 +175,9 @@ export function Page({ params }) {
     ),
     main(
       {},
+      stored.value.notices?.map((notice) =>
+        tags.p({ class: "banner soon", role: "status" }, describeWarning(notice)),
+      ),
       isLoaded
         ? h(current.View, { key: current.name, params })
         : [tags.h1({ class: "visually-hidden" }, desk("page_settings")), renderFailure(load)],

@@ -186,6 +186,7 @@ impl<'a> PendingConfig<'a> {
                 // These changes never add or remove an object.
                 ConfigChange::ExtendSchedule(_)
                 | ConfigChange::LearnLanguage(_)
+                | ConfigChange::EndRetentionWait(_)
                 | ConfigChange::IfVersion(_) => {}
             }
         }
@@ -222,6 +223,8 @@ impl<'a> PendingConfig<'a> {
                 check_resolved(resolved, &format!("languages[{}]", resolved.language))
             }
             ConfigChange::IfVersion(version) => self.check_version(*version),
+            ConfigChange::EndRetentionWait(None) => Ok(()),
+            ConfigChange::EndRetentionWait(Some(id)) => self.queues.require("delete_now", id),
             ConfigChange::PutQueue(queue) => self.check_queue(queue, &format!("queues[{place}]")),
             ConfigChange::PutAgent(agent) => self.check_agent(agent, &format!("agents[{place}]")),
             ConfigChange::PutRoster(entry) => self.check_roster_entry(entry, place),

@@ -1,4 +1,4 @@
-//! Tests that the removal of a queue neither destroys nor opens its past.
+//! Tests that neither a shorter retention nor the removal of a queue destroys or opens its past.
 
 use super::*;
 
@@ -11,11 +11,56 @@ impl Website {
         operator.try_call(APPLY, request).await
     }
 
+    /// Returns the notices of `status`, `doctor` and a supervisor's settings.
+    async fn list_notices(&self) -> [Value; 3] {
+        let status = self.operate("AdminService/GetClusterStatus", json!({}));
+        let notice = status.await["notices"][0]["problem"].clone();
+        let diagnosis = self.operate("AdminService/Diagnose", json!({})).await;
+        let mut findings = diagnosis["findings"].as_array().into_iter().flatten();
+        let finding = findings.find(|finding| finding["problem"] == notice);
+        let finding = finding.cloned().unwrap_or_default();
+
+        let supervisor = self.fixture.json_caller("supervisor", json!({}));
+        let settings = supervisor.call_ok("SettingsService/GetSettings", json!({}));
+        [notice, finding, settings.await["notices"][0].clone()]
+    }
+
     async fn may_list(&self, key: &str, chat: &Value) -> bool {
         let fields = json!({"chatId": chat, "staff": {}});
         let caller = self.fixture.json_caller(key, fields);
         caller.try_call(MESSAGES, json!({})).await.is_ok()
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shorter_retention_waits_unless_it_is_urgent() {
+    let site = Website::start(&[]).await;
+    let chat = play_chat(&mut site.open_browser(), json!({})).await;
+    site.pack_chats().await;
+    site.pack_chats().await;
+
+    let put = json!({"queues": [{"id": "q", "retentionDays": 1}]});
+    let applied = site.try_apply(json!({"put": put, "deleteChats": true}));
+    let warning = applied.await.unwrap()["warnings"][0].clone();
+    assert_eq!(warning["kind"], "WARNING_KIND_SHORTER_RETENTION");
+    let [status, doctor, settings] = site.list_notices().await;
+    assert!(status.is_string() && doctor["id"] == "q", "{doctor}");
+    assert_eq!(settings, warning);
+
+    site.pack_chats().await;
+    assert!(site.may_list("operator", &chat).await);
+    // The loss was confirmed, so another change of the queue does not ask again.
+    let put = json!({"queues": [{"id": "q", "name": "Help", "retentionDays": 1}]});
+    site.try_apply(json!({"put": put})).await.unwrap();
+
+    let mut urgent = json!({"put": put, "deleteNow": true});
+    let refusal = site.try_apply(urgent.clone()).await.unwrap_err();
+    assert_eq!(refusal, "UNCONFIRMED");
+    urgent["deleteChats"] = true.into();
+    site.try_apply(urgent).await.unwrap();
+    assert!(!site.may_list("operator", &chat).await);
+    assert!(site.list_notices().await.iter().all(Value::is_null));
+    site.fixture.node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
