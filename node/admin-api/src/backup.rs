@@ -76,7 +76,7 @@ impl BackupHandler {
     pub(super) fn stream_backup(
         &self,
         moment: Option<ReplayPoint>,
-        may_be_stale: bool,
+        request: CreateBackupRequest,
     ) -> ReceiverStream<Result<CreateBackupResponse, Status>> {
         let source = self.source.clone();
         let lock = self.lock.clone();
@@ -85,7 +85,10 @@ impl BackupHandler {
         let (send, receive) = mpsc::channel(4);
         spawn_task(async move {
             let _guard = lock.lock().await;
-            let sent = match source.prepare_backup(moment, may_be_stale).await {
+            let sent = match source.prepare_backup(moment, request.allow_stale).await {
+                Ok(backup) if !backup.expired.is_empty() && !request.allow_incomplete => {
+                    Err(refuse_incomplete(&backup.expired))
+                }
                 Ok(backup) => send_backup(&source, backup, ticket, &send).await,
                 Err(error) => Err(replay_status(&error)),
             };
@@ -125,6 +128,14 @@ impl BackupHandler {
     }
 }
 
+fn refuse_incomplete(expired: &str) -> Status {
+    let problem = format!(
+        "the backup would lack {expired}, which retention has deleted since; restore a stored \
+         backup of that time, or confirm with --allow-incomplete (allow_incomplete in the API)"
+    );
+    status_with_reason(StatusReason::Unconfirmed, problem)
+}
+
 fn internal_error(error: impl ToString) -> Status {
     status_with_reason(StatusReason::Internal, error.to_string())
 }
@@ -146,6 +157,7 @@ async fn send_backup(
         api_key_fingerprints: keys.fingerprints,
         api_keys_index: keys.log_index,
         attachments_problem: backup.attachments_problem.unwrap_or_default(),
+        expired: backup.expired,
     };
     send_part(send, Part::Plan(plan)).await?;
     for parts in backup.parts.chunks(NAMES_MAX) {

@@ -847,7 +847,7 @@ impl AdminService for AdminHandler {
 
         let node = self.driver.node_id();
         self.record_audit(&principal, format!("requested a backup from node {node}"));
-        let stream = self.backups.stream_backup(moment, request.allow_stale);
+        let stream = self.backups.stream_backup(moment, request);
         Ok(Response::new(stream))
     }
 

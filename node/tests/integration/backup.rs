@@ -93,7 +93,7 @@ async fn wait_for_origins(node: &Process, count: usize) -> Vec<ClusterOrigin> {
 pub async fn download_backup(node: &Process, then: Option<AsOf>, file: &Path) -> BackupHead {
     let request = CreateBackupRequest {
         as_of: then,
-        allow_stale: false,
+        ..Default::default()
     };
     let stream = retry_on_nodes(std::slice::from_ref(&node.channel), 0, async |channel| {
         AdminServiceClient::new(channel)

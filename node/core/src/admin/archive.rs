@@ -32,7 +32,8 @@ impl State {
     pub(crate) fn record_retention(&mut self, queue: &Queue) {
         let queues = &mut self.meta.archive.queues;
         if queue.retention_days.is_some() || queues.contains_key(&queue.id) {
-            queues.entry(queue.id.clone()).or_default().days = queue.retention_days;
+            let retention = queues.entry(queue.id.clone()).or_default();
+            (retention.days, retention.removed_by) = (queue.retention_days, 0);
         }
     }
 
@@ -119,6 +120,9 @@ impl State {
             let days = find_days_in_force(&plan.shortenings, Some(id), queue.days);
             // New chats must not count as expired after the time was set back.
             queue.first_day = queue.first_day.max(first_kept(days)).min(today);
+            if queue.removed_by == 0 && !self.queues.contains_key(id) {
+                queue.removed_by = day_of(now);
+            }
         }
 
         let first_of_today = plan.log_days.split_off(&today).into_values().next();

@@ -94,6 +94,8 @@ pub struct QueueRetention {
     pub days: Option<NonZeroU32>,
     /// Chats closed on an earlier day are deleted.
     pub first_day: i64,
+    /// The day of the first run after the queue's removal, so no chat closed later; 0 = it exists.
+    pub removed_by: i64,
 }
 
 impl Workspace {

@@ -6,6 +6,7 @@ mod attachments;
 mod certificates;
 mod compatibility;
 mod erasure;
+mod expired;
 mod pause;
 mod poison;
 pub(crate) mod rehearsal;
@@ -52,11 +53,12 @@ pub fn last_applied_index(header: &log::SnapshotHeader) -> u64 {
     header.last_applied.map_or(0, |id| id.index)
 }
 
-/// Writes the current state, or a retained earlier one, to a temporary backup file.
+/// Writes the current state, or a retained earlier one, to a temporary backup file. Also
+/// describes the days that an earlier state lacks; empty = none.
 async fn create_backup(
     driver: &Driver,
     moment: Option<ReplayPoint>,
-) -> Result<SnapshotFile, ReplayError> {
+) -> Result<(SnapshotFile, String), ReplayError> {
     let group = driver.group();
     let group = group.map_err(|e| ReplayError::Failed(e.to_string()))?;
     let newest = *group.watch_applied().borrow();
@@ -68,7 +70,7 @@ async fn create_backup(
         let file = group
             .write_backup(None, secrets::REMOVE_SECRETS, now.as_millis())
             .await?;
-        return Ok(file);
+        return Ok((file, String::new()));
     };
     let moment = to_stamp_time(driver, moment);
     let then = group.with_replay_log(move |past| {
@@ -83,7 +85,7 @@ async fn create_backup(
             return Err(ReplayError::NotRetained(past.oldest_index()?));
         };
         let state: Vec<StateRecord> = encode_records(&then).collect();
-        let now = then.meta().now;
+        let copy = then.clone_configuration();
         let former = ReplayedState {
             last_applied,
             hash: replica::hash_records(&state),
@@ -91,13 +93,18 @@ async fn create_backup(
             history_filter: filter_history_at(then),
             history: Vec::new(),
         };
-        Ok((former, now))
+        Ok((former, copy))
     });
-    let (former, now) = then.await?;
+    let (former, then) = then.await?;
+    let now = then.meta().now;
     let file = group
         .write_backup(Some(former), secrets::REMOVE_SECRETS, now.as_millis())
         .await?;
-    Ok(file)
+
+    // This follows the file, so that it sees an archive run that came in between.
+    let expired = expired::describe_expired(driver, &then).await;
+    let expired = expired.map_err(|error| ReplayError::Failed(error.to_string()))?;
+    Ok((file, expired))
 }
 
 /// Returns a filter for the history at the state `then`. It needs each chat's keys in order.

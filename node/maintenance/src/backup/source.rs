@@ -50,6 +50,8 @@ pub struct PreparedBackup {
     pub parts: Vec<BackupPart>,
     /// The reason that the attachments may be incomplete, if any.
     pub attachments_problem: Option<String>,
+    /// The days that an earlier state lacks, because they have expired since; empty = none.
+    pub expired: String,
 }
 
 fn failure(error: impl ToString) -> ReplayError {
@@ -78,7 +80,7 @@ impl BackupSource {
     ) -> Result<PreparedBackup, ReplayError> {
         let is_current = moment.is_none() && !may_be_stale;
         let began_ms = self.driver.now();
-        let state = create_backup(&self.driver, moment).await?;
+        let (state, expired) = create_backup(&self.driver, moment).await?;
         // Nothing can check the file once it is encrypted, and it displaces older backups.
         let path = state.path().to_owned();
         let verified = spawn_blocking(move || VerifiedBackup::open(&path).map(drop)).await;
@@ -113,6 +115,7 @@ impl BackupSource {
             state,
             parts,
             attachments_problem,
+            expired,
         })
     }
 

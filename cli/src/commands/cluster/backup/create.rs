@@ -55,6 +55,9 @@ pub struct CreateBackupArgs {
     /// acknowledged writes
     #[arg(long)]
     allow_stale: bool,
+    /// Back up an earlier state although retention has since deleted some of its chats or events
+    #[arg(long)]
+    allow_incomplete: bool,
     /// Delete no backups; by default this cluster's are deleted after 30 days
     #[arg(long)]
     keep_expired: bool,
@@ -69,6 +72,9 @@ struct BackupOutput {
     encrypted: bool,
     /// True if no majority confirmed that the node was current.
     stale: bool,
+    /// The days that the backup lacks, because retention had deleted them.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    expired: String,
     parts: usize,
     copied_parts: usize,
     #[serde(flatten)]
@@ -139,6 +145,11 @@ pub(super) async fn create_backup(
     } = store_from_any_node(context, args, &store).await?;
 
     let file = store.full_name(&written.name);
+    let expired = plan.expired.clone();
+    if !expired.is_empty() {
+        let warning = format!("warning: the backup is INCOMPLETE; it lacks {expired}");
+        context.output.print_note(&warning);
+    }
     let updated = update_lists(context, &store, &job, &head, plan).await;
     let step = "the lists of erased chats and API keys are outdated";
     updated.map_err(|error| follow_up_error(&file, step, &error))?;
@@ -160,6 +171,7 @@ pub(super) async fn create_backup(
         endpoint: node.endpoint,
         encrypted: !job.recipients.is_empty(),
         stale: node.is_stale,
+        expired,
         parts: job.parts.len(),
         copied_parts: written.copied_parts,
         head,
@@ -207,7 +219,13 @@ async fn store_from_node(
         received = receive_backup(stream, &node.endpoint) => received,
         stopped = stop_signal() => return Err(AttemptError::Final(stopped)),
     };
-    let received = received.map_err(AttemptError::Source)?;
+    let received = received.map_err(|error| {
+        // Every node has deleted the same days.
+        if matches!(&error, CliError::Server(refusal) if refusal.code == Code::FailedPrecondition) {
+            return AttemptError::Final(error);
+        }
+        AttemptError::Source(error)
+    })?;
     let job = plan_job(args, &received).map_err(AttemptError::Source)?;
 
     // A damaged archive file also keeps a node from listing the attachments.
@@ -267,6 +285,7 @@ async fn open_backup(
     let request = api::CreateBackupRequest {
         as_of: at_time.or(args.at_index.map(AsOf::AtIndex)),
         allow_stale,
+        allow_incomplete: args.allow_incomplete,
     };
 
     let open = async |client: &mut AdminServiceClient<Channel>,

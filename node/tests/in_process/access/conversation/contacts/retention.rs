@@ -30,6 +30,18 @@ impl Website {
         let caller = self.fixture.json_caller(key, fields);
         caller.try_call(MESSAGES, json!({})).await.is_ok()
     }
+
+    /// Waits for the first message of a backup of the state at `index`.
+    async fn start_backup(&self, index: u64, allow_incomplete: bool) -> Result<(), Status> {
+        let request = CreateBackupRequest {
+            as_of: Some(create_backup_request::AsOf::AtIndex(index)),
+            allow_incomplete,
+            ..Default::default()
+        };
+        let mut admin = AdminServiceClient::new(self.fixture.channel.clone());
+        let stream = admin.create_backup(with_token(request, Some("operator")));
+        stream.await?.into_inner().message().await.map(drop)
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -38,6 +50,7 @@ async fn a_shorter_retention_waits_unless_it_is_urgent() {
     let chat = play_chat(&mut site.open_browser(), json!({})).await;
     site.pack_chats().await;
     site.pack_chats().await;
+    let index = site.fixture.node.driver().state().meta().index;
 
     let put = json!({"queues": [{"id": "q", "retentionDays": 1}]});
     let applied = site.try_apply(json!({"put": put, "deleteChats": true}));
@@ -47,8 +60,12 @@ async fn a_shorter_retention_waits_unless_it_is_urgent() {
     assert!(status.is_string() && doctor["id"] == "q", "{doctor}");
     assert_eq!(settings, warning);
 
+    // The backup lacks nothing of a queue that is newer than its state.
+    let fresh = json!({"queues": [{"id": "fresh", "retentionDays": 1}]});
+    site.try_apply(json!({"put": fresh})).await.unwrap();
     site.pack_chats().await;
     assert!(site.may_list("operator", &chat).await);
+    site.start_backup(index, false).await.unwrap();
     // The loss was confirmed, so another change of the queue does not ask again.
     let put = json!({"queues": [{"id": "q", "name": "Help", "retentionDays": 1}]});
     site.try_apply(json!({"put": put})).await.unwrap();
@@ -60,6 +77,11 @@ async fn a_shorter_retention_waits_unless_it_is_urgent() {
     site.try_apply(urgent).await.unwrap();
     assert!(!site.may_list("operator", &chat).await);
     assert!(site.list_notices().await.iter().all(Value::is_null));
+
+    let refusal = site.start_backup(index, false).await.unwrap_err();
+    let lack = "would lack the chats of queue 'q' that closed";
+    assert!(refusal.message().contains(lack), "{refusal}");
+    site.start_backup(index, true).await.unwrap();
     site.fixture.node.stop().await;
 }
 
