@@ -167,6 +167,38 @@ test.describe("the team editor", () => {
     await desk.waitForText("Done: 1 of 1", dialog);
     await dialog.getByRole("button", { name: "Copy the link for Aiko" }).waitFor();
   });
+
+  test("lets an operator confirm the addresses that a former supervisor entered", async () => {
+    const { cluster } = office;
+    await cluster.apply({ ...FILE, agents: [{ id: "sara", name: "Sara", team: "tokyo" }] });
+    const sara = await office.signIn("sara", { role: "supervisor" });
+    await sara.click("People");
+    await sara.click("Add several people");
+    const lines = ["Yui, yui@a.example", "Nobody, sara@home.example"];
+    await sara.dialog.getByLabel("Names and email addresses").fill(lines.join("\n"));
+    await sara.dialog.getByLabel("Team").selectOption("tokyo");
+    await sara.click("Save");
+    await sara.waitForText("Done: 2 of 2", sara.dialog);
+    await sara.page.close();
+
+    const desk = await office.signIn("kim", { role: "operator" });
+    const { page, dialog } = desk;
+    await desk.click("People");
+    await desk.click("Sara");
+    await desk.click("Delete");
+    await desk.waitForText("Remove Sara?", dialog);
+    await desk.submit();
+
+    await desk.click("Check the addresses");
+    await dialog.getByLabel("sara@home.example").uncheck();
+    await inspect(page, "people-suspended", "dialog");
+    await desk.click("Confirm addresses");
+    await dialog.getByRole("button", { name: "Copy the link for Yui" }).waitFor();
+    await page.getByText("wait for your confirmation").waitFor({ state: "detached" });
+    const { accounts } = await cluster.call("AccountService/ListAccounts");
+    const find = (id) => accounts.find(({ name }) => name === id);
+    assert.deepEqual([find("yui").email, find("nobody")], ["yui@a.example", undefined]);
+  });
 });
 
 test.describe("the example team", () => {

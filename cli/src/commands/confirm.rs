@@ -13,8 +13,19 @@ pub fn confirm(question: &str, yes: bool) -> Result<(), CliError> {
         return Ok(());
     }
     require_terminal(question)?;
+    abort_unless(offer(question)?)
+}
+
+/// Asks whether to take an optional step. Returns false without a terminal.
+///
+/// # Errors
+/// Fails if the terminal cannot be used.
+pub fn offer(question: &str) -> Result<bool, CliError> {
+    if !std::io::stdin().is_terminal() {
+        return Ok(false);
+    }
     let answer = read_answer(&format!("{question} [y/N]"))?;
-    abort_unless(matches!(answer.to_ascii_lowercase().as_str(), "y" | "yes"))
+    Ok(matches!(answer.to_ascii_lowercase().as_str(), "y" | "yes"))
 }
 
 /// Requires the user to type a name, which is harder to do by accident. Call [`require_terminal`]

@@ -143,6 +143,8 @@ fn is_newcomer_of(actor: &Actor, state: &State, name: &str, now: UtcTime) -> boo
 /// Returns `None` for a person without an account.
 fn account_to_api(name: &str, account: &account::Account, now: UtcTime) -> Option<Account> {
     let link = account.open_link(now);
+    let suspended = account.suspended_email.as_ref();
+    let entered_by = suspended.and_then(|email| email.entered_by.strip_kind("supervisor"));
     Some(Account {
         name: name.to_owned(),
         role: account.role?.as_str().to_owned(),
@@ -150,6 +152,8 @@ fn account_to_api(name: &str, account: &account::Account, now: UtcTime) -> Optio
         link_expires_at: link.and_then(|link| to_timestamp(link.until)),
         signed_in_at: to_timestamp(account.signed_in_at),
         email_unconfirmed: account.is_email_unconfirmed,
+        suspended_email: suspended.map_or_else(String::new, |email| email.address.clone()),
+        former_supervisor: entered_by.unwrap_or_default().to_owned(),
     })
 }
 

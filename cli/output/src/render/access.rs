@@ -13,10 +13,16 @@ impl Tabular for api::Account {
     }
 
     fn row(&self, clock: &DisplayClock) -> Vec<TableCell> {
+        let email = if self.former_supervisor.is_empty() {
+            TableCell::from(self.email.clone())
+        } else {
+            let text = format!("{} (suspended)", self.suspended_email);
+            TableCell(text.trim_start().to_owned(), Tone::Bad)
+        };
         vec![
             TableCell::from(self.name.clone()),
             TableCell::from(self.role.clone()),
-            TableCell::from(self.email.clone()),
+            email,
             format_time(clock, self.link_expires_at.to_millis(), "no link"),
             format_time(clock, self.signed_in_at.to_millis(), "never"),
         ]

@@ -4,6 +4,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::account_service_client::AccountServiceClient;
 
+use super::suspended;
 use crate::args::ActorArgs;
 use crate::commands::{Context, new_request_id};
 use crate::completers;
@@ -25,7 +26,14 @@ pub enum AccountsCommand {
     /// List the people who sign in by link
     List,
     /// End a person's link and the sessions from links, and forget their address
+    ///
+    /// The addresses that a supervisor entered for others are suspended. The command lists them
+    /// afterwards, for you to confirm.
     Delete(DeleteAccountArgs),
+    /// Confirm suspended addresses, and send a new link to each
+    ///
+    /// Check each address in `meridian accounts list` first. Its owner can sign in as that person.
+    Confirm(ConfirmAddressesArgs),
     /// List the browsers in which people are signed in
     Sessions(ListSessionsArgs),
     /// Sign one browser out, on every node
@@ -73,6 +81,19 @@ pub struct DeleteAccountArgs {
     /// The agent's id or the supervisor's name
     #[arg(add = completers::agent_ids())]
     name: String,
+    /// Do not offer to confirm suspended addresses; this confirms none
+    #[arg(long)]
+    yes: bool,
+    #[command(flatten)]
+    actor: ActorArgs,
+}
+
+/// Arguments of `meridian accounts confirm`.
+#[derive(Debug, Args)]
+pub struct ConfirmAddressesArgs {
+    /// The agents' ids
+    #[arg(value_name = "NAME", required = true, add = completers::agent_ids())]
+    names: Vec<String>,
     #[command(flatten)]
     actor: ActorArgs,
 }
@@ -105,8 +126,11 @@ pub async fn run(context: &Context, command: AccountsCommand) -> Result<(), CliE
     match command {
         AccountsCommand::Link(args) => create_link(context, args).await,
         AccountsCommand::SetName(args) => set_display_name(context, args).await,
-        AccountsCommand::List => list_accounts(context).await,
+        AccountsCommand::List => context.output.print_list(&fetch_accounts(context).await?),
         AccountsCommand::Delete(args) => delete_account(context, args).await,
+        AccountsCommand::Confirm(args) => {
+            suspended::confirm_addresses(context, &args.names, &args.actor.name).await
+        }
         AccountsCommand::Sessions(args) => list_sessions(context, args).await,
         AccountsCommand::EndSession(args) => end_session(context, args).await,
     }
@@ -121,11 +145,32 @@ async fn create_link(context: &Context, args: CreateLinkArgs) -> Result<(), CliE
     };
     let request = api::CreateSignInLinkRequest {
         request_id: new_request_id(),
-        name: args.name,
+        name: args.name.clone(),
         email: args.email.unwrap_or_default(),
         role: role.to_owned(),
-        actor: args.actor.name,
+        actor: args.actor.name.clone(),
     };
+    let created = request_link(context, request).await?;
+
+    context.output.print_note(&describe_link(&created));
+    let format_link = || match created.link.as_str() {
+        "" => String::new(),
+        link => format!("{link}\n"),
+    };
+    context.output.print_document(&created, format_link)?;
+
+    // The person may have been a supervisor until now.
+    if role == "agent" {
+        suspended::report_addresses(context, &args.name, &args.actor.name, false).await?;
+    }
+    Ok(())
+}
+
+/// Creates a link. Completes it with the node's address if the node has no public URL.
+pub(super) async fn request_link(
+    context: &Context,
+    request: api::CreateSignInLinkRequest,
+) -> Result<api::CreateSignInLinkResponse, CliError> {
     let call = context
         .cluster
         .call(request, AccountServiceClient::create_sign_in_link);
@@ -137,13 +182,7 @@ async fn create_link(context: &Context, args: CreateLinkArgs) -> Result<(), CliE
             .link
             .insert_str(0, response.endpoint.trim_end_matches('/'));
     }
-
-    context.output.print_note(&describe_link(&created));
-    let format_link = || match created.link.as_str() {
-        "" => String::new(),
-        link => format!("{link}\n"),
-    };
-    context.output.print_document(&created, format_link)
+    Ok(created)
 }
 
 fn describe_link(created: &api::CreateSignInLinkResponse) -> String {
@@ -161,12 +200,11 @@ fn describe_link(created: &api::CreateSignInLinkResponse) -> String {
     format!("Created a link for the {role} '{name}'. It works once, within a day.\n{delivery}")
 }
 
-/// Lists the people who sign in by link.
-async fn list_accounts(context: &Context) -> Result<(), CliError> {
+/// Fetches the people who sign in by link.
+pub(super) async fn fetch_accounts(context: &Context) -> Result<Vec<api::Account>, CliError> {
     let request = api::ListAccountsRequest {};
     let call = context.call(request, AccountServiceClient::list_accounts);
-
-    context.output.print_list(&call.await?.accounts)
+    Ok(call.await?.accounts)
 }
 
 /// Sets a supervisor's display name.
@@ -190,14 +228,14 @@ async fn delete_account(context: &Context, args: DeleteAccountArgs) -> Result<()
     let request = api::DeleteAccountRequest {
         request_id: new_request_id(),
         name: args.name.clone(),
-        actor: args.actor.name,
+        actor: args.actor.name.clone(),
     };
     let call = context.call(request, AccountServiceClient::delete_account);
     call.await?;
 
     let note = format!("'{}' is signed out, and gets no more links.", args.name);
     context.output.print_note(&note);
-    Ok(())
+    suspended::report_addresses(context, &args.name, &args.actor.name, !args.yes).await
 }
 
 /// Lists the sessions of one person, or of everybody.

@@ -7,6 +7,7 @@ use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::time::to_timestamp;
 use serde::Serialize;
 
+use super::suspended;
 use crate::args::{ActorArgs, RoleArg, WatchArgs};
 use crate::commands::confirm::confirm;
 use crate::commands::{Context, new_request_id, watch};
@@ -70,7 +71,7 @@ pub struct DeleteKeyArgs {
     /// Name of the key
     #[arg(add = completers::key_names())]
     name: String,
-    /// Skip the confirmation prompt
+    /// Skip the confirmation prompt; a key --for one person has none
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
@@ -82,6 +83,9 @@ pub struct DeleteKeyArgs {
 pub struct RevokeSessionsArgs {
     /// The agent's id or the supervisor's name
     name: String,
+    /// Do not offer to confirm suspended addresses; this confirms none
+    #[arg(long)]
+    yes: bool,
     #[command(flatten)]
     actor: ActorArgs,
 }
@@ -116,8 +120,9 @@ pub async fn run(context: &Context, command: KeysCommand) -> Result<(), CliError
         }
         KeysCommand::List(_) => context.output.print_list(&fetch_keys(context).await?),
         KeysCommand::Delete(delete) => {
-            let question = format!("Delete API key '{}'?", delete.name);
-            confirm(&question, delete.yes)?;
+            if !delete.yes && !is_personal(&fetch_keys(context).await?, &delete.name) {
+                confirm(&format!("Delete API key '{}'?", delete.name), false)?;
+            }
             delete_key(context, delete.name, delete.actor.name).await?;
             context
                 .output
@@ -141,17 +146,25 @@ pub async fn run(context: &Context, command: KeysCommand) -> Result<(), CliError
     }
 }
 
+/// Returns true if a key is one person's. Ending their access never waits for a question, while
+/// deleting a shared key by mistake stops a website or a whole team.
+fn is_personal(keys: &[api::ApiKey], name: &str) -> bool {
+    let key = keys.iter().find(|key| key.api_key_id == name);
+    key.is_some_and(|key| !key.subject.is_empty() && !key.subject.starts_with("team:"))
+}
+
 async fn revoke_sessions(context: &Context, revoke: RevokeSessionsArgs) -> Result<(), CliError> {
     let request = api::RevokeSessionsRequest {
         request_id: new_request_id(),
         name: revoke.name.clone(),
-        actor: revoke.actor.name,
+        actor: revoke.actor.name.clone(),
     };
     let answer = context.call(request, AccessServiceClient::revoke_sessions);
     let person = answer.await?;
 
     let describe = || describe_revocation(&revoke.name, &person);
-    context.output.print_document(&person, describe)
+    context.output.print_document(&person, describe)?;
+    suspended::report_addresses(context, &revoke.name, &revoke.actor.name, !revoke.yes).await
 }
 
 fn describe_revocation(name: &str, person: &api::RevokeSessionsResponse) -> String {

@@ -5,4 +5,5 @@ pub mod audit;
 pub mod certs;
 pub mod keys;
 pub mod revoked_certs;
+mod suspended;
 pub mod visitors;

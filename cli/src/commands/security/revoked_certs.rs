@@ -4,8 +4,8 @@ use clap::Args;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 
+use super::suspended;
 use crate::args::ActorArgs;
-use crate::commands::confirm::confirm;
 use crate::commands::{Context, new_request_id};
 use crate::error::CliError;
 
@@ -17,7 +17,7 @@ pub struct RevokeCertsArgs {
     /// Revoke your own name, except for the new certificate that you use now
     #[arg(long)]
     keep_own: bool,
-    /// Skip the confirmation prompt
+    /// Do not offer to confirm suspended addresses; this confirms none
     #[arg(long)]
     yes: bool,
     #[command(flatten)]
@@ -27,25 +27,24 @@ pub struct RevokeCertsArgs {
 /// Revokes a name's certificates, and prints the access that may remain.
 ///
 /// # Errors
-/// Fails if the user declines, or if the cluster is unreachable or rejects the request.
+/// Fails if the cluster is unreachable or rejects the request.
 pub async fn revoke_certificates(
     context: &Context,
     revoke: RevokeCertsArgs,
 ) -> Result<(), CliError> {
     let name = revoke.name;
-    confirm(&format!("Revoke the certificates of '{name}'?"), revoke.yes)?;
-
     let request = api::RevokeCertificatesRequest {
         request_id: new_request_id(),
         name: name.clone(),
         keep_own: revoke.keep_own,
-        actor: revoke.actor.name,
+        actor: revoke.actor.name.clone(),
     };
     let answer = context.call(request, AccessServiceClient::revoke_certificates);
     let response = answer.await?;
 
     let describe = || describe_revocation(&name, &response);
-    context.output.print_document(&response, describe)
+    context.output.print_document(&response, describe)?;
+    suspended::report_addresses(context, &name, &revoke.actor.name, !revoke.yes).await
 }
 
 /// Prints the names whose certificates were revoked.

@@ -154,7 +154,7 @@ async fn slow_every_node_rejects_a_revoked_certificate_also_after_a_restart() {
     let rejected = run_as(&certs, "ana", &nodes[1], "certs revoke node-2 --yes").await;
     expect_failure(&rejected, "rotate the CA");
 
-    let printed = revoke_ana(&certs, "ana", &nodes[1], "--yes --keep-own").await;
+    let printed = revoke_ana(&certs, "ana", &nodes[1], "--keep-own").await;
     assert!(printed.contains("keys delete door"), "{printed}");
     assert!(printed.contains("keys delete window"), "{printed}");
     assert!(!printed.contains("keys delete website"), "{printed}");

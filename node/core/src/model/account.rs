@@ -61,10 +61,21 @@ pub struct Account {
     pub introduced_by: Option<Actor>,
     /// True if that supervisor entered the address, and no operator has confirmed it.
     pub is_email_unconfirmed: bool,
+    /// The former unconfirmed address, until an operator gives the person a link.
+    pub suspended_email: Option<SuspendedEmail>,
     /// The operator who last gave the person a link, if that is known.
     pub linked_by: Option<Actor>,
     /// Time of the last sign-in by link; `None` = never.
     pub signed_in_at: Option<UtcTime>,
+}
+
+/// An address that gets no links, because the supervisor who entered it may no longer vouch for it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SuspendedEmail {
+    /// The address; empty if the person had only that supervisor's link.
+    pub address: String,
+    /// The supervisor's actor.
+    pub entered_by: Actor,
 }
 
 /// The supervisor who added a person, and may see their link.
@@ -185,6 +196,28 @@ impl Account {
             self.end_sessions_by(SignInMethod::EmailedLink);
             self.link.take_if(|link| link.emails > 0);
         }
+    }
+
+    /// Returns the supervisor whose address or link is the person's only way to sign in by link.
+    pub(crate) fn find_guarantor(&self) -> Option<&Actor> {
+        let links = self.link.iter().map(|link| link.method);
+        let mut methods = links.chain(self.sessions.iter().map(|session| session.method));
+        let has_only_link =
+            self.email.is_none() && methods.any(|method| method == SignInMethod::SupervisorLink);
+
+        let supervisor = self.introduced_by.as_ref();
+        supervisor.filter(|_| self.is_email_unconfirmed || has_only_link)
+    }
+
+    /// Ends the introduction. If that locks the person out, notes it for an operator.
+    pub(crate) fn suspend_introduction(&mut self) {
+        if let Some(entered_by) = self.find_guarantor().cloned() {
+            self.suspended_email = Some(SuspendedEmail {
+                address: self.email.clone().unwrap_or_default(),
+                entered_by,
+            });
+        }
+        self.end_introduction();
     }
 
     pub(crate) fn move_times(&mut self, by: Millis) {

@@ -249,6 +249,9 @@ impl AccountContext<'_> {
         mut account: Account,
         grant: &LinkGrant<'_>,
     ) -> Result<Account, Reject> {
+        // The link either confirms a suspended address, or rejects it.
+        account.suspended_email = None;
+
         // Sessions from the old address or role must not gain from the new one.
         let role = grant.role.or(account.role).or(Some(AccountRole::Agent));
         if role != account.role {

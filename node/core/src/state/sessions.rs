@@ -7,7 +7,8 @@
 //! # Idea
 //! Such a session counts as the supervisor's until the person proves otherwise. The person's next
 //! sign-in ends it. It also ends before it could read a queue that is closed to the supervisor,
-//! and when the supervisor loses access. The address goes too, because it would yield a new link.
+//! and when the supervisor loses access. The address is suspended too, because it would yield a new
+//! link. An operator can confirm it afterwards, so ending access need not wait for that check.
 //!
 //! # Rejected alternatives
 //! Showing supervisors no link would need an operator for each new person on a cluster without
@@ -144,7 +145,7 @@ impl State {
             .collect();
 
         for (name, mut account) in ended {
-            account.end_introduction();
+            account.suspend_introduction();
             self.accounts.put(&name, account, &mut self.work.dirty);
         }
     }

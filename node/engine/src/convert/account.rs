@@ -2,7 +2,7 @@
 
 use meridian_core::command::Command;
 use meridian_core::ids::non_empty;
-use meridian_core::model::account::{Account, AccountChange, SignInLink, Sponsor};
+use meridian_core::model::account::{Account, AccountChange, SignInLink, Sponsor, SuspendedEmail};
 use meridian_core::model::session::SessionRecord;
 use meridian_proto::log::v1 as log;
 use meridian_proto::log::v1::change_account::{Change, CreateLink, Empty, SignIn};
@@ -13,6 +13,8 @@ use super::stored::*;
 
 convert_record! { Sponsor as log::account::Sponsor { actor, until } }
 
+convert_record! { SuspendedEmail as log::account::SuspendedEmail { address, entered_by } }
+
 convert_record! { SignInLink as log::account::Link { index, until, emails, emailed_at, method } }
 
 convert_record! {
@@ -22,7 +24,7 @@ convert_record! {
 convert_record! {
     Account as log::Account {
         role, email, sponsor, link, signed_in_at, introduced_by, is_email_unconfirmed, linked_by,
-        display_name
+        display_name, suspended_email
     }
     write(account) {
         name: String::new(),

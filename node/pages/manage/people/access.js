@@ -134,14 +134,16 @@ export async function welcomePerson(view, person, email = "") {
   }
 }
 
+/** @param {string | undefined} id */
+export const deleteAccount = (id) =>
+  sendCommand((requestId) => call("AccountService/DeleteAccount", { requestId, name: id }));
+
 /** @param {PeopleView} view @param {Person} person */
 function confirmEnd(view, { id, name = "" }) {
-  const submit = () =>
-    sendCommand((requestId) => call("AccountService/DeleteAccount", { requestId, name: id }));
   openForm(t("endAccess"), {
     fields: p({}, t("endAccessOf", { name })),
     action: t("endAccess"),
-    submit: () => submit().then(view.reload),
+    submit: () => deleteAccount(id).then(view.reload),
   });
 }
 

@@ -159,7 +159,7 @@ function describeFailure({ code, field, reason }) {
 }
 
 /** Creates the links one by one, and shows them as they come. @param {PeopleView} view @param {Recipient[]} people */
-async function createLinks(view, people) {
+export async function createLinks(view, people) {
   const results = signal(/** @type {LinkResult[]} */ ([]));
   openDialog(t("links"), h(LinkList, { results, total: people.length }));
 

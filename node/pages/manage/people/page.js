@@ -29,6 +29,7 @@ import {
   findTimeZone,
 } from "./forms.js";
 import { addManyPeople, chooseRecipients, listUninvited } from "./many.js";
+import { renderSuspended } from "./suspended.js";
 import { listQueues, renderAdd, renderLink, renderName, renderTable } from "./table.js";
 import { findBreakTeam } from "./teams.js";
 import { formatDay, formatShifts, formatSpan, nameLanguage, nameZone, t } from "./text.js";
@@ -70,6 +71,7 @@ export function Page({ params }) {
     renderPageHead(desk("page_people"), { actions: add }),
     nav({ class: "tabs", "aria-label": desk("page_people") }, links),
     renderFailure(load),
+    view && renderSuspended(view),
     content,
   );
 }

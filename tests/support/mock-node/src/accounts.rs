@@ -32,7 +32,17 @@ impl AccountService for MockServices {
         &self,
         _: Request<ListAccountsRequest>,
     ) -> Result<Response<ListAccountsResponse>, Status> {
-        let accounts = vec![build_account("ana", "ana@example.com")];
+        let suspended = Account {
+            suspended_email: "bo@example.com".to_owned(),
+            former_supervisor: "maria".to_owned(),
+            ..build_account("bo", "")
+        };
+        let without_address = Account {
+            former_supervisor: "maria".to_owned(),
+            ..build_account("cy", "")
+        };
+        let ana = build_account("ana", "ana@example.com");
+        let accounts = vec![ana, suspended, without_address];
         Ok(Response::new(ListAccountsResponse {
             accounts,
             newcomers: Vec::new(),

@@ -296,6 +296,42 @@ async fn a_dismissed_supervisor_keeps_no_other_account() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_suspended_address_works_only_once_it_is_confirmed() {
+    let fixture = AuthFixture::with_bank(FLAGS).await;
+    fixture
+        .put_key("of-sara", AccessRole::Supervisor, "sara")
+        .await;
+    put_agent(&fixture, "operator", "sara", &["q"]).await;
+    borrow_link(&fixture, "ida").await;
+    // Zoe has no address, only Sara's link.
+    put_agent(&fixture, "of-sara", "zoe", &["q"]).await;
+    create_link(&fixture, "of-sara", json!({"name": "zoe"})).await;
+
+    let sara = json!({"name": "sara"});
+    let revoked = write(&fixture, "operator", "AccessService/RevokeSessions", sara).await;
+    revoked.expect("a revocation");
+    let operator = fixture.json_caller("operator", json!({}));
+    let listed = operator.call_ok("AccountService/ListAccounts", json!({}));
+    let listed = listed.await;
+    let (ida, zoe) = (&listed["accounts"][0], &listed["accounts"][1]);
+    assert_eq!(ida["suspendedEmail"], "ida@example.com");
+    assert_eq!(ida["formerSupervisor"], "sara");
+    assert_eq!(zoe["formerSupervisor"], "sara");
+    assert_eq!(find_address(&fixture, "ida"), None);
+
+    // An operator's link ends the suspension, and sets only the address that it is given.
+    let confirmation = json!({"name": "ida", "email": ida["suspendedEmail"]});
+    create_link(&fixture, "operator", confirmation).await;
+    create_link(&fixture, "operator", json!({"name": "zoe"})).await;
+    for (name, has_address) in [("ida", true), ("zoe", false)] {
+        let account = fixture.node.driver().state().accounts()[name].clone();
+        assert_eq!(account.email.is_some(), has_address, "{name}");
+        assert_eq!(account.suspended_email, None, "{name}");
+    }
+    fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_flood_of_refused_sign_ins_leaves_few_records_without_its_text() {
     let fixture = AuthFixture::new(FLAGS).await;
     let browser = Browser::new(fixture.node.listen);
