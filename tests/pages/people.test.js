@@ -127,7 +127,7 @@ test.describe("the team editor", () => {
 
     const advice = /team tokyo: the change of capacity .*saved_reply hello: .*--overwrite/s;
     await assert.rejects(cluster.apply(FILE), ({ stderr }) => advice.test(stderr));
-    await cluster.run("apply", "--file=config.yaml", "--overwrite");
+    await cluster.run("apply", "--file=config.yaml", "--overwrite", "--yes");
     const { agents, absences } = await read();
     assert.deepEqual([agents[0].capacity, absences.length], [2, 1]);
   });
@@ -187,6 +187,9 @@ test.describe("the team editor", () => {
     await desk.click("Sara");
     await desk.click("Delete");
     await desk.waitForText("Remove Sara?", dialog);
+    await dialog.locator(".primary").click();
+    await desk.waitForText("until an operator confirms their address", dialog);
+    await inspect(page, "people-losses", "dialog");
     await desk.submit();
 
     await desk.click("Check the addresses");

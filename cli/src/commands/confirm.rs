@@ -1,4 +1,4 @@
-//! Confirmation prompts for destructive commands.
+//! Confirmation prompts for destructive commands. docs/operate/deletions.md lists them.
 
 use std::io::{BufRead as _, IsTerminal as _, Write as _};
 
@@ -14,6 +14,16 @@ pub fn confirm(question: &str, yes: bool) -> Result<(), CliError> {
     }
     require_terminal(question)?;
     abort_unless(offer(question)?)
+}
+
+/// Shows a preview of what a command destroys, and prompts for confirmation.
+///
+/// # Errors
+/// As [`confirm`].
+pub fn confirm_preview(preview: &str, question: &str) -> Result<(), CliError> {
+    // The preview is part of the question, so --quiet does not hide it.
+    write!(std::io::stderr(), "{preview}")?;
+    confirm(question, false)
 }
 
 /// Asks whether to take an optional step. Returns false without a terminal.

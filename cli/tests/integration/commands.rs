@@ -6,8 +6,6 @@ use meridian_local_cluster::{Signal, send_signal};
 use meridian_mock_node::{MockNode, Script, dead_url, single_node_status};
 use meridian_proto::livechat::v1::*;
 use serde_json::Value;
-use tonic::{Code, Status};
-use tonic_types::{ErrorDetails, StatusExt as _};
 
 use crate::support::{command, err, meridian, out, read_u64, test_config_path};
 
@@ -87,7 +85,9 @@ async fn removal_requires_confirmation() {
     let (file, url) = (test_config_path(), node.url());
     let output = meridian(&["apply", "-f", &file, "--prune", "--endpoint", &url]).await;
     assert_eq!(output.status.code(), Some(2));
-    assert!(err(&output).contains("Delete 1 object? Cannot prompt without a terminal; give --yes"));
+    let question =
+        "1 removed (dry run)\nerror: Apply these changes? Cannot prompt without a terminal";
+    assert!(err(&output).contains(question), "{}", err(&output));
     assert!(node.script().applied.iter().all(|a| a.dry_run));
     let output = meridian(&["apply", "-f", &file, "--prune", "--yes", "--endpoint", &url]).await;
     assert_eq!(output.status.code(), Some(0));
@@ -96,11 +96,18 @@ async fn removal_requires_confirmation() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn shorter_retention_requires_confirmation() {
-    let details = ErrorDetails::with_error_info("UNCONFIRMED", "meridian", []);
-    let message = "queue 'sales': retention_days deletes 7 of its closed chats; confirm";
-    let rejection = Status::with_error_details(Code::FailedPrecondition, message, details);
+    let loss = Loss {
+        kind: LossKind::Chats.into(),
+        text: "queue 'sales': retention_days deletes 7 of its closed chats".into(),
+        needs_confirmation: true,
+        ..Default::default()
+    };
+    let apply = ApplyConfigurationResponse {
+        losses: vec![loss],
+        ..Default::default()
+    };
     let node = MockNode::start(Script {
-        apply_error: Some(rejection),
+        apply,
         ..Default::default()
     })
     .await;
@@ -109,10 +116,9 @@ async fn shorter_retention_requires_confirmation() {
 
     let output = meridian(&["apply", "-f", &file, "--endpoint", &url]).await;
     assert_eq!(output.status.code(), Some(2));
-    assert!(err(&output).contains("deletes 7 of its closed chats. Delete them for good?"));
-    assert!(node.script().applied.iter().all(|sent| !sent.delete_chats));
+    assert!(err(&output).contains("deletes 7 of its closed chats"));
+    assert!(node.script().applied.iter().all(|sent| sent.dry_run));
 
-    node.script().apply_error = None;
     meridian(&["apply", "-f", &file, "--yes", "--endpoint", &url]).await;
     assert!(node.script().applied.last().unwrap().delete_chats);
 }
@@ -136,7 +142,7 @@ async fn apply_accepts_config_show_output() {
         err(&output),
         out(&shown)
     );
-    assert_eq!(node.script().applied[1].put.as_ref(), Some(&sent));
+    assert_eq!(node.script().applied.pop().unwrap().put, Some(sent));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -8,7 +8,7 @@ use crate::restore::{parse_json, run_cli};
 use crate::support::real::RealNode;
 use crate::support::{out, run, test_config_path};
 
-async fn run_line(node: &RealNode, line: &str) -> String {
+pub async fn run_line(node: &RealNode, line: &str) -> String {
     out(&run_cli(node, &line.split(' ').collect::<Vec<_>>()).await)
 }
 

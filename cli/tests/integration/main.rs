@@ -19,6 +19,7 @@ mod hung_reads;
 mod json;
 mod load;
 mod output;
+mod previews;
 mod python;
 mod real_nodes;
 mod restore;

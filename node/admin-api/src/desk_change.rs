@@ -66,11 +66,12 @@ impl DeskChange {
             check_schedule_count(state, put)?;
         }
 
-        let plan = ApplyPlan::from_request(state, request, now)?;
+        let mut plan = ApplyPlan::from_request(state, request, now)?;
         let after = plan.build_result();
         scope.check_changes(&plan.diff, &plan.before, &after)?;
         protect_supervisors(&driver.state(), principal, &plan.diff)?;
         plan.check_open_chats(&driver.state())?;
+        plan.note_suspended_addresses(&driver.state());
 
         let schedules = state.schedules().values().filter(|_| request.dry_run);
         Ok(Self {

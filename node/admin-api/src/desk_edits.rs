@@ -178,7 +178,8 @@ fn describe_edit(edit: &DeskEdit, lost: &[String]) -> String {
     )
 }
 
-fn join_first(items: &[String], separator: &str) -> String {
+/// Joins the first few items, and counts the rest.
+pub(super) fn join_first(items: &[String], separator: &str) -> String {
     let listed = items[..items.len().min(LISTED_MAX)].join(separator);
     match items.len().saturating_sub(LISTED_MAX) {
         0 => listed,

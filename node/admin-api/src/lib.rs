@@ -12,6 +12,7 @@ mod diagnostics;
 mod diff;
 mod field_changes;
 mod leadership;
+mod losses;
 mod members;
 mod nodes;
 pub mod plan;

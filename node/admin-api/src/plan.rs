@@ -13,14 +13,13 @@ use meridian_core::state::State;
 use meridian_engine::convert::command::{self, RequestKey};
 use meridian_engine::convert::{ConfigValue as _, api};
 use meridian_engine::driver::Driver;
-use meridian_engine::history::HistoryReader;
 use meridian_environment::secrets::SecretStore;
 use meridian_environment::secrets::uses::ConfigSecrets;
 use meridian_integrations::secrets::{check_references, list_new_references};
 use meridian_proto::livechat::v1::*;
 use meridian_raft::group::COMMAND_BYTES_MAX;
 use meridian_roster::teams::{Removals, expand_teams, list_break_schedules};
-use meridian_rpc::status::{StatusReason, conflict, invalid, reject_status, status_with_reason};
+use meridian_rpc::status::{conflict, invalid, reject_status};
 use meridian_time::UtcTime;
 use tonic::Status;
 
@@ -36,6 +35,8 @@ pub struct ApplyPlan {
     pub changes: Vec<ConfigChange>,
     /// The changes in human-readable form, without unchanged objects.
     pub diff: Vec<ObjectChange>,
+    /// The losses that have been noted so far.
+    pub(super) losses: Vec<Loss>,
     /// True if anything differs from the current configuration.
     pub has_changes: bool,
     /// The current configuration.
@@ -95,6 +96,7 @@ impl ApplyPlan {
         let mut plan = Self {
             changes,
             diff,
+            losses: Vec::new(),
             has_changes,
             before,
             wanted,
@@ -148,7 +150,7 @@ impl ApplyPlan {
         }
     }
 
-    /// Checks the plan's size, the secrets that it names, and the chats that it deletes.
+    /// Checks the plan's size, the secrets that it names, and the stored data that it deletes.
     pub(super) async fn check_effects(
         &mut self,
         driver: &Driver,
@@ -167,50 +169,9 @@ impl ApplyPlan {
             }
         }
 
-        self.check_deletions(driver.history(), now, may_delete_chats)
-            .await
-    }
-
-    /// Adds the number of chats that a shorter retention deletes to each queue's changes.
-    ///
-    /// # Errors
-    /// Fails if chats would be deleted and `is_confirmed` is false.
-    async fn check_deletions(
-        &mut self,
-        history: &HistoryReader,
-        now: UtcTime,
-        is_confirmed: bool,
-    ) -> Result<(), Status> {
-        let mut lost = Vec::new();
-        for (queue, shortening) in &self.shortenings {
-            if let Some(queue) = queue {
-                lost.push((queue.as_str(), shortening.list_lost_days(now)));
-            }
-        }
-        if lost.is_empty() {
-            return Ok(());
-        }
-
-        let counts = history.count_packed_chats(&lost).await?;
-        let mut deletions = Vec::new();
-        for ((id, _), count) in lost.into_iter().zip(counts) {
-            if count == 0 {
-                continue;
-            }
-
-            let deletion = format!("retention_days deletes {count} of its closed chats");
-            deletions.push(format!("queue '{id}': {deletion}"));
-            let mut objects = self.diff.iter_mut();
-            if let Some(object) = objects.find(|o| o.kind == "queue" && o.id == id) {
-                object.fields.push(deletion);
-            }
-        }
-        if is_confirmed || deletions.is_empty() {
-            return Ok(());
-        }
-
-        let problem = format!("{}; confirm with delete_chats", deletions.join(", "));
-        Err(status_with_reason(StatusReason::Unconfirmed, problem))
+        let history = driver.history();
+        self.note_deleted_reports(history, now).await?;
+        self.check_deletions(history, now, may_delete_chats).await
     }
 
     /// Rejects a plan that is too large for one log entry.

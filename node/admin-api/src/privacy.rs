@@ -37,6 +37,7 @@ use tokio::sync::mpsc;
 use tonic::{Request, Response, Status};
 
 use self::shared_chats::SharedExport;
+use crate::losses::ErasureCounts;
 
 /// Entries in one part of an export. The longest ones still fit into a gRPC message.
 const PART_ENTRIES: u32 = 100;
@@ -129,10 +130,14 @@ impl PrivacyHandler {
         exported
     }
 
-    /// Deletes the records of a person's emails that reached no chat, and returns their number.
+    /// Returns the ids of the records of a person's emails that reached no chat.
     ///
     /// The person is known by `email`, and by the addresses of their chats if that is empty.
-    async fn erase_ignored_emails(&self, email: &str, chats: &[ChatId]) -> Result<u32, Status> {
+    async fn select_ignored_emails(
+        &self,
+        email: &str,
+        chats: &[ChatId],
+    ) -> Result<Vec<String>, Status> {
         let mut addresses = BTreeSet::from([normalize_address(email)]);
         if email.is_empty() {
             for id in chats {
@@ -145,8 +150,12 @@ impl PrivacyHandler {
 
         let mut records = self.driver.state().ignored_emails().clone();
         records.retain(|_, record| record.addresses().any(|named| addresses.contains(named)));
+        Ok(records.into_keys().collect())
+    }
 
-        let ids: Vec<String> = records.into_keys().collect();
+    /// Deletes the records of a person's emails that reached no chat, and returns their number.
+    async fn erase_ignored_emails(&self, email: &str, chats: &[ChatId]) -> Result<u32, Status> {
+        let ids = self.select_ignored_emails(email, chats).await?;
         let commands = ids
             .clone()
             .into_iter()
@@ -377,6 +386,38 @@ impl PrivacyService for PrivacyHandler {
             }
         });
         Ok(Response::new(unbox_stream(receive)))
+    }
+
+    async fn preview_erasure(
+        &self,
+        request: Request<EraseVisitorRequest>,
+    ) -> Result<Response<PreviewErasureResponse>, Status> {
+        let request = request.into_inner();
+        let email = &request.email;
+        let selection = self
+            .select_chats(
+                &request.visitor_id,
+                email,
+                &request.chat_id,
+                AddressMatch::Any,
+            )
+            .await?;
+        let chats: Vec<ChatId> = selection.keys().cloned().collect();
+        let open_chats = {
+            let state = self.driver.state();
+            let known = chats.iter().filter_map(|id| state.chats().get(id));
+            known.filter(|chat| !chat.has_ended()).count()
+        };
+
+        let counts = ErasureCounts {
+            chats: chats.len(),
+            open_chats,
+            shared_chats: self.select_redacted_chats(email, &selection).await?.len(),
+            ignored_emails: self.select_ignored_emails(email, &chats).await?.len(),
+        };
+        Ok(Response::new(PreviewErasureResponse {
+            losses: counts.list_losses(),
+        }))
     }
 
     async fn erase_visitor(

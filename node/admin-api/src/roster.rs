@@ -79,6 +79,7 @@ impl RosterHandler {
         edit.plan.record_desk_edits(&copy, &apply, actor, now);
         edit.plan.check_size()?;
         response.changes.clone_from(&edit.plan.diff);
+        response.losses.clone_from(&edit.plan.losses);
         response.warnings = list_warnings(&edit.plan.before, &edit.after, now);
 
         if request.dry_run {

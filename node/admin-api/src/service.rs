@@ -168,10 +168,13 @@ impl AdminHandler {
             }
             state.clone_configuration()
         };
+        let planned_version = copy.meta().version;
         let mut plan = block_in_place(move || {
             let mut plan = ApplyPlan::from_request(&copy, request, now)?;
             plan.check_open_chats(&self.driver.state())?;
             plan.check_desk_edits(&copy, request, now)?;
+            plan.note_dropped_entries(request);
+            plan.note_suspended_addresses(&self.driver.state());
             Ok::<_, Status>(plan)
         })?;
         if plan.has_changes {
@@ -179,13 +182,18 @@ impl AdminHandler {
             plan.check_effects(&self.driver, &self.secrets, now, is_confirmed)
                 .await?;
         }
+        if request.dry_run {
+            plan.note_removed_queues(self.driver.history()).await?;
+        }
         let mut warnings = list_warnings(&plan.before, &plan.build_result(), now);
         warnings.append(&mut plan.notices);
         if request.dry_run || !plan.has_changes {
             return Ok(Some(ApplyConfigurationResponse {
                 changes: plan.diff,
+                losses: plan.losses,
                 warnings,
-                version: self.driver.state().meta().version,
+                // A client pins its confirmation to this, so it must be the version that it saw.
+                version: planned_version,
                 ..Default::default()
             }));
         }
@@ -219,6 +227,7 @@ impl AdminHandler {
         }
         Ok(Some(ApplyConfigurationResponse {
             changes: plan.diff,
+            losses: plan.losses,
             warnings,
             log_index: written.index,
             version: self.driver.state().meta().version,

@@ -1,5 +1,6 @@
-// Words the node's warnings of likely mistakes, for every page that saves the configuration.
+// Words the node's warnings and losses, for every page that saves the configuration.
 import { tags } from "../shared/elements.js";
+import { queueName } from "../shared/names.js";
 import { parseDuration } from "../shared/time.js";
 import { formatDuration, formatUnit, loadWords, locale } from "../shared/words.js";
 import { formatDay, nameZone } from "./people/text.js";
@@ -84,4 +85,24 @@ function formatMonthByName(date = "") {
 export function renderWarnings(warnings = []) {
   const lines = warnings.map((warning) => tags.li({}, describeWarning(warning)));
   return lines.length > 0 && [tags.p({}, t("heading")), tags.ul({}, lines)];
+}
+
+/** @param {Api.Loss} loss */
+function describeLoss({ kind, subject, count: number = 0, text = "" }) {
+  switch (kind) {
+    case "LOSS_KIND_REPORT_DAYS":
+      return t("lostReports", { number });
+    case "LOSS_KIND_REMOVED_QUEUE":
+      return t("lostQueue", { name: queueName(subject), number });
+    case "LOSS_KIND_SIGN_IN_ADDRESSES":
+      return t("lostAddresses", { number });
+    default:
+      return text;
+  }
+}
+
+/** Draws what a change destroys as a heading and a list, or nothing. @param {Api.Loss[]} losses */
+export function renderLosses(losses = []) {
+  const lines = losses.map((loss) => tags.li({}, describeLoss(loss)));
+  return lines.length > 0 && [tags.p({}, t("losses")), tags.ul({}, lines)];
 }

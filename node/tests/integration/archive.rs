@@ -495,6 +495,7 @@ async fn slow_snapshots_do_not_grow_and_new_nodes_copy_the_archive() {
         sizes.extend(snapshots.map(|file| file.metadata().expect("a file").len()));
     }
     assert!(sizes[1] < sizes[0] + 4 * CHATS, "{sizes:?}");
+    assert_losses_are_counted(&nodes[0], CHATS + 1).await;
 
     let ports = meridian_local_cluster::free_ports(2).expect("ports");
     nodes.push(spawn_node(dir, 4, ports[0], ports[1], &[]));
@@ -529,6 +530,32 @@ async fn slow_snapshots_do_not_grow_and_new_nodes_copy_the_archive() {
     assert_eq!(count_exported(&recovered, KEPT).await, all);
     assert_eq!(list_events(&recovered).await[..events.len()], events);
     assert_eq!(list_audit_log(&recovered).await[..audit.len()], audit);
+}
+
+/// Previews a typo in the retention of events, and the removal of the queue with all chats.
+async fn assert_losses_are_counted(node: &Process, chats: u64) {
+    let mut put = always_open(Queue::default(), Vec::new());
+    put.queues.clear();
+    let workspace = put.workspace.as_mut().expect("a workspace");
+    workspace.event_retention_days = 1;
+    let request = ApplyConfigurationRequest {
+        request_id: "typo".into(),
+        put: Some(put),
+        prune: true,
+        dry_run: true,
+        ..Default::default()
+    };
+
+    let plan = call_node(node, request, async |c, r| {
+        AdminServiceClient::new(c).apply_configuration(r).await
+    });
+    let losses = plan.await.losses;
+    let count = |kind| {
+        let loss = losses.iter().find(|loss| loss.kind() == kind);
+        loss.map_or(0, |loss| u64::from(loss.count))
+    };
+    assert!(count(LossKind::ReportDays) > 0, "{losses:?}");
+    assert_eq!(count(LossKind::RemovedQueue), chats, "{losses:?}");
 }
 
 async fn assert_shorter_retention_asks(node: &Process) {

@@ -1,7 +1,7 @@
-//! The diff that `meridian apply` prints.
+//! The diff that `meridian apply` prints, and the losses of any command.
 
 use meridian_proto::livechat::v1 as api;
-use meridian_proto::livechat::v1::ChangeKind;
+use meridian_proto::livechat::v1::{ChangeKind, LossKind};
 
 use crate::output::{Painter, printable};
 
@@ -11,7 +11,25 @@ pub fn count_changes(response: &api::ApplyConfigurationResponse, kind: ChangeKin
     changes.filter(|change| change.change() == kind).count()
 }
 
-/// Renders the changes as a diff, followed by their counts.
+/// Counts the removed objects, and the entries that lists lose, such as widgets.
+fn count_removals(response: &api::ApplyConfigurationResponse) -> usize {
+    let losses = response.losses.iter();
+    let lists = losses.filter(|loss| loss.kind() == LossKind::Entries);
+    let entries: usize = lists.map(|loss| loss.count as usize).sum();
+    count_changes(response, ChangeKind::Removed) + entries
+}
+
+/// Renders each loss as a line.
+pub fn render_losses(losses: &[api::Loss], paint: Painter) -> String {
+    let mut text = String::new();
+    for loss in losses {
+        text += &paint.error(&format!("! {}", printable(&loss.text)));
+        text.push('\n');
+    }
+    text
+}
+
+/// Renders the changes as a diff, followed by the losses and the counts.
 pub fn render_diff(
     response: &api::ApplyConfigurationResponse,
     dry_run: bool,
@@ -31,6 +49,7 @@ pub fn render_diff(
         }
     }
 
+    text += &render_losses(&response.losses, paint);
     text + &summarize_diff(response, dry_run) + "\n"
 }
 
@@ -59,7 +78,7 @@ fn summarize_diff(response: &api::ApplyConfigurationResponse, dry_run: bool) -> 
         "{} added, {} changed, {} removed{dry}",
         count_changes(response, ChangeKind::Added),
         count_changes(response, ChangeKind::Changed),
-        count_changes(response, ChangeKind::Removed),
+        count_removals(response),
     )
 }
 

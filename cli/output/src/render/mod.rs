@@ -20,7 +20,7 @@ mod state;
 mod version;
 
 pub use access::format_hex;
-pub use changes::{count_changes, render_diff};
+pub use changes::{count_changes, render_diff, render_losses};
 pub use chat::{describe_for_agent, format_chat_change, format_offer, render_chat, summarize_chat};
 pub use cluster::{
     ClusterReport, EndpointStatusResult, LAG_MAX, describe_barrier, is_paused_by_barrier,

@@ -10,13 +10,14 @@ use crate::args::ActorArgs;
 use crate::commands::{Context, confirm, new_request_id, read_input};
 use crate::config_file::ConfigFile;
 use crate::error::CliError;
-use crate::output::{Output, pluralize, printable};
+use crate::output::{Output, printable};
 use crate::render::{count_changes, render_diff};
 
 /// Apply a configuration file
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Omitted objects and fields are unchanged. An empty value (`[]`, `0s`, `~`) clears a field. \
+A list replaces the whole list. \
 With --prune the file is the whole configuration. Field reference: docs/reference/settings.md")]
 pub struct ApplyCommand {
     /// Configuration file; - reads standard input
@@ -28,13 +29,13 @@ pub struct ApplyCommand {
     /// Delete objects and clear fields that the file omits
     #[arg(long)]
     prune: bool,
-    /// Do not ask before objects or closed chats are deleted
+    /// Do not ask before anything is deleted
     #[arg(long)]
     yes: bool,
     /// End the 7-day wait of the file's shorter retentions
     #[arg(long)]
     delete_now: bool,
-    /// Undo changes that supervisors made at the desk, where the file differs from them
+    /// Undo changes made at the desk where the file differs
     #[arg(long)]
     overwrite: bool,
     #[command(flatten)]
@@ -51,15 +52,7 @@ pub async fn run(context: &Context, command: ApplyCommand) -> Result<(), CliErro
     let changes = if command.prune {
         let file = ConfigFile::parse(&name, &text)?;
         file.reject_dangling(None)?;
-        if !command.dry_run && !command.yes {
-            let plan = send_apply(context, &command, &file, None, true).await?;
-            let removed = count_changes(&plan, api::ChangeKind::Removed);
-            if removed > 0 {
-                output.print_note(render_diff(&plan, true, output.paint_err).trim_end());
-                confirm::confirm(&format!("Delete {}?", pluralize(removed, "object")), false)?;
-            }
-        }
-        send_apply(context, &command, &file, None, command.dry_run).await?
+        send_apply(context, &command, &file, None).await?
     } else {
         merge_and_apply(context, &command, &name, &text).await?
     };
@@ -84,7 +77,7 @@ async fn merge_and_apply(
     loop {
         let file = ConfigFile::parse_partial(name, text, &current)?;
         file.reject_dangling(Some(&current))?;
-        let sent = send_apply(context, command, &file, Some(version), command.dry_run).await;
+        let sent = send_apply(context, command, &file, Some(version)).await;
         let failure = match sent {
             Ok(changes) => return Ok(changes),
             Err(failure) => failure,
@@ -107,72 +100,99 @@ pub(super) fn print_warnings(output: &Output, warnings: &[api::ConfigurationWarn
     }
 }
 
-/// Applies the file. Asks first if a shorter retention would delete chats.
+/// Applies the file. Asks first if that destroys anything.
 async fn send_apply(
     context: &Context,
     command: &ApplyCommand,
     file: &ConfigFile,
     if_version: Option<u64>,
-    dry_run: bool,
 ) -> Result<api::ApplyConfigurationResponse, CliError> {
     let mut request = api::ApplyConfigurationRequest {
         request_id: new_request_id(),
         actor: command.actor.name.clone(),
         put: Some(file.configuration.clone()),
         prune: command.prune,
-        dry_run,
+        dry_run: command.dry_run,
         if_version,
         delete_chats: command.yes,
         overwrite: command.overwrite,
         delete_now: command.delete_now,
         ..Default::default()
     };
-    let sent = send_request(context, file, request.clone()).await;
-    if sent.as_ref().is_err_and(undoes_desk_edits) {
-        request.dry_run = true;
-        let plan = send_request(context, file, request).await?;
-        return Err(CliError::Failed(describe_undone_edits(&plan)));
-    }
-    let Some(deletions) = sent.as_ref().err().and_then(find_unconfirmed_deletions) else {
-        return sent;
+    let dry_run = api::ApplyConfigurationRequest {
+        dry_run: true,
+        ..request.clone()
     };
+    if !command.dry_run && !command.yes {
+        let plan = send_request(context, file, dry_run.clone()).await?;
+        if !command.overwrite {
+            check_desk_edits(&plan)?;
+        }
+        confirm_plan(&context.output, &plan, &mut request)?;
+    }
 
-    confirm::confirm(&format!("{deletions}. Delete them for good?"), false)?;
-    request.delete_chats = true;
-    send_request(context, file, request).await
+    let sent = send_request(context, file, request).await;
+    if sent.as_ref().is_err_and(undoes_desk_edits) {
+        check_desk_edits(&send_request(context, file, dry_run).await?)?;
+    }
+    sent
+}
+
+/// Shows the dry run of `request`, and asks if it destroys anything. The answer holds only for the
+/// version that was shown.
+///
+/// # Errors
+/// Fails if the user declines, or cannot be asked.
+pub(super) fn confirm_plan(
+    output: &Output,
+    plan: &api::ApplyConfigurationResponse,
+    request: &mut api::ApplyConfigurationRequest,
+) -> Result<(), CliError> {
+    let has_loss = |kind| plan.losses.iter().any(|loss| loss.kind() == kind);
+    let removes_objects = count_changes(plan, api::ChangeKind::Removed) > 0;
+    if !removes_objects && !plan.losses.iter().any(|loss| loss.needs_confirmation) {
+        return Ok(());
+    }
+
+    print_warnings(output, &plan.warnings);
+    let mut preview = render_diff(plan, true, output.paint_err);
+    if has_loss(api::LossKind::Entries) {
+        preview += "A list in the file replaces the whole list. To keep its other entries, copy \
+                    them from `meridian config show`.\n";
+    }
+    confirm::confirm_preview(&preview, "Apply these changes?")?;
+
+    request.if_version.get_or_insert(plan.version);
+    request.delete_chats = has_loss(api::LossKind::Chats);
+    Ok(())
 }
 
 /// Returns true if `ApplyConfiguration` failed because it would undo changes made at the desk.
 pub fn undoes_desk_edits(failure: &CliError) -> bool {
-    find_unconfirmed_deletions(failure).is_some_and(|text| text.starts_with("put would undo"))
+    matches!(failure, CliError::Server(error) if error.message.starts_with("put would undo"))
 }
 
-/// Lists the changes at the desk that a plan undoes, and the ways to go on.
-fn describe_undone_edits(plan: &api::ApplyConfigurationResponse) -> String {
-    let mut text = "the file would undo changes made at the desk; nothing was applied\n".to_owned();
+/// Fails if a plan undoes changes made at the desk. The error lists them, and the ways to go on.
+fn check_desk_edits(plan: &api::ApplyConfigurationResponse) -> Result<(), CliError> {
+    let mut lines = String::new();
     for change in &plan.changes {
         for undone in change
             .fields
             .iter()
             .filter_map(|line| line.strip_prefix("undoes "))
         {
-            text += &format!("  {} {}: {}\n", change.kind, change.id, printable(undone));
+            lines += &format!("  {} {}: {}\n", change.kind, change.id, printable(undone));
         }
     }
-
-    text + "To keep them, copy them into the file from `meridian config show`. To undo them, add \
-            --overwrite. --dry-run shows the values."
-}
-
-/// Returns the deletions that an error asks to confirm, without the API's advice.
-fn find_unconfirmed_deletions(failure: &CliError) -> Option<&str> {
-    let CliError::Server(error) = failure else {
-        return None;
-    };
-    if error.reason.as_ref()?.reason != "UNCONFIRMED" {
-        return None;
+    if lines.is_empty() {
+        return Ok(());
     }
-    error.message.split(';').next()
+
+    Err(CliError::Failed(format!(
+        "the file would undo changes made at the desk; nothing was applied\n{lines}To keep them, \
+         copy them into the file from `meridian config show`. To undo them, add --overwrite. \
+         --dry-run shows the values."
+    )))
 }
 
 async fn send_request(

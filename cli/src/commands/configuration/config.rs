@@ -6,8 +6,8 @@ use clap::{Args, Subcommand};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
 
+use super::apply::confirm_plan;
 use crate::args::{ActorArgs, ConsistencyArgs, WatchArgs};
-use crate::commands::confirm::confirm;
 use crate::commands::{Context, new_request_id, pagination, watch};
 use crate::completers;
 use crate::config_file::{ConfigObjectKind, ConfigYaml};
@@ -162,10 +162,6 @@ fn copy_wanted<T>(
 }
 
 async fn delete_objects(context: &Context, args: DeleteConfigArgs) -> Result<(), CliError> {
-    if !args.dry_run {
-        let question = format!("Delete {} {}?", args.kind.as_str(), args.ids.join(", "));
-        confirm(&question, args.yes)?;
-    }
     let mut request = api::ApplyConfigurationRequest {
         request_id: new_request_id(),
         actor: args.actor.name,
@@ -181,10 +177,19 @@ async fn delete_objects(context: &Context, args: DeleteConfigArgs) -> Result<(),
         ConfigObjectKind::Absence => request.remove_absences = args.ids,
         ConfigObjectKind::SavedReply => request.remove_saved_replies = args.ids,
     }
+
+    let output = &context.output;
+    if !args.dry_run && !args.yes {
+        let dry_run = api::ApplyConfigurationRequest {
+            dry_run: true,
+            ..request.clone()
+        };
+        let plan = context.call(dry_run, AdminServiceClient::apply_configuration);
+        confirm_plan(output, &plan.await?, &mut request)?;
+    }
     let call = context.call(request, AdminServiceClient::apply_configuration);
     let changes = call.await?;
 
-    let output = &context.output;
     if output.only_ids() {
         return Ok(());
     }

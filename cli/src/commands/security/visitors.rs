@@ -11,17 +11,21 @@ use meridian_blob_store::BackupStore;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::privacy_service_client::PrivacyServiceClient;
 use meridian_proto::time::ToMillis as _;
+use tonic::Code;
 
 use crate::args::ActorArgs;
 use crate::client::ClusterClient;
 use crate::commands::Context;
-use crate::commands::confirm::confirm;
+use crate::commands::confirm::{confirm_preview, require_terminal};
 use crate::error::{CliError, ServerError};
-use crate::output::{encode_json, pluralize};
+use crate::output::{Output, Painter, encode_json, pluralize};
+use crate::render::render_losses;
 use crate::time::rfc3339;
 
 /// Minimum timeout of an export or erasure by address, for which a node reads its whole history.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(3_600);
+const NOTHING_FOUND: &str =
+    "No chat was found: the visitor is unknown, or their chats are already erased.";
 
 /// Subcommands of `meridian visitors`.
 #[derive(Debug, Subcommand)]
@@ -67,7 +71,10 @@ pub struct EraseVisitorArgs {
     /// s3://BUCKET/PREFIX; nodes update that of --backup-to by themselves
     #[arg(long, value_name = "LOCATION")]
     backups: Vec<PathBuf>,
-    /// Skip the confirmation prompt
+    /// Count what would be erased, and erase nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Erase at once, without the count and the confirmation prompt
     #[arg(long)]
     yes: bool,
 }
@@ -127,21 +134,19 @@ async fn erase_visitor(context: &Context, args: EraseVisitorArgs) -> Result<(), 
         store.list().await?;
         stores.push(store);
     }
-    let question = match request.chat_id.as_str() {
-        "" if !request.email.is_empty() => {
-            format!(
-                "Erase all chats and emails of {} permanently?",
-                request.email
-            )
-        }
-        "" => format!(
-            "Erase all chats of visitor '{}' permanently?",
-            request.visitor_id
-        ),
-        chat => format!("Erase chat '{chat}' permanently?"),
-    };
-    confirm(&question, args.yes)?;
+
     let cluster = choose_client(context, &request.email);
+    if args.dry_run {
+        let call = cluster.call(request, PrivacyServiceClient::preview_erasure);
+        let preview = call.await?.value;
+        let output = &context.output;
+        return output.print_document(&preview, || {
+            format_preview(&preview, output.paint) + "Nothing was erased (dry run).\n"
+        });
+    }
+    if !args.yes {
+        confirm_erasure(&cluster, &request, &context.output).await?;
+    }
     let call = cluster.call(request, PrivacyServiceClient::erase_visitor);
     let erased = call.await?.value;
 
@@ -170,6 +175,44 @@ async fn erase_visitor(context: &Context, args: EraseVisitorArgs) -> Result<(), 
     Ok(())
 }
 
+/// Shows what an erasure selects, and asks.
+async fn confirm_erasure(
+    cluster: &ClusterClient,
+    request: &api::EraseVisitorRequest,
+    output: &Output,
+) -> Result<(), CliError> {
+    let what = match (request.chat_id.as_str(), request.email.as_str()) {
+        ("", "") => format!("all chats of visitor '{}'", request.visitor_id),
+        ("", email) => format!("all chats and emails of {email}"),
+        (chat, _) => format!("chat '{chat}'"),
+    };
+    let question = format!("Erase {what} permanently?");
+    if !request.email.is_empty() {
+        require_terminal(&question)?;
+        output.print_note("Counting reads the whole history. --yes erases without the count.");
+    }
+
+    let call = cluster.call(request.clone(), PrivacyServiceClient::preview_erasure);
+    let preview = match call.await {
+        Ok(preview) => format_preview(&preview.value, output.paint_err),
+        Err(CliError::Server(error))
+            if matches!(error.code, Code::InvalidArgument | Code::NotFound) =>
+        {
+            return Err(CliError::Server(error));
+        }
+        // An older node, a slow one or a damaged archive file must not hold up the erasure.
+        Err(failure) => format!("The chats could not be counted: {failure}\n"),
+    };
+    confirm_preview(&preview, &question)
+}
+
+fn format_preview(preview: &api::PreviewErasureResponse, paint: Painter) -> String {
+    if preview.losses.is_empty() {
+        return format!("{NOTHING_FOUND}\n");
+    }
+    render_losses(&preview.losses, paint)
+}
+
 /// Returns a client that waits long enough for a search by address, if there is one.
 fn choose_client(context: &Context, email: &str) -> ClusterClient {
     if email.is_empty() {
@@ -193,8 +236,7 @@ fn format_erasure(erased: &api::EraseVisitorResponse) -> String {
     }
 
     if parts.is_empty() {
-        return "No chat was found: the visitor is unknown, or their chats are already erased."
-            .to_owned();
+        return NOTHING_FOUND.to_owned();
     }
     format!(
         "Erased {}.\nNo running node keeps a copy after {}.\nNo copy is left after {}, when the \

@@ -42,6 +42,27 @@ impl PrivacyHandler {
         Ok(export)
     }
 
+    /// Returns the chats, except the person's own, from which an erasure removes an address.
+    pub(super) async fn select_redacted_chats(
+        &self,
+        email: &str,
+        own: &ChatSelection,
+    ) -> Result<Vec<ChatId>, Status> {
+        let address = normalize_address(email);
+        let mut selected = Vec::new();
+
+        for id in self.list_shared_chats(&address, own).await? {
+            let Some(whole) = self.read_conversation(&id).await? else {
+                continue;
+            };
+            let person = find_correspondent(&address, &whole);
+            if person.plan_redaction().is_some() {
+                selected.push(id);
+            }
+        }
+        Ok(selected)
+    }
+
     /// Erases an address from all chats except the person's own. Returns the changed chats.
     pub(super) async fn redact_shared_chats(
         &self,
@@ -51,26 +72,15 @@ impl PrivacyHandler {
         origin: &WriteOrigin,
     ) -> Result<Vec<ChatId>, Status> {
         let address = normalize_address(email);
-        let mut changed = Vec::new();
+        let selected = self.select_redacted_chats(email, own).await?;
 
-        for id in self.list_shared_chats(&address, own).await? {
-            let Some(whole) = self.read_conversation(&id).await? else {
-                continue;
-            };
-            if find_correspondent(&address, &whole)
-                .plan_redaction()
-                .is_none()
-            {
-                continue;
-            }
-
+        for id in &selected {
             let what = format!("erased a person's emails in chat {id}");
             self.write_audited(actor, origin, Command::Record { what })
                 .await?;
-            self.redact_chat(&address, &id, origin).await?;
-            changed.push(id);
+            self.redact_chat(&address, id, origin).await?;
         }
-        Ok(changed)
+        Ok(selected)
     }
 
     /// Writes redactions until a chat has nothing left of an address.

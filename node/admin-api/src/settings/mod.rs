@@ -260,6 +260,10 @@ impl SettingsHandler {
         let plan = &mut change.plan;
         plan.check_effects(&self.driver, &self.secrets, now, false)
             .await?;
+        if call.is_dry_run {
+            plan.note_removed_queues(self.driver.history()).await?;
+        }
+        response.losses.clone_from(&plan.losses);
         response.warnings = list_warnings(&change.plan.before, &change.after, now);
         if call.is_dry_run {
             (response.gaps, response.gap_count) =

@@ -244,6 +244,7 @@ const SERVICES: &[(&str, Methods)] = &[
         "livechat.v1.PrivacyService",
         &[
             ("ExportVisitor", OPERATORS_ONLY),
+            ("PreviewErasure", OPERATORS_ONLY),
             ("EraseVisitor", OPERATORS_ONLY),
             ("ListErasedChats", AUDITORS),
         ],
@@ -425,6 +426,26 @@ mod tests {
         assert!(PUBLIC.iter().all(|path| rules.0.contains_key(*path)));
         assert_eq!(rules.find_rule("/livechat.v1.AdminService/Nothing"), None);
         assert_eq!(rules.find_rule(""), None);
+    }
+
+    /// A new method must say in the docs whether it destroys anything, unless its name says that it
+    /// only reads.
+    #[test]
+    fn every_call_that_may_destroy_is_documented() {
+        let here = std::env::var("CARGO_MANIFEST_DIR").expect("cargo runs the test");
+        let page = std::fs::read_to_string(here + "/../../docs/operate/deletions.md");
+        let page = page.expect("the page");
+        let verbs = [
+            "Get", "List", "Watch", "Search", "Export", "Preview", "Test",
+        ];
+
+        let methods = SERVICES.iter().flat_map(|(_, methods)| methods.iter());
+        let missing: Vec<_> = methods
+            .map(|(method, _)| *method)
+            .filter(|method| !verbs.iter().any(|verb| method.starts_with(verb)))
+            .filter(|method| !page.contains(&format!("`{method}`")))
+            .collect();
+        assert!(missing.is_empty(), "add {missing:?} to deletions.md");
     }
 
     /// Checks the table in docs/operate/security.md. `REWRITE=1` regenerates it.

@@ -14,14 +14,18 @@
 //! Showing supervisors no link would need an operator for each new person on a cluster without
 //! email.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use meridian_time::UtcTime;
 
+use crate::command::ConfigChange;
 use crate::ids::{Actor, AgentId};
 use crate::model::account::Account;
 use crate::model::effect::{Answer, Reject};
 use crate::model::session::SessionRecord;
 use crate::model::validate::{invalid, unknown_object};
-use crate::state::{EntityKey, State};
+use crate::state::{AgentState, EntityKey, State};
 
 impl State {
     /// Returns a person's valid sessions, least recently used first.
@@ -118,6 +122,47 @@ impl State {
                 self.work.dirty.push(EntityKey::Account(name.clone()));
             }
         }
+    }
+
+    /// Returns the people whose sign-in a change of the configuration would suspend.
+    pub fn list_suspended_by(&self, changes: &[ConfigChange]) -> Vec<String> {
+        let mut after = State {
+            queues: self.queues.clone(),
+            agents: self.agents.clone(),
+            ..State::default()
+        };
+        let mut removed = BTreeSet::new();
+        for change in changes {
+            match change {
+                ConfigChange::PutQueue(queue) => {
+                    after.queues.insert(queue.id.clone(), queue.clone());
+                }
+                ConfigChange::RemoveQueue(id) => {
+                    after.queues.remove(id);
+                }
+                ConfigChange::PutAgent(agent) => {
+                    let fresh = Arc::new(AgentState::new(agent.clone(), 0));
+                    after.agents.insert(agent.id.clone(), fresh);
+                }
+                ConfigChange::RemoveAgent(id) => {
+                    removed.insert(id.as_str());
+                }
+                _ => {}
+            }
+        }
+
+        let mut names = Vec::new();
+        for (name, account) in &self.accounts.by_name {
+            if !removed.contains(name.as_str())
+                && let Some(supervisor) = account.find_guarantor()
+            {
+                let own_name = supervisor.strip_kind("supervisor").unwrap_or_default();
+                if removed.contains(own_name) || after.serves_beyond(name, supervisor) {
+                    names.push(name.clone());
+                }
+            }
+        }
+        names
     }
 
     /// Ends each supervisor's ways into the accounts of people who now read more than they do.

@@ -1,7 +1,7 @@
 //! Reads closed chats from rows and archive files. Erased and expired chats are hidden at once,
 //! although the next archive run deletes them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -15,6 +15,7 @@ use meridian_storage::StorageError;
 use meridian_storage::archive::{HistoryRecords, HistoryView};
 use prost::Message as _;
 
+use super::mentions::PAGE_ROWS;
 use super::series::copy_records;
 use super::{HistoryError, HistoryReader};
 use crate::convert::archive::{
@@ -228,6 +229,37 @@ impl HistoryReader {
             counts.push(within.map(|file| file.bundles).sum::<u64>());
         }
         Ok(counts)
+    }
+
+    /// Counts the closed chats of each queue, both the packed ones and those that are still rows.
+    ///
+    /// # Errors
+    /// [`HistoryError`].
+    pub async fn count_closed_chats(&self) -> Result<BTreeMap<String, u64>, HistoryError> {
+        self.wait_current().await?;
+
+        self.read_blocking(|reader| {
+            let view = reader.view_history()?;
+            let mut counts = BTreeMap::<String, u64>::new();
+            for file in view.list_files()? {
+                *counts.entry(file.queue).or_default() += file.bundles;
+            }
+
+            let prefix = history::chat_key(&ChatId::default());
+            let mut after = Vec::new();
+            loop {
+                let rows = view.read_rows(&prefix, &after, PAGE_ROWS)?;
+                if rows.is_empty() {
+                    return Ok(counts);
+                }
+                for (key, value) in rows {
+                    let queue = history::decode_chat(&value)?.queue;
+                    *counts.entry(queue.to_string()).or_default() += 1;
+                    after = key;
+                }
+            }
+        })
+        .await
     }
 
     /// Reads one chat's records by ascending keys. Stops at the first key that is not stored.

@@ -1,5 +1,7 @@
 //! Reads the event stream from rows and archive files.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use meridian_proto::livechat::v1 as api;
@@ -38,6 +40,25 @@ impl HistoryReader {
                 _ => sleep(GROUP_PAUSE).await,
             }
         }
+    }
+
+    /// Returns the number of packed events of each day within `days` that has any.
+    ///
+    /// # Errors
+    /// [`HistoryError`].
+    pub async fn count_packed_events(
+        &self,
+        days: Range<i64>,
+    ) -> Result<BTreeMap<i64, u64>, HistoryError> {
+        let files = self.with_history_view(|view| view.list_files()).await?;
+
+        let mut counts = BTreeMap::new();
+        for file in files {
+            if file.first_event > 0 && days.contains(&file.day) {
+                *counts.entry(file.day).or_default() += file.last_event + 1 - file.first_event;
+            }
+        }
+        Ok(counts)
     }
 
     /// Reads up to `limit` consecutive events after the number `after`. Starts at the oldest kept

@@ -13,7 +13,7 @@ use crate::convert::archive::{ENTRY_PREFIX, chat_of_key, parse_chat_id};
 use crate::convert::history::chat_key;
 
 /// Rows that are read at a time.
-const PAGE_ROWS: usize = 1_000;
+pub(super) const PAGE_ROWS: usize = 1_000;
 
 impl HistoryReader {
     /// Returns the chats whose stored bytes contain a normalized address. Some may be erased.

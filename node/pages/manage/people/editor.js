@@ -6,7 +6,7 @@ import { queueName, teamName } from "../../shared/names.js";
 import { closeDialog } from "../../desk/controls.js";
 import { announce, refreshDirectory, sendCommand } from "../../desk/state.js";
 import { joinParts } from "../../desk/text.js";
-import { renderWarnings } from "../warnings.js";
+import { renderLosses, renderWarnings } from "../warnings.js";
 import { openDraftForm } from "./draft.js";
 import { formatSpan, nameLanguage, nameZone, t } from "./text.js";
 
@@ -186,18 +186,19 @@ export function confirmRemoval(view, question, edit) {
   openEditor(action, view, { draft: {}, renderFields, buildEdit: () => edit, action });
 }
 
-/** @typedef {Pick<Api.EditRosterResponse, "gaps" | "gapCount" | "warnings">} Doubts */
+/** @typedef {Pick<Api.EditRosterResponse, "gaps" | "gapCount" | "warnings" | "losses">} Doubts */
 
-/** Counts the gaps and warnings of a dry run. @param {Doubts} preview */
-export function countDoubts({ gapCount = 0, warnings = [] } = {}) {
-  return gapCount + warnings.length;
+/** Counts the gaps, warnings and losses of a dry run. @param {Doubts} preview */
+export function countDoubts({ gapCount = 0, warnings = [], losses = [] } = {}) {
+  return gapCount + warnings.length + losses.length;
 }
 
-/** Draws the warnings and gaps of a dry run. @param {Doubts} preview */
+/** Draws the losses, warnings and gaps of a dry run. @param {Doubts} preview */
 export function renderDoubts(preview = {}, timeZone = READER_ZONE) {
   if (!countDoubts(preview)) return;
   return div(
     { class: "gaps soon", role: "alert" },
+    renderLosses(preview.losses),
     renderWarnings(preview.warnings),
     renderGaps(preview, timeZone),
   );

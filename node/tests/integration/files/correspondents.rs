@@ -63,6 +63,11 @@ impl FilesFixture {
         assert!(!export.contains("KimWord"), "{export}");
 
         let request = json!({"email": email.to_uppercase()});
+        let preview = self.call("PrivacyService/PreviewErasure", request.clone());
+        let loss = preview.await["losses"][0].take();
+        assert_eq!(loss["kind"], "LOSS_KIND_SHARED_CHATS", "{email}");
+        assert_eq!(loss["count"], 1, "{email}");
+
         let erased = self.call("PrivacyService/EraseVisitor", request).await;
         assert_eq!(erased["redactedChatIds"], json!([chat]), "{email}");
         assert!(erased["chatIds"].is_null(), "{erased}");
@@ -172,6 +177,9 @@ async fn a_removed_first_email_and_an_erased_visitor_leave_no_copy() {
     // Eve has no chat, only an ignored email.
     assert!(f.export_person(EVE, "").await.contains(EVE));
     assert_eq!(f.export_person(PIA, "").await, "");
+    let preview = f.call("PrivacyService/PreviewErasure", json!({"email": EVE}));
+    let text = preview.await["losses"][0]["text"].take();
+    assert_eq!(text, "erases 1 line of ignored email");
     let erased = f
         .call("PrivacyService/EraseVisitor", json!({"email": EVE}))
         .await;

@@ -296,7 +296,7 @@ async fn a_dismissed_supervisor_keeps_no_other_account() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_suspended_address_works_only_once_it_is_confirmed() {
+async fn a_suspended_address_is_announced_and_works_only_once_it_is_confirmed() {
     let fixture = AuthFixture::with_bank(FLAGS).await;
     fixture
         .put_key("of-sara", AccessRole::Supervisor, "sara")
@@ -306,6 +306,15 @@ async fn a_suspended_address_works_only_once_it_is_confirmed() {
     // Zoe has no address, only Sara's link.
     put_agent(&fixture, "of-sara", "zoe", &["q"]).await;
     create_link(&fixture, "of-sara", json!({"name": "zoe"})).await;
+
+    let apply = "AdminService/ApplyConfiguration";
+    let bank = json!({"id": "bank", "supervisors": ["sam"], "overflow": [{"queue": "q"}]});
+    let overflow = json!({"put": {"queues": [bank]}, "dryRun": true});
+    let removal = json!({"removeAgents": ["sara", "zoe"], "dryRun": true});
+    for (request, names) in [(overflow, json!(["ida", "zoe"])), (removal, json!(["ida"]))] {
+        let preview = write(&fixture, "operator", apply, request).await;
+        assert_eq!(preview.expect("a dry run")["losses"][0]["names"], names);
+    }
 
     let sara = json!({"name": "sara"});
     let revoked = write(&fixture, "operator", "AccessService/RevokeSessions", sara).await;
