@@ -103,7 +103,8 @@ pub struct SnapshotFile {
     path: PathBuf,
     file: Option<Arc<File>>,
     length: u64,
-    header: pb::SnapshotHeader,
+    /// Shared, because it lists every archive file, and a transfer clones the handle per chunk.
+    header: Arc<pb::SnapshotHeader>,
     temporary: Option<Arc<TempFile>>,
 }
 
@@ -120,7 +121,7 @@ impl SnapshotFile {
             path: path.to_owned(),
             file: Some(Arc::new(file)),
             length,
-            header,
+            header: Arc::new(header),
             temporary: None,
         })
     }
@@ -141,7 +142,7 @@ impl SnapshotFile {
             path: dir.to_owned(),
             file: None,
             length: 0,
-            header: pb::SnapshotHeader::default(),
+            header: Arc::default(),
             temporary: None,
         }
     }

@@ -10,8 +10,10 @@ use meridian_storage::archive::{ArchiveDir, ArchiveWriter, HistoryRecords, Recor
 use meridian_storage::{Batch, Db, MemoryStorage, StorageError, keys};
 
 use super::cluster::RaftTestCluster;
+use super::proxy::ProxyNetwork;
 use super::store::{append_and_apply, open_store};
 use super::{Counter, add_command, large_command};
+use crate::Timing;
 use crate::snapshot_pacer::SNAPSHOT_LOG_BYTES;
 use crate::state_machine::{StateMachineStore, StateReader};
 
@@ -314,6 +316,46 @@ async fn snapshot_keeps_its_files_until_it_is_replaced() {
     editor.delete_unused_files().unwrap();
     assert!(reader.archive().list_digests().unwrap().is_empty());
     drop((editor, reader));
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn files_do_not_wait_a_round_trip_for_each_other() {
+    const FILES: u32 = 200;
+    const ROUND_TRIP: Duration = Duration::from_millis(300);
+
+    let timing = Timing::derive(ROUND_TRIP.as_millis() as u64, 500).unwrap();
+    let mut cluster = RaftTestCluster::uninitialized(1, timing, Some(100)).await;
+    cluster.initialize().await;
+    let editor = cluster.group(1).state_reader().edit_archive().await;
+    for number in 0..FILES {
+        let mut bundle = RecordBundle::default();
+        bundle.key.id = number.to_be_bytes().to_vec();
+        bundle.records.push(pb::KeyValue::default());
+        let mut writer = editor.start_file().unwrap();
+        writer.add_bundle(bundle).unwrap();
+        editor.add_file(writer, pb::ArchiveFile::default()).unwrap();
+    }
+    drop(editor);
+
+    let (index, _) = cluster.propose(&add_command("a", 1)).await;
+    let mut status = cluster.group(1).watch_status();
+    drop(status.wait_for(|now| now.applied >= index).await);
+    let index = cluster.group(1).take_snapshot().await.unwrap();
+    cluster.group(1).expire_log(index).await.unwrap();
+
+    cluster.start(2).await;
+    let _network = ProxyNetwork::with_delay(&cluster, ROUND_TRIP / 2).await;
+    let joined = async {
+        let added = cluster.group(1).add_learner(2, cluster.node(2)).await;
+        added.unwrap();
+        cluster.group(2).wait_applied(index).await.unwrap();
+    };
+    let joined = tokio::time::timeout(ROUND_TRIP * FILES, joined).await;
+    joined.expect("the files took a round trip each");
+
+    let received = cluster.group(2).state_reader().archive().list_digests();
+    assert_eq!(received.unwrap().len(), FILES as usize);
     cluster.shutdown().await;
 }
 
