@@ -14,7 +14,7 @@ use meridian_proto::livechat::v1::create_backup_response::Part;
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::to_timestamp;
 use meridian_rpc::status::{StatusReason, invalid, not_found, replay_status, status_with_reason};
-use meridian_runtime::blocking::spawn_blocking;
+use meridian_runtime::blocking::{block_in_place, spawn_blocking};
 use meridian_runtime::spawn_task;
 use meridian_storage::StorageError;
 use meridian_storage::snapshot::SnapshotFile;
@@ -160,8 +160,9 @@ async fn send_backup(
         expired: backup.expired,
     };
     send_part(send, Part::Plan(plan)).await?;
-    for parts in backup.parts.chunks(NAMES_MAX) {
-        let names = parts.iter().map(ToString::to_string).collect();
+    let mut parts = backup.parts.clone();
+    while !parts.is_empty() {
+        let names = block_in_place(|| parts.pop_lines(NAMES_MAX)).map_err(internal_error)?;
         send_part(send, Part::PartNames(BackupPartNames { names })).await?;
     }
 

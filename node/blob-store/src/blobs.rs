@@ -1,6 +1,6 @@
 //! Small files in folders, for attachments. Keys are relative paths that the caller has validated.
 
-use std::io::{self, ErrorKind};
+use std::io;
 use std::path::Path;
 
 use futures::stream::{self, BoxStream};
@@ -9,9 +9,9 @@ use object_store::{ObjectStore as _, ObjectStoreExt as _};
 use tokio::fs;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use crate::directory::{DirectoryStore, io_error};
+use crate::directory::{DirectoryStore, allow_missing, io_error};
 use crate::s3::S3Store;
-use crate::{BackupStoreError, StoreBackend, StoredFile, is_s3_url};
+use crate::{BackupStoreError, ListSorter, SortedList, StoreBackend, StoredFile, is_s3_url};
 
 const CHUNK_BYTES: usize = 64 << 10;
 
@@ -111,14 +111,45 @@ impl BlobStore {
         }
     }
 
-    /// Lists all blobs below a folder, with keys relative to it. May block on a directory.
+    /// Lists the names directly inside a folder that may have millions. Blocks on the disk.
+    ///
+    /// # Errors
+    /// Any error of the store, or of a temporary file in the directory `scratch`.
+    pub async fn sort_folder(
+        &self,
+        key: &str,
+        scratch: &Path,
+    ) -> Result<SortedList, BackupStoreError> {
+        let mut names = ListSorter::new(scratch);
+        match &self.0 {
+            StoreBackend::Directory(directory) => {
+                directory.visit_folder(key, &mut |name| names.add_line(name))?;
+            }
+            // The client collects a listing with a delimiter in memory.
+            StoreBackend::Store(store) => {
+                let listed = store.visit_tree(key, |file| {
+                    let name = file.key.split('/').next().unwrap_or_default();
+                    names.add_line(name.to_owned());
+                });
+                listed.await?;
+            }
+        }
+        names.finish()
+    }
+
+    /// Passes each blob below a folder to `each`, with a key relative to that folder. May block on
+    /// a directory.
     ///
     /// # Errors
     /// Any error of the store.
-    pub async fn list_tree(&self, key: &str) -> Result<Vec<StoredFile>, BackupStoreError> {
+    pub async fn visit_tree(
+        &self,
+        key: &str,
+        mut each: impl FnMut(StoredFile),
+    ) -> Result<(), BackupStoreError> {
         match &self.0 {
-            StoreBackend::Directory(directory) => directory.list_tree(key),
-            StoreBackend::Store(store) => store.list_tree(key).await,
+            StoreBackend::Directory(directory) => directory.visit_tree(key, &mut each),
+            StoreBackend::Store(store) => store.visit_tree(key, each).await,
         }
     }
 
@@ -149,13 +180,6 @@ impl BlobStore {
             // A folder that remains does no harm.
             let _ = fs::remove_dir(directory.path(key)).await;
         }
-    }
-}
-
-fn allow_missing<T>(path: &Path, result: io::Result<T>) -> Result<Option<T>, BackupStoreError> {
-    match result {
-        Err(why) if why.kind() == ErrorKind::NotFound => Ok(None),
-        other => other.map(Some).map_err(|why| io_error(path, why)),
     }
 }
 

@@ -3,7 +3,7 @@
 //! The `LocalFileSystem` of `object_store` creates files with the default mode. Backups contain
 //! chats, so they need mode 0600.
 
-use std::fs::{DirBuilder, File};
+use std::fs::{DirBuilder, File, Metadata};
 use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
@@ -27,13 +27,6 @@ pub(crate) struct FileUpload {
     target: PathBuf,
     /// `None` = finished.
     file: Option<NamedTempFile>,
-}
-
-/// The names inside one folder.
-#[derive(Default)]
-struct FolderContent {
-    files: Vec<StoredFile>,
-    folders: Vec<String>,
 }
 
 pub(crate) fn io_error(path: &Path, why: io::Error) -> BackupStoreError {
@@ -73,29 +66,53 @@ impl DirectoryStore {
     }
 
     pub(crate) fn list_root(&self) -> Result<Vec<StoredFile>, BackupStoreError> {
-        let content = read_folder(&self.path).map_err(|why| io_error(&self.path, why))?;
-        Ok(content.files)
+        let mut files = Vec::new();
+        let listed = visit_entries(&self.path, &mut |name, metadata| {
+            if !metadata.is_dir() {
+                files.push(describe_file(name, metadata)?);
+            }
+            Ok(())
+        });
+        listed.map_err(|why| io_error(&self.path, why))?;
+        Ok(files)
     }
 
-    pub(crate) fn list_tree(&self, key: &str) -> Result<Vec<StoredFile>, BackupStoreError> {
-        let mut files = Vec::new();
-        let mut prefixes = vec![String::new()];
-        while let Some(prefix) = prefixes.pop() {
-            let path = self.path(key).join(&prefix);
-            let content = match read_folder(&path) {
-                Ok(content) => content,
-                Err(why) if why.kind() == ErrorKind::NotFound => continue,
-                Err(why) => return Err(io_error(&path, why)),
-            };
+    /// Passes the name of each file and folder directly inside a folder to `each`.
+    pub(crate) fn visit_folder(
+        &self,
+        key: &str,
+        each: &mut dyn FnMut(String),
+    ) -> Result<(), BackupStoreError> {
+        let path = self.path(key);
+        let listed = visit_entries(&path, &mut |name, _| {
+            each(name);
+            Ok(())
+        });
+        allow_missing(&path, listed).map(drop)
+    }
 
-            let folders = content.folders.iter();
-            prefixes.extend(folders.map(|name| format!("{prefix}{name}/")));
-            files.extend(content.files.into_iter().map(|file| StoredFile {
-                key: format!("{prefix}{}", file.key),
-                ..file
-            }));
-        }
-        Ok(files)
+    pub(crate) fn visit_tree(
+        &self,
+        key: &str,
+        each: &mut dyn FnMut(StoredFile),
+    ) -> Result<(), BackupStoreError> {
+        let path = self.path(key);
+        visit_files(&path, "", each).map_err(|why| io_error(&path, why))
+    }
+}
+
+/// Turns the error for a file that does not exist into `None`.
+pub(crate) fn allow_missing<T>(
+    path: &Path,
+    result: io::Result<T>,
+) -> Result<Option<T>, BackupStoreError> {
+    skip_missing(result).map_err(|why| io_error(path, why))
+}
+
+fn skip_missing<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(why) if why.kind() == ErrorKind::NotFound => Ok(None),
+        other => other.map(Some),
     }
 }
 
@@ -103,32 +120,46 @@ fn create_private_folder(path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(path)
 }
 
-fn read_folder(path: &Path) -> io::Result<FolderContent> {
-    let mut content = FolderContent::default();
-    for entry in std::fs::read_dir(path)? {
+/// Passes each file below the folder `prefix` of `root` to `each`, with a key relative to `root`.
+fn visit_files(root: &Path, prefix: &str, each: &mut dyn FnMut(StoredFile)) -> io::Result<()> {
+    let listed = visit_entries(&root.join(prefix), &mut |name, metadata| {
+        if metadata.is_dir() {
+            return visit_files(root, &format!("{prefix}{name}/"), each);
+        }
+
+        each(describe_file(format!("{prefix}{name}"), metadata)?);
+        Ok(())
+    });
+    skip_missing(listed).map(drop)
+}
+
+fn visit_entries(
+    folder: &Path,
+    each: &mut dyn FnMut(String, &Metadata) -> io::Result<()>,
+) -> io::Result<()> {
+    for entry in std::fs::read_dir(folder)? {
         let entry = entry?;
-        let Ok(name) = entry.file_name().into_string() else {
+        // No node gives other names, and a list has one name in each line.
+        let name = entry.file_name().into_string().ok();
+        let Some(name) = name.filter(|name| !name.contains('\n')) else {
             continue;
         };
-        let metadata = match entry.metadata() {
-            Ok(metadata) => metadata,
-            // Another process has just deleted or renamed it.
-            Err(why) if why.kind() == ErrorKind::NotFound => continue,
-            Err(why) => return Err(why),
-        };
 
-        if metadata.is_dir() {
-            content.folders.push(name);
-        } else {
-            let written = metadata.modified()?.duration_since(UNIX_EPOCH);
-            content.files.push(StoredFile {
-                key: name,
-                bytes: metadata.len(),
-                written_ms: written.unwrap_or_default().as_millis() as i64,
-            });
+        // Another process may just have deleted or renamed it.
+        if let Some(metadata) = skip_missing(entry.metadata())? {
+            each(name, &metadata)?;
         }
     }
-    Ok(content)
+    Ok(())
+}
+
+fn describe_file(key: String, metadata: &Metadata) -> io::Result<StoredFile> {
+    let written = metadata.modified()?.duration_since(UNIX_EPOCH);
+    Ok(StoredFile {
+        key,
+        bytes: metadata.len(),
+        written_ms: written.unwrap_or_default().as_millis() as i64,
+    })
 }
 
 impl FileUpload {

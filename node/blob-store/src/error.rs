@@ -71,7 +71,7 @@ pub enum BackupStoreError {
     },
     /// An archive file of the backup is not in the store.
     #[error(
-        "{place} lacks {part}, which the backup needs: copy the whole store with its parts-* \
+        "{place} lacks {part}, which the backup needs: copy the whole store with all its \
          folders, or use another backup"
     )]
     MissingPart {
@@ -82,10 +82,22 @@ pub enum BackupStoreError {
     },
     /// The parts that a backup needs are unknown.
     #[error(
-        "{0} has no .parts file, so no unused part is deleted: give it its old name, or move it \
-         out of the store"
+        "{0} has no .pages or .parts file, so no unused part is deleted: give it its old name, or \
+         move it out of the store"
     )]
     MissingManifest(String),
+    /// Some of the parts that a backup needs are unknown.
+    #[error(
+        "{backup} needs the list {page}, which is missing or damaged, so no unused part is \
+         deleted: delete that list if it exists, and move the backup out of the store if the next \
+         one does not write the list again"
+    )]
+    MissingPage {
+        /// The backup.
+        backup: String,
+        /// The page's key in the store.
+        page: String,
+    },
     /// The node could not supply a file.
     #[error("{file} cannot be copied: {why}")]
     Source {

@@ -5,7 +5,9 @@
 //! | key | content |
 //! |---|---|
 //! | `ID-KIND.backup` | the state, and the history that is not archived yet; written last |
-//! | `ID.parts` | the manifest: the keys of the parts that this backup needs; written first |
+//! | `ID.pages` | the manifest: the keys of the pages that this backup needs; written first |
+//! | `ID.parts` | a manifest of release 0.2 or earlier: the keys of the parts themselves |
+//! | `pages/DIGEST` | the keys of some parts, shared by all backups that need exactly these |
 //! | `parts-KEY/PART` | an archive file or an attachment, shared by all backups for that key |
 //! | `*.erased` | ids of erased chats |
 //! | `LINEAGE-INDEX.keys` | fingerprints of the API keys that exist at a log index |
@@ -21,10 +23,12 @@ mod directory;
 mod encryption;
 mod error;
 mod lists;
+mod manifest;
 mod names;
 mod reader;
 mod s3;
 mod settings;
+mod sorting;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -37,6 +41,7 @@ pub use error::BackupStoreError;
 pub use lists::ApiKeyList;
 pub use names::{BackupId, BackupKind, BackupPart, NameError, digest_name};
 pub use reader::BackupReader;
+pub use sorting::{ListReader, ListSorter, SortedList, key_of_line};
 pub use store::{BackupStore, StoredBackup};
 pub use writer::{BackupJob, WrittenBackup};
 

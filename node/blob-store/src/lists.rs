@@ -7,6 +7,8 @@ use std::collections::BTreeSet;
 use crate::{BackupStore, BackupStoreError, digest_name};
 
 const ERASED_EXTENSION: &str = ".erased";
+/// More lists of erased chats than this are merged into one, because every backup reads them all.
+pub(crate) const ERASED_LISTS_MAX: usize = 32;
 const KEYS_EXTENSION: &str = ".keys";
 
 /// The API keys that a cluster had at one moment.
@@ -26,10 +28,19 @@ impl BackupStore {
     /// Fails if the store cannot be read.
     pub async fn read_erased_chats(&self) -> Result<BTreeSet<String>, BackupStoreError> {
         let mut ids = BTreeSet::new();
-        for key in self.list_keys(ERASED_EXTENSION).await? {
-            ids.extend(self.read_lines(&key).await?.unwrap_or_default());
+        let mut read = BTreeSet::new();
+        // A merge may delete a list before it is read. The next listing shows the merged one.
+        loop {
+            let mut keys = self.list_keys(ERASED_EXTENSION).await?;
+            keys.retain(|key| read.insert(key.clone()));
+            if keys.is_empty() {
+                return Ok(ids);
+            }
+
+            for key in keys {
+                ids.extend(self.read_lines(&key).await?.unwrap_or_default());
+            }
         }
-        Ok(ids)
     }
 
     /// Adds the ids that the list of erased chats lacks.
@@ -43,9 +54,23 @@ impl BackupStore {
             return Ok(());
         }
 
-        let digest = digest_name(new.join("\n").as_bytes(), 8);
-        self.write_lines(&format!("chats-{digest}{ERASED_EXTENSION}"), &new)
-            .await
+        self.write_lines(&erased_list_name(&new), &new).await
+    }
+
+    /// Replaces the lists of erased chats by a single one, if there are many.
+    pub(crate) async fn merge_erased_lists(&self) -> Result<(), BackupStoreError> {
+        let keys = self.list_keys(ERASED_EXTENSION).await?;
+        if keys.len() <= ERASED_LISTS_MAX {
+            return Ok(());
+        }
+
+        let ids = Vec::from_iter(self.read_erased_chats().await?);
+        let merged = erased_list_name(&ids);
+        self.write_lines(&merged, &ids).await?;
+        for key in keys.iter().filter(|key| **key != merged) {
+            self.blobs.delete_blob(key).await?;
+        }
+        Ok(())
     }
 
     /// Reads the newest list of a cluster's API keys, if there is one.
@@ -101,6 +126,11 @@ impl BackupStore {
         });
         Ok(indexes.collect())
     }
+}
+
+fn erased_list_name(ids: &[String]) -> String {
+    let digest = digest_name(ids.join("\n").as_bytes(), 8);
+    format!("chats-{digest}{ERASED_EXTENSION}")
 }
 
 fn key_list_name(lineage: &str, log_index: u64) -> String {

@@ -10,7 +10,10 @@ use jiff::tz::Offset;
 use sha2::{Digest as _, Sha256};
 
 pub(crate) const BACKUP_EXTENSION: &str = ".backup";
-pub(crate) const MANIFEST_EXTENSION: &str = ".parts";
+pub(crate) const MANIFEST_EXTENSION: &str = ".pages";
+/// The extension of the manifests up to release 0.2, which list every part.
+pub(crate) const FLAT_MANIFEST_EXTENSION: &str = ".parts";
+pub(crate) const PAGES_FOLDER: &str = "pages";
 pub(crate) const PARTS_FOLDER_PREFIX: &str = "parts-";
 const TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
 
@@ -66,7 +69,10 @@ impl BackupId {
     }
 
     pub(crate) fn of_manifest(name: &str) -> Option<Self> {
-        name.strip_suffix(MANIFEST_EXTENSION)?.parse().ok()
+        let id = name.strip_suffix(MANIFEST_EXTENSION);
+        id.or(name.strip_suffix(FLAT_MANIFEST_EXTENSION))?
+            .parse()
+            .ok()
     }
 }
 
@@ -160,6 +166,11 @@ impl BackupPart {
         match self {
             Self::Archive { bytes, .. } | Self::Attachment { bytes, .. } => *bytes,
         }
+    }
+
+    /// Returns true if `name` is that of an attachment.
+    pub(crate) fn names_attachment(name: &str) -> bool {
+        name.starts_with("attachment.")
     }
 
     /// Describes an attachment. Returns `None` for names that no node generates.

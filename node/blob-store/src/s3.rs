@@ -3,7 +3,7 @@
 use std::error::Error as _;
 use std::time::Duration;
 
-use futures::{StreamExt as _, TryStreamExt as _};
+use futures::StreamExt as _;
 use object_store::aws::{AmazonS3, AmazonS3Builder};
 use object_store::client::HttpError;
 use object_store::path::Path;
@@ -129,14 +129,26 @@ impl S3Store {
     pub(crate) async fn list_root(&self) -> Result<Vec<StoredFile>, BackupStoreError> {
         let listed = self.s3.list_with_delimiter(Some(&self.path)).await;
         let listed = listed.map_err(|e| self.convert_error(&self.path, &e))?;
-        Ok(describe_objects(&self.path, &listed.objects))
+        let objects = listed.objects.iter();
+        Ok(objects
+            .filter_map(|object| describe_object(&self.path, object))
+            .collect())
     }
 
-    pub(crate) async fn list_tree(&self, key: &str) -> Result<Vec<StoredFile>, BackupStoreError> {
+    pub(crate) async fn visit_tree(
+        &self,
+        key: &str,
+        mut each: impl FnMut(StoredFile),
+    ) -> Result<(), BackupStoreError> {
         let folder = self.resolve_key(key);
-        let listed: Result<Vec<_>, _> = self.s3.list(Some(&folder)).try_collect().await;
-        let listed = listed.map_err(|e| self.convert_error(&folder, &e))?;
-        Ok(describe_objects(&folder, &listed))
+        let mut listed = self.s3.list(Some(&folder));
+        while let Some(object) = listed.next().await {
+            let object = object.map_err(|e| self.convert_error(&folder, &e))?;
+            if let Some(file) = describe_object(&folder, &object) {
+                each(file);
+            }
+        }
+        Ok(())
     }
 
     /// Starts an upload of about `bytes`. Encryption adds a little.
@@ -246,17 +258,14 @@ impl S3Upload<'_> {
     }
 }
 
-fn describe_objects(folder: &Path, objects: &[ObjectMeta]) -> Vec<StoredFile> {
-    let files = objects.iter().filter_map(|object| {
-        let names = object.location.prefix_match(folder)?;
-        let names: Vec<String> = names.map(|name| name.as_ref().to_owned()).collect();
-        Some(StoredFile {
-            key: names.join("/"),
-            bytes: object.size,
-            written_ms: object.last_modified.timestamp_millis(),
-        })
-    });
-    files.collect()
+fn describe_object(folder: &Path, object: &ObjectMeta) -> Option<StoredFile> {
+    let names = object.location.prefix_match(folder)?;
+    let names: Vec<String> = names.map(|name| name.as_ref().to_owned()).collect();
+    Some(StoredFile {
+        key: names.join("/"),
+        bytes: object.size,
+        written_ms: object.last_modified.timestamp_millis(),
+    })
 }
 
 /// Returns the S3 error code, if any, and a readable message.

@@ -1,18 +1,20 @@
 //! Lists backups, and writes single files atomically.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::{StreamExt as _, stream};
 use tokio_util::sync::CancellationToken;
 
 use crate::directory::{FileUpload, io_error};
 use crate::encryption::ChunkEncryptor;
-use crate::names::{BACKUP_EXTENSION, MANIFEST_EXTENSION, PARTS_FOLDER_PREFIX};
+use crate::names::{
+    BACKUP_EXTENSION, FLAT_MANIFEST_EXTENSION, MANIFEST_EXTENSION, PARTS_FOLDER_PREFIX,
+};
 use crate::s3::S3Upload;
 use crate::{
-    BackupId, BackupKind, BackupRecipient, BackupStoreError, BlobStore, BlobStream, StoreBackend,
-    StoredFile,
+    BackupId, BackupKind, BackupRecipient, BackupStoreError, BlobStore, BlobStream, ListSorter,
+    SortedList, StoreBackend, StoredFile,
 };
 
 /// A backup in a store.
@@ -54,20 +56,28 @@ impl StoredBackup {
     }
 
     pub(crate) fn manifest_name(&self) -> String {
+        self.stem() + MANIFEST_EXTENSION
+    }
+
+    /// Returns the name that its manifest has if release 0.2 or an earlier one wrote it.
+    pub(crate) fn flat_manifest_name(&self) -> String {
+        self.stem() + FLAT_MANIFEST_EXTENSION
+    }
+
+    fn stem(&self) -> String {
         match &self.id {
-            Some(id) => id.manifest_name(),
-            None => {
-                let stem = self.file.key.trim_end_matches(BACKUP_EXTENSION);
-                format!("{stem}{MANIFEST_EXTENSION}")
-            }
+            Some(id) => id.to_string(),
+            None => self.file.key.trim_end_matches(BACKUP_EXTENSION).to_owned(),
         }
     }
 }
 
-/// A directory or S3 prefix that holds backups. Its methods may block on a directory.
+/// A directory or S3 prefix that holds backups. Its methods may block on the disk.
 #[derive(Debug)]
 pub struct BackupStore {
     pub(crate) blobs: BlobStore,
+    /// The directory for temporary lists of parts.
+    pub(crate) scratch: PathBuf,
 }
 
 /// A file to be written.
@@ -86,7 +96,15 @@ impl BackupStore {
     /// # Errors
     /// [`BackupStoreError::Address`] or [`BackupStoreError::Environment`].
     pub fn new(location: &Path) -> Result<Self, BackupStoreError> {
-        BlobStore::new(location).map(|blobs| Self { blobs })
+        Ok(Self {
+            blobs: BlobStore::new(location)?,
+            scratch: std::env::temp_dir(),
+        })
+    }
+
+    /// Sets the directory in which writing and thinning keep their temporary lists of parts.
+    pub fn with_scratch(self, scratch: PathBuf) -> Self {
+        Self { scratch, ..self }
     }
 
     /// Checks that the store is usable before a backup is taken. Creates a missing directory.
@@ -149,19 +167,48 @@ impl BackupStore {
         Ok(names)
     }
 
+    /// Lists the names of the parts in a folder.
+    pub(crate) async fn list_parts(&self, folder: &str) -> Result<SortedList, BackupStoreError> {
+        let mut names = ListSorter::new(&self.scratch);
+        let listed = self
+            .blobs
+            .visit_tree(folder, |file| names.add_line(file.key));
+        listed.await?;
+        names.finish()
+    }
+
     /// Reads a list with one item per line. Returns `None` if it does not exist.
     pub(crate) async fn read_lines(
         &self,
         key: &str,
     ) -> Result<Option<Vec<String>>, BackupStoreError> {
-        let Some(content) = self.blobs.open_blob(key).await? else {
-            return Ok(None);
-        };
-        let bytes = content.try_concat().await;
-        let bytes = bytes.map_err(|why| self.file_error(key, why))?;
+        let mut lines = Vec::new();
+        let exists = self.visit_lines(key, |line| lines.push(line)).await?;
+        Ok(exists.then_some(lines))
+    }
 
-        let text = String::from_utf8_lossy(&bytes);
-        Ok(Some(text.split_whitespace().map(str::to_owned).collect()))
+    /// Passes each item of a list to `each`. Returns false if the list does not exist.
+    pub(crate) async fn visit_lines(
+        &self,
+        key: &str,
+        mut each: impl FnMut(String),
+    ) -> Result<bool, BackupStoreError> {
+        let Some(content) = self.blobs.open_blob(key).await? else {
+            return Ok(false);
+        };
+
+        // The last line of an edited list may lack its line break.
+        let mut chunks = content.chain(stream::iter([Ok(vec![b'\n'])]));
+        let mut unread: Vec<u8> = Vec::new();
+        while let Some(chunk) = chunks.next().await {
+            unread.extend(chunk.map_err(|why| self.file_error(key, why))?);
+            let end = unread.iter().rposition(|byte| *byte == b'\n').unwrap_or(0);
+            for line in String::from_utf8_lossy(&unread[..end]).split_whitespace() {
+                each(line.to_owned());
+            }
+            unread.drain(..end);
+        }
+        Ok(true)
     }
 
     /// Writes a list with one item per line, unencrypted.

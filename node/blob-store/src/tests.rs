@@ -1,5 +1,7 @@
 //! Tests writing, reading and thinning backups in a directory.
 
+mod manifests;
+
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::PermissionsExt as _;
@@ -45,11 +47,16 @@ fn id_at(at_ms: i64) -> BackupId {
 }
 
 fn job_at(at_ms: i64, parts: &[BackupPart]) -> BackupJob {
+    let mut names = ListSorter::new(&std::env::temp_dir());
+    for part in parts {
+        names.add_line(part.to_string());
+    }
+
     BackupJob {
         id: id_at(at_ms),
         kind: BackupKind::Scheduled,
         recipients: Vec::new(),
-        parts: parts.to_vec(),
+        parts: names.finish().unwrap(),
         attachments_problem: None,
         state_bytes: CONTENT.len() as u64,
         stop: Default::default(),
@@ -104,8 +111,10 @@ impl StoreFixture {
     }
 
     async fn list_files(&self) -> Vec<String> {
-        let files = self.store.blobs.list_tree("").await.unwrap();
-        files.into_iter().map(|file| file.key).collect()
+        let mut keys = Vec::new();
+        let listed = self.store.blobs.visit_tree("", |file| keys.push(file.key));
+        listed.await.unwrap();
+        keys
     }
 
     fn has_part(&self, part: &BackupPart) -> bool {
@@ -202,6 +211,7 @@ async fn a_lost_archive_file_fails_the_backup_and_a_lost_attachment_does_not() {
         short.await,
         Err(BackupStoreError::Incomplete { .. })
     ));
+    f.store.sweep_parts("n").await.unwrap();
     assert_eq!(f.list_files().await, [""; 0]);
 
     let job = job_at(2_000, &[attachment("c1")]);
@@ -420,14 +430,15 @@ async fn a_renamed_backup_keeps_its_parts() {
 #[tokio::test]
 async fn a_sweep_spares_the_parts_of_a_backup_in_progress() {
     let f = StoreFixture::new().await;
-    let job = job_at(0, &[archive(1), attachment("c1")]);
+    let parts = [archive(1), attachment("c1")];
+    let job = job_at(0, &parts);
 
     let written = f.store.write_backup(&job, content(), async |_| {
         f.store.sweep_parts("other").await.unwrap();
         Ok(Some(content()))
     });
     written.await.unwrap();
-    assert!(job.parts.iter().all(|part| f.has_part(part)));
+    assert!(parts.iter().all(|part| f.has_part(part)));
 }
 
 #[tokio::test]

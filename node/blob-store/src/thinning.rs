@@ -2,6 +2,7 @@
 //!
 //! Several processes may write and sweep at once. A writer stores its manifest, then looks for
 //! markers. A sweep stores its marker, then looks for manifests. At least one sees the other.
+//! A sweep knows a part only from its page, so the writer looks again after it has stored those.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,8 +11,10 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::directory::UNFINISHED_PREFIX;
-use crate::names::MANIFEST_EXTENSION;
-use crate::{BackupId, BackupKind, BackupStore, BackupStoreError, StoredBackup};
+use crate::names::PAGES_FOLDER;
+use crate::{
+    BackupId, BackupKind, BackupStore, BackupStoreError, ListSorter, SortedList, StoredBackup,
+};
 
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
@@ -141,6 +144,7 @@ impl BackupStore {
         if is_first_today || obsolete.iter().any(|b| now_ms - b.taken_ms() >= keep_ms) {
             self.delete_abandoned_files(now_ms).await?;
             self.sweep_parts(&written.to_string()).await?;
+            self.merge_erased_lists().await?;
         }
 
         let deleted = obsolete.iter().map(|b| self.full_name(&b.file.key));
@@ -198,6 +202,7 @@ impl BackupStore {
         for backup in backups {
             self.blobs.delete_blob(&backup.file.key).await?;
             self.blobs.delete_blob(&backup.manifest_name()).await?;
+            self.blobs.delete_blob(&backup.flat_manifest_name()).await?;
         }
         Ok(())
     }
@@ -208,11 +213,12 @@ impl BackupStore {
         let keys: BTreeSet<&String> = files.iter().map(|file| &file.key).collect();
         let mut used = BTreeSet::new();
         for backup in files.iter().filter_map(StoredBackup::of_file) {
-            if !keys.contains(&backup.manifest_name()) {
+            let manifests = [backup.manifest_name(), backup.flat_manifest_name()];
+            if !manifests.iter().any(|manifest| keys.contains(manifest)) {
                 let name = self.full_name(&backup.file.key);
                 return Err(BackupStoreError::MissingManifest(name));
             }
-            used.insert(backup.manifest_name());
+            used.extend(manifests);
         }
 
         for file in &files {
@@ -225,67 +231,56 @@ impl BackupStore {
         Ok(())
     }
 
-    /// Deletes the parts that no manifest names. `sweep_id` must be unique.
+    /// Deletes the parts and pages that no manifest needs. `sweep_id` must be unique.
     pub(crate) async fn sweep_parts(&self, sweep_id: &str) -> Result<(), BackupStoreError> {
-        let mut unused = BTreeSet::new();
-        for folder in self.list_part_folders().await? {
-            let files = self.blobs.list_tree(&folder).await?.into_iter();
-            unused.extend(files.map(|file| format!("{folder}/{}", file.key)));
+        let mut folders = self.list_part_folders().await?;
+        folders.push(PAGES_FOLDER.to_owned());
+        let mut stored = ListSorter::new(&self.scratch);
+        for folder in &folders {
+            let listed = self.blobs.visit_tree(folder, |file| {
+                stored.add_line(format!("{folder}/{}", file.key));
+            });
+            listed.await?;
         }
-        let mut manifests = BTreeSet::new();
-        self.exclude_needed(&mut unused, &mut manifests).await?;
 
+        let mut read = BTreeSet::new();
+        let mut unused = self.exclude_needed(stored.finish()?, &mut read).await?;
         while !unused.is_empty() {
             let marker = format!("{sweep_id}-{}{MARKER_EXTENSION}", unused.len());
-            let batch = self.delete_batch(&marker, &mut unused, &mut manifests);
+            let batch = self.delete_batch(&marker, unused, &mut read);
             // After a failure the marker stays, because deletions may still be in flight.
-            timeout(MARKER_LIFETIME, batch)
-                .await
-                .map_err(|_| BackupStoreError::Store {
-                    place: self.full_name(""),
-                    why: "deleting unused parts timed out".to_owned(),
-                })??;
+            unused =
+                timeout(MARKER_LIFETIME, batch)
+                    .await
+                    .map_err(|_| BackupStoreError::Store {
+                        place: self.full_name(""),
+                        why: "deleting unused parts timed out".to_owned(),
+                    })??;
             self.blobs.delete_blob(&marker).await?;
         }
         Ok(())
     }
 
+    /// Deletes the first of `unused` that no new manifest needs, and returns the rest.
     async fn delete_batch(
         &self,
         marker: &str,
-        unused: &mut BTreeSet<String>,
-        manifests: &mut BTreeSet<String>,
-    ) -> Result<(), BackupStoreError> {
+        unused: SortedList,
+        read: &mut BTreeSet<String>,
+    ) -> Result<SortedList, BackupStoreError> {
         self.write_lines(marker, &[]).await?;
-        self.exclude_needed(unused, manifests).await?;
+        let mut unused = self.exclude_needed(unused, read).await?;
 
-        let batch = std::iter::from_fn(|| unused.pop_first()).take(SWEEP_BATCH);
-        stream::iter(batch)
+        stream::iter(unused.pop_lines(SWEEP_BATCH)?)
             .map(Ok)
             .try_for_each_concurrent(DELETIONS_MAX, |key| async move {
                 self.blobs.delete_blob(&key).await
             })
-            .await
+            .await?;
+        Ok(unused)
     }
 
-    /// Removes from `unused` the parts of every manifest that is not yet in `read`.
-    async fn exclude_needed(
-        &self,
-        unused: &mut BTreeSet<String>,
-        read: &mut BTreeSet<String>,
-    ) -> Result<(), BackupStoreError> {
-        for manifest in self.list_keys(MANIFEST_EXTENSION).await? {
-            if unused.is_empty() || !read.insert(manifest.clone()) {
-                continue;
-            }
-            for key in self.read_lines(&manifest).await?.unwrap_or_default() {
-                unused.remove(&key);
-            }
-        }
-        Ok(())
-    }
-
-    /// Waits for the sweeps that may have missed the caller's manifest.
+    /// Waits for the sweeps that may have missed the caller's manifest or pages.
     pub(crate) async fn wait_for_sweeps(&self) -> Result<(), BackupStoreError> {
         let mut markers = self.list_keys(MARKER_EXTENSION).await?;
         let deadline = Instant::now() + 2 * MARKER_LIFETIME;

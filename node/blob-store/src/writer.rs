@@ -1,6 +1,5 @@
-//! Writes a backup: the manifest, then the parts that the store lacks, then the state.
+//! Writes a backup: the manifest, then the pages and parts that the store lacks, then the state.
 
-use std::collections::BTreeSet;
 use std::future::ready;
 use std::io::{self, ErrorKind};
 
@@ -8,9 +7,11 @@ use futures::{StreamExt as _, stream};
 use tokio_util::sync::CancellationToken;
 
 use crate::encryption::parts_folder;
+use crate::manifest::{ManifestPage, plan_pages};
 use crate::store::{NewFile, source_error};
 use crate::{
     BackupId, BackupKind, BackupPart, BackupRecipient, BackupStore, BackupStoreError, BlobStream,
+    ListSorter, SortedList,
 };
 
 /// Parts that are copied at once.
@@ -26,8 +27,8 @@ pub struct BackupJob {
     pub kind: BackupKind,
     /// The public keys to encrypt for; empty = no encryption.
     pub recipients: Vec<BackupRecipient>,
-    /// The archive files and attachments that it needs.
-    pub parts: Vec<BackupPart>,
+    /// The names of the archive files and attachments that it needs; see [`BackupPart`].
+    pub parts: SortedList,
     /// The reason that the attachments may be incomplete, if any.
     pub attachments_problem: Option<String>,
     /// The length of the state file.
@@ -61,12 +62,14 @@ impl BackupStore {
     ) -> Result<WrittenBackup, BackupStoreError> {
         // The manifest protects the parts from the sweeps of other writers.
         let folder = parts_folder(&job.recipients);
-        let keys = job.parts.iter().map(|part| format!("{folder}/{part}"));
-        let manifest = job.id.manifest_name();
-        self.write_lines(&manifest, &keys.collect::<Vec<_>>())
-            .await?;
+        let pages = plan_pages(&folder, &job.parts)?;
+        let keys = Vec::from_iter(pages.iter().map(|page| page.key.clone()));
+        self.write_lines(&job.id.manifest_name(), &keys).await?;
 
-        let written = self.write_content(job, &folder, state, &open_part).await;
+        let written = match self.protect_parts(job, &folder, &pages).await {
+            Ok(()) => self.write_content(job, &folder, state, &open_part).await,
+            Err(error) => Err(error),
+        };
         if written.is_err() {
             self.withdraw_manifest(&job.id).await;
         }
@@ -84,6 +87,21 @@ impl BackupStore {
         }
     }
 
+    /// Completes a stored manifest. From then on, no sweep deletes a part of the job.
+    async fn protect_parts(
+        &self,
+        job: &BackupJob,
+        folder: &str,
+        pages: &[ManifestPage],
+    ) -> Result<(), BackupStoreError> {
+        let protected = job.stop.run_until_cancelled(async {
+            self.wait_for_sweeps().await?;
+            self.write_pages(folder, &job.parts, pages).await?;
+            self.wait_for_sweeps().await
+        });
+        protected.await.ok_or(BackupStoreError::Stopped)?
+    }
+
     async fn write_content(
         &self,
         job: &BackupJob,
@@ -91,31 +109,22 @@ impl BackupStore {
         state: BlobStream,
         open_part: &impl AsyncFn(&BackupPart) -> io::Result<Option<BlobStream>>,
     ) -> Result<WrittenBackup, BackupStoreError> {
-        let waited = job.stop.run_until_cancelled(self.wait_for_sweeps()).await;
-        waited.ok_or(BackupStoreError::Stopped)??;
-
-        let stored = self.blobs.list_tree(folder).await?.into_iter();
-        let stored: BTreeSet<String> = stored.map(|file| file.key).collect();
-        let missing = job.parts.iter();
-        let missing = missing.filter(|part| !stored.contains(&part.to_string()));
-        let (archive, attachments): (Vec<_>, Vec<_>) =
-            missing.partition(|part| matches!(part, BackupPart::Archive { .. }));
+        let missing = job.parts.subtract(&self.list_parts(folder).await?)?;
+        let archive = missing.filter(|name| !BackupPart::names_attachment(name))?;
+        let attachments = missing.filter(BackupPart::names_attachment)?;
 
         let mut written = WrittenBackup {
             name: String::new(),
             copied_parts: 0,
             attachments_problem: job.attachments_problem.clone(),
         };
-        let mut absent = BTreeSet::new();
-        for parts in [archive, attachments] {
-            let copied = self.copy_parts(job, folder, parts, open_part, &mut written);
-            absent.extend(copied.await?);
-        }
+        self.copy_parts(job, folder, &archive, open_part, &mut written)
+            .await?;
+        let copied = self.copy_parts(job, folder, &attachments, open_part, &mut written);
+        let mut absent = copied.await?;
         if !absent.is_empty() {
             // Another writer may have copied a file just before its deletion.
-            for file in self.blobs.list_tree(folder).await? {
-                absent.remove(&file.key);
-            }
+            absent = absent.subtract(&self.list_parts(folder).await?)?;
         }
         if written.attachments_problem.is_none() {
             written.attachments_problem = self.describe_gap(job, &absent).await?;
@@ -142,9 +151,9 @@ impl BackupStore {
     async fn describe_gap(
         &self,
         job: &BackupJob,
-        absent: &BTreeSet<String>,
+        absent: &SortedList,
     ) -> Result<Option<String>, BackupStoreError> {
-        let Some(first) = absent.first() else {
+        let Some(first) = absent.lines().next().transpose()? else {
             return Ok(None);
         };
         if job.kind == BackupKind::Manual {
@@ -152,13 +161,11 @@ impl BackupStore {
         }
 
         for folder in self.list_part_folders().await? {
-            for file in self.blobs.list_tree(&folder).await? {
-                if absent.contains(&file.key) {
-                    let name = file.key;
-                    return Ok(Some(format!(
-                        "the attachment store lacks {name}, which only backups for another key have"
-                    )));
-                }
+            let lacking = absent.subtract(&self.list_parts(&folder).await?)?;
+            if let Some(name) = absent.subtract(&lacking)?.lines().next().transpose()? {
+                return Ok(Some(format!(
+                    "the attachment store lacks {name}, which only backups for another key have"
+                )));
             }
         }
         Ok(None)
@@ -170,30 +177,34 @@ impl BackupStore {
         &self,
         job: &BackupJob,
         folder: &str,
-        parts: Vec<&BackupPart>,
+        parts: &SortedList,
         open_part: &impl AsyncFn(&BackupPart) -> io::Result<Option<BlobStream>>,
         written: &mut WrittenBackup,
-    ) -> Result<Vec<String>, BackupStoreError> {
+    ) -> Result<SortedList, BackupStoreError> {
         let stop = &job.stop.child_token();
-        let mut copies = stream::iter(parts)
+        let mut copies = stream::iter(parts.lines())
             .take_while(|_| ready(!stop.is_cancelled()))
-            .map(|part| async move {
-                let copied = self.copy_part(job, folder, part, open_part, stop).await;
-                (part, copied)
+            .map(|line| async move {
+                let name = match line {
+                    Ok(name) => name,
+                    Err(error) => return (String::new(), Err(error)),
+                };
+                let copied = self.copy_part(job, folder, &name, open_part, stop).await;
+                (name, copied)
             })
             .buffer_unordered(COPIES_MAX);
 
         let mut failure = None;
         let mut unreadable = 0;
-        let mut absent = Vec::new();
-        while let Some((part, copied)) = copies.next().await {
-            let is_attachment = matches!(part, BackupPart::Attachment { .. });
+        let mut absent = ListSorter::new(&self.scratch);
+        while let Some((name, copied)) = copies.next().await {
+            let is_attachment = BackupPart::names_attachment(&name);
             match copied {
                 Ok(()) => written.copied_parts += 1,
                 Err(BackupStoreError::Stopped) => {}
                 // The file was still being uploaded when it was listed.
                 Err(BackupStoreError::Incomplete { .. }) if is_attachment => {}
-                Err(error) if is_attachment && is_absent(&error) => absent.push(part.to_string()),
+                Err(error) if is_attachment && is_absent(&error) => absent.add_line(name),
                 Err(error @ BackupStoreError::Source { .. }) if is_attachment => {
                     written.attachments_problem = Some(error.to_string());
                     unreadable += 1;
@@ -209,7 +220,7 @@ impl BackupStore {
         match failure {
             Some(error) => Err(error),
             None if job.stop.is_cancelled() => Err(BackupStoreError::Stopped),
-            None => Ok(absent),
+            None => absent.finish(),
         }
     }
 
@@ -217,16 +228,18 @@ impl BackupStore {
         &self,
         job: &BackupJob,
         folder: &str,
-        part: &BackupPart,
+        name: &str,
         open_part: &impl AsyncFn(&BackupPart) -> io::Result<Option<BlobStream>>,
         stop: &CancellationToken,
     ) -> Result<(), BackupStoreError> {
-        let name = part.to_string();
-        let opened = stop.run_until_cancelled(open_part(part)).await;
+        let part = name.parse::<BackupPart>();
+        let part = part.map_err(|why| source_error(name, io::Error::other(why)))?;
+
+        let opened = stop.run_until_cancelled(open_part(&part)).await;
         let opened = opened.ok_or(BackupStoreError::Stopped)?;
-        let Some(content) = opened.map_err(|why| source_error(&name, why))? else {
+        let Some(content) = opened.map_err(|why| source_error(name, why))? else {
             let why = io::Error::new(ErrorKind::NotFound, "it was just deleted; try again");
-            return Err(source_error(&name, why));
+            return Err(source_error(name, why));
         };
 
         let file = NewFile {

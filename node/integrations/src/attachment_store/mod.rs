@@ -10,8 +10,9 @@ pub mod file_type;
 mod scanner;
 mod sweep;
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -19,7 +20,9 @@ use std::time::Duration;
 use axum::body::{Body, BodyDataStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use meridian_admission::registry::Registry;
-use meridian_blob_store::{BackupPart, BackupStoreError, BlobStore, BlobStream};
+use meridian_blob_store::{
+    BackupPart, BackupStoreError, BlobStore, BlobStream, ListSorter, SortedList,
+};
 use meridian_core::ids::ChatId;
 use meridian_core::model::conversation::{Attachment, EntryList, Person, ScanVerdict};
 use meridian_core::model::effect::Reject;
@@ -96,7 +99,7 @@ pub struct AttachmentStore {
     driver: Arc<Driver>,
     blobs: BlobStore,
     settings: AttachmentSettings,
-    /// The directory for the unnamed files of uploads in progress.
+    /// The directory for the unnamed files of uploads in progress, and of long lists.
     spool: PathBuf,
     storing: Semaphore,
     /// The size of the visitors' files in flight. The disks do not show it yet.
@@ -334,14 +337,12 @@ impl AttachmentStore {
         stored.map(|()| true).map_err(store_failure)
     }
 
-    /// Lists all files for a backup. May block.
-    pub async fn list_backup_parts(&self) -> Result<Vec<BackupPart>, BackupStoreError> {
-        let files = self.blobs.list_tree(CHATS_FOLDER).await?;
-        let parts = files.iter().filter_map(|file| {
-            let (chat, id) = file.key.split_once('/')?;
-            BackupPart::attachment(chat, id, file.bytes)
-        });
-        Ok(parts.collect())
+    /// Lists the files of all chats but those in `erased`, for a backup. Blocks.
+    pub async fn list_backup_parts(
+        &self,
+        erased: &BTreeSet<String>,
+    ) -> Result<SortedList, BackupStoreError> {
+        list_stored_parts(&self.blobs, erased, &self.spool).await
     }
 
     /// Opens a file for a backup. Returns `None` if it was deleted.
@@ -360,6 +361,26 @@ impl AttachmentStore {
             Err(error) => record_store_failure(error),
         }
     }
+}
+
+/// Lists the files in an attachment store by their names in a backup, except for the chats in
+/// `erased`. Blocks, and keeps the list in the directory `scratch`.
+pub async fn list_stored_parts(
+    blobs: &BlobStore,
+    erased: &BTreeSet<String>,
+    scratch: &Path,
+) -> Result<SortedList, BackupStoreError> {
+    let mut parts = ListSorter::new(scratch);
+    let listed = blobs.visit_tree(CHATS_FOLDER, |file| {
+        if let Some((chat, id)) = file.key.split_once('/')
+            && !erased.contains(chat)
+            && let Some(part) = BackupPart::attachment(chat, id, file.bytes)
+        {
+            parts.add_line(part.to_string());
+        }
+    });
+    listed.await?;
+    parts.finish()
 }
 
 /// Returns the time by which the next bytes of an upload must arrive.

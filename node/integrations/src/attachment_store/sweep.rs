@@ -12,6 +12,7 @@ use meridian_core::ids::{ChatId, NodeId};
 use meridian_core::state::Chat;
 use meridian_engine::history::HistoryReader;
 use meridian_time::{Millis, UtcTime};
+use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{AttachmentStore, CHATS_FOLDER, chat_folder, record_store_failure};
@@ -84,7 +85,7 @@ impl AttachmentStore {
         }
     }
 
-    async fn sweep_store(&self) -> anyhow::Result<()> {
+    async fn sweep_store(self: &Arc<Self>) -> anyhow::Result<()> {
         // The files of another cluster would look like those of deleted chats.
         if let Some(other) = self
             .list_other_clusters(&self.write_marker().await?)
@@ -93,11 +94,20 @@ impl AttachmentStore {
         {
             anyhow::bail!("the store also has {other}");
         }
-        let chats = self.blobs.list_folder(CHATS_FOLDER).await?;
+
+        // `block_on` needs a thread of its own, also on the simulation's single-threaded runtime.
+        let store = self.clone();
+        let runtime = Handle::current();
+        let listing = tokio::task::spawn_blocking(move || {
+            runtime.block_on(store.blobs.sort_folder(CHATS_FOLDER, &store.spool))
+        });
+        let chats = listing.await??;
+
         // Every listed chat began before this point, so an unknown chat is a deleted one.
         self.driver.wait_linearizable().await?;
-        for chat in chats {
-            self.sweep_chat(&chat.into()).await;
+        for chat in chats.lines() {
+            let chat = ChatId::from(chat?);
+            self.sweep_chat(&chat).await;
         }
         Ok(())
     }

@@ -91,7 +91,7 @@ impl BackupSchedule {
 
         Ok(Some(Arc::new(Self {
             source: source.clone(),
-            store: BackupStore::new(location)?,
+            store: BackupStore::new(location)?.with_scratch(source.scratch.clone()),
             interval: Duration::from_secs(settings.backup.backup_interval_seconds),
             started: Instant::now(),
             progress: Mutex::default(),

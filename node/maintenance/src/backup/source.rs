@@ -2,10 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use meridian_blob_store::{
-    ApiKeyList, BackupId, BackupPart, BackupRecipient, BlobStream, digest_name, stream_file,
+    ApiKeyList, BackupId, BackupPart, BackupRecipient, BackupStoreError, BlobStream, ListSorter,
+    SortedList, digest_name, key_of_line, stream_file,
 };
 use meridian_core::ids::ChatId;
 use meridian_engine::context::NodeContext;
@@ -36,6 +38,8 @@ pub struct BackupSource {
     attachments: Option<Arc<AttachmentStore>>,
     index: Arc<AttachmentIndex>,
     pub(super) cluster: String,
+    /// The directory for temporary lists of parts.
+    pub(super) scratch: PathBuf,
     /// The public keys to encrypt for; empty = none.
     pub recipients: Vec<BackupRecipient>,
 }
@@ -46,8 +50,8 @@ pub struct PreparedBackup {
     pub id: BackupId,
     /// The replicated state.
     pub state: SnapshotFile,
-    /// The archive files and attachments that the state names.
-    pub parts: Vec<BackupPart>,
+    /// The names of the archive files and attachments that the state needs.
+    pub parts: SortedList,
     /// The reason that the attachments may be incomplete, if any.
     pub attachments_problem: Option<String>,
     /// The days that an earlier state lacks, because they have expired since; empty = none.
@@ -58,6 +62,26 @@ fn failure(error: impl ToString) -> ReplayError {
     ReplayError::Failed(error.to_string())
 }
 
+/// Lists the archive files of `state` together with the `attachments`. Blocks.
+fn sort_parts(
+    mut parts: ListSorter,
+    state: &SnapshotFile,
+    attachments: &[SortedList],
+) -> Result<SortedList, BackupStoreError> {
+    for file in &state.header().archive {
+        let part = BackupPart::Archive {
+            digest: file.digest.clone(),
+            bytes: file.bytes,
+        };
+        parts.add_line(part.to_string());
+    }
+
+    for list in attachments {
+        parts.add_list(list)?;
+    }
+    parts.finish()
+}
+
 impl BackupSource {
     /// Creates the source, without any I/O.
     pub fn new(context: &NodeContext, attachments: Option<Arc<AttachmentStore>>) -> Arc<Self> {
@@ -65,7 +89,8 @@ impl BackupSource {
         Arc::new(Self {
             driver: context.driver.clone(),
             attachments,
-            index: Arc::default(),
+            index: Arc::new(AttachmentIndex::new(&settings.data_dir)),
+            scratch: settings.data_dir.clone(),
             cluster: BackupId::cluster_label(&settings.cluster),
             recipients: settings.backup.backup_recipient.clone(),
         })
@@ -101,14 +126,15 @@ impl BackupSource {
             nonce: random[random.len() - NONCE_CHARS..].to_owned(),
         };
 
-        let archive = header.archive.iter().map(|file| BackupPart::Archive {
-            digest: file.digest.clone(),
-            bytes: file.bytes,
-        });
-        let mut parts: Vec<BackupPart> = archive.collect();
         // The listing follows the state, so it has every file that a message names.
-        let added = self.add_attachments(&state, &mut parts).await;
+        let mut attachments = Vec::new();
+        let added = self.add_attachments(&state, &mut attachments).await;
         let attachments_problem = added.err().map(|error| error.to_string());
+
+        let file = state.clone();
+        let sorter = ListSorter::new(&self.scratch);
+        let parts = spawn_blocking(move || sort_parts(sorter, &file, &attachments)).await;
+        let parts = parts.map_err(failure)?.map_err(failure)?;
 
         Ok(PreparedBackup {
             id,
@@ -119,23 +145,23 @@ impl BackupSource {
         })
     }
 
-    /// Adds the stored attachments to `parts`, and those that their store has lost. The backup thus
+    /// Adds the stored attachments to `lists`, and those that their store has lost. The backup thus
     /// keeps the copies that earlier backups made. An error makes the backup partial.
     async fn add_attachments(
         &self,
         state: &SnapshotFile,
-        parts: &mut Vec<BackupPart>,
+        lists: &mut Vec<SortedList>,
     ) -> anyhow::Result<()> {
         let stored = self.list_attachments().await?;
         let is_store_empty = self.attachments.is_some() && stored.is_empty();
-        parts.extend(stored);
+        lists.push(stored.clone());
 
-        let lost = self.list_lost_attachments(state, parts).await?;
-        let Some(first) = lost.first().map(ToString::to_string) else {
+        let lost = self.list_lost_attachments(state, stored).await?;
+        let Some(first) = lost.lines().next().transpose()? else {
             return Ok(());
         };
         let count = lost.len();
-        parts.extend(lost);
+        lists.push(lost);
 
         tracing::warn!(count, first, "the attachment store lacks files of chats");
         anyhow::ensure!(
@@ -150,24 +176,23 @@ impl BackupSource {
     async fn list_lost_attachments(
         &self,
         state: &SnapshotFile,
-        stored: &[BackupPart],
-    ) -> anyhow::Result<Vec<BackupPart>> {
+        stored: SortedList,
+    ) -> anyhow::Result<SortedList> {
         let reader = self.driver.group()?.state_reader().clone();
         let index = self.index.clone();
         let state = state.clone();
-        let named = spawn_blocking(move || index.list_named_parts(&state, reader.archive()));
-        let mut absent = named.await??;
-        for part in stored {
-            absent.remove(part);
-        }
+        let absent =
+            spawn_blocking(move || index.list_absent_parts(&state, reader.archive(), &stored));
+        let absent = absent.await??;
 
-        let mut lost = Vec::new();
-        for part in absent {
+        let mut lost = ListSorter::new(&self.scratch);
+        for line in absent.lines() {
+            let part: BackupPart = key_of_line(&line?).parse()?;
             if self.is_in_use(&part).await? {
-                lost.push(part);
+                lost.add_line(part.to_string());
             }
         }
-        Ok(lost)
+        Ok(spawn_blocking(move || lost.finish()).await??)
     }
 
     /// True for an attachment, unless its chat is erased or expired, or its message is removed.
@@ -185,21 +210,17 @@ impl BackupSource {
             .contains(id))
     }
 
-    async fn list_attachments(&self) -> anyhow::Result<Vec<BackupPart>> {
+    async fn list_attachments(&self) -> anyhow::Result<SortedList> {
         let Some(store) = self.attachments.clone() else {
-            return Ok(Vec::new());
+            return Ok(SortedList::default());
         };
-        let runtime = Handle::current();
-        let listing =
-            tokio::task::spawn_blocking(move || runtime.block_on(store.list_backup_parts()));
-        let mut parts = listing.await??;
 
         // The file of an erased chat stays in the store while its deletion fails.
         let erased = self.list_erased_chats().await?;
-        parts.retain(
-            |part| !matches!(part, BackupPart::Attachment { chat, .. } if erased.contains(chat)),
-        );
-        Ok(parts)
+        let runtime = Handle::current();
+        let listing =
+            tokio::task::spawn_blocking(move || runtime.block_on(store.list_backup_parts(&erased)));
+        Ok(listing.await??)
     }
 
     /// Opens a part. Returns `None` if it was deleted.

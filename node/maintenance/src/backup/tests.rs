@@ -319,5 +319,6 @@ fn a_restore_includes_the_files_of_held_email() {
 
     let backup = VerifiedBackup::open(&path).expect("a known state");
     let files = backup.list_sent_files(dir.path(), &BTreeSet::new());
-    assert_eq!(files.expect("the files")[0].chat.as_str(), "email-1");
+    let lines = files.expect("the files").pop_lines(1).expect("a list");
+    assert_eq!(SentFile::from_line(&lines[0]).chat.as_str(), "email-1");
 }

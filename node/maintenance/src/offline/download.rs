@@ -4,10 +4,13 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use crate::backup::{RestoredKeys, SentFile, VerifiedBackup};
+use data_encoding::HEXLOWER;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use meridian_blob_store::{BackupIdentity, BackupPart, BackupReader, BackupStoreError, BlobStore};
+use meridian_blob_store::{
+    BackupIdentity, BackupPart, BackupReader, BackupStoreError, BlobStore, SortedList,
+};
 use meridian_core::ids::ChatId;
-use meridian_integrations::attachment_store::file_key;
+use meridian_integrations::attachment_store::{file_key, list_stored_parts};
 use meridian_raft::backup::RestoreError;
 use meridian_storage::archive;
 use sha2::{Digest as _, Sha256};
@@ -28,8 +31,16 @@ pub(super) struct DownloadedBackup {
     pub backup: VerifiedBackup,
     /// The store's list of erased chats.
     pub erased: BTreeSet<ChatId>,
-    /// The attachments of the chats that are not erased.
-    pub files: Vec<SentFile>,
+    /// The attachments of the chats that are not erased; see [`SentFile::from_line`].
+    pub files: SortedList,
+}
+
+/// The attachments of which a backup has no intact copy.
+#[derive(Default)]
+struct MissingFiles {
+    count: usize,
+    /// The first of them, for the summary.
+    named: Vec<SentFile>,
 }
 
 impl DownloadedBackup {
@@ -88,11 +99,12 @@ impl DownloadedBackup {
 
     /// Checks every attachment. Returns the summary's line about them.
     pub(super) async fn verify_attachments(&self) -> Result<String, OfflineError> {
-        let missing = self
-            .find_missing(async |file| Ok(self.read_attachment(file).await?.is_some()))
-            .await?;
+        let missing = find_missing(&self.files, async |file| {
+            Ok(self.read_attachment(file).await?.is_some())
+        });
+        let missing = missing.await?;
 
-        if missing.is_empty() {
+        if missing.count == 0 {
             return Ok(format!("\nAttachments: {} intact.", self.files.len()));
         }
         Err(OfflineError::MissingAttachments {
@@ -107,17 +119,14 @@ impl DownloadedBackup {
         location: &Path,
     ) -> Result<String, OfflineError> {
         let target = BlobStore::new(location)?;
-        let stored = target.list_tree("").await?.into_iter();
-        let stored: BTreeSet<_> = stored.map(|file| (file.key, file.bytes)).collect();
+        let stored = list_stored_parts(&target, &BTreeSet::new(), &self.folder).await?;
+        let absent = self.files.subtract(&stored)?;
 
-        let missing = self.find_missing(async |file| {
-            let key = file_key(&file.chat, &file.attachment.id);
-            if stored.contains(&(key.clone(), file.attachment.size.into())) {
-                return Ok(true);
-            }
+        let missing = find_missing(&absent, async |file| {
             let Some(content) = self.read_attachment(file).await? else {
                 return Ok(false);
             };
+            let key = file_key(&file.chat, &file.id);
             target.put_blob(&key, content).await?;
             Ok(true)
         });
@@ -125,53 +134,60 @@ impl DownloadedBackup {
 
         let mut lines = format!(
             "\nAttachments: {} of {} are in {}. Give that to every node as --attachments.",
-            self.files.len() - missing.len(),
+            self.files.len() - missing.count,
             self.files.len(),
             location.display()
         );
-        if !missing.is_empty() {
+        if missing.count > 0 {
             let names = name_files(&missing);
             lines += &format!("\nWARNING: the backup lacks these, or they are damaged: {names}.");
         }
         Ok(lines)
     }
 
-    /// Runs `is_present` on all attachments concurrently. Returns those for which it is false.
-    async fn find_missing(
-        &self,
-        is_present: impl AsyncFn(&SentFile) -> Result<bool, BackupStoreError>,
-    ) -> Result<Vec<&SentFile>, BackupStoreError> {
-        let is_present = &is_present;
-        let mut checks = stream::iter(&self.files)
-            .map(|file| async move { (file, is_present(file).await) })
-            .buffered(TRANSFERS_MAX);
-
-        let mut missing = Vec::new();
-        while let Some((file, is_present)) = checks.next().await {
-            if !is_present? {
-                missing.push(file);
-            }
-        }
-        Ok(missing)
-    }
-
     /// Reads an attachment. Returns `None` if the backup has no intact copy.
     async fn read_attachment(&self, file: &SentFile) -> Result<Option<Vec<u8>>, BackupStoreError> {
-        let attachment = &file.attachment;
-        let bytes = attachment.size.into();
-        let Some(part) = BackupPart::attachment(file.chat.as_str(), &attachment.id, bytes) else {
+        let Some(part) = file.to_part() else {
             return Ok(None);
         };
 
         let mut content = Vec::new();
         match self.reader.read_part(&part, &mut content).await {
-            Ok(()) => Ok((Sha256::digest(&content)[..] == attachment.sha256).then_some(content)),
+            Ok(()) => {
+                let is_intact = HEXLOWER.encode(&Sha256::digest(&content)[..]) == file.sha256;
+                Ok(is_intact.then_some(content))
+            }
             Err(BackupStoreError::MissingPart { .. } | BackupStoreError::Undecryptable { .. }) => {
                 Ok(None)
             }
             Err(error) => Err(error),
         }
     }
+}
+
+/// Runs `is_present` on `files` concurrently. Returns those for which it is false.
+async fn find_missing(
+    files: &SortedList,
+    is_present: impl AsyncFn(&SentFile) -> Result<bool, BackupStoreError>,
+) -> Result<MissingFiles, BackupStoreError> {
+    let is_present = &is_present;
+    let mut checks = stream::iter(files.lines())
+        .map(|line| async move {
+            let file = SentFile::from_line(&line?);
+            let is_missing = !is_present(&file).await?;
+            Ok::<_, BackupStoreError>(is_missing.then_some(file))
+        })
+        .buffered(TRANSFERS_MAX);
+
+    let mut missing = MissingFiles::default();
+    while let Some(checked) = checks.next().await {
+        let Some(file) = checked? else { continue };
+        missing.count += 1;
+        if missing.named.len() < NAMED_MAX {
+            missing.named.push(file);
+        }
+    }
+    Ok(missing)
 }
 
 fn invalid_download(name: &str, why: RestoreError) -> OfflineError {
@@ -182,13 +198,13 @@ fn invalid_download(name: &str, why: RestoreError) -> OfflineError {
 }
 
 /// Names the first files. Visitors choose file names, so they are escaped.
-fn name_files(files: &[&SentFile]) -> String {
-    let first = files.iter().take(NAMED_MAX);
-    let mut names: Vec<String> = first
-        .map(|file| format!("{:?} of chat {}", file.attachment.name, file.chat))
+fn name_files(missing: &MissingFiles) -> String {
+    let named = missing.named.iter();
+    let mut names: Vec<String> = named
+        .map(|file| format!("{:?} of chat {}", file.name, file.chat))
         .collect();
-    if files.len() > NAMED_MAX {
-        names.push(format!("and {} more", files.len() - NAMED_MAX));
+    if missing.count > NAMED_MAX {
+        names.push(format!("and {} more", missing.count - NAMED_MAX));
     }
     names.join(", ")
 }

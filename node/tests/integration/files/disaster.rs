@@ -284,7 +284,13 @@ async fn manual_a_real_s3_server_brings_back_chats_and_files() {
 /// Returns the names of the parts that a backup needs.
 fn read_manifest(backup: &str) -> String {
     let (id, _kind) = backup.rsplit_once('-').unwrap();
-    std::fs::read_to_string(format!("{id}.parts")).unwrap()
+    let manifest = std::fs::read_to_string(format!("{id}.pages")).unwrap();
+    let store = Path::new(backup).parent().unwrap();
+
+    let pages = manifest.lines().map(|page| store.join(page));
+    pages
+        .map(|page| std::fs::read_to_string(page).unwrap())
+        .collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]

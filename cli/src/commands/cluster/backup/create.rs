@@ -8,7 +8,7 @@ use clap::Args;
 use futures::StreamExt as _;
 use meridian_blob_store::{
     ApiKeyList, BackupJob, BackupKind, BackupPart, BackupRecipient, BackupStore, BackupStoreError,
-    BlobStream, WrittenBackup, stream_file,
+    BlobStream, ListSorter, SortedList, WrittenBackup, stream_file,
 };
 use meridian_core::model::retention::BACKUP_DAYS;
 use meridian_proto::livechat::v1 as api;
@@ -94,7 +94,7 @@ struct SourceNode {
 struct ReceivedBackup {
     head: api::BackupHead,
     plan: api::BackupPlan,
-    parts: Vec<BackupPart>,
+    parts: SortedList,
     /// An unnamed temporary file, so that the node need not wait while the parts are copied.
     state: File,
 }
@@ -132,7 +132,7 @@ pub(super) async fn create_backup(
     context: &Context,
     args: &CreateBackupArgs,
 ) -> Result<(), CliError> {
-    let store = BackupStore::new(&args.place)?;
+    let store = BackupStore::new(&args.place)?.with_scratch(find_scratch_dir());
     // Check the store first, so that the node does not build a backup that cannot be saved.
     store.prepare().await?;
 
@@ -313,10 +313,11 @@ async fn receive_backup(
     let mut received = ReceivedBackup {
         head: api::BackupHead::default(),
         plan: api::BackupPlan::default(),
-        parts: Vec::new(),
+        parts: SortedList::default(),
         state: File::from_std(tempfile::tempfile_in(find_scratch_dir())?),
     };
 
+    let mut parts = ListSorter::new(&find_scratch_dir());
     let mut arrived = 0;
     let mut crc = 0;
     // The bound keeps a faulty node from filling the disk.
@@ -330,8 +331,9 @@ async fn receive_backup(
             Part::Plan(plan) => received.plan = plan,
             Part::PartNames(batch) => {
                 for name in batch.names {
-                    let part = name.parse().map_err(|_| malformed_error("part name"))?;
-                    received.parts.push(part);
+                    let part: BackupPart =
+                        name.parse().map_err(|_| malformed_error("part name"))?;
+                    parts.add_line(part.to_string());
                 }
             }
             Part::Data(data) => {
@@ -346,6 +348,7 @@ async fn receive_backup(
     if arrived == 0 || arrived != announced || crc != received.head.crc32c {
         return Err(BackupStoreError::Incomplete { arrived, announced }.into());
     }
+    received.parts = parts.finish()?;
     received.state.flush().await?;
     received.state.rewind().await?;
     Ok(received)
