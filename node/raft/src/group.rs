@@ -399,6 +399,11 @@ impl RaftGroup {
         self.reader.db().stats()
     }
 
+    /// Estimates the size of this node's next snapshot.
+    pub fn estimate_snapshot_bytes(&self) -> u64 {
+        self.reader.pacer().estimate_next_bytes()
+    }
+
     /// Returns statistics of the database's file system, if available.
     pub fn disk_stats(&self) -> Option<StatVfs> {
         rustix::fs::statvfs(self.reader.db().dir()).ok()

@@ -14,6 +14,8 @@ pub(crate) const SNAPSHOT_LOG_BYTES: u64 = 64 << 20;
 pub(crate) struct SnapshotPacer {
     log_bytes: AtomicU64,
     snapshot_bytes: AtomicU64,
+    /// The size of the last finished snapshot, plus the commands that it does not include.
+    next_bytes: AtomicU64,
     requested: AtomicBool,
     due: Notify,
 }
@@ -21,6 +23,7 @@ pub(crate) struct SnapshotPacer {
 impl SnapshotPacer {
     pub fn count_applied(&self, bytes: usize) {
         self.log_bytes.fetch_add(bytes as u64, Relaxed);
+        self.next_bytes.fetch_add(bytes as u64, Relaxed);
         if self.is_due() {
             self.due.notify_waiters();
         }
@@ -28,6 +31,13 @@ impl SnapshotPacer {
 
     pub fn set_snapshot_bytes(&self, bytes: u64) {
         self.snapshot_bytes.store(bytes, Relaxed);
+        let next = bytes + self.log_bytes.load(Relaxed);
+        self.next_bytes.store(next, Relaxed);
+    }
+
+    /// Estimates the size of the next snapshot, or of the one in progress.
+    pub fn estimate_next_bytes(&self) -> u64 {
+        self.next_bytes.load(Relaxed)
     }
 
     /// Exempts the next snapshot from postponement.
@@ -71,5 +81,18 @@ mod tests {
         assert!(!pacer.admit_snapshot());
         pacer.request_snapshot();
         assert!(pacer.admit_snapshot());
+    }
+
+    #[test]
+    fn expects_the_commands_since_the_last_finished_snapshot() {
+        let pacer = SnapshotPacer::default();
+        pacer.set_snapshot_bytes(100);
+        pacer.count_applied(50);
+        assert!(pacer.admit_snapshot());
+        pacer.count_applied(7);
+        assert_eq!(pacer.estimate_next_bytes(), 157);
+
+        pacer.set_snapshot_bytes(120);
+        assert_eq!(pacer.estimate_next_bytes(), 127);
     }
 }

@@ -2,6 +2,9 @@
 //!
 //! A filling disk closes to one kind of data after another, and first to the kinds that cost a
 //! stranger least. A flood of files thus stops before email does, and email before web chat.
+//!
+//! Text takes its space late: a flush and a snapshot each copy it, all at once. A flood must
+//! therefore stop while the disk still has the working room for both, or the node would exit.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,8 +28,10 @@ use crate::storage_budget::{
 const RESERVE_PERCENT: u64 = 5;
 /// Maximum of the default reserve.
 const RESERVE_BYTES_MAX: u64 = 2 << 30;
-/// The free space at which the first kind of data stops, as a percentage of the reserve.
-const FLOOR_PERCENT_MAX: u64 = 200;
+/// The space that a flush of the database needs for its tables and its new write-ahead log.
+const FLUSH_BYTES: u64 = 128 << 20;
+/// Maximum part of a small disk that is kept for a flush, as a divisor.
+const FLUSH_DISK_DIVISOR: u64 = 5;
 /// Approximate size of a chat's record, which a new chat costs besides its text.
 const CHAT_OVERHEAD_BYTES: usize = 1_000;
 /// Approximate size of an entry without its text.
@@ -39,6 +44,8 @@ const DISK_READING_KEPT: Duration = Duration::from_millis(100);
 pub struct DiskSpace {
     size: u64,
     free: u64,
+    /// The space that the database's next flush and snapshot need; 0 on other disks.
+    working_room: u64,
 }
 
 impl From<StatVfs> for DiskSpace {
@@ -46,6 +53,7 @@ impl From<StatVfs> for DiskSpace {
         Self {
             size: disk.f_blocks.saturating_mul(disk.f_frsize),
             free: disk.f_bavail.saturating_mul(disk.f_frsize),
+            working_room: 0,
         }
     }
 }
@@ -130,13 +138,10 @@ impl Driver {
     ) -> Result<(), WriteError> {
         let free = disk.free.saturating_sub(claim.bytes);
         let reserve = self.find_reserve(disk.size);
-        let leaves = |percent| free >= (reserve / 100).saturating_mul(percent);
-        if disk.size == 0 || leaves(FLOOR_PERCENT_MAX) {
-            return Ok(());
-        }
-
-        let is_answered = self.has_answer(claim.chat);
-        if leaves(choose_floor_percent(budget_scope, claim, is_answered)) {
+        let leaves = |is_answered| {
+            free >= choose_floor(budget_scope, claim, is_answered).to_bytes(reserve, disk)
+        };
+        if disk.size == 0 || leaves(false) || leaves(self.has_answer(claim.chat)) {
             return Ok(());
         }
 
@@ -161,7 +166,13 @@ impl Driver {
     fn read_disk_space(&self) -> Result<DiskSpace, WriteError> {
         let group = self.group()?;
         let read = || group.disk_stats().map(DiskSpace::from).unwrap_or_default();
-        Ok(self.disk_reading.reuse_or_read(read))
+        let disk = self.disk_reading.reuse_or_read(read);
+
+        let flush_bytes = FLUSH_BYTES.min(disk.size / FLUSH_DISK_DIVISOR);
+        Ok(DiskSpace {
+            working_room: flush_bytes + group.estimate_snapshot_bytes(),
+            ..disk
+        })
     }
 
     fn find_reserve(&self, disk_size: u64) -> u64 {
@@ -241,16 +252,33 @@ impl Driver {
     }
 }
 
-/// Returns the space that a claim must leave free, as a percentage of the disk's reserve.
-fn choose_floor_percent(scope: BudgetScope, claim: StorageClaim<'_>, is_answered: bool) -> u64 {
+/// The space that a claim must leave free on a disk.
+struct DiskFloor {
+    reserve_percent: u64,
+    working_rooms: u64,
+}
+
+impl DiskFloor {
+    fn to_bytes(&self, reserve: u64, disk: DiskSpace) -> u64 {
+        let reserved = (reserve / 100).saturating_mul(self.reserve_percent);
+        reserved.saturating_add(self.working_rooms * disk.working_room)
+    }
+}
+
+fn choose_floor(scope: BudgetScope, claim: StorageClaim<'_>, is_answered: bool) -> DiskFloor {
     let is_long = claim.bytes > claim.kind.small_chat_bytes();
-    match (claim.kind, scope) {
-        (StorageKind::Text, _) if is_answered => 50,
-        (StorageKind::Text, BudgetScope::Exempt | BudgetScope::Address(_)) => 100,
-        (StorageKind::Text, BudgetScope::Contact) if !is_long => 125,
-        (StorageKind::Text, BudgetScope::Contact) => 175,
-        (StorageKind::Files, _) if is_answered => 175,
-        (StorageKind::Files, _) => FLOOR_PERCENT_MAX,
+    let (reserve_percent, working_rooms) = match (claim.kind, scope) {
+        (StorageKind::Text, _) if is_answered => (50, 0),
+        (StorageKind::Text, BudgetScope::Exempt | BudgetScope::Address(_)) => (100, 0),
+        (StorageKind::Text, BudgetScope::Contact) if !is_long => (125, 1),
+        // Short emails must still fit after a snapshot of the long ones has used one room.
+        (StorageKind::Text, BudgetScope::Contact) => (175, 2),
+        (StorageKind::Files, _) if is_answered => (175, 1),
+        (StorageKind::Files, _) => (200, 1),
+    };
+    DiskFloor {
+        reserve_percent,
+        working_rooms,
     }
 }
 
@@ -258,17 +286,25 @@ fn choose_floor_percent(scope: BudgetScope, claim: StorageClaim<'_>, is_answered
 mod tests {
     use super::*;
 
+    const RESERVE: u64 = 25_000_000;
+    const WORKING_ROOM: u64 = 160_000_000;
+
+    fn floor(scope: BudgetScope, kind: StorageKind, bytes: u64, is_answered: bool) -> u64 {
+        let claim = StorageClaim {
+            chat: &"c".into(),
+            contact: "",
+            kind,
+            bytes,
+        };
+        let disk = DiskSpace {
+            working_room: WORKING_ROOM,
+            ..DiskSpace::default()
+        };
+        choose_floor(scope, claim, is_answered).to_bytes(RESERVE, disk)
+    }
+
     #[test]
     fn files_stop_before_email_and_email_before_web_chat() {
-        let floor = |scope, kind, bytes, is_answered| {
-            let claim = StorageClaim {
-                chat: &"c".into(),
-                contact: "",
-                kind,
-                bytes,
-            };
-            choose_floor_percent(scope, claim, is_answered)
-        };
         let browser = BudgetScope::Address(None);
         let mail = BudgetScope::Contact;
 
@@ -276,19 +312,30 @@ mod tests {
             floor(mail, StorageKind::Text, 300_000, true),
             floor(browser, StorageKind::Text, 16_000, false),
             floor(mail, StorageKind::Text, 2_000, false),
-            floor(mail, StorageKind::Text, 300_000, false),
+            floor(mail, StorageKind::Files, 19_000_000, true),
             floor(browser, StorageKind::Files, 4_096, false),
         ];
         assert!(floors.is_sorted_by(|a, b| a < b), "{floors:?}");
+    }
 
-        let answered_file = floor(mail, StorageKind::Files, 19_000_000, true);
-        assert!(floors[2] < answered_file && answered_file < floors[4]);
+    #[test]
+    fn a_snapshot_of_a_flood_of_email_closes_nothing_more() {
+        let web_chat = floor(BudgetScope::Address(None), StorageKind::Text, 2_000, false);
+        let short_mail = floor(BudgetScope::Contact, StorageKind::Text, 2_000, false);
+        let long_mail = floor(BudgetScope::Contact, StorageKind::Text, 300_000, false);
+
+        assert!(long_mail > short_mail + WORKING_ROOM);
+        assert!(short_mail > web_chat + WORKING_ROOM);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_reading_of_the_disk_is_reused_only_briefly() {
         let reading = DiskReading::default();
-        let read = |free| reading.reuse_or_read(|| DiskSpace { size: 9, free }).free;
+        let disk = |free| DiskSpace {
+            free,
+            ..DiskSpace::default()
+        };
+        let read = |free| reading.reuse_or_read(|| disk(free)).free;
         assert_eq!(read(5), 5);
 
         tokio::time::advance(DISK_READING_KEPT / 2).await;
