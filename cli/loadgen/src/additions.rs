@@ -77,6 +77,25 @@ pub(crate) fn build_widget(queues: &[api::Queue]) -> api::Widget {
     }
 }
 
+/// Returns the run's queues among `queues` in a form that no supervisor may see.
+///
+/// A removed queue's past stays in the reports of its last supervisors. A run therefore removes its
+/// queues in this form, and the next run must bring them back in it.
+pub(crate) fn hide_queues(queues: &[api::Queue]) -> api::Configuration {
+    let own = queues.iter().filter(|q| is_marked(&q.id, &q.name));
+    let hidden = own.map(|queue| api::Queue {
+        id: queue.id.clone(),
+        name: queue.name.clone(),
+        retention_days: queue.retention_days,
+        supervisors: vec![format!("{ID_PREFIX}nobody")],
+        ..Default::default()
+    });
+    api::Configuration {
+        queues: hidden.collect(),
+        ..Default::default()
+    }
+}
+
 /// Returns true if a cluster has no real queues or agents.
 pub(crate) fn is_test_cluster(known: &api::Configuration) -> bool {
     let queues = known.queues.iter().map(|queue| &queue.name);

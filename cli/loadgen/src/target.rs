@@ -21,7 +21,7 @@ use tonic::{Code, Status};
 pub use self::cleanup::{CleanupCounts, clean_up};
 use crate::additions::{
     Additions, build_widget, check_ids, check_integrations, find_additions, fit_additions,
-    is_test_cluster,
+    hide_queues, is_test_cluster,
 };
 use crate::clients::calls::{CallCounter, NodeCalls, is_in_region};
 use crate::clients::connection::Route;
@@ -306,7 +306,16 @@ impl TargetCluster {
         }
 
         let agents = std::mem::take(&mut all.agents);
-        self.add_objects(known, "queues and regions", all).await?;
+        let what = "queues and regions";
+        match self.add_objects(known, what, all.clone()).await {
+            // An earlier run has removed a queue with the same id.
+            Err(LoadError::Rejected { answer, .. }) if answer.contains("].supervisors") => {
+                let hidden = hide_queues(&all.queues);
+                self.add_objects(known, what, hidden).await?;
+                self.add_objects(known, what, all).await?;
+            }
+            added => added?,
+        }
         for some in agents.chunks(AGENTS_AT_ONCE) {
             let put = api::Configuration {
                 agents: some.to_vec(),

@@ -17,7 +17,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
 
 use super::{ACTOR, AGENTS_AT_ONCE, ChannelPool, TargetCluster, connect_admin, is_key_of_run};
-use crate::additions::{Additions, find_additions};
+use crate::additions::{Additions, find_additions, hide_queues};
 use crate::clients::pages::crowd::SUPERVISOR_PREFIX;
 use crate::error::LoadError;
 
@@ -104,7 +104,8 @@ impl Cleaner {
             for queue in &additions.queues {
                 counts.closed_chats += self.close_chats(queue).await?;
             }
-            match self.apply_removal(additions, version).await {
+            let hidden = hide_queues(&configuration.queues);
+            match self.apply_removal(additions, hidden, version).await {
                 Err(status) if rounds < ROUNDS_MAX && may_pass(&status) => rounds += 1,
                 result => return result.map(|()| counts),
             }
@@ -179,13 +180,25 @@ impl Cleaner {
         }
     }
 
-    /// Removes the agents in batches, then the objects that they refer to.
-    async fn apply_removal(&mut self, own: Additions, mut version: u64) -> Result<(), Status> {
+    /// Removes the agents in batches, hides the queues, and removes them with the other objects.
+    async fn apply_removal(
+        &mut self,
+        own: Additions,
+        hidden: api::Configuration,
+        mut version: u64,
+    ) -> Result<(), Status> {
         let batches = own.agents.chunks(AGENTS_AT_ONCE);
         let mut requests = Vec::from_iter(batches.map(|some| api::ApplyConfigurationRequest {
             remove_agents: some.to_vec(),
             ..Default::default()
         }));
+        if !hidden.queues.is_empty() {
+            requests.push(api::ApplyConfigurationRequest {
+                put: Some(hidden),
+                overwrite: true,
+                ..Default::default()
+            });
+        }
         let rest = api::ApplyConfigurationRequest {
             put: own.workspace.map(|workspace| api::Configuration {
                 workspace: Some(workspace),

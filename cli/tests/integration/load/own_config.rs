@@ -4,7 +4,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use super::{LoadTestCluster, read_report, wait_output};
-use crate::support::{err, out};
+use crate::support::{err, meridian, out};
 
 const POLICY: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
@@ -61,6 +61,11 @@ async fn leaves_a_configured_cluster_unchanged() {
     let allowed = [&["load", "--allow-integrations"], &args[..]].concat();
     cluster.operate(&allowed).await;
     assert_eq!(read_state(&cluster).await, before);
+
+    // The run's queues were restricted at their removal, so no supervisor's report counts them.
+    let open = cluster.write_scenario("open.yaml", "queues: [{id: load-general}]");
+    let refused = meridian(&["apply", "-f", &open, &cluster.endpoints]).await;
+    assert!(err(&refused).contains("[load-nobody]"), "{}", err(&refused));
 }
 
 #[tokio::test(flavor = "multi_thread")]
