@@ -379,7 +379,7 @@
       visitor = token !== undefined ? token : source && (await globals[source]());
     } finally {
       const signOut = signOuts.length > 0 || readFlag() === "sign-out";
-      const isUsedTab = !!tryStorage((storage) => storage.getItem(flag));
+      const bookmark = tryStorage((storage) => storage.getItem(flag));
       // A frame that was loaded meanwhile may serve another visitor.
       if (asker)
         asker.postMessage(
@@ -393,7 +393,8 @@
             fitsHeight: true,
             wanted,
             signOut,
-            isUsedTab,
+            isUsedTab: !!bookmark,
+            bookmark,
             isNews,
             invitation,
           },
@@ -518,8 +519,10 @@
     if (data.type === "used" && readFlag() !== "sign-out") {
       invitation = undefined;
       writeFlag(origin);
-      tryStorage((storage) => storage.setItem(flag, "1"));
+      tryStorage((storage) => storage.getItem(flag) || storage.setItem(flag, "1"));
     }
+    if (data.type === "bookmark" && readFlag() !== "sign-out")
+      tryStorage((storage) => storage.setItem(flag, data.bookmark));
   });
   addEventListener("load", () => drawUnread(badge.textContent));
   // The visitor may have written on another page, while this one was cached or in the background.

@@ -29,13 +29,14 @@ test.describe("the pages while nodes die", () => {
 
   test("say nothing of a failover, name an outage, and deliver what was kept", async () => {
     const { cluster } = office;
-    const [eu, us, ap] = cluster.nodes;
+    const [eu, us] = cluster.nodes;
     await cluster.moveLeader(eu);
     const workspace = { support_addresses: [{ address: HELP, queue: "outage" }] };
     const [agentId] = await office.hire("outage", ["Bruno"], { workspace });
     const desk = await office.startWork(agentId, { expectedErrors });
-    const site = { origins: [ap.origin] };
-    let visitor = await office.visit({ site, expectedErrors });
+    // The visitor's frame comes from a node that dies, and its storage is then out of reach.
+    let visitor = await office.visit({ site: { origins: [us.origin] }, expectedErrors });
+    const nextPage = office.website.publish();
     await visitor.say("Hello");
     await desk.accept("Hello");
     const newcomersPage = await office.browse({ expectedErrors });
@@ -58,7 +59,10 @@ test.describe("the pages while nodes die", () => {
     await test.step("everybody reads of an outage in time", async () => {
       await cluster.kill(us);
       const killedAt = Date.now();
-      [newcomer] = await Promise.all([Visitor.openWidget(newcomersPage), visitor.page.reload()]);
+      [newcomer] = await Promise.all([
+        Visitor.openWidget(newcomersPage),
+        visitor.page.goto(nextPage),
+      ]);
       visitor = await Visitor.findWidget(visitor.page);
 
       await newcomer.waitForText(WIDGET_NOTICE);

@@ -14,6 +14,7 @@ import { readBrowserToken, storeBrowserToken, updateBrowserToken } from "./token
  * @property {boolean} [fitsHeight] True if the loader follows "height". That of 0.2 does not.
  * @property {boolean} [wanted] True if the panel opens as soon as the frame is ready.
  * @property {boolean} [signOut] True if a sign-out is owed.
+ * @property {string} [bookmark] The last frame's place in this tab, from `postBookmark`.
  * @property {boolean} [isUsedTab] True if the visitor has used the chat in this tab and origin.
  * @property {boolean} [isNews] True if the frame has not asked.
  * @property {import("../invitation/card.js").Invitation} [invitation]
@@ -58,6 +59,7 @@ export const isLinked = !!readLink();
 /** The token of the newest chat. */
 export let chatToken = readLink();
 let isLeaving = false;
+let postedBookmark = "";
 
 function readLink() {
   return (!isFramed && new URLSearchParams(location.hash.slice(1)).get("link")) || "";
@@ -129,10 +131,32 @@ function takeCookie() {
   return isSameTab ? memory : { ...memory, open: false, chatId: undefined };
 }
 
+/**
+ * Gives the loader the part of the memory that has no text. The memory itself is stored with this
+ * node's origin, so the next page cannot read it if the node has died.
+ * @param {Memory} [memory]
+ */
+function postBookmark(memory) {
+  if (!memory && !postedBookmark && !context.bookmark) return;
+
+  const { open, chatId, lastNumber, person } = memory ?? {};
+  const bookmark = JSON.stringify({ node: location.origin, open, chatId, lastNumber, person });
+  if (bookmark !== postedBookmark) postToSite({ type: "bookmark", bookmark });
+  postedBookmark = bookmark;
+}
+
+/** Returns the place at which another node's frame has left this tab, if any. @returns {Memory} */
+function readBookmark() {
+  const { node, open, chatId, lastNumber, person } = JSON.parse(context.bookmark ?? "{}");
+  const isUsable = node && node !== location.origin && (!person || person === readPerson());
+  return isUsable ? { open, chatId, lastNumber } : {};
+}
+
 /** Stores the tab's memory, or deletes it. @param {Memory} [state] */
 export function remember(state, isPageEnding = false) {
   if (isLeaving && state) return;
   const memory = state && { ...state, person: readPerson(), pages: history.length };
+  postBookmark(memory);
   try {
     if (memory) sessionStorage[location.pathname] = JSON.stringify(memory);
     else sessionStorage.removeItem(location.pathname);
@@ -154,7 +178,7 @@ function readMemory() {
 function recall() {
   try {
     const memory = readMemory();
-    if (!memory.person || memory.person === readPerson()) return memory;
+    if (!memory.person || memory.person === readPerson()) return { ...memory, ...readBookmark() };
   } catch {
     // Nothing is stored.
   }

@@ -1,6 +1,16 @@
 // The visitor's thread of chats, and the calls that load and change it.
 import { batch, computed, effect, signal } from "@preact/signals";
-import { API, ApiError, call, createId, restores, retry, service, watch } from "../shared/api.js";
+import {
+  API,
+  ApiError,
+  call,
+  createId,
+  nodes,
+  restores,
+  retry,
+  service,
+  watch,
+} from "../shared/api.js";
 import { Conversation } from "../shared/conversation.js";
 import { playChime } from "../shared/elements.js";
 import { parseTimestamp, toDuration } from "../shared/time.js";
@@ -23,6 +33,8 @@ import { panel, publicPanel, t } from "./words.js";
 /** The visitor counts as absent after this time without a stream. */
 const RECONNECT_TIMEOUT_MS = 30_000;
 const REFRESH_MS = 30_000;
+/** A panel without a chat reads its outlook once more after this time, to learn of an outage. */
+const SECOND_LOOK_MS = 10_000;
 /** The thread shows this many chats at first, and this many more on demand. */
 const CHATS_PER_PAGE = 3;
 
@@ -379,6 +391,13 @@ service.subscribe((state) => {
   if (state === "up" || state === "silent" || panel.peek()) return;
   if (!publicPanel.peek()) loadPublicPanel().catch(() => {});
   if (!recalled.peek().length) recallChat();
+});
+
+// A node needs a moment to notice that the others are gone. A page that knows them asks them all.
+effect(() => {
+  if (nodes || !open.value || current.value) return;
+  const timer = setTimeout(() => loadOutlook().catch(() => {}), SECOND_LOOK_MS);
+  return () => clearTimeout(timer);
 });
 
 // The outlook from before an outage is out of date.
