@@ -41,6 +41,10 @@ async fn commands_count_what_they_destroy_and_ask_first() {
     let applied = run_line(&node, &(put_widget("blog") + " --yes")).await;
     assert!(applied.contains(lost), "{applied}");
 
+    // Skipping the wait of a retention asks, even if nothing is archived yet.
+    let shorter = apply("workspace: {event_retention_days: 4}") + " --delete-now";
+    expect_question(&node, &shorter).await;
+
     // Ending access does not ask.
     run_line(&node, &apply("queues: [{id: old, supervisors: [a, b]}]")).await;
     let applied = run_line(&node, &apply("queues: [{id: old, supervisors: [a]}]")).await;

@@ -150,7 +150,9 @@ pub(super) fn confirm_plan(
 ) -> Result<(), CliError> {
     let has_loss = |kind| plan.losses.iter().any(|loss| loss.kind() == kind);
     let removes_objects = count_changes(plan, api::ChangeKind::Removed) > 0;
-    if !removes_objects && !plan.losses.iter().any(|loss| loss.needs_confirmation) {
+    // The node counts only what it has archived, and without the wait nothing can be taken back.
+    let skips_wait = request.delete_now && !plan.changes.is_empty();
+    if !removes_objects && !skips_wait && !plan.losses.iter().any(|loss| loss.needs_confirmation) {
         return Ok(());
     }
 
