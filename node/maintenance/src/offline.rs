@@ -530,7 +530,8 @@ impl NewClusterArgs {
         format!(
             "{data} holds node {id} of the new cluster '{cluster}': {}\n\
              Next: meridian-node --node-id {id} --region {region} --cluster {cluster} --data-dir {data} --peer-listen 0.0.0.0:{} --ca FILE --cert FILE --key FILE ...\n\
-             then add the others, each on an empty directory: meridian cluster members add-learner, then promote",
+             then add the others, each on an empty directory: meridian cluster members add-learner, then promote\n\
+             Email, bots and hooks start paused. Unless this is a trial, run `meridian deliveries resume`.",
             describe_backup(header),
             self.peer_address
                 .rsplit_once(':')
