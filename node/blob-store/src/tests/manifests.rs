@@ -72,7 +72,7 @@ async fn a_backup_of_release_0_2_keeps_its_parts_until_it_expires() {
         assert_eq!(manifest.exists(), is_kept, "{day}");
     }
 
-    // That release sweeps only if it finds such a manifest for every backup.
+    // Release 0.2 deletes parts only if every backup has a `.parts` file, so new ones have none.
     let files = f.list_files().await;
     assert!(files.iter().all(|key| !key.ends_with(".parts")));
 }
