@@ -155,12 +155,15 @@ pub fn describe_staffing_change(change: &api::StaffingChange, office: &str) -> S
                 before.to
             )
         }
-        None => format!(
-            "{office}: add {} of {} for {hours}, {days} (+{:.0} hours a week).",
-            pluralize(change.added as usize, "speaker"),
-            change.languages.join(" and "),
-            change.extra_hours
-        ),
+        None => {
+            let count = change.added as usize;
+            let who = match change.languages.join(" and ").as_str() {
+                "" => pluralize(count, "agent"),
+                languages => format!("{} of {languages}", pluralize(count, "speaker")),
+            };
+            let extra = change.extra_hours;
+            format!("{office}: add {who} for {hours}, {days} (+{extra:.0} hours a week).")
+        }
     };
     printable(&sentence)
 }

@@ -20,6 +20,17 @@ import { formatList, formatShare, t } from "./text.js";
 
 const { bdi, div, h2, p, span, table, tbody, td, th, thead, tr } = tags;
 
+/** The words for each meaning of a column. @type {Record<string, Parameters<typeof t>[0]>} */
+const COLUMNS = {
+  time: "column_time",
+  time_zone: "column_zone",
+  language: "column_language",
+  queue: "column_queue",
+  minutes: "column_minutes",
+  seconds: "column_seconds",
+  chats: "column_chats",
+};
+
 await loadStyle("staffing/plan.css");
 
 /** Returns the figure that a goal concerns. @param {Api.Plan | Api.PlanLanguage} owner */
@@ -100,6 +111,19 @@ function rateChange({ figure: { change = 0, margin = 0 } = {}, isLoss = false })
   return change < 0 === isLoss ? "better" : "now";
 }
 
+/** @param {string[]} values Pairs of a heading and its meaning. */
+function describeColumns(values) {
+  return values.flatMap((heading, index) => {
+    if (index % 2) return [];
+
+    const [meaning, language] = values[index + 1].split(":");
+    const words = language
+      ? t("column_chatsIn", { language: formatLanguage(language) })
+      : t(COLUMNS[meaning] ?? "column_ignored");
+    return `${heading} (${words})`;
+  });
+}
+
 /** Words a limit of a plan. A kind without a text is shown in English. @param {Api.PlanNote} note */
 function describeNote({ kind, text, values = [] }) {
   const [first, second] = values.map(Number);
@@ -113,6 +137,8 @@ function describeNote({ kind, text, values = [] }) {
       return t(kind, { chats: first, days: formatUnit(second, "day") });
     case "PLAN_NOTE_KIND_VOLUMES":
       return t(kind, { chats: first, timeZone: nameZone(values[1]) });
+    case "PLAN_NOTE_KIND_COLUMNS":
+      return t(kind, { columns: formatList(describeColumns(values)) });
     case "PLAN_NOTE_KIND_OMITTED_DATES":
       return t(kind, { dates: formatList(values.map(formatDay)) });
     case "PLAN_NOTE_KIND_UNLIKE_HISTORY":

@@ -36,10 +36,9 @@ export function renderSentence(change) {
     to: formatHours(after),
   };
   if (added) {
-    const who = t("speakers", {
-      count: added,
-      languages: formatList(languages.map(formatLanguage)),
-    });
+    const who = languages.length
+      ? t("speakers", { count: added, languages: formatList(languages.map(formatLanguage)) })
+      : t("people", { count: added });
     return renderText("addSpeakers", { who: strong({}, who) }, values);
   }
 

@@ -45,6 +45,22 @@ pub(super) fn note_volumes(chats: f64, zone: &str) -> PlanNote {
     build_note(PlanNoteKind::Volumes, text, values)
 }
 
+/// Says how a CSV was read. Each column is its heading and its meaning.
+pub(super) fn note_columns(columns: &[[String; 2]]) -> PlanNote {
+    let parts = columns.iter().map(|[heading, meaning]| {
+        let words = match meaning.as_str() {
+            "time" => "day or hour",
+            "time_zone" => "time zone",
+            "minutes" => "handle time in minutes",
+            "seconds" => "handle time in seconds",
+            other => other,
+        };
+        format!("{heading} = {}", words.replace(':', " in "))
+    });
+    let text = format!("The CSV's columns: {}.", Vec::from_iter(parts).join(", "));
+    build_note(PlanNoteKind::Columns, text, columns.concat())
+}
+
 /// Returns a note if there are any dates.
 pub(super) fn note_omitted_dates(dates: impl IntoIterator<Item = String>) -> Option<PlanNote> {
     let (dates, list) = list_first(dates)?;

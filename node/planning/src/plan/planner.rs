@@ -13,7 +13,8 @@ use super::dates::ChangedDates;
 use super::demand::{estimate_forecast, thin_work};
 use super::history::{History, HistoryBuilder};
 use super::notes::{
-    note_assumed_work, note_longer_wrap_up, note_no_shifts, note_omitted_dates, note_thin_history,
+    note_assumed_work, note_columns, note_longer_wrap_up, note_no_shifts, note_omitted_dates,
+    note_thin_history,
 };
 use super::summary::{Pair, Run, Summary};
 use super::variant::{States, Variant, measure_own_habits};
@@ -315,6 +316,7 @@ impl Job {
             self.base
                 .notes
                 .push(volumes.replace_demand(&mut forecast, &work));
+            self.base.notes.push(note_columns(&volumes.columns));
             omitted = volumes.list_omitted(&forecast.week);
         }
         if self.states.is_reweighed() {

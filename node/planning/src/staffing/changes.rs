@@ -84,9 +84,16 @@ pub(super) fn build_speaker(team: &Team, demand: &Demand, languages: &[String]) 
     let colleagues = team.members.iter().map(|member| &member.agent);
     let colleagues = colleagues.filter(|a| a.queues.iter().any(|id| queues.contains(id)));
     let alike = colleagues.max_by_key(|agent| wanted.iter().any(|tag| speaks(agent, tag)));
+    // Any language serves visitors whose own is unknown, and no proposal shows this one.
+    let any = ["en".to_owned()];
+    let spoken = if languages.is_empty() {
+        &any[..]
+    } else {
+        languages
+    };
     api::Agent {
         name: "Added speaker".to_owned(),
-        languages: Vec::from_iter(languages.iter().map(|language| api::SpokenLanguage {
+        languages: Vec::from_iter(spoken.iter().map(|language| api::SpokenLanguage {
             language: language.clone(),
             level: api::LanguageLevel::Fluent.into(),
         })),

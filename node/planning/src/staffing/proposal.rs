@@ -82,24 +82,24 @@ pub(super) fn make_proposal(
     draft.add_speakers(rota, judge, best, goal + ADDED_MARGIN)
 }
 
-/// Returns one recruit for each language of the visitors.
+/// Returns one recruit for each language of the visitors, or else one without a language.
 fn list_recruits(team: &Team, demand: &mut Demand) -> Vec<Recruit> {
-    let mut languages = demand.list_languages();
-    languages.retain(|language| is_known_language(language));
-    if languages.is_empty() {
-        let spoken = team.members.iter().flat_map(|m| &m.agent.languages).next();
-        languages.push(spoken.map_or("en", |spoken| &spoken.language));
+    let known = demand.list_languages().into_iter();
+    let known = known.filter(|language| is_known_language(language));
+    let mut kinds = Vec::from_iter(known.map(|language| vec![language.to_owned()]));
+    if kinds.is_empty() {
+        kinds.push(Vec::new());
     }
 
-    Vec::from_iter(languages.into_iter().map(|language| {
-        let speaker = build_speaker(team, demand, &[language.to_owned()]);
+    Vec::from_iter(kinds.into_iter().map(|languages| {
+        let speaker = build_speaker(team, demand, &languages);
         let mut is_local = vec![false; team.offices.len()];
         for member in &team.members {
-            is_local[member.office] |= speaks(&member.agent, language);
+            is_local[member.office] |= languages.iter().all(|it| speaks(&member.agent, it));
         }
 
         Recruit {
-            language: language.to_owned(),
+            languages,
             profile: demand.add_profile(&speaker),
             is_local,
         }
@@ -228,7 +228,9 @@ impl Draft<'_> {
             *gain += own_gain;
             change.region_id.clone_from(&office.region.id);
             change.added += 1;
-            change.languages = vec![self.recruits[position.recruit].language.clone()];
+            change
+                .languages
+                .clone_from(&self.recruits[position.recruit].languages);
             change.after = Some(position.shift.to_api(0));
         }
         sentences.into_values().collect()

@@ -221,7 +221,7 @@ impl MoveSearch<'_> {
 
 /// A speaker whom an office could add.
 pub(super) struct Recruit {
-    pub language: String,
+    pub languages: Vec<String>,
     pub profile: usize,
     /// True for each office in which somebody speaks the language.
     pub is_local: Vec<bool>,

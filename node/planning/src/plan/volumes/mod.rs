@@ -3,6 +3,7 @@
 //! A row for a weekday repeats. Rows for a coming date replace it on that date. A file that has
 //! only past dates is an export of another tool, and is averaged by weekday.
 
+mod columns;
 mod parse;
 #[cfg(test)]
 mod tests;
@@ -31,6 +32,8 @@ pub(super) struct Volumes {
     rows: Vec<Row>,
     /// The queue of the rows that name none, if the record does not tell.
     main_queue: String,
+    /// The heading and the meaning of each column.
+    pub columns: Vec<[String; 2]>,
 }
 
 /// The chats of one language in one local hour.

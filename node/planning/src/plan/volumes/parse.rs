@@ -6,9 +6,11 @@ use jiff::Timestamp;
 use jiff::civil::{Date, Weekday};
 use jiff::fmt::temporal::Pieces;
 use jiff::tz::{Offset, TimeZone};
+use meridian_core::model::language::UNDETERMINED;
 use meridian_core::state::State;
 use meridian_time::{Millis, UtcTime};
 
+use super::columns::{Column, parse_columns};
 use super::{Day, Row, Volumes};
 use crate::measurement::Scope;
 use crate::plan::dates::find_zone;
@@ -17,6 +19,8 @@ use crate::plan::dates::find_zone;
 const ROWS_MAX: usize = 200_000;
 /// Maximum number of pairs of a language and a queue.
 const STREAMS_MAX: usize = 500;
+/// Maximum number of columns.
+const COLUMNS_MAX: usize = 600;
 const CHATS_MAX: f64 = 100_000.0;
 const MINUTES_MAX: f64 = 480.0;
 /// The furthest date. Schedules are resolved for not much longer.
@@ -46,11 +50,11 @@ pub struct VolumesError {
 /// The problem of a line, with its cure.
 #[derive(Debug, thiserror::Error)]
 pub enum Problem {
-    #[error("begin with a line of headings, such as day,hour,language,chats")]
+    #[error("begin with a line of headings, such as day,hour,chats")]
     NoHeadings,
     #[error(
         "the heading '{0}' is unknown; use day, hour, language, chats, queue, time_zone, minutes, \
-         or the code of a language, such as de"
+         or the code of a language, such as de or fil-PH"
     )]
     UnknownHeading(String),
     #[error("it has more cells than headings; put numbers with a comma in quotes")]
@@ -101,42 +105,6 @@ impl VolumesError {
     }
 }
 
-/// The meaning of a column.
-#[derive(Debug, PartialEq)]
-enum Column {
-    /// The day, the hour, or both.
-    Time,
-    Zone,
-    Language,
-    Queue,
-    Minutes,
-    /// The chats of the language in the heading; `None` = of the row's language.
-    Chats(Option<String>),
-    Ignored,
-}
-
-impl Column {
-    fn parse(heading: &str) -> Result<Self, Problem> {
-        Ok(
-            match heading.to_lowercase().replace([' ', '-'], "_").as_str() {
-                "time" | "hour" | "day" | "weekday" | "date" | "start" => Self::Time,
-                "time_zone" | "timezone" | "zone" => Self::Zone,
-                "language" => Self::Language,
-                "queue" => Self::Queue,
-                "minutes" => Self::Minutes,
-                "chats" | "volume" | "contacts" => Self::Chats(None),
-                "" | "total" | "sum" | "note" | "notes" => Self::Ignored,
-                _ => {
-                    let tag = parse_language(heading);
-                    Self::Chats(Some(
-                        tag.map_err(|_| Problem::UnknownHeading(quote(heading)))?,
-                    ))
-                }
-            },
-        )
-    }
-}
-
 impl Volumes {
     /// Reads a file. Times without a zone are those of the office with the most people.
     pub fn parse(
@@ -151,12 +119,29 @@ impl Volumes {
             .filter(|(_, text)| text.contains(char::is_alphanumeric) && !text.starts_with("sep="));
 
         let (first, headings) = lines.next().ok_or(fail(1, Problem::NoHeadings))?;
-        let reader = Reader::new(headings, state, scope, now).map_err(|it| fail(first, it))?;
+        let delimiter = ['\t', ';'].into_iter().find(|it| headings.contains(*it));
+        let delimiter = delimiter.unwrap_or(',');
+        let headings = split_cells(headings, delimiter);
+        if headings.len() > COLUMNS_MAX {
+            return Err(fail(first, Problem::TooLarge));
+        }
+
+        let (numbers, lines): (Vec<usize>, Vec<_>) = lines
+            .map(|(line, text)| (line, split_cells(text, delimiter)))
+            .unzip();
+        let reader = Reader {
+            delimiter,
+            columns: parse_columns(&headings, &lines, state).map_err(|it| fail(first, it))?,
+            zone: find_main_zone(state, scope),
+            state,
+            scope,
+            now,
+        };
 
         let mut rows = Vec::new();
         let mut streams = BTreeSet::new();
-        for (line, text) in lines {
-            let more = reader.read_line(text).map_err(|it| fail(line, it))?;
+        for (line, cells) in numbers.into_iter().zip(&lines) {
+            let more = reader.read_line(cells).map_err(|it| fail(line, it))?;
             streams.extend(
                 more.iter()
                     .map(|it| (it.language.clone(), it.queue.clone())),
@@ -172,7 +157,15 @@ impl Volumes {
         drop_unfilled_rows(&mut rows, now);
 
         let main_queue = find_main_queue(state, scope).ok_or(fail(first, Problem::NoQueue))?;
-        Ok(Self { rows, main_queue })
+        let columns = headings.iter().zip(&reader.columns);
+        let named = columns.filter(|(heading, _)| !heading.is_empty());
+        Ok(Self {
+            rows,
+            main_queue,
+            columns: named
+                .map(|(heading, it)| [quote(heading), it.describe()])
+                .collect(),
+        })
     }
 }
 
@@ -227,45 +220,8 @@ struct Reader<'a> {
     now: UtcTime,
 }
 
-impl<'a> Reader<'a> {
-    fn new(
-        headings: &str,
-        state: &'a State,
-        scope: &'a Scope,
-        now: UtcTime,
-    ) -> Result<Self, Problem> {
-        let delimiter = ['\t', ';'].into_iter().find(|it| headings.contains(*it));
-        let delimiter = delimiter.unwrap_or(',');
-        let columns = Vec::from_iter(
-            split_cells(headings, delimiter)
-                .iter()
-                .map(|it| Column::parse(it)),
-        );
-        if !columns.iter().any(|it| matches!(it, Ok(Column::Time))) {
-            return Err(Problem::NoHeadings);
-        }
-
-        let columns: Vec<_> = columns.into_iter().collect::<Result<_, _>>()?;
-        let is_wide = columns
-            .iter()
-            .any(|it| matches!(it, Column::Chats(Some(_))));
-        let is_long = columns.contains(&Column::Chats(None)) && columns.contains(&Column::Language);
-        if is_wide == is_long || (is_wide && columns.contains(&Column::Chats(None))) {
-            return Err(Problem::NoHeadings);
-        }
-
-        Ok(Self {
-            delimiter,
-            columns,
-            zone: find_main_zone(state, scope),
-            state,
-            scope,
-            now,
-        })
-    }
-
-    fn read_line(&self, text: &str) -> Result<Vec<Row>, Problem> {
-        let cells = split_cells(text, self.delimiter);
+impl Reader<'_> {
+    fn read_line(&self, cells: &[String]) -> Result<Vec<Row>, Problem> {
         if cells
             .iter()
             .skip(self.columns.len())
@@ -276,7 +232,7 @@ impl<'a> Reader<'a> {
         let cells = self
             .columns
             .iter()
-            .zip(&cells)
+            .zip(cells)
             .filter(|(_, it)| !it.is_empty());
         let join = |wanted: Column| {
             let own = cells.clone().filter(|(column, _)| **column == wanted);
@@ -289,16 +245,15 @@ impl<'a> Reader<'a> {
         }
         let time = self.parse_time(&time, &join(Column::Zone))?;
         let queue = self.parse_queue(&join(Column::Queue))?;
-        let minutes = Some(join(Column::Minutes)).filter(|it| !it.is_empty());
-        let minutes = minutes
-            .map(|it| self.parse_number(&it, MINUTES_MAX))
-            .transpose()?;
+        let minutes = self.parse_work(&join(Column::Minutes), 60.0)?;
+        let seconds = self.parse_work(&join(Column::Seconds), 1.0)?;
 
         let row_language = join(Column::Language);
         let mut rows = Vec::new();
         for (column, cell) in cells.clone() {
             let language = match column {
                 Column::Chats(Some(language)) => language.clone(),
+                Column::Chats(None) if row_language.is_empty() => UNDETERMINED.to_owned(),
                 Column::Chats(None) => parse_language(&row_language)?,
                 _ => continue,
             };
@@ -310,7 +265,7 @@ impl<'a> Reader<'a> {
                 language: language.clone(),
                 queue: queue.clone(),
                 chats,
-                work_ms: minutes.filter(|it| *it > 0.0).map(|it| it * 60_000.0),
+                work_ms: minutes.or(seconds),
             }));
         }
         Ok(rows)
@@ -347,6 +302,25 @@ impl<'a> Reader<'a> {
                 .id
                 .to_string(),
         ))
+    }
+
+    /// Reads a handle time, and returns it in ms. It is `5:30`, `0:05:30`, or a number of units
+    /// that last `unit_s` seconds.
+    fn parse_work(&self, text: &str, unit_s: f64) -> Result<Option<f64>, Problem> {
+        if text.is_empty() {
+            return Ok(None);
+        }
+
+        let max = 60.0 * MINUTES_MAX / unit_s;
+        let seconds = if text.contains(':') {
+            let mut parts = text.split(':').map(|part| part.parse::<u8>().ok());
+            let sum = parts.try_fold(0.0, |sum, part| Some(60.0 * sum + f64::from(part?)));
+            sum.filter(|sum| *sum <= max * unit_s)
+                .ok_or_else(|| Problem::Number(quote(text), max))?
+        } else {
+            self.parse_number(text, max)? * unit_s
+        };
+        Ok((seconds > 0.0).then_some(1_000.0 * seconds))
     }
 
     /// Reads a number. The delimiter tells the meaning of `1,200` and `1.200`, or they are errors.
@@ -482,7 +456,7 @@ fn parse_hour(clock: &str) -> Option<i8> {
     is_short.then_some(hour)
 }
 
-fn parse_language(text: &str) -> Result<String, Problem> {
+pub(super) fn parse_language(text: &str) -> Result<String, Problem> {
     let tag = meridian_language::canonical(&text.replace('_', "-"));
     tag.map_err(|_| Problem::Language(quote(text)))
 }
@@ -498,7 +472,7 @@ fn split_cells(line: &str, delimiter: char) -> Vec<String> {
 }
 
 /// Returns the start of a cell, for an error.
-fn quote(cell: &str) -> String {
+pub(super) fn quote(cell: &str) -> String {
     let printable = cell.chars().filter(|it| !it.is_control());
     printable.take(QUOTED_MAX).collect()
 }

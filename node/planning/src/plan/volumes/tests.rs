@@ -105,6 +105,38 @@ fn minutes_set_the_work() {
 }
 
 #[test]
+fn a_handle_time_is_no_language() {
+    for (heading, cell, meaning) in [
+        ("AHT", "330", "seconds"),
+        ("AHT", "5.5", "minutes"),
+        ("aht", "5:30", "minutes"),
+        ("Handle time", "0:05:30", "minutes"),
+        ("AHT (s)", "330", "seconds"),
+    ] {
+        let volumes = parse(&format!("time,en,{heading}\nMon 9,30,{cell}")).unwrap();
+        let [stream] = &build_forecast(&volumes).streams[..] else {
+            panic!("{heading} has chats");
+        };
+
+        assert_eq!((stream.compute_work_ms() / 1_000.0).round(), 330.0);
+        assert_eq!(volumes.columns[2], [heading, meaning]);
+    }
+}
+
+#[test]
+fn a_file_needs_no_language_and_may_have_other_columns() {
+    let csv = "day,hour,chats,ID,Abandoned\nMon,9,4,17,1";
+    let note = crate::plan::notes::note_columns(&parse(csv).unwrap().columns);
+
+    assert_eq!(describe(csv), "und q 8=4");
+    assert!(
+        note.text
+            .ends_with("chats = chats, ID = ignored, Abandoned = ignored.")
+    );
+    assert_eq!(describe("time,fil-PH\nMon 9,4"), "fil q 8=4");
+}
+
+#[test]
 fn names_the_dates_that_do_not_fit_one_week() {
     let volumes = parse("time,en\n2026-01-06 9,1\n2026-01-20 9,1").unwrap();
     let omitted = volumes.list_omitted(&build_forecast(&volumes).week);
@@ -117,8 +149,20 @@ fn an_error_names_the_line_and_the_cure() {
         (" ", "line 1: begin with a line of headings"),
         ("Mon 09:00,de,12", "line 1: begin with a line of headings"),
         (
-            "time,chats\nMon 9,1",
+            "time,chats,de\nMon 9,1,1",
             "line 1: begin with a line of headings",
+        ),
+        (
+            "time,de,SL\nMon 9,1,80",
+            "line 1: the heading 'SL' is unknown",
+        ),
+        (
+            "time,de,ABN\nMon 9,1,8",
+            "line 1: the heading 'ABN' is unknown",
+        ),
+        (
+            "time,de,AHT\nMon 9,1,5:xx",
+            "line 2: '5:xx' is not a number",
         ),
         (
             "time,German\nMon 9,1",
