@@ -62,6 +62,7 @@ impl PlanJob {
             change,
             busier: request.busier,
             quieter: request.quieter,
+            shrinkage: request.shrinkage,
             volumes_csv: request.volumes_csv,
             queue_ids,
             fixed_agent_ids: agents.filter(|id| !managed.contains(id)).collect(),
@@ -87,6 +88,7 @@ fn check_bounds(request: &RunPlanRequest) -> Result<(), Status> {
         ("days", request.days, 60),
         ("busier", request.busier, 1_000),
         ("quieter", request.quieter, 90),
+        ("shrinkage", request.shrinkage.unwrap_or(0), 80),
         ("staffing.goal", question.map_or(0, |q| q.goal), 99),
     ];
     for (field, value, most) in bounds {

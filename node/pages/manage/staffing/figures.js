@@ -31,6 +31,9 @@ const COLUMNS = {
   chats: "column_chats",
 };
 
+/** The note for each source of the shrinkage. @type {Record<string, Parameters<typeof t>[0]>} */
+const SHRINKAGES = { recorded: "shrinkage_recorded", assumed: "shrinkage_assumed" };
+
 await loadStyle("staffing/plan.css");
 
 /** Returns the figure that a goal concerns. @param {Api.Plan | Api.PlanLanguage} owner */
@@ -137,6 +140,8 @@ function describeNote({ kind, text, values = [] }) {
       return t(kind, { chats: first, days: formatUnit(second, "day") });
     case "PLAN_NOTE_KIND_VOLUMES":
       return t(kind, { chats: first, timeZone: nameZone(values[1]) });
+    case "PLAN_NOTE_KIND_SHRINKAGE":
+      return t(SHRINKAGES[values[1]] ?? "shrinkage_given", { share: formatShare(first) });
     case "PLAN_NOTE_KIND_COLUMNS":
       return t(kind, { columns: formatList(describeColumns(values)) });
     case "PLAN_NOTE_KIND_OMITTED_DATES":

@@ -220,7 +220,7 @@ function renderLimits({ regionId, from, to }) {
 }
 
 export function openOptions() {
-  const { weeks, moveOnly } = question.value;
+  const { weeks, moveOnly, shrinkage } = question.value;
   const shown = listLimits();
 
   /** @param {Record<string, string>} values */
@@ -232,7 +232,12 @@ export function openOptions() {
         to: values[`to ${regionId}`],
       }))
       .filter(({ from, to }) => from && to);
-    editQuestion({ offices, weeks: Number(values.weeks), moveOnly: "moveOnly" in values });
+    editQuestion({
+      offices,
+      weeks: Number(values.weeks),
+      moveOnly: "moveOnly" in values,
+      shrinkage: values.shrinkage ? Number(values.shrinkage) : undefined,
+    });
     return askQuestion();
   }
 
@@ -247,6 +252,14 @@ export function openOptions() {
       input({ type: "checkbox", name: "moveOnly", defaultChecked: moveOnly }),
       t("moveOnly"),
     ),
+    renderField(t("shrinkageField"), {
+      type: "number",
+      name: "shrinkage",
+      min: 0,
+      max: 80,
+      placeholder: t("shrinkageDefault"),
+      defaultValue: String(shrinkage ?? ""),
+    }),
     label({ class: "field" }, t("history"), select({ name: "weeks" }, choices)),
     div({}, renderButton({ label: t("example"), icon: "download", run: saveExample })),
   ];

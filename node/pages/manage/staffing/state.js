@@ -29,6 +29,8 @@ export const question = signal({
   weeks: 4,
   /** More chats, or fewer if it is negative. */
   percent: 0,
+  /** The share of shifts that is lost, in percent. Without it, the recorded share counts. */
+  shrinkage: /** @type {number | undefined} */ (undefined),
   offices: /** @type {Api.OfficeLimits[]} */ ([]),
   moveOnly: false,
 });
@@ -52,6 +54,7 @@ function buildRequest() {
     days: 7 * demand.weeks,
     busier: Math.max(0, demand.percent),
     quieter: Math.max(0, -demand.percent),
+    shrinkage: demand.shrinkage,
     volumesCsv: demand.usesFile ? demand.file?.text : "",
     staffing: { goal, target, anyLanguage, offices, moveOnly },
   };

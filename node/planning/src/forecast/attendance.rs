@@ -123,6 +123,19 @@ impl Habits {
         }
     }
 
+    /// Returns the habits of agents who miss a share of their shifts, and take no other pauses.
+    pub(crate) fn with_shrinkage(share: f64) -> Self {
+        Self {
+            days: Vec::new(),
+            absence: share,
+        }
+    }
+
+    /// Returns true if the habits rest on any recorded working day.
+    pub(crate) fn is_recorded(&self) -> bool {
+        !self.days.is_empty()
+    }
+
     /// Returns the share of their scheduled time in which the agents are at work.
     pub(crate) fn compute_availability(&self) -> f64 {
         let pauses = self.days.iter().flat_map(|day| &day.pauses);

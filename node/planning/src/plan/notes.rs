@@ -45,6 +45,15 @@ pub(super) fn note_volumes(chats: f64, zone: &str) -> PlanNote {
     build_note(PlanNoteKind::Volumes, text, values)
 }
 
+pub(super) fn note_shrinkage(percent: f64, source: &str) -> PlanNote {
+    let text = format!(
+        "Agents lose {percent:.0} % of their shifts to pauses and sickness, as {source}. Use \
+         --shrinkage to try another share."
+    );
+    let values = vec![format!("{percent:.0}"), source.to_owned()];
+    build_note(PlanNoteKind::Shrinkage, text, values)
+}
+
 /// Says how a CSV was read. Each column is its heading and its meaning.
 pub(super) fn note_columns(columns: &[[String; 2]]) -> PlanNote {
     let parts = columns.iter().map(|[heading, meaning]| {

@@ -14,13 +14,13 @@ use super::demand::{estimate_forecast, thin_work};
 use super::history::{History, HistoryBuilder};
 use super::notes::{
     note_assumed_work, note_columns, note_longer_wrap_up, note_no_shifts, note_omitted_dates,
-    note_thin_history,
+    note_shrinkage, note_thin_history,
 };
 use super::summary::{Pair, Run, Summary};
 use super::variant::{States, Variant, measure_own_habits};
 use super::volumes::Volumes;
 use super::{CHATS_MAX, CHATS_MIN, PlanError};
-use crate::forecast::{Forecast, WEEK_MS, Work};
+use crate::forecast::{Forecast, Habits, WEEK_MS, Work};
 use crate::measurement::{Figures, Scope};
 use crate::runs::run_parallel;
 use crate::simulator::advance_state;
@@ -32,6 +32,8 @@ const CHATS_BUDGET: f64 = 60_000.0;
 const RUNS: [u64; 2] = [4, 20];
 /// The number of recorded waits below which a plan is rough.
 const CHATS_FEW: u32 = 200;
+/// The share of their shifts that agents without a record lose, in percent.
+const SHRINKAGE_DEFAULT: u32 = 15;
 /// The share of the progress that a proposal takes, in percent.
 const PROPOSAL_PERCENT: u32 = 60;
 
@@ -95,7 +97,9 @@ impl Planner {
         let next_hour = (history.period.end - Millis::ONE).floor(Millis::HOUR) + Millis::HOUR;
         let dates = ChangedDates::new(&self.states, history.period.end);
         let given_week = self.volumes.as_ref().and_then(|it| it.find_week(next_hour));
-        let is_coming = self.volumes.is_some() || self.setup.staffing.is_some();
+        let is_coming = self.volumes.is_some()
+            || self.setup.staffing.is_some()
+            || self.setup.shrinkage.is_some();
         let week = given_week.or(dates.find_week(next_hour));
 
         let job = Job {
@@ -301,6 +305,22 @@ impl Job {
         Ok(())
     }
 
+    /// Replaces the recorded habits by a given or an assumed shrinkage, and notes which counts.
+    fn choose_shrinkage(&mut self, habits: &mut Habits) {
+        let (percent, source) = match self.setup.shrinkage {
+            Some(percent) => (Some(percent.min(100)), "given"),
+            // The few chats of a first trial say nothing about pauses and sickness.
+            None if habits.is_recorded() && self.history.is_work_known() => (None, "recorded"),
+            None => (Some(SHRINKAGE_DEFAULT), "assumed"),
+        };
+        if let Some(percent) = percent {
+            *habits = Habits::with_shrinkage(f64::from(percent) / 100.0);
+        }
+
+        let percent = 100.0 * (1.0 - habits.compute_availability());
+        self.base.notes.push(note_shrinkage(percent, source));
+    }
+
     /// Returns the forecast of a week, notes its limits, and moves the states to its start.
     fn prepare_week(&mut self, start: UtcTime, volumes: Option<&Volumes>) -> Forecast {
         let scope = read_scope(&self.setup);
@@ -324,6 +344,7 @@ impl Job {
             requests.for_each(|request| request.chat.weight = None);
         }
 
+        self.choose_shrinkage(&mut forecast.behaviour.habits);
         self.add_notes(&forecast, &forecast.week, omitted);
         self.base.notes.extend(note_no_shifts(list_unscheduled(
             &self.states.planned,

@@ -358,6 +358,7 @@ fn volumes_need_no_history() {
     let world = World { days: 0, ..SMALL };
     let setup = api::PlanSetup {
         volumes_csv: "day,hour,en,ja\nMon-Fri,03:00,15,5\nMon-Fri,12:00,20,0".into(),
+        shrinkage: Some(0),
         ..world.build_setup()
     };
     let plan = world.plan(setup, 1, 4);
@@ -370,6 +371,46 @@ fn volumes_need_no_history() {
     );
     assert!(has_note(&plan, "200 chats in this week, with times in UTC"));
     assert!(has_note(&plan, "a chat takes 6m"), "{:?}", plan.notes);
+}
+
+#[test]
+fn shrinkage_is_assumed_recorded_or_given_but_never_added_up() {
+    let new = World { days: 0, ..SMALL };
+    let pausing = World {
+        rest: Some(Millis::from_mins(10)),
+        ..SMALL
+    };
+
+    for (world, shrinkage, note, share) in [
+        (
+            new,
+            None,
+            "15 % of their shifts to pauses and sickness, as assumed",
+            0.85,
+        ),
+        (
+            SMALL,
+            None,
+            " 0 % of their shifts to pauses and sickness, as recorded",
+            1.0,
+        ),
+        (
+            pausing,
+            Some(30),
+            "30 % of their shifts to pauses and sickness, as given",
+            0.7,
+        ),
+    ] {
+        let setup = api::PlanSetup {
+            volumes_csv: "day,hour,chats\nMon,03:00,5".into(),
+            shrinkage,
+            ..world.build_setup()
+        };
+        let plan = world.plan(setup, 1, 8);
+
+        assert!(has_note(&plan, note), "{:?}", plan.notes);
+        assert_near(plan.staff_hours.unwrap().replayed() / 168.0, share, 0.06);
+    }
 }
 
 #[test]

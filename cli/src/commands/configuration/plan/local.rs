@@ -108,6 +108,7 @@ fn build_setup(
         current: Some(current),
         busier: request.busier,
         quieter: request.quieter,
+        shrinkage: request.shrinkage,
         without: command.without.clone(),
         volumes_csv: request.volumes_csv,
         queue_ids: request.queue_ids,

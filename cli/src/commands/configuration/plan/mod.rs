@@ -50,6 +50,9 @@ pub struct PlanCommand {
     #[arg(long, value_name = "PERCENT", value_parser = parse_percent::<0, 90>)]
     #[arg(conflicts_with = "busier")]
     quieter: Option<u32>,
+    /// Share of shifts lost to pauses and sickness; defaults to the recorded one, or else to 15%
+    #[arg(long, value_name = "PERCENT", value_parser = parse_percent::<0, 80>)]
+    shrinkage: Option<u32>,
     /// CSV of hourly chats by language; with a whole configuration in --file, no cluster is needed
     #[arg(long, value_name = "PATH")]
     volumes: Option<String>,
@@ -183,6 +186,7 @@ fn build_request(command: &PlanCommand) -> Result<api::RunPlanRequest, CliError>
         days: command.days.unwrap_or(days),
         busier: command.busier.unwrap_or(0),
         quieter: command.quieter.unwrap_or(0),
+        shrinkage: command.shrinkage,
         volumes_csv: match &command.volumes {
             Some(path) => read_volumes(path)?,
             None => String::new(),
