@@ -155,6 +155,8 @@ export function renderProposal(answer, staffing) {
     isOutOfReach &&
     p({}, t("outOfReach"), " ", renderButton({ label: t("options"), run: openOptions }, "link"));
   const { changes = [] } = staffing;
+  if (!answer.isSaved && changes.some(({ added }) => !added))
+    remarks.push(p({}, renderButton({ label: t("pinSomebody"), run: openOptions }, "link")));
 
   return section(
     { class: "proposal" },

@@ -219,9 +219,27 @@ function renderLimits({ regionId, from, to }) {
   );
 }
 
+/** Lists the people who are pinned, and those whom the proposal on screen moves. */
+function listPinnable() {
+  const changes = answer.value?.run.state.value.plan?.staffing?.changes ?? [];
+  const people = [...question.value.pinned, ...changes.flatMap(({ people = [] }) => people)];
+  return [...new Map(people.map((person) => [person.agentId, person])).values()];
+}
+
+/** @param {Api.StaffingPerson} person */
+function renderPin({ agentId, name }) {
+  const defaultChecked = question.value.pinned.some((other) => other.agentId === agentId);
+  return label(
+    { class: "choice" },
+    input({ type: "checkbox", name: `pin ${agentId}`, defaultChecked }),
+    bdi({}, name ?? agentId),
+  );
+}
+
 export function openOptions() {
   const { weeks, moveOnly, shrinkage } = question.value;
   const shown = listLimits();
+  const people = listPinnable();
 
   /** @param {Record<string, string>} values */
   function submit(values) {
@@ -236,6 +254,7 @@ export function openOptions() {
       offices,
       weeks: Number(values.weeks),
       moveOnly: "moveOnly" in values,
+      pinned: people.filter(({ agentId }) => `pin ${agentId}` in values),
       shrinkage: values.shrinkage ? Number(values.shrinkage) : undefined,
     });
     return askQuestion();
@@ -247,6 +266,7 @@ export function openOptions() {
   const fields = [
     p({ class: "soft" }, t("limitsHint")),
     shown.map(renderLimits),
+    people.length > 0 && fieldset({}, legend({}, t("pinned")), people.map(renderPin)),
     label(
       { class: "choice" },
       input({ type: "checkbox", name: "moveOnly", defaultChecked: moveOnly }),

@@ -33,6 +33,8 @@ export const question = signal({
   shrinkage: /** @type {number | undefined} */ (undefined),
   offices: /** @type {Api.OfficeLimits[]} */ ([]),
   moveOnly: false,
+  /** The people whose shifts must stay. */
+  pinned: /** @type {Api.StaffingPerson[]} */ ([]),
 });
 export const answer = signal(/** @type {Answer | undefined} */ (undefined));
 /** The weekday that the manager has chosen for the grid, from 0 for Monday. */
@@ -47,7 +49,8 @@ export function editQuestion(changes) {
 
 /** @returns {Api.RunPlanRequest} */
 function buildRequest() {
-  const { goal, seconds, anyLanguage, offices, moveOnly, ...demand } = question.value;
+  const { goal, seconds, anyLanguage, offices, moveOnly, pinned, ...demand } = question.value;
+  const pinnedAgentIds = pinned.map(({ agentId = "" }) => agentId);
   const target = seconds ? toDuration(1000 * seconds) : undefined;
   return {
     queueIds: demand.queueId ? [demand.queueId] : [],
@@ -56,7 +59,7 @@ function buildRequest() {
     quieter: Math.max(0, -demand.percent),
     shrinkage: demand.shrinkage,
     volumesCsv: demand.usesFile ? demand.file?.text : "",
-    staffing: { goal, target, anyLanguage, offices, moveOnly },
+    staffing: { goal, target, anyLanguage, offices, moveOnly, pinnedAgentIds },
   };
 }
 

@@ -54,6 +54,9 @@ pub enum StaffingError {
     /// A region does not exist.
     #[error("there is no region '{0}'")]
     UnknownOffice(String),
+    /// A pinned agent does not exist.
+    #[error("there is no agent '{0}' to pin; give an agent's id")]
+    UnknownAgent(String),
     /// The limits of a region are no times of day.
     #[error("the hours of region '{0}' are invalid; use HH:MM, such as 09:30")]
     Hours(String),
@@ -102,12 +105,18 @@ pub fn propose(
     let mut counted = forecast.streams.iter().filter(|stream| stream.is_counted);
     let any_language = question.any_language || !counted.any(|s| is_known_language(&s.language));
 
+    let pinned = &question.pinned_agent_ids;
+    let is_known = |id: &&String| state.agents().contains_key(&id.as_str().into());
+    if let Some(id) = pinned.iter().find(|id| !is_known(id)) {
+        return Err(StaffingError::UnknownAgent(id.clone()));
+    }
+
     let week = Week {
         start: forecast.week.start,
     };
     let team = Team::read(state, week, &question.offices, |agent| {
         let is_in_scope = agent.queues.iter().any(|id| forecast.scope.contains(id));
-        is_in_scope && !fixed_agent_ids.contains(&agent.id)
+        is_in_scope && !fixed_agent_ids.contains(&agent.id) && !pinned.contains(&agent.id)
     })?;
     let mut demand = Demand::new(forecast, &team, any_language);
     let mut judge = Judge::new(forecast, any_language, report);

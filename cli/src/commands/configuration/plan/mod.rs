@@ -83,6 +83,9 @@ struct StaffingArgs {
     /// Only move shifts, and add nobody
     #[arg(long)]
     move_only: bool,
+    /// Keep this agent's shifts as they are; repeatable
+    #[arg(long = "pin", value_name = "AGENT")]
+    pinned: Vec<String>,
     /// Local hours within which a region's shifts may lie, such as lisbon=07:00-20:00; repeatable
     #[arg(long = "office", value_name = "REGION=HOURS", value_parser = parse_office)]
     offices: Vec<api::OfficeLimits>,
@@ -101,6 +104,7 @@ impl StaffingArgs {
             any_language: self.any_language,
             offices: self.offices.clone(),
             move_only: self.move_only,
+            pinned_agent_ids: self.pinned.clone(),
             ..Default::default()
         })
     }

@@ -264,6 +264,22 @@ fn a_proposal_keeps_the_limits_and_the_fixed_people() {
 }
 
 #[test]
+fn a_pinned_person_stays_and_a_colleague_moves() {
+    let state = build_state(&build_config());
+    let pin = |ids: &[&str]| {
+        let question = api::StaffingQuestion {
+            pinned_agent_ids: ids.iter().map(|id| (*id).into()).collect(),
+            ..ask_for_moves()
+        };
+        propose(&state, &build_late_forecast(), &question, &[], &mut |_| ())
+    };
+
+    let staffing = pin(&["ana", "cem", "dee", "eli"]).unwrap().staffing;
+    assert_eq!(list_moved(&staffing), ["ben"]);
+    assert!(matches!(pin(&["Ana"]), Err(StaffingError::UnknownAgent(_))));
+}
+
+#[test]
 fn default_limits_allow_no_night_that_the_region_does_not_work() {
     for (day, limits) in [
         (["09:00", "17:00"], ["07:00", "21:00"]),
