@@ -9,7 +9,7 @@ use meridian_report_store::report::{is_known_language, strip_subtags};
 use meridian_time::Millis;
 
 use super::hours::{SLOT_MINUTES, SLOTS};
-use super::model::{self, Model, Profile};
+use super::model::{self, BUSY_CHATS_MIN, Model, Profile};
 use super::team::Team;
 use crate::forecast::{Forecast, Stream};
 
@@ -47,7 +47,7 @@ impl<'a> Demand<'a> {
 
         let streams = forecast.streams.iter().map(|stream| {
             let queue = queues.partition_point(|id| *id < stream.queue.as_str());
-            let open = cover_open_slots(team, &serving[queue], stream.is_live);
+            let open = cover_open_slots(forecast, team, &serving[queue], stream.is_live);
             build_stream(forecast, team, stream, queue, &open, any_language)
         });
         let capacities = team.members.iter().map(|member| member.agent.capacity);
@@ -157,9 +157,11 @@ fn list_serving(forecast: &Forecast, team: &Team, id: &str) -> Vec<String> {
     Vec::from_iter([id.to_owned()].into_iter().chain(others))
 }
 
-/// Returns the share of each slot in which any of these queues takes chats. A backlog moves only
-/// while somebody is on shift.
-fn cover_open_slots(team: &Team, ids: &[String], is_live: bool) -> Vec<f64> {
+/// Returns the share of each slot in which any of these queues takes chats.
+///
+/// A backlog moves only while somebody is on shift. That includes the busy hours that a proposal
+/// will staff, or else the offices' days, so that a team without people has its emails too.
+fn cover_open_slots(forecast: &Forecast, team: &Team, ids: &[String], is_live: bool) -> Vec<f64> {
     let queues = ids.iter().filter_map(|id| find_queue(team, id));
     let open = cover_any(team, queues.map(|queue| team.list_open_spans(queue)));
     if is_live {
@@ -168,7 +170,19 @@ fn cover_open_slots(team: &Team, ids: &[String], is_live: bool) -> Vec<f64> {
 
     let members = team.members.iter();
     let members = members.filter(|m| m.agent.queues.iter().any(|id| ids.contains(id)));
-    let staffed = cover_any(team, members.map(|member| member.list_spans(0)));
+    let mut staffed = cover_any(team, members.map(|member| member.list_spans(0)));
+    for (slot, share) in staffed.iter_mut().enumerate() {
+        let live = forecast.streams.iter();
+        let live = live.filter(|stream| stream.is_live && ids.contains(&stream.queue));
+        if live.map(|stream| stream.chats[slot / 2]).sum::<f64>() >= BUSY_CHATS_MIN {
+            *share = 1.0;
+        }
+    }
+
+    if staffed.iter().all(|share| *share == 0.0) {
+        let days = team.offices.iter().map(|office| &office.region.schedule);
+        staffed = cover_any(team, days.filter_map(|day| team.list_spans(day)));
+    }
     Vec::from_iter(open.iter().zip(staffed).map(|(a, b)| a.min(b)))
 }
 

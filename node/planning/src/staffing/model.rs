@@ -8,6 +8,8 @@
 
 use super::erlang::{Pool, Service, compute_speed, find_least};
 
+/// The chats from which an hour is busy: five, less a rounding error. Other hours are thin.
+pub(super) const BUSY_CHATS_MIN: f64 = 4.999;
 /// Number of rounds in which agents move towards their busiest streams.
 const BALANCING_ROUNDS: usize = 8;
 /// An amount of staff or load that counts as none.

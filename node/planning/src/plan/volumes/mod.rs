@@ -24,6 +24,7 @@ pub use self::parse::VolumesError;
 use super::dates::{to_local, to_utc};
 use super::notes::note_volumes;
 use crate::forecast::{Forecast, Request, Stream, WEEK_HOURS, WEEK_MS, Work};
+use crate::measurement::UNCOUNTED_PREFIX;
 
 /// The rows of a CSV.
 #[derive(Debug)]
@@ -154,13 +155,16 @@ impl Volumes {
 
     /// Replaces the demand of the forecast's queues, and returns the note that says so.
     ///
-    /// The record still gives the chats of other queues, and the queues of rows without one.
+    /// The record still gives the work of emails and of other queues, and the queues of rows
+    /// without one.
     pub fn replace_demand(&self, forecast: &mut Forecast, typical: &[Work]) -> api::PlanNote {
         let scope = forecast.scope.clone();
         let streams = std::mem::take(&mut forecast.streams).into_iter();
         let (mut recorded, others): (Vec<_>, _) = streams.partition(|it| scope.contains(&it.queue));
-        recorded.retain(|stream| stream.is_counted && stream.is_live);
         forecast.streams = others;
+        let backlogs = recorded.extract_if(.., |stream| !stream.is_live);
+        forecast.streams.extend(backlogs.map(keep_only_work));
+        recorded.retain(|stream| stream.is_counted);
 
         let mut chats = 0.0;
         for ((tag, queue), total) in self.sum_week(&forecast.week) {
@@ -224,6 +228,15 @@ impl Total {
             self.timed = (self.timed.0 + chats, self.timed.1 + chats * work_ms);
         }
     }
+}
+
+/// Returns a stream whose chats take the agents' time, but are missing from all figures.
+fn keep_only_work(mut stream: Stream) -> Stream {
+    stream.is_counted = false;
+    for Request { chat, .. } in &mut stream.requests {
+        chat.chat = format!("{UNCOUNTED_PREFIX}{}", chat.chat).into();
+    }
+    stream
 }
 
 fn build_request(tag: &str, queue: &str) -> Request {

@@ -137,6 +137,21 @@ fn a_file_needs_no_language_and_may_have_other_columns() {
 }
 
 #[test]
+fn recorded_emails_still_make_work() {
+    let mut forecast = build_forecast(&parse("time,en,de\nMon 9,30,20").unwrap());
+    forecast.streams[0].is_live = false;
+
+    let volumes = parse("time,fr\nMon 9,4").unwrap();
+    volumes.replace_demand(&mut forecast, &Work::assume());
+
+    let streams = forecast.streams.iter();
+    let streams = streams.map(|it| (it.language.as_str(), it.is_counted));
+    assert_eq!(Vec::from_iter(streams), [("de", false), ("fr", true)]);
+    let emails = &forecast.streams[0].requests[0].chat;
+    assert!(!Stream::from_request(emails, &forecast.scope).is_counted);
+}
+
+#[test]
 fn names_the_dates_that_do_not_fit_one_week() {
     let volumes = parse("time,en\n2026-01-06 9,1\n2026-01-20 9,1").unwrap();
     let omitted = volumes.list_omitted(&build_forecast(&volumes).week);

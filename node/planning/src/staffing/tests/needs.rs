@@ -155,3 +155,24 @@ fn a_goal_in_any_language_needs_no_speakers() {
     assert!(staffing.reaches_goal);
     assert_eq!((staffing.changes, staffing.shortages), (vec![], vec![]));
 }
+
+#[test]
+fn emails_need_people_even_if_there_are_none_yet() {
+    let mut config = build_config();
+    config.agents.clear();
+    let emails = Stream {
+        is_live: false,
+        ..build_stream("en", 0..24, 20.0)
+    };
+    let sum_needs = |streams| {
+        let rows = list_rows(&config, &build_forecast(streams));
+        rows[0].needed.iter().sum::<f64>()
+    };
+
+    // The goal's four fifths of the emails take 77 hours, and an agent with three of them does less
+    // than twice as much.
+    let chats = build_stream("en", 8..16, 10.0);
+    let alone = sum_needs(vec![emails.clone()]);
+    let added = sum_needs(vec![chats.clone(), emails]) - sum_needs(vec![chats]);
+    assert!(alone > 35.0 && added > 35.0, "{alone} {added}");
+}
