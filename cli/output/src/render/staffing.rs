@@ -14,6 +14,8 @@ const HOURS_PER_WEEK: i64 = 168;
 const HOUR_MS: i64 = 3_600_000;
 /// A smaller need is no reason to show an hour without staff.
 const NEEDED_MIN: f64 = 0.05;
+/// The missing speakers from which the planner calls an hour short.
+const MISSING_MIN: f64 = 0.1;
 
 /// One hour of the week, in the reader's time zone.
 #[derive(Clone, Copy)]
@@ -34,6 +36,22 @@ pub(super) fn render_staffing(
         render_chart(staffing, &hours, output),
         render_proposal(staffing),
     ];
+
+    for (title, listed) in [
+        ("Busy hours", &staffing.swamped_hours),
+        (
+            "Nobody is added for hours with under five chats. Those",
+            &staffing.thin_hours,
+        ),
+    ] {
+        if !listed.is_empty() {
+            let times = describe_hours(listed, &hours);
+            let floor = staffing.floor;
+            parts.push(format!(
+                "{title} that stay under {floor} %, in your time:\n{times}"
+            ));
+        }
+    }
 
     if !staffing.shortages.is_empty() {
         let shortages = staffing.shortages.iter();
@@ -61,7 +79,7 @@ fn render_chart(staffing: &api::Staffing, hours: &[LocalHour], output: &Output) 
     let days = if output.wide {
         "on each day"
     } else {
-        "on an average day (-o wide shows each day)"
+        "on the worst day (-o wide shows each day)"
     };
     let scale = String::from_iter((0..24).map(|hour| format!("  {hour:02}")));
     let mut lines = vec![
@@ -84,7 +102,7 @@ fn render_chart(staffing: &api::Staffing, hours: &[LocalHour], output: &Output) 
     lines.join("\n")
 }
 
-/// Renders the 24 hours of one day, or of the mean of all days. Shortages are red.
+/// Renders the 24 hours of one day, or the worst of all days. Shortages are red.
 fn render_row(
     language: &api::LanguageStaffing,
     hours: &[LocalHour],
@@ -101,11 +119,12 @@ fn render_row(
     }
 
     let cells = surpluses.iter().map(|days| {
-        let mean = days.iter().sum::<f64>() / days.len().max(1) as f64;
-        match mean.round() as i64 {
-            _ if days.is_empty() => "   .".to_owned(),
+        let Some(least) = days.iter().copied().reduce(f64::min) else {
+            return "   .".to_owned();
+        };
+        match least.round() as i64 {
+            short if least <= -MISSING_MIN => output.paint.error(&format!("{:4}", short.min(-1))),
             0 => "   0".to_owned(),
-            short @ ..0 => output.paint.error(&format!("{short:4}")),
             spare => format!("{spare:+4}"),
         }
     });
@@ -176,17 +195,40 @@ fn describe_shortage(shortage: &api::Shortage, hours: &[LocalHour]) -> String {
         times.insert(local.hour);
     }
 
-    let runs = find_runs(times).into_iter();
-    let times =
-        Vec::from_iter(runs.map(|(first, last)| format!("{first:02}:00-{:02}:00", last + 1)));
     format!(
         "- {}, {} {}: up to {:.1} speakers, for {:.0} chats",
         printable(&shortage.language),
         format_days(days),
-        times.join(", "),
+        format_times(times),
         shortage.missing,
         shortage.chats
     )
+}
+
+/// Lists hours of the week. Days with the same hours share a line.
+fn describe_hours(listed: &[u32], hours: &[LocalHour]) -> String {
+    let mut days: [BTreeSet<usize>; 7] = Default::default();
+    for local in listed.iter().filter_map(|hour| hours.get(*hour as usize)) {
+        days[local.day].insert(local.hour);
+    }
+
+    let firsts = (0..7).filter(|day| !days[*day].is_empty() && !days[..*day].contains(&days[*day]));
+    let lines = firsts.map(|first| {
+        let alike = days.each_ref().map(|times| *times == days[first]);
+        format!(
+            "- {} {}",
+            format_days(alike),
+            format_times(days[first].clone())
+        )
+    });
+    Vec::from_iter(lines).join("\n")
+}
+
+/// Formats hours of a day, such as `08:00-10:00, 17:00-18:00`.
+fn format_times(times: BTreeSet<usize>) -> String {
+    let runs = find_runs(times).into_iter();
+    let texts = runs.map(|(first, last)| format!("{first:02}:00-{:02}:00", last + 1));
+    Vec::from_iter(texts).join(", ")
 }
 
 /// Formats the chosen weekdays, such as `Mon-Wed, Sat`.
@@ -243,6 +285,8 @@ mod tests {
         german.scheduled[0] = 2.0;
         german.needed[1] = 1.0;
         german.needed[25] = 3.0;
+        german.scheduled[2] = 1.0;
+        german.needed[2] = 1.2;
 
         let moved = api::StaffingChange {
             region_id: "eu".into(),
@@ -282,6 +326,9 @@ mod tests {
                 chats: 12.0,
             }],
             goal: 80,
+            floor: 50,
+            swamped_hours: vec![7],
+            thin_hours: vec![5, 29, 53, 54],
             target: to_duration(30_000_u64),
             ..Default::default()
         }
@@ -298,11 +345,22 @@ mod tests {
         let text = render_staffing(&build_staffing(), &clock, &output);
 
         let lines = Vec::from_iter(text.lines());
-        assert!(lines[2].starts_with("de         .  +2  -2   ."), "{text}");
+        assert!(
+            lines[2].starts_with("de         .  +2  -3  -1   ."),
+            "{text}"
+        );
         let advice = [
             "This proposal helps, but misses 80 % within 30s:",
             "1. Lisbon: move Ana from 08:00-16:00 to 10:00-18:00, Mon-Wed, Sat.",
             "2. Lisbon: add 2 speakers of de for 12:00-20:00, Mon-Wed, Sat (+64 hours a week).",
+            "",
+            "Busy hours that stay under 50 %, in your time:",
+            "- Mon 08:00-09:00",
+            "",
+            "Nobody is added for hours with under five chats. Those that stay under 50 %, in your \
+             time:",
+            "- Mon-Tue 06:00-07:00",
+            "- Wed 06:00-08:00",
             "",
             "Still short, in your time:",
             "- de, Mon-Tue 02:00-03:00: up to 1.5 speakers, for 12 chats",

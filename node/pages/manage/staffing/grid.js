@@ -53,6 +53,8 @@ const LEGEND = /** @type {const} */ ([
 
 /** An hour with fewer chats has less than one in ten weeks. Nobody hires a speaker for it. */
 const CHATS_MIN = 0.1;
+/** The missing speakers from which the planner calls an hour short. People come whole. */
+const MISSING_MIN = 0.1;
 
 const signed = new Intl.NumberFormat(locale, { signDisplay: "exceptZero" });
 const padded = new Intl.NumberFormat(locale, { minimumIntegerDigits: 2 });
@@ -66,7 +68,8 @@ function countSpare(
 ) {
   if (!(chats[index] >= CHATS_MIN)) return;
   const difference = (isAfter ? proposed : scheduled)[index] - needed[index];
-  return Math.sign(difference) * Math.round(Math.abs(difference)) || 0;
+  if (difference <= -MISSING_MIN) return -Math.max(1, Math.round(-difference));
+  return Math.round(Math.abs(difference));
 }
 
 /** @param {number | undefined} spare */

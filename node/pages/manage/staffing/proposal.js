@@ -9,8 +9,8 @@ import { formatDays } from "../people/text.js";
 import { findWorstDay } from "./grid.js";
 import { openOptions } from "./question.js";
 import { chosenDay, findOutcome, listTicked, tickChange } from "./state.js";
-import { formatList, renderText, t } from "./text.js";
-import { describeHours, formatHours, readWeek } from "./week.js";
+import { formatList, formatShare, renderText, t } from "./text.js";
+import { describeDays, describeHours, formatHours, readWeek } from "./week.js";
 
 /** @import { Answer } from "./state.js" */
 /** @import { Office } from "./week.js" */
@@ -55,9 +55,7 @@ export function nameGroup(change) {
 function describeShortage(key, office, { language, hours = [], missing = 0, chats = 0 } = {}) {
   if (!hours.length) return;
 
-  // The table shows 0 where less than half a speaker is missing.
-  const isTight = key === "lacks" && missing < 0.5;
-  const sentence = t(isTight ? "isTight" : key, {
+  const sentence = t(key, {
     language: formatLanguage(language),
     count: Math.max(1, Math.round(missing)),
     hours: describeHours(office, hours),
@@ -130,6 +128,18 @@ function findOffice(staffing, { language, hours = [] }) {
   return offices.find(({ id }) => id === change?.regionId) ?? atWork ?? home;
 }
 
+/** Names the hours that stay below the floor. @param {Api.Staffing} staffing */
+function describeLowHours(staffing) {
+  const { home } = readWeek(staffing);
+  const share = formatShare(staffing.floor ?? 0);
+  /** @param {"swampedHours" | "thinHours"} key */
+  function describe(key) {
+    const hours = describeDays(home, staffing[key] ?? []);
+    return hours ? [t(key, { share, hours, office: home.name })] : [];
+  }
+  return [...describe("swampedHours"), ...describe("thinHours")];
+}
+
 /** Says whether the ticked changes reach the goal. @param {Answer} answer */
 function judgeProposal(answer) {
   const { plan, isStale } = findOutcome(answer);
@@ -151,6 +161,8 @@ export function renderProposal(answer, staffing) {
   const remarks = shortages.map((shortage) =>
     p({}, describeShortage("staysShort", findOffice(staffing, shortage), shortage)),
   );
+  if (!isStale && plan.staffing)
+    remarks.unshift(...describeLowHours(plan.staffing).map((text) => p({}, text)));
   const advice =
     isOutOfReach &&
     p({}, t("outOfReach"), " ", renderButton({ label: t("options"), run: openOptions }, "link"));

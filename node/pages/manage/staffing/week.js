@@ -81,3 +81,20 @@ export function describeHours({ hours }, indexes) {
     });
   return [formatDays(days), spans.join(", ")].join(" ").trim();
 }
+
+/** Names hours of the week exactly. Days with the same hours are named together. @param {Office} office @param {number[]} indexes */
+export function describeDays(office, indexes) {
+  /** @param {number} day */
+  const listTimes = (day) =>
+    office.hours
+      .filter((local) => local.day === day && indexes.includes(local.index))
+      .map(({ hour }) => hour)
+      .sort((one, other) => one - other)
+      .join();
+  const times = Object.keys(DAYS).map((_, day) => listTimes(day));
+
+  const groups = [...new Set(times)]
+    .filter(Boolean)
+    .map((alike) => indexes.filter((index) => times[office.hours[index].day] === alike));
+  return groups.map((group) => describeHours(office, group)).join("; ");
+}

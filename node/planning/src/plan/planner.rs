@@ -400,7 +400,8 @@ fn collect_runs(
     });
 }
 
-/// Decides whether the planned figure reaches the goal, when it is rounded as readers see it.
+/// Decides whether the planned figure reaches the goal, when it is rounded as readers see it. A
+/// week with a swamped hour does not.
 fn judge_goal(plan: &mut api::Plan, setup: &api::PlanSetup) {
     let is_any_language = setup.staffing.as_ref().is_some_and(|it| it.any_language);
     let in_language = plan
@@ -410,6 +411,7 @@ fn judge_goal(plan: &mut api::Plan, setup: &api::PlanSetup) {
     let reached = in_language.filter(|_| !is_any_language).or(in_time);
 
     if let Some(staffing) = &mut plan.staffing {
-        staffing.reaches_goal = reached.is_some_and(|it| it.round() >= f64::from(staffing.goal));
+        let is_reached = reached.is_some_and(|it| it.round() >= f64::from(staffing.goal));
+        staffing.reaches_goal = is_reached && staffing.swamped_hours.is_empty();
     }
 }

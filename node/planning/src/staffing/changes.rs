@@ -14,11 +14,10 @@ use meridian_roster::teams::list_break_schedules;
 use super::StaffingError;
 use super::demand::{Demand, speaks};
 use super::hours::{DailyHours, delay_shifts, list_days};
+use super::positions::ADDED_MAX;
 use super::team::{Member, Office, Team};
 use crate::simulator::configure_state;
 
-/// Maximum number of added speakers.
-pub(super) const ADDED_MAX: usize = 1_000;
 /// Maximum number of characters of an office in a schedule's id or name.
 const OFFICE_CHARS_MAX: usize = 24;
 
@@ -120,7 +119,7 @@ impl Editor<'_> {
     ) -> Result<api::StaffingChange, StaffingError> {
         let office = &self.team.offices[self.team.find_office(&change.region_id)?];
         let shift = change.after.clone().unwrap_or_default();
-        let hours = DailyHours::of(&shift).filter(|hours| office.limits.contains(*hours));
+        let hours = DailyHours::of(&shift).filter(|_| office.allows_added(&shift));
         let hours = hours.ok_or_else(|| StaffingError::OutsideLimits(office.name().to_owned()))?;
         let speaker = build_speaker(self.team, self.demand, &change.languages);
         let numbers = self.added..self.added + change.added as usize;

@@ -24,6 +24,15 @@ const TYPICAL_WAIT_MS: f64 = 60_000.0;
 /// The longest line that an overflow rule may ask for, and still help in time.
 const OVERFLOW_WAITING_MAX: u32 = 2;
 
+/// The agents who count as speakers of a language.
+#[derive(Clone, Copy)]
+pub(super) enum Speakers {
+    /// Those who speak it. The router prefers them under any goal.
+    OfRouter,
+    /// Those whose answer meets the goal, which may be everybody.
+    OfGoal,
+}
+
 /// A forecast, as one team serves it.
 pub(super) struct Demand<'a> {
     pub forecast: &'a Forecast,
@@ -31,8 +40,6 @@ pub(super) struct Demand<'a> {
     pub model: Model,
     /// The target of the queue with the most visitors who count.
     pub target: Millis,
-    /// True if further profiles speak every language.
-    pub ignores_languages: bool,
     /// The queues whose agents can answer in time, for each queue of the model.
     serving: Vec<Vec<String>>,
 }
@@ -69,18 +76,24 @@ impl<'a> Demand<'a> {
                 any_language,
             },
             target: find_target(forecast, team, busiest.map_or("", |stream| &stream.queue)),
-            ignores_languages: false,
             serving,
         }
     }
 
-    /// Returns true if an agent counts as a speaker of a visitor's language.
+    /// Returns the expected number of visitors who count towards the goal.
+    pub fn count_visitors(&self) -> f64 {
+        let streams = self.forecast.streams.iter().zip(&self.model.streams);
+        let counted = streams.filter(|(_, stream)| stream.is_counted);
+        counted.map(|(stream, _)| count_chats(stream)).sum()
+    }
+
+    /// Returns true if an agent's answer to a visitor with this language meets the goal.
     pub fn can_answer(&self, agent: &api::Agent, language: &str) -> bool {
-        self.ignores_languages || !is_known_language(language) || speaks(agent, language)
+        self.model.any_language || !is_known_language(language) || speaks(agent, language)
     }
 
     /// Returns the number of an agent's profile in the model.
-    pub fn add_profile(&mut self, agent: &api::Agent) -> usize {
+    pub fn add_profile(&mut self, agent: &api::Agent, speakers: Speakers) -> usize {
         let serving = self.serving.iter().enumerate();
         let served = serving.filter(|(_, ids)| ids.iter().any(|id| agent.queues.contains(id)));
         let served = served.filter(|_| agent.capacity > 0);
@@ -88,7 +101,11 @@ impl<'a> Demand<'a> {
 
         let streams = (0..self.model.streams.len()).filter(|number| {
             let Stream { language, .. } = &self.forecast.streams[*number];
-            self.can_answer(agent, language) && queues.contains(&self.model.streams[*number].queue)
+            let is_speaker = match speakers {
+                Speakers::OfRouter => !is_known_language(language) || speaks(agent, language),
+                Speakers::OfGoal => self.can_answer(agent, language),
+            };
+            is_speaker && queues.contains(&self.model.streams[*number].queue)
         });
         let streams = streams.collect();
         self.model.add_profile(Profile {
@@ -99,8 +116,12 @@ impl<'a> Demand<'a> {
     }
 
     /// Returns the agents of a team who are on shift, by slot and profile.
-    pub fn count_staff(&mut self, team: &Team) -> Vec<Vec<f64>> {
-        let profiles = Vec::from_iter(team.members.iter().map(|m| self.add_profile(&m.agent)));
+    pub fn count_staff(&mut self, team: &Team, speakers: Speakers) -> Vec<Vec<f64>> {
+        let profiles = Vec::from_iter(
+            team.members
+                .iter()
+                .map(|m| self.add_profile(&m.agent, speakers)),
+        );
         let mut staff = vec![vec![0.0; self.model.profiles.len()]; SLOTS];
 
         for (member, profile) in team.members.iter().zip(profiles) {
@@ -233,6 +254,7 @@ fn build_stream(
         language: stream.language.clone(),
         closed_load: closed.collect(),
         is_counted: stream.is_counted && (any_language || is_known_language(&stream.language)),
+        is_in_scope: stream.is_counted,
         load: compute_loads(&visitors, work_ms),
         visitors,
         patience: patience_ms / work_ms,

@@ -6,20 +6,26 @@
 //!
 //! # Idea
 //! Compute it, then verify it. A [`model`] built on Erlang A chooses each change. A few replays on
-//! the real router decide how many changes the goal needs. docs/internals/staffing.md has more.
+//! the real router decide how many changes the goal needs. The goal is for the week, and each busy
+//! hour also has a floor. docs/internals/staffing.md has more.
 //!
 //! # Rejected alternatives
 //! - A search over replays finds less than the formula, in far more time.
 //! - Erlang A for each language alone asks for one person per language, even at night.
+//! - A solver that covers hourly needs asks the goal of every hour, and fixes each language's part
+//!   of a multilingual person in advance. That takes more hours than the week's goal does.
 
 mod changes;
 mod coverage;
 mod demand;
 mod erlang;
 mod hours;
+mod judge;
 mod model;
+mod moves;
+mod positions;
 mod proposal;
-mod search;
+mod rota;
 mod table;
 mod team;
 #[cfg(test)]
@@ -32,21 +38,20 @@ use meridian_proto::time::{to_duration, to_timestamp};
 use meridian_report_store::report::is_known_language;
 use meridian_roster::RosterError;
 
-use self::changes::{ADDED_MAX, apply_changes};
-use self::demand::Demand;
+use self::changes::apply_changes;
+use self::demand::{Demand, Speakers};
 use self::hours::Week;
-use self::proposal::{ADDED_CHECKS_MAX, make_proposal};
+use self::judge::{Check, Judge};
+use self::positions::ADDED_MAX;
+use self::proposal::make_proposal;
+use self::rota::Rota;
 use self::team::Team;
-use crate::forecast::{Forecast, Noise, list_shifts};
-use crate::measurement::VisitorTally;
-use crate::runs::run_parallel;
+use crate::forecast::{Forecast, list_shifts};
 
 /// The goal of a question that names none, in percent.
 const GOAL_DEFAULT: u32 = 80;
-/// Number of chats that one check replays, if that takes no more than [`CHECK_WEEKS_MAX`].
-const CHECK_CHATS: f64 = 10_000.0;
-/// Maximum number of weeks that one check replays.
-const CHECK_WEEKS_MAX: u64 = 6;
+/// The highest share that the table asks of an hour.
+const HOURLY_GOAL_MAX: f64 = 0.99;
 
 /// An error of a staffing question.
 #[derive(Debug, thiserror::Error)]
@@ -61,7 +66,10 @@ pub enum StaffingError {
     #[error("the hours of region '{0}' are invalid; use HH:MM, such as 09:30")]
     Hours(String),
     /// A chosen shift lies outside the limits of the office with this name.
-    #[error("an added shift lies outside the hours of {0}; ask for a new proposal")]
+    #[error(
+        "an added shift must lie within the days and hours of {0}, and have at most five days of \
+         eight hours; ask for a new proposal"
+    )]
     OutsideLimits(String),
     /// A chosen move does not fit the person with this name.
     #[error("the shifts of '{0}' cannot move like this; ask for a new proposal")]
@@ -119,22 +127,29 @@ pub fn propose(
         is_in_scope && !fixed_agent_ids.contains(&agent.id) && !pinned.contains(&agent.id)
     })?;
     let mut demand = Demand::new(forecast, &team, any_language);
-    let mut judge = Judge::new(forecast, any_language, report);
+    let mut judge = Judge::new(&demand, goal, report);
 
-    let (mut edit, share) = if let Some(chosen) = &question.chosen {
-        let edit = apply_changes(&team, &demand, &chosen.changes)?;
-        let share = judge.measure(&edit.state);
-        (edit, share)
+    // The table makes up for the model's optimism. Otherwise it could call every hour of a week
+    // enough, although that week misses the goal.
+    let unchanged = check_team(&team, &mut demand, &mut judge);
+    let hourly_goal = (goal / unchanged.trust).min(HOURLY_GOAL_MAX);
+
+    let (changes, check) = if let Some(chosen) = &question.chosen {
+        (
+            chosen.changes.clone(),
+            chosen.changes.is_empty().then_some(unchanged),
+        )
     } else {
-        let made = make_proposal(&team, &mut demand, &mut judge, goal, question.move_only)?;
-        (apply_changes(&team, &demand, &made.changes)?, made.share)
+        let rows = table::build_rows(&mut demand, hourly_goal, [&team, &team]);
+        let may_add = !question.move_only;
+        let made = make_proposal(&team, &mut demand, &mut judge, unchanged, &rows, may_add)?;
+        (made.changes, Some(made.check))
     };
-
-    // The router prefers speakers under any goal. Only the table can do without them.
-    demand.ignores_languages = any_language;
+    let mut edit = apply_changes(&team, &demand, &changes)?;
     let changed = Team::read(&edit.state, week, &[], |_| false)?;
-    let [scheduled, proposed] = [&team, &changed].map(|team| demand.count_staff(team));
-    let languages = table::build_rows(&demand, goal, &scheduled, &proposed);
+    let check = check.unwrap_or_else(|| check_team(&changed, &mut demand, &mut judge));
+
+    let languages = table::build_rows(&mut demand, hourly_goal, [&team, &changed]);
     for (change, agents) in edit.changes.iter_mut().zip(&edit.agents) {
         change.eases = table::find_eased(&demand, &languages, [&team, &changed], agents);
     }
@@ -147,13 +162,21 @@ pub fn propose(
         changes: edit.changes,
         goal: percent,
         target: to_duration(demand.target),
-        reaches_goal: share >= goal,
+        reaches_goal: check.share >= goal && check.swamped.is_empty(),
+        floor: (100.0 * judge.floor).round() as u32,
+        swamped_hours: check.swamped.iter().map(|(hour, _)| *hour as u32).collect(),
+        thin_hours: check.thin.iter().map(|hour| *hour as u32).collect(),
         scheduled_hours: sum_scheduled_hours(&team, forecast),
     };
     Ok(StaffingAnswer {
         staffing,
         state: edit.state,
     })
+}
+
+fn check_team(team: &Team, demand: &mut Demand, judge: &mut Judge) -> Check {
+    let staff = demand.count_staff(team, Speakers::OfRouter);
+    judge.check(&Rota::new(&demand.model, &staff), team.state)
 }
 
 /// Returns the weekly hours of the people who serve the forecast's scope.
@@ -165,55 +188,4 @@ fn sum_scheduled_hours(team: &Team, forecast: &Forecast) -> f64 {
     shifts.fold(0.0, |sum, shift| {
         sum + (shift.end - shift.start).as_secs_f64()
     }) / 3_600.0
-}
-
-/// Replays configurations on the real router, each with the same visitors.
-struct Judge<'a> {
-    forecast: Forecast,
-    any_language: bool,
-    /// Number of finished checks.
-    checks: usize,
-    report: &'a mut dyn FnMut(f64),
-}
-
-impl<'a> Judge<'a> {
-    fn new(forecast: &Forecast, any_language: bool, report: &'a mut dyn FnMut(f64)) -> Self {
-        // Each hour varies as much as in the forecast, but on its own. That keeps the mean result,
-        // which a few busy days would otherwise decide.
-        let Noise { day, hour, .. } = forecast.noise;
-        let mut forecast = forecast.clone();
-        forecast.noise.day = 0.0;
-        forecast.noise.hour = day.hypot(hour);
-
-        Self {
-            forecast,
-            any_language,
-            checks: 0,
-            report,
-        }
-    }
-
-    /// Returns the share of the visitors whose answer meets the goal; 1 if there are none.
-    fn measure(&mut self, state: &State) -> f64 {
-        let forecast = &self.forecast;
-        let weeks = (CHECK_CHATS / forecast.count_chats().max(1.0)).ceil() as u64;
-        let mut tallies = Vec::new();
-        run_parallel(
-            weeks.clamp(1, CHECK_WEEKS_MAX),
-            |week| forecast.play(state, week).visitors,
-            |tally| tallies.push(tally),
-        );
-
-        // The team is checked as it is, with the moves, and with added speakers.
-        self.checks += 1;
-        (self.report)(self.checks as f64 / (2 + ADDED_CHECKS_MAX) as f64);
-
-        let visitors: VisitorTally = tallies.into_iter().sum();
-        let percent = if self.any_language {
-            visitors.answered_in_time()
-        } else {
-            visitors.language_service_level()
-        };
-        percent.map_or(1.0, |percent| percent / 100.0)
-    }
 }

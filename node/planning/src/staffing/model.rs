@@ -13,7 +13,7 @@ pub(super) const BUSY_CHATS_MIN: f64 = 4.999;
 /// Number of rounds in which agents move towards their busiest streams.
 const BALANCING_ROUNDS: usize = 8;
 /// An amount of staff or load that counts as none.
-const TINY: f64 = 1e-6;
+pub(super) const TINY: f64 = 1e-6;
 /// The share of the visitors without a free speaker who accept another language in time.
 const FALLBACK_SHARE: f64 = 0.6;
 /// The worth of an answer in time in any language, where one that meets the goal is worth 1.
@@ -30,6 +30,8 @@ pub(super) struct Stream {
     pub language: String,
     /// True if the visitors count towards the goal.
     pub is_counted: bool,
+    /// True if the visitors count in their hour. That includes those of unknown language.
+    pub is_in_scope: bool,
     /// The visitors in each slot who find the queue open.
     pub visitors: Vec<f64>,
     /// The mean number of chats in each slot, if each had an agent of its own.
@@ -74,6 +76,10 @@ pub(super) struct Estimate {
     pub reached: f64,
     /// The figure that the search raises. It also credits other answers, and other queues.
     pub worth: f64,
+    /// The visitors of the scope who are in time. It is `reached`, plus those of unknown language.
+    pub in_time: f64,
+    /// The visitors of the scope who are answered at all.
+    pub answered: f64,
 }
 
 impl Estimate {
@@ -81,6 +87,8 @@ impl Estimate {
     pub fn add(&mut self, factor: f64, other: Self) {
         self.reached += factor * other.reached;
         self.worth += factor * other.worth;
+        self.in_time += factor * other.in_time;
+        self.answered += factor * other.answered;
     }
 }
 
@@ -124,6 +132,21 @@ impl Model {
         })
     }
 
+    /// Returns the visitors of the scope who find their queue open in an hour, in all languages.
+    pub fn count_visitors(&self, hour: usize) -> f64 {
+        let streams = self.streams.iter().filter(|stream| stream.is_in_scope);
+        streams
+            .flat_map(|s| &s.visitors[2 * hour..2 * hour + 2])
+            .sum()
+    }
+
+    /// Returns true if any visitors of the scope find their queue closed in an hour.
+    pub fn is_partly_closed(&self, hour: usize) -> bool {
+        let streams = self.streams.iter().filter(|stream| stream.is_in_scope);
+        let mut loads = streams.flat_map(|s| &s.closed_load[2 * hour..2 * hour + 2]);
+        loads.any(|load| *load > TINY)
+    }
+
     /// Estimates one slot. `staff` has the agents on shift of each profile.
     pub fn estimate(&self, slot: usize, staff: &[f64]) -> Estimate {
         let crews = self.spread_load(slot, staff, true);
@@ -145,6 +168,10 @@ impl Model {
             let answered = f64::midpoint(own.answered, queue.answered);
             if stream.is_counted {
                 sum.reached += visitors * reached;
+            }
+            if stream.is_in_scope {
+                sum.in_time += visitors * reached;
+                sum.answered += visitors * answered;
             }
             sum.worth += visitors * (reached + ANY_LANGUAGE_WORTH * any + ANSWER_WORTH * answered);
         }

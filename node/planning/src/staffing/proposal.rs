@@ -5,85 +5,134 @@ use std::collections::{BTreeMap, BTreeSet};
 use meridian_proto::livechat::v1 as api;
 use meridian_report_store::report::is_known_language;
 
-use super::changes::{ADDED_MAX, apply_changes, build_speaker};
+use super::StaffingError;
+use super::changes::{apply_changes, build_speaker};
 use super::coverage::Coverage;
-use super::demand::{Demand, count_chats, speaks};
-use super::search::{Move, MoveSearch, Position, PositionSearch, Recruit, Rota, describe_move};
+use super::demand::{Demand, Speakers, speaks};
+use super::judge::{CHECKS_MAX, Check, Judge};
+use super::moves::{Move, MoveSearch, describe_move, drop_needless_moves};
+use super::positions::{Addition, PositionSearch, Recruit};
+use super::rota::Rota;
+use super::table::is_short;
 use super::team::Team;
-use super::{Judge, StaffingError};
+use crate::forecast::WEEK_HOURS;
 
 /// The share by which a team must exceed its goal to need no change. A replay errs by as much.
 const MET_MARGIN: f64 = 0.005;
-/// The share by which added speakers aim above the goal, so that most weeks reach it.
-const ADDED_MARGIN: f64 = 0.015;
-/// The share by which moves aim above the goal. They cost no hours.
-const MOVED_MARGIN: f64 = 0.04;
-/// The distance from the aim at which a number of added speakers is good enough.
+/// The share by which changes aim above the goal, so that most weeks reach it.
+const GOAL_MARGIN: f64 = 0.015;
+/// The share by which changes aim above the floor. One hour varies more than a week.
+const FLOOR_MARGIN: f64 = 0.1;
+/// The highest share that the search tries to reach in one hour.
+const FLOOR_MAX: f64 = 0.95;
+/// The distance from the aim at which a replay is good enough.
 const TOLERANCE: f64 = 0.01;
-/// Maximum number of replays with added speakers.
-pub(super) const ADDED_CHECKS_MAX: usize = 4;
 
-/// A proposal, and the share of visitors who met the goal in its replay.
+/// A proposal, and its outcome.
 pub(super) struct Checked {
     pub changes: Vec<api::StaffingChange>,
-    pub share: f64,
+    pub check: Check,
 }
 
-/// Proposes changes that reach `goal`, a share of 1.
+/// Proposes changes that reach the judge's goal and floor.
+///
+/// `unchanged` is the outcome of the team as it is, and `rows` are its table. Without
+/// `may_add`, the proposal only moves shifts.
 pub(super) fn make_proposal(
     team: &Team,
     demand: &mut Demand,
     judge: &mut Judge,
-    goal: f64,
-    move_only: bool,
+    unchanged: Check,
+    rows: &[api::LanguageStaffing],
+    may_add: bool,
 ) -> Result<Checked, StaffingError> {
-    let mut best = Checked {
+    let is_met = unchanged.share >= judge.goal + MET_MARGIN && unchanged.swamped.is_empty();
+    let mut tried = vec![Checked {
         changes: Vec::new(),
-        share: judge.measure(team.state),
-    };
-    if best.share >= goal + MET_MARGIN {
-        return Ok(best);
+        check: unchanged,
+    }];
+    if is_met {
+        return Ok(tried.remove(0));
     }
 
-    let staff = demand.count_staff(team);
-    let profiles = Vec::from_iter(team.members.iter().map(|m| demand.add_profile(&m.agent)));
-    let recruits = list_recruits(team, demand);
-    let mut draft = Draft {
-        team,
-        demand,
-        recruits: &recruits,
-        moves: Vec::new(),
-        positions: Vec::new(),
+    let staff = demand.count_staff(team, Speakers::OfRouter);
+    let agents = team.members.iter().map(|member| &member.agent);
+    let profiles = Vec::from_iter(agents.map(|it| demand.add_profile(it, Speakers::OfRouter)));
+    let recruits = if may_add {
+        list_recruits(team, demand, rows)
+    } else {
+        Vec::new()
     };
-
-    let mut rota = Rota::new(&demand.model, &staff);
-    let enough = rota.count_reached() + (goal + MOVED_MARGIN - best.share) * draft.count_visitors();
-    let search = MoveSearch {
+    let drafter = Drafter {
         team,
-        profiles: &profiles,
-        coverage: Coverage::read(team)?,
+        profiles,
+        recruits,
         chats: demand.forecast.count_chats(),
-        sentences: BTreeSet::new(),
     };
-    draft.moves = search.run(&mut rota, enough);
 
-    if !draft.moves.is_empty() {
-        let moved = draft.check(judge, 0)?;
-        if moved.share > best.share {
-            best = moved;
-        } else {
-            draft.moves.clear();
-            rota = Rota::new(&demand.model, &staff);
+    let wanted = judge.goal + GOAL_MARGIN;
+    let floor = judge.floor + FLOOR_MARGIN;
+    let mut start = Rota::new(&demand.model, &staff);
+    start.aim.floors.fill(floor);
+
+    for _ in 0..CHECKS_MAX {
+        start.aim.reached = interpolate(&tried, wanted) * judge.visitors;
+        for (hour, excess) in tried.iter().flat_map(|it| &it.check.swamped) {
+            let own = &mut start.aim.floors[*hour];
+            *own = own.max(floor + excess).min(FLOOR_MAX);
+        }
+
+        let mut rota = start.clone();
+        let changes = drafter.draft(&mut rota)?;
+        if tried.iter().any(|it| it.changes == changes) {
+            break;
+        }
+        let check = judge.check(&rota, &apply_changes(team, demand, &changes)?.state);
+        let is_close = (check.share - wanted).abs() <= TOLERANCE && check.swamped.is_empty();
+        tried.push(Checked { changes, check });
+        if is_close {
+            break;
         }
     }
-    if move_only || best.share >= goal + MET_MARGIN {
-        return Ok(best);
-    }
-    draft.add_speakers(rota, judge, best, goal + ADDED_MARGIN)
+    Ok(choose_best(tried, judge.goal))
+}
+
+/// Returns the estimate at which a replay would reach `wanted`. It follows the line through the two
+/// replays that are nearest to it.
+fn interpolate(tried: &[Checked], wanted: f64) -> f64 {
+    let mut points = Vec::from_iter(tried.iter().map(|it| (it.check.estimate, it.check.share)));
+    points.sort_by(|a, b| (a.1 - wanted).abs().total_cmp(&(b.1 - wanted).abs()));
+
+    let (estimate, share) = points[0];
+    let other = points.get(1).filter(|other| other.0 != estimate);
+    let slope = other.map_or(1.0, |other| (other.1 - share) / (other.0 - estimate));
+    estimate + (wanted - share) / slope.clamp(0.5, 2.0)
+}
+
+/// Returns the proposal with the fewest added hours, and then with the fewest moved people, among
+/// those that swamp the fewest hours and reach the goal, or else do about as well as any.
+fn choose_best(mut tried: Vec<Checked>, goal: f64) -> Checked {
+    let fewest = tried.iter().map(|it| it.check.swamped.len()).min();
+    tried.retain(|it| Some(it.check.swamped.len()) == fewest);
+
+    let highest = tried.iter().map(|it| it.check.share).fold(0.0, f64::max);
+    let enough = if highest >= goal {
+        highest.min(goal + MET_MARGIN)
+    } else {
+        highest - TOLERANCE
+    };
+    tried.retain(|it| it.check.share >= enough);
+
+    tried.sort_by_key(|Checked { changes, .. }| {
+        let hours: f64 = changes.iter().map(|change| change.extra_hours).sum();
+        let moved: usize = changes.iter().map(|change| change.people.len()).sum();
+        (hours as u64, moved)
+    });
+    tried.remove(0)
 }
 
 /// Returns one recruit for each language of the visitors, or else one without a language.
-fn list_recruits(team: &Team, demand: &mut Demand) -> Vec<Recruit> {
+fn list_recruits(team: &Team, demand: &mut Demand, rows: &[api::LanguageStaffing]) -> Vec<Recruit> {
     let known = demand.list_languages().into_iter();
     let known = known.filter(|language| is_known_language(language));
     let mut kinds = Vec::from_iter(known.map(|language| vec![language.to_owned()]));
@@ -98,110 +147,65 @@ fn list_recruits(team: &Team, demand: &mut Demand) -> Vec<Recruit> {
             is_local[member.office] |= languages.iter().all(|it| speaks(&member.agent, it));
         }
 
+        let own = rows
+            .iter()
+            .filter(|row| demand.can_answer(&speaker, &row.language));
+        let is_missing = |hour| own.clone().any(|row| is_short(row, &row.scheduled, hour));
+        let is_missing = Vec::from_iter((0..WEEK_HOURS).map(is_missing));
+
         Recruit {
             languages,
-            profile: demand.add_profile(&speaker),
+            profile: demand.add_profile(&speaker, Speakers::OfRouter),
             is_local,
+            is_missing,
         }
     }))
 }
 
-/// The changes that the search has found, in its order.
-struct Draft<'a> {
+/// Finds changes with the model alone.
+struct Drafter<'a> {
     team: &'a Team<'a>,
-    demand: &'a Demand<'a>,
-    recruits: &'a [Recruit],
-    moves: Vec<Move>,
-    /// The added speakers, each with their gain.
-    positions: Vec<(Position, f64)>,
+    /// The profile of each member.
+    profiles: Vec<usize>,
+    recruits: Vec<Recruit>,
+    /// The expected chats of the week.
+    chats: f64,
 }
 
-impl Draft<'_> {
-    /// Returns the expected number of visitors who count.
-    fn count_visitors(&self) -> f64 {
-        let streams = self.demand.forecast.streams.iter();
-        let streams = streams.zip(&self.demand.model.streams);
-        let counted = streams.filter(|(_, stream)| stream.is_counted);
-        counted.map(|(stream, _)| count_chats(stream)).sum()
-    }
-
-    /// Finds the number of added speakers whose replay reaches `aim`, by the secant method.
-    ///
-    /// The model tells how the speakers share the gain between two replays.
-    fn add_speakers(
-        mut self,
-        mut rota: Rota,
-        judge: &mut Judge,
-        start: Checked,
-        aim: f64,
-    ) -> Result<Checked, StaffingError> {
-        let mut search = PositionSearch {
-            offices: &self.team.offices,
-            recruits: self.recruits,
+impl Drafter<'_> {
+    /// Changes a rota towards its aim. Returns the changes, most useful first.
+    fn draft(&self, rota: &mut Rota) -> Result<Vec<api::StaffingChange>, StaffingError> {
+        let search = MoveSearch {
+            team: self.team,
+            profiles: &self.profiles,
+            coverage: Coverage::read(self.team)?,
+            chats: self.chats,
             sentences: BTreeSet::new(),
         };
-        let visitors = self.count_visitors();
-        // The estimated share with each number of added speakers, and the replayed one with some.
-        let mut estimates = vec![rota.count_reached() / visitors];
-        let mut replays = BTreeMap::from([(0, start)]);
+        let mut moves = search.run(rota);
 
-        for _ in 0..ADDED_CHECKS_MAX {
-            let wanted = interpolate(&estimates, &replays, aim);
-            while estimates[estimates.len() - 1] < wanted
-                && self.positions.len() < ADDED_MAX
-                && let Some(position) = search.add_best(&mut rota)
-            {
-                self.positions.push(position);
-                estimates.push(rota.count_reached() / visitors);
-            }
+        let search = PositionSearch {
+            offices: &self.team.offices,
+            recruits: &self.recruits,
+            counts: BTreeMap::new(),
+        };
+        let additions = search.run(rota);
+        drop_needless_moves(self.team, &self.profiles, rota, &mut moves);
 
-            // If the aim is out of reach, the last point is not worth its many speakers.
-            let highest = estimates[estimates.len() - 1];
-            let wanted = if highest < wanted - TOLERANCE {
-                highest - TOLERANCE
-            } else {
-                wanted
-            };
-            let count = estimates.iter().position(|estimate| *estimate >= wanted);
-            let count = count.unwrap_or(self.positions.len());
-            if replays.contains_key(&count) {
-                break;
-            }
-            let checked = self.check(judge, count)?;
-            let is_close = (checked.share - aim).abs() <= TOLERANCE;
-            replays.insert(count, checked);
-            if is_close {
-                break;
-            }
-        }
-
-        // The fewest speakers who are enough, or else the fewest who do about as well as any.
-        let highest = replays.values().map(|c| c.share).fold(0.0, f64::max);
-        let enough = highest.min(aim) - TOLERANCE;
-        let mut replays = replays.into_values();
-        replays
-            .find(|checked| checked.share >= enough)
-            .ok_or(StaffingError::UselessSpeakers)
-    }
-
-    /// Replays the moves with the first `count` added speakers.
-    fn check(&self, judge: &mut Judge, count: usize) -> Result<Checked, StaffingError> {
-        let mut changes = self.group_moves();
-        changes.extend(self.group_positions(count));
+        let mut changes = self.group_moves(&moves);
+        changes.extend(
+            additions
+                .iter()
+                .map(|it| (it.gain, self.describe_addition(it))),
+        );
         changes.sort_by(|a, b| b.0.total_cmp(&a.0));
-        let changes = Vec::from_iter(changes.into_iter().map(|(_, change)| change));
-
-        let edit = apply_changes(self.team, self.demand, &changes)?;
-        Ok(Checked {
-            changes,
-            share: judge.measure(&edit.state),
-        })
+        Ok(changes.into_iter().map(|(_, change)| change).collect())
     }
 
     /// Returns the sentences about moves, each after its gain.
-    fn group_moves(&self) -> Vec<(f64, api::StaffingChange)> {
+    fn group_moves(&self, moves: &[Move]) -> Vec<(f64, api::StaffingChange)> {
         let mut sentences = BTreeMap::<_, (f64, api::StaffingChange)>::new();
-        for step in &self.moves {
+        for step in moves {
             let member = &self.team.members[step.member];
             let sentence = sentences.entry(describe_move(member, step.offset));
             let (gain, change) = sentence.or_default();
@@ -218,36 +222,19 @@ impl Draft<'_> {
         sentences.into_values().collect()
     }
 
-    /// Returns the sentences about the first `count` added speakers, each after its gain.
-    fn group_positions(&self, count: usize) -> Vec<(f64, api::StaffingChange)> {
-        let mut sentences = BTreeMap::<_, (f64, api::StaffingChange)>::new();
-        for (position, own_gain) in &self.positions[..count] {
-            let (gain, change) = sentences.entry(position).or_default();
-            let office = &self.team.offices[position.office];
+    fn describe_addition(&self, addition: &Addition) -> api::StaffingChange {
+        let Addition {
+            position, count, ..
+        } = addition;
+        let minutes = position.shift.hours.length * position.shift.days.len() as i64;
 
-            *gain += own_gain;
-            change.region_id.clone_from(&office.region.id);
-            change.added += 1;
-            change
-                .languages
-                .clone_from(&self.recruits[position.recruit].languages);
-            change.after = Some(position.shift.to_api(0));
+        api::StaffingChange {
+            region_id: self.team.offices[position.office].region.id.clone(),
+            added: *count,
+            languages: self.recruits[position.recruit].languages.clone(),
+            after: Some(position.shift.to_api(0)),
+            extra_hours: f64::from(*count) * minutes as f64 / 60.0,
+            ..Default::default()
         }
-        sentences.into_values().collect()
     }
-}
-
-/// Returns the estimate at which a replay would reach `aim`. It follows the line through the two
-/// replays that are nearest to the aim.
-fn interpolate(estimates: &[f64], replays: &BTreeMap<usize, Checked>, aim: f64) -> f64 {
-    let points = replays
-        .iter()
-        .map(|(count, c)| (estimates[*count], c.share));
-    let mut points = Vec::from_iter(points);
-    points.sort_by(|a, b| (a.1 - aim).abs().total_cmp(&(b.1 - aim).abs()));
-
-    let (estimate, share) = points[0];
-    let other = points.get(1).filter(|other| other.0 != estimate);
-    let slope = other.map_or(1.0, |other| (other.1 - share) / (other.0 - estimate));
-    estimate + (aim - share) / slope.clamp(0.5, 2.0)
 }

@@ -2,26 +2,27 @@
 
 use meridian_proto::livechat::v1 as api;
 
-use super::demand::Demand;
+use super::demand::{Demand, Speakers};
 use super::hours::{SLOTS, average_hours};
 use super::team::{Member, Team};
 use crate::forecast::WEEK_HOURS;
 use crate::measurement::Scope;
 
-/// The least number of missing speakers that makes an hour short.
-const MISSING_MIN: f64 = 0.5;
-/// The least number of missing speakers that explains a change, if no hour is short.
-const STRAIN_MIN: f64 = 0.05;
+/// The least number of missing speakers that makes an hour short. People come whole, so the page
+/// and the command show that as one missing speaker.
+const MISSING_MIN: f64 = 0.1;
+/// The least chats of an hour that the table shows: one in ten weeks.
+pub(super) const CHATS_MIN: f64 = 0.1;
 /// Maximum number of listed shortages.
 const SHORTAGES_MAX: usize = 5;
 
-/// Builds the row of each language. The staff is given by slot and profile.
+/// Builds the row of each language. The teams are those before and after the changes.
 pub(super) fn build_rows(
-    demand: &Demand,
+    demand: &mut Demand,
     goal: f64,
-    scheduled: &[Vec<f64>],
-    proposed: &[Vec<f64>],
+    teams: [&Team; 2],
 ) -> Vec<api::LanguageStaffing> {
+    let [scheduled, proposed] = teams.map(|team| demand.count_staff(team, Speakers::OfGoal));
     let model = &demand.model;
     let needs = (0..SLOTS).map(|slot| model.compute_needs(slot, &scheduled[slot], goal));
     let needs = Vec::from_iter(needs);
@@ -109,28 +110,26 @@ pub(super) fn find_eased(
         )
     }));
 
-    [MISSING_MIN, STRAIN_MIN].into_iter().find_map(|least| {
-        let eased = rows.iter().zip(&arrivals).map(|(row, arrivals)| {
-            let mut hours = list_short_hours(row, &row.scheduled, least);
-            hours.retain(|hour| arrivals[*hour] >= MISSING_MIN);
-            weigh_shortage(row, &row.scheduled, &hours)
-        });
-        let most = eased.flatten().max_by(|a, b| a.0.total_cmp(&b.0));
-        most.map(|(_, shortage)| shortage)
-    })
+    let eased = rows.iter().zip(&arrivals).filter_map(|(row, arrivals)| {
+        let mut hours = list_short_hours(row, &row.scheduled);
+        hours.retain(|hour| arrivals[*hour] >= MISSING_MIN);
+        weigh_shortage(row, &row.scheduled, &hours)
+    });
+    let most = eased.max_by(|a, b| a.0.total_cmp(&b.0));
+    most.map(|(_, shortage)| shortage)
 }
 
 /// Returns the largest shortages after the changes. Each is one time of day, on any days.
 pub(super) fn list_shortages(rows: &[api::LanguageStaffing]) -> Vec<api::Shortage> {
     let mut shortages = Vec::new();
     for row in rows {
-        let short = list_short_hours(row, &row.proposed, MISSING_MIN);
-        let is_short: [bool; 24] = std::array::from_fn(|at| short.iter().any(|h| h % 24 == at));
+        let short = list_short_hours(row, &row.proposed);
+        let has_shortage: [bool; 24] = std::array::from_fn(|at| short.iter().any(|h| h % 24 == at));
 
         // The day starts at a good hour, so that no run of short hours is cut.
-        let start = is_short.iter().position(|short| !short).unwrap_or(0);
+        let start = has_shortage.iter().position(|short| !short).unwrap_or(0);
         let day = Vec::from_iter((start..start + 24).map(|at| at % 24));
-        for run in day.split(|at| !is_short[*at]) {
+        for run in day.split(|at| !has_shortage[*at]) {
             let hours = short.iter().copied().filter(|h| run.contains(&(h % 24)));
             shortages.extend(weigh_shortage(row, &row.proposed, &Vec::from_iter(hours)));
         }
@@ -142,10 +141,13 @@ pub(super) fn list_shortages(rows: &[api::LanguageStaffing]) -> Vec<api::Shortag
     noticeable.take(SHORTAGES_MAX).collect()
 }
 
-fn list_short_hours(row: &api::LanguageStaffing, staff: &[f64], least: f64) -> Vec<usize> {
-    let is_short =
-        |hour: &usize| row.chats[*hour] > 0.0 && row.needed[*hour] - staff[*hour] >= least;
-    (0..WEEK_HOURS).filter(is_short).collect()
+/// Returns true if the table shows that a language lacks speakers in an hour, with this staff.
+pub(super) fn is_short(row: &api::LanguageStaffing, staff: &[f64], hour: usize) -> bool {
+    row.chats[hour] >= CHATS_MIN && row.needed[hour] - staff[hour] >= MISSING_MIN
+}
+
+fn list_short_hours(row: &api::LanguageStaffing, staff: &[f64]) -> Vec<usize> {
+    Vec::from_iter((0..WEEK_HOURS).filter(|hour| is_short(row, staff, *hour)))
 }
 
 /// Returns the shortage of some short hours, after the number of chats that lack a speaker.

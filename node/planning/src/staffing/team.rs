@@ -1,7 +1,7 @@
 //! Reads the offices and the people of a configuration, and decides whose shifts may move.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use meridian_core::model::Span;
 use meridian_core::model::roster::subtract_spans;
@@ -27,12 +27,18 @@ const LATER_MINUTES: i64 = 4 * 60;
 const ALWAYS_MINUTES: i64 = 20 * 60;
 /// Maximum number of dates with special hours. A schedule with more is a rota, and cannot move.
 const SPECIAL_DATES_MAX: usize = 20;
+/// Maximum number of days a week that an added person works.
+const ADDED_DAYS_MAX: usize = 5;
+/// The lengths of an added shift, in minutes. Five of the longest are 40 hours.
+const ADDED_MINUTES: [i64; 3] = [4 * 60, 6 * 60, 8 * 60];
 
 /// A region, as a place of work.
 pub(super) struct Office {
     pub region: api::Region,
     /// The local hours within which shifts may lie.
     pub limits: DailyHours,
+    /// The days on which those hours begin, in order, where 0 is Monday.
+    pub days: Vec<usize>,
     /// The slot in which a local Monday starts.
     pub monday: usize,
 }
@@ -41,6 +47,52 @@ impl Office {
     pub fn name(&self) -> &str {
         let api::Region { id, name, .. } = &self.region;
         if name.is_empty() { id } else { name }
+    }
+
+    /// Returns the office's days that a shift belongs to. In an office that works through midnight,
+    /// a shift in the small hours belongs to the day before.
+    fn list_days_of(&self, shift: &api::WeeklyShift) -> Vec<usize> {
+        let is_late = DailyHours::of(shift).is_some_and(|it| is_after_midnight(it, self.limits));
+        let back = usize::from(is_late);
+        Vec::from_iter(list_days(shift).map(|day| (day + 7 - back) % 7))
+    }
+
+    /// Returns true if one added person can work a shift, within the office's days and hours.
+    pub fn allows_added(&self, shift: &api::WeeklyShift) -> bool {
+        let days = self.list_days_of(shift);
+        let fits = |hours: DailyHours| {
+            self.limits.contains(hours) && ADDED_MINUTES.iter().any(|most| hours.length <= *most)
+        };
+
+        DailyHours::of(shift).is_some_and(fits)
+            && (1..=ADDED_DAYS_MAX).contains(&days.len())
+            && days.iter().all(|day| self.days.contains(day))
+    }
+
+    /// Returns the hours that an added person could work. They start at a full hour, or touch a
+    /// limit. A start after the office's midnight is later than a day.
+    pub fn list_added_hours(&self) -> Vec<DailyHours> {
+        let [first, last] = [self.limits.from + SLOT_MINUTES - 1, self.limits.end()]
+            .map(|minutes| minutes - minutes % SLOT_MINUTES);
+        let starts = (first..last).step_by(SLOT_MINUTES as usize);
+        let all = starts.flat_map(|from| ADDED_MINUTES.map(|length| DailyHours { from, length }));
+
+        Vec::from_iter(all.filter(|hours| {
+            let is_plain = hours.from % 60 == 0 || hours.from == first || hours.end() == last;
+            is_plain && hours.end() <= last
+        }))
+    }
+
+    /// Returns the days that an added person could work: any few of the office's days in a row.
+    pub fn list_added_days(&self) -> Vec<Vec<usize>> {
+        let mut runs = BTreeSet::new();
+        for first in 0..self.days.len() {
+            for count in 1..=ADDED_DAYS_MAX.min(self.days.len()) {
+                let days = self.days.iter().cycle().skip(first).take(count);
+                runs.insert(BTreeSet::from_iter(days.copied()));
+            }
+        }
+        runs.into_iter().map(Vec::from_iter).collect()
     }
 }
 
@@ -124,6 +176,7 @@ impl<'a> Team<'a> {
             team.offices.push(Office {
                 region: region.clone(),
                 limits: choose_limits(team.find_schedule(&region.schedule)),
+                days: Vec::new(),
                 monday: find_monday(region, week)?,
             });
         }
@@ -131,6 +184,10 @@ impl<'a> Team<'a> {
             let office = team.find_office(&given.region_id)?;
             team.offices[office].limits = DailyHours::parse(&given.from, &given.to)
                 .ok_or_else(|| StaffingError::Hours(given.region_id.clone()))?;
+        }
+
+        for number in 0..team.offices.len() {
+            team.offices[number].days = team.find_days(&team.offices[number]);
         }
 
         for agent in team.config.agents.iter().filter(|agent| !agent.bot) {
@@ -161,6 +218,22 @@ impl<'a> Team<'a> {
         let window = self.week.widen();
         let schedule = self.state.schedules().get(&queue.schedule.as_str().into());
         schedule.map_or(vec![window], |s| s.clip_spans(window, Millis::ZERO))
+    }
+
+    /// Returns the days on which an office's region or any of its people have a weekly shift. An
+    /// office without any may work every day.
+    fn find_days(&self, office: &Office) -> Vec<usize> {
+        let people = self.config.agents.iter();
+        let people = people.filter(|agent| !agent.bot && agent.region == office.region.id);
+        let ids = people
+            .map(|agent| &agent.schedule)
+            .chain([&office.region.schedule]);
+        let shifts = ids
+            .filter_map(|id| self.find_schedule(id))
+            .flat_map(|it| &it.week);
+
+        let days = BTreeSet::from_iter(shifts.flat_map(|shift| office.list_days_of(shift)));
+        Vec::from_iter((0..7).filter(|day| days.is_empty() || days.contains(day)))
     }
 
     fn read_member(&self, agent: &api::Agent, may_move: bool) -> Result<Member, StaffingError> {
@@ -246,7 +319,17 @@ fn list_offsets(schedule: &api::Schedule, limits: DailyHours) -> Vec<i64> {
     let starts = (0..DAY_MINUTES).step_by(SLOT_MINUTES as usize);
     let offsets = starts.map(|start| start - main.hours.from);
     Vec::from_iter(offsets.filter(|offset| {
-        let mut moved = shifts.iter().map(|hours| hours.delay(*offset));
-        *offset != 0 && moved.all(|h| (0..DAY_MINUTES).contains(&h.from) && limits.contains(h))
+        *offset != 0
+            && shifts.iter().all(|old| {
+                let new = old.delay(*offset);
+                let is_same_night =
+                    is_after_midnight(*old, limits) == is_after_midnight(new, limits);
+                (0..DAY_MINUTES).contains(&new.from) && is_same_night && limits.contains(new)
+            })
     }))
+}
+
+/// Returns true if hours start in the part of some limits that lies after midnight.
+fn is_after_midnight(hours: DailyHours, limits: DailyHours) -> bool {
+    hours.from + DAY_MINUTES < limits.end()
 }

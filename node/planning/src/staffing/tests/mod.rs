@@ -1,6 +1,7 @@
 //! Proposals for a small office in UTC, whose visitors come on Mondays and Tuesdays.
 
 mod needs;
+mod rotas;
 
 use std::ops::Range;
 
@@ -14,8 +15,8 @@ use meridian_time::{Millis, UtcTime};
 use super::hours::{DailyHours, delay_shifts};
 use super::*;
 use crate::chance::LogNormal;
-use crate::forecast::{Behaviour, Request, Stream, WEEK_HOURS, WEEK_MS, Work};
-use crate::measurement::Scope;
+use crate::forecast::{Behaviour, Noise, Request, Stream, WEEK_HOURS, WEEK_MS, Work};
+use crate::measurement::{Scope, VisitorTally};
 use crate::simulator::{OfferResponse, configure_state};
 
 /// A Monday's midnight in UTC.
@@ -223,10 +224,12 @@ fn a_team_that_meets_its_goal_gets_no_changes() {
         goal: 50,
         ..Default::default()
     };
-    let staffing = ask(&state, &build_late_forecast(), &question).staffing;
+    let forecast = build_forecast(vec![build_stream("en", 10..19, 4.0)]);
+    let staffing = ask(&state, &forecast, &question).staffing;
 
     assert!(staffing.reaches_goal);
     assert_eq!(staffing.changes, []);
+    assert_eq!(staffing.thin_hours, [16, 17, 18, 40, 41, 42]);
     assert_eq!(staffing.shortages[0].hours, [16, 17, 18, 40, 41, 42]);
     assert_eq!(staffing.languages[0].needed[19], 0.0);
 }
@@ -261,22 +264,6 @@ fn a_proposal_keeps_the_limits_and_the_fixed_people() {
             "{shift:?}"
         );
     }
-}
-
-#[test]
-fn a_pinned_person_stays_and_a_colleague_moves() {
-    let state = build_state(&build_config());
-    let pin = |ids: &[&str]| {
-        let question = api::StaffingQuestion {
-            pinned_agent_ids: ids.iter().map(|id| (*id).into()).collect(),
-            ..ask_for_moves()
-        };
-        propose(&state, &build_late_forecast(), &question, &[], &mut |_| ())
-    };
-
-    let staffing = pin(&["ana", "cem", "dee", "eli"]).unwrap().staffing;
-    assert_eq!(list_moved(&staffing), ["ben"]);
-    assert!(matches!(pin(&["Ana"]), Err(StaffingError::UnknownAgent(_))));
 }
 
 #[test]
@@ -506,6 +493,7 @@ fn chosen_changes_are_checked() {
         vec![add(0, "en", "10:00", "18:00")],
         vec![add(600, "en", "10:00", "18:00"); 2],
         vec![add(1, "en", "01:00", "05:00")],
+        vec![add(1, "en", "08:00", "18:00")],
         vec![add(1, "en", "noon", "18:00")],
         vec![add(1, "?", "10:00", "18:00")],
     ] {

@@ -8,8 +8,7 @@ fn list_rows(config: &api::Configuration, forecast: &Forecast) -> Vec<api::Langu
     let state = build_state(config);
     let team = Team::read(&state, WEEK, &[], |_| true).unwrap();
     let mut demand = Demand::new(forecast, &team, false);
-    let staff = demand.count_staff(&team);
-    table::build_rows(&demand, 0.8, &staff, &staff)
+    table::build_rows(&mut demand, 0.8, [&team, &team])
 }
 
 /// An M/M/n+M queue. Times are in seconds.
@@ -84,8 +83,7 @@ fn one_language_and_one_slot_need_the_agents_of_erlang_a() {
         };
 
         let mut demand = Demand::new(&forecast, &team, false);
-        let staff = demand.count_staff(&team);
-        let row = table::build_rows(&demand, reference.goal, &staff, &staff).remove(0);
+        let row = table::build_rows(&mut demand, reference.goal, [&team, &team]).remove(0);
         // Five people are on shift at noon, and nobody at night.
         assert_eq!([row.scheduled[12], row.scheduled[3]], [5.0, 0.0]);
         for needed in [row.needed[12], row.needed[3]] {

@@ -1,0 +1,260 @@
+//! Searches for the added speakers who reach the aim in the fewest hours.
+//!
+//! Adding the best speaker again and again leaves waste, because early shifts are chosen before the
+//! later ones are known. So the search then takes out one speaker at a time, and looks for a better
+//! shift: first at the price that the last speaker had, and then for the least cost that keeps the
+//! aim.
+
+use std::collections::BTreeMap;
+
+use super::hours::{DAY_MINUTES, DailyHours, SLOT_MINUTES, SLOTS};
+use super::model::TINY;
+use super::moves::SENTENCES_MAX;
+use super::rota::{Gain, Rota};
+use super::team::{MainShift, Office};
+
+/// Maximum number of added speakers.
+pub(super) const ADDED_MAX: usize = 1_000;
+/// The hours that a further person seems to cost. They favour long shifts on many days.
+const PERSON_HOURS: f64 = 4.0;
+/// The further hours that a new sentence seems to cost.
+const SENTENCE_HOURS: f64 = 4.0;
+/// The factor on the hours of a speaker in an office in which nobody speaks the language.
+const FOREIGN_OFFICE_FACTOR: f64 = 1.5;
+/// The least gain for each hour that a speaker seems to cost, in chats.
+const HOURLY_GAIN_MIN: f64 = 0.08;
+/// The share of the visitors that is not worth its many speakers, if the aim is out of reach.
+const LAST_SHARE: f64 = 0.01;
+/// Maximum number of times that the search reconsiders each sentence in one way.
+const PASSES_MAX: usize = 8;
+
+/// A speaker whom an office could add.
+pub(super) struct Recruit {
+    pub languages: Vec<String>,
+    pub profile: usize,
+    /// True for each office in which somebody speaks the languages.
+    pub is_local: Vec<bool>,
+    /// True for each hour in which the table shows that such a speaker is missing.
+    pub is_missing: Vec<bool>,
+}
+
+/// The weekly shift of an added speaker.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Position {
+    /// The recruit's number.
+    pub recruit: usize,
+    /// The office's number.
+    pub office: usize,
+    pub shift: MainShift,
+}
+
+/// Added speakers who have the same position.
+pub(super) struct Addition {
+    pub position: Position,
+    pub count: u32,
+    /// The gain of them all, in chats a week.
+    pub gain: f64,
+}
+
+/// The search for added speakers.
+pub(super) struct PositionSearch<'a> {
+    pub offices: &'a [Office],
+    pub recruits: &'a [Recruit],
+    /// The number of speakers in each position so far.
+    pub counts: BTreeMap<Position, u32>,
+}
+
+impl PositionSearch<'_> {
+    /// Adds speakers until the rota has reached its aim, or no speaker is worth their hours.
+    pub fn run(mut self, rota: &mut Rota) -> Vec<Addition> {
+        if let Some(price) = self.add_speakers(rota) {
+            self.reconsider(rota, |search, rota, old| search.exchange(rota, old, price));
+            self.add_speakers(rota);
+
+            let spare = LAST_SHARE * rota.visitors.iter().sum::<f64>();
+            let least = if rota.is_below_goal() {
+                rota.count_reached() - spare
+            } else {
+                rota.aim.reached
+            };
+            self.reconsider(rota, |search, rota, old| search.shorten(rota, old, least));
+        }
+
+        Vec::from_iter(self.counts.iter().map(|(position, count)| {
+            let leaving = Vec::from_iter(self.list_steps(position).iter().map(|step| -step));
+            let loss = rota.estimate_gain(self.recruits[position.recruit].profile, &leaving);
+            Addition {
+                position: position.clone(),
+                count: *count,
+                gain: -loss.weigh(true) * f64::from(*count),
+            }
+        }))
+    }
+
+    /// Adds the speaker who gains most for each hour, again and again. Returns that gain of the
+    /// last one; `None` = it added nobody.
+    fn add_speakers(&mut self, rota: &mut Rota) -> Option<f64> {
+        let mut price = None;
+        while (self.counts.values().sum::<u32>() as usize) < ADDED_MAX {
+            let is_below_goal = rota.is_below_goal();
+            let rate = |gain: Gain, cost: f64| {
+                Some(gain.weigh(is_below_goal) / cost).filter(|rate| *rate >= HOURLY_GAIN_MIN)
+            };
+            let recruits = 0..self.recruits.len();
+            let options = recruits.filter_map(|recruit| self.find_best(rota, recruit, rate));
+            let Some((rate, position)) = options.min_by(|a, b| b.0.total_cmp(&a.0)) else {
+                break;
+            };
+
+            self.add(rota, position);
+            price = Some(rate);
+        }
+        price
+    }
+
+    /// Offers one speaker of each position to `replace`, until that changes nothing.
+    fn reconsider(&mut self, rota: &mut Rota, replace: impl Fn(&mut Self, &mut Rota, &Position)) {
+        for _ in 0..PASSES_MAX {
+            let before = self.counts.clone();
+            for position in before.keys() {
+                replace(self, rota, position);
+            }
+            if self.counts == before {
+                break;
+            }
+        }
+    }
+
+    /// Gives a speaker the shift that gains most beyond its price, or drops them if none does.
+    fn exchange(&mut self, rota: &mut Rota, old: &Position, price: f64) {
+        self.remove(rota, old);
+
+        let rate = |gain: Gain, cost: f64| {
+            Some(gain.weigh(true) - price * cost).filter(|profit| *profit > 0.0)
+        };
+        if let Some((_, new)) = self.find_best(rota, old.recruit, rate) {
+            self.add(rota, new);
+        }
+    }
+
+    /// Gives a speaker the cheapest shift that keeps the floors, and `least` visitors who meet the
+    /// goal. Drops the speaker if that takes no shift.
+    fn shorten(&mut self, rota: &mut Rota, old: &Position, least: f64) {
+        let lack = rota.sum_lack();
+        self.remove(rota, old);
+        let reached = least - rota.count_reached() - TINY;
+        let relief = rota.sum_lack() - lack - TINY;
+        if reached <= 0.0 && relief <= 0.0 {
+            return;
+        }
+
+        // Among equal costs, a better shift makes room to shorten the next one.
+        let rate = |gain: Gain, cost: f64| {
+            (gain.reached >= reached && gain.relief >= relief).then_some(TINY * gain.worth - cost)
+        };
+        let best = self.find_best(rota, old.recruit, rate);
+        self.add(rota, best.map_or_else(|| old.clone(), |(_, new)| new));
+    }
+
+    /// Returns a recruit's position with the highest rating. `rate` gets its gain and its cost.
+    ///
+    /// On most of its days, a position must cover a busy hour that the table shows as short.
+    fn find_best(
+        &self,
+        rota: &mut Rota,
+        number: usize,
+        rate: impl Fn(Gain, f64) -> Option<f64>,
+    ) -> Option<(f64, Position)> {
+        let recruit = &self.recruits[number];
+        let gains = rota.list_added_gains(recruit.profile);
+        let mut best: Option<(f64, Position)> = None;
+
+        for (place, office) in self.offices.iter().enumerate() {
+            let weeks = office.list_added_days();
+            for hours in office.list_added_hours() {
+                let mut daily = [Gain::default(); 7];
+                let mut is_wanted = [false; 7];
+                for &day in &office.days {
+                    for slot in list_slots(office, day, hours) {
+                        daily[day].add(gains[slot]);
+                        is_wanted[day] |= recruit.is_missing[slot / 2] && rota.is_busy(slot / 2);
+                    }
+                }
+
+                for days in &weeks {
+                    if 2 * days.iter().filter(|day| is_wanted[**day]).count() <= days.len() {
+                        continue;
+                    }
+                    let mut gain = Gain::default();
+                    days.iter().for_each(|day| gain.add(daily[*day]));
+                    let position = Position {
+                        recruit: number,
+                        office: place,
+                        shift: MainShift {
+                            hours,
+                            days: days.clone(),
+                        },
+                    };
+
+                    let rating = self
+                        .compute_cost(&position)
+                        .and_then(|cost| rate(gain, cost));
+                    if let Some(rating) = rating
+                        && best.as_ref().is_none_or(|(most, _)| rating > *most)
+                    {
+                        best = Some((rating, position));
+                    }
+                }
+            }
+        }
+        best
+    }
+
+    /// Returns the hours that a position seems to cost; `None` = there are too many sentences.
+    fn compute_cost(&self, position: &Position) -> Option<f64> {
+        let MainShift { hours, days } = &position.shift;
+        let is_new = !self.counts.contains_key(position);
+        if is_new && self.counts.len() >= SENTENCES_MAX {
+            return None;
+        }
+
+        let mut cost = (hours.length * days.len() as i64) as f64 / 60.0 + PERSON_HOURS;
+        if is_new {
+            cost += SENTENCE_HOURS;
+        }
+        if !self.recruits[position.recruit].is_local[position.office] {
+            cost *= FOREIGN_OFFICE_FACTOR;
+        }
+        Some(cost)
+    }
+
+    fn add(&mut self, rota: &mut Rota, position: Position) {
+        let profile = self.recruits[position.recruit].profile;
+        rota.change(profile, 1.0, &self.list_steps(&position));
+        *self.counts.entry(position).or_default() += 1;
+    }
+
+    fn remove(&mut self, rota: &mut Rota, position: &Position) {
+        let profile = self.recruits[position.recruit].profile;
+        rota.change(profile, -1.0, &self.list_steps(position));
+        if let Some(count @ 2..) = self.counts.remove(position) {
+            self.counts.insert(position.clone(), count - 1);
+        }
+    }
+
+    /// Returns 1 for each slot of a position, and 0 for the others.
+    fn list_steps(&self, position: &Position) -> Vec<f64> {
+        let mut steps = vec![0.0; SLOTS];
+        for day in &position.shift.days {
+            let slots = list_slots(&self.offices[position.office], *day, position.shift.hours);
+            slots.for_each(|slot| steps[slot] = 1.0);
+        }
+        steps
+    }
+}
+
+/// Returns the slots of local hours on a day, where 0 is Monday.
+fn list_slots(office: &Office, day: usize, hours: DailyHours) -> impl Iterator<Item = usize> {
+    let start = office.monday + ((day as i64 * DAY_MINUTES + hours.from) / SLOT_MINUTES) as usize;
+    (start..start + (hours.length / SLOT_MINUTES) as usize).map(|slot| slot % SLOTS)
+}

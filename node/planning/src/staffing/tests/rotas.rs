@@ -1,0 +1,201 @@
+//! Checks that a proposal is a rota that people can work, and that it gives up no busy hour.
+
+use super::*;
+use crate::chance::Dice;
+use crate::staffing::hours::{DAYS, list_days};
+
+/// Returns an office that has no people yet, and works on some days, where 0 is Monday.
+fn build_empty_office(days: &[usize]) -> api::Configuration {
+    let mut config = build_config();
+    config.agents.clear();
+    config.schedules[0].week[0].days = days.iter().map(|day| DAYS[*day].into()).collect();
+    config
+}
+
+/// Returns a stream with `hourly` chats in some hours of every day.
+fn build_daily_stream(language: &str, hours: Range<usize>, hourly: f64) -> Stream {
+    let chats = (0..WEEK_HOURS).map(|hour| f64::from(hours.contains(&(hour % 24))) * hourly);
+    Stream {
+        chats: chats.collect(),
+        ..build_stream(language, 0..0, 0.0)
+    }
+}
+
+#[test]
+fn a_swamped_hour_gets_people_although_the_week_reaches_its_goal() {
+    let state = build_state(&build_config());
+    let forecast = build_forecast(vec![
+        build_stream("en", 8..16, 18.0),
+        build_stream("en", 6..7, 14.0),
+    ]);
+    let pinned = api::StaffingQuestion {
+        pinned_agent_ids: PEOPLE.map(String::from).into(),
+        ..ask_for_moves()
+    };
+    let stuck = ask(&state, &forecast, &pinned).staffing;
+    assert_eq!(
+        (stuck.reaches_goal, stuck.swamped_hours),
+        (false, vec![6, 30])
+    );
+
+    let answer = ask(&state, &forecast, &api::StaffingQuestion::default());
+    let weeks = Vec::from_iter((100..106).map(|seed| forecast.play(&answer.state, seed)));
+    let hours = weeks.iter().flat_map(|week| &week.by_hour);
+    let early = hours.filter(|((_, hour), _)| hour % 24 == 6);
+    let early: VisitorTally = early.map(|(_, tally)| *tally).sum();
+
+    assert!(early.answered_in_time().unwrap() >= 50.0, "{early:?}");
+    assert!(answer.staffing.reaches_goal);
+    assert!(
+        list_moved(&answer.staffing).len() <= 2,
+        "{:?}",
+        answer.staffing.changes
+    );
+}
+
+#[test]
+fn a_pinned_person_stays_and_a_colleague_moves() {
+    let state = build_state(&build_config());
+    let pin = |ids: &[&str]| {
+        let question = api::StaffingQuestion {
+            pinned_agent_ids: ids.iter().map(|id| (*id).into()).collect(),
+            ..ask_for_moves()
+        };
+        propose(&state, &build_late_forecast(), &question, &[], &mut |_| ())
+    };
+
+    let staffing = pin(&["ana", "cem", "dee", "eli"]).unwrap().staffing;
+    assert_eq!(list_moved(&staffing), ["ben"]);
+    assert!(matches!(pin(&["Ana"]), Err(StaffingError::UnknownAgent(_))));
+}
+
+#[test]
+fn thin_hours_are_listed_and_get_nobody() {
+    let state = build_state(&build_config());
+    let forecast = build_forecast(vec![
+        build_stream("en", 8..16, 5.0),
+        build_stream("en", 16..20, 4.0),
+    ]);
+    let mut question = api::StaffingQuestion {
+        pinned_agent_ids: PEOPLE.map(String::from).into(),
+        ..Default::default()
+    };
+    let staffing = ask(&state, &forecast, &question).staffing;
+    assert_eq!((staffing.changes, staffing.reaches_goal), (vec![], false));
+    assert_eq!(staffing.thin_hours, [16, 17, 18, 19, 40, 41, 42, 43]);
+
+    // The languages of an hour count together.
+    let mut forecast = forecast;
+    forecast.streams.push(build_stream("de", 16..20, 1.0));
+    question.any_language = true;
+    let staffing = ask(&state, &forecast, &question).staffing;
+    assert_eq!((staffing.thin_hours, staffing.reaches_goal), (vec![], true));
+}
+
+#[test]
+fn an_office_that_works_sunday_to_thursday_gets_its_own_week() {
+    let state = build_state(&build_empty_office(&[6, 0, 1, 2, 3]));
+    let forecast = build_forecast(vec![build_daily_stream("und", 8..16, 5.0)]);
+    let question = api::StaffingQuestion {
+        goal: 60,
+        ..Default::default()
+    };
+    let staffing = ask(&state, &forecast, &question).staffing;
+
+    let first = &staffing.changes[0];
+    assert_eq!(
+        first.after.as_ref().unwrap().days,
+        ["mon", "tue", "wed", "thu", "sun"]
+    );
+    assert!(first.languages.is_empty(), "{first:?}");
+    assert_eq!(staffing.swamped_hours.len(), 16);
+}
+
+/// Draws an office with any week, day and zone, whose visitors come at other times.
+fn draw_case(dice: &Dice) -> (api::Configuration, Forecast, api::StaffingQuestion) {
+    let draw = |range: Range<i64>| dice.draw(range) as usize;
+    let first = draw(0..7);
+    let days = Vec::from_iter((first..first + draw(3..8)).map(|day| day % 7));
+    let day = DailyHours {
+        from: 30 * dice.draw(0..48),
+        length: 60 * dice.draw(9..17),
+    };
+    let shift = DailyHours {
+        from: day.from,
+        length: 60 * dice.draw(4..9),
+    };
+
+    let mut config = build_config();
+    let zone = dice.pick(&["UTC", "Asia/Kolkata", "America/Chicago"]);
+    config.regions[0].time_zone = zone.into();
+    for (schedule, hours) in config.schedules.iter_mut().zip([day, shift]) {
+        schedule.time_zone = zone.into();
+        schedule.week = vec![hours.to_shift(days.iter().copied())];
+        schedule.breaks.clear();
+    }
+
+    let [from, to] = day.format();
+    let pinned = PEOPLE.into_iter().filter(|_| dice.draw_chance(40));
+    let question = api::StaffingQuestion {
+        offices: vec![api::OfficeLimits {
+            region_id: "eu".into(),
+            from,
+            to,
+        }],
+        pinned_agent_ids: pinned.map(String::from).collect(),
+        ..Default::default()
+    };
+
+    let start = draw(0..12);
+    let language = dice.pick(&["en", "en", "de"]);
+    let stream = build_daily_stream(language, start..start + 12, 5.0);
+    (config, build_forecast(vec![stream]), question)
+}
+
+#[test]
+#[ignore = "slow"]
+fn slow_any_proposal_keeps_the_offices_week_the_pins_and_the_table() {
+    let [mut moves, mut additions] = [0, 0];
+    for seed in 0..8 {
+        let (config, forecast, question) = draw_case(&Dice::new(seed));
+        let open = &config.schedules[0].week[0];
+        let staffing = ask(&build_state(&config), &forecast, &question).staffing;
+
+        for change in &staffing.changes {
+            let shift = change.after.as_ref().unwrap();
+            let minutes = list_week_minutes(shift);
+            assert!(
+                minutes.is_subset(&list_week_minutes(open)),
+                "{seed}: {shift:?} {open:?}"
+            );
+
+            if change.added > 0 {
+                additions += 1;
+                assert!(
+                    shift.days.len() <= 5 && minutes.len() <= 40 * 60,
+                    "{seed}: {shift:?}"
+                );
+                assert!(change.eases.is_some(), "{seed}: {change:?}");
+            }
+        }
+        for id in list_moved(&staffing) {
+            moves += 1;
+            assert!(
+                !question.pinned_agent_ids.contains(&id.into()),
+                "{seed}: {id}"
+            );
+        }
+    }
+    assert!(
+        moves > 0 && additions > 0,
+        "{moves} moves, {additions} additions"
+    );
+}
+
+/// Returns the minutes of a weekly shift, counted from Monday's midnight.
+fn list_week_minutes(shift: &api::WeeklyShift) -> std::collections::BTreeSet<usize> {
+    let hours = DailyHours::of(shift).unwrap();
+    let minutes = hours.from as usize..hours.end() as usize;
+    let all = list_days(shift).flat_map(|day| minutes.clone().map(move |it| 1_440 * day + it));
+    all.map(|minute| minute % Week::MINUTES).collect()
+}
