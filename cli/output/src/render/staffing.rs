@@ -53,10 +53,17 @@ pub(super) fn render_staffing(
         }
     }
 
-    if !staffing.shortages.is_empty() {
-        let shortages = staffing.shortages.iter();
-        let lines = Vec::from_iter(shortages.map(|s| describe_shortage(s, &hours)));
-        parts.push(format!("Still short, in your time:\n{}", lines.join("\n")));
+    for (title, shortages) in [
+        ("Still short", &staffing.shortages),
+        (
+            "This plan is for an ordinary week. Short by this week's leave and holidays",
+            &staffing.gaps,
+        ),
+    ] {
+        if !shortages.is_empty() {
+            let lines = Vec::from_iter(shortages.iter().map(|s| describe_shortage(s, &hours)));
+            parts.push(format!("{title}, in your time:\n{}", lines.join("\n")));
+        }
     }
     parts.join("\n\n")
 }
@@ -325,6 +332,12 @@ mod tests {
                 missing: 1.5,
                 chats: 12.0,
             }],
+            gaps: vec![api::Shortage {
+                language: "de".into(),
+                hours: vec![9],
+                missing: 2.0,
+                chats: 6.0,
+            }],
             goal: 80,
             floor: 50,
             swamped_hours: vec![7],
@@ -364,6 +377,9 @@ mod tests {
             "",
             "Still short, in your time:",
             "- de, Mon-Tue 02:00-03:00: up to 1.5 speakers, for 12 chats",
+            "",
+            "This plan is for an ordinary week. Short by this week's leave and holidays, in your time:",
+            "- de, Mon 10:00-11:00: up to 2.0 speakers, for 6 chats",
         ];
         assert_eq!(lines[4..], advice);
     }

@@ -2,12 +2,10 @@
 import { h } from "preact";
 import { useLayoutEffect } from "preact/hooks";
 import { tags } from "../../shared/elements.js";
-import { parseTimestamp } from "../../shared/time.js";
 import { renderButton } from "../../desk/controls.js";
 import { renderEmpty, renderInkLabel, renderPageHead } from "../../desk/kit/kit.js";
 import { focusTitle, locatePage } from "../../desk/pages.js";
 import { t as desk } from "../../desk/text.js";
-import { formatDay } from "../people/text.js";
 import { renderExport } from "./export.js";
 import { renderFigures } from "./figures.js";
 import { Grid } from "./grid.js";
@@ -184,12 +182,6 @@ function renderNextStep(current) {
   return renderBar(renderStatus(t("saved"), t("savedHint")), people, again);
 }
 
-/** Names the simulated week, whose holidays and absences count. @param {Answer} [current] */
-function describeWeek(current) {
-  const startMs = parseTimestamp(current?.run.state.value.plan?.staffing?.weekStartsAt);
-  return startMs ? t("subtitleOfWeek", { date: formatDay(startMs) }) : t("subtitle");
-}
-
 export function Page() {
   const current = answer.value;
   useLayoutEffect(() => {
@@ -204,7 +196,7 @@ export function Page() {
   ];
   return main(
     { class: "page staffing" },
-    renderPageHead(t("title"), { detail: describeWeek(current), actions }),
+    renderPageHead(t("title"), { detail: t("subtitle"), actions }),
     renderQuestion(),
     current ? renderAnswer(current) : renderWelcome(),
     current && renderNextStep(current),

@@ -1,11 +1,12 @@
 // The proposal in sentences, and the shortages that remain.
 import { tags } from "../../shared/elements.js";
 import { regionName } from "../../shared/names.js";
+import { parseTimestamp } from "../../shared/time.js";
 import { formatUnit } from "../../shared/words.js";
 import { renderButton } from "../../desk/controls.js";
 import { renderIcon } from "../../desk/kit/kit.js";
 import { formatLanguage, formatNumber, joinParts } from "../../desk/text.js";
-import { formatDays } from "../people/text.js";
+import { formatDay, formatDays } from "../people/text.js";
 import { findWorstDay } from "./grid.js";
 import { openOptions } from "./question.js";
 import { chosenDay, findOutcome, listTicked, tickChange } from "./state.js";
@@ -163,10 +164,14 @@ export function renderProposal(answer, staffing) {
   );
   if (!isStale && plan.staffing)
     remarks.unshift(...describeLowHours(plan.staffing).map((text) => p({}, text)));
+  const gaps = (isStale ? [] : (plan.staffing?.gaps ?? [])).map((gap) =>
+    p({}, describeShortage("staysShort", findOffice(staffing, gap), gap)),
+  );
   const advice =
     isOutOfReach &&
     p({}, t("outOfReach"), " ", renderButton({ label: t("options"), run: openOptions }, "link"));
   const { changes = [] } = staffing;
+  const startMs = parseTimestamp(staffing.weekStartsAt);
   if (!answer.isSaved && changes.some(({ added }) => !added))
     remarks.push(p({}, renderButton({ label: t("pinSomebody"), run: openOptions }, "link")));
 
@@ -180,5 +185,11 @@ export function renderProposal(answer, staffing) {
       ),
     (advice || remarks.length > 0) &&
       div({ class: "remarks soft small" }, renderIcon("info"), div({}, advice, remarks)),
+    gaps.length > 0 &&
+      div(
+        { class: "remarks soft small" },
+        renderIcon("calendar-clock"),
+        div({}, p({}, strong({}, t("gaps", { date: formatDay(startMs) }))), gaps),
+      ),
   );
 }

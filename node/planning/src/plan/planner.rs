@@ -278,7 +278,8 @@ impl Job {
 
             has_changes |= !proposal.staffing.changes.is_empty();
             progress = PROPOSAL_PERCENT;
-            self.states.planned = proposal.state;
+            self.states.current = staffing::remove_dates(&self.states.current, start)?;
+            self.states.planned = staffing::remove_dates(&proposal.state, start)?;
             self.base.staffing = Some(proposal.staffing);
         }
 

@@ -208,7 +208,7 @@ fn cover_open_slots(forecast: &Forecast, team: &Team, ids: &[String], is_live: b
 }
 
 /// Returns the largest share of each slot that one list of spans covers.
-fn cover_any(team: &Team, lists: impl Iterator<Item = Vec<Span>>) -> Vec<f64> {
+pub(super) fn cover_any(team: &Team, lists: impl Iterator<Item = Vec<Span>>) -> Vec<f64> {
     let mut most = vec![0.0_f64; SLOTS];
     for spans in lists {
         for (most, share) in most.iter_mut().zip(team.week.cover_slots(&spans)) {

@@ -23,6 +23,7 @@ mod hours;
 mod judge;
 mod model;
 mod moves;
+mod ordinary;
 mod positions;
 mod proposal;
 mod rota;
@@ -42,6 +43,7 @@ use self::changes::apply_changes;
 use self::demand::{Demand, Speakers};
 use self::hours::Week;
 use self::judge::{Check, Judge};
+pub use self::ordinary::remove_dates;
 use self::positions::ADDED_MAX;
 use self::proposal::make_proposal;
 use self::rota::Rota;
@@ -89,11 +91,12 @@ pub enum StaffingError {
 pub struct StaffingAnswer {
     /// The needed speakers and the changes.
     pub staffing: api::Staffing,
-    /// The state with the changes, for a replay.
+    /// The state with the changes. It still has its holidays and absences.
     pub state: State,
 }
 
-/// Answers a question about the week of a forecast, whose scope has the question's target.
+/// Answers a question about an ordinary week with the demand of a forecast, whose scope has the
+/// question's target.
 ///
 /// The shifts of `fixed_agent_ids` stay. `report` gets the finished share of the work, 0 to 1. The
 /// same input always gives the same proposal.
@@ -122,10 +125,12 @@ pub fn propose(
     let week = Week {
         start: forecast.week.start,
     };
-    let team = Team::read(state, week, &question.offices, |agent| {
+    let may_move = |agent: &api::Agent| {
         let is_in_scope = agent.queues.iter().any(|id| forecast.scope.contains(id));
         is_in_scope && !fixed_agent_ids.contains(&agent.id) && !pinned.contains(&agent.id)
-    })?;
+    };
+    let ordinary = remove_dates(state, week.start)?;
+    let team = Team::read(&ordinary, week, &question.offices, may_move)?;
     let mut demand = Demand::new(forecast, &team, any_language);
     let mut judge = Judge::new(&demand, goal, report);
 
@@ -145,8 +150,13 @@ pub fn propose(
         let made = make_proposal(&team, &mut demand, &mut judge, unchanged, &rows, may_add)?;
         (made.changes, Some(made.check))
     };
-    let mut edit = apply_changes(&team, &demand, &changes)?;
-    let changed = Team::read(&edit.state, week, &[], |_| false)?;
+
+    // The saved schedules keep their holidays, so the changes apply to the team as it is.
+    let dated = Team::read(state, week, &question.offices, may_move)?;
+    let mut edit = apply_changes(&dated, &demand, &changes)?;
+    let coming = Team::read(&edit.state, week, &[], |_| false)?;
+    let changed_state = remove_dates(&edit.state, week.start)?;
+    let changed = Team::read(&changed_state, week, &[], |_| false)?;
     let check = check.unwrap_or_else(|| check_team(&changed, &mut demand, &mut judge));
 
     let languages = table::build_rows(&mut demand, hourly_goal, [&team, &changed]);
@@ -156,7 +166,8 @@ pub fn propose(
 
     let staffing = api::Staffing {
         week_starts_at: to_timestamp(week.start),
-        shortages: table::list_shortages(&languages),
+        shortages: table::list_shortages(&languages, |_, _| true),
+        gaps: ordinary::list_gaps(&mut demand, hourly_goal, [&changed, &coming]),
         languages,
         offices: table::list_offices(&team, &forecast.scope),
         changes: edit.changes,

@@ -10,7 +10,7 @@ use crate::measurement::Scope;
 
 /// The least number of missing speakers that makes an hour short. People come whole, so the page
 /// and the command show that as one missing speaker.
-const MISSING_MIN: f64 = 0.1;
+pub(super) const MISSING_MIN: f64 = 0.1;
 /// The least chats of an hour that the table shows: one in ten weeks.
 pub(super) const CHATS_MIN: f64 = 0.1;
 /// Maximum number of listed shortages.
@@ -119,11 +119,16 @@ pub(super) fn find_eased(
     most.map(|(_, shortage)| shortage)
 }
 
-/// Returns the largest shortages after the changes. Each is one time of day, on any days.
-pub(super) fn list_shortages(rows: &[api::LanguageStaffing]) -> Vec<api::Shortage> {
+/// Returns the largest shortages after the changes. Each is one time of day, on any days. Only
+/// the hours that pass `counts` are part of them.
+pub(super) fn list_shortages(
+    rows: &[api::LanguageStaffing],
+    counts: impl Fn(&api::LanguageStaffing, usize) -> bool,
+) -> Vec<api::Shortage> {
     let mut shortages = Vec::new();
     for row in rows {
-        let short = list_short_hours(row, &row.proposed);
+        let mut short = list_short_hours(row, &row.proposed);
+        short.retain(|hour| counts(row, *hour));
         let has_shortage: [bool; 24] = std::array::from_fn(|at| short.iter().any(|h| h % 24 == at));
 
         // The day starts at a good hour, so that no run of short hours is cut.

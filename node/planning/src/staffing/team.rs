@@ -297,15 +297,20 @@ fn find_monday(region: &api::Region, week: Week) -> Result<usize, StaffingError>
     }))
 }
 
+/// Returns true if the dates of a schedule are its usual hours, and not exceptions to a week.
+pub(super) fn is_rota(schedule: &api::Schedule) -> bool {
+    let special = schedule.exceptions.iter().filter(|e| !e.hours.is_empty());
+    schedule.week.is_empty() || special.count() > SPECIAL_DATES_MAX
+}
+
 /// Returns true if a schedule is a weekly one whose main shift has its middle within the limits.
 /// Somebody has arranged any other shift, such as a night shift, on purpose.
 fn is_movable(schedule: &api::Schedule, limits: DailyHours) -> bool {
-    let special = schedule.exceptions.iter().filter(|e| !e.hours.is_empty());
     let middle = MainShift::find(schedule).map(|main| DailyHours {
         from: main.hours.from + main.hours.length / 2,
         length: 0,
     });
-    special.count() <= SPECIAL_DATES_MAX && middle.is_some_and(|middle| limits.contains(middle))
+    !is_rota(schedule) && middle.is_some_and(|middle| limits.contains(middle))
 }
 
 /// Returns the moves after which the main shift starts at a full or half hour. Each shift must stay

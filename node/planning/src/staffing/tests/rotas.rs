@@ -111,6 +111,47 @@ fn an_office_that_works_sunday_to_thursday_gets_its_own_week() {
     assert_eq!(staffing.swamped_hours.len(), 16);
 }
 
+#[test]
+fn next_weeks_leave_and_holidays_are_listed_but_change_nothing() {
+    let forecast = build_forecast(vec![build_stream("en", 8..16, 22.0)]);
+    let plan = |config: &api::Configuration| {
+        ask(
+            &build_state(config),
+            &forecast,
+            &api::StaffingQuestion::default(),
+        )
+        .staffing
+    };
+    let send_away = |days| {
+        let mut config = build_config();
+        config.absences = Vec::from_iter(["ana", "ben"].map(|id| api::Absence {
+            id: id.into(),
+            agent: id.into(),
+            starts_at: to_timestamp(START),
+            ends_at: to_timestamp(START + Millis::from_days(days)),
+            ..Default::default()
+        }));
+        config
+    };
+    let mut holiday = build_config();
+    holiday.schedules[1].holidays.push("2026-01-05".into());
+
+    for config in [&send_away(1), &holiday] {
+        let staffing = plan(config);
+        assert_eq!((staffing.changes, staffing.reaches_goal), (vec![], true));
+        assert_eq!(staffing.gaps[0].hours, Vec::from_iter(8..16));
+    }
+
+    // Nobody is missed in a closed queue.
+    holiday.queues[0].schedule = "early".into();
+    assert_eq!(plan(&holiday).gaps, []);
+
+    // Months of leave are the ordinary week.
+    let staffing = plan(&send_away(90));
+    assert!(staffing.changes.iter().any(|change| change.added > 0));
+    assert_eq!(staffing.gaps, []);
+}
+
 /// Draws an office with any week, day and zone, whose visitors come at other times.
 fn draw_case(dice: &Dice) -> (api::Configuration, Forecast, api::StaffingQuestion) {
     let draw = |range: Range<i64>| dice.draw(range) as usize;
