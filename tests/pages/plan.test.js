@@ -119,6 +119,15 @@ test.describe("plans of the example week", () => {
     await desk.submit();
     await page.getByRole("link", { name: "Open People" }).click();
     await desk.waitForText(schedule.name, page.getByRole("row", { name }));
+
+    // The next plan keeps this person's hours, and has another shrinkage.
+    await desk.goTo("Staffing");
+    await desk.click("Hours and options");
+    await desk.dialog.getByRole("checkbox", { name }).check();
+    await desk.dialog.getByLabel("Shrinkage").fill("25");
+    await Promise.all([page.waitForRequest("**/RunPlan"), desk.submit()]);
+    const { staffing, shrinkage } = requests.at(-1);
+    assert.deepEqual([staffing.pinnedAgentIds, shrinkage], [[agentId], 25]);
   });
 });
 
@@ -143,6 +152,8 @@ test.describe("plans without a history", () => {
       "German",
     ]);
     await desk.waitForText("this assumes that a chat takes");
+    await desk.waitForText("de (chats in German)");
+    await desk.waitForText("this assumes that 15% of each shift is lost");
 
     await page.getByLabel("Number of chats").selectOption("50");
     await desk.waitForText("Your question has changed");
