@@ -154,7 +154,7 @@ impl NodeProbe {
 /// Observes all nodes until the period ends. Returns the longest pause of a sound node's writes.
 ///
 /// # Errors
-/// A promise is broken, or a node gives no signals that could show it.
+/// An invariant is broken, or a node gives no signals that could show it.
 pub async fn check_period(probes: &[NodeProbe], period: FaultPeriod) -> anyhow::Result<Duration> {
     let mut writes = JoinSet::new();
     let mut samples = JoinSet::new();

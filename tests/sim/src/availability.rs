@@ -99,10 +99,10 @@ impl AvailabilityObserver {
         })
     }
 
-    /// Observes faults that have just begun, for long enough to judge promises 27 and 28.
+    /// Observes faults that have just begun, for long enough to judge invariants 27 and 28.
     ///
     /// # Errors
-    /// A promise is broken.
+    /// An invariant is broken.
     pub async fn observe_faults(&mut self, faults: LastingFaults) -> Result<()> {
         let mut sound_nodes = &self.node_ids() - &faults.faulty_nodes;
         if sound_nodes.len() * 2 <= self.count_members()? {
@@ -122,7 +122,7 @@ impl AvailabilityObserver {
     /// Observes a cluster without faults, until every node is ready and has applied a large write.
     ///
     /// # Errors
-    /// A promise is broken.
+    /// An invariant is broken.
     pub async fn observe_recovery(&mut self) -> Result<()> {
         let period = FaultPeriod {
             faults: "all faults are healed".to_owned(),
@@ -288,7 +288,7 @@ fn read_signals(driver: &Driver) -> SignalSample {
 /// Checks that every ready node has applied a command recently. This holds under any faults.
 ///
 /// # Errors
-/// Promise 28 is broken.
+/// Invariant 28 is broken.
 pub fn check_write_ages(nodes: &[SimNode]) -> Result<()> {
     let drivers = nodes.iter().filter_map(SimNode::driver);
     let log = AvailabilityLog {

@@ -33,10 +33,10 @@ pub enum DivergenceLoad {
     Busy,
 }
 
-/// Restarts one of three nodes on a damaged state, makes it lead, and checks the promise.
+/// Restarts one of three nodes on a damaged state, makes it lead, and checks the invariant.
 ///
 /// # Errors
-/// The promise is broken.
+/// The invariant is broken.
 pub async fn check_divergence(dir: PathBuf, load: DivergenceLoad) -> anyhow::Result<()> {
     let (net, mut nodes) = start_cluster(dir).await?;
     let faulty = net.channel(OPERATOR, FAULTY);

@@ -1,4 +1,4 @@
-//! Checks promise 26, "no customer is forgotten", while a node fails.
+//! Checks invariant 26, "no customer is forgotten", while a node fails.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -20,7 +20,7 @@ const ALL_STAGES: Duration = REPLY_TIMEOUT.saturating_mul(7).checked_div(2).unwr
 /// fails. Returns the seconds for which each signal was rightly on.
 ///
 /// # Errors
-/// The promise is broken.
+/// The invariant is broken.
 pub async fn check_forgotten(dir: PathBuf, seed: u64) -> anyhow::Result<BTreeMap<Signal, u64>> {
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     let SmallCluster {

@@ -130,10 +130,10 @@ pub fn heal_half_failures(net: &SimNetwork, nodes: &[SimNode]) {
 }
 
 /// Gives one node of a cluster without faults a half failure, and then heals it. Checks the
-/// promises before, meanwhile and afterwards.
+/// invariants before, meanwhile and afterwards.
 ///
 /// # Errors
-/// A promise is broken.
+/// An invariant is broken.
 pub async fn check_half_failure(
     net: &SimNetwork,
     nodes: &[SimNode],

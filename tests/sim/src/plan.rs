@@ -71,7 +71,7 @@ pub enum SimFault {
     /// A node half works for over 15 s, beside the other faults. Its links lose large packets or
     /// one direction, or its disk hangs or is slow.
     HalfFailure,
-    /// A node half works after all other faults have healed, so that promises 27 and 28 apply in
+    /// A node half works after all other faults have healed, so that invariants 27 and 28 apply in
     /// full.
     LoneHalfFailure,
 }

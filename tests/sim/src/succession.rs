@@ -1,4 +1,4 @@
-//! Checks promise 29: a recovered cluster has no living twin.
+//! Checks invariant 29: a recovered cluster has no living twin.
 //!
 //! Random runs cannot check it, because a recovery loses writes that their checker expects.
 
@@ -22,10 +22,10 @@ const SURVIVOR: u64 = 3;
 /// Covers an election and several rounds of pings.
 const SETTLE_TIME: Duration = Duration::from_secs(40);
 
-/// Recovers on one of three nodes, starts the other two again, and checks the promise.
+/// Recovers on one of three nodes, starts the other two again, and checks the invariant.
 ///
 /// # Errors
-/// The promise is broken.
+/// The invariant is broken.
 pub async fn check_succession(dir: PathBuf) -> anyhow::Result<()> {
     let (net, mut nodes) = start_cluster(dir).await?;
     let mut successor = nodes.pop().context("no nodes")?;

@@ -1,4 +1,4 @@
-//! Decides what a new chat inherits from earlier ones. This keeps promise 30.
+//! Decides what a new chat inherits from earlier ones. This keeps invariant 30.
 //!
 //! # Problem
 //! Three kinds of people start chats for one contact: the contact, the staff, and any holder of an

@@ -54,7 +54,7 @@ impl SimNemesis {
     /// Sometimes checks one half failure. All other faults must have healed.
     ///
     /// # Errors
-    /// Promise 27 or 28 is broken.
+    /// Invariant 27 or 28 is broken.
     pub async fn maybe_check_half_failure(&mut self, rng: &mut ChaCha8Rng) -> anyhow::Result<()> {
         // A node with a corrupted disk may exit at any time, which would be a second fault.
         if self.damaged.is_some() || !rng.random_bool(LONE_CHANCE) {

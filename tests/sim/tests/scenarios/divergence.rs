@@ -2,18 +2,18 @@
 
 use meridian_sim::divergence::{DivergenceLoad, check_divergence};
 
-async fn assert_promise_holds(load: DivergenceLoad) {
+async fn assert_invariant_holds(load: DivergenceLoad) {
     let dir = tempfile::tempdir().expect("a directory");
     let checked = check_divergence(dir.path().to_owned(), load).await;
-    checked.expect("promise 21 holds");
+    checked.expect("invariant 21 holds");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_diverged_leader_of_an_idle_cluster_stops_serving() {
-    assert_promise_holds(DivergenceLoad::Idle).await;
+    assert_invariant_holds(DivergenceLoad::Idle).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_diverged_leader_of_a_busy_cluster_stops_serving() {
-    assert_promise_holds(DivergenceLoad::Busy).await;
+    assert_invariant_holds(DivergenceLoad::Busy).await;
 }

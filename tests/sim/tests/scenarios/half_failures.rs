@@ -1,4 +1,4 @@
-//! Tests promises 27 and 28 under nodes that half work, and the placement of leaders afterwards.
+//! Tests invariants 27 and 28 under nodes that half work, and the placement of leaders afterwards.
 
 use std::collections::BTreeSet;
 
@@ -56,7 +56,7 @@ impl ThreeRegionCluster {
         self.wait_until("leadership moves", 30, moved).await;
     }
 
-    /// Injects a fault into some nodes, and checks the promises while it lasts.
+    /// Injects a fault into some nodes, and checks the invariants while it lasts.
     async fn observe_failure(&self, failure: HalfFailure, faulty: &[RegionNode]) {
         for at in faulty {
             failure.inject(&self.net, &self.machines, self.node(*at));
@@ -118,7 +118,7 @@ impl ThreeRegionCluster {
     }
 }
 
-async fn assert_promises_hold(failure: HalfFailure, target: FaultTarget) {
+async fn assert_invariants_hold(failure: HalfFailure, target: FaultTarget) {
     let cluster = ThreeRegionCluster::start_led_by_eu().await;
     let checked = check_half_failure(&cluster.net, &cluster.machines, failure, target).await;
     checked.unwrap();
@@ -126,42 +126,42 @@ async fn assert_promises_hold(failure: HalfFailure, target: FaultTarget) {
 
 #[tokio::test(start_paused = true)]
 async fn writes_resume_if_the_leaders_links_drop_large_packets() {
-    assert_promises_hold(LargePacketsDropped(Both), LEADER).await;
+    assert_invariants_hold(LargePacketsDropped(Both), LEADER).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn writes_resume_if_the_leader_receives_no_large_packets() {
-    assert_promises_hold(LargePacketsDropped(Inbound), LEADER).await;
+    assert_invariants_hold(LargePacketsDropped(Inbound), LEADER).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn writes_resume_if_the_leader_sends_no_large_packets() {
-    assert_promises_hold(LargePacketsDropped(Outbound), LEADER).await;
+    assert_invariants_hold(LargePacketsDropped(Outbound), LEADER).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn writes_resume_if_the_leader_receives_nothing() {
-    assert_promises_hold(AllPacketsDropped(Inbound), LEADER).await;
+    assert_invariants_hold(AllPacketsDropped(Inbound), LEADER).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_whose_links_drop_large_packets_fails_alone() {
-    assert_promises_hold(LargePacketsDropped(Both), FOLLOWER).await;
+    assert_invariants_hold(LargePacketsDropped(Both), FOLLOWER).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_that_receives_no_large_packets_fails_alone() {
-    assert_promises_hold(LargePacketsDropped(Inbound), FOLLOWER).await;
+    assert_invariants_hold(LargePacketsDropped(Inbound), FOLLOWER).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_that_sends_no_large_packets_fails_alone() {
-    assert_promises_hold(LargePacketsDropped(Outbound), FOLLOWER).await;
+    assert_invariants_hold(LargePacketsDropped(Outbound), FOLLOWER).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_whose_fsync_hangs_fails_alone() {
-    assert_promises_hold(FsyncHung, FOLLOWER).await;
+    assert_invariants_hold(FsyncHung, FOLLOWER).await;
 }
 
 #[tokio::test(start_paused = true)]

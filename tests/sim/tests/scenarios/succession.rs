@@ -6,5 +6,5 @@ use meridian_sim::succession::check_succession;
 async fn a_recovered_cluster_has_no_living_twin() {
     let dir = tempfile::tempdir().expect("a directory");
     let checked = check_succession(dir.path().to_owned()).await;
-    checked.expect("promise 29 holds");
+    checked.expect("invariant 29 holds");
 }

@@ -9,8 +9,8 @@
 //! - A sound node becomes ready again.
 //! - A fault that the leader's majority does not feel causes no election.
 //!
-//! # Limits of the promises
-//! The caller leaves out what the promises do not cover:
+//! # Limits of the invariants
+//! The caller leaves out what the invariants do not cover:
 //!
 //! - Each change of the faults starts a new period, because it may start a new election. A start,
 //!   a stop, a freeze and a change of the membership are such changes.
@@ -31,7 +31,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use tokio::time::Instant;
 
-/// The time in promises 27 and 28.
+/// The time in invariants 27 and 28.
 pub const PROMISED_TIME: Duration = Duration::from_secs(15);
 /// The length of the text in a large write. It exceeds the usual MTU of 1,500 bytes.
 pub const LARGE_WRITE_BYTES: usize = 2_000;

@@ -1,4 +1,4 @@
-//! Checks the promises to visitors from outside: from requests, responses and received email.
+//! Checks invariants 16 to 18 from outside: from requests, responses and received email.
 //!
 //! - 16: a question is answered, is listed for the staff, or was closed on purpose.
 //! - 17: an unread answer with an address is mailed, or is shown as failed.
@@ -138,10 +138,10 @@ fn claim_time() -> Duration {
     DestinationKind::Email.policy().claim_ms().to_std()
 }
 
-/// Checks the three promises for every admitted chat, and that no email followed an erasure.
+/// Checks the three invariants for every admitted chat, and that no email followed an erasure.
 ///
 /// # Errors
-/// The first broken promise.
+/// The first broken invariant.
 pub async fn check_promises(harness: &WorkloadHarness, emails: &[ReceivedEmail]) -> Result<()> {
     let admitted = harness.results.lock().chats.clone();
     let node = *harness.nodes.lock().first().context("there are no nodes")?;

@@ -99,7 +99,7 @@ impl WaitChecker {
                 };
                 ensure!(
                     since.elapsed() <= limit,
-                    "promise 26: {signal:?} should be {is_due} in {id} since {limit:?}: {:?}",
+                    "invariant 26: {signal:?} should be {is_due} in {id} since {limit:?}: {:?}",
                     chat.shown
                 );
                 wrong_since.insert(signal, since);

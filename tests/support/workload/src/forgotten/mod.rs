@@ -1,4 +1,4 @@
-//! Checks promise 26 from outside: no customer is forgotten.
+//! Checks invariant 26 from outside: no customer is forgotten.
 //!
 //! Agents greet and fall silent, write only notes, or vanish. Visitors ask again, or wait in
 //! silence. The other workload cannot check this, because its chats end within seconds, and its

@@ -1,4 +1,4 @@
-//! Tests promise 30: a chat inherits only from chats that its starter may read.
+//! Tests invariant 30: a chat inherits only from chats that its starter may read.
 
 use super::*;
 
