@@ -12,6 +12,7 @@ pub mod node_binary;
 #[cfg(test)]
 mod reference_tests;
 pub mod settings;
+mod snippet;
 mod suggest;
 
 use std::io::Write as _;

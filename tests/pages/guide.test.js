@@ -18,13 +18,7 @@ import { test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 /** The files that print the snippet. A website's policy allows the stub by its hash. */
-const SNIPPET_FILES = [
-  "cli/src/commands/cluster/deploy/summary.rs",
-  "cli/src/commands/testing/trial/bot.html",
-  "cli/src/commands/testing/trial/website.html",
-  "docs/start/quickstart.md",
-  "node/pages/manage/settings/widget/snippet.js",
-];
+const SNIPPET_FILES = ["cli/src/snippet.rs", "node/pages/manage/settings/widget/snippet.js"];
 
 test.describe("the widget's guide", () => {
   const shop = new Shop();
@@ -203,11 +197,13 @@ test.describe("the widget's guide", () => {
     async "Allow it in a content security policy"(policy) {
       await shop.openQueue();
       const own = shop.website.serve("meridianChat.open()", { "content-type": "text/javascript" });
-      const strict = `default-src 'none'; ${policy}`;
+      const strict = `default-src 'none'; require-trusted-types-for 'script'; ${policy}`;
       const sources = localize(shop, strict).replace("script-src", `script-src ${own}`);
-      const headers = { "content-security-policy": sources };
-      const page = await browse(`<script src="${own}"></script>`, { headers });
-      await (await Visitor.findWidget(page)).waitForText("How can we help?");
+      for (const names of ["", "; trusted-types shop meridian-chat"]) {
+        const headers = { "content-security-policy": sources + names };
+        const page = await browse(`<script src="${own}"></script>`, { headers });
+        await (await Visitor.findWidget(page)).waitForText("How can we help?");
+      }
     },
   };
 
@@ -218,11 +214,11 @@ test.describe("the widget's guide", () => {
     );
   });
 
-  test("has the stub that the programs and the other pages print", () => {
+  test("has the stub that the command line and the settings print", () => {
     for (const path of SNIPPET_FILES) {
       const text = readFileSync(new URL(`../../${path}`, import.meta.url), "utf8");
-      const stubs = text.replaceAll("&lt;", "<").match(/<script>window\.meridianChat.*<\/script>/g);
-      assert.deepEqual([...new Set(stubs)], [STUB], path);
+      const stubs = text.match(/<script>window\.meridianChat.*<\/script>/g);
+      assert.deepEqual(stubs, [STUB], path);
     }
   });
 

@@ -36,6 +36,7 @@ use crate::credentials::CredentialArgs;
 use crate::error::CliError;
 use crate::node_binary::NodeBinary;
 use crate::output::Output;
+use crate::snippet::format_snippet;
 
 const BOT_PAGE: &str = include_str!("trial/bot.html");
 const BOT_PATH: &str = "/bot";
@@ -399,7 +400,10 @@ async fn reject_other_sites(
 
 fn fill_page(page: &str, node: &str, widget: &Widget) -> String {
     let has_cart_rule = widget.invitations.iter().any(|r| r.min_cart_value > 0);
-    page.replace("{{node}}", node)
+    let snippet = format_snippet(&[node.to_owned()], &widget.id);
+
+    page.replace("{{snippet}}", &snippet)
+        .replace("{{escaped_snippet}}", &snippet.replace('<', "&lt;"))
         .replace("{{widget}}", &widget.id)
         .replace("{{hidden}}", if has_cart_rule { "" } else { "hidden" })
 }

@@ -7,10 +7,7 @@ use serde::Serialize;
 use super::node_env::{BACKUP_TO, PUBLIC_URL};
 use super::record::{Deployment, DeploymentRecord};
 use super::team::{DeskAccess, LINK_MINUTES};
-
-/// Queues a website's calls, and runs the loader once a tag has fetched it. Websites allow this
-/// text by its hash.
-const STUB: &str = "<script>window.meridianChat||function(d,q){window.meridianChat=new Proxy({early:[],then:0},{get:function(o,k){return k in o?o[k]:function(){var a=arguments;return new Promise(function(r){o.early.push([k,a,r])})}}});d.addEventListener('load',function(e){var l=e.target,s;if(l.matches(q)){s=d.createElement('script');s.src=l.href;s.nonce=l.nonce;Object.assign(s.dataset,l.dataset);d.head.appendChild(s).remove()}},true);d.querySelectorAll(q).forEach(function(l){l.replaceWith(l.cloneNode())})}(document,'link[rel=preload][as=script][data-widget]')</script>";
+use crate::snippet::format_snippet;
 
 /// The addresses of a running deployment.
 #[derive(Serialize)]
@@ -123,14 +120,4 @@ pub(super) fn advise_shared_name(record: &DeploymentRecord) -> Option<String> {
             hosts.len()
         )
     })
-}
-
-/// Returns the stub and one tag for each node, so that the chat loads while a region is down.
-fn format_snippet(nodes: &[String], widget: &str) -> String {
-    let tags = nodes.iter().map(|node| {
-        format!(
-            r#"<link rel="preload" as="script" href="{node}/widget.js" data-widget="{widget}">"#
-        )
-    });
-    format!("{STUB}\n{}", tags.collect::<Vec<_>>().join("\n"))
 }

@@ -9,7 +9,7 @@ const { bdi, code, div, pre, span } = tags;
 
 /** Keeps a website's early calls, and runs the loader. `guide.test.js` compares it with the guide's. */
 const STUB =
-  "<script>window.meridianChat||function(d,q){window.meridianChat=new Proxy({early:[],then:0},{get:function(o,k){return k in o?o[k]:function(){var a=arguments;return new Promise(function(r){o.early.push([k,a,r])})}}});d.addEventListener('load',function(e){var l=e.target,s;if(l.matches(q)){s=d.createElement('script');s.src=l.href;s.nonce=l.nonce;Object.assign(s.dataset,l.dataset);d.head.appendChild(s).remove()}},true);d.querySelectorAll(q).forEach(function(l){l.replaceWith(l.cloneNode())})}(document,'link[rel=preload][as=script][data-widget]')</script>";
+  "<script>window.meridianChat||function(d,q,p){try{p=trustedTypes.createPolicy('meridian-chat',p)}catch(e){}window.meridianChat=new Proxy({early:[],then:0},{get:function(o,k){return k in o?o[k]:function(){var a=arguments;return new Promise(function(r){o.early.push([k,a,r])})}}});d.addEventListener('load',function(e){var l=e.target,s;if(l.matches(q)){s=d.createElement('script');s.src=p.createScriptURL(l.href);s.nonce=l.nonce;Object.assign(s.dataset,l.dataset);d.head.appendChild(s).remove()}},true);d.querySelectorAll(q).forEach(function(l){l.replaceWith(l.cloneNode())})}(document,'link[rel=preload][as=script][data-widget]',{createScriptURL:String})</script>";
 const COPIED_MS = 3000;
 
 /** Returns one tag for each node, so that the chat loads while a region is down. @param {string} id */
