@@ -221,7 +221,9 @@ impl Measurement {
             self.waits.remove(&wait.start_number);
         } else if self.period.contains(&start) && self.scope.contains(&event.queue_id) {
             let mut wait = wait.clone();
-            wait.message = wait.message.or(self.is_live(&event.chat_id).map(|is| !is));
+            wait.counts_as_message = wait
+                .counts_as_message
+                .or(self.is_live(&event.chat_id).map(|is| !is));
             self.waits.insert(wait.start_number, wait);
         }
     }

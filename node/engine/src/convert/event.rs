@@ -134,7 +134,7 @@ fn wait_to_api(wait: &OpenWait) -> api::ChatWait {
         language: wait.language.or_empty().into(),
         region_id: wait.region.or_empty().into(),
         target: to_duration(wait.target_ms),
-        message: wait.is_message,
+        counts_as_message: wait.is_message,
         late_at: wait
             .late_at
             .filter(|_| wait.is_message())
@@ -170,7 +170,7 @@ fn handling_to_api(handling: &OpenHandling) -> api::ChatHandling {
         language: handling.language.or_empty().into(),
         region_id: handling.region.or_empty().into(),
         first_answer: handling.first_answer,
-        message: handling.is_message,
+        counts_as_message: handling.is_message,
         mail: handling.is_mail,
         external: handling.is_external,
         wait_number: handling.wait.map_or(0, |(number, _)| number),

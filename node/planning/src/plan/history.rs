@@ -327,7 +327,7 @@ impl HistoryBuilder {
         let moved_since = chat.moved_since.take();
         // The wait of a left question is no visit. Only its handling makes work.
         let is_left = wait.cause() == api::WaitCause::LeftMessage
-            || wait.message() && chat.start.channel == CHANNEL_DEFAULT;
+            || wait.counts_as_message() && chat.start.channel == CHANNEL_DEFAULT;
         if is_left {
             let visit = chat
                 .visit
@@ -377,7 +377,7 @@ impl HistoryBuilder {
         }
 
         // A simulated visitor has no page, and is therefore live only on the default channel.
-        if wait.message == Some(false) {
+        if wait.counts_as_message == Some(false) {
             visit.chat.channel = Some(CHANNEL_DEFAULT.into());
         }
         if let Some(presence_ms) = self.messengers.get(visit.chat.channel.or_empty()) {

@@ -276,7 +276,7 @@ fn record_wait(
     let label = intern_chat_label(batch, event, &wait.language, &wait.region_id, agent)?;
 
     let is_live = !wait
-        .message
+        .counts_as_message
         .unwrap_or(find_traits(batch, event)?.is_message());
     let first_answer = judge_wait(batch.tx, &event.chat_id, wait, at, is_live)?;
 
@@ -425,7 +425,7 @@ fn record_handling(
             (by_person && !responses.is_empty()).then(|| format!("{responses:?}")),
             by_person && handling.left_unanswered,
             handling.assist,
-            handling.message.unwrap_or(is_remote || was_left),
+            handling.counts_as_message.unwrap_or(is_remote || was_left),
             handling.dismissed,
             event.chat_id
         ],

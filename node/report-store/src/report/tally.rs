@@ -248,7 +248,7 @@ pub fn tally_waits<'a>(waits: impl IntoIterator<Item = &'a api::ChatWait>) -> ap
             first_answer: None,
             missed: is_miss(wait),
             left_unanswered: wait.result() == WaitResult::Dismissed,
-            message: wait.message(),
+            message: wait.counts_as_message(),
             continued: false,
         };
         tally.add_wait(fact, 0);

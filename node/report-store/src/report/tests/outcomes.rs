@@ -29,10 +29,12 @@ fn messages_have_figures_of_their_own_in_old_and_new_events() {
         let store = build_edited_store(&mut day, |chat, fact| match fact {
             Fact::ChatStarted(start) if is_old => start.channel = chat.to_owned(),
             _ if is_old => {}
-            Fact::WaitStarted(wait) | Fact::WaitEnded(wait) => wait.message = Some(chat == "email"),
+            Fact::WaitStarted(wait) | Fact::WaitEnded(wait) => {
+                wait.counts_as_message = Some(chat == "email");
+            }
             Fact::HandlingStarted(handling) | Fact::HandlingEnded(handling) => {
                 handling.mail = chat == "email";
-                handling.message = Some(handling.mail);
+                handling.counts_as_message = Some(handling.mail);
             }
             _ => {}
         });
