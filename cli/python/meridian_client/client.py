@@ -65,15 +65,15 @@ class Client(NodeRotation):
         hello = api.Hello(agent_id=agent_id, available=available, grace_period=grace_period)
         return AgentClient(self, hello)
 
-    def act_for_team(self, team: str, *, grace_period: timedelta | None = None) -> TeamSession:
+    def act_for_team(self, team_id: str, *, grace_period: timedelta | None = None) -> TeamSession:
         """Returns a backend's session for `async with`. It fences the team's former backend.
 
         Args:
-            team: The `team` of the agents in the configuration.
+            team_id: The `team` of the agents in the configuration.
             grace_period: The time for which the members keep their chats without a backend, from
                 1 s to a day. The default is 15 minutes.
         """
         request = api.SubscribeTeamRequest(
-            team=team, instance_id=new_id(), grace_period=grace_period
+            team_id=team_id, instance_id=new_id(), grace_period=grace_period
         )
         return TeamSession(self, request)

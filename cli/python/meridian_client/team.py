@@ -94,7 +94,7 @@ class TeamSession:
     async def perform(self, agent_id: str, action: api.AgentAction) -> api.ActionReply:
         """Performs any action for a member once, such as declining an offer or a transfer."""
         request = api.PerformTeamActionRequest(
-            team=self._request.team,
+            team_id=self._request.team_id,
             instance_id=self._request.instance_id,
             agent_id=agent_id,
             message=with_request_id(action),
@@ -122,7 +122,7 @@ class TeamSession:
             if update.first:
                 members = {agent_id: _describe_removal(agent_id) for agent_id in self.members}
             members |= {work.state.agent_id: work for work in update.members}
-            if not update.more:
+            if not update.has_more:
                 break
 
         self._report_members(members.values())

@@ -96,7 +96,7 @@ impl State {
         let members = Vec::from_iter(self.team_members(team).map(|a| a.config.id.clone()));
         let mut session = match self.team_sessions.get(team) {
             Some(session) => session.clone(),
-            None if members.is_empty() => return Err(unknown_object("team", "team", team)),
+            None if members.is_empty() => return Err(unknown_object("team_id", "team", team)),
             None => TeamSession {
                 team: team.to_owned(),
                 instance: instance.to_owned(),

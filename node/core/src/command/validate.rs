@@ -90,19 +90,19 @@ impl Command {
                 node,
                 grace_ms,
             } => {
-                check_id("team", team)?;
+                check_id("team_id", team)?;
                 id("instance_id", instance)?;
                 node_id(*node)?;
                 check_millis("grace_period", *grace_ms, TEAM_GRACE_MS)
             }
-            Self::LoseTeamSession { team, .. } => check_id("team", team),
+            Self::LoseTeamSession { team, .. } => check_id("team_id", team),
             Self::SetTeamPresence {
                 team,
                 instance,
                 agent,
                 ..
             } => {
-                check_id("team", team)?;
+                check_id("team_id", team)?;
                 id("instance_id", instance)?;
                 id("agent_id", agent.as_str())
             }

@@ -51,7 +51,7 @@ impl TeamService for TeamHandler {
     ) -> Result<Response<TeamUpdateStream>, Status> {
         let driver = &self.driver;
         let origin = origin_of(&request);
-        principal_of(&request).check_team(&request.get_ref().team)?;
+        principal_of(&request).check_team(&request.get_ref().team_id)?;
         let request = request.into_inner();
         let grace_ms = read_duration("grace_period", request.grace_period, TEAM_GRACE_MS)?;
 
@@ -61,13 +61,13 @@ impl TeamService for TeamHandler {
         driver.wait_linearizable().await?;
 
         let command = Command::OpenTeamSession {
-            team: request.team.clone(),
+            team: request.team_id.clone(),
             instance: request.instance_id.clone(),
             node: driver.node_id(),
             grace_ms: grace_ms.unwrap_or(DEFAULT_GRACE_MS),
         };
         command.validate().map_err(|r| reject_status(&r))?;
-        let actor = Actor::new("team", &request.team);
+        let actor = Actor::new("team", &request.team_id);
         // If the caller leaves meanwhile, the check for sessions without a stream starts the grace.
         let written = driver.write(driver.new_id().into(), actor, origin, command);
         let Answer::Session { epoch } = written.await?.answer else {
@@ -77,7 +77,7 @@ impl TeamService for TeamHandler {
         let (out, receive) = mpsc::channel(1);
         let stream = TeamStream {
             driver: driver.clone(),
-            team: request.team,
+            team: request.team_id,
             instance: request.instance_id,
             epoch,
             out,
@@ -92,14 +92,17 @@ impl TeamService for TeamHandler {
     ) -> Result<Response<ActionReply>, Status> {
         let driver = &self.driver;
         let origin = origin_of(&request);
-        principal_of(&request).check_team(&request.get_ref().team)?;
+        principal_of(&request).check_team(&request.get_ref().team_id)?;
         let mut request = request.into_inner();
         let Some(message) = request.message.take() else {
             return Err(invalid("message", "is missing; give the action to perform"));
         };
         let id = request_key(&message.request_id, &message)?;
         // Errors repeat these ids.
-        for (field, value) in [("team", &request.team), ("agent_id", &request.agent_id)] {
+        for (field, value) in [
+            ("team_id", &request.team_id),
+            ("agent_id", &request.agent_id),
+        ] {
             if !(1..=ID_BYTES_MAX).contains(&value.len()) {
                 let problem = format!("has {} bytes; give 1 to {ID_BYTES_MAX}", value.len());
                 return Err(invalid(field, &problem));
@@ -117,7 +120,7 @@ impl TeamService for TeamHandler {
             Command::SetPresence {
                 presence, overtime, ..
             } => Command::SetTeamPresence {
-                team: request.team.clone(),
+                team: request.team_id.clone(),
                 instance: request.instance_id.clone(),
                 agent: agent.clone(),
                 presence,
@@ -165,10 +168,10 @@ fn read_member_session(
 ) -> Result<MemberSession, Status> {
     let state = driver.state();
     let session = state
-        .find_team_session(&request.team, &request.instance_id)
+        .find_team_session(&request.team_id, &request.instance_id)
         .map_err(|r| reject_status(&r))?;
     let agent = state
-        .find_team_member(&request.team, &request.agent_id.as_str().into())
+        .find_team_member(&request.team_id, &request.agent_id.as_str().into())
         .map_err(|_| not_found("agent_id", "team member", &request.agent_id))?;
 
     Ok(match agent.presence {

@@ -142,7 +142,7 @@ fn split_update(members: Vec<MemberWork>) -> Vec<TeamUpdate> {
 
     for member in members {
         if bytes >= UPDATE_BYTES {
-            last.more = true;
+            last.has_more = true;
             updates.push(std::mem::take(&mut last));
             bytes = 0;
         }
@@ -171,7 +171,7 @@ mod tests {
         };
 
         let updates = split_update(vec![member; 5]);
-        let shape = Vec::from_iter(updates.iter().map(|u| (u.members.len(), u.more)));
+        let shape = Vec::from_iter(updates.iter().map(|u| (u.members.len(), u.has_more)));
         assert_eq!(shape, [(2, true), (2, true), (1, false)]);
     }
 }

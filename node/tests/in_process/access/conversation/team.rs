@@ -16,7 +16,7 @@ struct BackendRun {
 impl BackendRun {
     async fn subscribe(fixture: &AuthFixture, instance: &str) -> Self {
         let request = SubscribeTeamRequest {
-            team: "red".into(),
+            team_id: "red".into(),
             instance_id: instance.into(),
             grace_period: None,
         };
@@ -26,7 +26,7 @@ impl BackendRun {
             .await;
 
         Self {
-            caller: fixture.json_caller("red", json!({"team": "red", "instanceId": instance})),
+            caller: fixture.json_caller("red", json!({"teamId": "red", "instanceId": instance})),
             updates: response.expect("a stream").into_inner(),
         }
     }
@@ -161,16 +161,24 @@ async fn a_teams_key_reaches_only_its_team() {
     }
 
     for (key, method, body) in [
-        ("red", SUBSCRIBE, json!({"team": "blue", "instanceId": "x"})),
-        ("red", ACT, json!({"team": "blue", "instanceId": "x"})),
+        (
+            "red",
+            SUBSCRIBE,
+            json!({"teamId": "blue", "instanceId": "x"}),
+        ),
+        ("red", ACT, json!({"teamId": "blue", "instanceId": "x"})),
         ("red", "AgentService/Subscribe", json!({"agentId": "bruno"})),
         ("red", "PageService/WatchWallboard", json!({})),
         (
             "of-anna",
             SUBSCRIBE,
-            json!({"team": "red", "instanceId": "x"}),
+            json!({"teamId": "red", "instanceId": "x"}),
         ),
-        ("of-anna", ACT, json!({"team": "red", "instanceId": "one"})),
+        (
+            "of-anna",
+            ACT,
+            json!({"teamId": "red", "instanceId": "one"}),
+        ),
     ] {
         let caller = fixture.json_caller(key, json!({}));
         assert_eq!(
