@@ -157,7 +157,7 @@ async fn send_backup(
         api_key_fingerprints: keys.fingerprints,
         api_keys_index: keys.log_index,
         attachments_problem: backup.attachments_problem.unwrap_or_default(),
-        expired: backup.expired,
+        expired_data: backup.expired,
     };
     send_part(send, Part::Plan(plan)).await?;
     let mut parts = backup.parts.clone();

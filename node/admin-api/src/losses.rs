@@ -299,7 +299,7 @@ fn describe_entries(path: String, count: usize, mut keys: Vec<String>) -> Loss {
     Loss {
         subject: path,
         names: keys,
-        ..build_loss(LossKind::Entries, count, text)
+        ..build_loss(LossKind::ListEntries, count, text)
     }
 }
 

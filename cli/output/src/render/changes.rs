@@ -14,7 +14,7 @@ pub fn count_changes(response: &api::ApplyConfigurationResponse, kind: ChangeKin
 /// Counts the removed objects, and the entries that lists lose, such as widgets.
 fn count_removals(response: &api::ApplyConfigurationResponse) -> usize {
     let losses = response.losses.iter();
-    let lists = losses.filter(|loss| loss.kind() == LossKind::Entries);
+    let lists = losses.filter(|loss| loss.kind() == LossKind::ListEntries);
     let entries: usize = lists.map(|loss| loss.count as usize).sum();
     count_changes(response, ChangeKind::Removed) + entries
 }

@@ -158,7 +158,7 @@ pub(super) fn confirm_plan(
 
     print_warnings(output, &plan.warnings);
     let mut preview = render_diff(plan, true, output.paint_err);
-    if has_loss(api::LossKind::Entries) {
+    if has_loss(api::LossKind::ListEntries) {
         preview += "A list in the file replaces the whole list. To keep its other entries, copy \
                     them from `meridian config show`.\n";
     }

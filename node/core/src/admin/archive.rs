@@ -33,7 +33,7 @@ impl State {
         let queues = &mut self.meta.archive.queues;
         if queue.retention_days.is_some() || queues.contains_key(&queue.id) {
             let retention = queues.entry(queue.id.clone()).or_default();
-            (retention.days, retention.removed_by) = (queue.retention_days, 0);
+            (retention.days, retention.removal_day) = (queue.retention_days, 0);
         }
     }
 
@@ -120,8 +120,8 @@ impl State {
             let days = find_days_in_force(&plan.shortenings, Some(id), queue.days);
             // New chats must not count as expired after the time was set back.
             queue.first_day = queue.first_day.max(first_kept(days)).min(today);
-            if queue.removed_by == 0 && !self.queues.contains_key(id) {
-                queue.removed_by = day_of(now);
+            if queue.removal_day == 0 && !self.queues.contains_key(id) {
+                queue.removal_day = day_of(now);
             }
         }
 

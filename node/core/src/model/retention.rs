@@ -95,7 +95,7 @@ pub struct QueueRetention {
     /// Chats closed on an earlier day are deleted.
     pub first_day: i64,
     /// The day of the first run after the queue's removal, so no chat closed later; 0 = it exists.
-    pub removed_by: i64,
+    pub removal_day: i64,
 }
 
 impl Workspace {

@@ -107,7 +107,7 @@ pub fn chat_of_key(key: &[u8]) -> Option<ChatId> {
     Some(parse_chat_id(id))
 }
 
-convert_record! { QueueRetention as log::QueueRetention { days, first_day, removed_by } }
+convert_record! { QueueRetention as log::QueueRetention { days, first_day, removal_day } }
 convert_record! { Shortening as log::Shortening { former_days, days, starts_on } }
 
 convert_record! {

@@ -50,8 +50,8 @@ fn list_expired(
         let kept_from = then.queues.get(id).map_or(0, |then| then.first_day);
         let mut days = clip(kept_from..retention.first_day);
         // The cut-off of a removed queue moves on for ever.
-        if retention.removed_by > 0 {
-            days.end = days.end.min(retention.removed_by + 1);
+        if retention.removal_day > 0 {
+            days.end = days.end.min(retention.removal_day + 1);
         }
         if !days.is_empty() {
             let days = describe_days(&days);
@@ -112,7 +112,7 @@ mod tests {
         // A night later, the events have only aged, and the queue has long been removed.
         let mut later = now.clone();
         later.expiry_day += 1;
-        later.queues.values_mut().for_each(|q| q.removed_by = 9);
+        later.queues.values_mut().for_each(|q| q.removal_day = 9);
         assert!(list_expired(&then, &later, &(0..20), false).is_empty());
     }
 }

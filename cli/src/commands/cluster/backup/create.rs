@@ -74,7 +74,7 @@ struct BackupOutput {
     stale: bool,
     /// The days that the backup lacks, because retention had deleted them.
     #[serde(skip_serializing_if = "String::is_empty")]
-    expired: String,
+    expired_data: String,
     parts: usize,
     copied_parts: usize,
     #[serde(flatten)]
@@ -145,9 +145,9 @@ pub(super) async fn create_backup(
     } = store_from_any_node(context, args, &store).await?;
 
     let file = store.full_name(&written.name);
-    let expired = plan.expired.clone();
-    if !expired.is_empty() {
-        let warning = format!("warning: the backup is INCOMPLETE; it lacks {expired}");
+    let expired_data = plan.expired_data.clone();
+    if !expired_data.is_empty() {
+        let warning = format!("warning: the backup is INCOMPLETE; it lacks {expired_data}");
         context.output.print_note(&warning);
     }
     let updated = update_lists(context, &store, &job, &head, plan).await;
@@ -171,7 +171,7 @@ pub(super) async fn create_backup(
         endpoint: node.endpoint,
         encrypted: !job.recipients.is_empty(),
         stale: node.is_stale,
-        expired,
+        expired_data,
         parts: job.parts.len(),
         copied_parts: written.copied_parts,
         head,
