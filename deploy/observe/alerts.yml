@@ -226,14 +226,14 @@ groups:
           summary: "A customer has waited {{ $value | humanizeDuration }} for a reply in queue {{ $labels.queue }} ({{ $labels.kind }})"
           runbook_url: docs/operate/runbooks/customer-forgotten.md
 
-      - alert: MeridianOfficeUnattended
+      - alert: MeridianRegionUnattended
         # The metric has waited for 15 minutes already.
         expr: max by (meridian_cluster, region) (meridian_region_unattended) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "Customers wait, and nobody is signed on in the open region {{ $labels.region }}"
-          runbook_url: docs/operate/runbooks/office-unattended.md
+          runbook_url: docs/operate/runbooks/region-unattended.md
 
       - alert: MeridianServiceLevel
         expr: >

@@ -418,14 +418,14 @@ tests:
     input_series:
       - {series: 'meridian_region_unattended{meridian_cluster="c", meridian_node="1", region="eu"}', values: '0x4 1x5'}
     alert_rule_test:
-      - {alertname: MeridianOfficeUnattended, eval_time: 4m}
-      - alertname: MeridianOfficeUnattended
+      - {alertname: MeridianRegionUnattended, eval_time: 4m}
+      - alertname: MeridianRegionUnattended
         eval_time: 7m
         exp_alerts:
           - exp_labels: {severity: warning, meridian_cluster: c, region: eu}
             exp_annotations:
               summary: Customers wait, and nobody is signed on in the open region eu
-              runbook_url: docs/operate/runbooks/office-unattended.md
+              runbook_url: docs/operate/runbooks/region-unattended.md
 
   - interval: 1m
     input_series:
