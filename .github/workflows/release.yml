@@ -1,4 +1,4 @@
-# Tests and builds a tag such as v0.2.0 for Linux and macOS, and drafts its release.
+# Tests and builds a tag such as v0.3.0 for Linux and macOS, and drafts its release.
 # A maintainer publishes the draft. A manual run builds the same files without a release.
 name: release
 
