@@ -1,5 +1,12 @@
 //! The `meridian-node` binary.
+#![deny(
+    clippy::print_stdout,
+    clippy::print_stderr,
+    reason = "they panic on a closed pipe"
+)]
 
+use std::fmt::Display;
+use std::io::{self, Write as _};
 use std::path::PathBuf;
 use std::pin::pin;
 use std::process::ExitCode;
@@ -52,8 +59,7 @@ fn load_embedded_pages() -> PageFiles {
 fn main() -> ExitCode {
     let first_arg = std::env::args().nth(1).unwrap_or_default();
     let done = if first_arg == "rules" {
-        println!("{RULES}");
-        Ok(())
+        print_result(RULES)
     } else if first_arg == "check-settings" {
         // The Helm chart tries new values with this. An invalid variable ends the program.
         NodeSettings::parse_from(["meridian-node"]);
@@ -129,8 +135,15 @@ fn run_offline(task: OfflineCommand) -> anyhow::Result<()> {
     });
     // Do not wait for interrupted work.
     runtime.shutdown_background();
-    println!("{}", done?);
-    Ok(())
+    print_result(done?)
+}
+
+/// Prints the result of a finished command. A reader such as `head` may have seen enough.
+fn print_result(result: impl Display) -> anyhow::Result<()> {
+    match writeln!(io::stdout(), "{result}") {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+        written => written.context("the command succeeded, but its output was not written"),
+    }
 }
 
 /// Waits for SIGTERM or SIGINT.

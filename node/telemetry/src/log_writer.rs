@@ -46,7 +46,8 @@ pub fn write_notice(text: &str) {
         let line = format!("{text}\n");
         QUEUE.push(line.as_bytes(), BUFFER_BYTES_MAX + RESERVE_BYTES);
     } else {
-        eprintln!("{text}");
+        // `eprintln!` would panic on a closed pipe, and there is no other place to report that.
+        let _ = writeln!(io::stderr(), "{text}");
     }
 }
 

@@ -18,7 +18,7 @@ use tonic_types::StatusExt as _;
 
 use crate::cluster::desktop::start_chat;
 use crate::cluster::world::apply_anna_config;
-use crate::cluster::{Process, spawn_node, wait_until};
+use crate::cluster::{PROGRAM, Process, spawn_node, wait_until};
 
 /// The message logged on each filter change, if the new filter allows it.
 const CHANGED: &str = "log filter changed by an operator";
@@ -94,6 +94,18 @@ async fn log_filter_changes_at_runtime_and_reverts() {
         assert_eq!(violations[0].field, field);
     }
     assert_eq!(now().await, Some(usual));
+}
+
+#[test]
+fn a_closed_pipe_changes_no_exit_code() {
+    let closed_pipe = || std::io::pipe().expect("a pipe").1;
+
+    for (args, code) in [(vec!["rules"], 0), (vec!["verify", "/no/such/backup"], 1)] {
+        let mut command = Command::new(PROGRAM);
+        command.args(&args).stdout(closed_pipe());
+        let status = command.stderr(closed_pipe()).status().expect("it runs");
+        assert_eq!(status.code(), Some(code), "{args:?}");
+    }
 }
 
 /// Returns the node's count of dropped log lines, if it serves its metrics.
