@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write as _};
 use std::path::Path;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use axum::body::Bytes;
 use axum::http::{HeaderMap, StatusCode, header};
@@ -15,6 +15,7 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use meridian_environment::settings::web::PageFiles;
+use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 
 use crate::failover::NodeOrigins;
@@ -35,6 +36,9 @@ const CONTENT_TYPES: [(&str, &str); 8] = [
 const POLICY: &str = "default-src 'none'; media-src blob:; font-src 'self'; \
     base-uri 'none'; form-action 'none'; \
     require-trusted-types-for 'script'; trusted-types 'none'";
+
+/// Maximum number of finished pages that are kept. Each change of the settings can add some.
+const FINISHED_PAGES_MAX: usize = 128;
 
 /// The settings that shape a page's HTML and its security headers.
 #[derive(Default)]
@@ -112,6 +116,8 @@ pub(super) struct Assets {
     files: BTreeMap<String, Asset>,
     /// The HTML of each page, by its folder.
     documents: BTreeMap<String, String>,
+    /// The pages that were served, by their whole HTML, so that each is compressed only once.
+    finished_pages: Mutex<BTreeMap<Bytes, Arc<Asset>>>,
 }
 
 impl Assets {
@@ -128,6 +134,7 @@ impl Assets {
         });
         Self {
             documents: documents.collect(),
+            finished_pages: Mutex::default(),
             files: files
                 .into_iter()
                 .map(|(name, content)| prepare_file(name, content))
@@ -225,9 +232,24 @@ impl Assets {
             ("cross-origin-opener-policy", "same-origin"),
             ("referrer-policy", "same-origin"),
         ];
-        let response =
-            Asset::new(html).to_response(request, "text/html; charset=utf-8", "no-cache");
+        let page = self.keep_page(html.into());
+        let response = page.to_response(request, "text/html; charset=utf-8", "no-cache");
         Some((headers, response).into_response())
+    }
+
+    /// Returns the asset that all requests for this HTML share.
+    fn keep_page(&self, html: Bytes) -> Arc<Asset> {
+        let mut pages = self.finished_pages.lock();
+        if let Some(page) = pages.get(&html) {
+            return page.clone();
+        }
+        if pages.len() >= FINISHED_PAGES_MAX {
+            pages.clear();
+        }
+
+        let page = Arc::new(Asset::new(html.clone()));
+        pages.insert(html, page.clone());
+        page
     }
 }
 
@@ -400,6 +422,30 @@ mod tests {
         let policy = page.headers()["content-security-policy"].to_str().unwrap();
         let scripts = "script-src 'self' 'sha256-ungWv48Bz+pBQUDeXa4iI7ADYaOWF3qctBD/YfIAFa0=';";
         assert!(policy.contains(scripts), "{policy}");
+    }
+
+    #[tokio::test]
+    async fn a_page_is_compressed_once_for_each_of_its_settings() {
+        let html = "{{origins}} ".repeat(100);
+        let assets = Assets::new(build_files(&[("embed/index.html", html.as_str())]));
+        let request = HeaderMap::from_iter([(header::ACCEPT_ENCODING, "gzip".parse().unwrap())]);
+        let serve = |shop: usize| {
+            let options = DocumentOptions {
+                origins: vec![format!("https://shop-{shop}.example")],
+                ..DocumentOptions::default()
+            };
+            let page = assets.serve_document("embed", &options, &request).unwrap();
+            axum::body::to_bytes(page.into_body(), usize::MAX)
+        };
+
+        let first = serve(0).await.unwrap();
+        assert_ne!(serve(1).await.unwrap(), first);
+        assert_eq!(serve(0).await.unwrap().as_ptr(), first.as_ptr());
+
+        for shop in 0..=FINISHED_PAGES_MAX {
+            serve(shop).await.unwrap();
+        }
+        assert!(assets.finished_pages.lock().len() <= FINISHED_PAGES_MAX);
     }
 
     #[test]
