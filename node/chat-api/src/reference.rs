@@ -13,6 +13,7 @@ use meridian_core::model::effect::Reject;
 use meridian_engine::convert::view::visitor_chat_to_api;
 use meridian_engine::driver::Driver;
 use meridian_identity::credentials::AccessRole;
+use meridian_markup::is_invisible;
 use meridian_proto::livechat::v1::{StartChatRequest, StartChatResponse};
 use meridian_rpc::status::{invalid, reject_status};
 use tonic::Status;
@@ -43,6 +44,11 @@ impl<'a> ReferencedStart<'a> {
         if bytes > NAME_BYTES_MAX {
             let problem = format!("has {bytes} bytes; give 0 to {NAME_BYTES_MAX}");
             return Err(invalid("reference", &problem));
+        }
+        // Nobody could search for it, and two tickets would look like one.
+        if request.reference.contains(is_invisible) {
+            let problem = "has a control or invisible character; give one line of plain text";
+            return Err(invalid("reference", problem));
         }
 
         Ok(Some(Self {

@@ -184,7 +184,7 @@ pub(crate) fn is_address(text: &str) -> bool {
 }
 
 /// Returns true for a character without a shape. Some of these reorder their neighbours.
-pub(crate) fn is_invisible(c: char) -> bool {
+pub fn is_invisible(c: char) -> bool {
     let is_format = matches!(c, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{feff}');
     let is_direction = matches!(c, '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{2069}');
     c.is_control() || is_format || is_direction

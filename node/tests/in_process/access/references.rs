@@ -54,6 +54,22 @@ async fn a_reference_opens_no_chat_of_another_key_or_visitor() {
         assert!(status.message().contains(problem), "{status}");
     }
 
+    for reference in [
+        "T-1\n",
+        "T-1\0",
+        "\u{1b}[2JT-1",
+        "T-\u{202e}21",
+        "T-\u{200b}1",
+    ] {
+        let request = StartChatRequest {
+            reference: reference.into(),
+            ..chat_request("unreadable")
+        };
+        let started = fixture.visitor().start_chat(with_token(request, own)).await;
+        let status = started.unwrap_err();
+        assert!(status.message().contains("invisible"), "{status}");
+    }
+
     let driver = fixture.node.driver();
     let mut elsewhere = driver.state().queues()[&"q".into()].clone();
     elsewhere.id = "tickets".into();
