@@ -37,6 +37,8 @@ pub enum LoadError {
         what: String,
         /// The cluster's error message.
         answer: String,
+        /// The request's invalid field, if the cluster named one.
+        field: Option<String>,
     },
     /// The cluster has another workspace's configuration.
     #[error(

@@ -1,6 +1,7 @@
 //! Finds and configures the cluster under test, and chooses each client's nodes.
 
 mod cleanup;
+mod failover;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,8 +18,10 @@ use tokio::time::timeout;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
+use tonic_types::StatusExt as _;
 
 pub use self::cleanup::{CleanupCounts, clean_up};
+use self::failover::FailoverCaller;
 use crate::additions::{
     Additions, build_widget, check_ids, check_integrations, find_additions, fit_additions,
     hide_queues, is_test_cluster,
@@ -233,18 +236,8 @@ impl TargetCluster {
     }
 
     pub(crate) async fn read_configuration(&self) -> Result<KnownConfiguration, LoadError> {
-        let request = api::GetConfigurationRequest {
-            consistency: api::Consistency::Linearizable.into(),
-            ..Default::default()
-        };
-        let what = "a request for its configuration";
-        let answer = finish_setup(what, self.admin().get_configuration(request)).await?;
-
-        let answer = answer.into_inner();
-        Ok(KnownConfiguration {
-            objects: answer.configuration.unwrap_or_default(),
-            version: answer.version,
-        })
+        let read = FailoverCaller::new(self).read_configuration().await;
+        read.map_err(|status| rejection_error("a request for its configuration", &status))
     }
 
     /// Adds objects to the configuration. Reads it again if an operator has changed it meanwhile.
@@ -278,6 +271,7 @@ impl TargetCluster {
         Err(LoadError::Rejected {
             what: what.to_owned(),
             answer: "other changes of the configuration keep coming first; try again".to_owned(),
+            field: None,
         })
     }
 
@@ -309,7 +303,9 @@ impl TargetCluster {
         let what = "queues and regions";
         match self.add_objects(known, what, all.clone()).await {
             // An earlier run has removed a queue with the same id.
-            Err(LoadError::Rejected { answer, .. }) if answer.contains("].supervisors") => {
+            Err(LoadError::Rejected {
+                field: Some(field), ..
+            }) if field.ends_with(".supervisors") => {
                 let hidden = hide_queues(&all.queues);
                 self.add_objects(known, what, hidden).await?;
                 self.add_objects(known, what, all).await?;
@@ -404,13 +400,17 @@ async fn finish_setup<T>(
     let answer = answer.map_err(|_| LoadError::Rejected {
         what: what.to_owned(),
         answer: "no answer within 30 s".to_owned(),
+        field: None,
     })?;
     answer.map_err(|status| rejection_error(what, &status))
 }
 
 fn rejection_error(what: &str, status: &Status) -> LoadError {
+    let details = status.get_details_bad_request();
+    let violation = details.and_then(|bad| bad.field_violations.into_iter().next());
     LoadError::Rejected {
         what: what.to_owned(),
         answer: status.message().to_owned(),
+        field: violation.map(|violation| violation.field),
     }
 }

@@ -46,7 +46,11 @@ pub(super) async fn discover_site(
         Err(_) => "no answer within 30 s".to_owned(),
     };
     let what = "a browser's request for the desk".to_owned();
-    Err(LoadError::Rejected { what, answer })
+    Err(LoadError::Rejected {
+        what,
+        answer,
+        field: None,
+    })
 }
 
 impl LoadRun<'_> {

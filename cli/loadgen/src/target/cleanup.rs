@@ -3,28 +3,21 @@
 //! The marks in the configuration are the only record. Any later process can therefore clean up
 //! after a killed run, and repeating a cleanup is safe.
 
-use std::time::Duration;
-
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use meridian_client::{NodeRotation, error_reason};
+use meridian_client::error_reason;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::access_service_client::AccessServiceClient;
 use meridian_proto::livechat::v1::account_service_client::AccountServiceClient;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use serde::Serialize;
-use tokio::time::timeout;
-use tonic::transport::Channel;
-use tonic::{Code, Request, Response, Status};
+use tonic::{Code, Status};
 
+use super::failover::FailoverCaller;
 use super::{ACTOR, AGENTS_AT_ONCE, ChannelPool, TargetCluster, connect_admin, is_key_of_run};
 use crate::additions::{Additions, find_additions, hide_queues};
 use crate::clients::pages::crowd::SUPERVISOR_PREFIX;
 use crate::error::LoadError;
 
-/// Time limit for a call with its retries. It outlasts a failover.
-const CALL_TIMEOUT: Duration = Duration::from_secs(20);
-/// Time limit for one attempt.
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum attempts to remove the objects. A chat may change its phase while others are listed.
 const ROUNDS_MAX: usize = 8;
 /// Chats that are closed concurrently.
@@ -77,18 +70,16 @@ impl TargetCluster {
     }
 
     fn build_cleaner(&self) -> Cleaner {
-        let channels = self.nodes.iter().map(|node| node.channels[0].clone());
-        let nodes = NodeRotation::new(channels.collect());
         Cleaner {
-            nodes: nodes.with_attempt_timeout(ATTEMPT_TIMEOUT),
+            nodes: FailoverCaller::new(self),
         }
     }
 }
 
-/// Calls any node that answers, because the run may have outlived some.
+/// Works through any node that answers, because the run may have outlived some.
 #[derive(Clone)]
 struct Cleaner {
-    nodes: NodeRotation,
+    nodes: FailoverCaller,
 }
 
 impl Cleaner {
@@ -96,33 +87,20 @@ impl Cleaner {
         let mut counts = CleanupCounts::default();
         let mut rounds = 1;
         loop {
-            let (configuration, version) = self.read_configuration().await?;
-            let additions = find_additions(&configuration);
+            let known = self.nodes.read_configuration().await?;
+            let additions = find_additions(&known.objects);
             counts.removed_queues = counts.removed_queues.max(additions.queues.len());
             counts.removed_agents = counts.removed_agents.max(additions.agents.len());
 
             for queue in &additions.queues {
                 counts.closed_chats += self.close_chats(queue).await?;
             }
-            let hidden = hide_queues(&configuration.queues);
-            match self.apply_removal(additions, hidden, version).await {
+            let hidden = hide_queues(&known.objects.queues);
+            match self.apply_removal(additions, hidden, known.version).await {
                 Err(status) if rounds < ROUNDS_MAX && may_pass(&status) => rounds += 1,
                 result => return result.map(|()| counts),
             }
         }
-    }
-
-    async fn read_configuration(&mut self) -> Result<(api::Configuration, u64), Status> {
-        let request = api::GetConfigurationRequest {
-            consistency: api::Consistency::Linearizable.into(),
-            ..Default::default()
-        };
-        let answer = self.call(request, |channel, request| async move {
-            connect_admin(channel).get_configuration(request).await
-        });
-
-        let answer = answer.await?;
-        Ok((answer.configuration.unwrap_or_default(), answer.version))
     }
 
     /// Closes a queue's open chats, and returns their number.
@@ -136,11 +114,13 @@ impl Cleaner {
                 ..Default::default()
             };
             loop {
-                let page = self.call(request.clone(), |channel, request| async move {
-                    let client = SupervisorServiceClient::new(channel);
-                    let mut client = client.max_decoding_message_size(super::MESSAGE_BYTES_MAX);
-                    client.list_chats(request).await
-                });
+                let page = self
+                    .nodes
+                    .call(request.clone(), |channel, request| async move {
+                        let client = SupervisorServiceClient::new(channel);
+                        let mut client = client.max_decoding_message_size(super::MESSAGE_BYTES_MAX);
+                        client.list_chats(request).await
+                    });
                 let page = page.await?;
 
                 closed += page.chats.len();
@@ -167,7 +147,7 @@ impl Cleaner {
             reason: "the load test has ended".to_owned(),
             last_seen_number: None,
         };
-        let closed = self.call(request, |channel, request| async move {
+        let closed = self.nodes.call(request, |channel, request| async move {
             SupervisorServiceClient::new(channel)
                 .close_chat(request)
                 .await
@@ -217,7 +197,7 @@ impl Cleaner {
             request.request_id = uuid::Uuid::now_v7().to_string();
             request.actor = ACTOR.to_owned();
             request.if_version = Some(version);
-            let applied = self.call(request, |channel, request| async move {
+            let applied = self.nodes.call(request, |channel, request| async move {
                 connect_admin(channel).apply_configuration(request).await
             });
             version = applied.await?.version;
@@ -226,11 +206,13 @@ impl Cleaner {
     }
 
     async fn delete_keys(&mut self) -> Result<(), Status> {
-        let listed = self.call(api::ListApiKeysRequest {}, |channel, request| async move {
-            AccessServiceClient::new(channel)
-                .list_api_keys(request)
-                .await
-        });
+        let listed = self
+            .nodes
+            .call(api::ListApiKeysRequest {}, |channel, request| async move {
+                AccessServiceClient::new(channel)
+                    .list_api_keys(request)
+                    .await
+            });
 
         for key in listed.await?.api_keys.into_iter().filter(has_id_of_share) {
             let request = api::DeleteApiKeyRequest {
@@ -238,7 +220,7 @@ impl Cleaner {
                 api_key_id: key.api_key_id,
                 actor: ACTOR.to_owned(),
             };
-            let deleted = self.call(request, |channel, request| async move {
+            let deleted = self.nodes.call(request, |channel, request| async move {
                 AccessServiceClient::new(channel)
                     .delete_api_key(request)
                     .await
@@ -250,11 +232,13 @@ impl Cleaner {
 
     /// Deletes the accounts of simulated supervisors. An agent's account goes with the agent.
     async fn delete_supervisors(&mut self) -> Result<(), Status> {
-        let listed = self.call(api::ListAccountsRequest {}, |channel, request| async move {
-            AccountServiceClient::new(channel)
-                .list_accounts(request)
-                .await
-        });
+        let listed = self
+            .nodes
+            .call(api::ListAccountsRequest {}, |channel, request| async move {
+                AccountServiceClient::new(channel)
+                    .list_accounts(request)
+                    .await
+            });
 
         for account in listed
             .await?
@@ -267,7 +251,7 @@ impl Cleaner {
                 name: account.name,
                 actor: ACTOR.to_owned(),
             };
-            let deleted = self.call(request, |channel, request| async move {
+            let deleted = self.nodes.call(request, |channel, request| async move {
                 AccountServiceClient::new(channel)
                     .delete_account(request)
                     .await
@@ -275,19 +259,6 @@ impl Cleaner {
             deleted.await?;
         }
         Ok(())
-    }
-
-    async fn call<Q: Clone, R, F>(
-        &mut self,
-        request: Q,
-        send: impl FnMut(Channel, Request<Q>) -> F,
-    ) -> Result<R, Status>
-    where
-        F: Future<Output = Result<Response<R>, Status>>,
-    {
-        let answer = timeout(CALL_TIMEOUT, self.nodes.call(request, send)).await;
-        let seconds = CALL_TIMEOUT.as_secs();
-        answer.map_err(|_| Status::deadline_exceeded(format!("no answer within {seconds} s")))?
     }
 }
 
