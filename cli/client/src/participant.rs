@@ -1,7 +1,10 @@
 //! One person's access to one conversation.
 
+use std::time::Duration;
+
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::conversation_service_client::ConversationServiceClient;
+use meridian_proto::time::to_duration;
 use tokio::sync::watch;
 use tonic::Status;
 use tonic::transport::Channel;
@@ -142,11 +145,17 @@ impl<C: Transport> ChatParticipant<C> {
 
     /// Shows the participant as typing. Tries once, because a late indicator misleads.
     ///
+    /// The indicator lasts for `duration`, or for the node's default. Zero ends it now.
+    ///
     /// # Errors
     /// The attempt failed.
-    pub async fn set_typing(&mut self, list: EntryList) -> Result<(), Status> {
+    pub async fn set_typing(
+        &mut self,
+        list: EntryList,
+        duration: Option<Duration>,
+    ) -> Result<(), Status> {
         let request = api::SetTypingRequest {
-            duration: None,
+            duration: duration.and_then(|length| to_duration(length.as_millis() as u64)),
             chat_id: self.chat_id.clone(),
             staff: self.staff.clone(),
             internal: list == EntryList::Internal,

@@ -318,7 +318,12 @@ async fn typing_ends_without_a_connection_and_never_reveals_a_note() {
     let (wan, links) = chat.open_links().await;
     let mut agent = chat.open_agent_page(connect_through(&links[1..])).await;
     let mut visitor = chat.open_visitor_page(chat.connect_directly(2)).await;
-    agent.sender.participant.set_typing(Public).await.unwrap();
+    agent
+        .sender
+        .participant
+        .set_typing(Public, None)
+        .await
+        .unwrap();
     wan.cut_where(Cut::Hold, |_| true);
     let typing = visitor
         .screen
@@ -335,7 +340,12 @@ async fn typing_ends_without_a_connection_and_never_reveals_a_note() {
     let mut supervisor = chat
         .open_staff_page(chat.connect_directly(2), "", &chat.anna)
         .await;
-    agent.sender.participant.set_typing(Internal).await.unwrap();
+    agent
+        .sender
+        .participant
+        .set_typing(Internal, None)
+        .await
+        .unwrap();
     supervisor
         .screen
         .read_until(|update| !update.typing_notes.is_empty())

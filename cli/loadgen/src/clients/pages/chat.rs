@@ -5,10 +5,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use meridian_client::{ChatParticipant, generate_request_id};
+use meridian_client::{ChatParticipant, EntryList, generate_request_id};
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::conversation_service_client::ConversationServiceClient;
-use meridian_proto::time::to_duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
@@ -20,8 +19,8 @@ use crate::clients::recorder::ClientRecorder;
 
 /// Time in which a person types one message.
 const TYPING_TIME: Duration = Duration::from_secs(12);
-/// The duration that a page gives to a typing notice, in ms.
-const TYPING_NOTICE_MS: u64 = 20_000;
+/// The duration that a page gives to a typing notice.
+const TYPING_NOTICE_TIME: Duration = Duration::from_secs(20);
 /// A person pauses in one of this many messages, which costs two more notices.
 const MESSAGES_PER_PAUSE: usize = 4;
 
@@ -36,26 +35,15 @@ pub(crate) struct ChatPage<N> {
 impl<N: ClientRecorder> ChatPage<N> {
     /// Sends the typing notices for the message with this `count`, which is due at `sends_at`.
     pub async fn report_typing(mut self, count: usize, sends_at: Instant) {
-        for (at, duration_ms) in list_typing_notices(Instant::now(), count, sends_at) {
+        for (at, duration) in list_typing_notices(Instant::now(), count, sends_at) {
             sleep_until(at).await;
             if !self.follow_session() {
                 return;
             }
 
-            let request = api::SetTypingRequest {
-                chat_id: self.participant.chat_id().to_owned(),
-                staff: self.participant.staff.clone(),
-                internal: false,
-                duration: to_duration(duration_ms),
-            };
             let sent = self
                 .participant
-                .nodes
-                .call_once(request, |channel, request| async move {
-                    ConversationServiceClient::new(channel)
-                        .set_typing(request)
-                        .await
-                });
+                .set_typing(EntryList::Public, Some(duration));
             if let Err(status) = sent.await {
                 self.report_rejection("a typing notice", &status);
             }
@@ -136,14 +124,14 @@ impl PageSender {
 }
 
 /// Returns the time and duration of each typing notice before a message. None precedes `now`.
-fn list_typing_notices(now: Instant, count: usize, sends_at: Instant) -> Vec<(Instant, u64)> {
+fn list_typing_notices(now: Instant, count: usize, sends_at: Instant) -> Vec<(Instant, Duration)> {
     let length = sends_at.saturating_duration_since(now).min(TYPING_TIME);
     let begins_at = sends_at - length;
 
-    let mut notices = vec![(begins_at, TYPING_NOTICE_MS)];
+    let mut notices = vec![(begins_at, TYPING_NOTICE_TIME)];
     if (count + 1).is_multiple_of(MESSAGES_PER_PAUSE) {
-        notices.push((begins_at + length / 2, 0));
-        notices.push((begins_at + length * 3 / 4, TYPING_NOTICE_MS));
+        notices.push((begins_at + length / 2, Duration::ZERO));
+        notices.push((begins_at + length * 3 / 4, TYPING_NOTICE_TIME));
     }
     notices
 }
