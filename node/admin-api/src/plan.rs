@@ -204,6 +204,23 @@ pub(super) fn report_contention() -> Status {
     conflict("other changes of the configuration keep coming first; try again")
 }
 
+/// Returns the log index at which a retried change was applied, or `None` if it must be planned, as
+/// a dry run always is. Rejects a request id that was used for another request.
+pub(super) fn find_applied_index(
+    state: &State,
+    id: &RequestKey,
+    actor: &Actor,
+    is_dry_run: bool,
+) -> Result<Option<u64>, Status> {
+    let Some(done) = state.requests().find(actor, &id.id).filter(|_| !is_dry_run) else {
+        return Ok(None);
+    };
+
+    done.check_repeat(&id.digest)
+        .map_err(|r| reject_status(&r))?;
+    Ok(Some(done.index))
+}
+
 /// Returns a state's configuration. An empty cluster has the default workspace, without a name.
 pub(super) fn read_configuration(state: &State) -> Configuration {
     let mut configuration = api::configuration_to_api(state);

@@ -21,13 +21,13 @@ use meridian_proto::time::{ToMillis as _, to_timestamp};
 use meridian_roster::hours::apply_hours;
 use meridian_roster::teams::list_break_schedules;
 use meridian_roster::warnings::list_warnings;
-use meridian_rpc::status::reject_status;
 use meridian_time::{Millis, UtcTime};
 use tonic::{Request, Response, Status};
 
 use crate::calendar;
 use crate::desk_change::{DeskChange, PlanningTurn};
 use crate::desk_edits::name_object;
+use crate::plan::find_applied_index;
 use crate::scope::{ReachMap, RosterScope};
 
 /// Time after its end for which an absence is still listed.
@@ -64,10 +64,7 @@ impl RosterHandler {
         let copy = {
             let state = self.driver.state();
             response.version = state.meta().version;
-            let done = state.requests().find(actor, &id.id);
-            if let Some(done) = done.filter(|_| !request.dry_run) {
-                done.check_repeat(&id.digest)
-                    .map_err(|r| reject_status(&r))?;
+            if find_applied_index(&state, id, actor, request.dry_run)?.is_some() {
                 return Ok((response, None));
             }
             state.clone_configuration()

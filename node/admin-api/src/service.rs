@@ -35,9 +35,7 @@ use meridian_raft::{RaftStatus, SnapshotError};
 use meridian_reports::Reporting;
 use meridian_roster::warnings::list_warnings;
 use meridian_rpc::protocol::ADMIN_BYTES_MAX;
-use meridian_rpc::status::{
-    StatusReason, conflict, invalid, not_found, reject_status, status_with_reason,
-};
+use meridian_rpc::status::{StatusReason, conflict, invalid, not_found, status_with_reason};
 use meridian_runtime::blocking::{block_in_place, spawn_blocking};
 use meridian_runtime::spawn_task;
 use meridian_telemetry::logging::{self, LogError};
@@ -50,7 +48,7 @@ use tonic::{Request, Response, Status};
 
 use crate::backup::{BackupHandler, PartStream};
 use crate::diagnostics::{DeliveryFacts, FileFacts, NodeFacts, TimeFacts, diagnose};
-use crate::plan::{APPLY_ATTEMPTS_MAX, ApplyPlan, report_contention};
+use crate::plan::{APPLY_ATTEMPTS_MAX, ApplyPlan, find_applied_index, report_contention};
 use crate::{leadership, members, nodes, retention, succession, time, upgrade};
 
 /// Maximum size of an unpaginated configuration: the message limit minus the envelope.
@@ -152,15 +150,9 @@ impl AdminHandler {
         let now = self.driver.now();
         let copy = {
             let state = self.driver.state();
-            if let Some(done) = state
-                .requests()
-                .find(actor, &id.id)
-                .filter(|_| !request.dry_run)
-            {
-                done.check_repeat(&id.digest)
-                    .map_err(|r| reject_status(&r))?;
+            if let Some(log_index) = find_applied_index(&state, id, actor, request.dry_run)? {
                 return Ok(Some(ApplyConfigurationResponse {
-                    log_index: done.index,
+                    log_index,
                     already_applied: true,
                     version: state.meta().version,
                     ..Default::default()

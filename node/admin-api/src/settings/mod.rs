@@ -30,7 +30,7 @@ use meridian_proto::livechat::v1::settings_service_server::{
 use meridian_proto::livechat::v1::*;
 use meridian_proto::time::to_timestamp;
 use meridian_roster::warnings::list_warnings;
-use meridian_rpc::status::{invalid, reject_status, rename_field};
+use meridian_rpc::status::{invalid, rename_field};
 use meridian_time::UtcTime;
 use tonic::{Request, Response, Status};
 
@@ -38,7 +38,7 @@ use self::merge::{Versions, merge_edit};
 use self::rights::SettingsRights;
 use crate::desk_change::{DeskChange, PlanningTurn};
 use crate::field_changes::list_changes;
-use crate::plan::{APPLY_ATTEMPTS_MAX, read_configuration, report_contention};
+use crate::plan::{APPLY_ATTEMPTS_MAX, find_applied_index, read_configuration, report_contention};
 use crate::retention::list_notices;
 use crate::scope::RosterScope;
 
@@ -223,10 +223,7 @@ impl SettingsHandler {
         let copy = {
             let state = self.driver.state();
             response.version = state.meta().version;
-            let done = state.requests().find(&call.actor, &call.id.id);
-            if let Some(done) = done.filter(|_| !call.is_dry_run) {
-                done.check_repeat(&call.id.digest)
-                    .map_err(|r| reject_status(&r))?;
+            if find_applied_index(&state, &call.id, &call.actor, call.is_dry_run)?.is_some() {
                 return Ok((response, None));
             }
             state.clone_configuration()
