@@ -119,7 +119,7 @@ impl TranscriptLink {
 
     /// Verifies the query of a link. Returns `None` if it is forged, revoked or expired.
     pub fn from_query(state: &State, query: &str, now: UtcTime) -> Option<Self> {
-        let token = find_token(query)?;
+        let token = find_link_token(query)?;
         let (chat, last_number): (String, u32) =
             verify_visitor_value(LINK_PREFIX, token, state, now, LINK_LIFETIME_MS)?;
         Some(Self {
@@ -153,7 +153,7 @@ impl FileLink {
     pub fn from_query(state: &State, query: &str, now: UtcTime) -> Option<Self> {
         // A node whose clock is behind must accept a new link.
         let lifetime_max = VISITOR_TOKEN_MS_MAX.saturating_add(Millis::HOUR);
-        let token = find_token(query)?;
+        let token = find_link_token(query)?;
         let claim = verify_visitor_value(FILE_LINK_PREFIX, token, state, now, lifetime_max);
         let (chat, number, recipient): (String, u32, Option<String>) = claim.or_else(|| {
             let (chat, number) =
@@ -170,7 +170,7 @@ impl FileLink {
 }
 
 /// Returns the token of a link's query. Mail programs may append parameters of their own.
-fn find_token(query: &str) -> Option<&str> {
+pub fn find_link_token(query: &str) -> Option<&str> {
     let mut pairs = query.split('&');
     pairs.find_map(|pair| pair.strip_prefix("token="))
 }

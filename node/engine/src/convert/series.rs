@@ -35,6 +35,12 @@ impl Series {
         (file.first_audit_record > 0).then_some((Self::AuditLog, numbers))
     }
 
+    /// Returns the numbers in an archive file, or `None` unless the file belongs to this series.
+    pub fn find_numbers(self, file: &log::ArchiveFile) -> Option<RangeInclusive<u64>> {
+        let (series, numbers) = Self::of_file(file)?;
+        (series == self).then_some(numbers)
+    }
+
     /// Returns the fields that mark an archive file as holding the records with these numbers.
     pub fn describe_file(self, numbers: RangeInclusive<u64>) -> log::ArchiveFile {
         let (first, last) = numbers.into_inner();

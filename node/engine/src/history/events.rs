@@ -54,8 +54,10 @@ impl HistoryReader {
 
         let mut counts = BTreeMap::new();
         for file in files {
-            if file.first_event > 0 && days.contains(&file.day) {
-                *counts.entry(file.day).or_default() += file.last_event + 1 - file.first_event;
+            if let Some(numbers) = Series::Events.find_numbers(&file)
+                && days.contains(&file.day)
+            {
+                *counts.entry(file.day).or_default() += numbers.end() + 1 - numbers.start();
             }
         }
         Ok(counts)
@@ -102,7 +104,9 @@ fn find_oldest(view: &HistoryView) -> Result<Option<u64>, StorageError> {
     let files = view.list_files()?;
     let rows = view.read_rows(&[EVENT_PREFIX], &[], 1)?;
 
-    let packed = files.iter().map(|file| file.first_event).filter(|n| *n > 0);
+    let packed = files
+        .iter()
+        .filter_map(|file| Some(*Series::Events.find_numbers(file)?.start()));
     let unpacked = rows
         .keys()
         .filter_map(|key| Series::Events.number_of_key(key));

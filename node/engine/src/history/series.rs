@@ -72,9 +72,8 @@ fn read_bundle(
 
 /// Returns true if the manifest puts one of the records from `first` through `last` into `file`.
 fn holds_any(file: &log::ArchiveFile, series: Series, first: u64, last: u64) -> bool {
-    Series::of_file(file).is_some_and(|(found, held)| {
-        found == series && *held.start() <= last && first <= *held.end()
-    })
+    let held = series.find_numbers(file);
+    held.is_some_and(|held| *held.start() <= last && first <= *held.end())
 }
 
 /// Reads the first of the records that a peer asks for. Returns `None` if it asks for chats.

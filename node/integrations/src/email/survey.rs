@@ -7,7 +7,7 @@ use meridian_core::ids::ChatId;
 use meridian_core::model::event::SurveyKind;
 use meridian_core::model::quality::SURVEY_OPEN_MS;
 use meridian_core::state::{Chat, State};
-use meridian_engine::grants::LinkRecipient;
+use meridian_engine::grants::{LinkRecipient, find_link_token};
 use meridian_identity::credentials::visitor_tokens::{sign_visitor_value, verify_visitor_value};
 use meridian_rpc::protocol::SURVEY_PATH;
 use meridian_time::{Millis, UtcTime};
@@ -55,10 +55,7 @@ pub(crate) fn verify_survey_link(
     query: &str,
     now: UtcTime,
 ) -> Option<(ChatId, LinkRecipient)> {
-    // Mail programs may append parameters of their own.
-    let token = query
-        .split('&')
-        .find_map(|pair| pair.strip_prefix("token="))?;
+    let token = find_link_token(query)?;
     let claim = verify_visitor_value(TOKEN_PREFIX, token, state, now, LIFETIME_MS_MAX);
     let (chat, recipient): (String, Option<String>) = claim.or_else(|| {
         let chat = verify_visitor_value(TOKEN_PREFIX, token, state, now, LIFETIME_MS_MAX)?;

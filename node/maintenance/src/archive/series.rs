@@ -87,10 +87,8 @@ fn find_newest_file(
     view: &HistoryView,
     series: Series,
 ) -> Result<Option<(RangeInclusive<u64>, log::ArchiveFile)>, StorageError> {
-    let own = view.list_files()?.into_iter().filter_map(|file| {
-        let (found, numbers) = Series::of_file(&file)?;
-        (found == series).then_some((numbers, file))
-    });
+    let files = view.list_files()?.into_iter();
+    let own = files.filter_map(|file| Some((series.find_numbers(&file)?, file)));
     Ok(own.max_by_key(|(numbers, _)| *numbers.end()))
 }
 
