@@ -87,6 +87,17 @@ impl LoadTestCluster {
         meridian(&[&["load"], args, &[&self.endpoints]].concat()).await
     }
 
+    /// Runs a scenario that must pass, and returns its report.
+    async fn run_scenario(&self, text: &str, options: &[&str]) -> Value {
+        let scenario = self.write_scenario("scenario.toml", text);
+        let json = self.temp_path("report.json");
+
+        let files = ["--scenario", scenario.as_str(), "--json", json.as_str()];
+        let output = self.run_load(&[files.as_slice(), options].concat()).await;
+        assert_eq!(output.status.code(), Some(0), "{}", err(&output));
+        read_report(&json)
+    }
+
     /// Starts a run, and returns once an agent has answered a chat.
     async fn start_load(&self, args: &[&str]) -> Child {
         let args = [&["load"], args, &[&self.endpoints]].concat();
@@ -366,19 +377,9 @@ async fn validates_arguments_before_connecting() {
 async fn slow_sends_messages_on_request() {
     let cluster = LoadTestCluster::start().await;
     let patient = format!("{SHORT}[visitors]\npatience = {{ median = '30m', deviation = 0.0 }}\n");
-    let scenario = cluster.write_scenario("patient.toml", &patient);
-    let json = cluster.temp_path("report.json");
-    let args = [
-        "--scenario",
-        &scenario,
-        "--chats=8",
-        "--messages",
-        "--json",
-        &json,
-    ];
-    let output = cluster.run_load(&args).await;
-    assert_eq!(output.status.code(), Some(0), "{}", err(&output));
-    let report = read_report(&json);
+    let report = cluster
+        .run_scenario(&patient, &["--chats=8", "--messages"])
+        .await;
     let sent = report["operations"]["send"]["all"]["count"].as_u64();
     assert!(sent > report["counts"]["arrived"].as_u64(), "{report}");
 }
@@ -400,15 +401,8 @@ async fn slow_browsers_talk_and_return_after_a_disconnect() {
         agents.talk = { median = '1h', deviation = 0.0 }
         [messages]
     ";
-    let scenario = cluster.write_scenario("browsers.toml", text);
-    let json = cluster.temp_path("report.json");
 
-    let output = cluster
-        .run_load(&["--scenario", &scenario, "--browser", "--json", &json])
-        .await;
-    assert_eq!(output.status.code(), Some(0), "{}", err(&output));
-
-    let report = read_report(&json);
+    let report = cluster.run_scenario(text, &["--browser"]).await;
     let times = |operation: &str| report["operations"][operation]["all"]["count"].as_u64();
     assert_eq!(times("start"), Some(12), "{report}");
     assert!(times("leave") > Some(6), "{report}");
@@ -441,15 +435,9 @@ async fn slow_browsers_keep_the_stream_of_a_quiet_chat() {
         agents.accept_delay = { median = '100ms', deviation = 0.0 }
         agents.talk = { median = '1h', deviation = 0.0 }
     ";
-    let scenario = cluster.write_scenario("quiet.toml", text);
-    let json = cluster.temp_path("report.json");
 
-    let output = cluster
-        .run_load(&["--scenario", &scenario, "--browser", "--json", &json])
-        .await;
-    assert_eq!(output.status.code(), Some(0), "{}", err(&output));
-
-    let report = read_report(&json);
-    let reconnects = report["operations"]["reconnect"]["all"]["count"].as_u64();
-    assert!(reconnects < Some(3), "{report}");
+    let report = cluster.run_scenario(text, &["--browser"]).await;
+    let times = |operation: &str| report["operations"][operation]["all"]["count"].as_u64();
+    assert_eq!(times("start"), Some(4), "{report}");
+    assert!(times("reconnect") < Some(3), "{report}");
 }

@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use meridian_proto::livechat::v1::agent_action::Action;
-use meridian_proto::livechat::v1::conversation_service_client::ConversationServiceClient;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
 use serde_json::Value;
@@ -123,23 +122,7 @@ async fn generate_traffic(nodes: Vec<Channel>, mut anna: Desktop) {
     loop {
         start_next_chat(&nodes, &mut number, "en-GB").await;
         let first = anna.accept_next().await;
-        let greeting = SendMessagesRequest {
-            chat_id: first.clone(),
-            staff: Some(StaffMember {
-                agent_id: "anna".into(),
-                epoch: anna.epoch,
-                ..Default::default()
-            }),
-            sender_id: "desk".into(),
-            first_sequence: 1,
-            messages: vec![OutgoingMessage {
-                text: "Hello".into(),
-                ..Default::default()
-            }],
-            ..Default::default()
-        };
-        let mut client = ConversationServiceClient::new(nodes[0].clone());
-        client.send_messages(greeting).await.expect("a receipt");
+        anna.greet_visitor(&nodes[0], &first).await;
         // The second chat waits for the first to end, and gets an estimated wait.
         start_next_chat(&nodes, &mut number, "en").await;
         end_chat(&mut anna, first).await;

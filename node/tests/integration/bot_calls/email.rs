@@ -104,23 +104,7 @@ async fn a_turn_or_an_email_that_panics_fails_alone() {
     // The chat has gone to people. Its transcript needs a reply.
     let mut anna = sign_on_anna(&company.nodes).await;
     assert_eq!(anna.accept_next().await, poisoned.id);
-    let reply = SendMessagesRequest {
-        chat_id: poisoned.id.clone(),
-        staff: Some(StaffMember {
-            agent_id: "anna".into(),
-            epoch: anna.epoch,
-            ..Default::default()
-        }),
-        sender_id: "desk".into(),
-        first_sequence: 1,
-        messages: vec![OutgoingMessage {
-            text: "Hello".into(),
-            ..Default::default()
-        }],
-        ..Default::default()
-    };
-    let mut client = ConversationServiceClient::new(node.channel.clone());
-    client.send_messages(reply).await.unwrap();
+    anna.greet_visitor(&node.channel, &poisoned.id).await;
 
     for (chat, address) in [(&poisoned, "kim@example.org"), (&sound, "lee@example.org")] {
         let request = EmailTranscriptRequest {

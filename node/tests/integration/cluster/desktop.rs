@@ -7,6 +7,7 @@ use std::time::Duration;
 use meridian_local_cluster::PATIENCE;
 use meridian_proto::livechat::v1::agent_action::Action;
 use meridian_proto::livechat::v1::agent_service_client::AgentServiceClient;
+use meridian_proto::livechat::v1::conversation_service_client::ConversationServiceClient;
 use meridian_proto::livechat::v1::server_message::Event;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_proto::livechat::v1::*;
@@ -26,6 +27,7 @@ static HELLOS: AtomicU64 = AtomicU64::new(0);
 
 /// The desktop of an agent.
 pub struct Desktop {
+    agent_id: String,
     send: mpsc::Sender<AgentAction>,
     events: Streaming<ServerMessage>,
     pub epoch: u64,
@@ -66,6 +68,7 @@ impl Desktop {
         send.send(first).await.expect("room for one");
         let mut agents = AgentServiceClient::new(way.clone());
         let mut desktop = Self {
+            agent_id: agent.into(),
             send,
             events: agents
                 .work(ReceiverStream::new(receive))
@@ -104,6 +107,27 @@ impl Desktop {
             action: Some(action),
         };
         self.send.send(message).await.expect("an open stream");
+    }
+
+    /// Sends the agent's first message in a chat.
+    pub async fn greet_visitor(&mut self, channel: &Channel, chat_id: &str) {
+        let greeting = SendMessagesRequest {
+            chat_id: chat_id.into(),
+            staff: Some(StaffMember {
+                agent_id: self.agent_id.clone(),
+                epoch: self.epoch,
+                ..Default::default()
+            }),
+            sender_id: "desk".into(),
+            first_sequence: 1,
+            messages: vec![OutgoingMessage {
+                text: "Hello".into(),
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        let mut client = ConversationServiceClient::new(channel.clone());
+        client.send_messages(greeting).await.expect("a receipt");
     }
 
     /// Returns the first unconsumed event that `pick` matches. Buffers the other events.
