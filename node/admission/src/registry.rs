@@ -2,7 +2,9 @@
 
 use std::collections::HashMap;
 use std::convert::Infallible;
+use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 use axum::routing::MethodRouter;
 use futures::FutureExt as _;
@@ -11,6 +13,7 @@ use meridian_engine::driver::Driver;
 use meridian_proto::livechat::v1::admin_service_server;
 use meridian_proto::server::GrpcServer;
 use meridian_rpc::protocol::request_bytes_max;
+use tokio::time::sleep;
 use tokio_util::task::TaskTracker;
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
@@ -25,6 +28,9 @@ const WHOLE_NODE: &str = "";
 
 /// The start of the names of both reflection services.
 const REFLECTION_PREFIX: &str = "grpc.reflection.";
+
+/// The pause before a task starts again after its panic.
+const RESTART_DELAY: Duration = Duration::from_secs(30);
 
 /// Reflection (v1 and v1alpha) of the public API, its error details and health.
 ///
@@ -125,6 +131,34 @@ impl Registry {
         self.tasks.push(task.boxed());
     }
 
+    /// Adds a task that starts again after a panic, and is aborted when the node stops.
+    ///
+    /// Use it for work on replicated data that chats can do without, such as the archive. All nodes
+    /// have the same data, so a bug that stopped one of them would stop them all.
+    pub fn add_restarting_task<T, F>(
+        &mut self,
+        name: &'static str,
+        owner: &Arc<T>,
+        run: impl Fn(Arc<T>) -> F + Send + 'static,
+    ) where
+        T: Send + Sync + 'static,
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let owner = Arc::clone(owner);
+        self.add_task(async move {
+            loop {
+                // These tasks only read the replicated state, and no lock is poisoned.
+                let attempt = AssertUnwindSafe(run(Arc::clone(&owner)));
+                if attempt.catch_unwind().await.is_ok() {
+                    return;
+                }
+
+                tracing::error!(task = name, "a task hit a bug, and starts again later");
+                sleep(RESTART_DELAY).await;
+            }
+        });
+    }
+
     /// Adds a task that ends by itself when the node stops. The shutdown waits for it.
     pub fn add_finishing_task(&mut self, task: impl Future<Output = ()> + Send + 'static) {
         self.add_task(self.finishing.track_future(task));
@@ -195,9 +229,27 @@ async fn report_health(driver: Arc<Driver>, health: HealthReporter, names: Vec<&
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicU32, Ordering};
+
+    use tokio::time::Instant;
     use tonic::{Code, Status};
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_task_starts_again_after_each_panic_until_it_ends() {
+        let starts = Arc::new(AtomicU32::new(0));
+        let mut registry = Registry::default();
+        registry.add_restarting_task("test", &starts, |starts: Arc<AtomicU32>| async move {
+            let earlier = starts.fetch_add(1, Ordering::Relaxed);
+            assert!(earlier >= 2, "expected panic");
+        });
+
+        let began = Instant::now();
+        registry.tasks.remove(0).await;
+        assert_eq!(starts.load(Ordering::Relaxed), 3);
+        assert!(began.elapsed() >= RESTART_DELAY * 2);
+    }
 
     #[tokio::test]
     async fn routes_by_service_then_by_path() {

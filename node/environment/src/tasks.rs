@@ -1,7 +1,7 @@
 //! Supervises the background tasks of a node.
 //!
-//! The node must stop if one panics. Otherwise agents of lost nodes could keep their chats, or
-//! schedules could run out.
+//! The node must stop if one panics. Otherwise no timer might fire, or the agents of lost nodes
+//! could keep their chats. The tasks that chats can do without catch their own panics.
 
 use std::panic::AssertUnwindSafe;
 

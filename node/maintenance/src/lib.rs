@@ -84,7 +84,7 @@ pub fn install(
         driver.clone(),
         timing.node_lost_after(),
     ));
-    registry.add_task(timers::run_schedule_refresh(driver.clone()));
+    registry.add_restarting_task("schedule refresh", driver, timers::run_schedule_refresh);
     registry.add_task(timers::create_token_secret(driver.clone()));
     registry.add_task(barrier::expire_old_log(driver.clone()));
     registry.add_task(placement::run_placement(driver.clone()));
@@ -94,9 +94,9 @@ pub fn install(
         driver.clone(),
         Millis::new(settings.archive_interval_ms),
     ));
-    registry.add_task(archive::execute_runs(driver.clone()));
-    registry.add_task(archive::scrub_files(driver.clone()));
-    registry.add_task(archive::repair_files(driver.clone()));
+    registry.add_restarting_task("archive run", driver, archive::execute_runs);
+    registry.add_restarting_task("archive scrub", driver, archive::scrub_files);
+    registry.add_restarting_task("archive repair", driver, archive::repair_files);
     registry.add_task(isolation::monitor_isolation(driver.clone(), timing.clone()));
     registry.add_task(outage::monitor_outages(driver.clone(), context.tls.clone()));
     registry.add_task(divergence::monitor_divergence(driver.clone()));
@@ -111,11 +111,13 @@ pub fn install(
 
     // A simulated node has no log of its own, and need not pay for one.
     if logging::current_filter().is_ok() {
-        registry.add_task(change_log::log_changes(driver.clone()));
+        registry.add_restarting_task("change log", driver, change_log::log_changes);
     }
     if let Some(schedule) = schedule.clone() {
         let backups = move || schedule.clone().run_backups();
-        registry.add_task(divergence::run_unless_retired(driver.clone(), backups));
+        registry.add_restarting_task("backups", driver, move |driver| {
+            divergence::run_unless_retired(driver, backups.clone())
+        });
     }
     if let Some(join_client) = join_client {
         registry.add_task(join_client.run(driver.clone()));

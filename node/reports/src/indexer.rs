@@ -78,7 +78,10 @@ impl Reporting {
         if readiness.wait_for(|ready| *ready).await.is_err() {
             return;
         }
-        self.mark_current(Instant::now());
+        // A restart after a panic must not hide the lag.
+        if self.progress.borrow().current_at.is_none() {
+            self.mark_current(Instant::now());
+        }
 
         let mut retries = 0;
         let mut replaced_run = None;

@@ -45,7 +45,7 @@ const INTERRUPT_INTERVAL: Duration = Duration::from_millis(20);
 pub fn install(context: &NodeContext, registry: &mut Registry) -> Arc<Reporting> {
     let reporting = Reporting::new(context);
     if context.env.derives_store {
-        registry.add_task(reporting.clone().run_indexer());
+        registry.add_restarting_task("indexer", &reporting, Reporting::run_indexer);
     }
 
     registry.add_service(EventServiceServer::from_arc(reporting.clone()));

@@ -78,7 +78,7 @@ pub(crate) fn install(
         storing: Semaphore::new(STORING_MAX),
         in_flight_bytes: AtomicU64::new(0),
     });
-    registry.add_task(store.clone().run_sweeps());
+    registry.add_restarting_task("attachment sweep", &store, AttachmentStore::run_sweeps);
     Ok(Some(store))
 }
 

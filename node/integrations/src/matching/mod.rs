@@ -45,8 +45,8 @@ pub(crate) fn install(context: &NodeContext, registry: &mut Registry) -> Arc<Que
         topics: watch::Sender::new(Arc::new(TopicIndex::new(Vec::new()))),
     });
 
-    registry.add_task(matcher.clone().index_topics());
-    registry.add_task(matcher.clone().embed_examples());
+    registry.add_restarting_task("topic index", &matcher, QuestionMatcher::index_topics);
+    registry.add_restarting_task("embeddings", &matcher, QuestionMatcher::embed_examples);
     matcher
 }
 
