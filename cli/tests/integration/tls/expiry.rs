@@ -74,6 +74,8 @@ async fn slow_a_node_names_its_expired_certificate_and_keeps_its_clients() {
     let for_page = fetch(format!("{}/desk/node", node.url())).await;
     assert!(for_page.contains(r#""isReady":true"#), "{for_page}");
     assert_eq!(fetch(format!("{}/readyz", node.url())).await, "ready\n200");
+    let for_kubernetes = format!("https://{metrics}/readyz?exclude=certificate");
+    assert_eq!(fetch(for_kubernetes).await, "ready\n200");
 
     // A certificate is valid to the end of its last second.
     for args in [&["cluster", "status"][..], &["doctor"]] {

@@ -108,8 +108,10 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # Certificates tend to expire together, which must not take every pod out of the service.
+          # The client port's /readyz ignores them too, but an overload would make it time out.
           readinessProbe:
-            httpGet: {path: /readyz, port: metrics, scheme: HTTPS}
+            httpGet: {path: "/readyz?exclude=certificate", port: metrics, scheme: HTTPS}
             periodSeconds: 5
             timeoutSeconds: 5
           resources:

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::backup::schedule::BackupSchedule;
 use axum::Router;
-use axum::http::StatusCode;
+use axum::http::{StatusCode, Uri};
 use axum::routing::get;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -156,8 +156,12 @@ fn serve_endpoints(
         .route("/healthz", get(|| async { "ok\n" }))
         .route(
             "/readyz",
-            get(move || async move {
-                match probed.not_ready_reason() {
+            get(move |uri: Uri| async move {
+                // Certificates tend to expire together. Kubernetes would then take every pod out
+                // of its service, although the nodes still serve chats through an ingress.
+                let is_excused =
+                    uri.query() == Some("exclude=certificate") && probed.can_serve_connected();
+                match probed.not_ready_reason().filter(|_| !is_excused) {
                     None => (StatusCode::OK, "ready\n".to_owned()),
                     Some(why) => (
                         StatusCode::SERVICE_UNAVAILABLE,
