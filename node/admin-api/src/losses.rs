@@ -98,6 +98,31 @@ impl ApplyPlan {
         Ok(())
     }
 
+    /// Notes each removed queue that comes back with a longer retention, or with none.
+    ///
+    /// The queue looks new among the changes, so nothing else shows that its old chats now stay.
+    pub(super) fn note_lost_retentions(&mut self, state: &State) {
+        for change in &self.changes {
+            if let ConfigChange::PutQueue(queue) = change
+                && !state.queues().contains_key(&queue.id)
+                && let Some(retention) = state.meta().archive.queues.get(&queue.id)
+                && let Some(former) = retention.days
+                && queue.retention_days.is_none_or(|days| days > former)
+            {
+                let id = queue.id.to_string();
+                let text = format!(
+                    "queue '{id}': the removed queue with this id had a retention_days of \
+                     {former}; give it again, or its closed chats are kept for longer"
+                );
+                self.losses.push(Loss {
+                    subject: id,
+                    needs_confirmation: false,
+                    ..build_loss(LossKind::Retention, former.get() as usize, text)
+                });
+            }
+        }
+    }
+
     /// Notes the reports that a shorter retention of events deletes.
     pub(super) async fn note_deleted_reports(
         &mut self,

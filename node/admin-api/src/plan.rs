@@ -104,6 +104,7 @@ impl ApplyPlan {
             notices: Vec::new(),
         };
         plan.plan_retentions(state, request.delete_now, now);
+        plan.note_lost_retentions(state);
         Ok(plan)
     }
 

@@ -55,7 +55,7 @@ fn list_expired(
         }
         if !days.is_empty() {
             let days = describe_days(&days);
-            expired.push(format!("the chats of queue '{id}' that closed {days}"));
+            expired.push(format!("any chats of queue '{id}' that closed {days}"));
         }
     }
 
@@ -100,7 +100,7 @@ mod tests {
     #[test]
     fn names_only_the_days_that_expired_later_and_had_data() {
         let (then, now) = (build_plan(10, 3), build_plan(13, 4));
-        let chats = "the chats of queue 'q' that closed from 1970-01-11 to 1970-01-13";
+        let chats = "any chats of queue 'q' that closed from 1970-01-11 to 1970-01-13";
         let events = "the events that happened on 1970-01-04";
 
         assert_eq!(list_expired(&then, &now, &(0..20), false), [chats, events]);

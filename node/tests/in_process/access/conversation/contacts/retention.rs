@@ -79,9 +79,28 @@ async fn a_shorter_retention_waits_unless_it_is_urgent() {
     assert!(site.list_notices().await.iter().all(Value::is_null));
 
     let refusal = site.start_backup(index, false).await.unwrap_err();
-    let lack = "would lack the chats of queue 'q' that closed";
+    let lack = "would lack any chats of queue 'q' that closed";
     assert!(refusal.message().contains(lack), "{refusal}");
     site.start_backup(index, true).await.unwrap();
+    site.fixture.node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_queue_that_comes_back_names_the_retention_that_it_loses() {
+    let site = Website::start(&[]).await;
+    let put = |days: u32| json!({"put": {"queues": [{"id": "hr", "retentionDays": days}]}});
+    site.try_apply(put(30)).await.unwrap();
+    let removal = json!({"removeQueues": ["hr"]});
+    site.try_apply(removal).await.unwrap();
+
+    for (days, is_lost) in [(0, true), (31, true), (30, false), (29, false)] {
+        let mut request = put(days);
+        request["dryRun"] = true.into();
+        let plan = site.try_apply(request).await.unwrap();
+
+        let is_named = plan["losses"][0]["kind"] == "LOSS_KIND_RETENTION";
+        assert_eq!(is_named, is_lost, "{days}: {plan}");
+    }
     site.fixture.node.stop().await;
 }
 
