@@ -157,7 +157,10 @@ pub(super) fn check_deliveries(state: &State, facts: &NodeFacts, found: &mut Vec
                    signs people in without one";
         found.push(facts.build_finding(*severity, what, fix));
     }
-    if facts.deliveries.lacks_authserv_id {
+    // A node whose links work only on its own machine is a trial, which has no mail server to name.
+    let public_url = facts.public_url.as_deref();
+    let is_trial = public_url.is_some_and(|url| url.starts_with("http://localhost:"));
+    if facts.deliveries.lacks_authserv_id && !is_trial {
         let what = "it receives email without --email-authserv-id, so no sender is verified";
         let fix = "give every node your mail server's id; see docs/guides/email.md#check-senders";
         found.push(facts.build_finding(Severity::Notice, what, fix));

@@ -10,6 +10,9 @@ const ROUND_TRIP_MS_MAX: u64 = 1_000;
 
 /// A configured round trip above twice the measured one plus this slows failover needlessly.
 const ROUND_TRIP_SLACK: Duration = Duration::from_millis(50);
+/// A node advises a shorter round trip only after this uptime. Its first few samples may not be
+/// typical, and a value that is too short causes elections.
+const MEASURING_TIME: Duration = Duration::from_mins(5);
 
 /// Reports agent sessions on nodes that are not members.
 pub(super) fn check_session_nodes(state: &State, facts: &NodeFacts, found: &mut Vec<Finding>) {
@@ -115,6 +118,7 @@ pub(super) fn check_round_trips(facts: &NodeFacts, found: &mut Vec<Finding>) {
         .enumerate()
         .flat_map(|(i, a)| voters[..i].iter().map(move |b| (a, b)));
     if timing.worst_round_trip() > measured * 2 + ROUND_TRIP_SLACK
+        && facts.uptime > MEASURING_TIME
         && pairs.all(|(a, b)| known(a, b))
     {
         let bound = timing.failover_bound().as_millis();

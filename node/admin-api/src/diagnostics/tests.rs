@@ -107,6 +107,9 @@ fn notes_that_no_mail_server_checks_senders() {
 
     let about = format!("node {}", world.facts.node_id);
     world.assert_one_finding(Severity::Notice, &about, "--email-authserv-id");
+
+    world.facts.public_url = Some("http://localhost:7001".to_owned());
+    assert_eq!(world.findings(), []);
 }
 
 #[test]
@@ -473,6 +476,11 @@ fn reports_a_full_or_slow_disk() {
 #[test]
 fn reports_a_misconfigured_round_trip() {
     let mut world = DiagnosticsFixture::new();
+    // A new node has too few samples to advise a shorter one.
+    world.facts.timing = Timing::derive(600, 50).expect("they fit");
+    assert_eq!(world.findings(), []);
+
+    world.facts.uptime = Duration::from_mins(10);
     for (configured_ms, severity, why) in [
         (0, Severity::Warning, "heartbeats time out after 75 ms"),
         (
