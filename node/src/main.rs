@@ -6,7 +6,9 @@
 )]
 
 use std::fmt::Display;
+use std::future::pending;
 use std::io::{self, Write as _};
+use std::os::unix::process::parent_id;
 use std::path::PathBuf;
 use std::pin::pin;
 use std::process::ExitCode;
@@ -42,6 +44,9 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// Longest wait for a rebuild under systemd, which then starts the node again. A start must fail
 /// there, so that dpkg and `meridian deploy` bring back the previous build after a wrong order.
 const SYSTEMD_REBUILD_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The interval in which a local node checks that its parent still runs.
+const PARENT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The web pages. They are embedded here, so that editing one does not recompile the library.
 #[derive(rust_embed::Embed)]
@@ -146,7 +151,7 @@ fn print_result(result: impl Display) -> anyhow::Result<()> {
     }
 }
 
-/// Waits for SIGTERM or SIGINT.
+/// Waits for SIGTERM or SIGINT, or for the end of the command that owns this node.
 async fn shutdown_signal() -> anyhow::Result<()> {
     let (mut term, mut int) = (
         signal(SignalKind::terminate())?,
@@ -155,8 +160,22 @@ async fn shutdown_signal() -> anyhow::Result<()> {
     tokio::select! {
         _ = term.recv() => {}
         _ = int.recv() => {}
+        () = wait_orphaned() => {}
     }
     Ok(())
+}
+
+/// Waits until the parent process has ended, if it has asked for that, as `meridian try` does.
+async fn wait_orphaned() {
+    if std::env::var_os("MERIDIAN_STOP_WITH_PARENT").is_none() {
+        return pending().await;
+    }
+
+    // The system gives an orphan another parent.
+    let parent = parent_id();
+    while parent_id() == parent {
+        tokio::time::sleep(PARENT_CHECK_INTERVAL).await;
+    }
 }
 
 /// Starts the node. First waits for a rebuild if its data needs other rules.

@@ -272,6 +272,8 @@ impl LocalCluster {
         let node = &mut self.nodes[i];
         let mut command = Command::new(&self.binary);
         command.args(&node.arguments);
+        // After `kill -9`, no destructor here stops the node. Older builds ignore the variable.
+        command.env("MERIDIAN_STOP_WITH_PARENT", "1");
 
         let what = format!(
             "{} with the log {}",

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::process::{Child, Command, Output};
 use std::time::{Duration, Instant};
 
+use meridian_local_cluster::PATIENCE;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
@@ -212,6 +213,9 @@ fn slow_three_regions_continue_from_their_directory() {
     let first = Trial::start(dir, "--data-dir data --no-example");
     let addresses = first.addresses.clone();
     assert_eq!(first.address("endpoint").split(',').count(), 3);
+    let findings = out(&first.run_as("token", "doctor"));
+    assert!(!findings.contains("authserv"), "{findings}");
+    assert!(!findings.contains("longer than necessary"), "{findings}");
     let chat = ask(&first);
     first.stop();
     assert_rejected(dir, "--data-dir data --empty", "has three regions");
@@ -240,6 +244,21 @@ fn a_signal_while_the_regions_join_leaves_nothing_behind() {
     let state: Value = serde_json::from_slice(&state.unwrap()).unwrap();
     for port in state["region_ports"].as_array().unwrap() {
         assert!(TcpStream::connect(format!("127.0.0.1:{port}")).is_err());
+    }
+}
+
+#[tokio::test]
+async fn the_node_of_a_killed_trial_stops() {
+    let temporary = tempfile::tempdir().unwrap();
+    let mut trial = Trial::start(temporary.path(), "--empty");
+    let address = trial.address("endpoint").replace("http://", "");
+    assert!(TcpStream::connect(&address).is_ok());
+
+    trial.child.kill().unwrap();
+    let deadline = Instant::now() + PATIENCE;
+    while TcpStream::connect(&address).is_ok() {
+        assert!(Instant::now() < deadline, "the node still listens");
+        tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
