@@ -36,8 +36,9 @@ pub(super) struct ConversationMeter<N: ClientRecorder> {
 struct MeterState {
     /// The texts that the stream has shown, by entry number.
     shown: BTreeMap<u32, String>,
-    /// Own messages that the stream has not reached yet, with their acknowledged numbers.
-    acknowledged: Vec<(u32, String)>,
+    /// Own messages that the stream has not reached yet, with the number and the time of their
+    /// acknowledgement.
+    acknowledged: Vec<(u32, String, Instant)>,
     /// True once the stream has shown the closed chat.
     is_complete: bool,
     broken_at: Option<Instant>,
@@ -120,7 +121,7 @@ impl<N: ClientRecorder> ConversationMeter<N> {
 
     /// Records an own message, which the stream must show under `number`.
     pub(super) fn expect_message(&self, number: u32, text: String) {
-        self.report_faults(|state| state.acknowledged.push((number, text)));
+        self.report_faults(|state| state.acknowledged.push((number, text, Instant::now())));
     }
 
     fn record_entry(&self, state: &mut MeterState, entry: &api::ConversationEntry) {
@@ -150,7 +151,7 @@ impl<N: ClientRecorder> ConversationMeter<N> {
         let state = &mut *self.state.lock();
         change(state);
 
-        state.acknowledged.retain(|(number, text)| {
+        state.acknowledged.retain(|(number, text, _)| {
             let shown = state.shown.get(number);
             let is_pending = shown.is_none() && !state.is_complete;
             if !is_pending && shown != Some(text) {
@@ -173,11 +174,17 @@ impl<N: ClientRecorder> ConversationMeter<N> {
 }
 
 impl<N: ClientRecorder> Drop for ConversationMeter<N> {
-    /// A stream that never returns must count too.
+    /// A stream that never returns must count too, and so must one that stays open but shows no
+    /// messages. The other side may run in another process, so the own messages reveal that.
     fn drop(&mut self) {
-        if let Some(scheduled) = self.state.get_mut().broken_at {
+        let state = self.state.get_mut();
+        let reconnect = state.broken_at.map(|at| (ClientOperation::Reconnect, at));
+        let unseen = state.acknowledged.iter();
+        let deliveries = unseen.map(|(_, _, at)| (ClientOperation::Deliver, *at));
+
+        for (operation, scheduled) in deliveries.chain(reconnect) {
             self.recorder.on_unfinished(&ClientCall {
-                operation: ClientOperation::Reconnect,
+                operation,
                 agent: self.agent.clone(),
                 region: self.region.clone(),
                 scheduled,
@@ -200,6 +207,28 @@ mod tests {
             ..Default::default()
         };
         meter.report_faults(|state| meter.record_entry(state, &entry));
+    }
+
+    #[tokio::test]
+    async fn a_message_that_an_open_stream_never_shows_is_a_failed_delivery() {
+        let now = Instant::now();
+        let earlier = now - Duration::from_secs(10);
+        let measured = earlier..now + Duration::from_secs(3_600);
+        let recorder = Arc::new(LoadRecorder::new(measured, BTreeMap::new(), HashMap::new()));
+        let meter = ConversationMeter::new("", "eu", recorder.clone());
+
+        let in_flight = now + Duration::from_secs(60);
+        for (number, at) in [(1, earlier), (2, earlier), (3, in_flight)] {
+            let message = (number, "Hello".to_owned(), at);
+            meter.state.lock().acknowledged.push(message);
+        }
+        show_agent_message(&meter, 1, "Hello");
+        recorder.stop_run();
+        drop(meter);
+
+        let measured = recorder.measurements();
+        let deliveries = &measured.latencies[&(ClientOperation::Deliver, "eu".into())];
+        assert_eq!((measured.counts.failed_calls, deliveries.len()), (1, 1));
     }
 
     #[tokio::test]

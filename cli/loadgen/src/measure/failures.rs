@@ -101,6 +101,11 @@ impl LoadRecorder {
             let problem = format!("{name} in {region} got no answer in {} s", took.as_secs());
             return self.record_failed_call(call, problem);
         }
+        // The other side measures a message that was merely in flight.
+        if call.operation == ClientOperation::Deliver && took < UNFINISHED_AFTER {
+            return;
+        }
+
         let scheduled = self.find_counted_time(call.operation, call.scheduled);
         self.record_latency(
             &mut self.state.lock(),
