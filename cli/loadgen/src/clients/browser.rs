@@ -355,7 +355,11 @@ impl Drop for FailoverGuard {
         if (self.has_failed || is_silent) && state.turn == self.turn {
             state.turn += 1;
             state.page_id = None;
-            state.channels[self.node()] = None;
+            // A real page keeps its connections, and new handshakes would prolong an overload. Only
+            // a new connection gets past a frozen node behind a load balancer, though.
+            if !self.browser.site.has_choice {
+                state.channels[self.node()] = None;
+            }
         }
     }
 }
