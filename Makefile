@@ -81,7 +81,7 @@ test-failover: $(BUILT) ## time failovers in a browser; ROUNDS=10 FAULTS="killed
 	@$(INSTALL) namespaces pages browser
 	MERIDIAN_BIN=$(PROGRAMS) ROUNDS="$(ROUNDS)" FAULTS="$(FAULTS)" npm run test:failover
 
-test-kubernetes: test-chart $(BUILT) ## upgrade real pods of 0.1.0 with Helm, as root
+test-kubernetes: test-chart $(BUILT) ## upgrade pods of the last release with Helm, as root
 	@$(INSTALL) python
 	@MERIDIAN_BIN=$(PROGRAMS) bash tests/release/deploy/pods.sh
 
@@ -193,6 +193,7 @@ lint: setup
 # Runs all other lints. They pass offline; `make test-release` insists on the advisories.
 lint-quick: setup style schema pages python
 	@bash tests/scripts/chart.sh
+	@bash deploy/deb/docs.sh
 	@bash tests/scripts/pure.sh
 	@bash tests/scripts/deny.sh --advisories-optional
 

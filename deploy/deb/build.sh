@@ -30,23 +30,7 @@ install -D -m 644 deploy/deb/sysusers.conf "$root/usr/lib/sysusers.d/meridian.co
 mkdir -p "$root/etc/meridian" "$root/usr/share/meridian"
 cp -r deploy/examples deploy/observe "$root/usr/share/meridian/"
 doc=usr/share/doc/meridian
-# The pages keep their paths, which errors and alerts name.
-put 644 "$doc" README.md ARCHITECTURE.md SECURITY.md
-for file in docs/README.md docs/{start,guides,operate,operate/runbooks,reference}/*.md docs/images/* \
-  docs/guides/clients/typescript/*.{ts,json,yaml}; do
-  put 644 "$doc/$(dirname "$file")" "$file"
-done
-# The package has no sources or contributor guides, and its changelog is compressed. Turn links to
-# them into plain text, then check the rest.
-find "$root/$doc" -name '*.md' -exec sed -i -E \
-  's#\[([^]]+)\]\((\.\./|docs/)*(CONTRIBUTING\.md|CHANGELOG\.md[^)]*|(internals|proto|node|cli|tests|scripts|deploy)(/[^)]*)?)\)#\1#g' {} +
-(cd "$root/$doc" && grep -Ero '\]\([^):#]+[)#]' --include='*.md' . | while IFS=: read -r page link; do
-  link="${link#](}"
-  [ -e "$(dirname "$page")/${link%?}" ] || {
-    echo "deb: $page links to ${link%?}, which is not in the package" >&2
-    exit 1
-  }
-done)
+bash deploy/deb/docs.sh "$root/$doc"
 python3 -B deploy/notices.py >"$root/$doc/THIRD-PARTY-NOTICES.txt"
 install -m 644 deploy/deb/copyright "$root/$doc/copyright"
 gzip -9n <CHANGELOG.md >"$root/$doc/changelog.gz"
