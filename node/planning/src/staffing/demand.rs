@@ -17,8 +17,11 @@ use crate::forecast::{Forecast, Stream};
 const CAPACITY_DEFAULT: u32 = 3;
 /// The target of a queue that is gone.
 const TARGET_DEFAULT_MS: Millis = Millis::from_secs(46);
-/// The wait after which a backlog's chat counts as late, and its visitor as gone.
-const BACKLOG_MS: f64 = 3_600_000.0;
+/// The wait after which a backlog's chat counts as late.
+const BACKLOG_TARGET_MS: f64 = 3_600_000.0;
+/// The patience of a backlog's chat. An email never leaves, so the staff must do all of the work.
+/// A day is long enough for that, and keeps the sums of an overloaded half hour short.
+const BACKLOG_PATIENCE_MS: f64 = 24.0 * BACKLOG_TARGET_MS;
 /// The wait at which the model's constant rate of leaving matches the visitors' patience.
 const TYPICAL_WAIT_MS: f64 = 60_000.0;
 /// The longest line that an overflow rule may ask for, and still help in time.
@@ -243,7 +246,11 @@ fn build_stream(
     } else {
         let each = count_chats(stream) / open.iter().sum::<f64>().max(1.0);
         let visitors = open.iter().map(|open| open * each);
-        (Vec::from_iter(visitors), BACKLOG_MS, BACKLOG_MS)
+        (
+            Vec::from_iter(visitors),
+            BACKLOG_TARGET_MS,
+            BACKLOG_PATIENCE_MS,
+        )
     };
 
     // A backlog loses nobody to closed hours.

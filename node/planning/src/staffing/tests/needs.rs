@@ -167,10 +167,9 @@ fn emails_need_people_even_if_there_are_none_yet() {
         rows[0].needed.iter().sum::<f64>()
     };
 
-    // The goal's four fifths of the emails take 77 hours, and an agent with three of them does less
-    // than twice as much.
+    // The emails take 96 hours, and an agent with three of them does less than twice as much.
     let chats = build_stream("en", 8..16, 10.0);
     let alone = sum_needs(vec![emails.clone()]);
     let added = sum_needs(vec![chats.clone(), emails]) - sum_needs(vec![chats]);
-    assert!(alone > 35.0 && added > 35.0, "{alone} {added}");
+    assert!(alone > 48.0 && added > 40.0, "{alone} {added}");
 }
