@@ -36,6 +36,12 @@ pub(super) fn render_staffing(
         render_chart(staffing, &hours, output),
         render_proposal(staffing),
     ];
+    if staffing.reserve > 0 {
+        parts.push(format!(
+            "The added hours aim at {} %, as a reserve for weeks with more work than expected.",
+            staffing.goal + staffing.reserve
+        ));
+    }
 
     for (title, listed) in [
         ("Busy hours", &staffing.swamped_hours),
@@ -340,6 +346,7 @@ mod tests {
             }],
             goal: 80,
             floor: 50,
+            reserve: 5,
             swamped_hours: vec![7],
             thin_hours: vec![5, 29, 53, 54],
             target: to_duration(30_000_u64),
@@ -366,6 +373,8 @@ mod tests {
             "This proposal helps, but misses 80 % within 30s:",
             "1. Lisbon: move Ana from 08:00-16:00 to 10:00-18:00, Mon-Wed, Sat.",
             "2. Lisbon: add 2 speakers of de for 12:00-20:00, Mon-Wed, Sat (+64 hours a week).",
+            "",
+            "The added hours aim at 85 %, as a reserve for weeks with more work than expected.",
             "",
             "Busy hours that stay under 50 %, in your time:",
             "- Mon 08:00-09:00",

@@ -164,6 +164,9 @@ export function renderProposal(answer, staffing) {
   );
   if (!isStale && plan.staffing)
     remarks.unshift(...describeLowHours(plan.staffing).map((text) => p({}, text)));
+  const { goal = 0, reserve = 0 } = staffing;
+  if (reserve && !answer.unticked.length)
+    remarks.unshift(p({}, t("reserve", { share: formatShare(goal + reserve) })));
   const gaps = (isStale ? [] : (plan.staffing?.gaps ?? [])).map((gap) =>
     p({}, describeShortage("staysShort", findOffice(staffing, gap), gap)),
   );

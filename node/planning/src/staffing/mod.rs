@@ -139,6 +139,7 @@ pub fn propose(
     let unchanged = check_team(&team, &mut demand, &mut judge);
     let hourly_goal = (goal / unchanged.trust).min(HOURLY_GOAL_MAX);
 
+    let mut reserve = 0.0;
     let (changes, check) = if let Some(chosen) = &question.chosen {
         (
             chosen.changes.clone(),
@@ -148,6 +149,7 @@ pub fn propose(
         let rows = table::build_rows(&mut demand, hourly_goal, [&team, &team]);
         let may_add = !question.move_only;
         let made = make_proposal(&team, &mut demand, &mut judge, unchanged, &rows, may_add)?;
+        reserve = made.reserve;
         (made.changes, Some(made.check))
     };
 
@@ -175,6 +177,7 @@ pub fn propose(
         target: to_duration(demand.target),
         reaches_goal: check.share >= goal && check.swamped.is_empty(),
         floor: (100.0 * judge.floor).round() as u32,
+        reserve: (100.0 * reserve).round() as u32,
         swamped_hours: check.swamped.iter().map(|(hour, _)| *hour as u32).collect(),
         thin_hours: check.thin.iter().map(|hour| *hour as u32).collect(),
         scheduled_hours: sum_scheduled_hours(&team, forecast),

@@ -24,6 +24,7 @@ const ANSWER_WORTH: f64 = 0.3;
 const FULL_WORTH: f64 = 1.0 + ANY_LANGUAGE_WORTH + ANSWER_WORTH;
 
 /// The chats of one queue in one language.
+#[derive(Clone)]
 pub(super) struct Stream {
     /// The queue's number.
     pub queue: usize,
@@ -56,6 +57,7 @@ pub(super) struct Profile {
 }
 
 /// The demand of a week, and the kinds of agents.
+#[derive(Clone)]
 pub(super) struct Model {
     pub streams: Vec<Stream>,
     pub queue_count: usize,
@@ -132,12 +134,29 @@ impl Model {
         })
     }
 
+    /// Returns this model with the work of the same visitors multiplied by a factor.
+    pub fn scale_work(&self, factor: f64) -> Self {
+        let mut scaled = self.clone();
+        for stream in &mut scaled.streams {
+            stream.load.iter_mut().for_each(|load| *load *= factor);
+            stream.patience /= factor;
+            stream.target /= factor;
+        }
+        scaled
+    }
+
     /// Returns the visitors of the scope who find their queue open in an hour, in all languages.
     pub fn count_visitors(&self, hour: usize) -> f64 {
         let streams = self.streams.iter().filter(|stream| stream.is_in_scope);
         streams
             .flat_map(|s| &s.visitors[2 * hour..2 * hour + 2])
             .sum()
+    }
+
+    /// Returns the visitors of the week who count towards the goal, and find their queue open.
+    pub fn count_goal_visitors(&self) -> f64 {
+        let streams = self.streams.iter().filter(|stream| stream.is_counted);
+        streams.flat_map(|stream| &stream.visitors).sum()
     }
 
     /// Returns true if any visitors of the scope find their queue closed in an hour.

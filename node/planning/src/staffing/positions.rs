@@ -4,6 +4,9 @@
 //! later ones are known. So the search then takes out one speaker at a time, and looks for a better
 //! shift: first at the price that the last speaker had, and then for the least cost that keeps the
 //! aim.
+//!
+//! Added speakers stay for months, and no forecast is exact. So if the goal needs any, the search
+//! also adds a reserve for weeks with more work than expected.
 
 use std::collections::BTreeMap;
 
@@ -25,6 +28,12 @@ const FOREIGN_OFFICE_FACTOR: f64 = 1.5;
 const HOURLY_GAIN_MIN: f64 = 0.08;
 /// The share of the visitors that is not worth its many speakers, if the aim is out of reach.
 const LAST_SHARE: f64 = 0.01;
+/// The factor on the expected work with which the goal must still hold, once it needs any added
+/// speaker. docs/internals/staffing.md compares it with a real bank's weeks.
+const RESERVE_FACTOR: f64 = 1.1;
+/// The largest reserve, as a share of the visitors whom the goal allows to be late. A large team's
+/// service falls steeply with its work, so a whole reserve would ask it to be perfect.
+const RESERVE_MAX: f64 = 0.5;
 /// Maximum number of times that the search reconsiders each sentence in one way.
 const PASSES_MAX: usize = 8;
 
@@ -56,6 +65,13 @@ pub(super) struct Addition {
     pub gain: f64,
 }
 
+/// The result of a [`PositionSearch`].
+pub(super) struct Additions {
+    pub all: Vec<Addition>,
+    /// The visitors by which the search raised the aim, as a reserve.
+    pub reserve: f64,
+}
+
 /// The search for added speakers.
 pub(super) struct PositionSearch<'a> {
     pub offices: &'a [Office],
@@ -66,8 +82,14 @@ pub(super) struct PositionSearch<'a> {
 
 impl PositionSearch<'_> {
     /// Adds speakers until the rota has reached its aim, or no speaker is worth their hours.
-    pub fn run(mut self, rota: &mut Rota) -> Vec<Addition> {
-        if let Some(price) = self.add_speakers(rota) {
+    pub fn run(mut self, rota: &mut Rota) -> Additions {
+        let aim = rota.aim.reached;
+        let was_below_goal = rota.is_below_goal();
+
+        if let Some(mut price) = self.add_speakers(rota) {
+            if was_below_goal && !rota.is_below_goal() {
+                price = self.add_reserve(rota).unwrap_or(price);
+            }
             self.reconsider(rota, |search, rota, old| search.exchange(rota, old, price));
             self.add_speakers(rota);
 
@@ -80,7 +102,7 @@ impl PositionSearch<'_> {
             self.reconsider(rota, |search, rota, old| search.shorten(rota, old, least));
         }
 
-        Vec::from_iter(self.counts.iter().map(|(position, count)| {
+        let all = self.counts.iter().map(|(position, count)| {
             let leaving = Vec::from_iter(self.list_steps(position).iter().map(|step| -step));
             let loss = rota.estimate_gain(self.recruits[position.recruit].profile, &leaving);
             Addition {
@@ -88,7 +110,23 @@ impl PositionSearch<'_> {
                 count: *count,
                 gain: -loss.weigh(true) * f64::from(*count),
             }
-        }))
+        });
+        Additions {
+            all: all.collect(),
+            reserve: rota.aim.reached - aim,
+        }
+    }
+
+    /// Raises the aim by the visitors that a heavy week would lose, as far as speakers can reach
+    /// it, and adds those. Returns the result of [`Self::add_speakers`].
+    fn add_reserve(&mut self, rota: &mut Rota) -> Option<f64> {
+        let late = (rota.model.count_goal_visitors() - rota.aim.reached).max(0.0);
+        let loss = rota.estimate_loss(RESERVE_FACTOR);
+        rota.aim.reached += loss.clamp(0.0, RESERVE_MAX * late);
+
+        let price = self.add_speakers(rota);
+        rota.aim.reached = rota.aim.reached.min(rota.count_reached());
+        price
     }
 
     /// Adds the speaker who gains most for each hour, again and again. Returns that gain of the
@@ -158,7 +196,8 @@ impl PositionSearch<'_> {
 
     /// Returns a recruit's position with the highest rating. `rate` gets its gain and its cost.
     ///
-    /// On most of its days, a position must cover a busy hour that the table shows as short.
+    /// A position must cover a busy hour on each of its days. On most of them, that hour must be
+    /// one that the table shows as short.
     fn find_best(
         &self,
         rota: &mut Rota,
@@ -173,16 +212,21 @@ impl PositionSearch<'_> {
             let weeks = office.list_added_days();
             for hours in office.list_added_hours() {
                 let mut daily = [Gain::default(); 7];
+                let mut is_busy = [false; 7];
                 let mut is_wanted = [false; 7];
                 for &day in &office.days {
                     for slot in list_slots(office, day, hours) {
                         daily[day].add(gains[slot]);
-                        is_wanted[day] |= recruit.is_missing[slot / 2] && rota.is_busy(slot / 2);
+                        if rota.is_busy(slot / 2) {
+                            is_busy[day] = true;
+                            is_wanted[day] |= recruit.is_missing[slot / 2];
+                        }
                     }
                 }
 
                 for days in &weeks {
-                    if 2 * days.iter().filter(|day| is_wanted[**day]).count() <= days.len() {
+                    let wanted = days.iter().filter(|day| is_wanted[**day]).count();
+                    if 2 * wanted <= days.len() || days.iter().any(|day| !is_busy[*day]) {
                         continue;
                     }
                     let mut gain = Gain::default();

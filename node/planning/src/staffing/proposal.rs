@@ -19,7 +19,7 @@ use crate::forecast::WEEK_HOURS;
 
 /// The share by which a team must exceed its goal to need no change. A replay errs by as much.
 const MET_MARGIN: f64 = 0.005;
-/// The share by which changes aim above the goal, so that most weeks reach it.
+/// The share by which changes aim above the goal, so that a replay within the tolerance meets it.
 const GOAL_MARGIN: f64 = 0.015;
 /// The share by which changes aim above the floor. One hour varies more than a week.
 const FLOOR_MARGIN: f64 = 0.1;
@@ -31,7 +31,16 @@ const TOLERANCE: f64 = 0.01;
 /// A proposal, and its outcome.
 pub(super) struct Checked {
     pub changes: Vec<api::StaffingChange>,
+    /// The share of the visitors by which the added speakers aim higher, for heavy weeks.
+    pub reserve: f64,
     pub check: Check,
+}
+
+impl Checked {
+    /// Returns the replayed share that is left in a heavy week.
+    fn subtract_reserve(&self) -> f64 {
+        self.check.share - self.reserve
+    }
 }
 
 /// Proposes changes that reach the judge's goal and floor.
@@ -49,6 +58,7 @@ pub(super) fn make_proposal(
     let is_met = unchanged.share >= judge.goal + MET_MARGIN && unchanged.swamped.is_empty();
     let mut tried = vec![Checked {
         changes: Vec::new(),
+        reserve: 0.0,
         check: unchanged,
     }];
     if is_met {
@@ -83,13 +93,20 @@ pub(super) fn make_proposal(
         }
 
         let mut rota = start.clone();
-        let changes = drafter.draft(&mut rota)?;
+        let Draft { changes, reserve } = drafter.draft(&mut rota)?;
         if tried.iter().any(|it| it.changes == changes) {
             break;
         }
         let check = judge.check(&rota, &apply_changes(team, demand, &changes)?.state);
-        let is_close = (check.share - wanted).abs() <= TOLERANCE && check.swamped.is_empty();
-        tried.push(Checked { changes, check });
+        let checked = Checked {
+            changes,
+            reserve: reserve / judge.visitors,
+            check,
+        };
+
+        let distance = (checked.subtract_reserve() - wanted).abs();
+        let is_close = distance <= TOLERANCE && checked.check.swamped.is_empty();
+        tried.push(checked);
         if is_close {
             break;
         }
@@ -98,9 +115,11 @@ pub(super) fn make_proposal(
 }
 
 /// Returns the estimate at which a replay would reach `wanted`. It follows the line through the two
-/// replays that are nearest to it.
+/// replays that are nearest to it. All these shares are without the reserve.
 fn interpolate(tried: &[Checked], wanted: f64) -> f64 {
-    let mut points = Vec::from_iter(tried.iter().map(|it| (it.check.estimate, it.check.share)));
+    let points = tried.iter();
+    let points = points.map(|it| (it.check.estimate - it.reserve, it.subtract_reserve()));
+    let mut points = Vec::from_iter(points);
     points.sort_by(|a, b| (a.1 - wanted).abs().total_cmp(&(b.1 - wanted).abs()));
 
     let (estimate, share) = points[0];
@@ -110,18 +129,20 @@ fn interpolate(tried: &[Checked], wanted: f64) -> f64 {
 }
 
 /// Returns the proposal with the fewest added hours, and then with the fewest moved people, among
-/// those that swamp the fewest hours and reach the goal, or else do about as well as any.
+/// those that swamp the fewest hours and keep their reserve, or else do about as well as any.
 fn choose_best(mut tried: Vec<Checked>, goal: f64) -> Checked {
     let fewest = tried.iter().map(|it| it.check.swamped.len()).min();
     tried.retain(|it| Some(it.check.swamped.len()) == fewest);
 
-    let highest = tried.iter().map(|it| it.check.share).fold(0.0, f64::max);
-    let enough = if highest >= goal {
-        highest.min(goal + MET_MARGIN)
+    let is_met = |it: &Checked| it.subtract_reserve() >= goal + MET_MARGIN;
+    if tried.iter().any(is_met) {
+        tried.retain(is_met);
     } else {
-        highest - TOLERANCE
-    };
-    tried.retain(|it| it.check.share >= enough);
+        let highest = tried.iter().map(|it| it.check.share).fold(0.0, f64::max);
+        // A saving must not cost the goal itself.
+        let least = if highest >= goal { goal } else { 0.0 };
+        tried.retain(|it| it.check.share >= least.max(highest - TOLERANCE));
+    }
 
     tried.sort_by_key(|Checked { changes, .. }| {
         let hours: f64 = changes.iter().map(|change| change.extra_hours).sum();
@@ -162,6 +183,14 @@ fn list_recruits(team: &Team, demand: &mut Demand, rows: &[api::LanguageStaffing
     }))
 }
 
+/// Changes that no replay has checked yet.
+struct Draft {
+    /// The changes, most useful first.
+    changes: Vec<api::StaffingChange>,
+    /// The visitors by which the added speakers aim higher, for heavy weeks.
+    reserve: f64,
+}
+
 /// Finds changes with the model alone.
 struct Drafter<'a> {
     team: &'a Team<'a>,
@@ -173,8 +202,8 @@ struct Drafter<'a> {
 }
 
 impl Drafter<'_> {
-    /// Changes a rota towards its aim. Returns the changes, most useful first.
-    fn draft(&self, rota: &mut Rota) -> Result<Vec<api::StaffingChange>, StaffingError> {
+    /// Changes a rota towards its aim.
+    fn draft(&self, rota: &mut Rota) -> Result<Draft, StaffingError> {
         let search = MoveSearch {
             team: self.team,
             profiles: &self.profiles,
@@ -193,13 +222,14 @@ impl Drafter<'_> {
         drop_needless_moves(self.team, &self.profiles, rota, &mut moves);
 
         let mut changes = self.group_moves(&moves);
-        changes.extend(
-            additions
-                .iter()
-                .map(|it| (it.gain, self.describe_addition(it))),
-        );
+        for addition in &additions.all {
+            changes.push((addition.gain, self.describe_addition(addition)));
+        }
         changes.sort_by(|a, b| b.0.total_cmp(&a.0));
-        Ok(changes.into_iter().map(|(_, change)| change).collect())
+        Ok(Draft {
+            changes: changes.into_iter().map(|(_, change)| change).collect(),
+            reserve: additions.reserve,
+        })
     }
 
     /// Returns the sentences about moves, each after its gain.

@@ -95,6 +95,13 @@ impl<'a> Rota<'a> {
         self.estimates.iter().map(|slot| slot.reached).sum()
     }
 
+    /// Returns the visitors whose answer would no longer meet the goal, if the week's work were
+    /// multiplied by a factor.
+    pub fn estimate_loss(&self, factor: f64) -> f64 {
+        let heavier = self.model.scale_work(factor);
+        self.count_reached() - Rota::new(&heavier, &self.staff).count_reached()
+    }
+
     pub fn is_below_goal(&self) -> bool {
         self.count_reached() < self.aim.reached
     }

@@ -54,6 +54,45 @@ fn a_swamped_hour_gets_people_although_the_week_reaches_its_goal() {
 }
 
 #[test]
+fn added_people_keep_the_goal_in_weeks_with_a_tenth_more_work() {
+    let state = build_state(&build_empty_office(&[0, 1]));
+    let forecast = build_forecast(vec![build_stream("en", 8..12, 120.0)]);
+    let answer = ask(&state, &forecast, &api::StaffingQuestion::default());
+
+    let heavy = forecast.scale(1.1);
+    let weeks = (100..106).map(|seed| heavy.play(&answer.state, seed).visitors);
+    let in_time = weeks.sum::<VisitorTally>().answered_in_time().unwrap();
+    assert!((77.0..90.0).contains(&in_time), "{in_time}");
+    assert!((3..=10).contains(&answer.staffing.reserve));
+}
+
+#[test]
+fn a_goal_that_moves_reach_gets_nobody_new() {
+    let state = build_state(&build_config());
+    let question = api::StaffingQuestion::default();
+    let staffing = ask(&state, &build_late_forecast(), &question).staffing;
+
+    assert!(staffing.reaches_goal);
+    assert!(staffing.changes.iter().all(|change| change.added == 0));
+    assert_eq!(staffing.reserve, 0);
+}
+
+#[test]
+fn nobody_is_added_on_a_day_without_a_busy_hour() {
+    let state = build_state(&build_empty_office(&[0, 1, 2]));
+    let mut stream = build_daily_stream("en", 8..16, 8.0);
+    stream.chats[24..48].fill(0.0);
+    stream.chats[72..].fill(0.0);
+    let question = api::StaffingQuestion::default();
+    let staffing = ask(&state, &build_forecast(vec![stream]), &question).staffing;
+
+    assert!(staffing.reaches_goal);
+    for shift in staffing.changes.iter().flat_map(|change| &change.after) {
+        assert!(!shift.days.contains(&"tue".into()), "{shift:?}");
+    }
+}
+
+#[test]
 fn a_pinned_person_stays_and_a_colleague_moves() {
     let state = build_state(&build_config());
     let pin = |ids: &[&str]| {
