@@ -134,37 +134,12 @@ impl WorkingHours {
     /// # Errors
     /// See [`WorkingHours::validate`]; `days` must be 1 to [`crate::HORIZON_DAYS_MAX`].
     pub fn resolve(&self, from: UtcTime, days: u32) -> Result<Vec<Span>, CalendarError> {
-        self.collect_spans(from, days, |day| day.open)
-    }
-
-    /// Like [`WorkingHours::resolve`], but includes the breaks.
-    ///
-    /// # Errors
-    /// See [`WorkingHours::resolve`].
-    pub fn resolve_shifts(&self, from: UtcTime, days: u32) -> Result<Vec<Span>, CalendarError> {
-        self.collect_spans(from, days, |day| [day.open, day.breaks].concat())
-    }
-
-    /// Like [`WorkingHours::resolve`], but returns the breaks, minus closures.
-    ///
-    /// # Errors
-    /// See [`WorkingHours::resolve`].
-    pub fn resolve_breaks(&self, from: UtcTime, days: u32) -> Result<Vec<Span>, CalendarError> {
-        self.collect_spans(from, days, |day| day.breaks)
-    }
-
-    fn collect_spans(
-        &self,
-        from: UtcTime,
-        days: u32,
-        pick: impl Fn(DaySpans) -> Vec<Span>,
-    ) -> Result<Vec<Span>, CalendarError> {
         let zone = self.validate()?;
         let window = Window::new(&zone, from, days)?;
         let closed = self.closed_spans(&zone)?;
         let mut spans = Vec::new();
         for date in window.dates() {
-            spans.extend(pick(self.spans_starting_on(&zone, date?, &closed)?));
+            spans.extend(self.spans_starting_on(&zone, date?, &closed)?.open);
         }
         Ok(window.select_overlapping(spans))
     }

@@ -57,8 +57,6 @@ fn check_spans(hours: &WorkingHours, from: Date) {
     let from_ms = at.map_or(i64::MAX, |at| at.timestamp().as_millisecond());
     let all = [
         hours.resolve(UtcTime::from_millis(from_ms), 14),
-        hours.resolve_shifts(UtcTime::from_millis(from_ms), 14),
-        hours.resolve_breaks(UtcTime::from_millis(from_ms), 14),
         hours.plan.resolve(UtcTime::from_millis(from_ms), 14),
     ];
     for spans in &all {
@@ -67,17 +65,9 @@ fn check_spans(hours: &WorkingHours, from: Date) {
             Err(error) => check_calendar_error(error),
         }
     }
-    if let [Ok(open), Ok(shifts), Ok(breaks), _] = &all {
-        let length = |spans: &[Span]| spans.iter().map(|s| s.end - s.start).sum::<Millis>();
-        assert!(
-            length(open) + length(breaks) >= length(shifts),
-            "time is lost"
-        );
+    if let [Ok(open), Ok(shifts)] = &all {
         let within = |s: &Span| shifts.iter().any(|w| w.start <= s.start && s.end <= w.end);
-        assert!(
-            open.iter().chain(breaks).all(within),
-            "a span lies outside all shifts"
-        );
+        assert!(open.iter().all(within), "a span lies outside all shifts");
     }
     match preview_days(hours, from, 14) {
         Ok(days) => assert!((Millis::ZERO..=Millis::from_days(16)).contains(&total_open_ms(&days))),

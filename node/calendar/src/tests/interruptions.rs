@@ -6,7 +6,6 @@ use crate::{
     CLOSURES_MAX, ClosedPeriod, REASON_BYTES_MAX, Span, WeeklyPlan, WeeklyShift, WorkingHours,
 };
 use jiff::civil::Weekday;
-use meridian_time::Millis;
 
 fn closure(from: &str, to: &str) -> ClosedPeriod {
     ClosedPeriod {
@@ -31,6 +30,13 @@ fn format_spans(spans: &[Span]) -> Vec<String> {
         .collect()
 }
 
+/// Returns the breaks of the shifts that begin on some local dates.
+fn format_breaks(hours: &WorkingHours, from: &str, days: u32) -> Vec<String> {
+    let days = preview_days(hours, from.parse().unwrap(), days).unwrap();
+    let breaks: Vec<Span> = days.into_iter().flat_map(|day| day.breaks).collect();
+    format_spans(&breaks)
+}
+
 #[test]
 fn breaks_are_in_shifts_but_not_open() {
     let hours = with_breaks(daily("Asia/Kolkata", "09:00", "17:00"), "12:30", "13:00");
@@ -43,11 +49,7 @@ fn breaks_are_in_shifts_but_not_open() {
         ]
     );
     assert_eq!(
-        format_spans(&hours.resolve_shifts(from, 1).unwrap()),
-        ["2026-11-25T03:30:00Z 2026-11-25T11:30:00Z"]
-    );
-    assert_eq!(
-        format_spans(&hours.resolve_breaks(from, 1).unwrap()),
+        format_breaks(&hours, "2026-11-25", 1),
         ["2026-11-25T07:00:00Z 2026-11-25T07:30:00Z"]
     );
 }
@@ -55,13 +57,13 @@ fn breaks_are_in_shifts_but_not_open() {
 #[test]
 fn breaks_of_a_night_follow_the_clock() {
     let hours = with_breaks(daily("Europe/London", "22:00", "06:00"), "02:00", "02:30");
-    let breaks = |from| format_spans(&hours.resolve_breaks(at(from), 1).unwrap());
+    let breaks = |from| format_breaks(&hours, from, 1);
     assert_eq!(
-        breaks("2026-03-28T12:00:00Z"),
+        breaks("2026-03-28"),
         ["2026-03-29T01:00:00Z 2026-03-29T01:30:00Z"]
     );
     assert_eq!(
-        breaks("2026-10-24T12:00:00Z"),
+        breaks("2026-10-24"),
         ["2026-10-25T02:00:00Z 2026-10-25T02:30:00Z"]
     );
     // The break splits the night, even if the window starts after it.
@@ -75,28 +77,14 @@ fn breaks_of_a_night_follow_the_clock() {
 #[test]
 fn break_may_span_midnight() {
     let hours = with_breaks(daily("Europe/London", "00:00", "00:00"), "23:45", "00:15");
-    let from = at("2026-11-25T12:00:00Z");
-    let breaks = hours.resolve_breaks(from, 2).unwrap();
+    let open = hours.resolve(at("2026-11-25T12:00:00Z"), 2).unwrap();
     assert_eq!(
-        format_spans(&breaks),
+        format_spans(&open[..2]),
         [
-            "2026-11-25T23:45:00Z 2026-11-26T00:15:00Z",
-            "2026-11-26T23:45:00Z 2026-11-27T00:15:00Z"
+            "2026-11-25T00:15:00Z 2026-11-25T23:45:00Z",
+            "2026-11-26T00:15:00Z 2026-11-26T23:45:00Z"
         ]
     );
-    let open: Millis = hours
-        .resolve(from, 2)
-        .unwrap()
-        .iter()
-        .map(|s| s.end - s.start)
-        .sum();
-    let shifts: Millis = hours
-        .resolve_shifts(from, 2)
-        .unwrap()
-        .iter()
-        .map(|s| s.end - s.start)
-        .sum();
-    assert!(shifts - open >= Millis::new(HOUR.as_millis()));
 }
 
 #[test]
@@ -121,7 +109,7 @@ fn closures_override_all_hours() {
         ]
     );
     assert_eq!(
-        format_spans(&hours.resolve_breaks(from, 4).unwrap()),
+        format_breaks(&hours, "2026-12-24", 4),
         [
             "2026-12-24T12:00:00Z 2026-12-24T12:30:00Z",
             "2026-12-27T12:00:00Z 2026-12-27T13:00:00Z"
