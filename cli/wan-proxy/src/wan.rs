@@ -129,14 +129,6 @@ impl Wan {
         Ok(self.link(id)?.counters.read())
     }
 
-    /// Changes the target of new connections, for example after a node restarts on another port.
-    ///
-    /// # Errors
-    /// [`WanError::Unknown`].
-    pub fn set_target(&self, id: &LinkId, target: SocketAddr) -> Result<(), WanError> {
-        self.update_control(id, |c| c.target = target)
-    }
-
     /// Changes delay, jitter and rate for bytes read from now on. Bytes in flight keep their
     /// arrival time, and order is preserved.
     ///

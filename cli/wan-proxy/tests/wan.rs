@@ -316,7 +316,7 @@ async fn reset_follows_the_last_byte() {
 }
 
 #[tokio::test]
-async fn unreachable_target_resets_and_can_be_replaced() {
+async fn unreachable_target_resets() {
     let (listener, target) = listen().await;
     drop(listener);
     let wan = start(target, LinkShape::default()).await;
@@ -324,12 +324,6 @@ async fn unreachable_target_resets_and_can_be_replaced() {
     if let Ok(mut client) = TcpStream::connect(address).await {
         assert!(client.read_u32().await.is_err());
     }
-    let (listener, target) = listen().await;
-    wan.set_target(&id(), target).expect("the link");
-    let mut client = connect(&wan).await;
-    let (mut server, _) = listener.accept().await.expect("a connection");
-    server.write_u32(9).await.expect("written");
-    assert_eq!(read_u32(&mut client).await, 9);
 }
 
 /// Writes to a held link block once the window and the kernel buffers are full.

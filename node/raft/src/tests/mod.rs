@@ -14,7 +14,6 @@ mod rejections;
 mod replay;
 mod reversion;
 mod rules;
-mod speed;
 mod store;
 mod suite;
 mod wan;

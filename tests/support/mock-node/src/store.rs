@@ -88,11 +88,6 @@ impl MockS3 {
         self.shared.0.lock().unwrap()
     }
 
-    /// Returns the number of upload parts received.
-    pub fn parts_received(&self) -> usize {
-        *self.parts.borrow()
-    }
-
     /// Waits until `count` parts have been received.
     pub async fn wait_for_parts(&self, count: usize) {
         let mut parts = self.parts.clone();
