@@ -1,19 +1,24 @@
 //! Tests of the help pages.
 
+use std::cell::RefCell;
+
 use clap::{CommandFactory as _, FromArgMatches as _, Parser as _};
 
 use super::*;
 use crate::cli::Cli;
 
-fn render_page(path: &str, width: usize) -> String {
-    let root = lay_out_pages(Cli::command()).term_width(width);
-    let help = root.try_get_matches_from(path.split(' ').chain(["--help"]));
+fn build_pages(width: usize) -> Command {
+    lay_out_pages(Cli::command()).term_width(width)
+}
+
+fn render_page(root: &mut Command, path: &str) -> String {
+    let help = root.try_get_matches_from_mut(path.split(' ').chain(["--help"]));
     help.unwrap_err().to_string()
 }
 
 #[test]
 fn apply_fits_one_screen_and_starts_with_an_example() {
-    let page = render_page("meridian apply", 80);
+    let page = render_page(&mut build_pages(80), "meridian apply");
     assert!(page.starts_with("Examples:\n  meridian apply -f"), "{page}");
     assert!(page.lines().count() <= 24, "{page}");
     assert!(!page.contains("--endpoint"), "{page}");
@@ -21,21 +26,23 @@ fn apply_fits_one_screen_and_starts_with_an_example() {
 
 #[test]
 fn every_page_wraps_to_the_terminal() {
-    map_subcommands(Cli::command(), "meridian", &|command, path| {
-        for width in [60, 80] {
-            let page = render_page(path, width);
+    for width in [60, 80] {
+        // Building the commands takes far longer than rendering one page.
+        let root = RefCell::new(build_pages(width));
+        map_subcommands(Cli::command(), "meridian", &|command, path| {
+            let page = render_page(&mut root.borrow_mut(), path);
             // clap never wraps the usage line.
             for line in page.lines().filter(|line| !line.starts_with("Usage:")) {
                 assert!(line.chars().count() <= width, "{path}: {line}");
             }
-        }
-        command
-    });
+            command
+        });
+    }
 }
 
 #[test]
 fn every_command_has_one_line_in_one_group() {
-    let page = render_page("meridian", 80);
+    let page = render_page(&mut build_pages(80), "meridian");
     for command in Cli::command().get_subcommands() {
         let (name, about) = (command.get_name(), command.get_about().unwrap());
         let line = format!("  {name:<14}  {about}\n");

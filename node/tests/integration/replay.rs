@@ -79,11 +79,12 @@ async fn slow_replay_explains_a_past_decision_with_all_candidates() {
     assert!(offered.candidates.len() < AGENTS, "a sample is recorded");
     drop(anna);
 
-    generate_traffic(&nodes[1], 700).await;
+    // Each chat takes two entries, and each node checks the whole state after each of them.
+    generate_traffic(&nodes[1], 450).await;
     for node in &nodes {
         wait_until("two snapshots are taken", async || {
             let status = node.status().await;
-            status.is_some_and(|s| s.snapshot_index > 900)
+            status.is_some_and(|s| s.snapshot_index > 500)
         })
         .await;
     }

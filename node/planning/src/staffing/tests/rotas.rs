@@ -79,16 +79,17 @@ fn a_goal_that_moves_reach_gets_nobody_new() {
 
 #[test]
 fn nobody_is_added_on_a_day_without_a_busy_hour() {
-    let state = build_state(&build_empty_office(&[0, 1, 2]));
-    let mut stream = build_daily_stream("en", 8..16, 8.0);
-    stream.chats[24..48].fill(0.0);
-    stream.chats[72..].fill(0.0);
+    // One person for five days would be simpler than two people for two days each.
+    let state = build_state(&build_empty_office(&[0, 1, 2, 3, 4, 5]));
+    let mut stream = build_daily_stream("en", 8..12, 8.0);
+    stream.chats[48..72].fill(0.0);
+    stream.chats[120..].fill(0.0);
     let question = api::StaffingQuestion::default();
     let staffing = ask(&state, &build_forecast(vec![stream]), &question).staffing;
 
     assert!(staffing.reaches_goal);
     for shift in staffing.changes.iter().flat_map(|change| &change.after) {
-        assert!(!shift.days.contains(&"tue".into()), "{shift:?}");
+        assert!(!shift.days.contains(&"wed".into()), "{shift:?}");
     }
 }
 
