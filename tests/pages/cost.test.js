@@ -6,6 +6,7 @@ import { readCounts, startCounting, useMetricsPort } from "./harness/counts.js";
 import { Forwarder } from "./harness/forwarder.js";
 import { Office } from "./harness/office.js";
 import { onTestEnd, test } from "./harness/test.js";
+import { recordTraffic, takeTraffic } from "./harness/traffic.js";
 import { eventually } from "./harness/wait.js";
 
 /** The bytes that an idle page may cause in ten seconds, with all headers and encryption. */
@@ -16,30 +17,11 @@ const IDLE_MS = 3000;
 /** The bytes of all events that one message causes, at the visitor and the agent together. */
 const MESSAGE_BYTES_MAX = 2500;
 
-/** Collects the data of a page's events, except for heartbeats and summaries, in `window.events`. */
-function recordEvents(page) {
-  return page.addInitScript(() => {
-    const send = window.fetch;
-    window.events = [];
-    async function readEvents({ body }) {
-      let rest = "";
-      for await (const chunk of body.pipeThrough(new TextDecoderStream())) {
-        const events = (rest + chunk).split("\n\n");
-        rest = events.pop();
-        window.events.push(...events.filter((event) => event.startsWith("data:")));
-      }
-    }
-    window.fetch = async (...request) => {
-      const response = await send(...request);
-      const isStream = response.headers.get("content-type") === "text/event-stream";
-      if (isStream) readEvents(response.clone()).catch(() => {});
-      return response;
-    };
-  });
+/** Returns a frame's events since the last call, except for heartbeats and summaries. */
+async function takeEvents(frame) {
+  const { events } = await takeTraffic(frame);
+  return events.map(({ text }) => text).filter((text) => text.startsWith("data:"));
 }
-
-/** Returns the events that `recordEvents` has collected since the last call. */
-const takeEvents = (frame) => frame.evaluate(() => window.events.splice(0));
 
 /** Answers the reads that fill side panels. They run beside an action, which does not wait. */
 async function stubSideReads(page) {
@@ -145,8 +127,8 @@ test.describe("the cost of the desk", () => {
 
   test("spends three calls on a typed message, and sends its changes once", async () => {
     const [bruno] = await office.hire("lean", ["Bruno"]);
-    const desk = await office.startWork(bruno, { prepare: recordEvents });
-    const visitor = await office.visit({ prepare: recordEvents });
+    const desk = await office.startWork(bruno, { prepare: recordTraffic });
+    const visitor = await office.visit({ prepare: recordTraffic });
     await visitor.say("Hello");
     await desk.accept("Hello");
     await desk.say("Welcome");
@@ -194,7 +176,7 @@ test.describe("the cost of the desk", () => {
     const [bruno] = await office.hire("crowd", ["Bruno"]);
     const chats = [];
     while (chats.length < 150) chats.push(await office.addChat(`Lamp ${chats.length}`));
-    const desk = await office.startWork(bruno, { prepare: recordEvents });
+    const desk = await office.startWork(bruno, { prepare: recordTraffic });
     await desk.showList("all");
     await desk.waitForText("Lamp 49");
     await takeEvents(desk.page);

@@ -4,60 +4,35 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { NETWORK_ERRORS } from "./harness/browser.js";
 import { Desk, Office, planShift } from "./harness/office.js";
 import { test } from "./harness/test.js";
+import { recordTraffic, takeTraffic } from "./harness/traffic.js";
 import { eventually } from "./harness/wait.js";
 
 /** The time for which an idle desk is watched. The whole form repeats every chat within it. */
 const IDLE_MS = 15_000;
 
-/**
- * Lists a page's requests and events in `window.traffic`. `window.runMinute` runs the timers of one
- * minute. A stream in `window.streams` delivers nothing once it has `isMuted`.
- */
-function recordTraffic({ asksAsBefore }) {
-  const { fetch, setInterval } = window;
+/** Holds back a page's slow timers. `window.runMinute` runs those of one minute. */
+function holdIntervals() {
+  const { setInterval } = window;
   const timers = [];
-  window.traffic = { calls: [], events: [] };
-  window.streams = {};
-
   window.setInterval = (run, ms) => (ms < 10_000 ? setInterval(run, ms) : timers.push({ run, ms }));
   window.runMinute = () => {
     for (const { run, ms } of timers) for (let at = ms; at <= 60_000; at += ms) run();
   };
-
-  window.fetch = async (url, options) => {
-    const name = url.split("/").at(-1);
-    const headers = new Headers(options.headers);
-    if (asksAsBefore) headers.delete("accept");
-    window.traffic.calls.push(name);
-    const response = await fetch(url, { ...options, headers });
-    if (response.headers.get("content-type") !== "text/event-stream") return response;
-
-    const stream = (window.streams[name] = { isMuted: false });
-    function transform(chunk, output) {
-      for (const [, type = name] of new TextDecoder()
-        .decode(chunk)
-        .matchAll(/^(?:event: (\w+)\n)?data:/gm)) {
-        window.traffic.events.push(type);
-      }
-      if (!stream.isMuted) output.enqueue(chunk);
-    }
-    return new Response(response.body.pipeThrough(new TransformStream({ transform })), response);
-  };
 }
+
+const listTypes = (events) => events.map(({ type }) => type);
 
 /** Returns the traffic of `IDLE_MS`, with the calls of a minute's timers. */
 async function measureTraffic({ page }) {
   const began = performance.now();
-  await page.evaluate(() => {
-    window.traffic = { calls: [], events: [] };
-    window.runMinute();
-  });
+  await takeTraffic(page);
+  await page.evaluate(() => window.runMinute());
   await sleep(IDLE_MS);
 
-  const { calls, events } = await page.evaluate(() => window.traffic);
+  const { calls, events } = await takeTraffic(page);
   const seconds = (performance.now() - began) / 1000;
   console.log(`${(events.length / seconds).toFixed(1)} events a second, ${calls.length} calls`);
-  return { calls, events, seconds };
+  return { calls, events: listTypes(events), seconds };
 }
 
 /** Returns the data that a desk has now. */
@@ -74,7 +49,10 @@ test.describe("an idle desk", () => {
 
   /** Returns a desk that holds a chat, and thus has three streams. */
   async function startDesk(agentId, { asksAsBefore = false, ...options } = {}) {
-    const prepare = (page) => page.addInitScript(recordTraffic, { asksAsBefore });
+    async function prepare(page) {
+      await page.addInitScript(holdIntervals);
+      await recordTraffic(page, { asksAsBefore });
+    }
     const desk = await office.startWork(agentId, { prepare, ...options });
     const chat = await office.addChat("Hello");
     await desk.accept("Hello");
@@ -101,10 +79,10 @@ test.describe("an idle desk", () => {
     // The desk must have chosen its node, and the effects of the last action must have arrived.
     await desk.page.evaluate(() => window.runMinute());
     await eventually(async () => {
-      await desk.page.evaluate(() => (window.traffic.events = []));
+      await takeTraffic(desk.page);
       await desk.page.waitForFunction(() => window.traffic.events.length > 3);
-      const { events } = await desk.page.evaluate(() => window.traffic);
-      assert.deepEqual(new Set(events), new Set(["alive"]));
+      const { events } = await takeTraffic(desk.page);
+      assert.deepEqual(new Set(listTypes(events)), new Set(["alive"]));
     });
 
     // A measurement that meets a reconnect on a busy machine is repeated.
@@ -122,7 +100,9 @@ test.describe("an idle desk", () => {
 
     await pending.call("SupervisorService/CloseChat", { requestId: "close" });
     await eventually(async () => assert.equal((await readState(desk)).pendingChats, undefined));
-    await desk.page.waitForFunction(() => window.traffic.events.includes("summary"));
+    await desk.page.waitForFunction(() =>
+      window.traffic.events.some(({ type }) => type === "summary"),
+    );
   });
 
   test("learns of a new name, shift or saved reply, and of another tab's sign-in", async () => {
