@@ -1,5 +1,6 @@
 // Times the inbox among many open chats, and reports a node's CPU for many idle desks.
 import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { connect } from "node:http2";
@@ -11,8 +12,8 @@ import { onTestEnd, test } from "../harness/test.js";
 const CHATS = Number(process.env.CHATS ?? 10_000);
 const DESKS = Number(process.env.DESKS ?? 1000);
 const OPEN_MS_MAX = 1000;
-/** The period of the desk's refresh. */
-const REFRESH_MS = 30_000;
+/** The period in which the node builds each desk's summary. */
+const SUMMARY_MS = 30_000;
 /** The unit of the times in /proc. */
 const TICK_MS = 10;
 
@@ -25,27 +26,28 @@ async function repeat(count, action) {
   await Promise.all(Array.from({ length: 16 }, work));
 }
 
-/** Returns a process's use of one core during a period of the refresh, in percent. */
+/** Returns a process's use of one core during one period of the summaries, in percent. */
 async function measureCpu({ pid }) {
   const readMs = () => {
     const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1].split(" ");
     return (Number(fields[11]) + Number(fields[12])) * TICK_MS;
   };
   const before = readMs();
-  await sleep(REFRESH_MS);
-  return ((100 * (readMs() - before)) / REFRESH_MS).toFixed(1);
+  await sleep(SUMMARY_MS);
+  return ((100 * (readMs() - before)) / SUMMARY_MS).toFixed(1);
 }
 
-/** Keeps the connection, the streams and the refresh of a desk whose agent is on a break. */
-async function openIdleDesk(cluster, { agentId, cookie, delayMs }) {
+/** Keeps the connection and the streams of a desk whose agent is on a break. */
+async function openIdleDesk(cluster, { agentId, cookie }) {
   const ca = cluster.readCertificateFile("ca.pem");
   const connection = connect(`https://127.0.0.1:${cluster.nodes[0].port}`, { ca });
-  async function post(method, request) {
+  async function post(method, request, accept = "*/*") {
     const stream = connection.request({
       ":method": "POST",
       ":path": `/desk/api/livechat.v1.${method}`,
       "content-type": "application/json",
       "sec-fetch-site": "same-origin",
+      accept,
       cookie,
     });
     const [headers] = await once(stream.end(JSON.stringify(request)), "response");
@@ -53,22 +55,14 @@ async function openIdleDesk(cluster, { agentId, cookie, delayMs }) {
     return stream;
   }
 
-  const { digests: known } = await json(await post("PageService/GetDesk", { agentId }));
+  await json(await post("PageService/GetDesk", { agentId }));
+  // With this form, the session's stream carries summaries, so the desk makes no further call.
+  const lean = `text/event-stream; form=lean; page=${randomBytes(16).toString("hex")}`;
   const streams = [
-    (await post("AgentService/Subscribe", { agentId })).resume(),
-    (await post("InboxService/WatchInbox", { agentId })).resume(),
+    (await post("AgentService/Subscribe", { agentId }, lean)).resume(),
+    (await post("InboxService/WatchInbox", { agentId }, lean)).resume(),
   ];
-  async function refresh() {
-    timer = setTimeout(refresh, REFRESH_MS);
-    await json(await post("PageService/WhoAmI", {}));
-    await json(await post("FileService/GetFileOptions", {}));
-    await json(await post("PageService/GetDesk", { agentId, known }));
-  }
-  let timer = setTimeout(refresh, delayMs);
-  onTestEnd(() => {
-    clearTimeout(timer);
-    connection.destroy();
-  });
+  onTestEnd(() => connection.destroy());
   return streams;
 }
 
@@ -104,8 +98,7 @@ test.describe("a large team's inbox", () => {
     const without = await measureCpu(child);
     const streams = [];
     await repeat(DESKS, async (index) => {
-      const desk = { agentId: agentIds[index], cookie, delayMs: (index / DESKS) * REFRESH_MS };
-      streams.push(...(await openIdleDesk(cluster, desk)));
+      streams.push(...(await openIdleDesk(cluster, { agentId: agentIds[index], cookie })));
     });
     console.log(`the node uses ${await measureCpu(child)} % of a core, and ${without} % alone`);
     assert.equal(streams.filter((stream) => stream.closed).length, 0);
