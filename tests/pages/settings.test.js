@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { inspect, listViolations } from "./harness/browser.js";
 import { Office } from "./harness/office.js";
-import { test } from "./harness/test.js";
+import { expect, test } from "./harness/test.js";
 import { eventually } from "./harness/wait.js";
 
 const POLICY = new URL("../../deploy/examples/policy.yaml", import.meta.url);
@@ -150,7 +150,7 @@ test.describe("the settings", () => {
       "Topic Billing Examples Added: “Send me a receipt”",
     ])
       assert.ok(review.includes(line), review);
-    assert.doesNotMatch(review, /Other settings/);
+    assert.doesNotMatch(review, /Setting [a-z]/);
     assert.deepEqual(await listViolations(page, "dialog"), []);
     assert.equal(await show(), original);
     await settings.save();
@@ -372,14 +372,30 @@ test.describe("the settings", () => {
     // A cluster without chats has nothing to wait for.
     const chat = { requestId: crypto.randomUUID(), queueId: "support", languages: ["en"] };
     await office.cluster.call("VisitorService/StartChat", chat);
-    await office.cluster.apply({ workspace: { event_retention_days: 4 } });
+    await office.cluster.apply({
+      workspace: {
+        event_retention_days: 4,
+        email_unread_after: "7m",
+        tags: ["refund"],
+        capacity_costs: [{ channel: "email", weight: 2 }],
+      },
+    });
     const settings = await signIn("olga");
     const notice = settings.page.getByText(/^From .*, reports go back only 4 days/);
 
     await settings.open("history");
     await notice.waitFor();
+    const version = settings.rows.getByRole("listitem").first();
+    // None of these settings has a form.
+    for (const line of [
+      /Setting event_retention_days500\s+4/,
+      /Setting email_unread_after5 mins\s+7 mins/,
+      /Setting tagsRemoved: “delivery”/,
+      /Setting capacity_costs.*sms\s+emailSetting/,
+    ])
+      await expect(version).toContainText(line);
     await inspect(settings.page, "settings-retention");
-    await settings.desk.click("Undo", settings.rows.getByRole("listitem").first());
+    await settings.desk.click("Undo", version);
     await settings.desk.submit();
     await notice.waitFor({ state: "detached" });
   });

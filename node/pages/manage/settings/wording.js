@@ -1,5 +1,6 @@
 // Puts changes into words, with the help of the section that shows each field.
-import { quote, t } from "./text.js";
+import { formatNumber, joinParts } from "../../desk/text.js";
+import { formatExactly, quote, t } from "./text.js";
 
 /** @import { Change } from "./changes.js" */
 /** @import { SectionEntry } from "./page.js" */
@@ -10,6 +11,9 @@ import { quote, t } from "./text.js";
  * @property {(value: any) => string} [format] Words a value, or one entry of a list. It also gets
  *   `undefined` for an unset field. By default, a text is quoted.
  */
+
+/** Texts without a form, such as keys and a bot's instructions, are cut to this length. */
+const TEXT_LENGTH_MAX = 80;
 
 /** The page fills this list. The sections import this module, so it cannot import them. @type {SectionEntry[]} */
 export const sections = [];
@@ -25,8 +29,35 @@ function formatPlainly(value) {
   return typeof value === "object" ? "" : quote(value?.toString());
 }
 
+/** Formats a value whose meaning the page does not know. @param {string | number | boolean} [value] */
+function formatUnknown(value) {
+  if (typeof value === "number") return formatNumber(value);
+  if (typeof value !== "string") return formatPlainly(value);
+  if (/^[\d.]+s$/.test(value)) return formatExactly(/** @type {Api.Duration} */ (value));
+  return quote(value.length > TEXT_LENGTH_MAX ? `${value.slice(0, TEXT_LENGTH_MAX)}…` : value);
+}
+
 /**
- * Returns the label of a change, and its values in words. A setting without a form has no values.
+ * Words a setting that has no form. Only a file can change it, so it gets its name from there.
+ * @param {Change} change
+ */
+function wordFileSetting({ field, keys, before, after }) {
+  const name = field.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+  const label = t("fileSetting", { name });
+  const value = before ?? after;
+  // The entry of a list of texts is its own key. A key of two parts may lack the second.
+  const ownKeys = keys.filter((key) => key !== value).map((key) => key.replace(/\/$/, ""));
+
+  if (typeof value !== "object")
+    return { label: joinParts(label, ...ownKeys), format: formatUnknown };
+  // An entry is known by its key. A list without keys is too long for a line.
+  return Array.isArray(value) || !keys.length
+    ? { label, format: null }
+    : { label, format: () => joinParts(...ownKeys) };
+}
+
+/**
+ * Returns the label of a change, and its values in words.
  * @param {Change} change
  * @returns {{ label: string, before?: string, after?: string }}
  */
@@ -41,11 +72,10 @@ export function wordChange(change) {
       ),
     };
 
-  const wording = findSection(change)?.describe?.(change);
-  if (!wording) return { label: t("otherSettings") };
-
-  const { label, format = formatPlainly } = wording;
+  const { label, format = formatPlainly } =
+    findSection(change)?.describe?.(change) ?? wordFileSetting(change);
   if (change.reordered) return { label: t("orderOf", { label }) };
+  if (!format) return { label };
   return {
     label,
     before: isAdded ? undefined : format(change.before) || t("nothing"),
