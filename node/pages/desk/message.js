@@ -80,6 +80,7 @@ const isFollowedBy = (entry, next, kind) =>
 
 /**
  * Returns the text of one line for an owner's leaving and the next one's joining, if they share one.
+ * HANDED_OVER also follows a lost connection, so its words must not say that the owner chose it.
  * @param {Api.ConversationEntry} [entry]
  * @param {Api.ConversationEntry} [next]
  */
