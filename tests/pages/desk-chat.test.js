@@ -106,9 +106,12 @@ test.describe("the open chat", () => {
         },
         { "text/html": html, "text/plain": text },
       );
-      await desk.field.clear();
-      await desk.press("Control+v");
-      await expect(desk.field).toHaveValue(pasted);
+      // The module for pasting loads with the first chat.
+      await eventually(async () => {
+        await desk.field.clear();
+        await desk.press("Control+v");
+        assert.equal(await desk.field.inputValue(), pasted);
+      });
     }
 
     await desk.page.setViewportSize({ width: 390, height: 844 });

@@ -34,7 +34,7 @@ test.describe("the desk", () => {
     await inspect(page, "desk-start");
     await desk.startWork();
     await inspect(page, "desk-empty");
-    await checkBudget({ kilobytes: 205, requests: 72 });
+    await checkBudget({ kilobytes: 200, requests: 72 });
 
     const visitor = await office.visit();
     const [question, answer, note] = ["Is <b>this</b> on?", "It is.", "A regular customer"];

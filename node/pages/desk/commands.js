@@ -13,11 +13,11 @@ import {
   focusComposer,
   listComposerCommands,
 } from "./composer.js";
-import { currentDialog, openDialog, openForm, openPicker } from "./controls.js";
+import { currentDialog, openForm, openPicker } from "./controls.js";
 import * as dialogs from "./dialogs.js";
 import { removeDrafts } from "./drafts.js";
 import { listNextCommands } from "./inbox/pile.js";
-import { isMac, nameKeys } from "./kit/kit.js";
+import { isMac } from "./kit/kit.js";
 import { runUnlessWord } from "./letters.js";
 import { findFormatAction } from "./markdown.js";
 import { listPageCommands, openPage, shownPage } from "./pages.js";
@@ -27,8 +27,6 @@ import { TURN_KEYS, finishDelayed, listSendCommands } from "./turn.js";
 import * as work from "./work.js";
 
 /** @import { Command } from "./controls.js" */
-
-const { dd, dl, dt, input, label } = tags;
 
 /** A new offer ignores its keys for this long, because they were meant for something else. */
 export const OFFER_GUARD_MS = 400;
@@ -110,7 +108,12 @@ export const COMMANDS = {
     icon: "monitor",
     run: async () => (await import("./sessions.js")).openSessions(),
   },
-  help: { label: t("keysAndSettings"), icon: "keyboard", key: "?", run: openHelp },
+  help: {
+    label: t("keysAndSettings"),
+    icon: "keyboard",
+    key: "?",
+    run: async () => (await import("./help.js")).openHelp(),
+  },
 };
 
 /** @returns {Command[]} */
@@ -185,55 +188,6 @@ export function openPalette() {
   // The list is fixed, so that a new offer cannot slip under the Enter key.
   const commands = [...listOfferCommands(firstOffer.value), ...listCommands()];
   openPicker(t("commands"), { list: () => commands });
-}
-
-function openHelp() {
-  const keys = {
-    "Mod K": t("commands"),
-    [`Ctrl ${MODE_KEY}`]: joinParts(t("note"), t("replyToVisitor")),
-    [`Ctrl ${ACCEPT_KEY}`]: t("acceptWhileTyping"),
-    [TURN_KEYS.nextEmail]: t("nextEmail"),
-    "Mod Enter": t("sendOnly"),
-    [TURN_KEYS.sendAndWait]: t("sendAndWait"),
-    [TURN_KEYS.sendAndClose]: t("sendAndClose"),
-    [TURN_KEYS.sendAndRemind]: t("sendAndRemind"),
-    [TURN_KEYS.noReplyNeeded]: t("DISMISSAL_REASON_NO_REPLY_NEEDED"),
-    "Alt ↑ ↓": t("nextChat"),
-    Esc: t("leaveField"),
-    R: t("reply"),
-    F: t("searchChats"),
-    A: t("accept"),
-    D: t("decline"),
-    "/": t("savedReplies"),
-    W: joinParts(t("waitForCustomer"), t("resume"), t("takeChat")),
-    P: t("postpone"),
-    S: t("snooze"),
-    H: t("transfer"),
-    C: t("askColleague"),
-    X: t("escalate"),
-    I: t("editContact"),
-    L: t("addTag"),
-    E: t("end"),
-    B: t("takeBreak"),
-    ...Object.fromEntries(
-      listPageCommands().flatMap(({ key, label }) => (key ? [[key, label]] : [])),
-    ),
-    "?": t("keysAndSettings"),
-  };
-  const rows = Object.entries(keys).map(([key, text]) =>
-    tags.div({}, dt({}, text), dd({}, tags.kbd({}, nameKeys(key)))),
-  );
-  const switches = /** @type {const} */ (["letterKeys", "sounds"]).map((name) => {
-    const setting = settings[name];
-    const onChange = () => (setting.value = !setting.value);
-    const box = input({ type: "checkbox", checked: setting, onChange });
-    return label({ class: name === "letterKeys" ? "choice needs-keys" : "choice" }, box, t(name));
-  });
-  openDialog(
-    t("keysAndSettings"),
-    tags.fieldset({}, switches),
-    dl({ class: "key-list needs-keys" }, rows),
-  );
 }
 
 /** @param {number} step */

@@ -16,7 +16,6 @@ import { chooseAudience } from "./drafts.js";
 import { renderRecipients, renderSignature } from "./email.js";
 import { renderInkLabel, renderTabs } from "./kit/kit.js";
 import { FormatChoice, listFormatCommands, listSigns } from "./markdown.js";
-import { pasteLinks } from "./paste.js";
 import { attempt, directory, fileOptions, isInField, settings } from "./state.js";
 import { describeTranslation, formatLanguage, joinParts, t } from "./text.js";
 import { SendButtons, setPending } from "./turn.js";
@@ -37,6 +36,10 @@ effect(() => {
   if (directory.value.savedReplies?.some(({ title }) => title))
     import("./replies.js").then((module) => (suggester.value = module));
 });
+
+/** Loads with the first chat. Without it, the browser pastes plain text. @type {typeof import("./paste.js") | undefined} */
+let paster;
+const loadPaster = () => import("./paste.js").then((module) => (paster = module), console.debug);
 
 const phoneScreen = matchMedia("(hover: none) and (pointer: coarse), (width < 30rem)");
 /** True if the keyboard is probably on the screen, where Enter must make a new line. */
@@ -336,6 +339,7 @@ export function Composer({ chat }) {
   useFocusAtStart(chat);
   useFocusAtEnd(chat);
   useFocusAtSwitch(draft);
+  useLayoutEffect(() => void loadPaster(), []);
   // The draft with which a chat opens counts as chosen.
   useLayoutEffect(() => {
     if (hasModes) drafts.audience.value ??= isNote ? "note" : "reply";
@@ -357,7 +361,7 @@ export function Composer({ chat }) {
       "aria-label": t(isNote ? "note" : "message"),
       placeholder: mayWrite ? hint : hasModes ? "" : t("readOnly"),
       onKeyDown: (event) => handleFieldKey(chat, event),
-      onPasteCapture: pasteLinks,
+      onPasteCapture: (event) => paster?.pasteLinks(event),
     },
   );
   const isLetter = mayWrite && !isNote && chat.isEmail;
