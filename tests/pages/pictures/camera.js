@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { findLayoutFaults } from "../harness/layout.js";
+import { animateStrip } from "./animation.js";
 
 const IMAGES = new URL("../../../docs/images/", import.meta.url);
 
@@ -13,16 +14,22 @@ const unsaved = new Map();
 
 // Compressing takes seconds, and would disconnect the pages if it ran during a scene.
 process.once("exit", () => {
-  for (const [name, png] of unsaved) {
+  for (const [name, { png, seconds }] of unsaved) {
     const small = execFileSync("pngquant", ["--nofs", "--strip", "--speed=1", "-"], { input: png });
-    writeFileSync(new URL(`${name}.png`, IMAGES), small);
+    writeFileSync(new URL(`${name}.png`, IMAGES), seconds ? animateStrip(small, seconds) : small);
   }
 });
 
-/** Saves a PNG as docs/images/NAME.png, with a palette to keep it small. */
-export function savePicture(name, png) {
-  unsaved.set(name, png);
+/**
+ * Saves a PNG as docs/images/NAME.png, with a palette to keep it small. With `seconds`, the PNG is
+ * a column of frames, which become an animation with these durations.
+ */
+export function savePicture(name, png, seconds) {
+  unsaved.set(name, { png, seconds });
 }
+
+/** Returns a PNG as the address of an image. */
+export const encodeImage = (png) => `data:image/png;base64,${png.toString("base64")}`;
 
 /** Saves and returns the picture of a page. Fails on a warning bar, or on text that is cut off. */
 export async function takePicture(page, name, options) {
@@ -54,8 +61,7 @@ export async function capturePanel({ page, frame }) {
 export async function saveSheet(browser, name, width, rows, { sameWidth = false } = {}) {
   function drawPart(png) {
     const ratio = sameWidth ? 1 : png.readUInt32BE(16) / png.readUInt32BE(20);
-    const source = `data:image/png;base64,${png.toString("base64")}`;
-    return `<img style="flex: ${ratio * 100} 0 0" src="${source}">`;
+    return `<img style="flex: ${ratio * 100} 0 0" src="${encodeImage(png)}">`;
   }
 
   const page = await browser.newPage({ ...LAPTOP, viewport: { width, height: 1 } });
