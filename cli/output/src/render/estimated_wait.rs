@@ -14,12 +14,13 @@ pub(super) fn format_estimate(ms: u64) -> String {
 
 /// Formats the mean and the range of a wait.
 pub(super) fn format_wait_range(wait: &api::ExpectedWait) -> String {
-    format!(
-        "{} ({} to {})",
-        format_estimate(wait.mean.to_millis()),
-        format_estimate(wait.low.to_millis()),
-        format_estimate(wait.high.to_millis())
-    )
+    let [mean, low, high] =
+        [wait.mean, wait.low, wait.high].map(|it| format_estimate(it.to_millis()));
+    if low == high {
+        mean
+    } else {
+        format!("{mean} ({low} to {high})")
+    }
 }
 
 /// Describes the availability and estimated wait for a new chat in one line.
@@ -53,6 +54,16 @@ mod tests {
 
     use super::*;
     use jiff::tz::TimeZone;
+
+    #[test]
+    fn omits_a_range_whose_ends_read_alike() {
+        let wait = api::ExpectedWait {
+            mean: to_duration(30_400),
+            low: to_duration(30_000),
+            high: to_duration(30_900),
+        };
+        assert_eq!(format_wait_range(&wait), "30s");
+    }
 
     #[test]
     fn shows_wait_range_and_local_opening_time() {
