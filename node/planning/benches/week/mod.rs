@@ -138,13 +138,6 @@ fn build_schedule(id: &str, hours: &[Range<UtcTime>]) -> api::Schedule {
     }
 }
 
-/// Returns a figure that 20 organisations had before the rules for following the sun.
-fn find_recorded(title: &str) -> &'static str {
-    let mut lines = include_str!("before.txt").lines();
-    let cell = lines.find_map(|line| line.strip_prefix(title)?.strip_prefix(": "));
-    cell.unwrap_or_default()
-}
-
 /// Plays all policies, and prints a Markdown table.
 pub fn print_table(organisations: u64) {
     let columns = [Policy::Meridian, Policy::OfficeQueues, Policy::SharedQueue].map(|policy| {
@@ -158,16 +151,12 @@ pub fn print_table(organisations: u64) {
     });
 
     println!("{organisations} organisations of one week each.\n");
-    println!("| | before | Meridian's default | a queue for each office | one shared queue |");
-    println!("|---|---|---|---|---|");
+    println!("| | Meridian's default | a queue for each office | one shared queue |");
+    println!("|---|---|---|---|");
     for (row, (title, _)) in columns[0][0].iter().enumerate() {
         let cells = columns
             .each_ref()
             .map(|runs| format_average(runs.iter().map(|run| run[row].1), false));
-        println!(
-            "| {title} | {} | {} |",
-            find_recorded(title),
-            cells.join(" | ")
-        );
+        println!("| {title} | {} |", cells.join(" | "));
     }
 }

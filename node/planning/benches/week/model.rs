@@ -1,6 +1,4 @@
 //! The people of a global team's week: its offices, agents and customers.
-//!
-//! A change here, or in the simulator's behaviour, makes `before.txt` incomparable.
 
 use std::collections::VecDeque;
 use std::ops::Range;
