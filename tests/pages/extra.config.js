@@ -14,6 +14,7 @@ export default defineConfig({
     { name: "apertium", testMatch: "apertium/talk.js" },
     { name: "failover", testMatch: "outage/rounds.js" },
     { name: "frameworks", testMatch: "frameworks/websites.js" },
+    { name: "last-release", testMatch: "outage/last-release.js" },
     { name: "pictures", testMatch: "pictures/*.scene.js" },
     { name: "scale", testMatch: "scale/inbox.js" },
     { name: "upgrade", testMatch: "outage/upgrades.js" },

@@ -58,7 +58,7 @@ export function listKeyHashes() {
 /** Real nodes with TLS. Browsers reach them at `origin`, through the forwarder `network`. */
 export class Cluster {
   directory = mkdtempSync(join(tmpdir(), "meridian-pages-"));
-  /** The directory of the command line. A node may have `binaries` of its own. */
+  /** The directory of the programs. A node may have `binaries` of its own. */
   binaries = BINARIES;
   /** The running nodes. New connections go to the first. */
   nodes = [];
@@ -70,7 +70,7 @@ export class Cluster {
    * Starts the nodes. `flags` gets the origin and a node, and returns more flags. `environment` has
    * more variables for them. With `nodeUrls`, each node has an `origin` and a `network` of its
    * own, and the cluster's `origin` is that of the first. `nodeUrls` is true or a list of hosts.
-   * Unless `tuned`, the nodes keep their default timing and limits.
+   * Unless `tuned`, the nodes keep their default timing and limits. `binaries` names another build.
    */
   static async start({
     size = 1,
@@ -78,8 +78,9 @@ export class Cluster {
     environment,
     nodeUrls = false,
     tuned = true,
+    binaries = BINARIES,
   } = {}) {
-    const cluster = Object.assign(new Cluster(), { environment, nodeUrls, tuned });
+    const cluster = Object.assign(new Cluster(), { environment, nodeUrls, tuned, binaries });
     try {
       await cluster.#form(size, flags);
       return cluster;
@@ -137,7 +138,7 @@ export class Cluster {
 
   /** Starts the process of a new or killed node, on new ports. */
   async launch(node) {
-    const child = spawn(join(node.binaries ?? BINARIES, "meridian-node"), node.flags, {
+    const child = spawn(join(node.binaries ?? this.binaries, "meridian-node"), node.flags, {
       cwd: this.directory,
       env: {
         ...process.env,
@@ -168,10 +169,12 @@ export class Cluster {
     return this.runWithInput("", ...words);
   }
 
-  /** Starts the command line as an operator, and returns its process. Its errors show. */
+  /** Starts the command line as an operator, and returns its process with its `output` so far. */
   spawn(...words) {
-    const options = { ...this.#describeCommand(), stdio: ["ignore", "ignore", "inherit"] };
-    return spawn(join(this.binaries, "meridian"), words, options);
+    const options = { ...this.#describeCommand(), stdio: ["ignore", "pipe", "inherit"] };
+    const child = spawn(join(this.binaries, "meridian"), words, options);
+    child.stdout.on("data", (data) => (child.output += data));
+    return Object.assign(child, { output: "" });
   }
 
   #describeCommand() {

@@ -5,7 +5,7 @@ import { NETWORK_ERRORS } from "../harness/browser.js";
 import { eventually } from "../harness/wait.js";
 
 /** Writes are fenced between the loss of a session and its resumption. */
-const expectedErrors = new RegExp(`${NETWORK_ERRORS.source}|status of 409`);
+export const expectedErrors = new RegExp(`${NETWORK_ERRORS.source}|status of 409`);
 
 /** One side of the chat. It records its messages and the node that it last called. */
 class Side {
@@ -47,8 +47,9 @@ class Side {
 
 /** A chat between two browsers. */
 export class Chat {
-  static async start(office) {
-    const [agentId] = await office.hire("outage", ["Bruno"]);
+  /** `settings` go to `Office.hire`. */
+  static async start(office, settings) {
+    const [agentId] = await office.hire("outage", ["Bruno"], settings);
     const desk = await office.startWork(agentId, { expectedErrors });
     const widget = await office.visit({ expectedErrors });
     const agent = new Side("agent", desk);

@@ -1,113 +1,25 @@
-// Measures the pause in a chat while its cluster switches between two builds with other rules. The
-// steps are those of `meridian deploy --package`.
+// Measures the pause in a chat while its cluster switches between two builds with other rules.
 // Run it with `make test-release ARGS=upgrade`.
 import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
-import { once } from "node:events";
-import { get } from "node:https";
-import { join, resolve } from "node:path";
-import { text as readText } from "node:stream/consumers";
-import { setTimeout as sleep } from "node:timers/promises";
-import { promisify } from "node:util";
+import { resolve } from "node:path";
 import { BINARIES } from "../harness/cluster.js";
 import { Office } from "../harness/office.js";
 import { test } from "../harness/test.js";
-import { eventually } from "../harness/wait.js";
+import {
+  bringBack,
+  describeBuild,
+  download,
+  measurePause,
+  restore,
+  switchNodes,
+} from "./builds.js";
 import { Chat, findMedian, formatSeconds } from "./chat.js";
 import { ROUND_TRIP_MS, Regions } from "./regions.js";
 
 const ROUNDS = Number(process.env.ROUNDS || 5);
 const MEDIAN_MAX_MS = 10_000;
 const WORST_MAX_MS = 20_000;
-/** The delay of a script on an open SSH connection. */
-const SSH_MS = 2 * ROUND_TRIP_MS;
 const INVOICE = { name: "invoice.txt", mimeType: "text/plain", buffer: Buffer.from("Two charges") };
-
-async function runNodeProgram(binaries, words, cwd) {
-  const { stdout } = await promisify(execFile)(join(binaries, "meridian-node"), words, { cwd });
-  return stdout.trim();
-}
-
-async function describeBuild(name, binaries) {
-  return { name, binaries, rules: await runNodeProgram(binaries, ["rules"]) };
-}
-
-/** Throws unless the build can use the data of all running nodes. */
-async function checkData(cluster, { binaries }) {
-  await sleep(SSH_MS);
-  const checks = cluster.nodes.map(({ id }) =>
-    runNodeProgram(binaries, ["check-data", `--data-dir=data-${id}`], cluster.directory),
-  );
-  await Promise.all(checks);
-}
-
-async function restart(cluster, node, { binaries }) {
-  await cluster.kill(node, "SIGTERM");
-  await cluster.launch(Object.assign(node, { binaries }));
-}
-
-/** Moves the running nodes to a build, and waits until they are ready. */
-async function switchNodes(cluster, build) {
-  const { rules } = build;
-  for (const node of cluster.nodes) {
-    await cluster.call("AdminService/BeginUpgrade", { rules, dryRun: true }, node);
-  }
-  await checkData(cluster, build);
-
-  await cluster.run("cluster", "upgrade", `--rules=${rules}`, "--yes");
-  await checkData(cluster, build);
-  await sleep(SSH_MS);
-  await Promise.all(cluster.nodes.map((node) => restart(cluster, node, build)));
-
-  await eventually(async () => {
-    const status = await cluster.call("AdminService/GetClusterStatus");
-    assert.deepEqual([status.rules, status.nextRules || ""], [rules, ""]);
-  });
-  await cluster.run("wait", "cluster", "--for", "ready");
-}
-
-/** Starts a node that missed the barrier on the new build, and waits until it has rebuilt. */
-async function bringBack(cluster, node, { binaries }) {
-  await cluster.launch(Object.assign(node, { binaries }));
-  await eventually(() => assert.match(node.log, /this replica is rebuilt/));
-}
-
-/** Keeps both sides talking until `work` ends. Returns the time of the slowest exchange. */
-async function measurePause(chat, work) {
-  let isDone = false;
-  let pauseMs = 0;
-  async function talk() {
-    while (!isDone) {
-      const began = performance.now();
-      await chat.exchange();
-      pauseMs = Math.max(pauseMs, performance.now() - began);
-    }
-  }
-
-  await Promise.all([talk(), work.finally(() => (isDone = true))]);
-  return pauseMs;
-}
-
-/** Starts a node of a build on the directory `restored`. */
-async function startRestored(cluster, { flags }, { binaries }) {
-  const kept = flags.filter(
-    (flag) => !/^--(data-dir|attachments|peer-address|node-url)/.test(flag),
-  );
-  const own = ["--data-dir=restored", "--attachments=restored-files"];
-  const node = { binaries, flags: [...kept, ...own] };
-  await cluster.launch(node);
-  return node;
-}
-
-async function download(cluster, { port }, chatId, number) {
-  const query = new URLSearchParams({ chat_id: chatId, number, staff: true });
-  const sent = get(`https://127.0.0.1:${port}/attachments?${query}`, {
-    ca: cluster.readCertificateFile("ca.pem"),
-    cert: cluster.readCertificateFile("admin.pem"),
-    key: cluster.readCertificateFile("admin.key"),
-  });
-  return readText((await once(sent, "response"))[0]);
-}
 
 const first = await describeBuild("first", BINARIES);
 const next = await describeBuild("next", resolve(process.env.MERIDIAN_NEXT_BIN));
@@ -135,12 +47,7 @@ test.describe(`two builds in three regions, ${ROUND_TRIP_MS} ms apart`, () => {
     const [{ chatId }] = await office.listChats();
     await cluster.run("backup", "create", "backups");
 
-    await cluster.run(
-      ...["backup", "restore", "--from=backups", "--attachments=restored-files"],
-      ...["--data-dir=restored", "--node-id=1", "--region=eu", "--peer-address=127.0.0.1:7101"],
-      `--node-binary=${join(next.binaries, "meridian-node")}`,
-    );
-    const node = await startRestored(cluster, regions.home, next);
+    const node = await restore(cluster, "backups", next);
     try {
       const { entries } = await cluster.call("ConversationService/ListMessages", { chatId }, node);
       const { number } = entries.find((entry) => entry.attachment);
