@@ -6,9 +6,9 @@ from fixtures import (
     DEV_PROGRAMS,
     FAST_PROGRAMS,
     FIRST_RELEASE,
+    LAST_RELEASE,
     NAMESPACES,
     NEXT_PROGRAMS,
-    OLD_PROGRAMS,
     PACKAGING,
     PRODUCT,
     ROOT_USER,
@@ -21,6 +21,7 @@ from fixtures import (
     use_crates,
     use_files,
     use_python,
+    use_release,
     use_tests_of,
 )
 
@@ -139,7 +140,14 @@ def list_gates(size):
             "first-release",
             "three nodes of 0.1.0 move to this build, during a chat",
             'python3 tests/release/upgrade/from_release.py "$MERIDIAN_OLD_BIN" "$MERIDIAN_BIN"',
-            (DEV_PROGRAMS, *OLD_PROGRAMS, use_python("upgrade/from_release.py", "upgrade/chat.py")),
+            (DEV_PROGRAMS, FIRST_RELEASE, use_python("upgrade/from_release.py", "upgrade/chat.py")),
+        ),
+        ReleaseTest(
+            "last-release",
+            "three nodes of the last release move to this build, while its pages and clients work",
+            "npm run test:last-release",
+            (need_tools("system"), NAMESPACES, DEV_PROGRAMS, LAST_RELEASE, use_browser("outage")),
+            figures=r"(?<=^== ).*",
         ),
         ReleaseTest(
             "failover",
@@ -350,7 +358,7 @@ def list_integrations(size):
 def list_loads(size):
     """Returns the experiments that measure the product, or search it for bugs."""
     timed_programs = size(FAST_PROGRAMS, DEV_PROGRAMS)
-    # Of the profiles of 0.1.0, `trial` is the closest to `fast`.
+    # Of the profiles of 0.2.0, `trial` is the closest to `fast`.
     old_build = "trial --locked --profile trial --features jemalloc -p meridian-node"
     build_bench = f"cargo build {size(FAST, DEV)} --workspace --bin bench --bin meridian-node"
     bench = use_crates("meridian-bench", *PRODUCT.crates, setup=build_bench)
@@ -375,10 +383,10 @@ def list_loads(size):
         ),
         ReleaseTest(
             "idle",
-            "an idle cluster sends at most a quarter more bytes than 0.1.0",
+            "an idle cluster sends at most a quarter more bytes than in the last release",
             f'{ISOLATED_PYTHON} tests/release/health/idle.py "$MERIDIAN_OLD_BIN" "$MERIDIAN_BIN" '
             f'"$TARGET/idle" --seconds {size(120, 60)}',
-            (NAMESPACES, DEV_PROGRAMS, *OLD_PROGRAMS, use_python("health/idle.py")),
+            (NAMESPACES, DEV_PROGRAMS, LAST_RELEASE, use_python("health/idle.py")),
             subject="periodic work",
         ),
         ReleaseTest(
@@ -391,11 +399,10 @@ def list_loads(size):
         ),
         ReleaseTest(
             "cost",
-            "a message and a chat take at most a quarter more CPU time than in 0.1.0",
-            f"find_old_programs {size(old_build, '')}; "
+            "a message and a chat take at most a quarter more CPU time than in the last release",
             f'{run_bench} --only cost --before "$MERIDIAN_OLD_BIN/meridian-node" '
             + size("--seconds 20", "--quick --seconds 10"),
-            (bench, FIRST_RELEASE),
+            (bench, use_release("LAST_RELEASE", size(old_build, ""))),
             subject="the path of a write",
             figures=BENCH_GOALS,
             minutes_max=180,
@@ -503,7 +510,7 @@ def list_platforms(size):
         ),
         ReleaseTest(
             "kubernetes",
-            "real pods of 0.1.0 move to this build by `helm upgrade`, during a chat",
+            "real pods of the last release move to this build by `helm upgrade`, during a chat",
             "bash tests/release/deploy/pods.sh",
             (
                 ROOT_USER,
@@ -511,7 +518,7 @@ def list_platforms(size):
                 need("cannot run a kubelet", "bash tests/release/deploy/kubelet.sh --check"),
                 need_tools("kubernetes kubelet podman"),
                 DEV_PROGRAMS,
-                FIRST_RELEASE,
+                LAST_RELEASE,
                 PACKAGING,
                 use_python("upgrade/in_kubernetes.py", "upgrade/chat.py"),
             ),
@@ -519,12 +526,12 @@ def list_platforms(size):
             figures=PAUSES,
         ),
         ReleaseTest(
-            "first-package",
-            "three regions move from the Debian package of 0.1.0 to this one, during a chat",
-            "bash tests/release/deploy/run.sh first-release",
+            "last-package",
+            "three regions move from the last release's Debian package to this one, during a chat",
+            "bash tests/release/deploy/run.sh last-release",
             (
                 *CLEAN_MACHINES,
-                FIRST_RELEASE,
+                LAST_RELEASE,
                 use_python("upgrade/in_regions.py", "upgrade/chat.py"),
             ),
             subject="the package or upgrades",

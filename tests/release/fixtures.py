@@ -99,6 +99,16 @@ def use_programs(build, directory):
     return use_crates(*PRODUCT.crates, setup=setup)
 
 
+def use_release(name, build=""):
+    """Builds a release that releases.sh names, and sets MERIDIAN_OLD_BIN."""
+    script = "tests/release/upgrade/releases.sh"
+    return Fixture(
+        needs=(Need("the clone lacks an earlier release", f". {script}; git cat-file -e ${name}"),),
+        setup=f". {script}; find_old_programs ${name} {build}",
+        paths=(script, "tests/release/upgrade/build.sh"),
+    )
+
+
 COMPILER = Need("cannot install the build's tools", "bash tests/scripts/setup.sh")
 ROOT_USER = need("needs root", '[ "$(id -u)" = 0 ]')
 X86_64 = need("needs an x86-64 machine", '[ "$(uname -m)" = x86_64 ]')
@@ -113,14 +123,8 @@ DEV_PROGRAMS = use_programs("make build", "debug")
 FAST_PROGRAMS = use_programs("make build PROFILE=fast", "fast")
 SHIPPED_PROGRAMS = use_programs("make release", "release")
 
-LOAD_FIRST_RELEASE = ". tests/release/upgrade/first-release.sh"
-# Defines find_old_programs, which builds 0.1.0.
-FIRST_RELEASE = Fixture(
-    needs=(Need("the clone lacks 0.1.0", f"{LOAD_FIRST_RELEASE}; git cat-file -e $FIRST_RELEASE"),),
-    setup=LOAD_FIRST_RELEASE,
-    paths=("tests/release/upgrade/first-release.sh", "tests/release/upgrade/build.sh"),
-)
-OLD_PROGRAMS = (FIRST_RELEASE, Fixture(setup="find_old_programs"))
+FIRST_RELEASE = use_release("FIRST_RELEASE")
+LAST_RELEASE = use_release("LAST_RELEASE")
 # Builds both programs with other rules, and sets MERIDIAN_NEXT_BIN.
 NEXT_PROGRAMS = Fixture(
     setup="""

@@ -339,8 +339,8 @@ test_runbooks() {
   assert_page_covered operate/runbooks/disaster
 }
 
-# Three regions go from the package of 0.1.0 to this one, during a chat.
-test_first_release() {
+# Three regions go from the last release's package to this one, during a chat.
+test_last_release() {
   outside setDns eu.chat.example.com 10.0.0.1
   outside setDns us.chat.example.com 10.0.0.2
   outside setDns ap.chat.example.com 10.0.0.3
@@ -361,7 +361,7 @@ test_first_release() {
   long_chat pause
   run_upgrade "Check the result"
 
-  # The chat's record now has fields that 0.1.0 does not know.
+  # The state now has fields that the last release does not know.
   assert_rejected "no node was stopped" meridian deploy --package "$old"
   assert_package "$new" 1 2 3
   long_chat check

@@ -28,7 +28,7 @@ ip link set lan up
 start_internet
 
 old="$packages/old"
-if [ "$scenario" = first-release ]; then
+if [ "$scenario" = last-release ]; then
   old="$packages/released"
   python3 -B -u tests/release/upgrade/in_regions.py "$INTERNET" \
     "$dir/desk/root/root/.config/meridian/deployments/production/certs/operator.pem" &

@@ -5,7 +5,7 @@
 # MERIDIAN_NEXT_BIN, which have ../upgrade/next.patch, or else to the same ones. Needs root.
 # SUITE names a newer Debian for the machines, such as trixie.
 # The scenarios are single, regions, manual and containers. By default all run. One more runs only
-# by name: first-release starts with the package of 0.1.0, from MERIDIAN_OLD_BIN or a new build.
+# by name: last-release starts with that release's package, from MERIDIAN_OLD_BIN or a new build.
 set -euo pipefail
 . "$(dirname "$0")/../../scripts/common.sh"
 cd "$ROOT"
@@ -46,11 +46,11 @@ share_libraries() { # PROGRAMS
 PATH="$dir/bin:$PATH"
 share_libraries "${MERIDIAN_BIN:-$TARGET/release}"
 
-if [[ " $* " == *" first-release "* ]]; then
-  . tests/release/upgrade/first-release.sh
-  find_old_programs
+if [[ " $* " == *" last-release "* ]]; then
+  . tests/release/upgrade/releases.sh
+  find_old_programs $LAST_RELEASE
   share_libraries "$MERIDIAN_OLD_BIN"
-  git archive --prefix sources/ $FIRST_RELEASE | tar --extract --directory "$dir"
+  git archive --prefix sources/ $LAST_RELEASE | tar --extract --directory "$dir"
   MERIDIAN_BIN="$MERIDIAN_OLD_BIN" bash "$dir/sources/deploy/deb/build.sh" "$dir/released"
 fi
 

@@ -1,8 +1,8 @@
-"""Upgrades the pods of 0.1.0 with Helm alone, while they hold a running chat.
+"""Upgrades the pods of the last release with Helm alone, while they hold a running chat.
 
 Usage: in_kubernetes.py OLD_PROGRAMS DIRECTORY
 
-tests/release/deploy/pods.sh starts this beside a kubelet. DIRECTORY has the chart of 0.1.0 in
+tests/release/deploy/pods.sh starts this beside a kubelet. DIRECTORY has that release's chart in
 `meridian`, and the images old.tar and new.tar. The chat goes through the chart's service.
 """
 
@@ -102,7 +102,7 @@ def create_volume(name):
 
 
 def install_release(programs, directory):
-    """Follows the deployment guide of 0.1.0."""
+    """Follows the deployment guide, without the operator's secret, which only upgrades need."""
     for image in ("old.tar", "new.tar"):
         run("ctr", "--namespace=k8s.io", "images", "import", directory / image)
     run("kubectl", "label", "namespace", "default", "pod-security.kubernetes.io/enforce=restricted")
@@ -190,8 +190,8 @@ def check_refusals(programs):
     )
 
 
-def read_version():
-    return run("helm", "show", "chart", CHART).split("appVersion: ")[1].split()[0]
+def read_version(chart=CHART):
+    return run("helm", "show", "chart", chart).split("appVersion: ")[1].split()[0]
 
 
 def upgrade_with_eviction(chat):
@@ -199,8 +199,9 @@ def upgrade_with_eviction(chat):
 
     def has_new_image():
         template = fetch_object("statefulset", "meridian-ap")["spec"]["template"]
-        return not template["spec"]["containers"][0]["image"].endswith(":0.1.0")
+        return template["spec"]["containers"][0]["image"].endswith(f":{version}")
 
+    version = read_version()
     chat.take_pause()
     helm = start_upgrade("--reuse-values", "--wait")
     helm.wait_for(has_new_image)
@@ -209,8 +210,8 @@ def upgrade_with_eviction(chat):
     run("kubectl", "create", f"--raw={path}", "--filename=-", given=json.dumps(eviction))
 
     helm.finish()
-    assert_version(read_version())
-    print(f"0.1.0 to this build, with {PODS[2]} evicted: the longest pause was {chat.take_pause()}")
+    assert_version(version)
+    print(f"to {version}, with {PODS[2]} evicted: the longest pause was {chat.take_pause()}")
 
 
 def watch_rollout(helm, is_over):
@@ -263,12 +264,13 @@ def upgrade_release(programs, directory):
     service = connect(fetch_object("service", "meridian")["spec"]["clusterIP"])
     chat = Chat(service)
     chat.wait_exchange()
-    print("three pods of 0.1.0 carry a chat")
+    old_version = read_version(directory / "meridian")
+    print(f"three pods of {old_version} carry a chat")
 
     check_refusals(programs)
     upgrade_with_eviction(chat)
-    # The chat's record now has fields that 0.1.0 does not know.
-    assert_refused("image.tag=0.1.0", "cannot use its data")
+    # The state now has fields that the last release does not know.
+    assert_refused(f"image.tag={old_version}", "cannot use its data")
     change_setting(chat)
     roll_back_bad_setting(chat)
 
