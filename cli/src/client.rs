@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use futures::future::LocalBoxFuture;
 use meridian_client::{FailureCause, NodeRotation, enable_keepalive, is_loopback_host};
 use meridian_loadgen::clients::browser::BrowserConnector;
+use meridian_loadgen::clients::operator::OperatorChannel;
 use meridian_loadgen::target::ChannelPool;
 use meridian_time::Backoff;
 use meridian_tls::address::bracketed;
@@ -106,19 +107,6 @@ impl ClusterClient {
         })
     }
 
-    /// Checks that no token is set, for commands whose raw channels cannot send one.
-    ///
-    /// # Errors
-    /// Returns [`CliError::Usage`] if a token is set.
-    pub fn ensure_no_token(&self) -> Result<&Self, CliError> {
-        match self.token {
-            None => Ok(self),
-            Some(_) => Err(CliError::Usage(
-                "--token: this command requires a certificate; use --cert and --key".to_owned(),
-            )),
-        }
-    }
-
     /// Returns a separate client for each endpoint.
     pub fn per_endpoint(&self) -> Vec<(String, ClusterClient)> {
         let one = |n: &NodeEndpoint| ClusterClient {
@@ -129,7 +117,7 @@ impl ClusterClient {
     }
 
     /// Returns one channel per endpoint, in order. Channels connect lazily and reconnect
-    /// automatically.
+    /// automatically. They do not send the token.
     pub fn channels(&self) -> Vec<Channel> {
         self.nodes
             .iter()
@@ -148,11 +136,15 @@ impl ClusterClient {
         }
     }
 
-    /// Returns each endpoint with `connections` lazily connected channels.
+    /// Returns each endpoint with `connections` lazily connected channels, which send the token.
     pub fn channel_pools(&self, connections: usize) -> Vec<ChannelPool> {
+        let connect = |node: &NodeEndpoint| {
+            let authorization = self.token.as_ref().map(Token::header_value);
+            OperatorChannel::new(node.connect_lazily(), authorization)
+        };
         let pools = self.nodes.iter().map(|node| ChannelPool {
             endpoint: node.url.clone(),
-            channels: (0..connections).map(|_| node.connect_lazily()).collect(),
+            channels: (0..connections).map(|_| connect(node)).collect(),
         });
         pools.collect()
     }

@@ -30,6 +30,14 @@ pub enum LoadError {
         /// Each endpoint, and why it gave no answer.
         tried: Vec<(String, String)>,
     },
+    /// The credential is missing, invalid or not an operator's.
+    #[error("{}", status.message())]
+    Denied {
+        /// The endpoint that rejected it.
+        endpoint: String,
+        /// The node's answer.
+        status: Box<tonic::Status>,
+    },
     /// The cluster rejected a setup request.
     #[error("the cluster did not accept {what}: {answer}")]
     Rejected {

@@ -198,7 +198,7 @@ struct LoadRun<'a> {
     /// Set in a run with browsers.
     site: Option<Arc<PageSite>>,
     interrupt: watch::Receiver<bool>,
-    /// The `authorization` header of agents without a desk. Otherwise they use the certificate.
+    /// The `authorization` header of agents without a desk. Otherwise they act as the operator.
     agent_key: Option<AsciiMetadataValue>,
     behavior: Arc<ClientBehavior>,
     recorder: Arc<LoadRecorder>,

@@ -16,7 +16,6 @@ use meridian_proto::time::to_timestamp;
 use parking_lot::Mutex;
 use tokio::time::timeout;
 use tonic::metadata::AsciiMetadataValue;
-use tonic::transport::Channel;
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
@@ -28,6 +27,7 @@ use crate::additions::{
 };
 use crate::clients::calls::{CallCounter, NodeCalls, is_in_region};
 use crate::clients::connection::Route;
+use crate::clients::operator::OperatorChannel;
 use crate::configure::{build_configuration, schedules, spans};
 use crate::error::LoadError;
 use crate::plan::{LoadPlan, LoadShare};
@@ -53,13 +53,13 @@ pub struct ChannelPool {
     /// The endpoint as the user wrote it.
     pub endpoint: String,
     /// The connections, across which clients are spread.
-    pub channels: Vec<Channel>,
+    pub channels: Vec<OperatorChannel>,
 }
 
 /// A node and its region.
 struct TargetNode {
     endpoint: Arc<str>,
-    channels: Vec<Channel>,
+    channels: Vec<OperatorChannel>,
     region: String,
     /// The calls by client region.
     calls: Mutex<BTreeMap<String, CallCounter>>,
@@ -122,7 +122,7 @@ impl KnownConfiguration {
 /// Reads a cluster's configuration, for a scenario that copies it.
 ///
 /// # Errors
-/// [`LoadError::Unreachable`] or [`LoadError::Rejected`].
+/// [`LoadError::Unreachable`], [`LoadError::Denied`] or [`LoadError::Rejected`].
 pub async fn read_configuration(pools: Vec<ChannelPool>) -> Result<api::Configuration, LoadError> {
     let cluster = TargetCluster::discover(pools).await?;
     Ok(cluster.read_configuration().await?.objects)
@@ -140,7 +140,7 @@ impl TargetCluster {
         let queries = pools.into_iter().map(|way| async move {
             let channel = way.channels.first().cloned();
             let Some(channel) = channel else {
-                return Err((way.endpoint, "no connection".to_owned()));
+                return Err((way.endpoint, Status::unavailable("no connection")));
             };
             let mut admin = AdminServiceClient::new(channel);
             let status = timeout(
@@ -149,8 +149,8 @@ impl TargetCluster {
             );
             match status.await {
                 Ok(Ok(status)) => Ok((way, status.into_inner())),
-                Ok(Err(status)) => Err((way.endpoint, status.message().to_owned())),
-                Err(_) => Err((way.endpoint, "no answer within 30 s".to_owned())),
+                Ok(Err(status)) => Err((way.endpoint, status)),
+                Err(_) => Err((way.endpoint, Status::unavailable("no answer within 30 s"))),
             }
         });
         let (mut nodes, mut silent, mut version) = (Vec::new(), Vec::new(), String::new());
@@ -166,12 +166,12 @@ impl TargetCluster {
             }
         }
         if nodes.is_empty() {
-            return Err(LoadError::Unreachable { tried: silent });
+            return Err(discovery_error(silent));
         }
         Ok(Self { nodes, version })
     }
 
-    fn admin(&self) -> AdminServiceClient<Channel> {
+    fn admin(&self) -> AdminServiceClient<OperatorChannel> {
         connect_admin(self.nodes[0].channels[0].clone())
     }
 
@@ -380,10 +380,26 @@ impl TargetCluster {
     }
 }
 
-fn connect_admin(channel: Channel) -> AdminServiceClient<Channel> {
+fn connect_admin(channel: OperatorChannel) -> AdminServiceClient<OperatorChannel> {
     AdminServiceClient::new(channel)
         .max_encoding_message_size(MESSAGE_BYTES_MAX)
         .max_decoding_message_size(MESSAGE_BYTES_MAX * 2)
+}
+
+/// Prefers a rejected credential, so that it does not look like a network problem.
+fn discovery_error(failures: Vec<(String, Status)>) -> LoadError {
+    let mut tried = Vec::new();
+    for (endpoint, status) in failures {
+        if matches!(
+            status.code(),
+            Code::Unauthenticated | Code::PermissionDenied
+        ) {
+            let status = Box::new(status);
+            return LoadError::Denied { endpoint, status };
+        }
+        tried.push((endpoint, status.message().to_owned()));
+    }
+    LoadError::Unreachable { tried }
 }
 
 /// Returns true for a key as a run creates it: it expires, and acts for any agent.

@@ -364,6 +364,29 @@ fn notes_a_missing_agent_and_widget() {
 }
 
 #[test]
+fn a_load_test_runs_with_the_operators_key() {
+    let temporary = tempfile::tempdir().unwrap();
+    let scenario = temporary.path().join("short.toml");
+    let text = "name = 'Short'
+        time = { duration = '1s', cooldown = '1s', client_speed = 1000.0 }
+        arrivals = { chats = 5, shape = 'flat' }
+        agents = { count = 5, shifts = 'always' }";
+    fs::write(&scenario, text).unwrap();
+    let trial = Trial::start(temporary.path(), "--no-example --one-node");
+    let queues = trial.operate("queues -q");
+    let scenario = format!("--scenario={}", scenario.display());
+
+    let mut keyless = command(&["load", &scenario, "--endpoint", trial.address("endpoint")]);
+    let complaint = err(&keyless.output().unwrap());
+    assert!(complaint.contains("authenticate with"), "{complaint}");
+
+    let report = trial.operate(&format!("load {scenario} --allow-existing-config -o json"));
+    let report: Value = serde_json::from_str(&report).unwrap();
+    assert_eq!(report["counts"]["admitted"], 5, "{report}");
+    assert_eq!(trial.operate("queues -q"), queues);
+}
+
+#[test]
 fn bad_input_changes_nothing() {
     let temporary = tempfile::tempdir().unwrap();
     let dir = temporary.path();

@@ -18,6 +18,7 @@ use tonic::transport::Channel;
 
 use super::browser::Browser;
 use super::calls::CallCounter;
+use super::operator::OperatorChannel;
 
 /// Time limit for one call. Meanwhile the node itself retries across leader changes.
 const CALL_TIMEOUT: Duration = Duration::from_secs(20);
@@ -39,7 +40,7 @@ pub struct ClientChannel {
 #[derive(Clone)]
 pub enum Route {
     /// gRPC over a connection that other clients share, as behind a gateway.
-    Grpc(Channel, CallCounter),
+    Grpc(OperatorChannel, CallCounter),
     /// The pages' protocol, over the person's own connection.
     Browser(Arc<Browser>),
 }
@@ -48,6 +49,7 @@ pub enum Route {
 pub fn build_rotation(channels: Vec<Channel>) -> ClientRotation {
     let routes = channels
         .into_iter()
+        .map(|channel| OperatorChannel::new(channel, None))
         .map(|channel| Route::Grpc(channel, CallCounter::default()));
     rotate_routes(routes, &Arc::default())
 }
@@ -105,11 +107,11 @@ impl Service<Request<Body>> for ClientChannel {
 
 /// Sends one gRPC call, and counts its response.
 async fn send_counted(
-    channel: Channel,
+    channel: OperatorChannel,
     counter: &CallCounter,
     call: Request<Body>,
 ) -> Result<Response<Body>, Status> {
-    let response = send_request(channel, call).await?;
+    let response = channel.send_call(call).await?;
     counter.count_response(Status::from_header_map(response.headers()).as_ref());
     Ok(response)
 }

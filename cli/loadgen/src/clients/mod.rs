@@ -5,6 +5,7 @@ pub mod browser;
 pub mod calls;
 pub mod connection;
 mod meter;
+pub mod operator;
 pub mod pages;
 mod pending;
 pub mod recorder;

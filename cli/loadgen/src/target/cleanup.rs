@@ -49,7 +49,7 @@ pub struct CleanupCounts {
 /// Removes the objects, keys and accounts of all earlier runs, and closes their chats.
 ///
 /// # Errors
-/// [`LoadError::Unreachable`], or [`LoadError::Rejected`] if something is left.
+/// [`LoadError::Unreachable`], [`LoadError::Denied`], or [`LoadError::Rejected`] if something is left.
 pub async fn clean_up(pools: Vec<ChannelPool>) -> Result<CleanupCounts, LoadError> {
     TargetCluster::discover(pools).await?.clean_up().await
 }

@@ -5,10 +5,10 @@ use std::time::Duration;
 use meridian_client::NodeRotation;
 use meridian_proto::livechat::v1 as api;
 use tokio::time::timeout;
-use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use super::{KnownConfiguration, TargetCluster, connect_admin};
+use crate::clients::operator::OperatorChannel;
 
 /// Time limit for a call with its retries. It outlasts a failover.
 const CALL_TIMEOUT: Duration = Duration::from_secs(20);
@@ -18,7 +18,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Repeats a call on the next node until one answers, within a time limit.
 #[derive(Clone)]
 pub(super) struct FailoverCaller {
-    nodes: NodeRotation,
+    nodes: NodeRotation<OperatorChannel>,
 }
 
 impl FailoverCaller {
@@ -33,7 +33,7 @@ impl FailoverCaller {
     pub(super) async fn call<Q: Clone, R, F>(
         &mut self,
         request: Q,
-        send: impl FnMut(Channel, Request<Q>) -> F,
+        send: impl FnMut(OperatorChannel, Request<Q>) -> F,
     ) -> Result<R, Status>
     where
         F: Future<Output = Result<Response<R>, Status>>,

@@ -181,7 +181,8 @@ impl OutageArgs {
 /// Fetches the status of every node. Fails unless the cluster is healthy, since a drill could then
 /// cause an outage.
 async fn fetch_healthy_nodes(context: &Context) -> Result<Vec<steps::DrillNode>, CliError> {
-    let channels = context.cluster.ensure_no_token()?.channels();
+    let pools = context.cluster.channel_pools(1);
+    let channels = pools.into_iter().flat_map(|pool| pool.channels);
     let answers = cluster::fetch_all_statuses(&context.cluster).await;
     let any_reachable = answers.iter().any(|(_, answer)| answer.is_ok());
     let mut nodes = Vec::new();

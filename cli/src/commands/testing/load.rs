@@ -27,7 +27,7 @@ use tokio::sync::watch;
 use self::original::read_original;
 use self::summary::{describe_latency, describe_step, render_summary};
 use crate::commands::{Context, stop_signal};
-use crate::error::CliError;
+use crate::error::{CliError, ServerError};
 use crate::output::Output;
 
 /// Seconds between two progress lines without a terminal.
@@ -137,7 +137,7 @@ pub async fn run(context: &Context, command: LoadCommand) -> Result<(), CliError
 }
 
 async fn remove_leftovers(context: &Context) -> Result<(), CliError> {
-    let pools = open_pools(context, 1)?;
+    let pools = open_pools(context, 1);
     let counts = clean_up(pools).await.map_err(convert_error)?;
 
     context.output.print_document(&counts, || {
@@ -148,10 +148,10 @@ async fn remove_leftovers(context: &Context) -> Result<(), CliError> {
     })
 }
 
-fn open_pools(context: &Context, connections: usize) -> Result<Vec<ChannelPool>, CliError> {
+fn open_pools(context: &Context, connections: usize) -> Vec<ChannelPool> {
     // Clients must leave a frozen node as soon as real ones do.
-    let cluster = context.cluster.ensure_no_token()?.with_frequent_pings();
-    Ok(cluster.channel_pools(connections))
+    let cluster = context.cluster.with_frequent_pings();
+    cluster.channel_pools(connections)
 }
 
 impl LoadCommand {
@@ -273,7 +273,7 @@ impl LoadCommand {
         plan: &LoadPlan,
         options: &LoadRunOptions,
     ) -> Result<LoadReport, CliError> {
-        let targets = open_pools(context, self.connections.into())?;
+        let targets = open_pools(context, self.connections.into());
         let mut live = LoadProgressBar::new(&context.output, plan);
 
         let played = play(plan, targets, options, |stage, standing| {
@@ -337,6 +337,9 @@ fn convert_error(error: LoadError) -> CliError {
     let text = error.to_string();
     match error {
         LoadError::Unreachable { tried } => CliError::Unreachable { tried },
+        LoadError::Denied { endpoint, status } => {
+            CliError::Server(Box::new(ServerError::new(&status, &endpoint)))
+        }
         LoadError::Rejected { .. } => CliError::Failed(text),
         _ => CliError::Usage(text),
     }

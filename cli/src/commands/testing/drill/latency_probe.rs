@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use meridian_loadgen::clients::operator::OperatorChannel;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::task::{JoinHandle, JoinSet};
 use tonic::Code;
-use tonic::transport::Channel;
 
 use crate::commands::new_request_id;
 use crate::json;
@@ -39,7 +39,7 @@ struct ProbeWait {
 
 impl LatencyProbe {
     /// Starts probing.
-    pub fn new(channel: Channel) -> Self {
+    pub fn new(channel: OperatorChannel) -> Self {
         let waits: Arc<Mutex<Vec<ProbeWait>>> = Arc::default();
         let shared = waits.clone();
         let task = tokio::spawn(async move {
@@ -102,7 +102,7 @@ fn record_result(waits: &Mutex<Vec<ProbeWait>>, succeeded: bool) {
 /// Leaves a nonexistent chat, and returns true if that command committed.
 ///
 /// The command is replicated like any other, then rejected with `NotFound`.
-async fn send_probe(mut visitor: VisitorServiceClient<Channel>) -> bool {
+async fn send_probe(mut visitor: VisitorServiceClient<OperatorChannel>) -> bool {
     let request = api::LeaveChatRequest {
         request_id: new_request_id(),
         chat_id: "none".to_owned(),

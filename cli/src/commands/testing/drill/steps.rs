@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use meridian_loadgen::clients::operator::OperatorChannel;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::supervisor_service_client::SupervisorServiceClient;
 use meridian_proto::time::ToMillis as _;
 use tokio::sync::watch;
-use tonic::transport::Channel;
 
 use super::DrillCommand;
 use super::latency_probe::{DrillReport, DrillStepRow, LatencyProbe};
@@ -33,7 +33,7 @@ pub struct DrillNode {
     /// A client for this node only.
     pub cluster: ClusterClient,
     /// The channel for latency probes.
-    pub channel: Channel,
+    pub channel: OperatorChannel,
     /// The node's status before the drill.
     pub status: api::GetClusterStatusResponse,
 }

@@ -22,7 +22,7 @@ pub(super) async fn read_original(
     if !scenario.copy_config {
         return Ok(api::Configuration::default());
     }
-    let read = read_configuration(open_pools(context, 1)?).await;
+    let read = read_configuration(open_pools(context, 1)).await;
     let mut configuration = read.map_err(convert_error)?;
 
     let from =
