@@ -103,7 +103,8 @@ async fn a_signal_stops_the_nodes_and_leaves_nothing_behind() {
     let endpoints = printed
         .iter()
         .find_map(|l| l.split_once("MERIDIAN_ENDPOINTS="));
-    for endpoint in endpoints.unwrap().1.split(',') {
+    let endpoints = endpoints.unwrap().1.split(' ').next();
+    for endpoint in endpoints.unwrap().split(',') {
         let address = endpoint.trim_start_matches("http://");
         assert!(std::net::TcpStream::connect(address).is_err(), "{endpoint}");
     }

@@ -2,5 +2,6 @@
 
 pub mod demo;
 pub mod drill;
+mod export;
 pub mod load;
 pub mod trial;

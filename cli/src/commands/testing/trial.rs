@@ -29,6 +29,7 @@ use self::directory::{TrialDirectory, unusable};
 use self::mailbox::{MAILBOX_PATH, TrialMailbox};
 use self::regions::{CONTROLS_PATH, TrialRegions};
 use self::team::{TeamFile, TrialTeam};
+use super::export::format_export;
 use crate::client::ClusterClient;
 use crate::commands::cluster::deploy::team::{DeskAccess, replace_link};
 use crate::commands::{Context, stop_signal};
@@ -114,9 +115,9 @@ impl TrialAddresses {
         };
         let ending = format!(
             "For the command line:\n\
-             export MERIDIAN_ENDPOINTS={} MERIDIAN_TOKEN={}\n\n\
+             {}\n\n\
              Ctrl-C stops Meridian{fate}.\n",
-            self.endpoint, self.token
+            format_export(&self.endpoint, Some(&self.token))
         );
         if let Some(controls) = &self.controls {
             return format!(

@@ -28,6 +28,7 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::ChatEventKind;
 use tempfile::TempDir;
 
+use super::export::format_export;
 use crate::commands::stop_signal;
 use crate::error::CliError;
 use crate::output::{DisplayClock, Format, Output, pluralize};
@@ -145,10 +146,13 @@ async fn run_demo(
     let started = nodes.start().await.map_err(convert_cluster_error);
     started.map_err(|error| blame_timeout(error, command.chats, nodes, launched))?;
     let endpoints: Vec<&str> = nodes.nodes.iter().map(|n| n.client.as_str()).collect();
+    let connect = format!(
+        "connect with:  {}",
+        format_export(&endpoints.join(","), None)
+    );
     output.print_note(&format!(
-        "three nodes are running; their data and logs are in {}\nconnect with:  export MERIDIAN_ENDPOINTS={}\n",
-        dir.root.display(),
-        endpoints.join(",")
+        "three nodes are running; their data and logs are in {}\n{connect}\n",
+        dir.root.display()
     ));
     let scale = setup.plan.time_scale(now_ms() + SIGN_ON_MS);
     let day = DemoRun {
@@ -174,6 +178,8 @@ async fn run_demo(
     if command.stay {
         let _at_work = day.return_to_work(nodes).await?;
         output.print_note("the cluster stays up, with all agents at work, until Ctrl-C");
+        // The report has pushed the first such line off the screen.
+        output.print_note(&connect);
         tokio::signal::ctrl_c().await?;
     }
     match report.faults.len() {
