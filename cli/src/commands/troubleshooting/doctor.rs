@@ -544,6 +544,18 @@ fn add_node_findings(nodes: &[NodeDiagnosis], found: &mut Vec<DoctorFinding>) {
         });
     }
     merge_round_trip_advice(found);
+    merge_silent_voters(found);
+}
+
+/// Keeps the most severe finding about each voter that does not answer. Every other node reports
+/// it, each with the address and the error that it sees.
+fn merge_silent_voters(found: &mut Vec<DoctorFinding>) {
+    let is_silent = |f: &DoctorFinding| f.problem.starts_with("this voter does not answer");
+    let mut silent: Vec<_> = found.extract_if(.., |f| is_silent(f)).collect();
+
+    silent.sort_by_key(|f| (f.subject.clone(), Reverse(f.severity)));
+    silent.dedup_by(|a, b| a.subject == b.subject);
+    found.extend(silent);
 }
 
 /// Keeps one advice on `--round-trip-ms`. Each node measures its own value, and the highest is

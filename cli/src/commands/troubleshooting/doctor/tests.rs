@@ -195,6 +195,25 @@ fn reports_secrets_that_differ() {
 }
 
 #[test]
+fn reports_a_lost_voter_once() {
+    assert_single_finding(Severity::Critical, "node 3", "refused", |nodes| {
+        let views = [
+            (api::Severity::Warning, "timed out"),
+            (api::Severity::Critical, "refused"),
+        ];
+        for (node, (severity, error)) in nodes.iter_mut().zip(views) {
+            node.diagnostics.findings.push(api::Finding {
+                severity: severity.into(),
+                kind: "node".to_owned(),
+                id: "3".to_owned(),
+                problem: format!("this voter does not answer at n3:7002 ({error})"),
+                fix: "start it".to_owned(),
+            });
+        }
+    });
+}
+
+#[test]
 fn reports_an_unreachable_node() {
     let tried = vec![("http://n1:7001".to_owned(), "no connection".to_owned())];
     let why = CliError::Unreachable { tried };
