@@ -27,6 +27,16 @@ pub fn render_explanation(
         text += &render_event(event, clock, paint);
     }
 
+    // The node records no count of the agents that a sample leaves out.
+    let mut events = explanation.events.iter();
+    if let Some(event) = events.rfind(|e| !e.candidates.is_empty() && !e.complete) {
+        let hint = format!(
+            "An offer records a sample of the agents; --at-index {} evaluates all of them.",
+            event.log_index
+        );
+        text += &format!("{}\n", paint.dim(&hint));
+    }
+
     if let Some(reasons) = &explanation.wait_reasons {
         text += &format!("\n{}\n", paint.bold("Reason for waiting"));
         text += &indent(&render_wait_reasons(reasons, clock));
@@ -120,11 +130,20 @@ fn render_candidates(
             counts.push(format!("{unlisted} by {rule}"));
         }
     }
-    if total == 0 {
+
+    let mut rest = Vec::new();
+    let eligible = list[shown.len()..].iter().filter(|c| c.eligible).count();
+    if eligible > 0 {
+        rest.push(format!("{eligible} more eligible"));
+    }
+    if total > 0 {
+        rest.push(format!("{total} more not eligible: {}", counts.join(", ")));
+    }
+    if rest.is_empty() {
         return table;
     }
 
-    let rest = format!("and {total} more not eligible: {}", counts.join(", "));
+    let rest = format!("and {} (see -o json)", rest.join(", and "));
     format!("{}\n{}\n", table.trim_end_matches('\n'), paint.dim(&rest))
 }
 
@@ -275,7 +294,15 @@ Candidates now, closest first
         let table = render_candidates(&list, &rejected_by_rule(&list), paint);
         assert_eq!(table.lines().count(), 1 + ROWS_MAX + 1, "{table}");
         assert!(table.contains("a0 ") && table.contains("a2 "), "{table}");
-        let last = "\nand 48 more not eligible: 48 by language\n";
+        let last = "\nand 48 more not eligible: 48 by language (see -o json)\n";
+        assert!(table.ends_with(last), "{table}");
+
+        let free = (0..20).map(|i| api::Candidate {
+            eligible: true,
+            ..candidate(i, "load")
+        });
+        let table = render_candidates(&Vec::from_iter(free), &[], paint);
+        let last = "\nand 8 more eligible (see -o json)\n";
         assert!(table.ends_with(last), "{table}");
     }
 }
