@@ -109,20 +109,6 @@ pub struct Habits {
 }
 
 impl Habits {
-    /// Returns the habits of agents who rest for a time in each period of their shifts.
-    pub fn with_pauses(every: Millis, rest: Millis) -> Self {
-        // Each day has its pause at another time.
-        let days = (0..12).map(|twelfth| WorkingDay {
-            length: every,
-            pauses: vec![(twelfth * every / 12, Pause { length: rest, rest })],
-        });
-
-        Self {
-            days: days.collect(),
-            absence: 0.0,
-        }
-    }
-
     /// Returns the habits of agents who miss a share of their shifts, and take no other pauses.
     pub(crate) fn with_shrinkage(share: f64) -> Self {
         Self {
