@@ -8,9 +8,9 @@ use meridian_report_store::report::strip_subtags;
 
 use super::parse::{Problem, parse_language, quote};
 
-/// The codes of two letters that spreadsheets also use for an id, a number, a service level or an
-/// hour.
-const AMBIGUOUS_CODES: [&str; 4] = ["id", "no", "sl", "hr"];
+/// The codes of two letters that spreadsheets also use for an id, a number, a service level, an
+/// hour, a handle time, a talk time, abandoned chats, an average or the occupancy.
+const AMBIGUOUS_CODES: [&str; 9] = ["id", "no", "sl", "hr", "ht", "tt", "ab", "av", "oc"];
 /// The largest handle time without a unit that means minutes. A larger one means seconds.
 const BARE_MINUTES_MAX: f64 = 60.0;
 
@@ -40,7 +40,7 @@ impl Column {
         Some(match name.as_str() {
             "time" | "hour" | "day" | "weekday" | "date" | "start" => Self::Time,
             "time_zone" | "timezone" | "zone" => Self::Zone,
-            "language" => Self::Language,
+            "language" | "lang" => Self::Language,
             "queue" => Self::Queue,
             "minutes" | "aht_min" | "aht_minutes" => Self::Minutes,
             "seconds" | "aht_s" | "aht_sec" | "aht_seconds" => Self::Seconds,

@@ -133,6 +133,7 @@ fn a_file_needs_no_language_and_may_have_other_columns() {
         note.text
             .ends_with("chats = chats, ID = ignored, Abandoned = ignored.")
     );
+    assert_eq!(describe("time,chats,TT\nMon 9,4,6"), "und q 8=4");
     assert_eq!(describe("time,fil-PH\nMon 9,4"), "fil q 8=4");
 }
 
@@ -170,6 +171,10 @@ fn an_error_names_the_line_and_the_cure() {
         (
             "time,de,SL\nMon 9,1,80",
             "line 1: the heading 'SL' is unknown",
+        ),
+        (
+            "time,de,HT\nMon 9,1,6",
+            "line 1: the heading 'HT' is unknown",
         ),
         (
             "time,de,ABN\nMon 9,1,8",
