@@ -23,6 +23,8 @@ struct LocalHour {
     /// The position in [`WEEKDAYS`].
     day: usize,
     hour: usize,
+    /// The minute at which the hour starts. A zone such as India's is half an hour off.
+    minute: i8,
 }
 
 /// Renders the chart of speakers, the proposal, and the shortages that it leaves.
@@ -82,6 +84,7 @@ fn list_local_hours(staffing: &api::Staffing, clock: &DisplayClock) -> Vec<Local
         Some(LocalHour {
             day: local.weekday().to_monday_zero_offset() as usize,
             hour: local.hour() as usize,
+            minute: local.minute(),
         })
     });
     hours.collect()
@@ -101,7 +104,7 @@ fn render_chart(staffing: &api::Staffing, hours: &[LocalHour], output: &Output) 
     ];
 
     for language in &staffing.languages {
-        let name = printable(&language.language);
+        let name = name_language(&language.language);
         if output.wide {
             for (day, weekday) in WEEKDAYS.iter().enumerate() {
                 let cells = render_row(language, hours, Some(day), output);
@@ -113,6 +116,11 @@ fn render_chart(staffing: &api::Staffing, hours: &[LocalHour], output: &Output) 
         }
     }
     lines.join("\n")
+}
+
+/// Returns a language's code, or `any` for the chats that have none.
+fn name_language(code: &str) -> String {
+    printable(if code == "und" { "any" } else { code })
 }
 
 /// Renders the 24 hours of one day, or the worst of all days. Shortages are red.
@@ -149,11 +157,18 @@ fn render_proposal(staffing: &api::Staffing) -> String {
         0 => format!("{} % in time", staffing.goal),
         target => format!("{} % within {}", staffing.goal, format_rough(target)),
     };
+    // The week's figure may be above the goal, although a swamped hour fails it.
+    let is_swamped = !staffing.swamped_hours.is_empty();
+    let fault = if is_swamped {
+        format!("leaves busy hours under {} %", staffing.floor)
+    } else {
+        format!("misses {goal}")
+    };
     let mut lines = vec![match (staffing.changes.len(), staffing.reaches_goal) {
         (0, true) => format!("Your shifts reach {goal}. Nothing needs to change."),
-        (0, false) => format!("Your shifts miss {goal}, and no change within your limits helps."),
+        (0, false) => format!("Your team {fault}, and no change within your limits helps."),
         (_, true) => format!("This proposal reaches {goal}:"),
-        (_, false) => format!("This proposal helps, but misses {goal}:"),
+        (_, false) => format!("This proposal helps, but {fault}:"),
     }];
 
     for (number, change) in (1..).zip(&staffing.changes) {
@@ -210,9 +225,9 @@ fn describe_shortage(shortage: &api::Shortage, hours: &[LocalHour]) -> String {
 
     format!(
         "- {}, {} {}: up to {:.1} speakers, for {:.0} chats",
-        printable(&shortage.language),
+        name_language(&shortage.language),
         format_days(days),
-        format_times(times),
+        format_times(times, hours),
         shortage.missing,
         shortage.chats
     )
@@ -231,23 +246,30 @@ fn describe_hours(listed: &[u32], hours: &[LocalHour]) -> String {
         format!(
             "- {} {}",
             format_days(alike),
-            format_times(days[first].clone())
+            format_times(days[first].clone(), hours)
         )
     });
     Vec::from_iter(lines).join("\n")
 }
 
 /// Formats hours of a day, such as `08:00-10:00, 17:00-18:00`.
-fn format_times(times: BTreeSet<usize>) -> String {
+fn format_times(times: BTreeSet<usize>, hours: &[LocalHour]) -> String {
+    let minute = hours.first().map_or(0, |local| local.minute);
     let runs = find_runs(times).into_iter();
-    let texts = runs.map(|(first, last)| format!("{first:02}:00-{:02}:00", last + 1));
+    let texts =
+        runs.map(|(first, last)| format!("{first:02}:{minute:02}-{:02}:{minute:02}", last + 1));
     Vec::from_iter(texts).join(", ")
 }
 
-/// Formats the chosen weekdays, such as `Mon-Wed, Sat`.
+/// Formats the chosen weekdays, such as `Mon-Wed, Sat` or `Sun-Thu`.
 fn format_days(chosen: [bool; 7]) -> String {
-    let runs = find_runs((0..7).filter(|day| chosen[*day])).into_iter();
-    let texts = runs.map(|(first, last)| {
+    let mut runs = find_runs((0..7).filter(|day| chosen[*day]));
+    if let [(0, last), .., (first, 6)] = runs[..] {
+        runs.pop();
+        runs[0] = (first, last);
+    }
+
+    let texts = runs.into_iter().map(|(first, last)| {
         if first == last {
             WEEKDAYS[first].to_owned()
         } else {
@@ -370,7 +392,7 @@ mod tests {
             "{text}"
         );
         let advice = [
-            "This proposal helps, but misses 80 % within 30s:",
+            "This proposal helps, but leaves busy hours under 50 %:",
             "1. Lisbon: move Ana from 08:00-16:00 to 10:00-18:00, Mon-Wed, Sat.",
             "2. Lisbon: add 2 speakers of de for 12:00-20:00, Mon-Wed, Sat (+64 hours a week).",
             "",
@@ -391,5 +413,23 @@ mod tests {
             "- de, Mon 10:00-11:00: up to 2.0 speakers, for 6 chats",
         ];
         assert_eq!(lines[4..], advice);
+    }
+
+    #[test]
+    fn words_other_weeks_zones_and_chats_without_a_language() {
+        let clock = DisplayClock {
+            now_ms: MONDAY_MS,
+            time_zone: TimeZoneDatabase::bundled().get("Asia/Kolkata").unwrap(),
+        };
+        let output = Output::new(OutputMode::Table, ColorMode::Never, false);
+        let mut staffing = build_staffing();
+        staffing.swamped_hours.clear();
+        staffing.shortages[0].language = "und".into();
+        staffing.shortages[0].hours = vec![1, 25, 145];
+
+        let text = render_staffing(&staffing, &clock, &output);
+
+        assert!(text.contains("but misses 80 % within 30s:"), "{text}");
+        assert!(text.contains("- any, Sun-Tue 06:30-07:30:"), "{text}");
     }
 }
