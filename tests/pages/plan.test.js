@@ -80,6 +80,12 @@ test.describe("plans of the example week", () => {
       assert.deepEqual(await page.evaluate(findLayoutFaults), []);
     }
 
+    // The link for pins offers the moved people, and nothing that could hide them.
+    await desk.click("Keep somebody’s hours, and plan again");
+    await desk.dialog.getByRole("checkbox").first().waitFor();
+    assert.equal(await desk.dialog.getByLabel("Earliest start").count(), 0);
+    await desk.press("Escape");
+
     // Only the first move stays.
     const ticks = page.locator(".proposal").getByRole("checkbox");
     for (const tick of await ticks.all()) await tick.uncheck();

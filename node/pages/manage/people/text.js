@@ -51,12 +51,18 @@ export function nameZone(timeZone = "UTC") {
   return `${formatCity(timeZone)} (${time?.value})`;
 }
 
-/** Names weekdays, and three or more in a row as a range. @param {string[]} days */
+/** Names weekdays, and three or more in a row as a range, such as Sun–Thu. @param {string[]} days */
 export function formatDays(days) {
   const week = Object.keys(DAYS);
-  const sorted = week.filter((day) => days.includes(day));
+  const starts = week.filter(
+    (day, index) => days.includes(day) && !days.includes(week[(index + 6) % 7]),
+  );
+  const first = starts.length === 1 ? week.indexOf(starts[0]) : 0;
+  const sorted = [...week.slice(first), ...week.slice(0, first)].filter((day) =>
+    days.includes(day),
+  );
   const names = sorted.map((day) => DAYS[day]);
-  const isRange = sorted.length > 2 && week.join().includes(sorted.join());
+  const isRange = sorted.length > 2 && starts.length <= 1;
   return isRange ? `${names[0]}–${names.at(-1)}` : names.join(", ");
 }
 

@@ -123,7 +123,8 @@ function describeColumns(values) {
     const words = language
       ? t("column_chatsIn", { language: formatLanguage(language) })
       : t(COLUMNS[meaning] ?? "column_ignored");
-    return `${heading} (${words})`;
+    // A Latin heading at the start would lay out an Arabic list from the left.
+    return `${document.dir === "rtl" ? "\u200f" : ""}${heading} (${words})`;
   });
 }
 

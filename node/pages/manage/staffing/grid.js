@@ -190,7 +190,10 @@ function renderTable(view) {
   const rows = (view.staffing.languages ?? []).map((row) =>
     tr(
       {},
-      th({ scope: "row" }, bdi({}, formatLanguage(row.language))),
+      th(
+        { scope: "row" },
+        bdi({}, row.language === "und" ? t("anyLanguage") : formatLanguage(row.language)),
+      ),
       view.columns.map((_, column) => renderCell(view, row, column)),
       td({ class: "share" }, renderShare(view, row.language)),
     ),

@@ -8,7 +8,7 @@ import { renderIcon } from "../../desk/kit/kit.js";
 import { formatLanguage, formatNumber, joinParts } from "../../desk/text.js";
 import { formatDay, formatDays } from "../people/text.js";
 import { findWorstDay } from "./grid.js";
-import { openOptions } from "./question.js";
+import { openOptions, openPins } from "./question.js";
 import { chosenDay, findOutcome, listTicked, tickChange } from "./state.js";
 import { formatList, formatShare, renderText, t } from "./text.js";
 import { describeDays, describeHours, formatHours, readWeek } from "./week.js";
@@ -56,7 +56,9 @@ export function nameGroup(change) {
 function describeShortage(key, office, { language, hours = [], missing = 0, chats = 0 } = {}) {
   if (!hours.length) return;
 
-  const sentence = t(key, {
+  // Chats without a language need people, and not speakers.
+  const plainKey = key === "lacks" ? "lacksAnybody" : "staysShortOfAnybody";
+  const sentence = t(language === "und" ? plainKey : key, {
     language: formatLanguage(language),
     count: Math.max(1, Math.round(missing)),
     hours: describeHours(office, hours),
@@ -176,7 +178,7 @@ export function renderProposal(answer, staffing) {
   const { changes = [] } = staffing;
   const startMs = parseTimestamp(staffing.weekStartsAt);
   if (!answer.isSaved && changes.some(({ added }) => !added))
-    remarks.push(p({}, renderButton({ label: t("pinSomebody"), run: openOptions }, "link")));
+    remarks.push(p({}, renderButton({ label: t("pinSomebody"), run: openPins }, "link")));
 
   return section(
     { class: "proposal" },

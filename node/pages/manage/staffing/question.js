@@ -236,6 +236,23 @@ function renderPin({ agentId, name }) {
   );
 }
 
+/** @param {Api.StaffingPerson[]} people @param {Record<string, string>} values */
+const readPins = (people, values) => people.filter(({ agentId }) => `pin ${agentId}` in values);
+
+/** @param {Api.StaffingPerson[]} people */
+const renderPins = (people) => fieldset({}, legend({}, t("pinned")), people.map(renderPin));
+
+/** Asks only for the pins, which the offices' hours would push out of sight. */
+export function openPins() {
+  const people = listPinnable();
+  /** @param {Record<string, string>} values */
+  function submit(values) {
+    editQuestion({ pinned: readPins(people, values) });
+    return askQuestion();
+  }
+  openForm(t("calculateAgain"), { fields: [renderPins(people)], action: t("calculate"), submit });
+}
+
 export function openOptions() {
   const { weeks, moveOnly, shrinkage } = question.value;
   const shown = listLimits();
@@ -254,7 +271,7 @@ export function openOptions() {
       offices,
       weeks: Number(values.weeks),
       moveOnly: "moveOnly" in values,
-      pinned: people.filter(({ agentId }) => `pin ${agentId}` in values),
+      pinned: readPins(people, values),
       shrinkage: values.shrinkage ? Number(values.shrinkage) : undefined,
     });
     return askQuestion();
@@ -266,12 +283,12 @@ export function openOptions() {
   const fields = [
     p({ class: "soft" }, t("limitsHint")),
     shown.map(renderLimits),
-    people.length > 0 && fieldset({}, legend({}, t("pinned")), people.map(renderPin)),
     label(
       { class: "choice" },
       input({ type: "checkbox", name: "moveOnly", defaultChecked: moveOnly }),
       t("moveOnly"),
     ),
+    people.length > 0 && renderPins(people),
     renderField(t("shrinkageField"), {
       type: "number",
       name: "shrinkage",

@@ -56,8 +56,14 @@ export function readWeek(staffing) {
   return week;
 }
 
-/** Formats a span that no line break divides. @param {{ from?: string, to?: string }} span */
-export const formatHours = ({ from, to }) => `${from}–\u2060${to}`;
+/**
+ * Formats a span that no line break divides. Arabic words before it must not swap its ends.
+ * @param {{ from?: string, to?: string }} span
+ */
+export function formatHours({ from, to }) {
+  const span = `${from}–\u2060${to}`;
+  return document.dir === "rtl" ? `\u200e${span}\u200f` : span;
+}
 
 /** Names hours of the week as their days and their times: "Mon–Fri 16:00–18:00". @param {Office} office @param {number[]} indexes */
 export function describeHours({ hours }, indexes) {
