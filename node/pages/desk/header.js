@@ -1,6 +1,6 @@
 // The rail, and the notices of the sheet.
 import { h } from "preact";
-import { service } from "../shared/api.js";
+import { hasNewVersion, reloadPage, service } from "../shared/api.js";
 import { tags } from "../shared/elements.js";
 import { formatWait } from "../shared/wait.js";
 import { formatDuration, formatTime } from "../shared/words.js";
@@ -72,6 +72,12 @@ function renderPresenceNotice() {
   return breakDue && renderNotice("soon", t("breakDue"), renderButton(COMMANDS.takeBreak));
 }
 
+/** A desk that is in use never reloads by itself, but an upgrade takes away its unused modules. */
+function renderVersionNotice() {
+  const reload = renderButton({ label: t("reloadPage"), run: reloadPage });
+  return hasNewVersion.value && renderNotice("soon", t("newVersion"), reload);
+}
+
 /** A browser mutes a reloaded page until its first click or key. */
 function renderMutedNotice() {
   if (maySound.value || !settings.sounds.value || phase.value !== "working") return;
@@ -97,7 +103,7 @@ export function Notices() {
   const dismiss = { label: t("close"), run: () => (problem.value = "") };
   return div(
     { class: "notices", "aria-live": "polite" },
-    renderOutage() || renderPresenceNotice(),
+    renderOutage() || [renderPresenceNotice(), renderVersionNotice()],
     handover.value?.isDue.value && h(handover.value.Banner, {}),
     renderMutedNotice(),
     problem.value && renderNotice("now", problem.value, renderButton(dismiss)),

@@ -2,7 +2,7 @@
 import { effect } from "@preact/signals";
 import { h, render } from "preact";
 import { useLayoutEffect } from "preact/hooks";
-import { nodeVersion } from "../shared/api.js";
+import { hasNewVersion } from "../shared/api.js";
 import {
   acceptDrops,
   isComposing,
@@ -208,7 +208,7 @@ function checkSettings() {
 
 /** Loads the nodes' version of the pages, unless the visitor is using the chat or has unsent text. */
 function reloadIfOutdated() {
-  if (import.meta.url.includes(nodeVersion) || document.hasFocus() || isReloadUnsafe()) return;
+  if (!hasNewVersion.value || document.hasFocus() || isReloadUnsafe()) return;
   const fields = /** @type {NodeListOf<HTMLInputElement>} */ (
     document.querySelectorAll("input, textarea")
   );

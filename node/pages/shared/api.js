@@ -15,8 +15,8 @@ export const nodes = `${dataset.nodes} ${dataset.public}`.split(" ").includes(lo
 export const locate = (path = "") => (path[0] === "/" ? (nodes?.origin ?? "") + path : path);
 export const reloadPage = () => (nodes ?? location).reload();
 
-/** The version of the pages on the node that answered last. */
-export let nodeVersion = "";
+/** True if the node that answered last has other pages, and so lacks the modules of this one. */
+export const hasNewVersion = signal(false);
 
 let clusterUuid = "";
 /** Counts the restores and recoveries under this page. Each reuses the numbers of lost entries. */
@@ -198,7 +198,9 @@ export async function fetchChecked(url, options = {}, chatId = url.match(/chat_i
     }
     const staleMs = Number(response.headers.get("meridian-stale-ms"));
     if (staleMs) checkService(staleMs);
-    nodeVersion = response.headers.get("meridian-pages") ?? "";
+    const version = response.headers.get("meridian-pages") ?? "";
+    // Only calls name the version. A proxy's error withdraws it, since a reload would then fail.
+    if (version || response.status >= 500) hasNewVersion.value = !import.meta.url.includes(version);
     const knownUuid = clusterUuid;
     clusterUuid = response.headers.get("meridian-cluster-uuid") || knownUuid;
     // Subscribers close their streams at once, so no answer to an old position is applied.

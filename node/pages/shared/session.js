@@ -1,5 +1,5 @@
 // Sign-in and upgrades of desk and wallboard.
-import { fetchChecked, nodeVersion, nodes, reloadPage, retry } from "./api.js";
+import { fetchChecked, hasNewVersion, nodes, reloadPage, retry } from "./api.js";
 
 /** @param {string} path @param {RequestInit} [options] */
 function fetchPagePath(path, options) {
@@ -87,7 +87,7 @@ export function reloadOnNewVersion(mayReload = () => true) {
     // A working desk would probe its node in vain.
     if (!mayReload()) return;
 
-    const isOutdated = !import.meta.url.includes(nodeVersion) || (await nodes?.isOutdated());
+    const isOutdated = hasNewVersion.value || (await nodes?.isOutdated());
     const writing = [...document.querySelectorAll("textarea")].some((field) => field.value);
     if (isOutdated && !writing && mayReload()) reloadPage();
   }, 60_000);
