@@ -136,6 +136,13 @@ impl<'a> Demand<'a> {
         staff
     }
 
+    /// Returns the share of each slot in which any queue of the scope is open.
+    pub fn cover_open_scope(&self, team: &Team) -> Vec<f64> {
+        let queues = team.config.queues.iter();
+        let queues = queues.filter(|queue| self.forecast.scope.contains(&queue.id));
+        cover_any(team, queues.map(|queue| team.list_open_spans(queue)))
+    }
+
     /// Returns the languages of the visitors who count, most chats first.
     pub fn list_languages(&self) -> Vec<&'a str> {
         let mut chats = BTreeMap::<&str, f64>::new();
@@ -211,7 +218,7 @@ fn cover_open_slots(forecast: &Forecast, team: &Team, ids: &[String], is_live: b
 }
 
 /// Returns the largest share of each slot that one list of spans covers.
-pub(super) fn cover_any(team: &Team, lists: impl Iterator<Item = Vec<Span>>) -> Vec<f64> {
+fn cover_any(team: &Team, lists: impl Iterator<Item = Vec<Span>>) -> Vec<f64> {
     let mut most = vec![0.0_f64; SLOTS];
     for spans in lists {
         for (most, share) in most.iter_mut().zip(team.week.cover_slots(&spans)) {

@@ -11,7 +11,7 @@ use meridian_proto::livechat::v1 as api;
 use meridian_proto::time::ToMillis as _;
 use meridian_time::{Millis, UtcTime};
 
-use super::demand::{Demand, cover_any};
+use super::demand::Demand;
 use super::hours::average_hours;
 use super::table;
 use super::team::{Team, is_rota};
@@ -61,12 +61,7 @@ pub fn remove_dates(state: &State, start: UtcTime) -> Result<State, Reject> {
 /// which the queues are closed opens no gap.
 pub(super) fn list_gaps(demand: &mut Demand, goal: f64, teams: [&Team; 2]) -> Vec<api::Shortage> {
     let [_, coming] = teams;
-    let queues = coming.config.queues.iter();
-    let queues = queues.filter(|queue| demand.forecast.scope.contains(&queue.id));
-    let open = average_hours(&cover_any(
-        coming,
-        queues.map(|it| coming.list_open_spans(it)),
-    ));
+    let open = average_hours(&demand.cover_open_scope(coming));
 
     let rows = table::build_rows(demand, goal, teams);
     table::list_shortages(&rows, |row, hour| {

@@ -22,6 +22,9 @@ pub(super) const ADDED_MAX: usize = 1_000;
 const PERSON_HOURS: f64 = 4.0;
 /// The further hours that a new sentence seems to cost.
 const SENTENCE_HOURS: f64 = 4.0;
+/// The further hours that a slot seems to cost if nobody comes in it, and again if the queues are
+/// closed. It only decides among shifts that are otherwise equal.
+const IDLE_SLOT_HOURS: f64 = 0.001;
 /// The factor on the hours of a speaker in an office in which nobody speaks the language.
 const FOREIGN_OFFICE_FACTOR: f64 = 1.5;
 /// The least gain for each hour that a speaker seems to cost, in chats.
@@ -76,6 +79,8 @@ pub(super) struct Additions {
 pub(super) struct PositionSearch<'a> {
     pub offices: &'a [Office],
     pub recruits: &'a [Recruit],
+    /// The share of each slot in which a queue of the scope is open.
+    pub open: &'a [f64],
     /// The number of speakers in each position so far.
     pub counts: BTreeMap<Position, u32>,
 }
@@ -100,6 +105,7 @@ impl PositionSearch<'_> {
                 rota.aim.reached
             };
             self.reconsider(rota, |search, rota, old| search.shorten(rota, old, least));
+            self.join_positions(rota);
         }
 
         let all = self.counts.iter().map(|(position, count)| {
@@ -194,6 +200,32 @@ impl PositionSearch<'_> {
         self.add(rota, best.map_or_else(|| old.clone(), |(_, new)| new));
     }
 
+    /// Replaces two speakers by one wherever that one can work the hours of both.
+    fn join_positions(&mut self, rota: &mut Rota) {
+        while let Some([first, second, joined]) = self.find_joinable() {
+            self.remove(rota, &first);
+            self.remove(rota, &second);
+            self.add(rota, joined);
+        }
+    }
+
+    /// Returns two positions, and the one that has exactly their slots.
+    fn find_joinable(&self) -> Option<[Position; 3]> {
+        let positions = self.counts.keys();
+        let mut pairs = positions.flat_map(|a| self.counts.keys().map(move |b| (a, b)));
+        pairs.find_map(|(first, second)| {
+            if (first.recruit, first.office) != (second.recruit, second.office) {
+                return None;
+            }
+            let shift = self.offices[first.office].join_added(&first.shift, &second.shift)?;
+            let joined = Position {
+                shift,
+                ..first.clone()
+            };
+            Some([first.clone(), second.clone(), joined])
+        })
+    }
+
     /// Returns a recruit's position with the highest rating. `rate` gets its gain and its cost.
     ///
     /// A position must cover a busy hour on each of its days. On most of them, that hour must be
@@ -212,11 +244,14 @@ impl PositionSearch<'_> {
             let weeks = office.list_added_days();
             for hours in office.list_added_hours() {
                 let mut daily = [Gain::default(); 7];
+                let mut idle = [0.0; 7];
                 let mut is_busy = [false; 7];
                 let mut is_wanted = [false; 7];
                 for &day in &office.days {
                     for slot in list_slots(office, day, hours) {
                         daily[day].add(gains[slot]);
+                        idle[day] += f64::from(rota.visitors[slot / 2] < TINY);
+                        idle[day] += 1.0 - self.open[slot];
                         if rota.is_busy(slot / 2) {
                             is_busy[day] = true;
                             is_wanted[day] |= recruit.is_missing[slot / 2];
@@ -240,9 +275,9 @@ impl PositionSearch<'_> {
                         },
                     };
 
-                    let rating = self
-                        .compute_cost(&position)
-                        .and_then(|cost| rate(gain, cost));
+                    let idle: f64 = days.iter().map(|day| idle[*day]).sum();
+                    let cost = self.compute_cost(&position);
+                    let rating = cost.and_then(|cost| rate(gain, cost + IDLE_SLOT_HOURS * idle));
                     if let Some(rating) = rating
                         && best.as_ref().is_none_or(|(most, _)| rating > *most)
                     {

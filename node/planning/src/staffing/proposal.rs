@@ -77,6 +77,7 @@ pub(super) fn make_proposal(
         team,
         profiles,
         recruits,
+        open: demand.cover_open_scope(team),
         chats: demand.forecast.count_chats(),
     };
 
@@ -197,6 +198,8 @@ struct Drafter<'a> {
     /// The profile of each member.
     profiles: Vec<usize>,
     recruits: Vec<Recruit>,
+    /// The share of each slot in which a queue of the scope is open.
+    open: Vec<f64>,
     /// The expected chats of the week.
     chats: f64,
 }
@@ -216,6 +219,7 @@ impl Drafter<'_> {
         let search = PositionSearch {
             offices: &self.team.offices,
             recruits: &self.recruits,
+            open: &self.open,
             counts: BTreeMap::new(),
         };
         let additions = search.run(rota);

@@ -69,6 +69,26 @@ impl Office {
             && days.iter().all(|day| self.days.contains(day))
     }
 
+    /// Returns the shift of one added person who could work two shifts: the second right after the
+    /// first, or at the same hours on other days.
+    pub fn join_added(&self, first: &MainShift, second: &MainShift) -> Option<MainShift> {
+        let mut joined = first.clone();
+        if first.days == second.days && first.hours.end() == second.hours.from {
+            joined.hours.length += second.hours.length;
+            ADDED_MINUTES
+                .contains(&joined.hours.length)
+                .then_some(joined)
+        } else if first.hours == second.hours {
+            joined.days.extend(&second.days);
+            joined.days.sort_unstable();
+            self.list_added_days()
+                .contains(&joined.days)
+                .then_some(joined)
+        } else {
+            None
+        }
+    }
+
     /// Returns the hours that an added person could work. They start at a full hour, or touch a
     /// limit. A start after the office's midnight is later than a day.
     pub fn list_added_hours(&self) -> Vec<DailyHours> {

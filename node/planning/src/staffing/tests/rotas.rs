@@ -3,6 +3,7 @@
 use super::*;
 use crate::chance::Dice;
 use crate::staffing::hours::{DAYS, list_days};
+use crate::staffing::team::MainShift;
 
 /// Returns an office that has no people yet, and works on some days, where 0 is Monday.
 fn build_empty_office(days: &[usize]) -> api::Configuration {
@@ -90,6 +91,46 @@ fn nobody_is_added_on_a_day_without_a_busy_hour() {
     assert!(staffing.reaches_goal);
     for shift in staffing.changes.iter().flat_map(|change| &change.after) {
         assert!(!shift.days.contains(&"wed".into()), "{shift:?}");
+    }
+}
+
+#[test]
+fn a_shift_for_a_short_peak_lies_within_the_queues_hours() {
+    let mut config = build_empty_office(&[0, 1]);
+    config.queues[0].schedule = "day".into();
+
+    for (peak, expected) in [(8..10, ["08:00", "12:00"]), (14..16, ["12:00", "16:00"])] {
+        let forecast = build_forecast(vec![build_stream("en", peak, 8.0)]);
+        let question = api::StaffingQuestion::default();
+        let staffing = ask(&build_state(&config), &forecast, &question).staffing;
+
+        let shift = staffing.changes[0].after.as_ref().unwrap();
+        assert_eq!([&shift.from, &shift.to], expected);
+    }
+}
+
+#[test]
+fn two_shifts_are_joined_only_if_one_person_can_work_them() {
+    let state = build_state(&build_empty_office(&[0, 1, 2, 3, 4, 5, 6]));
+    let team = Team::read(&state, WEEK, &[], |_| true).unwrap();
+    let build = |from: i64, length: i64, days: &[usize]| MainShift {
+        hours: DailyHours {
+            from: 60 * from,
+            length: 60 * length,
+        },
+        days: days.to_vec(),
+    };
+
+    let weekend = build(8, 4, &[5, 6]);
+    for (second, expected) in [
+        (build(12, 4, &[5, 6]), Some(build(8, 8, &[5, 6]))),
+        (build(8, 4, &[0, 1]), Some(build(8, 4, &[0, 1, 5, 6]))),
+        (build(12, 6, &[5, 6]), None),
+        (build(13, 4, &[5, 6]), None),
+        (build(8, 4, &[0, 1, 2, 3]), None),
+        (weekend.clone(), None),
+    ] {
+        assert_eq!(team.offices[0].join_added(&weekend, &second), expected);
     }
 }
 
