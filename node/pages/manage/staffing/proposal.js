@@ -143,6 +143,16 @@ function describeLowHours(staffing) {
   return [...describe("swampedHours"), ...describe("thinHours")];
 }
 
+/** Says what could still reach the goal. @param {Answer} answer @param {Api.Staffing} staffing */
+function renderAdvice(answer, { swampedHours = [] }) {
+  // If people may be added and no hour is swamped, wider limits would not help.
+  if (!answer.run.request.staffing?.moveOnly && !swampedHours.length)
+    return p({}, t("outOfReachThin"));
+
+  const options = renderButton({ label: t("options"), run: openOptions }, "link");
+  return p({}, t("outOfReach"), " ", options);
+}
+
 /** Says whether the ticked changes reach the goal. @param {Answer} answer */
 function judgeProposal(answer) {
   const { plan, isStale } = findOutcome(answer);
@@ -172,9 +182,7 @@ export function renderProposal(answer, staffing) {
   const gaps = (isStale ? [] : (plan.staffing?.gaps ?? [])).map((gap) =>
     p({}, describeShortage("staysShort", findOffice(staffing, gap), gap)),
   );
-  const advice =
-    isOutOfReach &&
-    p({}, t("outOfReach"), " ", renderButton({ label: t("options"), run: openOptions }, "link"));
+  const advice = isOutOfReach && renderAdvice(answer, staffing);
   const { changes = [] } = staffing;
   const startMs = parseTimestamp(staffing.weekStartsAt);
   if (!answer.isSaved && changes.some(({ added }) => !added))
