@@ -6,7 +6,7 @@
 //! aim.
 //!
 //! Added speakers stay for months, and no forecast is exact. So if the goal needs any, the search
-//! also adds a reserve for weeks with more work than expected.
+//! also adds a reserve for weeks in which their part of the work is larger than expected.
 
 use std::collections::BTreeMap;
 
@@ -31,9 +31,9 @@ const FOREIGN_OFFICE_FACTOR: f64 = 1.5;
 const HOURLY_GAIN_MIN: f64 = 0.08;
 /// The share of the visitors that is not worth its many speakers, if the aim is out of reach.
 const LAST_SHARE: f64 = 0.01;
-/// The factor on the expected work with which the goal must still hold, once it needs any added
-/// speaker. docs/internals/staffing.md compares it with a real bank's weeks.
-const RESERVE_FACTOR: f64 = 1.1;
+/// The share of further work for which added speakers have a reserve. docs/internals/staffing.md
+/// compares it with a real bank's weeks.
+const RESERVE_WORK: f64 = 0.1;
 /// The largest reserve, as a share of the visitors whom the goal allows to be late. A large team's
 /// service falls steeply with its work, so a whole reserve would ask it to be perfect.
 const RESERVE_MAX: f64 = 0.5;
@@ -89,11 +89,11 @@ impl PositionSearch<'_> {
     /// Adds speakers until the rota has reached its aim, or no speaker is worth their hours.
     pub fn run(mut self, rota: &mut Rota) -> Additions {
         let aim = rota.aim.reached;
-        let was_below_goal = rota.is_below_goal();
+        let shortfall = aim - rota.count_reached();
 
         if let Some(mut price) = self.add_speakers(rota) {
-            if was_below_goal && !rota.is_below_goal() {
-                price = self.add_reserve(rota).unwrap_or(price);
+            if shortfall > 0.0 && !rota.is_below_goal() {
+                price = self.add_reserve(rota, shortfall / aim).unwrap_or(price);
             }
             self.reconsider(rota, |search, rota, old| search.exchange(rota, old, price));
             self.add_speakers(rota);
@@ -125,9 +125,12 @@ impl PositionSearch<'_> {
 
     /// Raises the aim by the visitors that a heavy week would lose, as far as speakers can reach
     /// it, and adds those. Returns the result of [`Self::add_speakers`].
-    fn add_reserve(&mut self, rota: &mut Rota) -> Option<f64> {
+    ///
+    /// The reserve covers only `added_share`, the part of the aim that rests on added speakers.
+    /// Otherwise a large team that misses its goal by one point would have to grow by a tenth.
+    fn add_reserve(&mut self, rota: &mut Rota, added_share: f64) -> Option<f64> {
         let late = (rota.model.count_goal_visitors() - rota.aim.reached).max(0.0);
-        let loss = rota.estimate_loss(RESERVE_FACTOR);
+        let loss = rota.estimate_loss(1.0 + RESERVE_WORK * added_share);
         rota.aim.reached += loss.clamp(0.0, RESERVE_MAX * late);
 
         let price = self.add_speakers(rota);

@@ -68,6 +68,26 @@ fn added_people_keep_the_goal_in_weeks_with_a_tenth_more_work() {
 }
 
 #[test]
+fn a_team_that_nearly_reaches_its_goal_gets_a_small_reserve() {
+    let mut config = build_config();
+    config.agents.iter_mut().for_each(|it| it.capacity = 3);
+    config.schedules[1].breaks.clear();
+    let forecast = build_forecast(vec![build_stream("en", 8..12, 88.0)]);
+    let question = api::StaffingQuestion {
+        pinned_agent_ids: PEOPLE.map(String::from).into(),
+        ..Default::default()
+    };
+    let staffing = ask(&build_state(&config), &forecast, &question).staffing;
+
+    let added: u32 = staffing.changes.iter().map(|change| change.added).sum();
+    assert!(
+        added > 0 && staffing.reserve <= 2,
+        "{added} {}",
+        staffing.reserve
+    );
+}
+
+#[test]
 fn a_goal_that_moves_reach_gets_nobody_new() {
     let state = build_state(&build_config());
     let question = api::StaffingQuestion::default();
