@@ -117,7 +117,7 @@ function buildFigures() {
   const failed = countRejected(counts) + counts.timedOut;
   const figures = [
     ["Visitors", formatNumber(counts.arrived)],
-    ["Admission, p95", p95("start")],
+    ["Start, p95", p95("start")],
     report.operations.deliver ? ["Delivery, p95", p95("deliver")] : ["Accept, p95", p95("accept")],
     ["Rejected or timed out", formatShare(failed, counts.arrived)],
   ];

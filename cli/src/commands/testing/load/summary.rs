@@ -54,6 +54,10 @@ pub(super) fn render_summary(report: &LoadReport, paint: Painter) -> String {
     ];
     let mut parts: Vec<String> = tables.into_iter().filter_map(|t| t.render(paint)).collect();
 
+    if report.scenario.time.warm_up.ms > 0 {
+        let note = "The visitors of the warm-up are not counted.";
+        parts.insert(0, note.to_owned());
+    }
     if let Some(ramp) = &report.ramp {
         parts.insert(0, "The last step:".to_owned());
         parts.extend(tabulate_steps(ramp).render(paint));
