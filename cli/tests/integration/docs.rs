@@ -74,8 +74,6 @@ const NOT_RUN: &str = "nowhere";
 const COMMANDS_TESTED_ELSEWHERE: &[(&str, &str)] = &[
     ("make ", "by the test run itself"),
     ("meridian-node", "by every test with a node"),
-    ("apt-get install", "make test-deploy"),
-    ("meridian deploy", "make test-deploy"),
     ("meridian try", "cli/tests/integration/trial.rs"),
     ("meridian plan", "tests/pages/plan.test.js"),
     ("meridian drill node", "cli/tests/integration/drill.rs"),
