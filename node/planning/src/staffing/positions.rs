@@ -68,13 +68,6 @@ pub(super) struct Addition {
     pub gain: f64,
 }
 
-/// The result of a [`PositionSearch`].
-pub(super) struct Additions {
-    pub all: Vec<Addition>,
-    /// The visitors by which the search raised the aim, as a reserve.
-    pub reserve: f64,
-}
-
 /// The search for added speakers.
 pub(super) struct PositionSearch<'a> {
     pub offices: &'a [Office],
@@ -87,7 +80,8 @@ pub(super) struct PositionSearch<'a> {
 
 impl PositionSearch<'_> {
     /// Adds speakers until the rota has reached its aim, or no speaker is worth their hours.
-    pub fn run(mut self, rota: &mut Rota) -> Additions {
+    /// The rota's aim then includes the reserve.
+    pub fn run(mut self, rota: &mut Rota) -> Vec<Addition> {
         let aim = rota.aim.reached;
         let shortfall = aim - rota.count_reached();
 
@@ -108,7 +102,7 @@ impl PositionSearch<'_> {
             self.join_positions(rota);
         }
 
-        let all = self.counts.iter().map(|(position, count)| {
+        Vec::from_iter(self.counts.iter().map(|(position, count)| {
             let leaving = Vec::from_iter(self.list_steps(position).iter().map(|step| -step));
             let loss = rota.estimate_gain(self.recruits[position.recruit].profile, &leaving);
             Addition {
@@ -116,11 +110,7 @@ impl PositionSearch<'_> {
                 count: *count,
                 gain: -loss.weigh(true) * f64::from(*count),
             }
-        });
-        Additions {
-            all: all.collect(),
-            reserve: rota.aim.reached - aim,
-        }
+        }))
     }
 
     /// Raises the aim by the visitors that a heavy week would lose, as far as speakers can reach

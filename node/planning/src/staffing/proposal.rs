@@ -94,14 +94,14 @@ pub(super) fn make_proposal(
         }
 
         let mut rota = start.clone();
-        let Draft { changes, reserve } = drafter.draft(&mut rota)?;
+        let changes = drafter.draft(&mut rota)?;
         if tried.iter().any(|it| it.changes == changes) {
             break;
         }
         let check = judge.check(&rota, &apply_changes(team, demand, &changes)?.state);
         let checked = Checked {
             changes,
-            reserve: reserve / judge.visitors,
+            reserve: (rota.aim.reached - start.aim.reached) / judge.visitors,
             check,
         };
 
@@ -184,14 +184,6 @@ fn list_recruits(team: &Team, demand: &mut Demand, rows: &[api::LanguageStaffing
     }))
 }
 
-/// Changes that no replay has checked yet.
-struct Draft {
-    /// The changes, most useful first.
-    changes: Vec<api::StaffingChange>,
-    /// The visitors by which the added speakers aim higher, for heavy weeks.
-    reserve: f64,
-}
-
 /// Finds changes with the model alone.
 struct Drafter<'a> {
     team: &'a Team<'a>,
@@ -205,8 +197,9 @@ struct Drafter<'a> {
 }
 
 impl Drafter<'_> {
-    /// Changes a rota towards its aim.
-    fn draft(&self, rota: &mut Rota) -> Result<Draft, StaffingError> {
+    /// Changes a rota towards its aim, which it raises by any reserve. Returns the changes, most
+    /// useful first.
+    fn draft(&self, rota: &mut Rota) -> Result<Vec<api::StaffingChange>, StaffingError> {
         let search = MoveSearch {
             team: self.team,
             profiles: &self.profiles,
@@ -226,14 +219,11 @@ impl Drafter<'_> {
         drop_needless_moves(self.team, &self.profiles, rota, &mut moves);
 
         let mut changes = self.group_moves(&moves);
-        for addition in &additions.all {
+        for addition in &additions {
             changes.push((addition.gain, self.describe_addition(addition)));
         }
         changes.sort_by(|a, b| b.0.total_cmp(&a.0));
-        Ok(Draft {
-            changes: changes.into_iter().map(|(_, change)| change).collect(),
-            reserve: additions.reserve,
-        })
+        Ok(changes.into_iter().map(|(_, change)| change).collect())
     }
 
     /// Returns the sentences about moves, each after its gain.
