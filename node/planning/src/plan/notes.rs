@@ -54,7 +54,7 @@ pub(super) fn note_shrinkage(percent: f64, source: &str) -> PlanNote {
     build_note(PlanNoteKind::Shrinkage, text, values)
 }
 
-/// Says how a CSV was read. Each column is its heading and its meaning.
+/// Returns the note that explains a CSV's columns. Each entry is a heading and its meaning.
 pub(super) fn note_columns(columns: &[[String; 2]]) -> PlanNote {
     let parts = columns.iter().map(|[heading, meaning]| {
         let words = match meaning.as_str() {
