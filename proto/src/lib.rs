@@ -7,6 +7,7 @@
 mod codec;
 pub mod json;
 pub mod server;
+pub mod staffing;
 pub mod time;
 
 pub use meridian::{log, peer};

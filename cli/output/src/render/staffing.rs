@@ -12,10 +12,6 @@ use crate::time::format_rough;
 const WEEKDAYS: [&str; 7] = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
 const HOURS_PER_WEEK: i64 = 168;
 const HOUR_MS: i64 = 3_600_000;
-/// A smaller need is no reason to show an hour without staff.
-const NEEDED_MIN: f64 = 0.05;
-/// The missing speakers from which the planner calls an hour short.
-const MISSING_MIN: f64 = 0.1;
 
 /// One hour of the week, in the reader's time zone.
 #[derive(Clone, Copy)]
@@ -130,24 +126,26 @@ fn render_row(
     day: Option<usize>,
     output: &Output,
 ) -> String {
-    let mut surpluses: [Vec<f64>; 24] = Default::default();
+    let mut surpluses: [Vec<i64>; 24] = Default::default();
     let speakers = language.scheduled.iter().zip(&language.needed);
-    for (local, (scheduled, needed)) in hours.iter().zip(speakers) {
-        let is_relevant = *scheduled > 0.0 || *needed >= NEEDED_MIN;
-        if is_relevant && day.is_none_or(|day| day == local.day) {
-            surpluses[local.hour].push(scheduled - needed);
+    for (hour, (local, (scheduled, needed))) in hours.iter().zip(speakers).enumerate() {
+        if day.is_some_and(|day| day != local.day) {
+            continue;
+        }
+
+        let surplus = (scheduled - needed).round() as i64;
+        if language.is_short(&language.scheduled, hour) {
+            surpluses[local.hour].push(surplus.min(-1));
+        } else if *scheduled > 0.0 {
+            surpluses[local.hour].push(surplus.max(0));
         }
     }
 
-    let cells = surpluses.iter().map(|days| {
-        let Some(least) = days.iter().copied().reduce(f64::min) else {
-            return "   .".to_owned();
-        };
-        match least.round() as i64 {
-            short if least <= -MISSING_MIN => output.paint.error(&format!("{:4}", short.min(-1))),
-            0 => "   0".to_owned(),
-            spare => format!("{spare:+4}"),
-        }
+    let cells = surpluses.iter().map(|days| match days.iter().min() {
+        None => "   .".to_owned(),
+        Some(short @ ..0) => output.paint.error(&format!("{short:4}")),
+        Some(0) => "   0".to_owned(),
+        Some(spare) => format!("{spare:+4}"),
     });
     cells.collect()
 }
@@ -313,6 +311,7 @@ mod tests {
     fn build_staffing() -> api::Staffing {
         let mut german = api::LanguageStaffing {
             language: "de".into(),
+            chats: vec![1.0; 168],
             needed: vec![0.0; 168],
             scheduled: vec![0.0; 168],
             ..Default::default()
@@ -322,6 +321,9 @@ mod tests {
         german.needed[25] = 3.0;
         german.scheduled[2] = 1.0;
         german.needed[2] = 1.2;
+        // The planner calls no hour short that has hardly any chats.
+        german.chats[3] = 0.05;
+        german.needed[3] = 1.0;
 
         let moved = api::StaffingChange {
             region_id: "eu".into(),

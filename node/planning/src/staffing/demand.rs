@@ -83,8 +83,9 @@ impl<'a> Demand<'a> {
         }
     }
 
-    /// Returns the expected number of visitors who count towards the goal.
-    pub fn count_visitors(&self) -> f64 {
+    /// Returns the expected number of visitors who count towards the goal, even if they find their
+    /// queue closed.
+    pub fn count_goal_visitors(&self) -> f64 {
         let streams = self.forecast.streams.iter().zip(&self.model.streams);
         let counted = streams.filter(|(_, stream)| stream.is_counted);
         counted.map(|(stream, _)| count_chats(stream)).sum()

@@ -1,11 +1,11 @@
 //! Checks the model's estimates by replays on the real router.
 
 use meridian_core::state::State;
+use meridian_proto::staffing::CHATS_MIN;
 use meridian_report_store::report::is_known_language;
 
 use super::demand::Demand;
 use super::rota::Rota;
-use super::table::CHATS_MIN;
 use crate::forecast::{Forecast, Noise, WEEK_HOURS};
 use crate::measurement::VisitorTally;
 use crate::runs::run_parallel;
@@ -63,7 +63,7 @@ impl<'a> Judge<'a> {
         Self {
             goal,
             floor: FLOOR.min(goal),
-            visitors: demand.count_visitors().max(1.0),
+            visitors: demand.count_goal_visitors().max(1.0),
             forecast,
             checks: 0,
             report,

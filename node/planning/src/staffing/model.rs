@@ -154,7 +154,7 @@ impl Model {
     }
 
     /// Returns the visitors of the week who count towards the goal, and find their queue open.
-    pub fn count_goal_visitors(&self) -> f64 {
+    pub fn count_goal_visitors_while_open(&self) -> f64 {
         let streams = self.streams.iter().filter(|stream| stream.is_counted);
         streams.flat_map(|stream| &stream.visitors).sum()
     }

@@ -8,6 +8,7 @@ use meridian_core::model::roster::RosterKind;
 use meridian_core::state::State;
 use meridian_engine::convert::api::{changes_from_api, configuration_to_api};
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::staffing::MISSING_MIN;
 use meridian_proto::time::ToMillis as _;
 use meridian_time::{Millis, UtcTime};
 
@@ -65,6 +66,6 @@ pub(super) fn list_gaps(demand: &mut Demand, goal: f64, teams: [&Team; 2]) -> Ve
 
     let rows = table::build_rows(demand, goal, teams);
     table::list_shortages(&rows, |row, hour| {
-        open[hour] > 0.0 && row.scheduled[hour] - row.proposed[hour] >= table::MISSING_MIN
+        open[hour] > 0.0 && row.scheduled[hour] - row.proposed[hour] >= MISSING_MIN
     })
 }

@@ -119,7 +119,7 @@ impl PositionSearch<'_> {
     /// The reserve covers only `added_share`, the part of the aim that rests on added speakers.
     /// Otherwise a large team that misses its goal by one point would have to grow by a tenth.
     fn add_reserve(&mut self, rota: &mut Rota, added_share: f64) -> Option<f64> {
-        let late = (rota.model.count_goal_visitors() - rota.aim.reached).max(0.0);
+        let late = (rota.model.count_goal_visitors_while_open() - rota.aim.reached).max(0.0);
         let loss = rota.estimate_loss(1.0 + RESERVE_WORK * added_share);
         rota.aim.reached += loss.clamp(0.0, RESERVE_MAX * late);
 

@@ -13,7 +13,6 @@ use super::judge::{CHECKS_MAX, Check, Judge};
 use super::moves::{Move, MoveSearch, describe_move, drop_needless_moves};
 use super::positions::{Addition, PositionSearch, Recruit};
 use super::rota::Rota;
-use super::table::is_short;
 use super::team::Team;
 use crate::forecast::WEEK_HOURS;
 
@@ -172,7 +171,7 @@ fn list_recruits(team: &Team, demand: &mut Demand, rows: &[api::LanguageStaffing
         let own = rows
             .iter()
             .filter(|row| demand.can_answer(&speaker, &row.language));
-        let is_missing = |hour| own.clone().any(|row| is_short(row, &row.scheduled, hour));
+        let is_missing = |hour| own.clone().any(|row| row.is_short(&row.scheduled, hour));
         let is_missing = Vec::from_iter((0..WEEK_HOURS).map(is_missing));
 
         Recruit {

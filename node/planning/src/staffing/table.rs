@@ -1,6 +1,7 @@
 //! Compares needed and scheduled speakers by language and hour, and finds the shortages.
 
 use meridian_proto::livechat::v1 as api;
+use meridian_proto::staffing::MISSING_MIN;
 
 use super::demand::{Demand, Speakers};
 use super::hours::{SLOTS, average_hours};
@@ -8,11 +9,6 @@ use super::team::{Member, Team};
 use crate::forecast::WEEK_HOURS;
 use crate::measurement::Scope;
 
-/// The least number of missing speakers that makes an hour short. People come whole, so the page
-/// and the command show that as one missing speaker.
-pub(super) const MISSING_MIN: f64 = 0.1;
-/// The least chats of an hour that the table shows: one in ten weeks.
-pub(super) const CHATS_MIN: f64 = 0.1;
 /// Maximum number of listed shortages.
 const SHORTAGES_MAX: usize = 5;
 
@@ -146,13 +142,8 @@ pub(super) fn list_shortages(
     noticeable.take(SHORTAGES_MAX).collect()
 }
 
-/// Returns true if the table shows that a language lacks speakers in an hour, with this staff.
-pub(super) fn is_short(row: &api::LanguageStaffing, staff: &[f64], hour: usize) -> bool {
-    row.chats[hour] >= CHATS_MIN && row.needed[hour] - staff[hour] >= MISSING_MIN
-}
-
 fn list_short_hours(row: &api::LanguageStaffing, staff: &[f64]) -> Vec<usize> {
-    Vec::from_iter((0..WEEK_HOURS).filter(|hour| is_short(row, staff, *hour)))
+    Vec::from_iter((0..WEEK_HOURS).filter(|hour| row.is_short(staff, *hour)))
 }
 
 /// Returns the shortage of some short hours, after the number of chats that lack a speaker.
