@@ -93,6 +93,9 @@ impl ClusterReport {
         if !status.members.is_empty() {
             text += &format!("\n{}\n", output.format_table(&status.members));
         }
+        let hint = "`meridian cluster status --help` explains the columns.";
+        text += &format!("{}\n", output.paint.dim(hint));
+
         if !status.rules.is_empty() {
             text += &format!("\nrules in force: {}\n", printable(&status.rules));
         }
@@ -304,12 +307,13 @@ fn find_failing_voters(
         let mut failed_pings = responses.iter().flat_map(|s| &s.unreachable_members);
         let failed_ping = failed_pings.find(|ping| own.is_none() && ping.id == id.to_string());
 
+        let name = format!("voter {id} in {}", printable(&voter.region_id));
         if let Some(ping) = failed_ping {
             silent += 1;
-            found.push(format!("voter {id}: {}; {}", ping.problem, ping.fix));
+            found.push(format!("{name}: {}; {}", ping.problem, ping.fix));
         } else if let Some(index) = position.filter(|index| index + LAG_MAX < committed) {
             found.push(format!(
-                "voter {id} lags: it is at index {index} of {committed}"
+                "{name} lags: it is at index {index} of {committed}"
             ));
         }
     }
@@ -331,6 +335,7 @@ mod tests {
     fn healthy_status(node_id: u64) -> api::GetClusterStatusResponse {
         let member = |node_id| api::Member {
             node_id,
+            region_id: "eu".to_owned(),
             voter: true,
             ..Default::default()
         };
@@ -505,7 +510,7 @@ mod tests {
         }];
         assert_eq!(
             report(follower.clone()).expect("it answered").problems(),
-            ["voter 3: node 2 cannot reach it; start it"]
+            ["voter 3 in eu: node 2 cannot reach it; start it"]
         );
 
         follower.unreachable_members.push(api::Finding {
@@ -532,6 +537,6 @@ mod tests {
                 (ahead.applied_index, ahead.committed_index) = (6_000, 6_000);
             }
         });
-        assert_eq!(reported, ["voter 3 lags: it is at index 9 of 6000"]);
+        assert_eq!(reported, ["voter 3 in eu lags: it is at index 9 of 6000"]);
     }
 }

@@ -61,7 +61,8 @@ pub fn format_entry(line: &api::TranscriptLine, clock: &DisplayClock, paint: Pai
         }
         EntryKind::Joined => format!("{author} joined"),
         EntryKind::Left => format!("{author} left"),
-        EntryKind::HandedOver => format!("{author} handed the chat over"),
+        // This entry also follows a lost connection, so it must not say that the owner chose it.
+        EntryKind::HandedOver => format!("{author} no longer has the chat"),
         EntryKind::Replaced => format!("{author} did not reply in time, and was replaced"),
         EntryKind::ShiftEnded => format!("the shift of {author} ended; nobody can take over"),
         EntryKind::BotFailed => format!("{author} could not answer; a person will help"),

@@ -31,7 +31,7 @@ pub fn render_explanation(
     let mut events = explanation.events.iter();
     if let Some(event) = events.rfind(|e| !e.candidates.is_empty() && !e.complete) {
         let hint = format!(
-            "An offer records a sample of the agents; --at-index {} evaluates all of them.",
+            "If an agent is missing above, add --at-index {}. An offer records only a few.",
             event.log_index
         );
         text += &format!("{}\n", paint.dim(&hint));
@@ -72,7 +72,7 @@ fn render_event(event: &api::ChatEvent, clock: &DisplayClock, paint: Painter) ->
     }
 
     let index = format!(
-        "(log index {}, configuration {})",
+        "(log index {}, configuration version {})",
         event.log_index, event.version
     );
     text += &format!("  {}\n", paint.dim(&index));
@@ -242,7 +242,7 @@ position   2
 log index  7
 
 Timeline
-1970-01-01T00:14:01+00:00  declined, ana, busy  (log index 5, configuration 2)
+1970-01-01T00:14:01+00:00  declined, ana, busy  (log index 5, configuration version 2)
 
 Reason for waiting
     of the agents in reach it is kept from 1 by shift

@@ -41,10 +41,11 @@ impl Tabular for api::AgentState {
             api::Presence::Break | api::Presence::Finishing => TableCell(word, Tone::Warn),
             _ => TableCell(word, Tone::Plain),
         };
+        let mark = if self.bot { " (bot)" } else { "" };
 
         vec![
             TableCell::from(&self.agent_id),
-            TableCell::from(&self.name),
+            TableCell::from(format!("{}{mark}", self.name)),
             TableCell::from(&self.region_id),
             presence,
             TableCell::from(match (self.on_shift, self.overtime) {
@@ -244,6 +245,9 @@ mod tests {
             serde_json::to_string(&agent).unwrap(),
             r#"{"agentId":"ana","name":"Ana","regionId":"eu","presence":"PRESENCE_AVAILABLE","onShift":true,"load":1,"capacity":3,"epoch":"4","nodeId":"2","shiftChangesAt":"1970-01-01T00:17:40Z","logIndex":"9"}"#
         );
+
+        let bot = api::AgentState { bot: true, ..agent };
+        assert_eq!(texts(bot.row(&clock()))[1], "Ana (bot)");
     }
 
     #[test]

@@ -36,6 +36,14 @@ pub enum ClusterCommand {
     /// Show the status of every endpoint; exits with 1 if the cluster is unhealthy
     ///
     /// One endpoint is enough. That node reports what it and the leader know of the other voters.
+    ///
+    /// The first table has each endpoint's own answer. TERM rises with each election. LAST,
+    /// COMMITTED, APPLIED and SNAPSHOT are log indexes: the newest entry that the node has, that a
+    /// majority has, that the node has carried out, and that its snapshot covers. Nodes with the
+    /// same APPLIED must have the same STATE HASH. WRITES counts the node's writes in flight.
+    ///
+    /// The second table lists all members, including those that are down. MATCHED is the newest
+    /// entry that the leader knows a member to have, and AGENTS counts the sessions on it.
     Status(WatchArgs),
     /// List, add, promote and delete members
     Members(MembersCommand),
