@@ -70,12 +70,12 @@ function scaleValues(values, logarithmic) {
   return { ticks: listMultiples(step, top), place: (value) => value / top };
 }
 
-/** Returns a path through the values. A missing value leaves a gap, and a lone one is a dot. */
+/** Returns a path through the values. A missing value leaves a gap. */
 function tracePath(values, xAt, yAt) {
   const segments = values.map((value, index) => {
     if (value == null) return "";
     const point = `${xAt(index).toFixed(1)},${yAt(value).toFixed(1)}`;
-    return values[index - 1] == null ? `M${point}h0` : `L${point}`;
+    return values[index - 1] == null ? `M${point}` : `L${point}`;
   });
   return segments.join("");
 }
@@ -118,10 +118,12 @@ function drawChart({ title, axis, series, limits = [], format = formatNumber, ..
   }
 
   function drawSeries({ tone, values }) {
-    const marks = values.map(
-      (value, index) =>
-        dots && value != null && svg("circle", { cx: xAt(index), cy: yAt(value), r: 3 }),
-    );
+    const marks = values.map((value, index) => {
+      // A small run has many values between two gaps, which no line shows.
+      const isLone = values[index - 1] == null && values[index + 1] == null;
+      const hasDot = value != null && (dots || isLone);
+      return hasDot && svg("circle", { cx: xAt(index), cy: yAt(value), r: 3 });
+    });
     const path = svg("path", { d: tracePath(values, xAt, yAt) });
     return svg("g", { class: `series ${tone}` }, path, marks);
   }
