@@ -189,8 +189,7 @@ impl Assets {
         options: &DocumentOptions,
         request: &HeaderMap,
     ) -> Option<Response> {
-        let origins = options.origins.join(" ");
-        let html = self.documents.get(folder)?.replace("{{origins}}", &origins);
+        let html = self.documents.get(folder)?;
         let html = html.replace("{{oidc}}", &options.has_oidc.to_string());
         let html = html.replace("{{links}}", &options.emails_links.to_string());
         let NodeOrigins { nodes, public } = &options.failover;
@@ -198,6 +197,7 @@ impl Assets {
         let html = html.replace("{{nodes}}", sources.trim_start());
         let html = html.replace("{{public}}", public);
         let (scripts, styles) = (hash_inline(&html, "script"), hash_inline(&html, "style"));
+        let origins = options.origins.join(" ");
         let ancestors = if origins.is_empty() {
             "'none'"
         } else {
@@ -426,12 +426,15 @@ mod tests {
 
     #[tokio::test]
     async fn a_page_is_compressed_once_for_each_of_its_settings() {
-        let html = "{{origins}} ".repeat(100);
+        let html = "{{public}} ".repeat(100);
         let assets = Assets::new(build_files(&[("embed/index.html", html.as_str())]));
         let request = HeaderMap::from_iter([(header::ACCEPT_ENCODING, "gzip".parse().unwrap())]);
         let serve = |shop: usize| {
             let options = DocumentOptions {
-                origins: vec![format!("https://shop-{shop}.example")],
+                failover: NodeOrigins {
+                    nodes: [].into(),
+                    public: format!("https://shop-{shop}.example"),
+                },
                 ..DocumentOptions::default()
             };
             let page = assets.serve_document("embed", &options, &request).unwrap();
