@@ -118,7 +118,7 @@ bench: $(if $(filter release,$(PROFILE)),release,build) ## measure whole cluster
 # ---- Releases
 
 pictures: $(BUILT) ## redo the pictures in docs/images; SCENES=trial
-	@$(INSTALL) system pages browser fonts pngquant
+	@$(INSTALL) system pages browser fonts pictures
 	MERIDIAN_BIN=$(PROGRAMS) npm run pictures -- $(addsuffix .scene.js,$(SCENES))
 
 release: setup ## build the release binaries

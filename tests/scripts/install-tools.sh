@@ -204,9 +204,10 @@ install_fonts() {
   install_packages "${packages[@]}"
 }
 
-# Installs the compressor of the pictures in docs/images.
-install_pngquant() {
+# Installs the tools that compress and animate the pictures in docs/images.
+install_pictures() {
   has_command pngquant || install_packages pngquant
+  install_from_pip pillow pillow==13.1.0
 }
 
 # Installs Apertium's server with English and Spanish.

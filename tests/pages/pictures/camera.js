@@ -2,10 +2,12 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 import { findLayoutFaults } from "../harness/layout.js";
-import { animateStrip } from "./animation.js";
 
 const IMAGES = new URL("../../../docs/images/", import.meta.url);
+const ANIMATE = `. tests/scripts/common.sh
+  "$TOOLS/pillow/bin/python" tests/pages/pictures/animate.py "$@"`;
 
 /** The options of `openPage` for a laptop with a sharp screen. */
 export const LAPTOP = { viewport: { width: 1366, height: 768 }, deviceScaleFactor: 1.5 };
@@ -16,7 +18,9 @@ const unsaved = new Map();
 process.once("exit", () => {
   for (const [name, { png, seconds }] of unsaved) {
     const small = execFileSync("pngquant", ["--nofs", "--strip", "--speed=1", "-"], { input: png });
-    writeFileSync(new URL(`${name}.png`, IMAGES), seconds ? animateStrip(small, seconds) : small);
+    const file = fileURLToPath(new URL(`${name}.png`, IMAGES));
+    writeFileSync(file, small);
+    if (seconds) execFileSync("bash", ["-c", ANIMATE, "animate", file, ...seconds.map(String)]);
   }
 });
 
