@@ -11,6 +11,9 @@ use serde_json::{Map, Value, json};
 /// The pattern of a text without control characters.
 const ONE_LINE: &str = r"^[^\x00-\x1f\x7f-\x9f]*$";
 
+/// The pattern of a text that also has none of the invisible characters that format it.
+const VISIBLE: &str = r"^[^\x00-\x1f\x7f-\x9f\xad\u200b-\u200f\u202a-\u202e\u2060-\u2069\ufeff]*$";
+
 /// The characters that `str::trim` removes, for use in a pattern's brackets. `\s` differs between
 /// the engines that read the schema.
 const SPACES: &str = r"\x09-\x0d \x85\xa0\u1680\u2000-\u200a\u2028\u2029\u202f\u205f\u3000";
@@ -140,6 +143,7 @@ fn find_special_rule(fields: &FieldRules) -> Option<Value> {
             let tag = json!({"pattern": format!("^{end}({inner}*{end})?$")});
             fields.restrict_value("tags", json!({"items": tag}))
         }
+        "StartChatRequest" => like("reference", VISIBLE),
         "Team" => json!({"anyOf": [set("schedule"), unset("breaks")]}),
         "UpdateContactRequest" => {
             let keys = json!({"propertyNames": {"minLength": 1, "maxLength": 64}});
