@@ -4,8 +4,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { NETWORK_ERRORS } from "../harness/browser.js";
 import { eventually } from "../harness/wait.js";
 
+/** A node that rebuilds itself does not know its peers' origins yet, so it refuses their probes. */
+const REFUSED_PROBE = "/node' from origin .* blocked by CORS policy";
+
 /** Writes are fenced between the loss of a session and its resumption. */
-export const expectedErrors = new RegExp(`${NETWORK_ERRORS.source}|status of 409`);
+export const expectedErrors = new RegExp(`${NETWORK_ERRORS.source}|${REFUSED_PROBE}|status of 409`);
 
 /** One side of the chat. It records its messages and the node that it last called. */
 class Side {
