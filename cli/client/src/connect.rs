@@ -98,7 +98,9 @@ impl ClientBuilder {
         let channels: Vec<Channel> = channels.collect::<Result<_, _>>()?;
         let first = FirstNode::from_channel(channels[0].clone());
         let node_count = channels.len();
-        let mut nodes = NodeRotation::new(channels).with_way_back(first, node_count);
+        let mut nodes = NodeRotation::new(channels)
+            .with_way_back(first, node_count)
+            .with_patience();
 
         if let Some(key) = &self.api_key {
             let mut header: AsciiMetadataValue = format!("Bearer {}", key.trim())

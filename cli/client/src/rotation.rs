@@ -18,6 +18,10 @@ use crate::first_node::{Detour, FirstNode};
 
 /// Default time limit for one attempt. With the backoff, a client is back 4 s after its network.
 pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Largest factor by which timeouts stretch the limit of later attempts.
+const PATIENCE_MAX: u32 = 5;
+/// Time without a timeout after which the limit of an attempt returns to normal.
+const CALM_AFTER: Duration = Duration::from_secs(60);
 /// Default shortest and longest pause between attempts.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(1));
 /// Longest pause after an overloaded node, unless it asks for more.
@@ -46,6 +50,8 @@ pub struct NodeRotation<C = Channel> {
     channel: C,
     authorization: Option<AsciiMetadataValue>,
     attempt_timeout: Duration,
+    /// `None` if every attempt has the same limit.
+    patience: Option<Patience>,
     call_timeout: Duration,
     backoff: Backoff,
     /// Pauses since the last successful attempt.
@@ -61,6 +67,28 @@ pub struct NodeRotation<C = Channel> {
 struct WayBack {
     first: Arc<FirstNode>,
     node_count: usize,
+}
+
+/// Stretches the limit of attempts after a timeout, because a slow node is not a dead one. Clients
+/// that gave up equally soon each time would keep busy nodes busy with their retries.
+#[derive(Clone, Default)]
+struct Patience {
+    factor: u32,
+    timed_out_at: Option<Instant>,
+}
+
+impl Patience {
+    fn current_factor(&self) -> u32 {
+        match self.timed_out_at {
+            Some(at) if at.elapsed() < CALM_AFTER => self.factor,
+            _ => 1,
+        }
+    }
+
+    fn note_timeout(&mut self) {
+        self.factor = PATIENCE_MAX.min(2 * self.current_factor());
+        self.timed_out_at = Some(Instant::now());
+    }
 }
 
 impl<C: Transport> NodeRotation<C> {
@@ -80,6 +108,7 @@ impl<C: Transport> NodeRotation<C> {
             turn: 0,
             authorization: None,
             attempt_timeout: ATTEMPT_TIMEOUT,
+            patience: None,
             call_timeout: Duration::MAX,
             backoff: BACKOFF,
             pauses: 0,
@@ -99,6 +128,13 @@ impl<C: Transport> NodeRotation<C> {
     pub(crate) fn with_way_back(mut self, first: FirstNode, node_count: usize) -> Self {
         let first = Arc::new(first);
         self.way_back = Some(WayBack { first, node_count });
+        self
+    }
+
+    /// Gives attempts more time after a timeout. The channels need keepalive pings, which still
+    /// reveal a frozen node in the usual time.
+    pub(crate) fn with_patience(mut self) -> Self {
+        self.patience = Some(Patience::default());
         self
     }
 
@@ -187,6 +223,13 @@ impl<C: Transport> NodeRotation<C> {
         limit.mul_f64(random.random())
     }
 
+    fn choose_attempt_limit(&self) -> Duration {
+        let factor = self.patience.as_ref().map_or(1, Patience::current_factor);
+        let stretched = self.attempt_timeout.saturating_mul(factor);
+
+        stretched.min(self.call_timeout).max(self.attempt_timeout)
+    }
+
     /// Sends a request to the current node, once.
     ///
     /// # Errors
@@ -209,7 +252,11 @@ impl<C: Transport> NodeRotation<C> {
         }
         // Boxed, so that an idle client's future stays small.
         let attempt = Box::pin(send(self.channel.clone(), request));
-        let response = timeout(self.attempt_timeout, attempt).await;
+        let response = timeout(self.choose_attempt_limit(), attempt).await;
+        if let (Err(_), Some(patience)) = (&response, &mut self.patience) {
+            patience.note_timeout();
+        }
+
         let response = response.map_err(|_| Status::deadline_exceeded("no response in time"))??;
         self.pauses = 0;
         Ok(response.into_inner())
@@ -288,6 +335,24 @@ mod tests {
             Some(Status::internal("h2")),
         ];
         assert_eq!(call_through(errors).await, (Ok(7), 3));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn stays_with_a_slow_node_for_a_minute_after_a_timeout() {
+        let unused = Endpoint::from_static("http://127.0.0.1:1").connect_lazy();
+        let mut nodes = NodeRotation::new(vec![unused])
+            .with_patience()
+            .with_call_timeout(Duration::from_secs(30));
+
+        for (pause, rotations) in [(Duration::ZERO, 2), (Duration::ZERO, 2), (CALM_AFTER, 4)] {
+            sleep(pause).await;
+            let call = nodes.call((), |_, _| async {
+                sleep(Duration::from_secs(10)).await;
+                Ok(Response::new(()))
+            });
+            call.await.unwrap();
+            assert_eq!(nodes.turn, rotations);
+        }
     }
 
     /// Makes a call that succeeds, and returns the node that got it.
