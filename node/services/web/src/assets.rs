@@ -267,9 +267,10 @@ fn prepare_file(name: String, content: Vec<u8>) -> (String, Asset) {
     (name, asset)
 }
 
-/// Empties the lines of a script that hold only a comment. The other lines keep their numbers.
+/// Empties the lines of a script or a style sheet that hold only a comment. The other lines keep
+/// their numbers.
 fn drop_comment_lines(name: &str, content: Vec<u8>) -> Vec<u8> {
-    if !name.ends_with(".js") {
+    if !name.ends_with(".js") && !name.ends_with(".css") {
         return content;
     }
 
@@ -277,7 +278,7 @@ fn drop_comment_lines(name: &str, content: Vec<u8>) -> Vec<u8> {
     let mut is_in_block = false;
     let lines = script.split('\n').map(|line| {
         let text = line.trim();
-        let is_block = text.starts_with("/**") && matches!(text.split_once("*/"), Some((_, "")));
+        let is_block = text.starts_with("/*") && matches!(text.split_once("*/"), Some((_, "")));
         // The first and last lines of a longer block stay, because code may follow its end.
         is_in_block = is_in_block && !text.contains("*/");
         let is_comment = is_block || is_in_block || text.starts_with("// ");
@@ -478,6 +479,9 @@ mod tests {
         let served = drop_comment_lines("a.js", script.clone());
         assert_eq!(served, format!("\n\n/**\n\n */ (g)\n{code}").into_bytes());
         assert_eq!(drop_comment_lines("a.mjs", script.clone()), script);
+
+        let styles = drop_comment_lines("a.css", b"/* One */\n* { top: 0; /* b */ }".to_vec());
+        assert_eq!(styles, b"\n* { top: 0; /* b */ }");
     }
 
     #[test]
