@@ -52,7 +52,7 @@ impl RaftGroup {
         if let Some(index) = agreed.map(|own| own.index).max() {
             self.confirm_entries(index);
         }
-        find_divergence(&own, &reports).filter(|_| !mutants::is(Mutant::DivergenceIgnored))
+        find_diverged_index(&own, &reports).filter(|_| !mutants::is(Mutant::DivergenceIgnored))
     }
 
     /// Forgets the unconfirmed entry, if the majority's state at `index` includes it.
@@ -133,7 +133,7 @@ fn is_agreed(hash: &StateHash, reports: &[Vec<StateHash>]) -> bool {
 
 /// Returns an index of `own` at which a majority reports one other hash. `reports` has an item for
 /// each voter, also for a silent one.
-fn find_divergence(own: &[StateHash], reports: &[Vec<StateHash>]) -> Option<u64> {
+fn find_diverged_index(own: &[StateHash], reports: &[Vec<StateHash>]) -> Option<u64> {
     let mut contradictions = reports.iter().flatten().filter(|other| {
         own.iter()
             .any(|own| own.index == other.index && own.hash != other.hash)
@@ -153,7 +153,7 @@ mod tests {
             .iter()
             .map(|pairs| pairs.iter().map(to_hash).collect())
             .collect();
-        find_divergence(&reports[0], &reports)
+        find_diverged_index(&reports[0], &reports)
     }
 
     #[test]

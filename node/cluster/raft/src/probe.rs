@@ -73,7 +73,7 @@ pub(crate) async fn probe_members(
             peers.set_ping_failure(id, failure);
         }
 
-        let is_due = round % ROUNDS_PER_CHECK == 0 && peers.needs_regular_checks();
+        let is_due = round % ROUNDS_PER_CHECK == 0 && peers.crosses_machines();
         start_link_monitors(&peers, is_due, &mut link_monitors);
 
         // Only voters take part in elections, so a distant learner needs no warning.

@@ -151,7 +151,7 @@ impl RaftStatus {
                     let member = RaftMember {
                         node: node.clone(),
                         voter: voters.contains(&id),
-                        fault: peers.find_fault(id, metrics.current_term, is_heard),
+                        fault: peers.find_replica_fault(id, metrics.current_term, is_heard),
                         impairment: peers.find_impairment(id),
                         matched: matched(id),
                         last_ack,

@@ -102,8 +102,9 @@ impl Peers {
         others.map(describe).collect()
     }
 
-    /// Returns true if a link may fail although its open connections work.
-    pub(crate) fn needs_regular_checks(&self) -> bool {
+    /// Returns true if the links are real ones, which may fail although their open connections
+    /// work.
+    pub(crate) fn crosses_machines(&self) -> bool {
         self.0.connector.crosses_machines()
     }
 

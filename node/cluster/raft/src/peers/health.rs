@@ -156,7 +156,12 @@ impl Peers {
 
     /// Returns the fault of the replica of `id` that is known in `term`. It may be this node.
     /// `is_heard` is true if the member has recently answered this node's heartbeats.
-    pub(crate) fn find_fault(&self, id: NodeId, term: u64, is_heard: bool) -> Option<ReplicaFault> {
+    pub(crate) fn find_replica_fault(
+        &self,
+        id: NodeId,
+        term: u64,
+        is_heard: bool,
+    ) -> Option<ReplicaFault> {
         if self.is_rebuilding(id) {
             return Some(ReplicaFault::Rebuilding);
         }
