@@ -7,6 +7,9 @@ use std::path::{Path, PathBuf};
 /// The fix for a node whose data cannot be trusted.
 const REPAIR: &str = "To repair: move its data directory away, and replace this node with `meridian cluster join-token NEW_ID --replaces ID`";
 
+/// The alternative for a node whose data is sound, but does not suit it.
+const REPLACE: &str = "join with an empty directory and a token from `meridian cluster join-token NEW_ID --replaces ID`";
+
 /// An error of the storage layer. Each names the path and, if possible, the fix.
 ///
 /// A node never continues with untrusted data. Rejoining empty costs one snapshot, whereas an
@@ -64,7 +67,7 @@ pub enum StorageError {
     },
     /// The directory belongs to another node, group or cluster.
     #[error(
-        "{dir} belongs to {found}, this is {expected}: correct the configuration, or rejoin as a learner with an empty directory and a new node id"
+        "{dir} belongs to {found}, this is {expected}: correct the configuration, or {REPLACE}"
     )]
     WrongOwner {
         /// The database directory.
@@ -102,7 +105,7 @@ pub enum StorageError {
     },
     /// Written by a newer version of this program.
     #[error(
-        "{place} has format {found}, this version reads up to {supported}: start a version that knows format {found}, or rejoin as a learner with an empty directory and a new node id"
+        "{place} has format {found}, this version reads up to {supported}: start a version that knows format {found}, or {REPLACE}"
     )]
     NewerFormat {
         /// The file, or the directory and the record in it.
