@@ -17,6 +17,7 @@ use meridian_loadgen::target::ChannelPool;
 use meridian_time::Backoff;
 use meridian_tls::address::bracketed;
 use meridian_tls::dial::Dialler;
+use prost_reflect::prost::Message;
 use tonic::metadata::MetadataMap;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Extensions, Request, Response, Status};
@@ -34,6 +35,9 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from
 const ROUND_TIME_MIN: Duration = Duration::from_millis(100);
 /// Time in which a node rejects a write during an outage. A shorter silence proves nothing.
 const REJECTION_TIME_MAX: Duration = Duration::from_secs(2);
+/// A large request raises the timeout to one second for this many bytes. It may have to cross two
+/// lossy links between regions, and each endpoint gets only a share of that time.
+const BYTES_PER_TIMEOUT_SECOND: usize = 5_000;
 
 /// Sends a call with the given request headers.
 type SendAttempt<'a> = dyn Fn(Channel, MetadataMap) -> PendingAttempt<'a> + 'a;
@@ -239,7 +243,7 @@ impl ClusterClient {
     ) -> impl Future<Output = Result<NodeResponse<R>, CliError>>
     where
         C: ServiceClient,
-        Q: Clone,
+        Q: Message + Clone,
         F: AsyncFn(&mut C, Request<Q>) -> Result<Response<R>, Status>,
     {
         self.send_message(request, send, true)
@@ -257,7 +261,7 @@ impl ClusterClient {
     ) -> impl Future<Output = Result<NodeResponse<R>, CliError>>
     where
         C: ServiceClient,
-        Q: Clone,
+        Q: Message + Clone,
         F: AsyncFn(&mut C, Request<Q>) -> Result<Response<R>, Status>,
     {
         self.send_message(request, send, false)
@@ -272,7 +276,7 @@ impl ClusterClient {
     ) -> Result<NodeResponse<R>, CliError>
     where
         C: ServiceClient,
-        Q: Clone,
+        Q: Message + Clone,
         F: AsyncFn(&mut C, Request<Q>) -> Result<Response<R>, Status>,
     {
         let received = Cell::new(None);
@@ -285,7 +289,9 @@ impl ClusterClient {
                 Ok(headers)
             })
         };
-        let response = self.send_with_retries(&attempt, timed).await?;
+        let seconds = message.encoded_len() / BYTES_PER_TIMEOUT_SECOND;
+        let client = self.with_min_timeout(Duration::from_secs(seconds as u64));
+        let response = client.send_with_retries(&attempt, timed).await?;
 
         Ok(NodeResponse {
             value: received

@@ -15,6 +15,7 @@ mod pagination;
 mod stdin;
 mod watch;
 
+use prost_reflect::prost::Message;
 use tokio::signal::unix::{SignalKind, signal};
 use tonic::{Request, Response, Status};
 
@@ -33,7 +34,7 @@ pub struct Context {
 
 impl Context {
     /// Sends a request with [`ClusterClient::call`], and returns only the response's message.
-    async fn call<C: ServiceClient, Q: Clone, R>(
+    async fn call<C: ServiceClient, Q: Message + Clone, R>(
         &self,
         request: Q,
         send: impl AsyncFn(&mut C, Request<Q>) -> Result<Response<R>, Status>,

@@ -1,11 +1,8 @@
 //! `meridian apply`.
 
-use std::time::Duration;
-
 use clap::Args;
 use meridian_proto::livechat::v1 as api;
 use meridian_proto::livechat::v1::admin_service_client::AdminServiceClient;
-use prost_reflect::prost::Message as _;
 use tonic::Code;
 
 use super::config;
@@ -15,10 +12,6 @@ use crate::config_file::ConfigFile;
 use crate::error::CliError;
 use crate::output::{Output, printable};
 use crate::render::{count_changes, render_diff};
-
-/// A large file raises the timeout to one second for this many bytes. It may have to cross two
-/// lossy links between regions, and each endpoint gets only a share of that time.
-const BYTES_PER_TIMEOUT_SECOND: usize = 5_000;
 
 /// Apply a configuration file
 #[derive(Debug, Args)]
@@ -209,12 +202,7 @@ async fn send_request(
     file: &ConfigFile,
     request: api::ApplyConfigurationRequest,
 ) -> Result<api::ApplyConfigurationResponse, CliError> {
-    let seconds = request.encoded_len() / BYTES_PER_TIMEOUT_SECOND;
-    let cluster = context
-        .cluster
-        .with_min_timeout(Duration::from_secs(seconds as u64));
-
-    let call = cluster.call(request, AdminServiceClient::apply_configuration);
-    let answer = call.await.map(|answer| answer.value);
-    answer.map_err(|failure| file.locate_violations(failure))
+    let call = context.call(request, AdminServiceClient::apply_configuration);
+    call.await
+        .map_err(|failure| file.locate_violations(failure))
 }
