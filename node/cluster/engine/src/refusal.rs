@@ -20,7 +20,7 @@ pub fn list_fingerprints(stamped: &StampedCommand) -> Vec<u64> {
     let mut found = Vec::new();
     match &stamped.command {
         // These only fire timers, and the cluster cannot work without them.
-        Command::Tick | Command::EndOutage => return found,
+        Command::Tick | Command::EndOutage | Command::ReportLag => return found,
         // A retry may come in another batch, from another session, or be typed again.
         Command::SendMessages(batch) => {
             let messages = batch.messages.iter().map(|message| {

@@ -209,6 +209,11 @@ pub const RECONNECT_MS: Millis = Millis::from_secs(10);
 /// Longest time that a timeout runs anew after an outage. A brief outage must not add days to the
 /// wait for an email's answer.
 pub const RESTARTED_TIMEOUT_MS_MAX: Millis = Millis::from_mins(15);
+/// Longest part of one lag that postpones timeouts. A lag may last for hours, and a client that is
+/// really gone must still lose its chats.
+pub const EXCUSED_LAG_MS_MAX: Millis = Millis::from_mins(4);
+/// Longest time that a timeout runs anew after a lag. It equals the desk's grace period.
+pub const AFTER_LAG_MS_MAX: Millis = Millis::MINUTE;
 /// Wait after which agents reserve capacity for a chat of several units.
 pub const HEAVY_WAITS_MS: Millis = Millis::from_secs(30);
 /// Time without work that ends a working day. A shorter gap is a break, such as for lunch.

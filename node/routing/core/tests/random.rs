@@ -138,7 +138,7 @@ fn arbitrary_step() -> impl Strategy<Value = ScriptStep> {
         1 => (chat.clone(), 0..6u32).prop_map(|(c, id)| ScriptStep::Line(format!("leave {c}{}", request_id_arg(id)))),
         1 => (agent.clone(), 1..5u64).prop_map(|(a, e)| ScriptStep::Line(format!("available {a} epoch={e}"))),
         1 => agent.clone().prop_map(|a| ScriptStep::Line(format!("available {a} overtime"))),
-        1 => prop_oneof![Just("outage 1s"), Just("outage 30s"), Just("outage 2h"), Just("clock 1h"), Just("outage 9s reported")].prop_map(|l| ScriptStep::Line(l.into())),
+        1 => prop_oneof![Just("outage 1s"), Just("outage 30s"), Just("outage 2h"), Just("clock 1h"), Just("outage 9s reported"), Just("lag 0s")].prop_map(|l| ScriptStep::Line(l.into())),
         1 => (1..5u32, 0..12u32, 1..9u32).prop_map(|(agent, from, hours)| ScriptStep::Line(format!("absence off{} a{agent} {from}h {}h", from % 3, from + hours))),
         1 => (0..8u32, 9..20u32).prop_map(|(from, to)| ScriptStep::Line(format!("schedule day handover={from}m spans={from}h-{to}h,{}h-{}h", from + 24, to + 24))),
         3 => (agent.clone(), 1..4u64, 0..5u64, prop_oneof![Just(""), Just(" pulls")]).prop_map(|(a, n, r, p)| ScriptStep::Line(format!("open {a} node={n} resume={r} grace=5s{p}"))),

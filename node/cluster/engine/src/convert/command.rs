@@ -364,6 +364,7 @@ fn write_command(command: &Command) -> Wire {
         Command::AdoptChat(adoption) => Wire::AdoptChat(adoption.to_stored()),
         Command::Tick => Wire::Tick(log::Tick {}),
         Command::EndOutage => Wire::EndOutage(log::EndOutage {}),
+        Command::ReportLag => Wire::ReportLag(log::ReportLag {}),
         Command::PutApiKey(key) => Wire::PutApiKey(key.to_stored()),
         Command::SignTokens { secret, replace } => Wire::SetTokenSecret(log::SetTokenSecret {
             secret: secret.0.to_vec(),

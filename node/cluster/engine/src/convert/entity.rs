@@ -70,6 +70,8 @@ convert_record! {
         now,
         correction,
         outage_ended_at,
+        lag_began_at,
+        lag_ended_at,
         example_until,
         untracked_change,
         has_met_skills,

@@ -428,6 +428,10 @@ impl State {
             Command::Tick => Ok(Answer::Done),
             // `advance_to` has recorded it, before any deadline fired.
             Command::EndOutage => Ok(Answer::Done),
+            Command::ReportLag => {
+                self.meta.record_lag();
+                Ok(Answer::Done)
+            }
             Command::PinLeader { region } => {
                 self.meta.pin = region.clone().map(|region| LeadershipPin {
                     region,

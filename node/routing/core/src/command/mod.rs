@@ -630,6 +630,9 @@ pub enum Command {
     /// The cluster did not work until `at`, so the timeouts of agents and visitors restart then.
     /// The leader puts it before other commands. A repeat only moves the end of the outage.
     EndOutage,
+    /// A node is too busy to serve its clients in time, so the timeouts of agents and visitors
+    /// restart, within a limit. The node repeats this for as long as it lags.
+    ReportLag,
     /// Time passed: every deadline at or before `at` fires. Also the probe of a quiet cluster.
     Tick,
     /// Pins leadership to a region, or unpins it; see [`crate::model::nodes`].

@@ -200,6 +200,7 @@ define_columns! {
     // The cluster                                           audit mask  limit store start wake
     Command::Tick { .. }                                    [-     -     -     -     -     -  ]
     Command::EndOutage { .. }                               [-     -     -     -     -     -  ]
+    Command::ReportLag { .. }                               [-     -     -     -     -     -  ]
     Command::NodeLost { .. }                                [-     -     -     -     -     -  ]
     Command::SetNodeUrl { .. }                              [-     -     -     -     -     -  ]
     Command::SetEmailNode { .. }                            [-     -     -     -     -     -  ]

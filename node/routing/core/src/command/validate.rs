@@ -378,6 +378,7 @@ impl Command {
             | Self::SignTokens { .. }
             | Self::NodeLost { .. }
             | Self::EndOutage
+            | Self::ReportLag
             | Self::Tick => Ok(()),
         }
     }

@@ -45,6 +45,11 @@ pub struct Meta {
     pub correction: Millis,
     /// End of the last outage; see [`crate::command::Command::EndOutage`]. `None` = there was none.
     pub outage_ended_at: Option<UtcTime>,
+    /// First report of the last lag; see [`crate::command::Command::ReportLag`]. `None` = there was
+    /// none.
+    pub lag_began_at: Option<UtcTime>,
+    /// Last report of that lag which counted.
+    pub lag_ended_at: Option<UtcTime>,
     /// Log index of the last command.
     pub index: u64,
     /// Sequence number of the next cached request or rejection.

@@ -150,6 +150,16 @@ impl Play {
                 self.now = until;
                 return output;
             }
+            // Time passes while a node reports lag again and again.
+            "lag" => {
+                let until = self.now + millis(args.word(1));
+                let mut output = format_outcome(&self.apply("", Command::ReportLag));
+                while self.now < until {
+                    output.extend(self.line("wait 5s"));
+                    output.extend(format_outcome(&self.apply("", Command::ReportLag)));
+                }
+                return output;
+            }
             // Time passes without a working cluster, and the leader then reports that.
             "outage" if args.words.contains(&"reported") => {
                 self.now += millis(args.word(1));

@@ -138,6 +138,7 @@ pub(super) fn read_command(wire: Wire) -> Result<Command, CodecError> {
         Wire::AdoptChat(adoption) => Command::AdoptChat(read_record(adoption)?),
         Wire::Tick(_) => Command::Tick,
         Wire::EndOutage(_) => Command::EndOutage,
+        Wire::ReportLag(_) => Command::ReportLag,
         Wire::PutApiKey(key) => Command::PutApiKey(read_record(key)?),
         Wire::SetTokenSecret(s) => Command::SignTokens {
             secret: Secret(access::read_exact_digest(&s.secret, "sign_tokens.secret")?),

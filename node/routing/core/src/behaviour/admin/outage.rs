@@ -1,4 +1,4 @@
-//! Postpones the timeouts of agents and visitors after an outage.
+//! Postpones the timeouts of agents and visitors after an outage or a lag.
 //!
 //! # Problem
 //! Nobody can reconnect, accept or write while the cluster does not work. A timeout that runs
@@ -11,6 +11,12 @@
 //!
 //! Nothing else moves, so reports show how long visitors really waited.
 //!
+//! # Lag
+//! A node that is too busy to hear its clients reports that with `ReportLag`, which postpones the
+//! same timeouts. Unlike an outage, a lag may go on while the cluster works, so it counts only for
+//! [`EXCUSED_LAG_MS_MAX`]. The postponed timeouts then fire within [`AFTER_LAG_MS_MAX`], and only
+//! after that can the next lag begin. No timeout is thus later than the sum of the two.
+//!
 //! # Rejected alternatives
 //! - Shifting every timeout at once. A stuck leader reports one outage in many commands, and each
 //!   would rewrite all chats.
@@ -19,13 +25,37 @@
 use meridian_time::{Millis, UtcTime};
 
 use crate::ids::{AgentId, ChatId};
-use crate::limits::{RECONNECT_MS, RESTARTED_TIMEOUT_MS_MAX, TYPING_STAY_MS};
+use crate::limits::{
+    AFTER_LAG_MS_MAX, EXCUSED_LAG_MS_MAX, RECONNECT_MS, RESTARTED_TIMEOUT_MS_MAX, TYPING_STAY_MS,
+};
 use crate::model::{PageState, Phase};
-use crate::state::State;
 use crate::state::index::Deadline;
+use crate::state::{Meta, State};
+
+impl Meta {
+    /// Records a report of lag. The deadlines that are due must have fired before.
+    pub(in crate::behaviour) fn record_lag(&mut self) {
+        let now = self.now;
+        let continues = self
+            .lag_ended_at
+            .is_some_and(|at| now < at + AFTER_LAG_MS_MAX);
+        let began_at = self.lag_began_at.filter(|_| continues).unwrap_or(now);
+
+        if now <= began_at + EXCUSED_LAG_MS_MAX {
+            self.lag_began_at = Some(began_at);
+            self.lag_ended_at = Some(now);
+        }
+    }
+
+    /// Returns the last time at which an outage or a lag may have kept a client from acting.
+    pub(in crate::behaviour) fn find_last_disruption(&self) -> Option<UtcTime> {
+        self.outage_ended_at.max(self.lag_ended_at)
+    }
+}
 
 impl State {
-    /// Postpones a due deadline if the last outage took some of its time. Returns true if it did.
+    /// Postpones a due deadline if the last outage or lag took some of its time. Returns true if it
+    /// did.
     #[deny(
         clippy::wildcard_enum_match_arm,
         clippy::match_wildcard_for_single_variants
@@ -67,10 +97,16 @@ impl State {
         postponed.is_some()
     }
 
-    /// Returns the end of a period that began when the last outage ended, if that is in the future.
+    /// Returns the end of a period that began when the last outage or lag ended, if that is in the
+    /// future.
     fn restarted_deadline(&self, period: Millis) -> Option<UtcTime> {
-        let due = self.meta.outage_ended_at? + period.min(RESTARTED_TIMEOUT_MS_MAX);
-        (due > self.meta.now).then_some(due)
+        let restart = |at: Option<UtcTime>, longest| Some(at? + period.min(longest));
+        let after_outage = restart(self.meta.outage_ended_at, RESTARTED_TIMEOUT_MS_MAX);
+        let after_lag = restart(self.meta.lag_ended_at, AFTER_LAG_MS_MAX);
+
+        after_outage
+            .max(after_lag)
+            .filter(|due| *due > self.meta.now)
     }
 
     /// Postpones the end of a lost session's grace. Returns the new time, if there is one.

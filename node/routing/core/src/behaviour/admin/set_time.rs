@@ -33,6 +33,8 @@ impl Meta {
             shift_time(&mut pin.at, by);
         }
         shift_time(&mut self.outage_ended_at, by);
+        shift_time(&mut self.lag_began_at, by);
+        shift_time(&mut self.lag_ended_at, by);
         self.drains.move_times(by);
         self.join_tokens.move_times(by);
     }

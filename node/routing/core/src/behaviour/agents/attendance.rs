@@ -8,8 +8,8 @@
 //! | missed offers | after `max_missed_offers`, with no act of theirs in between |
 //! | a customer whose time for a reply is up | at once, if they have done nothing since her wait began |
 //!
-//! An outage or a lost connection during that wait counts against nobody. The agent's next act
-//! ends the pause, so somebody who was only slow is not left out without noticing.
+//! An outage, a lag or a lost connection during that wait counts against nobody. The agent's next
+//! act ends the pause, so somebody who was only slow is not left out without noticing.
 
 use std::sync::Arc;
 
@@ -75,7 +75,7 @@ impl State {
 
         let agent = &self.agents[&owner];
         let silent_since = chat.find_silence_start();
-        let is_excused = agent.active_at.max(self.meta.outage_ended_at) > silent_since;
+        let is_excused = agent.active_at.max(self.meta.find_last_disruption()) > silent_since;
         let has_backend = self.team_sessions.values().any(|team| team.holds(agent));
         if !is_excused && !has_backend && !mutants::is(Mutant::EmptyChairWorks) {
             self.pause_agent(&owner);

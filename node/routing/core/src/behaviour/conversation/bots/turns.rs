@@ -249,17 +249,18 @@ impl State {
     }
 
     /// Ends a turn at its deadline. The bot is not blamed if the cluster had no leader then, or an
-    /// outage during the turn.
+    /// outage or a lag during the turn.
     pub(in crate::behaviour) fn expire_turn(&mut self, id: &ChatId, had_no_leader: bool) {
         let Some(bot) = self.chats[id].active_agent().cloned() else {
             return;
         };
         let turn = self.chats[id].bot.turn;
-        let had_outage = turn.is_some_and(|turn| Some(turn.opened_at) < self.meta.outage_ended_at);
+        let disrupted_at = self.meta.find_last_disruption();
+        let was_disrupted = turn.is_some_and(|turn| Some(turn.opened_at) < disrupted_at);
 
         let detail = "the bot did not answer in time";
         self.release_bot(id, &bot, EventKind::AgentLost, detail, |_| {});
-        if !had_no_leader && !had_outage {
+        if !had_no_leader && !was_disrupted {
             self.count_failed_turn(&bot);
         }
     }
