@@ -81,8 +81,35 @@ fn writes_commit_while_no_client_task_gets_a_turn() {
             written.expect("in time").expect("a commit");
         }
 
-        let client_servers = clients.metrics().num_alive_tasks();
-        assert_eq!(client_servers, nodes.len());
+        // Each node has its server there, and its probe for lag.
+        assert_eq!(clients.metrics().num_alive_tasks(), 2 * nodes.len());
+        nodes.into_iter().for_each(Node::abandon);
+    });
+}
+
+#[test]
+fn a_node_whose_client_tasks_get_no_turn_keeps_reporting_lag() {
+    let clients = Builder::new_current_thread().enable_all().build();
+    let clients = clients.expect("a runtime");
+    let runtime = Builder::new_multi_thread().enable_all().build();
+    let dir = tempfile::tempdir().expect("a directory");
+
+    runtime.expect("a runtime").block_on(async {
+        let nodes = [start_node(1, dir.path(), clients.handle()).await];
+        form_cluster(&nodes).await;
+
+        let driver = nodes[0].driver();
+        let mut progress = driver.progress();
+        let has_two_reports = || {
+            let state = driver.state();
+            state.meta().lag_began_at < state.meta().lag_ended_at
+        };
+        let reports = async {
+            while !has_two_reports() {
+                progress.changed().await.expect("a driver");
+            }
+        };
+        timeout(TIMEOUT, reports).await.expect("in time");
         nodes.into_iter().for_each(Node::abandon);
     });
 }

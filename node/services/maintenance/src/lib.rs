@@ -10,6 +10,7 @@ mod divergence;
 pub mod exporter;
 pub mod isolation;
 mod join_request;
+mod lag;
 mod node_urls;
 pub mod offline;
 mod orphans;
@@ -99,6 +100,9 @@ pub fn install(
     registry.add_restarting_task("archive repair", driver, archive::repair_files);
     registry.add_task(isolation::monitor_isolation(driver.clone(), timing.clone()));
     registry.add_task(outage::monitor_outages(driver.clone(), context.tls.clone()));
+    if let Some(clients) = &context.env.client_runtime {
+        registry.add_task(lag::report_lag(driver.clone(), clients.clone()));
+    }
     registry.add_task(divergence::monitor_divergence(driver.clone()));
     registry.add_task(succession::monitor_successors(driver.clone()));
     registry.add_task(succession::announce_succession(driver.clone()));
