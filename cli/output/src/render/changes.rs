@@ -71,6 +71,11 @@ pub(super) fn format_change(change: &api::ObjectChange) -> String {
 
 /// Returns the summary line, such as `3 added, 1 changed, 0 removed`.
 fn summarize_diff(response: &api::ApplyConfigurationResponse, dry_run: bool) -> String {
+    // The answer to the first attempt was lost, and only that one listed the changes.
+    if response.already_applied {
+        return "applied by an earlier attempt; `meridian config history` lists the changes".into();
+    }
+
     let dry = if dry_run { " (dry run)" } else { "" };
     if response.changes.is_empty() {
         return format!("nothing to change{dry}");
@@ -123,5 +128,14 @@ mod tests {
             |dry_run| summarize_diff(&api::ApplyConfigurationResponse::default(), dry_run);
         assert_eq!(summary(false), "nothing to change");
         assert_eq!(summary(true), "nothing to change (dry run)");
+    }
+
+    #[test]
+    fn a_retry_that_finds_its_changes_made_does_not_deny_them() {
+        let response = api::ApplyConfigurationResponse {
+            already_applied: true,
+            ..Default::default()
+        };
+        assert!(summarize_diff(&response, false).starts_with("applied by an earlier attempt"));
     }
 }
