@@ -22,6 +22,10 @@ from .feed import Feed
 from .method import Request, Response, StreamMethod, UnaryMethod
 
 _ATTEMPT_TIMEOUT_S = 3.0
+# Timeouts stretch the limit of later attempts up to this factor, until none has happened for a
+# while. Keepalive pings still reveal a frozen node in the usual time.
+_PATIENCE_MAX = 5
+_CALM_AFTER_S = 60
 # The cluster remembers a request id for ten minutes, after which a retry could act again.
 _REPEAT_LIMIT_S = 300
 _WARNING_INTERVAL_S = 10
@@ -47,16 +51,36 @@ def with_request_id(request: Request) -> Request:
 
 
 @dataclass
+class _Patience:
+    """Gives all calls more time after a timeout, because a slow node is not a dead one.
+
+    Clients that gave up equally soon each time would keep busy nodes busy with their retries.
+    """
+
+    _factor: int = 1
+    _calm_at: float = 0
+
+    @property
+    def factor(self) -> int:
+        return self._factor if time.monotonic() < self._calm_at else 1
+
+    def note_timeout(self) -> None:
+        self._factor = min(2 * self.factor, _PATIENCE_MAX)
+        self._calm_at = time.monotonic() + _CALM_AFTER_S
+
+
+@dataclass
 class _Attempts:
     """Counts the consecutive failures of one call."""
 
+    patience: _Patience
     failures: int = 0
     timeouts: int = 0
 
     @property
     def timeout(self) -> float:
         """The next attempt's limit. It grows, so that a slow call such as a report can finish."""
-        return _ATTEMPT_TIMEOUT_S * max(self.timeouts, 1)
+        return _ATTEMPT_TIMEOUT_S * max(self.timeouts, self.patience.factor)
 
 
 @dataclass
@@ -64,6 +88,7 @@ class _Position:
     """The node in use. A client shares it with the copies that carry its visitors' tokens."""
 
     node: int = 0
+    patience: _Patience = field(default_factory=_Patience)
     # Counts the returns to the first node.
     returns: int = 0
     probing: asyncio.Task[None] | None = None
@@ -143,7 +168,7 @@ class NodeRotation:
         # Unlike the monotonic clock, this one counts the time for which a laptop sleeps.
         deadline = time.time() + _REPEAT_LIMIT_S
 
-        attempts = _Attempts()
+        attempts = _Attempts(self._position.patience)
         while True:
             node = self._position.node
             try:
@@ -172,7 +197,7 @@ class NodeRotation:
         Otherwise the stream starts over. With `may_move`, it also reopens on the first node when
         that is back.
         """
-        attempts = _Attempts()
+        attempts = _Attempts(self._position.patience)
         while True:
             node = self._position.node
             returns = self._position.returns
@@ -187,7 +212,7 @@ class NodeRotation:
                     response = await self._read_response(call, silence_limit, is_far)
                     if not isinstance(response, bytes):
                         return
-                    attempts = _Attempts()
+                    attempts = _Attempts(self._position.patience)
                     yield method.response_type.FromString(response)
                 continue
             except (AioRpcError, TimeoutError) as failure:
@@ -273,6 +298,7 @@ class NodeRotation:
         attempts.failures += 1
         if error.code == grpc.StatusCode.DEADLINE_EXCEEDED:
             attempts.timeouts += 1
+            attempts.patience.note_timeout()
 
         # A limit on the caller is no fault of the node, unless it persists, as a full disk does.
         if error.reason != "LIMIT_EXCEEDED" or attempts.failures > 1:

@@ -14,6 +14,7 @@ import unittest
 from datetime import timedelta
 from unittest import mock
 
+import grpc
 from meridian_client import (
     AccessError,
     Client,
@@ -342,6 +343,29 @@ class ClientTest(unittest.IsolatedAsyncioTestCase):
 
         self.assertEqual(await read_text(agent), "still there?")
         self.assertEqual((await visitor.next_message()).text, "after")
+
+
+class PatienceTest(unittest.IsolatedAsyncioTestCase):
+    async def test_a_timeout_gives_later_calls_more_time_for_a_minute(self):
+        limits = []
+
+        async def answer_slowly(_node, _path, _body, timeout):
+            limits.append(timeout)
+            if timeout < 10:
+                metadata = grpc.aio.Metadata()
+                raise grpc.aio.AioRpcError(grpc.StatusCode.DEADLINE_EXCEEDED, metadata, metadata)
+            return b""
+
+        client = Client(NODE)
+        self.addAsyncCleanup(client.close)
+        self.enterContext(mock.patch.object(client, "_call_once", answer_slowly))
+        clock = self.enterContext(mock.patch("meridian_client.rotation.time"))
+        clock.time.return_value = 0
+
+        for now in (0, 50, 70):
+            clock.monotonic.return_value = now
+            await client.call(rpc.VisitorService.StartChat, api.StartChatRequest())
+        self.assertEqual(limits, [3, 6, 12, 12, 3, 6, 12])
 
 
 if __name__ == "__main__":
