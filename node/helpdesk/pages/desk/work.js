@@ -232,6 +232,7 @@ function subscribe() {
     buildHello,
     (message) => batch(() => handleMessage(message)),
     {
+      isSession: true,
       onEnd: handleEnd,
       onSummary(summary) {
         getsSummaries.value = stream?.state.value === "live";

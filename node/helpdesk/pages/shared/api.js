@@ -1,6 +1,6 @@
 // The client of the JSON API. Cookies identify the caller.
 import { signal } from "@preact/signals";
-import { parseDuration } from "./time.js";
+import { noteTrouble, parseDuration, patience } from "./time.js";
 
 /** The prefix of all calls. It selects the page's cookie. */
 export const API = `${location.pathname}/api`;
@@ -32,12 +32,17 @@ export const credentials = {
   update: () => {},
 };
 
-/** Every stream starts with an event. If it takes longer than this, a proxy holds it back. */
+/** Every stream starts with an event. If it takes longer, a proxy holds it or the node is slow. */
 const FIRST_EVENT_MS = 5000;
 /** A node sends an event each second, or announces less. A proxy in front of a frozen node sends nothing. */
 const SILENCE_MS = 4000;
-/** New streams poll for this long after one was held back. */
-const POLLING_MS = 600_000;
+/** A node answers a poll within this time. */
+const POLL_MS = 10_000;
+/** The page polls for this long before it tries a stream again, and longer after each failure. */
+const POLLING_MS = 30_000;
+const POLLING_MAX_MS = 600_000;
+/** The length of the last period of polling; 0 = streams work. */
+let pollingMs = 0;
 let pollUntil = 0;
 /** The streams of a desk that name the same id take turns to send the event of each second. */
 let pageId = createId();
@@ -61,8 +66,8 @@ const BROKEN_MS = 2000;
 export const service = signal(/** @type {"up" | "doubtful" | "down" | "silent"} */ ("up"));
 let isCheckingService = false;
 
-/** Asks every node whether it is ready. Returns as soon as one is. */
-async function probeService() {
+/** Asks hosts whether they are ready. Returns as soon as one is. @param {string[]} hosts */
+async function probeHosts(hosts) {
   const signal = AbortSignal.timeout(PROBE_MS);
   /** @type {"down" | "silent"} */
   let failure = "silent";
@@ -75,8 +80,7 @@ async function probeService() {
     return isReady ? /** @type {const} */ ("up") : Promise.reject();
   }
 
-  const hosts = new Set([location.origin, ...(nodes ? `${dataset.nodes}`.split(" ") : [])]);
-  return Promise.any([...hosts].map(probe)).catch(() => failure);
+  return Promise.any(hosts.map(probe)).catch(() => failure);
 }
 
 /**
@@ -91,7 +95,7 @@ async function checkService(staleMs = 0) {
   const dueAt = performance.now() - staleMs + OUTAGE_MS;
   for (;;) {
     const pause = new Promise((resolve) => setTimeout(resolve, PROBE_MS));
-    const found = await probeService();
+    const found = await probeHosts(nodes?.HOSTS ?? [""]);
     if (found === "up") break;
 
     service.value = performance.now() < dueAt ? "doubtful" : found;
@@ -271,6 +275,14 @@ export async function retry(action, onRetry) {
   }
 }
 
+function startPolling() {
+  // Streams that are held back together count as one failure.
+  if (pollingMs && performance.now() < pollUntil) return;
+
+  pollingMs = Math.min(4 * pollingMs || POLLING_MS, POLLING_MAX_MS);
+  pollUntil = performance.now() + pollingMs;
+}
+
 /** @param {Response} response */
 async function* readEvents(response) {
   const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
@@ -285,18 +297,21 @@ async function* readEvents(response) {
 }
 
 /**
- * Follows a stream, and reconnects if it breaks or stays silent. Polls if a proxy buffers it.
+ * Follows a stream, and reconnects if it breaks or stays silent. Polls if a proxy buffers it, which
+ * shows in a node that answers a probe while the stream has no first event. A slow node can look
+ * the same, so the page tries streams again later. A stream that `isSession` leaves these trials to
+ * the others, because each new one withdraws the agent's offers.
  * @template {keyof Api.Streams} M
  * @param {M} method
  * @param {() => Api.Streams[M]["request"]} buildRequest
  * @param {(message: Api.Streams[M]["response"]) => void} onMessage
- * @param {{ onEnd?: (error?: ApiError) => void, onSummary?: (summary: any) => void, silenceMs?: number }} [options]
+ * @param {{ onEnd?: (error?: ApiError) => void, onSummary?: (summary: any) => void, silenceMs?: number, isSession?: boolean }} [options]
  */
 export function watch(
   method,
   buildRequest,
   onMessage,
-  { onEnd, onSummary, silenceMs = 20_000 } = {},
+  { onEnd, onSummary, silenceMs = 20_000, isSession } = {},
 ) {
   const state = signal(/** @type {"connecting" | "live" | "broken" | "ended"} */ ("connecting"));
   let connection = new AbortController();
@@ -310,23 +325,29 @@ export function watch(
 
   async function follow() {
     // Busy nodes make returning widgets wait.
-    let patienceMs = 0;
+    let queueMs = 0;
 
     for (let attempt = 0, ticket = ""; !isEnded(); attempt++) {
-      const poll = ticket || (performance.now() < pollUntil ? "1" : "");
+      const isPolling = pollingMs && (isSession || performance.now() < pollUntil);
+      const poll = isPolling ? ticket || "1" : "";
       const wakeUp = nodes?.move.next;
       let error = new ApiError({});
+      let isNodeUp = false;
       let isBuffered = false;
       let slackMs = 0;
       let turnMs = 0;
       const sentId = pageId;
-      let watchdog = setTimeout(
-        () => {
-          isBuffered = !poll;
-          connection.abort();
-        },
-        poll ? silenceMs : Math.min(silenceMs, FIRST_EVENT_MS + patienceMs),
-      );
+      const firstMs = poll ? silenceMs : Math.min(silenceMs, FIRST_EVENT_MS * patience + queueMs);
+      const probe = async () => (isNodeUp = (await probeHosts([nodes?.origin ?? ""])) === "up");
+      const probeTimer = poll ? 0 : setTimeout(probe, firstMs / 2);
+      const giveUp = () => {
+        if (!isBuffered) noteTrouble();
+        connection.abort();
+      };
+      let watchdog = setTimeout(() => {
+        isBuffered = isNodeUp;
+        giveUp();
+      }, firstMs);
       connection = new AbortController();
       ticket = "";
       try {
@@ -337,18 +358,20 @@ export function watch(
           if (type === "end" || isEnded()) return;
           if (type === "error") throw new ApiError(data);
           clearTimeout(watchdog);
-          if (type === "alive" && !poll) patienceMs = slackMs = (data.intervalMs ?? 1000) - 1000;
+          clearTimeout(probeTimer);
+          if (!poll) pollingMs = 0;
+          if (type === "alive" && !poll) queueMs = slackMs = (data.intervalMs ?? 1000) - 1000;
           if (type === "alive") turnMs = ((data.streams ?? 1) - 1) * 1000;
-          const limitMs = Math.min(silenceMs, SILENCE_MS + slackMs);
+          const limitMs = Math.min(silenceMs, SILENCE_MS * patience + slackMs);
           const turnAt = (heardAt = performance.now()) + turnMs;
           const expire = () => {
             // Until this stream's turn, the events of the others count for it.
             const leftMs = Math.min(heardAt, turnAt) + limitMs - performance.now();
             // The last timer lets a page that was busy read its events first.
-            watchdog = leftMs > 0 ? setTimeout(expire, leftMs) : setTimeout(reconnect, 500);
+            watchdog = leftMs > 0 ? setTimeout(expire, leftMs) : setTimeout(giveUp, 500);
           };
           watchdog = setTimeout(expire, poll ? silenceMs : limitMs);
-          nodes?.hear(slackMs);
+          nodes?.hear(poll ? POLL_MS : slackMs);
           attempt = 0;
           state.value = "live";
           // A bug in the handler must not look like a network error.
@@ -360,11 +383,13 @@ export function watch(
         error = ApiError.from(cause);
       } finally {
         clearTimeout(watchdog);
+        clearTimeout(probeTimer);
       }
       if (!error.transient || isEnded()) return error;
 
-      if (isBuffered) pollUntil = performance.now() + POLLING_MS;
+      if (isBuffered) startPolling();
       if (isBuffered || ticket) continue;
+      if (!connection.signal.aborted) noteTrouble();
       // The node may not know that the stream is lost, and would go on giving it turns.
       if (state.peek() === "live" && sentId === pageId) pageId = createId();
       if (slackMs && !connection.signal.aborted) await waitTurn(slackMs, connection.signal);

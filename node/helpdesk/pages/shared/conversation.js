@@ -1,7 +1,7 @@
 // The state of one conversation, for visitors and staff. The page feeds it from its stream.
 import { batch, signal } from "@preact/signals";
 import { API, ApiError, call, createId, fetchChecked, retry } from "./api.js";
-import { toDuration } from "./time.js";
+import { patience, toDuration } from "./time.js";
 
 /**
  * A message that the stream has not shown yet.
@@ -298,7 +298,7 @@ export class Conversation {
   /** Returns true if the stream is behind a response. Reconnects unless it catches up soon. */
   #expect = ({ newestNumber = 0 }, internal = false) => {
     const isBehind = () => (internal ? this.notes : this.messages).last < newestNumber;
-    setTimeout(() => isBehind() && this.#onLag(), 5000 + 1000 * Math.random());
+    setTimeout(() => isBehind() && this.#onLag(), 5000 * patience + 1000 * Math.random());
     return isBehind();
   };
 }

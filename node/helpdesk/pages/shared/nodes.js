@@ -1,15 +1,20 @@
 // Chooses the node that the page uses, and gives every node's host the page's cookie.
 // Only a page that has a choice loads this module.
+import { noteTrouble, patience, resetPatience } from "./time.js";
 
 /** A node sends an event each second. It is probed after this time without any. */
 const SILENCE_MS = 1500;
 /** The other nodes are probed too if the answer takes longer than this. */
 const HEAD_START_MS = 300;
 /** A node keeps the page unless it answers this much later than another. */
-const PATIENCE_MS = 500;
+const LEAD_MS = 500;
+/** The pause between the probes of a node that is not ready. */
+const PROBE_PAUSE_MS = 1000;
 /** The longest wait for a node that the page can do without. */
 const OPTIONAL_MS = 2000;
 const PROBE_MS = 5000;
+/** A node counts as recovering for this time after a probe that failed or was slow. */
+const RECOVERY_MS = 30_000;
 /** A working node is left for one whose round trip is shorter by this much. */
 const NEARER_MS = 50;
 const UPKEEP_MS = 30_000;
@@ -18,7 +23,7 @@ const FIRST_READS = /^\/embed\/.*\/(GetWidget|EstimateWait|GetFileOptions)$/;
 const NODES = (document.documentElement.dataset.nodes ?? "").split(" ");
 const HOME = location.origin;
 /** The origins that may hold a cookie. `HOME` may be an address that the nodes share. */
-const HOSTS = [...new Set([HOME, ...NODES])];
+export const HOSTS = [...new Set([HOME, ...NODES])];
 
 /** An event that happens many times. */
 class Occasion {
@@ -63,6 +68,8 @@ let isSearching = true;
 let isSettled = false;
 /** The nodes that lack the newest cookie, each with its ticket. @type {Map<string, string>} */
 const owed = new Map();
+/** The time of each node's last probe that failed or was slow. @type {Map<string, number>} */
+const downAt = new Map();
 /** The last hand-over to each node. @type {Map<string, Promise<void>>} */
 const handOvers = new Map();
 
@@ -139,25 +146,52 @@ export function hear(announcedMs = slackMs) {
 
   slackMs = announcedMs;
   clearTimeout(silenceTimer);
-  silenceTimer = setTimeout(expire, SILENCE_MS);
+  silenceTimer = setTimeout(expire, SILENCE_MS * patience);
+}
+
+/**
+ * Probes a node until it is ready. Throws once `signal` has aborted.
+ * @param {string} node
+ * @param {AbortSignal} signal
+ * @param {() => void} onFailure
+ */
+async function waitReady(node, signal, onFailure) {
+  for (;;) {
+    const askedAt = performance.now();
+    const isReady = (await probe(node, signal).catch(ignore))?.isReady;
+    const isSlow = performance.now() - askedAt > OPTIONAL_MS;
+    if (isSlow || (!isReady && !signal.aborted)) downAt.set(node, performance.now());
+    if (isReady) return node;
+
+    signal.throwIfAborted();
+    onFailure();
+    await sleep(PROBE_PAUSE_MS * patience);
+  }
 }
 
 /** Returns the current node if it works, or else the first other that does. @param {AbortSignal} signal */
 function findWorkingNode(signal) {
   const current = origin;
-  const own = probe(current, signal).then(({ isReady }) => (isReady ? current : Promise.reject()));
-  const failure = new Promise((resolve) => own.catch(resolve));
+  const factor = patience;
+  const failure = new Occasion();
+  const failed = failure.next.then(() => true);
 
   /** @param {string} node */
   async function tryNode(node) {
-    await Promise.race([sleep(HEAD_START_MS), failure]);
-    while (!(await probe(node, signal)).isReady) await sleep(1000);
+    await Promise.race([sleep(HEAD_START_MS * factor), failed]);
+    await waitReady(node, signal, ignore);
     if (owed.has(node)) await handOver(node);
     // A node without the session is the last resort.
     if (owed.has(node)) await sleep(OPTIONAL_MS);
-    await Promise.race([sleep(PATIENCE_MS), failure]);
+    const hasFailed = await Promise.race([sleep(LEAD_MS * factor), failed]);
+
+    // After a pause of the whole cluster, the first node that is back must not get every page.
+    const wasDown = performance.now() - (downAt.get(node) ?? -Infinity) < RECOVERY_MS;
+    if (hasFailed && wasDown) await sleep(PROBE_PAUSE_MS * patience + LEAD_MS);
     return node;
   }
+
+  const own = waitReady(current, signal, () => failure.fire());
   return Promise.any([own, ...NODES.filter((node) => node !== current).map(tryNode)]);
 }
 
@@ -166,11 +200,14 @@ async function checkNode() {
   if (isChecking) return;
   isChecking = true;
   const search = new AbortController();
-  const timer = setTimeout(() => search.abort(), PROBE_MS);
+  const timer = setTimeout(() => search.abort(), PROBE_MS * patience);
+  const startedAt = performance.now();
   const found = await findWorkingNode(search.signal).catch(() => origin);
   clearTimeout(timer);
   search.abort();
   isChecking = false;
+
+  if (performance.now() - startedAt > HEAD_START_MS) noteTrouble();
   hear();
   if (found === origin) return;
 
@@ -245,7 +282,8 @@ const renewTicket = () => send(`${location.pathname}/ticket`, { method: "POST" }
 /** Serves the nodes that were away: they get the cookie, and a near one gets the page back. */
 async function catchUp() {
   if (owed.size) await renewTicket();
-  if (!isSettled) await approachNearest();
+  // The round trips to struggling nodes say nothing about their distance.
+  if (!isSettled && patience === 1) await approachNearest();
 }
 
 /** Starts at a host that has the cookie. The page's own may have been dark when that was set. */
@@ -296,7 +334,10 @@ async function sendTo(node, path, options) {
   if (node !== HOME && headers.get("content-type") === "application/json")
     headers.delete("content-type");
 
-  if (!callsInFlight++ && (slackMs || !streams.size)) hear();
+  // A poll is a stream's way to wait, so its answer may take as long as the stream's next event.
+  const calls = headers.has("meridian-poll") ? 0 : 1;
+  if (!callsInFlight && (slackMs || !streams.size)) hear();
+  callsInFlight += calls;
   try {
     const response = await fetch(node + path, {
       ...options,
@@ -312,7 +353,7 @@ async function sendTo(node, path, options) {
     if (node === origin) checkNode();
     throw error;
   } finally {
-    callsInFlight--;
+    callsInFlight -= calls;
   }
 }
 
@@ -350,6 +391,10 @@ started.then(async (hasSession) => {
   // A widget's first call checks its cookie for a sign-out, and brings the ticket.
   if (hasSession && !location.pathname.startsWith("/embed/")) await renewTicket();
   setInterval(catchUp, UPKEEP_MS);
-  addEventListener("online", catchUp);
+  addEventListener("online", () => {
+    // The trouble belonged to the previous network.
+    resetPatience();
+    catchUp();
+  });
   approachNearest();
 });
