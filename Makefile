@@ -81,6 +81,10 @@ test-failover: $(BUILT) ## time failovers in a browser; ROUNDS=10 FAULTS="killed
 	@$(INSTALL) namespaces pages browser
 	MERIDIAN_BIN=$(PROGRAMS) ROUNDS="$(ROUNDS)" FAULTS="$(FAULTS)" npm run test:failover
 
+test-overload: PROFILE = fast
+test-overload: $(BUILT) ## pause and flood busy nodes, as root; ROUNDS=3 SCENARIOS="restart stall burst"
+	MERIDIAN_BIN=$(PROGRAMS) ROUNDS="$(ROUNDS)" SCENARIOS="$(SCENARIOS)" npm run test:overload
+
 test-kubernetes: test-chart $(BUILT) ## recover real pods, and upgrade them with Helm, as root
 	@$(INSTALL) python
 	@MERIDIAN_BIN=$(PROGRAMS) bash tests/release/deploy/pods.sh

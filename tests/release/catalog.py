@@ -164,6 +164,21 @@ def list_gates(size):
             figures=PAUSES,
         ),
         ReleaseTest(
+            "overload",
+            "busy nodes come back from a restart, a stall and a burst, and nobody loses a chat",
+            size("ROUNDS=1 SCENARIOS=", "CONVERSATIONS=60 SCENARIOS=restart")
+            + " npm run test:overload",
+            (ROOT_USER, size(FAST_PROGRAMS, DEV_PROGRAMS), use_browser("overload")),
+            figures=r"(?<=^== ).*",
+        ),
+        ReleaseTest(
+            "stall",
+            "real pages return to their streams after a stall, and still leave a failed node",
+            "npm run test:stall",
+            (DEV_PROGRAMS, use_browser("overload/stall.js", "outage/chat.js")),
+            figures=r"(?<=^== ).*",
+        ),
+        ReleaseTest(
             "chaos",
             "real nodes survive faults",
             size(
