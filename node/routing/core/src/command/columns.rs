@@ -2,7 +2,7 @@
 
 use super::NewChat;
 use crate::ids::ChatId;
-use crate::model::account::AccountChange;
+use crate::model::account::{AccountChange, AccountRole};
 use crate::model::conversation::MessageBatch;
 
 /// Text that counts against a visitor's storage budget.
@@ -29,7 +29,7 @@ pub enum Wake<'a> {
 
 impl AccountChange {
     /// Returns the streams whose session the change can end. A whole shift signs in within minutes,
-    /// so a sign-in must not wake the streams of others.
+    /// so a link or a sign-in must not wake the streams of others.
     #[deny(
         clippy::wildcard_enum_match_arm,
         clippy::match_wildcard_for_single_variants
@@ -37,11 +37,17 @@ impl AccountChange {
     pub(super) fn find_streams_to_wake<'a>(&self, name: &'a str) -> Option<Wake<'a>> {
         match self {
             // A supervisor who loses their role also loses the sessions that they hold for others.
-            Self::CreateLink { .. } | Self::Delete => Some(Wake::Credentials),
-            // A new session can displace the person's oldest one.
-            Self::SignIn { .. } | Self::RecordSession(_) | Self::EndSession(_) => {
-                Some(Wake::Sessions(name))
+            Self::CreateLink {
+                role: Some(AccountRole::Agent),
+                ..
             }
+            | Self::Delete => Some(Wake::Credentials),
+            // A new address or role ends the person's sessions, and a new session can displace
+            // their oldest one.
+            Self::CreateLink { .. }
+            | Self::SignIn { .. }
+            | Self::RecordSession(_)
+            | Self::EndSession(_) => Some(Wake::Sessions(name)),
             Self::EmailLink | Self::UseSession(_) | Self::SetDisplayName(_) => None,
         }
     }
@@ -134,3 +140,26 @@ macro_rules! read_cell {
 }
 
 pub(super) use {define_columns, read_cell};
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_link_wakes_other_people_only_if_it_can_demote_a_supervisor() {
+        let find_woken = |role| {
+            let link = AccountChange::CreateLink {
+                role,
+                email: Some("ana@example.com".to_owned()),
+                by_operator: true,
+            };
+            link.find_streams_to_wake("ana")
+        };
+
+        for role in [None, Some(AccountRole::Supervisor)] {
+            assert!(matches!(find_woken(role), Some(Wake::Sessions("ana"))));
+        }
+        let demoted = find_woken(Some(AccountRole::Agent));
+        assert!(matches!(demoted, Some(Wake::Credentials)));
+    }
+}
