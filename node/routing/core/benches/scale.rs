@@ -1,6 +1,6 @@
 //! Measures the median decision time at two sizes, and prints the ratio. With the same groups,
-//! O(log n) gives a ratio near 1. Fails if an estimate's cost grows with a team of specialists,
-//! or if a new kind of chat costs much more than a known one.
+//! O(log n) gives a ratio near 1. Fails if the cost of a new chat or of an estimate grows with a
+//! team whose members all differ, or if a new kind of chat costs much more than a known one.
 //!
 //! Run `cargo bench -p meridian-core --bench scale`. Arguments after `--` filter the benchmarks.
 
@@ -10,7 +10,7 @@ use std::hint::black_box;
 
 use meridian_core::command::*;
 use meridian_time::UtcTime;
-use support::mixed_team::{build_chat_with_languages, build_chat_with_skills};
+use support::mixed_team::{build_chat_with_languages, build_chat_with_skills, build_ordinary_chat};
 use support::{CAPACITY, World, agent_id, chat_id, each};
 
 const SAMPLE: usize = 500;
@@ -19,6 +19,10 @@ const LATER: i64 = 40_000_000;
 const WAITING: usize = 4_000;
 /// The most that an estimate's cost may grow for four times the agents.
 const ESTIMATE_RATIO_MAX: f64 = 1.5;
+/// The most that a new chat's cost may grow for ten times the agents of a mixed team.
+const MIXED_RATIO_MAX: f64 = 2.0;
+/// The number of visitors who wait for a mixed team without a free slot.
+const MIXED_LINE: usize = 40;
 /// The size of the team that new kinds of chats meet.
 const MIXED_TEAM: usize = 1_500;
 /// The number of new kinds of chats that are measured.
@@ -149,14 +153,63 @@ fn new_visitor_asks(size: usize) -> f64 {
     let mut world = World::with_busy_specialists(size, WAITING);
     each(SAMPLE, |n| {
         world.apply(Command::Tick);
-        let new = World::new_chat(n, 1);
-        let state = &world.state;
-        black_box(state.estimate_new_chat(&new).expect("an estimate"));
-        black_box(state.estimate_languages(&new).expect("the languages"));
-        black_box(state.has_bot_for(&new));
-        black_box(state.has_free_speaker(&new));
-        black_box(state.list_team(&new));
+        ask_as_widget(&world, &World::new_chat(n, 1));
     })
+}
+
+/// Asks all that a widget asks before a chat.
+fn ask_as_widget(world: &World, new: &NewChat) {
+    let state = &world.state;
+    black_box(state.estimate_new_chat(new).expect("an estimate"));
+    black_box(state.estimate_languages(new).expect("the languages"));
+    black_box(state.has_bot_for(new));
+    black_box(state.has_free_speaker(new));
+    black_box(state.list_team(new));
+}
+
+/// Measures the mean cost of an ordinary day's chats, each with its widget's questions. `prepare`
+/// runs before each chat, and is not measured.
+///
+/// A median of all chats would hide those in English, which most agents can take. So each chat
+/// comes several times, and the result is the mean of their medians.
+fn time_ordinary_chats(mut world: World, prepare: fn(&mut World)) -> f64 {
+    let mut times = vec![Vec::new(); KINDS];
+    for n in 0..KINDS * 7 {
+        let new = NewChat {
+            chat: format!("visitor-{n}").into(),
+            ..build_ordinary_chat(n % KINDS)
+        };
+        prepare(&mut world);
+
+        let asking = each(1, |_| ask_as_widget(&world, &new));
+        times[n % KINDS].push(asking + time_start(&mut world, new));
+    }
+    times.into_iter().map(find_median).sum::<f64>() / KINDS as f64
+}
+
+/// Creates a mixed team in which `chats` chats of an ordinary day are on offer.
+fn build_working_team(size: usize, chats: usize) -> World {
+    let mut world = World::with_mixed_team(size);
+    (0..chats).for_each(|n| world.start(build_ordinary_chat(n)));
+    world
+}
+
+fn chat_finds_mixed_agent(size: usize) -> f64 {
+    time_ordinary_chats(build_working_team(size, size / 4), |_| {})
+}
+
+/// An agent takes a break and returns before each chat, so its widget finds no stored scan.
+fn chat_follows_break(size: usize) -> f64 {
+    time_ordinary_chats(build_working_team(size, size / 4), |world| {
+        world.take_break(1);
+        world.be_available(1);
+    })
+}
+
+fn chat_waits_for_mixed_team(size: usize) -> f64 {
+    let mut world = World::with_waiting_kinds(size, 0);
+    (0..MIXED_LINE).for_each(|n| world.start(build_ordinary_chat(n)));
+    time_ordinary_chats(world, |_| {})
 }
 
 /// Measures the longest hold of the state: the first estimate after the team has changed.
@@ -286,6 +339,18 @@ fn main() {
     for (what, measure) in measures {
         compare_sizes(what, measure, 1_000, 100_000);
     }
+
+    let what = "mixed: a chat finds an agent";
+    let ratio = compare_sizes(what, chat_finds_mixed_agent, 1_000, 10_000);
+    let is_mixed_flat = ratio.is_none_or(|ratio| ratio <= MIXED_RATIO_MAX);
+    let mixed: [(&str, Measure); 2] = [
+        ("mixed: a chat follows a break", chat_follows_break),
+        ("mixed: a chat joins the line", chat_waits_for_mixed_team),
+    ];
+    for (what, measure) in mixed {
+        compare_sizes(what, measure, 1_000, 10_000);
+    }
+    assert!(is_mixed_flat, "a new chat's cost grows with a mixed team");
 
     compare_sizes("an estimate after a change", first_visitor_asks, 250, 1_000);
     let estimates: [(&str, Measure); 2] = [

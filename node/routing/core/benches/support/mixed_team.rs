@@ -16,6 +16,8 @@ const TAGS: [&str; 24] = [
 const SKILLS: usize = 20;
 /// The number of the first chat of a new kind. The chats that fill the team's slots come before.
 const FIRST_KIND: usize = 1_000_000;
+/// The number of the first chat of an ordinary day.
+pub const FIRST_ORDINARY: usize = 2_000_000;
 
 impl World {
     /// Creates `agents` free people at work. Each has a native language and two skills. Most speak
@@ -102,6 +104,25 @@ pub fn build_chat_with_languages(kind: usize) -> NewChat {
         .map(|(region, n)| ((*region).into(), n as u32 % 3 * 360))
         .collect();
     new
+}
+
+/// Returns chat `n` of an ordinary day, from one of three time zones. A third of the visitors want
+/// English, and the others accept it after their own language. Every other chat needs a skill.
+pub fn build_ordinary_chat(n: usize) -> NewChat {
+    let own = 1 + n / 3 % (TAGS.len() - 1);
+    let languages = match n % 3 {
+        0 => list_wanted(&[0]),
+        _ => list_wanted(&[own, 0]),
+    };
+    let mut skills = list_skills(n / 2 % 2, 1);
+    skills.truncate(n % 2);
+
+    NewChat {
+        chat: chat_id(FIRST_ORDINARY + n),
+        languages,
+        skills,
+        ..build_chat_with_languages(n / 5)
+    }
 }
 
 /// Returns a chat in English that needs a skill at a level that no other `kind` below 200 needs.

@@ -201,6 +201,16 @@ impl World {
         });
     }
 
+    /// Sends agent `n` on a break.
+    pub fn take_break(&mut self, n: usize) {
+        self.apply(Command::SetPresence {
+            agent: agent_id(n),
+            epoch: 1,
+            presence: Presence::Break,
+            overtime: false,
+        });
+    }
+
     /// Opens a session for agent `n` and makes them available.
     pub fn come(&mut self, n: usize) {
         self.open(n);
