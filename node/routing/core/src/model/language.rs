@@ -172,3 +172,8 @@ pub(crate) const ENGLISH: &str = "en";
 
 /// The tag of a visitor who names no language. Its distance to every language is 0.
 pub const UNDETERMINED: &str = "und";
+
+/// Returns the subtag that names the language, such as `pt` of `pt-BR`.
+pub(crate) fn first_subtag(tag: &Language) -> &str {
+    tag.as_str().split('-').next().unwrap_or_default()
+}

@@ -10,9 +10,10 @@
 //! set for each fit, and `classes` finds these sets without visiting each agent group.
 //!
 //! A change that may enable a match marks the affected groups in `State::work`. Matching takes the
-//! first chat of each marked chat group, in serving order. That chat compares the first agents of
-//! its eligible agent groups, and is offered to the best by [`AgentRank`]. Each lookup is O(log n).
-//! If no agent has capacity for a chat, the rest of its group is skipped.
+//! first chat of each marked chat group, in serving order. That chat is offered to the best agent
+//! of its eligible agent groups, by [`AgentRank`]. Only a few groups are searched, because
+//! `rank::bound` rules out the others. If no agent has capacity for a chat, the rest of its group
+//! is skipped.
 //!
 //! Matching never looks at an unmarked group. A new rule that holds a chat back must therefore
 //! mark its group when it stops applying. `invariants::matched` finds a forgotten mark.
@@ -41,6 +42,7 @@ use std::collections::BTreeSet;
 use meridian_mutants::{self as mutants, Mutant};
 
 use crate::ids::*;
+use crate::model::eligibility::{Eligibility, Fit};
 use crate::model::reason::DecisionReason;
 use crate::model::*;
 use crate::router::eligibility::relaxation::Conditions;
@@ -48,9 +50,15 @@ use crate::router::rank::AgentRank;
 use crate::router::rank::sun::SunOrder;
 use crate::router::rank::zone::ZoneSurvey;
 use crate::state::index::available_agents::GroupMatch;
-use crate::state::index::group_set::{EligibleGroup, StepFits};
+use crate::state::index::group_set::{EligibleGroup, GroupSet, StepFits};
 use crate::state::index::{AgentGroupId, ChatGroupId, ChatGroupRows};
 use crate::state::{Chat, State};
+
+#[cfg(test)]
+thread_local! {
+    /// The number of agent groups that this thread has searched for their best agent.
+    static SEARCH_COUNT: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
 
 /// The result of searching for an agent.
 pub(crate) enum MatchResult {
@@ -60,6 +68,28 @@ pub(crate) enum MatchResult {
     AllExcluded,
     /// No agent has capacity for this chat group.
     NoCapacity,
+}
+
+impl MatchResult {
+    fn best(&self) -> Option<&AgentRank> {
+        match self {
+            Self::Best(best) => Some(best),
+            Self::AllExcluded | Self::NoCapacity => None,
+        }
+    }
+
+    /// Keeps the better of two results.
+    fn merge(&mut self, other: Self) {
+        let is_better = match (&*self, &other) {
+            (Self::Best(best), Self::Best(new)) if mutants::is_next_build() => new > best,
+            (Self::Best(best), Self::Best(new)) => new < best,
+            (Self::Best(_), _) | (_, Self::NoCapacity) => false,
+            _ => true,
+        };
+        if is_better {
+            *self = other;
+        }
+    }
 }
 
 /// The next chat to match in one chat group and step. Compared in serving order.
@@ -79,6 +109,8 @@ pub(crate) struct MatchContext<'a> {
     /// The current result of the step's dynamic conditions.
     pub conditions: Conditions,
     pub strategy: Strategy,
+    /// True if the caller reads only the best agent's fit.
+    needs_only_fit: bool,
     /// Filled when the first person is ranked; `None` = the customer's zone has no say.
     zones: OnceCell<Option<ZoneSurvey>>,
 }
@@ -89,9 +121,10 @@ impl MatchContext<'_> {
         &self.rows.fits[self.step]
     }
 
-    /// Returns the routes that the step's conditions allow now, best fit first.
-    pub(super) fn open_routes(&self) -> impl Iterator<Item = EligibleGroup> {
-        self.fits().select(|entry| self.conditions.allows(entry))
+    /// Returns the routes that the step's conditions allow now, with their groups, best fit first.
+    pub(super) fn open_routes(&self) -> impl Iterator<Item = &(Eligibility, GroupSet)> {
+        let routes = self.fits().routes().iter();
+        routes.filter(|(entry, _)| self.conditions.allows(entry))
     }
 
     fn takes_turns(&self) -> bool {
@@ -117,9 +150,12 @@ impl State {
     /// the marks.
     pub(super) fn take_affected_heads(&mut self) -> BTreeSet<GroupHead> {
         let mut affected = std::mem::take(&mut self.work.chat_groups);
-        for agent_group in std::mem::take(&mut self.work.agent_groups) {
-            if !mutants::is(Mutant::FreeUnseen) {
-                affected.extend(&self.index.agent_groups[agent_group].chat_groups);
+        let freed = Vec::from_iter(std::mem::take(&mut self.work.agent_groups).iter());
+        if !freed.is_empty() && !mutants::is(Mutant::FreeUnseen) {
+            for (at, eligible) in &self.index.waiting_steps {
+                if freed.iter().any(|id| eligible.contains(*id)) {
+                    affected.insert(*at);
+                }
             }
         }
 
@@ -188,8 +224,21 @@ impl State {
             step,
             conditions: self.evaluate_conditions(rows, step),
             strategy: queue.map_or(Strategy::default(), |q| q.strategy),
+            needs_only_fit: false,
             zones: OnceCell::new(),
         }
+    }
+
+    /// Returns the fit of the best agent for a new chat, without choosing among equal fits.
+    pub(super) fn find_best_fit(&self, chat: &Chat, rows: &ChatGroupRows) -> Option<Fit> {
+        let context = MatchContext {
+            needs_only_fit: true,
+            zones: OnceCell::from(None),
+            ..self.build_match_context(chat, rows, 0)
+        };
+
+        let result = self.find_best_agent(&context, &SunOrder::new(), &[]);
+        result.best().map(|best| best.fit)
     }
 
     /// Returns the best agent for a chat, other than those in `taken`.
@@ -200,58 +249,62 @@ impl State {
         taken: &[AgentRank],
     ) -> MatchResult {
         let own = self.rank_own_agent(context, sun);
-        let mut best = match own.filter(|own| !is_taken(taken, &own.agent)) {
+        let mut result = match own.filter(|own| !is_taken(taken, &own.agent)) {
             Some(own) if !own.shift_ending => return MatchResult::Best(own),
-            own => own,
+            Some(own) => MatchResult::Best(own),
+            None => MatchResult::NoCapacity,
         };
 
-        let mut excluded = false;
-        for row in self.list_ready_routes(context) {
-            // Rows are sorted by fit, so a later one can only beat an agent who is about to leave.
-            let beats_row = |best: &AgentRank| !best.shift_ending && best.fit < row.entry.fit;
-            if best.as_ref().is_some_and(beats_row) {
+        for &(entry, ref groups) in context.open_routes() {
+            // Routes are sorted by fit, so a later one can only beat somebody about to leave.
+            let beats_route = |best: &AgentRank| !best.shift_ending && best.fit < entry.fit;
+            if result.best().is_some_and(beats_route) {
                 break;
             }
+            let Some(ready) = self.select_ready_groups(context, &entry, groups) else {
+                continue;
+            };
 
-            match self.find_best_in_group(context, &row, sun, taken) {
-                MatchResult::Best(head) => {
-                    best = Some(match best {
-                        Some(best) if mutants::is_next_build() => best.max(head),
-                        Some(best) => best.min(head),
-                        None => head,
-                    })
+            for bound in self.list_rank_bounds(context, entry.fit, &ready, sun) {
+                if result
+                    .best()
+                    .is_some_and(|best| bound.is_office_beaten(best))
+                {
+                    break;
                 }
-                MatchResult::AllExcluded => excluded = true,
-                MatchResult::NoCapacity => {}
+
+                for agent_group in ready.iter_shared(bound.office) {
+                    match result.best() {
+                        Some(best) if context.needs_only_fit && !best.shift_ending => {
+                            return result;
+                        }
+                        Some(best) if bound.is_beaten(agent_group, best) => continue,
+                        _ => {}
+                    }
+                    let row = EligibleGroup { entry, agent_group };
+                    result.merge(self.find_best_in_group(context, &row, sun, taken));
+                }
             }
         }
-
-        match best {
-            Some(best) => MatchResult::Best(best),
-            None if excluded => MatchResult::AllExcluded,
-            None => MatchResult::NoCapacity,
-        }
+        result
     }
 
-    /// Returns the open routes, best fit first. Does not visit groups without a free agent.
-    fn list_ready_routes<'a>(
-        &'a self,
-        context: &'a MatchContext<'a>,
-    ) -> impl Iterator<Item = EligibleGroup> {
-        let routes = context.fits().routes().iter();
-        let open = routes.filter(|(entry, _)| context.conditions.allows(entry));
-
-        open.flat_map(|&(entry, ref groups)| {
+    /// Returns those groups of a route in which somebody may be free for a chat, if there are any.
+    fn select_ready_groups(
+        &self,
+        context: &MatchContext,
+        entry: &Eligibility,
+        groups: &GroupSet,
+    ) -> Option<GroupSet> {
+        let summaries = &self.index.summaries;
+        let ready = match context.rows.held_for(context.step, entry) {
             // A hold admits its agent by name, so the other members do not matter.
-            let is_held = context.rows.held_for(context.step, &entry).is_some();
-            let ready = if is_held {
-                groups
-            } else {
-                &self.index.ready_groups
-            };
-            let ids = groups.iter_shared(ready);
-            ids.map(move |agent_group| EligibleGroup { entry, agent_group })
-        })
+            Some(_) => groups,
+            None if context.chat.is_mail() => &summaries.ready_for_mail,
+            None => &summaries.ready,
+        };
+
+        groups.overlaps(ready).then(|| groups.intersect(ready))
     }
 
     /// Ranks the agent that a chat belongs to, if they are eligible and free.
@@ -277,6 +330,9 @@ impl State {
         sun: &SunOrder,
         taken: &[AgentRank],
     ) -> MatchResult {
+        #[cfg(test)]
+        SEARCH_COUNT.set(SEARCH_COUNT.get() + 1);
+
         let chat = context.chat;
         let strategy = context.strategy;
 

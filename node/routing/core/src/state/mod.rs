@@ -39,7 +39,8 @@ use crate::model::*;
 use crate::state::accounts::Accounts;
 use crate::state::blocks::Blocks;
 use crate::state::hooks::HookCursors;
-use crate::state::index::{AgentGroupId, ChatGroupId, Index};
+use crate::state::index::group_set::GroupSet;
+use crate::state::index::{ChatGroupId, Index};
 use crate::state::rejections::RejectionCache;
 
 pub use crate::state::index::QueueCounts;
@@ -109,7 +110,7 @@ pub(crate) struct PendingWork {
     /// Chat groups and steps that had no waiting chat and have one now, or the reverse.
     pub(crate) toggled_steps: BTreeSet<(ChatGroupId, usize)>,
     /// Agent groups in which an agent became available or gained capacity.
-    pub(crate) agent_groups: BTreeSet<AgentGroupId>,
+    pub(crate) agent_groups: GroupSet,
     /// Return times of deferred chats by chat group, cached for one command.
     ///
     /// A group's id is reused, and differs between replicas. An entry must end with its group.

@@ -138,15 +138,16 @@ impl State {
             return Ok(());
         }
         let reach = self.reachable_queues(queue);
-        let agent_groups = reach
-            .iter()
-            .filter_map(|r| self.index.queue_agent_groups.get(&r.queue));
-        let agent_groups = agent_groups
-            .flatten()
-            .map(|(_, b)| &self.index.agent_groups[*b]);
-        let most = agent_groups
-            .filter(|b| !b.members.is_empty())
-            .map(|b| b.key.load_limit(interrupting))
+        let index = &self.index;
+        let serving = index
+            .attributes
+            .select_serving(reach.iter().map(|r| &r.queue));
+        let serving = serving.intersect(&index.summaries.populated);
+        let most = index
+            .attributes
+            .list_load_limits(interrupting)
+            .filter(|(_, groups)| groups.overlaps(&serving))
+            .map(|(limit, _)| limit)
             .max();
         match most {
             Some(most) if weight > most => Err(Reject::Invalid {

@@ -24,11 +24,12 @@ use crate::ids::*;
 use crate::limits::*;
 use crate::model::effect::{Answer, Reject};
 use crate::model::eligibility::POSITION_WEIGHT;
-use crate::model::language::{ENGLISH, LanguageSource, ResolvedLanguage, TextLanguage};
+use crate::model::language::{
+    ENGLISH, LanguageSource, ResolvedLanguage, TextLanguage, first_subtag,
+};
 use crate::model::timeline::EventKind;
 use crate::model::*;
 use crate::router::MatchResult;
-use crate::router::rank::zone::first_subtag;
 use crate::state::{Chat, State};
 
 /// All that is known of a chat's language, before or after its start.

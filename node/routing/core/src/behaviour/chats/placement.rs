@@ -211,10 +211,11 @@ impl State {
         let mut able = team.clone();
         let mut kept = Vec::new();
         let mut unmet = Vec::new();
-        for SkillLevel { skill, level } in wanted.iter().rev() {
-            let highest = attributes.find_highest_level(skill, &able);
+        for (older, SkillLevel { skill, level }) in wanted.iter().enumerate().rev() {
+            let find_level = |among| attributes.find_level_up_to(skill, (*level).max(1), among);
+            let highest = find_level(&able);
             if highest < *level {
-                let reason = match (highest, attributes.find_highest_level(skill, &team)) {
+                let reason = match (highest, find_level(&team)) {
                     (0, 0) => format!("no agent {which} has this skill"),
                     (0, _) => format!("no agent {which} has this skill together with the others"),
                     _ => format!("the highest level of an agent {which} is {highest}"),
@@ -235,7 +236,7 @@ impl State {
 
             let (skill, level) = (skill.clone(), highest.min(*level));
             // A skill that the queue's own steps give up must not push out one that they keep.
-            if !queue.last_step().drop_skills.contains(&skill) {
+            if older > 0 && !queue.last_step().drop_skills.contains(&skill) {
                 able = able.intersect(&attributes.select_skilled(&skill, level));
             }
             kept.insert(0, SkillLevel { skill, level });
@@ -260,11 +261,17 @@ impl State {
                 .index
                 .attributes
                 .select_serving(queues.map(|via| &via.queue));
-            GroupSet::from_iter(serving.iter().filter(|id| {
-                let group = &self.index.agent_groups[*id];
-                let is_other = |member| Some(member) != except;
-                !(filter.people_only && group.key.bot) && group.members.iter().any(is_other)
-            }))
+
+            let mut team = serving.intersect(&self.index.summaries.populated);
+            if filter.people_only {
+                team.remove_all(&self.index.attributes.bots);
+            }
+            if let Some(own) = except.and_then(|agent| self.index.agent_group_of(agent))
+                && self.index.agent_groups[own].members.len() == 1
+            {
+                team.remove(own);
+            }
+            team
         };
 
         if filter.members_only {

@@ -125,21 +125,33 @@ impl State {
         }
 
         let own = find_distance(chat, &self.agents.get(&chosen.agent)?.config.region);
-        let rows = context.open_routes();
-        let rows = rows.take_while(|row| row.entry.fit <= chosen.fit);
-        let others = rows.filter_map(|row| {
-            let group = &self.index.agent_groups[row.agent_group];
-            let agent = group.ready.iter().next()?;
-            let distance = find_distance(chat, &group.key.region);
-            (distance != own && row.entry.fit == chosen.fit).then_some((distance, row, agent))
-        });
+        let index = &self.index;
+        let list_routes = || {
+            let routes = context.open_routes();
+            routes.filter(|(entry, _)| entry.fit == chosen.fit)
+        };
+        let equals: GroupSet = list_routes().map(|(_, groups)| groups).collect();
+        let ready = equals.intersect(&index.summaries.ready);
+
+        let offices = index.attributes.regions.iter();
+        let others = offices
+            .map(|(region, office)| (find_distance(chat, region), office))
+            .filter(|(distance, office)| *distance != own && office.overlaps(&ready));
+        let (least, _) = others.clone().min_by_key(|(distance, _)| *distance)?;
+        let nearest = others.filter(|(distance, _)| *distance == least);
+        let nearest = GroupSet::from_iter(nearest.map(|(_, office)| office)).intersect(&ready);
 
         // Ties go by group key, because the order of ids differs between replicas.
-        let (_, row, agent) = others.min_by_key(|(distance, row, agent)| {
-            let group = &self.index.agent_groups[row.agent_group].key;
-            (*distance, self.load(agent), group)
-        })?;
-        self.evaluate_agent(context, row.agent_group, &[row], agent, sun)
+        let read_load = |id: AgentGroupId| index.summaries.best_keys[id].load;
+        let lowest = nearest.iter().map(read_load).min()?;
+        let agent_group = index
+            .sort_groups(&nearest)
+            .find(|id| read_load(*id) == lowest)?;
+
+        let &(entry, _) = list_routes().find(|(_, groups)| groups.contains(agent_group))?;
+        let agent = index.agent_groups[agent_group].ready.iter().next()?;
+        let row = EligibleGroup { entry, agent_group };
+        self.evaluate_agent(context, agent_group, &[row], agent, sun)
             .ok()
     }
 

@@ -28,7 +28,6 @@ use crate::command::NewChat;
 use crate::ids::*;
 use crate::model::effect::Reject;
 use crate::model::eligibility::{Fit, TRANSLATED};
-use crate::router::MatchResult;
 use crate::state::index::ChatGroupRows;
 use crate::state::index::estimates::{EstimateCache, Rival};
 use crate::state::index::group_set::StepFits;
@@ -167,7 +166,7 @@ impl State {
         let key = self.build_step_key(rows, step);
         let supply = cache
             .supplies
-            .get_or_scan(key.clone(), || Arc::new(self.scan_supply(rows, step)));
+            .get_or_scan(key, || Arc::new(self.scan_supply(rows, step)));
         if supply.slots == 0 {
             return None;
         }
@@ -176,9 +175,7 @@ impl State {
         // Free agents count only at later steps. If one could take the chat now, it would not be
         // waiting.
         let free = if later {
-            cache
-                .free_counts
-                .get_or_scan(key, || self.count_free_agents(&supply))
+            self.count_free_agents(&supply)
         } else {
             0
         };
@@ -229,20 +226,12 @@ impl State {
             || chat.visit.crowded
             || !self.index.heavy.is_empty();
         if is_special {
-            return self.scan_free_fit(chat, rows);
+            return self.find_best_fit(chat, rows);
         }
 
         let key = self.build_step_key(rows, 0);
         let free_fits = &self.index.estimates.free_fits;
-        free_fits.get_or_scan(key, || self.scan_free_fit(chat, rows))
-    }
-
-    fn scan_free_fit(&self, chat: &Chat, rows: &ChatGroupRows) -> Option<Fit> {
-        let context = self.build_match_context(chat, rows, 0);
-        match self.find_best_agent(&context, &self.sun_order(), &[]) {
-            MatchResult::Best(best) => Some(best.fit),
-            MatchResult::AllExcluded | MatchResult::NoCapacity => None,
-        }
+        free_fits.get_or_scan(key, || self.find_best_fit(chat, rows))
     }
 
     /// Returns the next scheduled start of an agent for a chat in line, if none is at work. A
@@ -256,11 +245,8 @@ impl State {
 
     /// Returns true if an agent who is eligible at any step is at work.
     fn is_staffed(&self, rows: &ChatGroupRows) -> bool {
-        let index = &self.index;
-        index.estimates.staffed.get_or_scan(rows.key.clone(), || {
-            let mut eligible = rows.fits.iter().flat_map(StepFits::iter);
-            eligible.any(|row| index.agent_groups[row.agent_group].at_work > 0)
-        })
+        let mut eligible = rows.fits.iter().flat_map(StepFits::routes);
+        eligible.any(|(_, groups)| groups.overlaps(&self.index.summaries.staffed))
     }
 
     /// Returns true if any agent, at work or not, is eligible for the chat at the first step. The
@@ -304,10 +290,8 @@ impl State {
 
     /// Returns true if any agent is a bot.
     pub(super) fn has_bots(&self) -> bool {
-        self.index.estimates.has_bots.get_or_scan((), || {
-            let mut groups = self.index.agent_groups.iter();
-            groups.any(|group| group.key.bot && !group.members.is_empty())
-        })
+        let index = &self.index;
+        index.attributes.bots.overlaps(&index.summaries.populated)
     }
 
     /// Estimates the availability of people, and the wait, for a chat that would start now. Does

@@ -1,7 +1,7 @@
 //! Tells visitors the language that they are served in, and when other languages are available.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use meridian_time::UtcTime;
 
@@ -16,7 +16,6 @@ use crate::model::language::{
     UNDETERMINED,
 };
 use crate::model::*;
-use crate::router::eligibility::default_language::spoken_at;
 use crate::router::eligibility::relaxation::widest_step;
 use crate::state::index::estimates::LanguageKey;
 use crate::state::{Chat, State};
@@ -28,6 +27,7 @@ struct Speakers<'a> {
     rank: Option<u32>,
     /// True if the queue is open and one of them is at work.
     at_work: bool,
+    /// Their shifts. These are only collected, and only read, if `at_work` is false.
     shifts: BTreeSet<Shift<'a>>,
 }
 
@@ -191,12 +191,10 @@ impl State {
             return !chat.is_closed();
         }
         if let Some((group, step)) = self.index.chat_group_of(&chat.id) {
-            let first_speakers = &self.index.estimates.first_speakers;
-            return !first_speakers.get_or_scan((group, step), || {
-                let fits = &self.index.chat_groups[group].fits[step];
-                fits.select(|entry| entry.fit.language < POSITION_WEIGHT)
-                    .any(|row| self.index.agent_groups[row.agent_group].at_work > 0)
-            });
+            let routes = self.index.chat_groups[group].fits[step].routes().iter();
+            return !routes
+                .filter(|(entry, _)| entry.fit.language < POSITION_WEIGHT)
+                .any(|(_, groups)| groups.overlaps(&self.index.summaries.staffed));
         }
 
         match chat.phase {
@@ -222,14 +220,18 @@ impl State {
         let is_open = self.nearest_open_queue(queue).is_some();
 
         let reach = self.reachable_queues(queue);
-        let tags: BTreeSet<_> = reach
-            .iter()
-            .flat_map(|via| self.agent_groups_of(&via.queue))
-            .filter(|group| !is_open || group.at_work == 0)
-            .flat_map(|group| spoken_at(group, Level::Working))
-            .collect();
-        tags.into_iter()
-            .filter_map(|tag| self.rank_tag(&key, widest_step(), None, tag))
+        let index = &self.index;
+        let serving = index
+            .attributes
+            .select_serving(reach.iter().map(|via| &via.queue));
+        let mut absent = serving.intersect(&index.summaries.populated);
+        if is_open {
+            absent.remove_all(&index.summaries.staffed);
+        }
+
+        let spoken = index.attributes.list_spoken(Level::Working, &absent);
+        spoken
+            .filter_map(|(tag, _)| self.rank_tag(&key, widest_step(), None, tag))
             .any(|rank| rank < RELATED)
     }
 
@@ -324,24 +326,28 @@ impl State {
         };
         let level = queue.last_step().language_level.max(Level::Working);
         let is_open = self.nearest_open_queue(queue).is_some();
-        let groups = self.groups_apart_from_language(key, |reach| {
+        let able = self.select_apart_from_language(key, |reach| {
             reach.conditions.iter().all(|c| self.condition_holds(c))
         });
+        let index = &self.index;
+        let able = able.intersect(&index.summaries.populated);
 
-        let mut by_tag = BTreeMap::new();
-        for group in groups {
-            for language in spoken_at(group, level) {
-                let speakers = by_tag.entry(language).or_insert_with(|| Speakers {
-                    language,
-                    rank: None,
-                    at_work: false,
-                    shifts: BTreeSet::new(),
-                });
-                speakers.at_work |= is_open && group.at_work > 0;
-                speakers.shifts.extend(group.shifts());
+        let mut forms = Vec::new();
+        for (language, groups) in index.attributes.list_spoken(level, &able) {
+            let at_work = is_open && groups.overlaps(&index.summaries.staffed);
+            let mut shifts = BTreeSet::new();
+            if !at_work {
+                shifts.extend(groups.iter().flat_map(|id| index.agent_groups[id].shifts()));
             }
+
+            forms.push(Speakers {
+                language,
+                rank: None,
+                at_work,
+                shifts,
+            });
         }
-        by_tag.into_values().collect()
+        forms
     }
 
     /// Merges each entry into the first one that has a form of the same language.

@@ -1,4 +1,4 @@
-//! Scans the agent groups for the supply of a chat group, and for the chats that compete for it.
+//! Adds up the supply of a chat group, and finds the chats that compete for it.
 
 use crate::limits::ESTIMATE_GROUPS_MAX;
 use crate::state::State;
@@ -11,20 +11,32 @@ impl State {
     pub(super) fn scan_supply(&self, rows: &ChatGroupRows, step: usize) -> Supply {
         let index = &self.index;
         let conditions = self.evaluate_conditions(rows, step);
-        let allowed = rows.fits[step].select(|entry| conditions.allows(entry));
+        let routes = rows.fits[step].routes().iter();
 
         let mut agent_groups = GroupSet::default();
         let mut slots = 0;
-        for row in allowed {
-            let agent_group = &index.agent_groups[row.agent_group];
-            let at_work = match rows.held_for(step, &row.entry) {
-                Some(agent) => usize::from(index.at_work(agent)),
-                None => agent_group.at_work,
-            };
-            let room = agent_group.key.load_limit(rows.key.interrupting) / rows.key.weight;
-            if at_work > 0 && room > 0 && !agent_groups.contains(row.agent_group) {
-                agent_groups.insert(row.agent_group);
-                slots += at_work as u64 * u64::from(room);
+        for (entry, groups) in routes.filter(|(entry, _)| conditions.allows(entry)) {
+            let held = rows.held_for(step, entry);
+            if held.is_some_and(|agent| !index.at_work(agent)) {
+                continue;
+            }
+
+            // A group that has several routes counts once.
+            let mut staffed = groups.intersect(&index.summaries.staffed);
+            staffed.remove_all(&agent_groups);
+            for (limit, equals) in index.attributes.list_load_limits(rows.key.interrupting) {
+                let room = limit / rows.key.weight;
+                if room == 0 || !staffed.overlaps(equals) {
+                    continue;
+                }
+
+                let added = staffed.intersect(equals);
+                let at_work = match held {
+                    Some(_) => 1,
+                    None => index.summaries.members_at_work.sum(&added),
+                };
+                slots += at_work * u64::from(room);
+                agent_groups.insert_all(&added);
             }
         }
 
@@ -50,26 +62,16 @@ impl State {
     ) -> Option<Vec<(ChatGroupId, usize)>> {
         let index = &self.index;
         let own = index.chat_group_ids.get(&rows.key).copied();
-        let awaiting = agent_groups
+        let is_rival = |id| Some(id) != own && !index.chat_groups[id].key.backlog;
+
+        let rivals: Vec<_> = index
+            .waiting_steps
             .iter()
-            .flat_map(|id| &index.agent_groups[id].chat_groups);
-
-        let mut seen_steps: Vec<Vec<usize>> = vec![Vec::new(); index.chat_groups.len()];
-        let mut rivals = Vec::new();
-        for &(chat_group, step) in awaiting {
-            if seen_steps[chat_group].contains(&step) {
-                continue;
-            }
-            seen_steps[chat_group].push(step);
-
-            if Some(chat_group) != own && !index.chat_groups[chat_group].key.backlog {
-                rivals.push((chat_group, step));
-            }
-            if rivals.len() > ESTIMATE_GROUPS_MAX {
-                return None;
-            }
-        }
-        Some(rivals)
+            .filter(|((id, _), eligible)| is_rival(*id) && eligible.overlaps(agent_groups))
+            .map(|(at, _)| *at)
+            .take(ESTIMATE_GROUPS_MAX + 1)
+            .collect();
+        (rivals.len() <= ESTIMATE_GROUPS_MAX).then_some(rivals)
     }
 
     /// Measures the capacity that a rival shares with the agent groups of a supply.
@@ -80,24 +82,16 @@ impl State {
             shared_capacity: 0,
             capacity: 0,
         };
+        let slots = &self.index.summaries.slots;
         for (_, groups) in self.index.chat_groups[chat_group].fits[step].routes() {
-            for id in groups.iter() {
-                let agent_group = &self.index.agent_groups[id];
-                let capacity = agent_group.at_work as u64 * u64::from(agent_group.key.capacity);
-                rival.capacity += capacity;
-                if suppliers.contains(id) {
-                    rival.shared_capacity += capacity;
-                }
-            }
+            rival.capacity += slots.sum(groups);
+            rival.shared_capacity += slots.sum(&groups.intersect(suppliers));
         }
         rival
     }
 
     /// Counts the agents of a supply who can take a chat now.
     pub(super) fn count_free_agents(&self, supply: &Supply) -> u64 {
-        let groups = supply.agent_groups.iter_shared(&self.index.ready_groups);
-        groups
-            .map(|id| self.index.agent_groups[id].ready.len() as u64)
-            .sum()
+        self.index.summaries.members_ready.sum(&supply.agent_groups)
     }
 }

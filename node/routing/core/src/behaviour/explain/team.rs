@@ -7,7 +7,9 @@ use crate::command::NewChat;
 use crate::ids::*;
 use crate::limits::SHOWN_TEAM_MAX;
 use crate::model::Agent;
+use crate::model::eligibility::Eligibility;
 use crate::state::index::ChatGroupRows;
+use crate::state::index::group_set::GroupSet;
 use crate::state::{Chat, State};
 
 impl State {
@@ -53,26 +55,44 @@ impl State {
     /// Returns the first agents at work who are eligible at a step, by fit and then by id.
     fn scan_team(&self, rows: &ChatGroupRows, step: usize) -> Vec<AgentId> {
         let conditions = self.evaluate_conditions(rows, step);
-        let mut ranked = BTreeSet::new();
-        for row in rows.fits[step].iter() {
-            let via = &rows.steps[step].reach[usize::from(row.entry.reach)].queue;
-            if !conditions.allows(&row.entry) || self.is_restricted(via) {
-                continue;
+        let is_shown = |entry: &Eligibility| {
+            let via = &rows.steps[step].reach[usize::from(entry.reach)].queue;
+            conditions.allows(entry) && !self.is_restricted(via)
+        };
+
+        let mut team = Vec::new();
+        let routes = rows.fits[step].routes();
+        for equals in routes.chunk_by(|(a, _), (b, _)| a.fit == b.fit) {
+            let shown = equals.iter().filter(|(entry, _)| is_shown(entry));
+            self.extend_team(&mut team, &shown.map(|(_, groups)| groups).collect());
+            if team.len() == SHOWN_TEAM_MAX {
+                break;
             }
-
-            let members = self.index.agent_groups[row.agent_group].members.iter();
-            let shown = members
-                .filter(|id| self.index.at_work(id) && !self.agents[*id].config.name.is_empty())
-                .take(SHOWN_TEAM_MAX);
-            ranked.extend(shown.map(|id| (row.entry.fit, id)));
         }
+        team
+    }
 
-        // An agent can be eligible by several routes.
-        let mut seen = BTreeSet::new();
-        let team = ranked.into_iter().map(|(_, id)| id);
-        team.filter(|id| seen.insert(*id))
-            .take(SHOWN_TEAM_MAX)
-            .cloned()
-            .collect()
+    /// Fills a team with the named agents at work in some groups, smallest id first.
+    fn extend_team(&self, team: &mut Vec<AgentId>, groups: &GroupSet) {
+        let index = &self.index;
+        let missing = SHOWN_TEAM_MAX - team.len();
+
+        let mut first = BTreeSet::new();
+        for group in groups.iter_shared(&index.summaries.staffed) {
+            for id in &index.agent_groups[group].members {
+                if first.len() == missing && first.last() < Some(&id) {
+                    break;
+                }
+                // An agent can be eligible by several routes, and so be in the team already.
+                let has_name = !self.agents[id].config.name.is_empty();
+                if has_name && index.at_work(id) && !team.contains(id) {
+                    first.insert(id);
+                }
+                if first.len() > missing {
+                    first.pop_last();
+                }
+            }
+        }
+        team.extend(first.into_iter().cloned());
     }
 }

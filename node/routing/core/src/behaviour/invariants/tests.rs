@@ -518,9 +518,17 @@ fn cached_eligibility() {
     let world = InvariantFixture::with_active_chat();
     assert_violation(world, unsorted, "10: the index of sorted agent groups");
 
-    let all_ready = |state: &mut State| state.index.ready_groups.insert(0);
+    let all_ready = |state: &mut State| state.index.summaries.ready.insert(0);
     let world = InvariantFixture::with_active_chat();
-    assert_violation(world, all_ready, "10: the index of ready agent groups");
+    assert_violation(world, all_ready, "10: the index of summaries");
+
+    let roomy = |state: &mut State| state.index.summaries.free_slots.set(0, 9);
+    let world = InvariantFixture::with_active_chat();
+    assert_violation(world, roomy, "10: the index of summaries");
+
+    let unlinked = |state: &mut State| state.index.waiting_steps.clear();
+    let world = InvariantFixture::with_active_chat();
+    assert_violation(world, unlinked, "10: the index of eligible chat groups");
 }
 
 #[test]

@@ -122,9 +122,9 @@ impl State {
 
     fn find_next_mail(&self, agent: &AgentId) -> Option<MailRank> {
         let index = &self.index;
-        let eligible = &index.agent_groups[index.agent_group_of(agent)?].chat_groups;
+        let eligible = index.list_steps_awaiting(index.agent_group_of(agent)?);
         let held = index.held.get(agent).into_iter().flatten();
-        let steps: BTreeSet<_> = eligible.iter().chain(held).copied().collect();
+        let steps: BTreeSet<_> = eligible.chain(held.copied()).collect();
 
         steps
             .into_iter()

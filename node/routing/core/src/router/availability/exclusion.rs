@@ -182,12 +182,13 @@ impl State {
         }
 
         let place = (self.sort_key(chat), chat.id.clone());
-        let eligible = self.index.agent_groups[agent_group].chat_groups.iter();
-        let held = self.index.held.get(agent).into_iter().flatten();
-        let mut heavier = eligible
-            .chain(held)
-            .filter(|at| self.index.heavy.contains(at))
-            .filter(|(chat_group, _)| self.index.chat_groups[*chat_group].key.weight > chat.weight);
+        let index = &self.index;
+        let held = index.held.get(agent);
+        let mut heavier = index.heavy.iter().filter(|at| {
+            index.chat_groups[at.0].key.weight > chat.weight
+                && (index.waiting_steps[*at].contains(agent_group)
+                    || held.is_some_and(|held| held.contains(*at)))
+        });
 
         heavier.any(|&(chat_group, step)| {
             let head = self.index.head(chat_group, step, None);

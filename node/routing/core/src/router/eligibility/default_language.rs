@@ -7,9 +7,8 @@ use std::collections::BTreeSet;
 
 use crate::ids::*;
 use crate::model::eligibility::{ChatGroup, ReachableQueue};
-use crate::model::language::ENGLISH;
+use crate::model::language::{ENGLISH, first_subtag};
 use crate::model::*;
-use crate::router::rank::zone::first_subtag;
 use crate::state::State;
 use crate::state::index::AgentGroupRows;
 use crate::state::index::group_set::GroupSet;
@@ -38,23 +37,23 @@ impl State {
     }
 
     fn has_members(&self, groups: &GroupSet) -> bool {
-        let mut groups = groups.iter().map(|id| &self.index.agent_groups[id]);
-        groups.any(|group| !group.members.is_empty())
+        groups.overlaps(&self.index.summaries.populated)
     }
 
     /// Returns English if at least half of the agents speak it, and otherwise their most common
     /// language. Regional forms count as one language, and the first group's form stands for it.
     fn find_common_language(&self, groups: &GroupSet, level: Level) -> Option<&Language> {
         let index = &self.index;
+        let members = &index.summaries.members;
         let select_speakers = |primary: &str| {
             let is_form = |tag: &Language| first_subtag(tag) == primary;
             groups.intersect(&index.attributes.select_speakers(level, is_form))
         };
-        let count_speakers = |primary: &str| index.count_members(&select_speakers(primary));
+        let count_speakers = |primary: &str| members.sum(&select_speakers(primary));
 
         let mut others = groups.clone();
         let english = others.take_shared(&select_speakers(ENGLISH));
-        let primary = if index.count_members(&english) >= index.count_members(&others) {
+        let primary = if members.sum(&english) >= members.sum(&others) {
             ENGLISH
         } else {
             let spoken = BTreeSet::from_iter(index.attributes.speakers.keys().map(first_subtag));

@@ -6,10 +6,9 @@ use crate::limits::{
 };
 use crate::model::eligibility::ChatGroup;
 use crate::model::language::{
-    ChatLanguage, ENGLISH, LanguageSource, ResolvedLanguage, UNDETERMINED,
+    ChatLanguage, ENGLISH, LanguageSource, ResolvedLanguage, UNDETERMINED, first_subtag,
 };
 use crate::model::*;
-use crate::router::rank::zone::first_subtag;
 use crate::state::{Chat, State};
 
 impl Chat {

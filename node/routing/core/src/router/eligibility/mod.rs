@@ -19,9 +19,8 @@ use crate::model::eligibility::{
     AgentGroup, ChatGroup, DEFAULT_LANGUAGE, Eligibility, FALLBACK, Fit, HoldScope, HoldTarget,
     Ineligibility, POSITION_WEIGHT, RELATED, ReachableQueue, ResolvedStep, TRANSLATED, Tier,
 };
-use crate::model::language::{ENGLISH, ResolvedLanguage};
+use crate::model::language::{ENGLISH, ResolvedLanguage, first_subtag};
 use crate::model::*;
-use crate::router::rank::zone::first_subtag;
 use crate::state::{Chat, State};
 
 #[cfg(test)]

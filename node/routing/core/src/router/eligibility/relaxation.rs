@@ -347,10 +347,11 @@ impl State {
     /// Returns true if any agent of the tier is at work, free or not.
     fn is_tier_staffed(&self, rows: &ChatGroupRows, step: usize, tier: u16, blocked: u64) -> bool {
         let is_open = |e: &Eligibility| e.fit.tier == tier && blocked & (1 << e.reach) == 0;
-        let mut open = rows.fits[step].select(is_open);
+        let routes = rows.fits[step].routes().iter();
+        let mut open = routes.filter(|(entry, _)| is_open(entry));
         match &rows.steps[step].tiers[usize::from(tier)].only {
             HoldScope::Agent(agent) => open.next().is_some() && self.index.at_work(agent),
-            _ => open.any(|r| self.index.agent_groups[r.agent_group].at_work > 0),
+            _ => open.any(|(_, groups)| groups.overlaps(&self.index.summaries.staffed)),
         }
     }
 

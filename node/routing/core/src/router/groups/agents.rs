@@ -7,7 +7,7 @@ use meridian_time::UtcTime;
 
 use crate::ids::*;
 use crate::model::eligibility::AgentGroup;
-use crate::state::index::available_agents::AvailableAgents;
+use crate::state::index::available_agents::{AvailableAgents, BestKeys};
 use crate::state::index::{
     AgentGroupId, AgentGroupRows, AgentRow, Deadline, move_deadline, remove_member,
 };
@@ -38,9 +38,6 @@ impl State {
             if let Some(ready) = &row.ready {
                 agent_group.ready.remove(id, ready);
             }
-            if agent_group.ready.is_empty() {
-                self.index.ready_groups.remove(row.agent_group);
-            }
             if let Some(count) = agent_group.schedules.get_mut(&row.schedule) {
                 *count -= 1;
                 if *count == 0 {
@@ -50,6 +47,7 @@ impl State {
             if let Some(schedule) = &row.schedule {
                 remove_member(&mut self.index.by_schedule, schedule, id);
             }
+            self.index.summarise_group(row.agent_group);
         }
         self.index_personal_schedule(id);
         let Some(agent) = self.agents.get(id) else {
@@ -73,6 +71,7 @@ impl State {
         let rows = &mut self.index.agent_groups[agent_group];
         rows.members.insert(id.clone());
         *rows.schedules.entry(schedule.clone()).or_default() += 1;
+        self.index.summarise_group(agent_group);
         if let Some(schedule) = &schedule {
             self.index
                 .by_schedule
@@ -150,8 +149,8 @@ impl State {
             schedules: BTreeMap::new(),
             ready: AvailableAgents::default(),
             at_work: 0,
-            chat_groups: BTreeSet::new(),
         });
+        self.index.summaries.best_keys.push(BestKeys::default());
         agent_group
     }
 

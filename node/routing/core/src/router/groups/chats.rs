@@ -79,10 +79,6 @@ impl State {
             .filter(|(_, row)| row.chat_group.is_some())
             .map(|(id, _)| id.clone())
             .collect();
-        // The links go first, which spares each chat the search for its own.
-        for agent_group in &mut self.index.agent_groups {
-            agent_group.chat_groups.clear();
-        }
         for id in &waiting {
             self.unindex_chat(id);
         }
@@ -93,6 +89,7 @@ impl State {
         index.free_chat_group_ids.clear();
         self.work.due.clear();
         index.estimates.clear();
+        index.waiting_steps.clear();
         index.heavy.clear();
         index.held.clear();
         index.held_group_counts.clear();
@@ -142,17 +139,16 @@ impl State {
             deadlines.push((since + next.after, Deadline::NextStep(id.clone())));
         }
 
-        // Agents link only to steps that have chats, so a free agent never visits an empty one.
+        // Only steps that have chats are listed, so a free agent never visits an empty one.
         if rows.waiting[step].is_empty() {
             self.work.toggle_step(at, step);
+            let eligible = index.waiting_steps.entry((at, step)).or_default();
             for (entry, groups) in rows.fits[step].routes() {
                 if let Some(agent) = rows.held_for(step, entry) {
                     let held = index.held.entry(agent.clone()).or_default();
                     held.insert((at, step));
-                    continue;
-                }
-                for id in groups.iter() {
-                    index.agent_groups[id].chat_groups.insert((at, step));
+                } else {
+                    eligible.insert_all(groups);
                 }
             }
             if rows.key.weight > 1 {
@@ -177,9 +173,10 @@ impl State {
         let index = &self.index;
         let rows = &index.chat_groups[chat_group];
         if rows.key.weight > 1 {
-            let ready = |r: &EligibleGroup| !index.agent_groups[r.agent_group].ready.is_empty();
-            let fits = rows.fits[step].iter().filter(ready);
-            self.work.agent_groups.extend(fits.map(|r| r.agent_group));
+            for (_, groups) in rows.fits[step].routes() {
+                let ready = groups.intersect(&index.summaries.ready);
+                self.work.agent_groups.insert_all(&ready);
+            }
         }
     }
 
@@ -215,16 +212,12 @@ impl State {
             return;
         }
 
-        for (entry, groups) in rows.fits[step].routes() {
+        for (entry, _) in rows.fits[step].routes() {
             if let Some(agent) = rows.held_for(step, entry) {
                 remove_member(&mut index.held, agent, &(chat_group, step));
-                continue;
-            }
-            for id in groups.iter() {
-                let linked = &mut index.agent_groups[id].chat_groups;
-                linked.remove(&(chat_group, step));
             }
         }
+        index.waiting_steps.remove(&(chat_group, step));
         index.heavy.remove(&(chat_group, step));
         self.work.toggle_step(chat_group, step);
 
@@ -269,7 +262,7 @@ impl State {
         }
         (rows.steps, rows.fits, rows.waiting) = Default::default();
         index.free_chat_group_ids.push(chat_group);
-        index.estimates.clear_by_group_id();
+        index.estimates.clear_supplies();
         self.work.due.remove(&chat_group);
     }
 
@@ -327,14 +320,13 @@ impl State {
             for (step, fits) in found.iter().enumerate() {
                 for (entry, groups) in fits.routes() {
                     rows.fits[step].insert(*entry, groups);
-                }
-                if rows.waiting[step].is_empty() {
-                    continue;
-                }
 
-                for row in fits.select(|entry| rows.held_for(step, entry).is_none()) {
-                    let agent_group = &mut self.index.agent_groups[row.agent_group];
-                    agent_group.chat_groups.insert((id, step));
+                    let eligible = self.index.waiting_steps.get_mut(&(id, step));
+                    if let Some(eligible) = eligible
+                        && rows.held_for(step, entry).is_none()
+                    {
+                        eligible.insert_all(groups);
+                    }
                 }
             }
         }

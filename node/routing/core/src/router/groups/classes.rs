@@ -143,7 +143,7 @@ impl State {
 
     /// Selects the agent groups that meet every requirement of the last step except the language.
     /// Considers the queues that `is_reached` accepts. Includes groups without members.
-    pub(in crate::router) fn select_apart_from_language(
+    pub(crate) fn select_apart_from_language(
         &self,
         chat_group: &ChatGroup,
         is_reached: impl Fn(&ReachableQueue) -> bool,

@@ -12,6 +12,7 @@ use crate::limits::{SHIFT_ENDING_MS, TAKEOVER_LEFT_MS_MIN};
 use crate::model::roster::build_personal_schedule;
 use crate::model::*;
 use crate::state::index::available_agents::{AgentOrderings, ReadyRow};
+use crate::state::index::group_set::GroupSet;
 use crate::state::index::{ChatGroupId, Deadline, Index, move_deadline, remove_member};
 use crate::state::{Entity, EntityKey, PendingWork, State};
 
@@ -31,7 +32,7 @@ impl State {
             orders: self.required_orderings(),
             ..Index::default()
         };
-        self.work.agent_groups.clear();
+        self.work.agent_groups = GroupSet::default();
         self.work.chat_groups.clear();
         self.work.due.clear();
 
@@ -124,7 +125,9 @@ impl State {
             return;
         };
         let at_work_changed = row.at_work != at_work;
-        if row.ready != ready {
+        let ready_changed = row.ready != ready;
+        let group_id = row.agent_group;
+        if ready_changed {
             index.estimates.clear_free_agents();
             let agent_group = &mut index.agent_groups[row.agent_group];
             if let Some(old) = &row.ready {
@@ -141,11 +144,6 @@ impl State {
                     let held = index.held.get(id).into_iter().flatten();
                     self.work.chat_groups.extend(held);
                 }
-            }
-            if agent_group.ready.is_empty() {
-                index.ready_groups.remove(row.agent_group);
-            } else {
-                index.ready_groups.insert(row.agent_group);
             }
             row.ready = ready;
         }
@@ -170,6 +168,9 @@ impl State {
                 index.nodes.entry(node).or_default().insert(id.clone());
             }
         }
+        if ready_changed {
+            index.summarise_group(group_id);
+        }
         if at_work_changed {
             self.set_at_work(id, at_work);
         }
@@ -190,8 +191,9 @@ impl State {
         }
 
         row.at_work = at_work;
-        index.estimates.clear();
-        let agent_group = &mut index.agent_groups[row.agent_group];
+        index.estimates.clear_staff();
+        let group_id = row.agent_group;
+        let agent_group = &mut index.agent_groups[group_id];
         let key = agent_group.key.clone();
         if at_work {
             agent_group.at_work += 1;
@@ -201,14 +203,14 @@ impl State {
             let held = index.held.get(id).into_iter().flatten();
             self.work.chat_groups.extend(held);
             if agent_group.at_work == 0 {
-                let tiers = |(chat_group, step): &&(ChatGroupId, usize)| {
+                let tiers = |(chat_group, step): &(ChatGroupId, usize)| {
                     index.chat_groups[*chat_group].steps[*step].tiers.len() > 1
                 };
-                self.work
-                    .chat_groups
-                    .extend(agent_group.chat_groups.iter().filter(tiers));
+                let awaiting = index.list_steps_awaiting(group_id);
+                self.work.chat_groups.extend(awaiting.filter(tiers));
             }
         }
+        index.summarise_group(group_id);
 
         let mut left = Vec::new();
         // A bot must not keep a queue without people from overflowing.

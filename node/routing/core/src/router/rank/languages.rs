@@ -1,17 +1,13 @@
 //! Counts an agent's other languages, so that the speakers of scarce ones stay free.
 
 use crate::ids::*;
+use crate::model::language::first_subtag;
 use crate::model::*;
+use crate::state::index::attributes::ByLevel;
 use crate::state::{Chat, State};
 
-/// The numbers of an agent's languages besides a chat's, by level. Compared field by field, so no
-/// number of weak languages outweighs a fluent one.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct OtherLanguages {
-    fluent: u8,
-    working: u8,
-    translated: u8,
-}
+/// The numbers of an agent's languages besides a chat's, by level.
+pub(crate) type OtherLanguages = ByLevel<u8>;
 
 impl State {
     /// Counts the languages that an agent could serve instead of a chat's. `spoken` is sorted.
@@ -31,11 +27,7 @@ impl State {
             if served.is_some_and(|tag| self.has_form(forms, tag)) {
                 continue;
             }
-            match forms.iter().map(|(_, level)| *level).max() {
-                Some(Level::Translated) => others.translated += 1,
-                Some(Level::Working) => others.working += 1,
-                _ => others.fluent += 1,
-            }
+            *others.select_best(forms) += 1;
         }
         others
     }
@@ -48,7 +40,6 @@ impl State {
 
     /// Returns true for two forms with the same first subtag. Most pairs thus need no locale data.
     fn is_same_language(&self, a: &Language, b: &Language) -> bool {
-        a.as_str().split('-').next() == b.as_str().split('-').next()
-            && self.form_distance(&[], a, b).is_some()
+        first_subtag(a) == first_subtag(b) && self.form_distance(&[], a, b).is_some()
     }
 }

@@ -1,5 +1,6 @@
 //! Ranks the agents who are eligible for a chat and available.
 
+mod bound;
 mod languages;
 pub(crate) mod sun;
 pub(crate) mod zone;
@@ -12,14 +13,16 @@ use crate::model::reason::DecisionReason;
 use crate::model::*;
 use crate::router::MatchContext;
 use crate::router::rank::languages::OtherLanguages;
-use crate::router::rank::sun::SunOrder;
+use crate::router::rank::sun::{SunOrder, find_place};
 use crate::router::rank::zone::ZoneRank;
 use crate::state::State;
 use crate::state::index::AgentGroupId;
-use crate::state::index::available_agents::ReadyKey;
+use crate::state::index::available_agents::{ReadyKey, measure_occupancy};
 use crate::state::index::group_set::EligibleGroup;
 
 /// The rank of an eligible agent for a chat. Compared field by field; smaller is better.
+///
+/// [`bound`] compares the same fields in the same order, so change both together.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct AgentRank {
     /// True if the agent's working day is about to end, unless the chat returns to them.
@@ -109,14 +112,14 @@ impl State {
             shift_ending,
             sticky: 1,
             fit: row.entry.fit,
-            zone: self.rank_zone(context, group, strategy_key),
+            zone: self.rank_zone(context, row.agent_group, strategy_key),
             strategy_key,
             languages: if context.takes_turns() {
                 OtherLanguages::default()
             } else {
                 self.count_other_languages(context.chat, &group.languages)
             },
-            sun: sun.get(&group.region).copied().unwrap_or(usize::MAX),
+            sun: find_place(sun, &group.region),
             idle_since,
             agent,
             via: context.via(row).clone(),
@@ -133,8 +136,7 @@ impl State {
     ) -> u64 {
         match strategy {
             Strategy::LeastOccupied | Strategy::MostSkilled => {
-                u64::from(load) * 1000
-                    / u64::from(self.index.agent_groups[agent_group].key.capacity)
+                measure_occupancy(load, self.index.agent_groups[agent_group].key.capacity)
             }
             Strategy::LongestIdle => idle_since.as_millis() as u64,
             Strategy::RoundRobin | Strategy::Weighted => *turn,

@@ -11,6 +11,11 @@ use crate::state::State;
 /// The place of each region in sun order, 0 the best. Regions that tie share a place.
 pub type SunOrder = BTreeMap<RegionId, usize>;
 
+/// Returns the place of a region in sun order. An unknown region comes last.
+pub(super) fn find_place(sun: &SunOrder, region: &RegionId) -> usize {
+    sun.get(region).copied().unwrap_or(usize::MAX)
+}
+
 impl State {
     /// Returns true if a region is inside its working hours, and not closed.
     pub(crate) fn region_at_work(&self, region: &RegionId) -> bool {

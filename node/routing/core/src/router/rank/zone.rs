@@ -13,8 +13,8 @@
 //! - the office as a whole is clearly busier than the others, or
 //! - the chat would take one of the last free slots for another of the agent's languages.
 //!
-//! A [`ZoneSurvey`] counts the slots for the last two once per match. It reads the eligible agent
-//! groups, as matching does, and no single agent.
+//! A [`ZoneSurvey`] counts the slots for the last two once per match. It adds up the index's
+//! summaries, and visits no single agent.
 //!
 //! # Rejected alternatives
 //! The benchmark's week has about the same service levels with each of these.
@@ -28,11 +28,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::ids::{Language, RegionId};
-use crate::model::eligibility::AgentGroup;
-use crate::model::{Level, Strategy};
+use crate::ids::RegionId;
+use crate::model::Strategy;
+use crate::model::language::first_subtag;
 use crate::router::MatchContext;
-use crate::state::index::AgentGroupRows;
+use crate::state::index::AgentGroupId;
 use crate::state::index::group_set::GroupSet;
 use crate::state::{Chat, State};
 
@@ -65,27 +65,42 @@ pub(crate) struct ZoneSurvey {
     offices: BTreeMap<RegionId, SlotCount>,
     /// The distance of the nearest of these offices.
     nearest: u32,
-    /// The first subtags of the languages that this chat would leave short of free slots.
-    scarce_languages: Vec<String>,
+    /// The groups that are fluent in a language that this chat would leave short of free slots.
+    scarce: GroupSet,
+}
+
+/// The part of a [`ZoneRank`] that all people of an office share.
+#[derive(Clone, Copy)]
+pub(super) struct OfficeZone {
+    distance: u32,
+    is_nearest: bool,
+    is_busy: bool,
+    /// False if the strategy ignores the load.
+    counts_load: bool,
+}
+
+impl OfficeZone {
+    #[inline]
+    pub fn rank(self, strategy_key: u64, is_scarce: bool) -> ZoneRank {
+        let is_favoured = self.is_nearest && !is_scarce && !self.is_busy;
+
+        ZoneRank {
+            load: match (self.counts_load, is_favoured) {
+                (false, _) => 0,
+                (true, true) => strategy_key,
+                (true, false) => strategy_key + AGENT_LEAD_MAX,
+            },
+            is_scarce,
+            is_office_busy: self.is_busy,
+            distance: self.distance,
+        }
+    }
 }
 
 #[derive(Clone, Copy, Default)]
 struct SlotCount {
     used: u64,
     total: u64,
-}
-
-impl SlotCount {
-    fn from_group(group: &AgentGroupRows) -> Self {
-        let total = group.at_work as u64 * u64::from(group.key.capacity);
-        let used = total.saturating_sub(group.ready.count_free_slots(group.key.capacity));
-        Self { used, total }
-    }
-
-    fn add(&mut self, other: Self) {
-        self.used += other.used;
-        self.total += other.total;
-    }
 }
 
 impl ZoneSurvey {
@@ -96,10 +111,6 @@ impl ZoneSurvey {
         // One slot is not a pile, although it is a large share of a small office.
         own.used.saturating_sub(1) * 1000 > (others + OFFICE_LEAD_MAX) * own.total
     }
-
-    fn is_scarce(&self, group: &AgentGroup) -> bool {
-        list_fluent_languages(group).any(|own| self.scarce_languages.iter().any(|tag| tag == own))
-    }
 }
 
 impl State {
@@ -108,31 +119,42 @@ impl State {
     pub(super) fn rank_zone(
         &self,
         context: &MatchContext,
-        group: &AgentGroup,
+        id: AgentGroupId,
         strategy_key: u64,
     ) -> ZoneRank {
-        if group.bot {
-            return ZoneRank::default();
-        }
-        let Some(survey) = context.zones.get_or_init(|| self.survey_zones(context)) else {
+        let group = &self.index.agent_groups[id].key;
+        let Some(office) = self.assess_office(context, &group.region, group.bot) else {
             return ZoneRank::default();
         };
 
-        let distance = find_distance(context.chat, &group.region);
-        let is_scarce = survey.is_scarce(group);
-        let is_office_busy = survey.is_office_busy(&group.region);
-        let is_favoured = distance == survey.nearest && !is_scarce && !is_office_busy;
+        let survey = self.find_survey(context);
+        office.rank(strategy_key, survey.is_some_and(|s| s.scarce.contains(id)))
+    }
 
-        ZoneRank {
-            load: match context.strategy {
-                Strategy::LongestIdle => 0,
-                _ if is_favoured => strategy_key,
-                _ => strategy_key + AGENT_LEAD_MAX,
-            },
-            is_scarce,
-            is_office_busy,
-            distance,
+    /// Returns the standing of an office's people or bots; `None` if the zone has no say.
+    pub(super) fn assess_office(
+        &self,
+        context: &MatchContext,
+        region: &RegionId,
+        is_bot: bool,
+    ) -> Option<OfficeZone> {
+        if is_bot {
+            return None;
         }
+
+        let survey = self.find_survey(context)?;
+        let distance = find_distance(context.chat, region);
+        Some(OfficeZone {
+            distance,
+            is_nearest: distance == survey.nearest,
+            is_busy: survey.is_office_busy(region),
+            counts_load: context.strategy != Strategy::LongestIdle,
+        })
+    }
+
+    fn find_survey<'a>(&self, context: &'a MatchContext) -> Option<&'a ZoneSurvey> {
+        let survey = context.zones.get_or_init(|| self.survey_zones(context));
+        survey.as_ref()
     }
 
     /// Returns `None` if the strategy takes turns, or no office at work is nearer than another.
@@ -142,41 +164,55 @@ impl State {
             return None;
         }
 
+        let summaries = &self.index.summaries;
+        let eligible: GroupSet = context.open_routes().map(|(_, groups)| groups).collect();
+        let mut people = eligible.intersect(&summaries.staffed);
+        people.remove_all(&self.index.attributes.bots);
+
         let mut survey = ZoneSurvey::default();
-        let mut languages = BTreeMap::<&str, SlotCount>::new();
-        for group in self.list_staffed_groups(context) {
-            let slots = SlotCount::from_group(group);
-            let office = survey.offices.entry(group.key.region.clone());
-            office.or_default().add(slots);
-            survey.all.add(slots);
-            for language in list_fluent_languages(&group.key) {
-                languages.entry(language).or_default().add(slots);
-            }
+        let offices = self.index.attributes.regions.iter();
+        for (region, office) in offices.filter(|(_, office)| office.overlaps(&people)) {
+            let groups = office.intersect(&people);
+            let total = summaries.slots.sum(&groups);
+            let used = total - summaries.free_slots.sum(&groups);
+
+            survey
+                .offices
+                .insert(region.clone(), SlotCount { used, total });
+            survey.all.used += used;
+            survey.all.total += total;
         }
 
         let mut distances = survey.offices.keys().map(|id| find_distance(chat, id));
         survey.nearest = distances.clone().min()?;
         distances.find(|distance| *distance > survey.nearest)?;
 
-        // Sparing the chat's own language would favour its weakest speakers.
-        if let Some((first, _)) = context.rows.key.languages.first() {
-            languages.remove(first_subtag(first));
-        }
-        let needed = u64::from(chat.weight) + SPARE_SLOTS_MIN;
-        languages.retain(|_, slots| slots.total - slots.used < needed);
-        survey.scarce_languages = languages.into_keys().map(str::to_owned).collect();
+        survey.scarce = self.select_scarce_speakers(context, &people);
         Some(survey)
     }
 
-    /// Returns the eligible groups that have people at work, each once.
-    fn list_staffed_groups(&self, context: &MatchContext) -> Vec<&AgentGroupRows> {
-        let routes = context.fits().routes().iter();
-        let open = routes.filter(|(entry, _)| context.conditions.allows(entry));
-        let ids: GroupSet = open.map(|(_, groups)| groups).collect();
+    /// Selects the fluent speakers of the languages for which a chat would leave `people` too few
+    /// free slots.
+    fn select_scarce_speakers(&self, context: &MatchContext, people: &GroupSet) -> GroupSet {
+        let summaries = &self.index.summaries;
+        let ready = people.intersect(&summaries.ready);
+        let needed = u64::from(context.chat.weight) + SPARE_SLOTS_MIN;
+        let has_enough = |speakers: &GroupSet| {
+            let mut free = 0;
+            ready.iter_shared(speakers).any(|id| {
+                free += summaries.free_slots.get(id);
+                free >= needed
+            })
+        };
 
-        let groups = ids.iter().map(|id| &self.index.agent_groups[id]);
-        groups
-            .filter(|group| group.at_work > 0 && !group.key.bot)
+        // Sparing the chat's own language would favour its weakest speakers.
+        let own = context.rows.key.languages.first();
+        let own = own.map(|(tag, _)| first_subtag(tag));
+        let languages = self.index.attributes.languages.iter();
+        languages
+            .filter(|(language, _)| Some(language.as_str()) != own)
+            .map(|(_, speakers)| &speakers.fluent)
+            .filter(|speakers| speakers.overlaps(people) && !has_enough(speakers))
             .collect()
     }
 }
@@ -187,18 +223,4 @@ pub(crate) fn find_distance(chat: &Chat, region: &RegionId) -> u32 {
     let mut distances = chat.visit.zone_distances.iter();
     let found = distances.find(|(id, _)| id == region);
     found.map_or(u32::MAX, |(_, minutes)| *minutes)
-}
-
-/// Returns the first subtags of a group's fluent languages, each once.
-fn list_fluent_languages(group: &AgentGroup) -> impl Iterator<Item = &str> {
-    let spoken = &group.languages;
-    spoken
-        .chunk_by(|(a, _), (b, _)| first_subtag(a) == first_subtag(b))
-        .filter(|forms| forms.iter().any(|(_, level)| *level >= Level::Fluent))
-        .map(|forms| first_subtag(&forms[0].0))
-}
-
-/// Returns the subtag that names the language, such as `pt` of `pt-BR`.
-pub(crate) fn first_subtag(tag: &Language) -> &str {
-    tag.as_str().split('-').next().unwrap_or_default()
 }

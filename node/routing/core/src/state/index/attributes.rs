@@ -7,6 +7,7 @@ use super::group_set::GroupSet;
 use crate::ids::*;
 use crate::model::Level;
 use crate::model::eligibility::AgentGroup;
+use crate::model::language::first_subtag;
 
 /// The agent groups by each attribute of their keys. Includes the groups without members.
 #[derive(Clone, Debug, Default)]
@@ -23,6 +24,10 @@ pub(crate) struct AttributeIndex {
     /// Groups by queue, then by their rank in it.
     ranks: BTreeMap<QueueId, BTreeMap<u32, GroupSet>>,
     pub speakers: BTreeMap<Language, BTreeMap<SpeakerKind, GroupSet>>,
+    /// Groups by the first subtag of a language, and then by their best level in any of its forms.
+    pub languages: BTreeMap<String, ByLevel<GroupSet>>,
+    /// The number of `languages` that each group has, by group id.
+    pub language_counts: Vec<ByLevel<u8>>,
     /// Groups with their levels. These are lists, because there may be as many skills as agents.
     skills: BTreeMap<SkillId, Vec<(AgentGroupId, u32)>>,
 }
@@ -32,6 +37,27 @@ pub(crate) struct AttributeIndex {
 pub(crate) struct SpeakerKind {
     pub level: Level,
     pub bot: bool,
+}
+
+/// One value for each level that the ranking tells apart. Compared field by field, so no number of
+/// weak languages outweighs a fluent one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ByLevel<T> {
+    /// The value for fluent and native speakers.
+    pub fluent: T,
+    pub working: T,
+    pub translated: T,
+}
+
+impl<T> ByLevel<T> {
+    /// Returns the value for the best level among some forms of a language.
+    pub fn select_best(&mut self, forms: &[(Language, Level)]) -> &mut T {
+        match forms.iter().map(|(_, level)| *level).max() {
+            Some(Level::Translated) => &mut self.translated,
+            Some(Level::Working) => &mut self.working,
+            _ => &mut self.fluent,
+        }
+    }
 }
 
 impl AttributeIndex {
@@ -70,6 +96,19 @@ impl AttributeIndex {
             let skilled = self.skills.entry(skill.clone()).or_default();
             skilled.push((id, *level));
         }
+
+        let mut counts = ByLevel::default();
+        let spoken = &key.languages;
+        for forms in spoken.chunk_by(|(a, _), (b, _)| first_subtag(a) == first_subtag(b)) {
+            let language = first_subtag(&forms[0].0).to_owned();
+            add(self
+                .languages
+                .entry(language)
+                .or_default()
+                .select_best(forms));
+            *counts.select_best(forms) += 1;
+        }
+        self.language_counts.push(counts);
     }
 
     /// Returns the groups that serve a queue, as one set for each rank.
@@ -84,8 +123,31 @@ impl AttributeIndex {
 
     /// Returns the groups whose load limit admits a chat of `weight`.
     pub fn select_large_enough(&self, weight: u32, interrupting: bool) -> GroupSet {
-        let limits = (interrupting, weight)..=(interrupting, u32::MAX);
-        self.load_limits.range(limits).map(|(_, set)| set).collect()
+        let limits = self.list_load_limits(interrupting);
+        let large = limits.filter(|(limit, _)| *limit >= weight);
+        large.map(|(_, groups)| groups).collect()
+    }
+
+    /// Returns each load limit for a chat, lowest first, with the groups that have it.
+    pub fn list_load_limits(&self, interrupting: bool) -> impl Iterator<Item = (u32, &GroupSet)> {
+        let limits = (interrupting, 0)..=(interrupting, u32::MAX);
+        let sets = self.load_limits.range(limits);
+        sets.map(|((_, limit), groups)| (*limit, groups))
+    }
+
+    /// Returns each tag that some groups speak at `level` or better, in order, with those groups.
+    pub fn list_spoken<'a>(
+        &'a self,
+        level: Level,
+        among: &GroupSet,
+    ) -> impl Iterator<Item = (&'a Language, GroupSet)> {
+        self.speakers.iter().filter_map(move |(tag, kinds)| {
+            let able = kinds.iter().filter(|(kind, _)| kind.level >= level);
+            let speakers = GroupSet::from_iter(able.map(|(_, groups)| groups));
+            speakers
+                .overlaps(among)
+                .then(|| (tag, speakers.intersect(among)))
+        })
     }
 
     /// Returns the groups that speak an accepted tag at `level` or better.
@@ -103,11 +165,19 @@ impl AttributeIndex {
         self.skills.get(skill).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns the highest level of a skill among some groups; 0 = none of them has it.
-    pub fn find_highest_level(&self, skill: &SkillId, among: &GroupSet) -> u32 {
-        let skilled = self.list_skilled(skill).iter();
-        let inside = skilled.filter(|(id, _)| among.contains(*id));
-        inside.map(|(_, level)| *level).max().unwrap_or(0)
+    /// Returns the highest level of a skill among some groups, but at most `wanted`; 0 = none of
+    /// them has it.
+    pub fn find_level_up_to(&self, skill: &SkillId, wanted: u32, among: &GroupSet) -> u32 {
+        let mut highest = 0;
+        for &(id, level) in self.list_skilled(skill) {
+            if among.contains(id) {
+                highest = highest.max(level);
+            }
+            if highest >= wanted {
+                return wanted;
+            }
+        }
+        highest
     }
 
     /// Returns the groups that have a skill at `level` or better.

@@ -32,6 +32,25 @@ pub(crate) struct AgentOrderings {
 /// or pass for a strategy that takes turns, and otherwise 0.
 pub(crate) type ReadyKey = (bool, u64, UtcTime, AgentId);
 
+/// The best value of each sort key among the available agents of a group. The values may be those
+/// of different agents. For every strategy, no agent of the group ranks before them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct BestKeys {
+    /// True if the working day of all the agents is about to end.
+    pub shift_ending: bool,
+    pub load: u32,
+    /// The share of the capacity that `load` takes, in thousandths.
+    pub occupancy: u64,
+    pub idle_since: UtcTime,
+    pub turn: u64,
+    pub pass: u64,
+}
+
+/// Returns the share of a capacity that a load takes, in thousandths.
+pub(crate) fn measure_occupancy(load: u32, capacity: u32) -> u64 {
+    u64::from(load) * 1000 / u64::from(capacity)
+}
+
 /// The available agents of a group, bucketed by load, full queues and whether they pull mail.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AvailableAgents {
@@ -118,6 +137,34 @@ impl AvailableAgents {
             u64::from(capacity.saturating_sub(*load)) * bucket.idle.len() as u64
         });
         free.sum()
+    }
+
+    /// Returns true if an agent gets offers for mail.
+    pub fn takes_mail(&self) -> bool {
+        self.buckets.keys().any(|(_, _, pulls_mail)| !pulls_mail)
+    }
+
+    /// Returns the best sort keys of the agents, each of whom has `capacity`. Reads only the first
+    /// agent of each bucket.
+    pub fn find_best_keys(&self, capacity: u32) -> BestKeys {
+        let Some(&(load, ..)) = self.buckets.keys().next() else {
+            return BestKeys::default();
+        };
+        let list_firsts = |strategy| {
+            let buckets = self.buckets.values();
+            buckets.filter_map(move |bucket| bucket.sorted_by(strategy).first())
+        };
+        let find_least = |strategy| list_firsts(strategy).map(|key| key.1).min();
+        let idle_since = list_firsts(Strategy::LongestIdle).map(|key| key.2).min();
+
+        BestKeys {
+            shift_ending: list_firsts(Strategy::LongestIdle).all(|key| key.0),
+            load,
+            occupancy: measure_occupancy(load, capacity),
+            idle_since: idle_since.unwrap_or_default(),
+            turn: find_least(Strategy::RoundRobin).unwrap_or(0),
+            pass: find_least(Strategy::Weighted).unwrap_or(0),
+        }
     }
 
     /// Returns the best agent with at most `load_max` load who is below their limit for `queue`.

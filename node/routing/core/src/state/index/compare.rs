@@ -52,8 +52,8 @@ impl Index {
         };
         differ("ready agents", ready(self) == ready(other))?;
         let mut groups = self.agent_groups.iter().enumerate();
-        let is_listed = groups.all(|(id, b)| self.ready_groups.contains(id) != b.ready.is_empty());
-        differ("ready agent groups", is_listed)?;
+        let is_summarised = groups.all(|(id, b)| self.summaries.describes(id, b));
+        differ("summaries of agent groups", is_summarised)?;
         let is_sorted = self.agent_group_ids.values().eq(&self.agent_group_order);
         differ("sorted agent groups", is_sorted)?;
         let waiting = |i: &Index| {
@@ -67,9 +67,13 @@ impl Index {
         differ("chat groups", waiting(self) == waiting(other))?;
         let reach = |i: &Index| {
             let keys = i.chat_group_keys();
-            let some = i.agent_groups.iter().filter(|b| !b.members.is_empty());
-            some.map(|b| (b.key.clone(), name_steps(&keys, &b.chat_groups)))
-                .collect::<BTreeMap<_, _>>()
+            let named = i.waiting_steps.iter().map(|((id, step), eligible)| {
+                let groups = i
+                    .sort_groups(eligible)
+                    .map(|b| i.agent_groups[b].key.clone());
+                ((keys[id].clone(), *step), Vec::from_iter(groups))
+            });
+            named.collect::<BTreeMap<_, _>>()
         };
         differ("eligible chat groups", reach(self) == reach(other))?;
         let heavy = |i: &Index| name_steps(&i.chat_group_keys(), &i.heavy);

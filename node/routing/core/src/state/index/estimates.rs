@@ -12,7 +12,8 @@
 //! |---|---|
 //! | an agent's free capacity | the results about free agents |
 //! | a step of a chat group gets its first chat, or loses its last | the supplies |
-//! | the people at work, a shift, the configuration, or the minute | everything |
+//! | the people at work | everything but the rows of chat groups |
+//! | a shift, the configuration, or the minute | everything |
 //!
 //! Messages and the length of a line remove nothing. Overflow conditions are part of the keys.
 //!
@@ -46,19 +47,12 @@ pub(crate) struct EstimateCache {
     /// The rows of chat groups that are not in the index.
     pub rows: Memo<ChatGroup, Arc<ChatGroupRows>, ESTIMATE_ROWS_MAX>,
     pub supplies: Memo<StepKey, Arc<Supply>>,
-    /// The number of free agents in a supply.
-    pub free_counts: Memo<StepKey, u64>,
     /// The fit of the best free agent.
     pub free_fits: Memo<StepKey, Option<Fit>>,
     pub teams: Memo<StepKey, Vec<AgentId>>,
-    /// True if an eligible agent of any step is at work.
-    pub staffed: Memo<ChatGroup, bool>,
     pub next_shifts: Memo<ChatGroup, ReturnTime>,
-    /// True if an eligible agent at work speaks the first language of a chat group.
-    pub first_speakers: Memo<(ChatGroupId, usize), bool>,
     pub language_estimates: Memo<LanguageKey, LanguageEstimate>,
     pub language_choices: Memo<LanguageKey, LanguageChoice>,
-    pub has_bots: Memo<(), bool>,
 }
 
 impl EstimateCache {
@@ -67,21 +61,23 @@ impl EstimateCache {
         *self = Self::default();
     }
 
+    /// Removes the results that depend on the people at work. Eligibility does not.
+    pub fn clear_staff(&mut self) {
+        let rows = std::mem::take(&mut self.rows);
+        *self = Self {
+            rows,
+            ..Self::default()
+        };
+    }
+
     /// Removes the results that depend on the free capacity of agents.
     pub fn clear_free_agents(&mut self) {
-        self.free_counts = Memo::default();
         self.free_fits = Memo::default();
     }
 
-    /// Removes the results that depend on the set of chat groups with waiting chats.
+    /// Removes the results that name chat groups with waiting chats, by ids that others may get.
     pub fn clear_supplies(&mut self) {
         self.supplies = Memo::default();
-    }
-
-    /// Removes the results that name a chat group by its id, which another group may get.
-    pub fn clear_by_group_id(&mut self) {
-        self.supplies = Memo::default();
-        self.first_speakers = Memo::default();
     }
 }
 

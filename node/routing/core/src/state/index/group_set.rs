@@ -21,6 +21,15 @@ impl GroupSet {
         }
     }
 
+    /// Inserts or removes a group.
+    pub fn set(&mut self, id: AgentGroupId, is_member: bool) {
+        if is_member {
+            self.insert(id);
+        } else {
+            self.remove(id);
+        }
+    }
+
     /// Adds all groups of another set.
     pub fn insert_all(&mut self, other: &Self) {
         self.grow_to(other.0.len());
@@ -29,12 +38,17 @@ impl GroupSet {
         }
     }
 
+    /// Removes the groups that are in another set.
+    pub fn remove_all(&mut self, other: &Self) {
+        for (word, taken) in self.0.iter_mut().zip(&other.0) {
+            *word &= !taken;
+        }
+    }
+
     /// Removes the groups that are in another set, and returns them.
     pub fn take_shared(&mut self, other: &Self) -> Self {
         let shared = self.intersect(other);
-        for (word, taken) in self.0.iter_mut().zip(&shared.0) {
-            *word ^= taken;
-        }
+        self.remove_all(&shared);
         shared
     }
 
@@ -56,6 +70,12 @@ impl GroupSet {
     /// Returns true if a group is in both sets.
     pub fn overlaps(&self, other: &Self) -> bool {
         self.0.iter().zip(&other.0).any(|(a, b)| a & b != 0)
+    }
+
+    /// Returns the number of groups that are in both sets.
+    pub fn count_shared(&self, other: &Self) -> u64 {
+        let words = self.0.iter().zip(&other.0);
+        words.map(|(a, b)| u64::from((a & b).count_ones())).sum()
     }
 
     /// Returns true if every group is in the other set too.
@@ -128,6 +148,37 @@ impl Iterator for GroupIds<'_> {
     }
 }
 
+/// A number for each agent group, stored so that the sum over a set takes 64 groups at a time.
+///
+/// Set `n` has the groups whose number has bit `n`. A group with 5 is thus in sets 0 and 2, and
+/// adds 1 + 4 to a sum.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct GroupCounts(Vec<GroupSet>);
+
+impl GroupCounts {
+    pub fn set(&mut self, id: AgentGroupId, count: u64) {
+        while count >> self.0.len() != 0 {
+            self.0.push(GroupSet::default());
+        }
+        for (bit, groups) in self.0.iter_mut().enumerate() {
+            groups.set(id, (count >> bit) & 1 == 1);
+        }
+    }
+
+    pub fn get(&self, id: AgentGroupId) -> u64 {
+        let bits = self.0.iter().enumerate();
+        bits.map(|(bit, groups)| u64::from(groups.contains(id)) << bit)
+            .sum()
+    }
+
+    /// Returns the sum of the numbers of some groups.
+    pub fn sum(&self, among: &GroupSet) -> u64 {
+        let bits = self.0.iter().enumerate();
+        bits.map(|(bit, groups)| groups.count_shared(among) << bit)
+            .sum()
+    }
+}
+
 /// An agent group that is eligible for a chat group, with its route.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct EligibleGroup {
@@ -186,14 +237,28 @@ impl StepFits {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
+    use std::collections::{BTreeMap, BTreeSet};
 
-    use proptest::collection::btree_set;
+    use proptest::collection::{btree_set, vec};
     use proptest::prelude::*;
 
-    use super::GroupSet;
+    use super::{GroupCounts, GroupSet};
 
     proptest! {
+        #[test]
+        fn counts_add_up_to_their_last_values(
+            changes in vec((0..150_usize, 0..300_u64), 0..100),
+            ids in btree_set(0..200_usize, 0..99),
+        ) {
+            let mut counts = GroupCounts::default();
+            changes.iter().for_each(|(id, count)| counts.set(*id, *count));
+
+            let last = BTreeMap::from_iter(changes);
+            let sum: u64 = ids.iter().filter_map(|id| last.get(id)).sum();
+            prop_assert_eq!(counts.sum(&ids.into_iter().collect()), sum);
+            prop_assert!(last.iter().all(|(id, count)| counts.get(*id) == *count));
+        }
+
         #[test]
         fn sets_of_unequal_lengths_act_as_ordered_sets(
             a in btree_set(0..200_usize, 0..6), b in btree_set(0..200_usize, 0..300),

@@ -29,6 +29,7 @@ pub(crate) mod available_agents;
 mod compare;
 pub(crate) mod estimates;
 pub(crate) mod group_set;
+mod summaries;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -43,6 +44,7 @@ use crate::state::index::attributes::AttributeIndex;
 use crate::state::index::available_agents::{AgentOrderings, AvailableAgents, ReadyRow};
 use crate::state::index::estimates::EstimateCache;
 use crate::state::index::group_set::{GroupSet, StepFits};
+use crate::state::index::summaries::GroupSummaries;
 
 /// Added to the sort key of mail. It is far above any time.
 pub(crate) const BACKLOG_KEY_OFFSET: i64 = 1 << 60;
@@ -142,12 +144,14 @@ pub(crate) struct Index {
     /// The ids of all agent groups, ordered by group key.
     pub agent_group_order: Vec<AgentGroupId>,
     pub attributes: AttributeIndex,
-    /// Agent groups with a member who may be offered a chat now.
-    pub ready_groups: GroupSet,
+    pub summaries: GroupSummaries,
     pub chat_group_ids: BTreeMap<ChatGroup, ChatGroupId>,
     pub chat_groups: Vec<ChatGroupRows>,
     /// Ids of freed chat groups, for reuse.
     pub free_chat_group_ids: Vec<ChatGroupId>,
+    /// Chat groups and steps with waiting chats, each with its eligible agent groups. A route that
+    /// is held for one agent is in `held` instead.
+    pub waiting_steps: BTreeMap<(ChatGroupId, usize), GroupSet>,
     /// Chat groups and steps with waiting chats of more than one unit.
     pub heavy: BTreeSet<(ChatGroupId, usize)>,
     /// Chat groups and steps with waiting chats that are held for an agent.
@@ -209,8 +213,6 @@ pub(crate) struct AgentGroupRows {
     pub ready: AvailableAgents,
     /// Number of members at work, free or not.
     pub at_work: usize,
-    /// Chat groups and steps with a waiting chat that this group is eligible for.
-    pub chat_groups: BTreeSet<(ChatGroupId, usize)>,
 }
 
 #[derive(Clone, Debug)]
@@ -285,12 +287,15 @@ impl Index {
     /// Returns the groups of a set that have members, by key. All replicas agree on this order.
     pub(crate) fn sort_groups(&self, groups: &GroupSet) -> impl Iterator<Item = AgentGroupId> {
         let ids = self.agent_group_order.iter().copied();
-        ids.filter(|id| groups.contains(*id) && !self.agent_groups[*id].members.is_empty())
+        ids.filter(|id| groups.contains(*id) && self.summaries.populated.contains(*id))
     }
-    /// Returns the number of agents in a set of groups.
-    pub(crate) fn count_members(&self, groups: &GroupSet) -> usize {
-        let sizes = groups.iter().map(|id| self.agent_groups[id].members.len());
-        sizes.sum()
+    /// Returns the chat groups and steps with a waiting chat that an agent group is eligible for.
+    pub(crate) fn list_steps_awaiting(
+        &self,
+        agent_group: AgentGroupId,
+    ) -> impl Iterator<Item = (ChatGroupId, usize)> + use<'_> {
+        let steps = self.waiting_steps.iter();
+        steps.filter_map(move |(at, eligible)| eligible.contains(agent_group).then_some(*at))
     }
     /// Returns the agent's row if they can take a chat now.
     pub(crate) fn ready_row(&self, agent: &AgentId) -> Option<&ReadyRow> {
