@@ -9,6 +9,9 @@
 //! ends once all batches in flight are answered, or at a time limit. So a lone write leaves at
 //! once, and batches grow with the load. The limit is longer under [`WritePressure`].
 //!
+//! A write that is in no hurry can wait for [`Driver::wait_next_batch`]. It then joins that batch,
+//! and costs no packets and no fsync of its own.
+//!
 //! A batch is forwarded, stamped, proposed and retried as one. It is not a transaction: each
 //! command has its own log entry and its own result. A retry may commit a command again, so each
 //! needs a request id or must be idempotent. Concurrent writes have no fixed order.
@@ -21,7 +24,7 @@
 
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::stream::FuturesUnordered;
@@ -30,7 +33,7 @@ use meridian_proto::peer::v1::forwarded_request::Request as LeaderRequest;
 use meridian_proto::peer::v1::{CommandBatch, CommandResult};
 use meridian_raft::{NodeId, WRITE_OVERDUE};
 use meridian_runtime::spawn_task;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::yield_now;
 use tokio::time::timeout;
 
@@ -62,14 +65,18 @@ struct PendingWrite {
 pub(super) struct WriteGatherer {
     // Unbounded, because each write has passed the fair queue.
     writes: mpsc::UnboundedSender<PendingWrite>,
+    /// Signals that a batch is about to leave.
+    departure: Arc<Notify>,
 }
 
 impl WriteGatherer {
     /// Starts the task on the current runtime.
     pub(super) fn start(driver: Weak<Driver>, permits: FairWriteQueue) -> Self {
         let (writes, queue) = mpsc::unbounded_channel();
+        let departure = Arc::new(Notify::new());
         spawn_task(gather_batches(
             queue,
+            departure.clone(),
             move || permits.pressure(),
             move |batch| {
                 // A panic must fail one batch, not all later writes.
@@ -77,7 +84,7 @@ impl WriteGatherer {
                 sent.catch_unwind().map(drop)
             },
         ));
-        Self { writes }
+        Self { writes, departure }
     }
 
     /// Commits a command with the next batch, and waits until this replica has applied it. Releases
@@ -101,6 +108,7 @@ impl WriteGatherer {
 /// Passes batches to `send` until the queue closes, and drives the futures that it returns.
 async fn gather_batches<F: Future<Output = ()>>(
     mut queue: mpsc::UnboundedReceiver<PendingWrite>,
+    departure: Arc<Notify>,
     read_pressure: impl Fn() -> WritePressure,
     send: impl Fn(Vec<PendingWrite>) -> F,
 ) {
@@ -114,8 +122,10 @@ async fn gather_batches<F: Future<Output = ()>>(
             first = queue.recv() => first,
         };
         let Some(first) = first else { return };
+        departure.notify_waiters();
         if queue.is_empty() {
-            // tokio runs this task right after the first sender, even if others are ready.
+            // tokio runs this task right after the first sender, even if others are ready, such as
+            // those that were just notified.
             yield_now().await;
         }
 
@@ -160,6 +170,14 @@ async fn send_batch(driver: Weak<Driver>, batch: Vec<PendingWrite>) {
 }
 
 impl Driver {
+    /// Waits until this node is about to send a batch of writes, which may be never.
+    ///
+    /// A write that follows at once joins that batch if it comes from the node's own runtime and
+    /// skips the fair queue. Otherwise it leaves with a later one.
+    pub async fn wait_next_batch(&self) {
+        self.gatherer.departure.notified().await;
+    }
+
     /// Retries the whole batch across leader changes. Each command has a request id, or is
     /// idempotent.
     async fn commit_batch(&self, batch: &[PendingWrite]) -> Result<BatchResults, WriteError> {
@@ -208,13 +226,14 @@ impl Driver {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use parking_lot::Mutex;
     use tokio::time::{Instant, sleep, sleep_until};
 
     use super::WritePressure::{Calm, Slow};
     use super::*;
+
+    /// The arrival of a write that waits for the next batch from the start.
+    const WITH_NEXT_BATCH: u64 = u64::MAX;
 
     /// Sends writes of `(arrival in ms, bytes)`. Returns each batch's departure in ms and length.
     async fn time_batches(
@@ -226,8 +245,10 @@ mod tests {
         let departures = Arc::new(Mutex::new(Vec::new()));
         let recorded = departures.clone();
         let (writes, queue) = mpsc::unbounded_channel();
+        let departure = Arc::new(Notify::new());
         let task = tokio::spawn(gather_batches(
             queue,
+            departure.clone(),
             move || pressure,
             move |batch| {
                 let at_ms = began.elapsed().as_millis() as u64;
@@ -237,12 +258,21 @@ mod tests {
         ));
 
         for &(at_ms, bytes) in arrivals {
-            sleep_until(began + Duration::from_millis(at_ms)).await;
             let write = PendingWrite {
                 command: vec![0; bytes],
                 permit: None,
                 result: oneshot::channel().0,
             };
+            if at_ms == WITH_NEXT_BATCH {
+                let (departure, writes) = (departure.clone(), writes.clone());
+                tokio::spawn(async move {
+                    let _ = timeout(Duration::from_secs(1), departure.notified()).await;
+                    assert!(writes.send(write).is_ok());
+                });
+                continue;
+            }
+
+            sleep_until(began + Duration::from_millis(at_ms)).await;
             assert!(writes.send(write).is_ok());
         }
         drop(writes);
@@ -255,6 +285,12 @@ mod tests {
     async fn a_lone_write_never_waits() {
         let batches = time_batches(Calm, 1, &[(1, 9), (3, 9), (5, 9)]).await;
         assert_eq!(batches, [(1, 1), (3, 1), (5, 1)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_write_that_waits_for_a_batch_joins_it_without_delaying_it() {
+        let patient = (WITH_NEXT_BATCH, 9);
+        assert_eq!(time_batches(Calm, 3, &[patient, (7, 9)]).await, [(7, 2)]);
     }
 
     #[tokio::test(start_paused = true)]

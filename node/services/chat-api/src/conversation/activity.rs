@@ -13,11 +13,14 @@ use meridian_engine::convert::command::RequestKey;
 use meridian_engine::driver::{Driver, WriteError, WriteOrigin};
 use meridian_engine::typing::TypingNotice;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::Status;
 
 /// Minimum time between two batches, unless the first was full.
 const BATCH_INTERVAL: Duration = Duration::from_millis(200);
+/// Maximum further wait of a batch of marks for another write. With the interval and a commit
+/// between continents, it must stay below the time after which a page probes its node.
+const COMPANION_WAIT: Duration = Duration::from_millis(300);
 /// Maximum typing notices in one message to a peer.
 const NOTICES_MAX: usize = 256;
 /// Maximum marks, and maximum notices, that wait for their batch.
@@ -111,6 +114,11 @@ async fn propose_marks(driver: Arc<Driver>, mut pending: mpsc::Receiver<PendingM
         }
         if let Some(next) = next {
             sleep_until(next).await;
+            // Marks that follow each other so closely mean a busy node, which soon has another
+            // write. They wait for it, so that they need no Raft round of their own.
+            if (1..READ_MARKS_MAX).contains(&pending.len()) {
+                let _ = timeout(COMPANION_WAIT, driver.wait_next_batch()).await;
+            }
         }
     }
 }
