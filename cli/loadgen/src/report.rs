@@ -81,7 +81,7 @@ pub struct LoadReport {
     pub generator_delay: LatencyDistribution,
     /// Statistics for each second.
     pub seconds: Vec<SecondStats>,
-    /// The first few failed calls and client errors.
+    /// The first few failed calls and client errors, each with its second of the run.
     pub client_errors: Vec<String>,
     /// The result of each threshold. Errors that no threshold allows add a failed one.
     pub verdicts: Vec<Verdict>,
@@ -372,14 +372,6 @@ impl LoadReport {
                 "errors fail a run unless a threshold allows them, such as 'rejected.percent <= 1%'"
                     .to_owned(),
             );
-        }
-        if let Some(first) = self.client_errors.first()
-            && self.counts.failed_calls > 0
-        {
-            let count = self.counts.failed_calls;
-            warnings.push(format!(
-                "{count} calls failed; the first error was: {first}"
-            ));
         }
         if self.shares.len() < self.share_count as usize {
             warnings.push(format!(

@@ -33,7 +33,7 @@ use crate::time_scale::TimeScale;
 /// The rate of sign-ons before the run, and the minimum length of that phase in ms.
 const SIGN_ONS_PER_SECOND: u64 = 500;
 const SIGN_ON_MS_MIN: i64 = 3_000;
-/// Time limit for the remaining chats to finish after the cooldown.
+/// Time limit for the remaining chats to finish after the last visitor was due to leave.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(25);
 /// Time limit for the clients to leave after an interrupt.
 const INTERRUPT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -279,9 +279,16 @@ impl LoadRun<'_> {
 
         // Arrivals have ended. Wait for the open chats, except deferred ones. Agents sign off once
         // their shift is over and they hold no chats.
-        let mut settled = home + DRAIN_TIMEOUT;
+        let plan_ending = |visitors: usize| {
+            let present = visitors.saturating_sub(recorder.deferred_chats());
+            run_end.spread_leaving(present * self.share.of as usize) + DRAIN_TIMEOUT
+        };
+        let mut settled = plan_ending(visitors.len());
         let mut partial = None;
         loop {
+            if partial.is_none() && Instant::now() < home {
+                settled = plan_ending(visitors.len());
+            }
             if partial.is_none() && run_end.is_interrupted() {
                 partial = Some(recorder.snapshot());
                 settled = Instant::now() + INTERRUPT_TIMEOUT;

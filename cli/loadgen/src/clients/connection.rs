@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::{StreamExt as _, stream};
 use http_body_util::{BodyExt as _, StreamBody};
 use meridian_client::NodeRotation;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
 use tonic::Status;
@@ -145,11 +146,18 @@ fn cut_error() -> Status {
     Status::unavailable("the scenario has cut the connection")
 }
 
+/// The time between two visitors who leave at the end of a run.
+const LEAVING_GAP: Duration = Duration::from_millis(20);
+/// Maximum time over which the visitors leave. A larger crowd leaves faster.
+const LEAVING_TIME_MAX: Duration = Duration::from_secs(120);
+
 /// Signals the end of a run.
 #[derive(Clone)]
 pub struct RunEnd {
-    /// The time at which visitors leave their chats.
+    /// The time at which the shifts end, and visitors begin to leave their chats.
     pub leave_at: Instant,
+    /// The time after `leave_at` over which the visitors leave.
+    leaving_time: Arc<Mutex<Duration>>,
     stop: watch::Receiver<bool>,
     interrupt: Option<watch::Receiver<bool>>,
 }
@@ -160,6 +168,7 @@ impl RunEnd {
         let (sender, stop) = watch::channel(false);
         let run_end = Self {
             leave_at,
+            leaving_time: Arc::default(),
             stop,
             interrupt: None,
         };
@@ -188,6 +197,28 @@ impl RunEnd {
         }
     }
 
+    /// Spreads the leaving of this many visitors, and returns the time by which all have left.
+    ///
+    /// Each one causes several writes. In one instant, they would be a flood that the scenario
+    /// has not asked for, and its failed calls would count against the cluster.
+    pub(crate) fn spread_leaving(&self, visitors: usize) -> Instant {
+        let gaps = u32::try_from(visitors).unwrap_or(u32::MAX);
+        let leaving_time = (LEAVING_GAP * gaps).min(LEAVING_TIME_MAX);
+        *self.leaving_time.lock() = leaving_time;
+        self.leave_at + leaving_time
+    }
+
+    /// Waits until the visitor with this number must leave, or until the run is interrupted.
+    pub(super) async fn wait_to_leave(&self, number: u64) {
+        // The size of the crowd is known only then.
+        self.wait_until(self.leave_at).await;
+
+        // Steps of the golden ratio spread any range of numbers evenly.
+        let share = (number as f64 * 0.618_034).fract();
+        let delay = self.leaving_time.lock().mul_f64(share);
+        self.wait_until(self.leave_at + delay).await;
+    }
+
     /// Waits for the stop signal.
     pub async fn stopped(&mut self) {
         // A dropped sender also stops the clients.
@@ -203,4 +234,35 @@ async fn wait_interrupt(interrupt: Option<watch::Receiver<bool>>) {
         }
     }
     pending::<()>().await;
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use futures::future::join_all;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_crowd_leaves_evenly_and_within_a_limit() {
+        for (visitors, seconds) in [(10, 1), (1_000, 20), (12_000, 120)] {
+            let (_stop, run_end) = RunEnd::new(Instant::now() + Duration::from_secs(5));
+            let all_left_at = run_end.spread_leaving(visitors);
+            let leavers = (0..visitors as u64).map(async |number| {
+                run_end.wait_to_leave(number).await;
+                Instant::now()
+            });
+
+            let mut per_second = BTreeMap::<u64, usize>::new();
+            for left_at in join_all(leavers).await {
+                assert!((run_end.leave_at..=all_left_at).contains(&left_at));
+                let second = (left_at - run_end.leave_at).as_secs();
+                *per_second.entry(second.min(seconds - 1)).or_default() += 1;
+            }
+            let mean = visitors / seconds as usize;
+            let is_even = per_second.values().all(|count| count.abs_diff(mean) <= 5);
+            assert!(is_even, "{visitors}: {per_second:?}");
+        }
+    }
 }

@@ -10,7 +10,7 @@ use meridian_proto::livechat::v1::visitor_service_client::VisitorServiceClient;
 use meridian_traffic::arrivals::Arrival;
 use meridian_traffic::draw::Draw;
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
 use super::ClientBehavior;
@@ -222,12 +222,15 @@ impl<N: ClientRecorder> SimulatedVisitor<N> {
         loop {
             // Patience does not apply once a chat was deferred. At the end, all leave except the
             // currently deferred.
-            let leave_at = match answered || ever_deferred {
-                true => self.run_end.leave_at,
-                false => self.run_end.leave_at.min(patience),
+            let can_give_up = !answered && !ever_deferred;
+            let time_is_up = async {
+                tokio::select! {
+                    () = sleep_until(patience), if can_give_up => {}
+                    () = self.run_end.wait_to_leave(self.number) => {}
+                }
             };
             let now = tokio::select! {
-                () = self.run_end.wait_until(leave_at), if !left && !deferred => {
+                () = time_is_up, if !left && !deferred => {
                     left = true;
                     active.send_replace(None);
                     self.leave_chat(chat).await;

@@ -55,7 +55,9 @@ impl LoadRecorderState {
     pub(super) fn keep_example(&mut self, problem: String) {
         self.now.errors += 1;
         if self.client_errors.len() < CLIENT_ERRORS_MAX {
-            self.client_errors.push(problem);
+            let second = self.seconds.len();
+            self.client_errors
+                .push(format!("{problem} (at {second} s)"));
         }
     }
 }

@@ -39,7 +39,12 @@ async fn play_fault(
     }
     let output = wait_output(child).await;
     println!("{}{}", out(&output), err(&output));
-    (output.status.code(), read_report(&json))
+
+    let report = read_report(&json);
+    if let Some(first) = report["clientErrors"][0].as_str() {
+        assert!(out(&output).contains(first), "the summary lacks: {first}");
+    }
+    (output.status.code(), report)
 }
 
 /// Both runs mostly wait for their time limit, so they share a test.

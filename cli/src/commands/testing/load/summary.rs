@@ -18,6 +18,8 @@ const PERCENTILES: [Percentile; 6] = [
 ];
 /// Maximum number of rows in the table over time.
 const PERIODS_MAX: usize = 8;
+/// Maximum number of rows in the table of errors.
+const ERRORS_MAX: usize = 5;
 
 /// A table, which is left out if it has no rows.
 struct SummaryTable {
@@ -50,6 +52,7 @@ pub(super) fn render_summary(report: &LoadReport, paint: Painter) -> String {
         tabulate_regions(report),
         tabulate_periods(report),
         tabulate_calls(report),
+        tabulate_errors(report),
         tabulate_verdicts(report),
     ];
     let mut parts: Vec<String> = tables.into_iter().filter_map(|t| t.render(paint)).collect();
@@ -246,6 +249,14 @@ fn tabulate_calls(report: &LoadReport) -> SummaryTable {
             TableCell(calls.node_region.clone(), tone),
             TableCell::from(calls.served),
         ]);
+    }
+    table
+}
+
+fn tabulate_errors(report: &LoadReport) -> SummaryTable {
+    let mut table = SummaryTable::new(&["first errors"]);
+    for error in report.client_errors.iter().take(ERRORS_MAX) {
+        table.rows.push(vec![error.into()]);
     }
     table
 }

@@ -101,6 +101,9 @@ impl RunningLoad {
         if let Some(failure) = report.failure() {
             eprintln!("  {failure}");
         }
+        for error in &report.client_errors {
+            eprintln!("  {error}");
+        }
         Ok(report)
     }
 }
