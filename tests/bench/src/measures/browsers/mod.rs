@@ -23,8 +23,6 @@ const GOAL_CORES: f64 = 0.3;
 /// Maximum events a second and requests a minute of an idle desk.
 const GOAL_IDLE_EVENTS: f64 = 1.0;
 const GOAL_IDLE_REQUESTS: f64 = 0.0;
-/// Maximum resident memory of a visitor's connection with its stream, in KiB.
-const GOAL_KIB: f64 = 55.0;
 
 /// Sizes of the benchmark.
 #[derive(Clone, Debug, Args)]
@@ -155,7 +153,16 @@ fn tabulate_rounds(rounds: &[Round]) -> Vec<Table> {
         ("Death of a node", failover),
     ];
     let tables = phases.map(|(title, columns)| tabulate_runs(title, columns, rounds));
-    tables.into()
+    tables.into_iter().chain([tabulate_rest(rounds)]).collect()
+}
+
+/// Shows the memory of a connection. It has no goal, because the HTTP/2 library decides most of it.
+fn tabulate_rest(rounds: &[Round]) -> Table {
+    let mut table = Table::new("At rest", &["round", "resident KiB per connection"]);
+    for (number, round) in (1_u32..).zip(rounds) {
+        table.row([number.to_string(), figure(round.rest.kib_per_connection)]);
+    }
+    table
 }
 
 fn tabulate_runs(title: &str, columns: &[RunColumn], rounds: &[Round]) -> Table {
@@ -199,9 +206,6 @@ fn check_goals(rounds: &[Round], conversations: u64) -> Vec<GoalResult> {
             GOAL_IDLE_REQUESTS,
             |r| r.rest.desk_requests_per_minute,
         ),
-        at_most("resident memory per connection", "KiB", GOAL_KIB, |r| {
-            r.rest.kib_per_connection
-        }),
         at_most(
             "slowest return after a node's death, at the highest load that holds",
             "s",
