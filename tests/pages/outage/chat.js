@@ -33,11 +33,16 @@ class Side {
     return this.frame.locator("[role=log] .bubble").allTextContents();
   }
 
-  /** Waits until the page uses `home`. The event saves the wait for its next search. */
+  /** Saves the minute after which the page forgets its trouble, and looks for a nearer node. */
+  announceNewNetwork() {
+    return this.frame.evaluate(() => dispatchEvent(new Event("online")));
+  }
+
+  /** Waits until the page uses `home`. */
   returnTo(home) {
     return eventually(async () => {
       if (this.origin === home.origin) return;
-      await this.frame.evaluate(() => dispatchEvent(new Event("online")));
+      await this.announceNewNetwork();
       await sleep(1000);
       assert.equal(this.origin, home.origin);
     });

@@ -25,6 +25,9 @@ async function measureOutage(regions, chat, injectFault) {
   assert.equal(status.term, term, "there is no election without a fault");
   for (const side of sides) assert.equal(side.origin, regions.home.origin, side.name);
 
+  // Each round is a first fault. The gate `stall` times a second one, which meets a patient page.
+  await Promise.all(sides.map((side) => side.announceNewNetwork()));
+
   // The fault hits these messages before, during or after their commit.
   await chat.sayBoth();
   await sleep(randomInt(2 * ROUND_TRIP_MS));
