@@ -178,6 +178,13 @@ class Trial {
     return normal ? normal.from - began : Infinity;
   }
 
+  /** Returns the polls of one step. No proxy is in the way, so each page should have a stream. */
+  async countPolls() {
+    const before = this.browsers.counts.polls;
+    await sleep(STEP_MS);
+    return this.browsers.counts.polls - before;
+  }
+
   /** Lets the nodes catch up, and returns the number of messages that never arrive. */
   async countLost() {
     const count = () => [...this.ledger.messages.values()].filter((sent) => !sent.shownAt).length;
@@ -264,6 +271,7 @@ async function runScenario(name, quotas) {
     await trial.startConversations();
     await cause(trial);
     const recoveryMs = await trial.watchRecovery(limitMs + AFTERMATH_MS);
+    const polls = await trial.countPolls();
     const lost = await trial.countLost();
 
     const { messages, doubled, reassigned, signedOff } = trial.ledger;
@@ -272,9 +280,10 @@ async function runScenario(name, quotas) {
     console.log(
       `== ${name}: ${recovery} (limit ${limitMs / 1000} s); ${messages.size} messages, ` +
         `${lost} lost, ${doubled} doubled; ${reassigned.size} chats left their owner; ` +
-        `${signedOff.size} agents signed off`,
+        `${signedOff.size} agents signed off; ${polls} polls at the end`,
     );
-    return seconds <= limitMs / 1000 && lost + doubled + reassigned.size + signedOff.size === 0;
+    const faults = lost + doubled + reassigned.size + signedOff.size + polls;
+    return seconds <= limitMs / 1000 && faults === 0;
   } finally {
     trial.closeTabs();
     await cluster.stop();
