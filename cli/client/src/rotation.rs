@@ -18,7 +18,7 @@ use crate::first_node::{Detour, FirstNode};
 
 /// Default time limit for one attempt. With the backoff, a client is back 4 s after its network.
 pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Largest factor by which timeouts stretch the limit of later attempts.
+/// Each timeout doubles the time limit of the next attempts, up to this multiple of the usual one.
 const PATIENCE_MAX: u32 = 5;
 /// Time without a timeout after which the limit of an attempt returns to normal.
 const CALM_AFTER: Duration = Duration::from_secs(60);
@@ -69,8 +69,8 @@ struct WayBack {
     node_count: usize,
 }
 
-/// Stretches the limit of attempts after a timeout, because a slow node is not a dead one. Clients
-/// that gave up equally soon each time would keep busy nodes busy with their retries.
+/// Raises the time limit of attempts after a timeout, because the node may only be slow. With a
+/// fixed limit, clients would keep an overloaded node busy with their retries.
 #[derive(Clone, Default)]
 struct Patience {
     factor: u32,
