@@ -60,8 +60,7 @@ impl AgentState {
 
 impl Chat {
     fn move_times(&mut self, by: Millis) {
-        // A person chose the end of a snooze.
-        if !self.is_snoozed() {
+        if !self.has_chosen_return() {
             self.phase.move_times(by);
         }
         if let Turn::Replied { quiet_since } = &mut self.conversation.turn {

@@ -154,14 +154,19 @@ impl Chat {
     /// Returns the time at which a snoozed or escalated chat is meant to return. A customer who
     /// writes before then has changed its turn, but the team's word still stands.
     fn find_promised_time(&self) -> Option<UtcTime> {
-        let parking = self.events.iter().rfind(|e| e.kind == EventKind::Pending);
-        let is_snoozed = self.is_snoozed() || parking.is_some_and(|e| e.detail == SNOOZED_DETAIL);
-
         match self.phase {
-            Phase::Parked { due } if is_snoozed => Some(due),
+            Phase::Parked { due } if self.is_snoozed() || self.has_chosen_return() => Some(due),
             Phase::Escalated { due, .. } => Some(due),
             _ => None,
         }
+    }
+
+    /// Returns true if the chat is parked until a time that a person chose. One that must return,
+    /// but got no time, is also snoozed, until its queue's timeout.
+    pub(in crate::behaviour) fn has_chosen_return(&self) -> bool {
+        let parking = self.events.iter().rfind(|e| e.kind == EventKind::Pending);
+        matches!(self.phase, Phase::Parked { .. })
+            && parking.is_some_and(|e| e.detail == SNOOZED_DETAIL)
     }
 
     /// Starts a new wait, and forgets the requests of the previous one.
