@@ -548,7 +548,7 @@ impl State {
                 Deadline::Language(chat) => self.end_language_wait(chat),
                 Deadline::Hold(chat) => self.give_up_hold(chat, "did not take it in time"),
                 Deadline::Staff(chat) => self.check_queue_staff(chat),
-                Deadline::MaxWait(chat) | Deadline::Review(chat) => self.on_max_wait(chat),
+                Deadline::MaxWait(chat) => self.on_max_wait(chat),
                 Deadline::Pending(chat) => self.on_pending_due(chat),
                 Deadline::Evict(chat) => self.evict_chat(chat),
                 Deadline::Visitor(visitor) => self.set_last_agent(visitor.clone(), None),

@@ -86,7 +86,6 @@ impl State {
             | Deadline::Hold(_)
             | Deadline::Staff(_)
             | Deadline::MaxWait(_)
-            | Deadline::Review(_)
             | Deadline::Target(_) => None,
             // Nobody has to act before these.
             Deadline::Evict(_)

@@ -34,7 +34,7 @@ fn name_chat_timer(timer: &Deadline) -> Option<(&ChatId, &'static str)> {
     Some(match timer {
         Deadline::Offer(chat) => (chat, "offer"),
         Deadline::WrapUp(chat) => (chat, "wrap_up"),
-        Deadline::Due(chat) | Deadline::Review(chat) => (chat, "deferral"),
+        Deadline::Due(chat) => (chat, "deferral"),
         Deadline::NextStep(chat) => (chat, "relaxation_step"),
         Deadline::Reoffer(chat) => (chat, "reoffer"),
         Deadline::Language(chat) => (chat, "language_wait"),

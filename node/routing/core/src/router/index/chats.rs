@@ -129,7 +129,7 @@ impl State {
             Phase::Offered { until, .. } => deadlines.push((*until, Deadline::Offer(id.clone()))),
             Phase::WrapUp { until, .. } => deadlines.push((*until, Deadline::WrapUp(id.clone()))),
             Phase::Deferred { due, .. } if chat.in_line() => {
-                deadlines.push((*due, Deadline::Review(id.clone())));
+                deadlines.push((*due, Deadline::MaxWait(id.clone())));
             }
             Phase::Deferred { due, .. } => deadlines.push((*due, Deadline::Due(id.clone()))),
             Phase::Parked { due } => deadlines.push((*due, Deadline::Pending(id.clone()))),

@@ -72,8 +72,6 @@ pub(crate) enum Deadline {
     Hold(ChatId),
     /// A chat that can go back, to its first queue or to its sender, checks its queue's staff.
     Staff(ChatId),
-    /// A chat reaches its maximum wait, or a chat of the backlog expires.
-    MaxWait(ChatId),
     /// A pending chat times out, or its snooze ends.
     Pending(ChatId),
     /// A closed chat leaves the state.
@@ -105,9 +103,10 @@ pub(crate) enum Deadline {
     Block(ChatId),
     /// An agent is to be reminded of a break.
     Break(AgentId),
-    /// A deferred chat that has stayed in line is examined again. This matches chats, so it comes
-    /// last: at an opening, all others that return must have taken their places by then.
-    Review(ChatId),
+    /// A chat in line reaches its maximum wait or the end of its deferral, or a chat of the backlog
+    /// expires. Only this timer matches chats, so it comes last: all chats that return in the same
+    /// instant, such as at an opening, must have taken their places by then.
+    MaxWait(ChatId),
 }
 
 /// All timers, earliest first.
@@ -390,7 +389,6 @@ impl Deadline {
             | Self::NextStep(c)
             | Self::Reoffer(c)
             | Self::MaxWait(c)
-            | Self::Review(c)
             | Self::Pending(c)
             | Self::Lease(c)
             | Self::Target(c)
