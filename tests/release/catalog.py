@@ -129,7 +129,7 @@ def list_gates(size):
             ),
         ),
         ReleaseTest(
-            "backend-0.3",
+            "old-backend",
             "the tickets of the example backend of 0.3.0 change owner only at the end of a shift",
             f"{WITH_CLIENT} cli/python/tests/helpdesk_0_3.py"
             + size(" --agents 50 --silence 600 --outage 120", ""),

@@ -15,7 +15,7 @@ from unittest import mock
 from catalog import list_tests
 from fixtures import Fixture, ReleaseTest, need
 from inputs import BUILD_PATHS, WorkTree
-from results import read_results
+from results import Result, read_results, write_results
 from run import (
     FAILED,
     NOT_RUN,
@@ -206,6 +206,13 @@ class CatalogTest(unittest.TestCase):
     def test_the_core_voids_the_tests_that_run_it(self):
         others = self.tests.keys() - self.list_dependents("node/routing/core/src/lib.rs")
         self.assertEqual(others, {"advisories", "chart", "workflows"})
+
+    def test_the_result_of_every_test_can_be_read_again(self):
+        path = Path(self.enterContext(tempfile.TemporaryDirectory())) / "RESULTS.md"
+        results = dict.fromkeys(self.tests, Result(PASSED, "2027-01-08", "c", "1 s", "d", "figure"))
+
+        write_results(path, self.tests.values(), results)
+        self.assertEqual(read_results(path), results)
 
     def test_a_script_voids_only_its_own_test(self):
         self.assertEqual(self.list_dependents("tests/release/health/idle.py"), {"idle"})

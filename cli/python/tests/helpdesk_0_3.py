@@ -1,7 +1,7 @@
 """Runs the example backend of 0.3.0 on three real nodes: as its guide said, and then under faults.
 
 The cluster's events are the record of owners, and the backend's output must agree with them.
-Run it with `make test-release ARGS=backend-0.3`. CI runs the smallest size.
+Run it with `make test-release ARGS=old-backend`. CI runs the smallest size.
 """
 
 import argparse
