@@ -40,9 +40,7 @@ jobs:
             { echo "::error::$GITHUB_REF_NAME has no sample; run make freeze"; exit 1; }
           grep -qF "## ${GITHUB_REF_NAME#v} (" CHANGELOG.md ||
             { echo "::error::CHANGELOG.md has no dated section for $GITHUB_REF_NAME"; exit 1; }
-      # The scripts find their own helm only on x86-64.
-      - if: runner.arch != 'X64'
-        uses: azure/setup-helm@1a275c3b69536ee54be43f2070a358922e12c8d4 # v4.3.1
+      - uses: azure/setup-helm@1a275c3b69536ee54be43f2070a358922e12c8d4 # v4.3.1
         with:
           version: v4.2.0
       - run: git config --global --add safe.directory "$PWD"

@@ -38,12 +38,7 @@ jobs:
       - name: Check that the samples and protos of releases are unchanged
         if: github.event_name == 'pull_request'
         run: git diff --exit-code --stat --no-renames --diff-filter=a HEAD^ HEAD -- 'tests/samples/*/*'
-      # The scripts find their own helm only on x86-64.
-      - if: runner.arch != 'X64'
-        uses: azure/setup-helm@1a275c3b69536ee54be43f2070a358922e12c8d4 # v4.3.1
-        with:
-          version: v4.2.0
-      # With a conda client, the build downloads RocksDB.
+      # With a conda client, the scripts download RocksDB and helm.
       - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
         with:
           init-shell: none
