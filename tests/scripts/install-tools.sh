@@ -87,9 +87,9 @@ install_prometheus() (
 # Installs the pinned dependencies of cli/python and docs/guides/clients, and the OpenAPI validator.
 install_clients() {
   local clients="$ROOT/docs/guides/clients" tools="$TOOLS/clients" validator=openapi-spec-validator==0.9.0
-  local wanted receiver=(standardwebhooks==1.4.2 cloudevents==1.12.0)
+  local wanted receiver=(standardwebhooks==1.4.2 cloudevents==2.2.0)
   # The oldest protobuf that cli/python allows must load the generated code.
-  local library=(grpcio==1.86.1 protobuf==7.35.1 googleapis-common-protos==1.76.0 grpcio-tools==1.86.0 hatchling==1.33.0)
+  local library=(grpcio==1.86.1 protobuf==7.35.1 googleapis-common-protos==1.76.1 grpcio-tools==1.86.1 hatchling==1.33.0)
   check_node
   has_command jq || install_packages jq
   install_venv
@@ -229,7 +229,7 @@ install_embeddings() {
   echo "setup: converting an embedding model into $tools"
   python3 -m venv --clear "$tools"
   "$tools/bin/pip" install --quiet --disable-pip-version-check --only-binary :all: \
-    gguf==0.19.0 huggingface_hub==2.8.0 safetensors==0.8.0
+    gguf==0.19.0 huggingface_hub==2.10.0 safetensors==0.8.0
   "$tools/bin/python" "$ROOT/tests/release/meaning/convert.py" "$tools/model.gguf"
 }
 
@@ -294,7 +294,7 @@ install_compose() {
 
 # Installs CycloneDX's validator, for the bill of materials.
 install_cyclonedx() {
-  install_from_pip cyclonedx 'cyclonedx-python-lib[json-validation]==11.12.0'
+  install_from_pip cyclonedx 'cyclonedx-python-lib[json-validation]==11.14.0'
 }
 
 # Installs schemathesis, which generates requests from an OpenAPI schema.
@@ -304,7 +304,7 @@ install_schemathesis() {
 
 # Installs the linter and formatter for Python.
 install_ruff() {
-  install_from_pip ruff ruff==0.17.8
+  install_from_pip ruff ruff==0.17.9
 }
 
 install_from_pip() { # NAME PACKAGE...
