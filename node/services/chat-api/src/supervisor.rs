@@ -18,7 +18,7 @@ use meridian_core::ids::*;
 use meridian_core::limits;
 use meridian_core::model::SupervisionMode;
 use meridian_core::model::reason::DecisionRule;
-use meridian_core::model::timeline::TimelineEvent;
+use meridian_core::model::timeline::EventKind;
 use meridian_core::state::State;
 use meridian_engine::context::NodeContext;
 use meridian_engine::convert::command::RequestKey;
@@ -246,8 +246,8 @@ fn build_explanation(
     candidates_max: usize,
 ) -> ExplainChatResponse {
     let candidates = state.current_candidates(&chat.id);
-    let events = chat.events.iter().map(|event| ChatEvent {
-        complete: lists_whole_team(state, event),
+    let events = chat.events.iter().enumerate().map(|(at, event)| ChatEvent {
+        complete: lists_whole_team(state, chat, at),
         ..view::event_to_api(event)
     });
 
@@ -267,13 +267,37 @@ fn build_explanation(
     }
 }
 
-/// Returns true if an event's sample of candidates has left nobody out, as is usual in a small
-/// team. An event does not record its queues, so the agents of all queues count.
-fn lists_whole_team(state: &State, event: &TimelineEvent) -> bool {
-    let is_listed = |id: &AgentId| event.candidates.iter().any(|c| c.agent == *id);
-    let is_same_team = event.version == state.meta().version;
+/// Returns true if the sample of candidates in a chat's event at a position has left nobody out, as
+/// is usual in a small team. An event does not record its queue, so the agents of all queues count
+/// if the chat may have moved since.
+fn lists_whole_team(state: &State, chat: &meridian_core::state::Chat, position: usize) -> bool {
+    let event = &chat.events[position];
+    if event.candidates.is_empty() || event.version != state.meta().version {
+        return false;
+    }
 
-    is_same_team && !event.candidates.is_empty() && state.agents().keys().all(is_listed)
+    let has_stayed = chat.events[position + 1..]
+        .iter()
+        .all(|later| keeps_queue(later.kind));
+    let queue = state.queues().get(&chat.queue).filter(|_| has_stayed);
+    let reach = queue.map(|queue| state.reachable_queue_ids(queue));
+    let is_reached = |queue: &QueueId| reach.as_ref().is_none_or(|reach| reach.contains(queue));
+
+    let mut team = state.agents().values().filter(|agent| {
+        let mut assignments = agent.config.queues.iter();
+        assignments.any(|assignment| is_reached(&assignment.queue))
+    });
+    team.all(|agent| event.candidates.iter().any(|c| c.agent == agent.config.id))
+}
+
+/// Returns true for the events of an ordinary chat, which are known to leave it in its queue.
+fn keeps_queue(kind: EventKind) -> bool {
+    use EventKind::*;
+
+    matches!(
+        kind,
+        Offered | Accepted | Declined | OfferTimedOut | Ended | WrappedUp | Abandoned | Rated
+    )
 }
 
 /// Converts the reasons that a chat waits to a summary and structured counts.

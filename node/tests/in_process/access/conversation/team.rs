@@ -99,6 +99,16 @@ async fn an_offer_is_explained_as_complete_only_if_it_lists_everybody() {
         offer
     };
 
+    // The chat cannot reach this agent's only queue.
+    let teller = json!({
+        "id": "erik", "name": "erik", "region": "eu", "queues": ["bank"], "capacity": 2,
+        "languages": [{"language": "en", "level": "LANGUAGE_LEVEL_NATIVE"}],
+    });
+    let put = json!({"requestId": "teller", "put": {"agents": [teller]}});
+    let operator = fixture.json_caller("operator", json!({}));
+    operator
+        .call_ok("AdminService/ApplyConfiguration", put)
+        .await;
     assert_eq!(explain_new_offer().await["complete"], true);
 
     // An offer records only two absent agents.
