@@ -77,7 +77,8 @@ pub(crate) fn suggest_ping_fix(
         (PingError::Rejected(_) | PingError::Removed, _) => suggest_link_fix(LinkCause::Rejected),
         (_, Some(LinkCause::Certificate)) => suggest_link_fix(LinkCause::Certificate),
         (PingError::Unreachable(_), _) if links.is_running(to) => {
-            "it has just answered another node, so restart nothing, and look again in a minute"
+            "another node's last check still reached it, so look again in a minute, and restart \
+             nothing until then"
         }
         // The name of a pod that does not run has no address.
         (_, Some(LinkCause::Lookup)) => "start it, or check its name and the name servers",
