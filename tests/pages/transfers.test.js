@@ -55,6 +55,39 @@ test.describe("the second hop", () => {
     await expect(visitor.frame.getByText(/We are back/)).toBeVisible();
   });
 
+  test("lists no colleague who stays signed on after their shift", async () => {
+    const [late] = await office.hire("late", ["Lena"], planShift("late", -9, -1));
+    await ScriptedAgent.signOn(office.cluster, late, { overtime: false });
+    const [ana] = await hireTeams("shift");
+    await office.addChat("Is anybody there?");
+    await ana.accept("anybody there");
+
+    await ana.click("Transfer");
+    const options = ana.dialog.getByRole("option");
+    await expect(options.filter({ hasText: "Ben" }).first()).toBeVisible();
+    await expect(options.filter({ hasText: "Lena" })).toHaveCount(0);
+
+    await ana.press("Escape");
+    await ana.goTo("Team");
+    const colleagues = ana.page.getByRole("region", { name: "At work" });
+    await expect(colleagues).toContainText("Ben");
+    await expect(colleagues).not.toContainText("Lena");
+  });
+
+  test("names a bot as such, and passes a chat to it at once", async () => {
+    const [robin] = await office.hire("robots", ["Robin"], { agent: { bot: true } });
+    await ScriptedAgent.signOn(office.cluster, robin);
+    const [ana] = await hireTeams("bot");
+    const chat = await office.addChat("When do you open?");
+    await ana.accept("do you open");
+
+    await ana.click("Transfer");
+    await ana.pick("Robin (bot)");
+    await ana.submit();
+
+    await eventually(async () => assert.equal((await chat.read()).agentId, robin));
+  });
+
   test("brings the answer to Ben's question back to Ben", async () => {
     const [ana, ben] = await hireTeams("question");
     const mail = await office.addBacklogChat("Please refund my order");

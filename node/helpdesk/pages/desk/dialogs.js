@@ -27,7 +27,7 @@ export const renderNoteField = () => renderField(t("noteForNext"), { name: "note
  * @property {Api.Chat} [chat] The chat that changes hands.
  * @property {string} [chatId] The chat that stays, and gets a second agent.
  */
-/** @typedef {{ to: Api.Destination, hold?: Api.ChatHold, isDeserted?: boolean }} Target */
+/** @typedef {{ to: Api.Destination, hold?: Api.ChatHold, isDeserted?: boolean, isBot?: boolean }} Target */
 /** @typedef {(target: Target, title: string, hint: ComponentChildren) => void} OnPick */
 /** @typedef {Omit<Command, "run"> & Target} Choice */
 
@@ -100,18 +100,20 @@ function listDestinations(desk, { rank = () => 0, chat }) {
   const { colleagues = [], targets = [], queues } = desk;
   const possibleHolds = (chat && desk.possibleHolds) ?? [];
   const free = colleagues
-    .filter(({ presence }) => presence === "PRESENCE_AVAILABLE")
+    .filter(({ presence, offDuty }) => presence === "PRESENCE_AVAILABLE" && !offDuty)
+    .filter(({ bot }) => chat || !bot)
     .filter((one) => !possibleHolds.some(({ agentId }) => agentId === one.agentId))
     .filter((one) => (chat?.mail && !one.bot) || (one.load ?? 0) < (one.capacity ?? 0))
     .filter((one) => rank(one) < Infinity)
     .sort((a, b) => rank(a) - rank(b));
   const teams = targets.map((target) => describeTarget(target, { queues, possibleHolds }));
   return [
-    ...free.map(({ agentId, name = "", load = 0, capacity = 0, languages = [] }) => ({
-      label: name,
+    ...free.map(({ agentId, name = "", load = 0, capacity = 0, languages = [], bot }) => ({
+      label: bot ? t("botName", { name }) : name,
       detail: joinParts(t("load", { load, capacity }), ...languages.map(formatLanguage)),
       person: name,
       to: { agentId },
+      isBot: bot,
     })),
     ...teams.filter(({ to }) => to.skills),
     ...teams.filter(({ to }) => !to.skills),
@@ -156,8 +158,8 @@ export function openTransfer(chat) {
   const chatId = chat.id;
   const isLive = Boolean(chat.state.value.visitorPresent || chat.state.value.callBackAt);
   /** @type {OnPick} */
-  function askForNote({ to, isDeserted }, title, hint) {
-    const mayStay = chat.isOwned && chat.isVisitorPresent && !chat.isEmail;
+  function askForNote({ to, isDeserted, isBot }, title, hint) {
+    const mayStay = chat.isOwned && chat.isVisitorPresent && !chat.isEmail && !isBot;
     // An agent who was told that nobody is there means the visitor to wait for that team.
     const takeBack = isLive && !isDeserted;
     const [warm, cold] = [{ accepted: t("transferWarm") }, { now: t("transferCold") }];

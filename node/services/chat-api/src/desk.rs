@@ -210,6 +210,7 @@ fn list_colleagues(state: &State, request: &GetDeskRequest, now: UtcTime) -> Vec
                 .map(|spoken| spoken.language.to_string())
                 .collect(),
             bot: agent.config.bot,
+            off_duty: !state.takes_chats(agent),
         });
     colleagues.collect()
 }

@@ -85,7 +85,7 @@ export function Page() {
   const own = queues.filter(({ served }) => served);
   const hasEmail = Boolean(fileOptions.value.email) || own.some(({ backlog }) => backlog);
   const people = colleagues
-    .filter(({ bot }) => !bot)
+    .filter(({ bot, offDuty, load }) => !bot && (!offDuty || load))
     .sort(({ name = "" }, { name: other = "" }) => name.localeCompare(other, locale));
   return main(
     { class: "team-page" },
