@@ -71,6 +71,21 @@ test.describe("notes at the desk", () => {
     await expectNotes(desk, visitor, ["Fraud"]);
   });
 
+  test("asks the agent to accept a chat that returns to their draft", async () => {
+    const { desk, visitor, type } = await startChat("returning");
+    await desk.say("Which order?");
+    await type("It ships");
+    await desk.click("Wait");
+    await desk.waitForText("Without a reply, the chat closes");
+    await visitor.say("Order 7");
+
+    await desk.waitForText("This chat is on offer to you");
+    await expect(desk.page.getByText("Your reply was not sent")).toHaveCount(0);
+    await savePictures(desk.page, "desk-returning-offer");
+    await desk.accept("Hello");
+    await expect(desk.field).toHaveValue("It ships");
+  });
+
   test("keeps a reply that can no longer be sent, until the agent makes it a note", async () => {
     const { desk, visitor, type } = await startChat("unsent", { queue: { wrap_up: "10m" } });
     await type("It ships");

@@ -179,6 +179,12 @@ export class DeskChat {
     return this.state.value.phase === "CHAT_PHASE_CLOSED";
   }
 
+  /** True while the chat is on offer to this agent, such as one that has returned to them. */
+  get isOwnOffer() {
+    const { phase, agentId } = this.state.value;
+    return phase === "CHAT_PHASE_OFFERED" && Boolean(agentId) && agentId === me.value.agentId;
+  }
+
   /** True for a pending or escalated chat that this agent owned last. */
   get isOwnPause() {
     return this.feed === agentFeed && isPausedByMe(this.state.value);

@@ -215,7 +215,7 @@ function renderWarning(chat) {
   }
 
   const isLoading = chat.group === "opened" && !chat.statedPermissions.value && !chat.isClosed;
-  if (isLoading) return;
+  if (isLoading || chat.isOwnOffer) return;
   if (!drafts.reply.isEmpty) return renderCaution(t("replyUnsent"), mayWriteNotes && move);
 
   const write = { label: t("writeNote"), controlKey: MODE_KEY, run: openNote };

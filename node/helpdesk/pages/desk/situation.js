@@ -101,6 +101,7 @@ function describeHolder(chat) {
   const state = chat.state.value;
   const name = chat.nameAgent(state.agentId);
   if (hasAgent(state)) return t(hasSilentOwner(state) ? "heldBySilent" : "heldBy", { name });
+  if (chat.isOwnOffer) return t("offeredToYou");
   if (state.phase === "CHAT_PHASE_OFFERED") return t("offeredTo", { name });
   if (state.hold) return describeHold(state.hold);
   return describePause(state) || (isFree(state) ? t("heldByNobody") : "");
