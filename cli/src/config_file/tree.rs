@@ -154,6 +154,14 @@ impl<'de> Visitor<'de> for ValueVisitor {
         Ok(YamlValue::Number(number as f64))
     }
 
+    fn visit_i128<E>(self, number: i128) -> Result<YamlValue, E> {
+        Ok(YamlValue::Number(number as f64))
+    }
+
+    fn visit_u128<E>(self, number: u128) -> Result<YamlValue, E> {
+        Ok(YamlValue::Number(number as f64))
+    }
+
     fn visit_f64<E>(self, number: f64) -> Result<YamlValue, E> {
         Ok(YamlValue::Number(number))
     }
@@ -284,6 +292,17 @@ queues:
         };
         assert_eq!(text("agents[0].languages[0].language"), "no");
         assert_eq!(text("queues[0].open"), "09:00");
+    }
+
+    #[test]
+    fn an_integer_of_any_size_is_a_number() {
+        for digits in [19, 20, 35, 45] {
+            for sign in ["", "-"] {
+                let text = format!("{sign}{}", "9".repeat(digits));
+                let value = parse(&text).expect(&text).value;
+                assert!(matches!(value, YamlValue::Number(_)), "{text}: {value:?}");
+            }
+        }
     }
 
     #[test]
