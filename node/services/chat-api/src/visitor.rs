@@ -311,7 +311,10 @@ impl VisitorHandler {
                 .check_proxy_share(source, &self.driver.state())?;
         }
         if starter.has_new_address(&new) {
-            let admit = || self.email.admit_address(caller, new.visitor.or_empty());
+            let admit = |name: &_| {
+                self.email
+                    .admit_address(caller, name, new.visitor.or_empty())
+            };
             self.email.admit_once(&starter.actor, &id, admit).await?;
         }
 
@@ -698,7 +701,7 @@ impl VisitorService for VisitorHandler {
 
         let actor = Actor::new("chat", chat.as_str());
         if let Some(address) = &change.email {
-            let admit = || self.email.admit_change(&caller, &chat, address);
+            let admit = |name: &_| self.email.admit_change(&caller, name, &chat, address);
             self.email.admit_once(&actor, &id, admit).await?;
         }
 

@@ -232,10 +232,10 @@ impl FileService for FileHandler {
         };
         let actor = Actor::new("chat", chat.as_str());
         if origin.visitor {
-            let admit = || self.email.admit_email(&source, &found, &address);
+            let admit = |name: &_| self.email.admit_email(&source, name, &found, &address);
             self.email.admit_once(&actor, &key, admit).await?;
         } else if !address.eq_ignore_ascii_case(&found.details.email) {
-            let admit = || self.email.admit_staff_address(&caller);
+            let admit = |_: &_| self.email.admit_staff_address(&caller);
             self.email.admit_once(&actor, &key, admit).await?;
         }
 

@@ -7,7 +7,10 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use data_encoding::HEXLOWER;
+use meridian_core::ids::Actor;
+use meridian_core::limits::REQUEST_KEPT_MS;
 use meridian_core::model::email::Envelope;
+use meridian_engine::convert::command::RequestKey;
 use meridian_environment::env::client_prefix;
 use meridian_identity::address::{normalize_address, normalize_mailbox};
 use meridian_rpc::rate_limit::RateLimiter;
@@ -22,6 +25,9 @@ use crate::email::incoming::IncomingEmail;
 /// A token bucket per source.
 struct SourceLimit {
     buckets: RateLimiter<String>,
+    /// The requests that have taken a token. Each is kept no longer than the cluster keeps its
+    /// answer, so a repeat that acts again pays again.
+    charged: RateLimiter<(String, RequestName)>,
     /// Completes "too many emails".
     scope: &'static str,
 }
@@ -30,8 +36,21 @@ impl SourceLimit {
     fn new(scope: &'static str, burst: u32, refill_minutes: u64) -> Self {
         Self {
             buckets: RateLimiter::new(burst, Duration::from_mins(refill_minutes)),
+            charged: RateLimiter::new(1, REQUEST_KEPT_MS.to_std()),
             scope,
         }
+    }
+
+    /// Takes one token for all attempts of a request, because a client repeats it for as long as
+    /// the cluster cannot write.
+    fn admit_request(&self, source: String, request: &RequestName) -> Result<(), Status> {
+        let charge = (source.clone(), request.clone());
+        if self.charged.check_token(&charge).is_ok() {
+            self.admit(source)?;
+            // A simultaneous attempt may have taken the token.
+            self.charged.take_token(charge).ok();
+        }
+        Ok(())
     }
 
     fn admit(&self, source: String) -> Result<(), Status> {
@@ -43,6 +62,16 @@ impl SourceLimit {
     }
 }
 
+/// Identifies a request across its attempts, as the cluster does when it answers a retry.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct RequestName(String);
+
+impl RequestName {
+    pub(super) fn new(actor: &Actor, key: &RequestKey) -> Self {
+        Self(format!("{actor} {}", HEXLOWER.encode(&key.digest)))
+    }
+}
+
 /// The origin of a visitor's request for email.
 #[derive(Clone, Debug)]
 pub(super) struct EmailSource {
@@ -50,6 +79,7 @@ pub(super) struct EmailSource {
     pub(super) client: Option<IpAddr>,
     /// Names the person across their chats; empty = unknown.
     pub(super) contact: String,
+    pub(super) request: RequestName,
 }
 
 /// The limits on transcripts, codes, changes of address and replies.
@@ -90,25 +120,36 @@ impl EmailLimits {
     }
 
     /// Counts a request that sends an email or names an address for later ones.
-    pub(super) fn admit_source(&self, source: EmailSource) -> Result<(), Status> {
+    pub(super) fn admit_source(&self, source: &EmailSource) -> Result<(), Status> {
+        let request = &source.request;
         if !source.contact.is_empty() {
-            self.contacts.admit(source.contact)?;
+            self.contacts
+                .admit_request(source.contact.clone(), request)?;
         }
-        source
-            .client
-            .map_or(Ok(()), |client| self.clients.admit(client.to_string()))
+        if let Some(client) = source.client {
+            self.clients.admit_request(client.to_string(), request)?;
+        }
+        Ok(())
     }
 
     /// Counts a request that sends an email at once, to an address that may be a stranger's.
-    pub(super) fn admit_sender(&self, source: EmailSource) -> Result<(), Status> {
-        let client = source.client;
+    pub(super) fn admit_sender(&self, source: &EmailSource) -> Result<(), Status> {
         self.admit_source(source)?;
-        client.map_or(Ok(()), |client| self.senders.admit(client.to_string()))
+        if let Some(client) = source.client {
+            self.senders
+                .admit_request(client.to_string(), &source.request)?;
+        }
+        Ok(())
     }
 
     /// Counts a transcript or a code for its recipient.
-    pub(super) fn admit_recipient(&self, address: &str) -> Result<(), Status> {
-        self.recipients.admit(normalize_mailbox(address))
+    pub(super) fn admit_recipient(
+        &self,
+        address: &str,
+        request: &RequestName,
+    ) -> Result<(), Status> {
+        self.recipients
+            .admit_request(normalize_mailbox(address), request)
     }
 
     /// Counts a reply to an email that went to `address`. It ends the loops that headers miss.
@@ -159,15 +200,42 @@ mod tests {
 
     use super::*;
 
+    fn name_request(number: u32) -> RequestName {
+        RequestName(number.to_string())
+    }
+
+    fn build_source(contact: &str, request: u32) -> EmailSource {
+        EmailSource {
+            client: Some(IpAddr::from([192, 0, 2, 1])),
+            contact: contact.to_owned(),
+            request: name_request(request),
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_attempts_of_a_request_count_once_while_its_answer_is_kept() {
+        let limits = EmailLimits::new();
+        let send_code = |request: u32| {
+            let source = build_source("kim", request);
+            limits.admit_sender(&source)?;
+            limits.admit_recipient(KIM, &source.request)
+        };
+
+        assert!((0..100).all(|_| send_code(0).is_ok()));
+        assert_eq!((1..100).filter(|n| send_code(*n).is_ok()).count(), 7);
+        assert!(send_code(0).is_ok());
+
+        // From now on, the same request would send another email.
+        tokio::time::advance(Duration::from_mins(10)).await;
+        assert!(send_code(0).is_err());
+    }
+
     #[test]
     fn new_contacts_do_not_escape_the_limit_of_their_network() {
         let limits = EmailLimits::new();
         let admitted = (0..120).filter(|number| {
-            let source = EmailSource {
-                client: Some(IpAddr::from([192, 0, 2, 1])),
-                contact: format!("contact-{number}"),
-            };
-            limits.admit_source(source).is_ok()
+            let source = build_source(&format!("contact-{number}"), *number);
+            limits.admit_source(&source).is_ok()
         });
         assert_eq!(admitted.count(), 60);
     }
@@ -175,14 +243,10 @@ mod tests {
     #[test]
     fn a_network_that_has_mailed_strangers_can_still_give_addresses() {
         let limits = EmailLimits::new();
-        let source = EmailSource {
-            client: Some(IpAddr::from([192, 0, 2, 1])),
-            contact: String::new(),
-        };
 
-        let admitted = (0..30).filter(|_| limits.admit_sender(source.clone()).is_ok());
+        let admitted = (0..30).filter(|n| limits.admit_sender(&build_source("", *n)).is_ok());
         assert_eq!(admitted.count(), 20);
-        assert!(limits.admit_source(source).is_ok());
+        assert!(limits.admit_source(&build_source("", 30)).is_ok());
     }
 
     const KIM: &str = "kim@example.com";
@@ -313,8 +377,12 @@ mod tests {
     #[test]
     fn spellings_of_a_recipient_share_a_limit() {
         let limits = EmailLimits::new();
-        let addresses = (0..120).map(|number| format!("An.na+{number}@example.com"));
-        let admitted = addresses.filter(|address| limits.admit_recipient(address).is_ok());
+        let admitted = (0..120).filter(|number| {
+            let address = format!("An.na+{number}@example.com");
+            limits
+                .admit_recipient(&address, &name_request(*number))
+                .is_ok()
+        });
         assert_eq!(admitted.count(), 8);
     }
 }

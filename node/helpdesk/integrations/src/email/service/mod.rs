@@ -43,7 +43,7 @@ use tokio::sync::Semaphore;
 use tonic::codegen::http::header;
 use tonic::{Request, Response, Status};
 
-use self::limits::{EmailLimits, EmailSource};
+use self::limits::{EmailLimits, EmailSource, RequestName};
 use self::staff_limits::StaffLimits;
 use crate::attachment_store::AttachmentStore;
 use crate::topics::TopicGuesser;
@@ -112,12 +112,13 @@ impl EmailCaller {
         }
     }
 
-    fn to_source(&self, contact: &str) -> EmailSource {
+    fn to_source(&self, request: &RequestName, contact: &str) -> EmailSource {
         let is_gateway = self.principal.scope == Scope::Any && !self.principal.name.is_empty();
         let client = self.origin.source.and_then(|source| source.address);
         EmailSource {
             client: client.filter(|_| !is_gateway),
             contact: contact.to_owned(),
+            request: request.clone(),
         }
     }
 
@@ -153,16 +154,16 @@ impl EmailHandler {
         &self,
         actor: &Actor,
         key: &RequestKey,
-        admit: impl FnOnce() -> Result<(), Status>,
+        admit: impl FnOnce(&RequestName) -> Result<(), Status>,
     ) -> Result<(), Status> {
-        // The limits read the chat, and the retries during an outage must not use them up.
+        // The limits read the chat, so it must be current.
         if self.from.is_some() && self.driver.lifecycle().stale_since().is_some() {
             self.driver.wait_linearizable().await?;
         }
         if self.is_applied(actor, key) {
             return Ok(());
         }
-        let Err(rejection) = admit() else {
+        let Err(rejection) = admit(&RequestName::new(actor, key)) else {
             return Ok(());
         };
 
@@ -183,19 +184,21 @@ impl EmailHandler {
     pub fn admit_email(
         &self,
         caller: &EmailCaller,
+        request: &RequestName,
         chat: &Chat,
         address: &str,
     ) -> Result<(), Status> {
         self.check_not_blocked(chat)?;
         self.limits
-            .admit_sender(caller.to_source(name_contact(chat)))?;
-        self.limits.admit_recipient(address)
+            .admit_sender(&caller.to_source(request, name_contact(chat)))?;
+        self.limits.admit_recipient(address, request)
     }
 
     /// Counts a visitor's change of a chat's address.
     pub fn admit_change(
         &self,
         caller: &EmailCaller,
+        request: &RequestName,
         chat: &ChatId,
         address: &str,
     ) -> Result<(), Status> {
@@ -210,9 +213,9 @@ impl EmailHandler {
         // The new address gets the unread answers again.
         let has_unread = chat.conversation.last_staff_number > chat.conversation.visitor_read;
         if has_unread && self.from.is_some() {
-            return self.admit_email(caller, &chat, address);
+            return self.admit_email(caller, request, &chat, address);
         }
-        self.admit_address(caller, name_contact(&chat))
+        self.admit_address(caller, request, name_contact(&chat))
     }
 
     fn check_not_blocked(&self, chat: &Chat) -> Result<(), Status> {
@@ -222,11 +225,17 @@ impl EmailHandler {
     }
 
     /// Counts a new address that a visitor gives. `contact` may be empty.
-    pub fn admit_address(&self, caller: &EmailCaller, contact: &str) -> Result<(), Status> {
+    pub fn admit_address(
+        &self,
+        caller: &EmailCaller,
+        request: &RequestName,
+        contact: &str,
+    ) -> Result<(), Status> {
         if self.from.is_none() {
             return Ok(());
         }
-        self.limits.admit_source(caller.to_source(contact))
+        self.limits
+            .admit_source(&caller.to_source(request, contact))
     }
 
     async fn receive_body(

@@ -32,7 +32,7 @@ impl EmailHandler {
 
         let actor = Actor::new("chat", chat.id.as_str());
         if has_unverified_address(&chat) {
-            let admit = || self.admit_email(caller, &chat, &chat.details.email);
+            let admit = |name: &_| self.admit_email(caller, name, &chat, &chat.details.email);
             self.admit_once(&actor, &key, admit).await?;
         }
 
