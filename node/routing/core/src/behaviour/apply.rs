@@ -26,6 +26,7 @@
 //!   be over before any client could act.
 
 use std::num::NonZeroU64;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use meridian_mutants::{self as mutants, Mutant};
@@ -504,12 +505,9 @@ impl State {
     /// step.
     pub(super) fn fire_due_deadlines(&mut self, on_step: &mut dyn FnMut(ApplyStep)) {
         let mut changed_schedules = Vec::new();
-        // A deadline may add or remove others, so each round reads the first one again.
-        while let Some((at, deadline)) = self.index.deadlines.first().cloned() {
-            if at > self.meta.now {
-                break;
-            }
-
+        let mut skipped = Bound::Unbounded;
+        // A deadline may add or remove others, so each round searches again.
+        while let Some((at, deadline)) = self.find_due_deadline(&mut skipped) {
             let chat = self.find_timer_chat(&deadline);
             on_step(chat.map_or(ApplyStep::Shared, |chat| ApplyStep::Timer(chat.id.clone())));
             mutants::trip_on(chat.map_or("", |chat| &chat.topic), "timer");
@@ -586,6 +584,28 @@ impl State {
         }
         on_step(ApplyStep::Matching);
         self.match_waiting_chats();
+    }
+
+    /// Returns the next deadline to fire: the earliest that is due, but maximum waits last.
+    ///
+    /// Only a maximum wait matches chats. All chats that return in the same command, such as at an
+    /// opening or after an outage, must have taken their places by then. `skipped` remembers the
+    /// last maximum wait that was passed over, so that no search walks through them again.
+    fn find_due_deadline(
+        &self,
+        skipped: &mut Bound<(UtcTime, Deadline)>,
+    ) -> Option<(UtcTime, Deadline)> {
+        let deadlines = &self.index.deadlines;
+        let is_due = |(at, _): &&(UtcTime, Deadline)| *at <= self.meta.now;
+
+        let unseen = deadlines.range((skipped.clone(), Bound::Unbounded));
+        for row in unseen.take_while(is_due) {
+            if !matches!(row, (_, Deadline::MaxWait(_))) {
+                return Some(row.clone());
+            }
+            *skipped = Bound::Excluded(row.clone());
+        }
+        deadlines.first().filter(is_due).cloned()
     }
 
     /// Appends an audit record for an executed command, if its kind or its actor is audited.

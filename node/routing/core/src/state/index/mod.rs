@@ -104,8 +104,7 @@ pub(crate) enum Deadline {
     /// An agent is to be reminded of a break.
     Break(AgentId),
     /// A chat in line reaches its maximum wait or the end of its deferral, or a chat of the backlog
-    /// expires. Only this timer matches chats, so it comes last: all chats that return in the same
-    /// instant, such as at an opening, must have taken their places by then.
+    /// expires. It fires after all other timers that are due, because it matches chats.
     MaxWait(ChatId),
 }
 
