@@ -235,7 +235,7 @@ impl FileService for FileHandler {
             let admit = |name: &_| self.email.admit_email(&source, name, &found, &address);
             self.email.admit_once(&actor, &key, admit).await?;
         } else if !address.eq_ignore_ascii_case(&found.details.email) {
-            let admit = |_: &_| self.email.admit_staff_address(&caller);
+            let admit = |_: &_| self.email.admit_staff_address(&caller, &key);
             self.email.admit_once(&actor, &key, admit).await?;
         }
 

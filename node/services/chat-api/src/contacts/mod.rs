@@ -251,7 +251,8 @@ impl ContactService for ContactHandler {
                 .iter()
                 .filter(|(_, part)| part.email.as_ref() == Some(address));
             let copies: Vec<_> = addressed.map(|(copy, _)| copy.clone()).collect();
-            self.email.admit_staff_change(&caller, &copies, address)?;
+            self.email
+                .admit_staff_change(&caller, &key, &copies, address)?;
         }
 
         for (copy, change) in &edits {

@@ -74,7 +74,7 @@ pub(super) async fn follow_up_chat(
     }
 
     if !response.email.is_empty() {
-        handler.email.admit_follow_up(&caller)?;
+        handler.email.admit_follow_up(&caller, &key)?;
     }
 
     let files = verify_receipts(

@@ -159,7 +159,7 @@ impl ConversationHandler {
         }
 
         self.email
-            .admit_copies(caller, count_first_copies(&entries, messages))
+            .admit_copies(caller, &chat.id, list_first_copies(&entries, messages))
     }
 
     /// Removes the content of a message. Returns the newest number of its list.
@@ -258,13 +258,13 @@ fn build_content(
     })
 }
 
-/// Counts the addresses among the copies of `messages` that no answer in `entries` has copied.
-fn count_first_copies(entries: &[ConversationEntry], messages: &[OutgoingMessage]) -> u32 {
+/// Lists the addresses among the copies of `messages` that no answer in `entries` has copied.
+fn list_first_copies(entries: &[ConversationEntry], messages: &[OutgoingMessage]) -> Vec<String> {
     let answers = entries.iter().filter(|entry| !entry.is_by_visitor());
     let envelopes = answers.filter_map(|entry| entry.content.as_ref()?.envelope.as_ref());
     let copied: BTreeSet<_> = envelopes.flat_map(|envelope| &envelope.copies).collect();
 
     let wanted = messages.iter().flat_map(|message| &message.copies);
     let wanted: BTreeSet<_> = wanted.collect();
-    wanted.difference(&copied).count() as u32
+    wanted.difference(&copied).copied().cloned().collect()
 }

@@ -3,6 +3,7 @@
 //! Anybody can write a customer's address into `From` or `Reply-To`. No limit on received email
 //! therefore counts by an address alone. Each also counts by the machine that sent the email.
 
+use std::hash::Hash;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -22,12 +23,40 @@ use tonic::Status;
 use super::shares::MachineShares;
 use crate::email::incoming::IncomingEmail;
 
+/// Remembers what a limit has counted, because a sender repeats a request or an email for as long
+/// as the cluster cannot write.
+pub(super) struct Charges<K>(RateLimiter<K>);
+
+impl<K: Hash + Eq> Charges<K> {
+    /// Remembers a request no longer than the cluster keeps its answer, so a repeat that acts again
+    /// pays again.
+    pub(super) fn for_requests() -> Self {
+        Self::new(REQUEST_KEPT_MS.to_std())
+    }
+
+    fn new(kept: Duration) -> Self {
+        Self(RateLimiter::new(1, kept))
+    }
+
+    /// Calls `charge`, unless an earlier attempt with this key has paid.
+    pub(super) fn charge_once<E>(
+        &self,
+        key: K,
+        charge: impl FnOnce() -> Result<(), E>,
+    ) -> Result<(), E> {
+        if self.0.check_token(&key).is_ok() {
+            charge()?;
+            // A simultaneous attempt may have taken the token.
+            self.0.take_token(key).ok();
+        }
+        Ok(())
+    }
+}
+
 /// A token bucket per source.
 struct SourceLimit {
     buckets: RateLimiter<String>,
-    /// The requests that have taken a token. Each is kept no longer than the cluster keeps its
-    /// answer, so a repeat that acts again pays again.
-    charged: RateLimiter<(String, RequestName)>,
+    requests: Charges<(String, RequestName)>,
     /// Completes "too many emails".
     scope: &'static str,
 }
@@ -36,21 +65,15 @@ impl SourceLimit {
     fn new(scope: &'static str, burst: u32, refill_minutes: u64) -> Self {
         Self {
             buckets: RateLimiter::new(burst, Duration::from_mins(refill_minutes)),
-            charged: RateLimiter::new(1, REQUEST_KEPT_MS.to_std()),
+            requests: Charges::for_requests(),
             scope,
         }
     }
 
-    /// Takes one token for all attempts of a request, because a client repeats it for as long as
-    /// the cluster cannot write.
+    /// Takes one token for all attempts of a request.
     fn admit_request(&self, source: String, request: &RequestName) -> Result<(), Status> {
-        let charge = (source.clone(), request.clone());
-        if self.charged.check_token(&charge).is_ok() {
-            self.admit(source)?;
-            // A simultaneous attempt may have taken the token.
-            self.charged.take_token(charge).ok();
-        }
-        Ok(())
+        let key = (source.clone(), request.clone());
+        self.requests.charge_once(key, || self.admit(source))
     }
 
     fn admit(&self, source: String) -> Result<(), Status> {
@@ -93,7 +116,7 @@ pub(super) struct EmailLimits {
     /// Emails to a signed reply address, which a forger of `From` does not have.
     repliers: SourceLimit,
     /// The replies that `repliers` has admitted. The retry of a postponed one is free.
-    admitted_replies: RateLimiter<String>,
+    admitted_replies: Charges<String>,
     /// Other received emails, by their addresses and their subject, which a forger does not know.
     authors: SourceLimit,
     /// Emails without a reply address, by `From`. All users of a contact form share one.
@@ -112,7 +135,7 @@ impl EmailLimits {
             // Below the outbox's limit on a mailbox, so that a flood leaves room for answers.
             recipients: SourceLimit::new("to this address", 8, 120),
             repliers: SourceLimit::new("from this mailbox", 20, 10),
-            admitted_replies: RateLimiter::new(1, Duration::from_hours(24)),
+            admitted_replies: Charges::new(Duration::from_hours(24)),
             authors: SourceLimit::new("from this mailbox", 20, 10),
             origins: RateLimiter::new(200, Duration::from_secs(15)),
             shares: MachineShares::new(),
@@ -154,15 +177,9 @@ impl EmailLimits {
 
     /// Counts a reply to an email that went to `address`. It ends the loops that headers miss.
     pub(super) fn admit_reply(&self, email: &IncomingEmail, address: &str) -> Result<(), Status> {
-        if self.admitted_replies.check_token(&email.id).is_err() {
-            return Ok(());
-        }
-
-        self.repliers
-            .admit(name_origin(email, &normalize_address(address)))?;
-        // A simultaneous delivery may have taken the token.
-        self.admitted_replies.take_token(email.id.clone()).ok();
-        Ok(())
+        let origin = name_origin(email, &normalize_address(address));
+        self.admitted_replies
+            .charge_once(email.id.clone(), || self.repliers.admit(origin))
     }
 
     /// Counts an email without a reply address. The limits that authors share only postpone it.
