@@ -125,12 +125,15 @@ pub async fn run(context: &Context, _: &DoctorCommand) -> Result<(), CliError> {
         0 => {
             let notices = found.iter().filter(|f| f.severity == Severity::Notice);
             let notices = notices.count();
-            if notices < found.len() {
-                let note = "a warning about the layout does not fail this check";
-                context.output.print_note(note);
-            }
+            let verdict = match found.len() - notices {
+                0 => "no problems".to_owned(),
+                count => format!(
+                    "{} about the layout, which this check allows",
+                    pluralize(count, "warning")
+                ),
+            };
             context.output.print_note(&format!(
-                "{} checked, {}, no problems",
+                "{} checked, {}, {verdict}",
                 pluralize(asked, "node"),
                 pluralize(notices, "notice")
             ));
