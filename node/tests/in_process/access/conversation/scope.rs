@@ -44,15 +44,8 @@ async fn wait_offered_chat(events: &mut Streaming<ServerMessage>) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_for_one_queue_is_not_offered_the_chats_of_another() {
     let fixture = AuthFixture::with_bank(&[]).await;
-    let anna = json!({
-        "id": "anna", "name": "Anna", "region": "eu", "queues": ["q", "bank"], "capacity": 1,
-        "languages": [{"language": "en", "level": "LANGUAGE_LEVEL_NATIVE"}],
-    });
-    let put = json!({"requestId": "anna", "put": {"agents": [anna]}});
-    let operator = fixture.json_caller("operator", json!({}));
-    operator
-        .call_ok("AdminService/ApplyConfiguration", put)
-        .await;
+    let anna = json!({"id": "anna", "queues": ["q", "bank"], "capacity": 1});
+    super::team::put_agent(&fixture, anna).await;
     let key =
         json!({"apiKeyId": "narrow", "role": "supervisor", "subject": "anna", "queueIds": ["q"]});
     create_key(&fixture, key).await;

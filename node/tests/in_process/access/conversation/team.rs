@@ -59,11 +59,16 @@ pub(super) async fn start_with_teams() -> AuthFixture {
 }
 
 pub(super) async fn put_member(fixture: &AuthFixture, id: &str, team: &str) {
-    let agent = json!({
-        "id": id, "name": id, "team": team, "region": "eu", "queues": ["q", "bank"],
-        "capacity": 2,
-        "languages": [{"language": "en", "level": "LANGUAGE_LEVEL_NATIVE"}],
-    });
+    let agent = json!({"id": id, "team": team, "queues": ["q", "bank"], "capacity": 2});
+    put_agent(fixture, agent).await;
+}
+
+/// Stores an agent, as a native speaker of English in `eu` who is named by their id.
+pub(super) async fn put_agent(fixture: &AuthFixture, mut agent: Value) {
+    agent["name"] = agent["id"].clone();
+    agent["region"] = "eu".into();
+    agent["languages"] = json!([{"language": "en", "level": "LANGUAGE_LEVEL_NATIVE"}]);
+
     let body = json!({"requestId": fixture.node.driver().new_id(), "put": {"agents": [agent]}});
     let operator = fixture.json_caller("operator", json!({}));
     operator
@@ -100,15 +105,8 @@ async fn an_offer_is_explained_as_complete_only_if_it_lists_everybody() {
     };
 
     // The chat cannot reach this agent's only queue.
-    let teller = json!({
-        "id": "erik", "name": "erik", "region": "eu", "queues": ["bank"], "capacity": 2,
-        "languages": [{"language": "en", "level": "LANGUAGE_LEVEL_NATIVE"}],
-    });
-    let put = json!({"requestId": "teller", "put": {"agents": [teller]}});
-    let operator = fixture.json_caller("operator", json!({}));
-    operator
-        .call_ok("AdminService/ApplyConfiguration", put)
-        .await;
+    let teller = json!({"id": "erik", "queues": ["bank"], "capacity": 2});
+    put_agent(&fixture, teller).await;
     assert_eq!(explain_new_offer().await["complete"], true);
 
     // An offer records only two absent agents.
