@@ -18,6 +18,11 @@ const CHATS_PER_AGENT = 3;
 const NODE_COUNT = 3;
 /** The share of its quota that the busiest node uses before the trouble. */
 const BUSY_SHARE = 0.85;
+/**
+ * The default of nodes with a machine each. On loopback they would assume no delay at all, and a
+ * heartbeat would time out within one pause of the quota, which lasts up to 100 ms.
+ */
+const ROUND_TRIP_FLAG = "--round-trip-ms=250";
 
 /** Delivery is normal if this share of the messages arrives within `IN_TIME_MS`. */
 const NORMAL_SHARE = 0.99;
@@ -301,7 +306,8 @@ async function runRound(name, trial) {
 /** Plays the rounds of a scenario on a new cluster, until one fails. Returns true if none does. */
 async function runScenario(name, quotas) {
   quotas.limit(1);
-  const cluster = await Cluster.start({ size: NODE_COUNT, nodeUrls: true, tuned: false });
+  const flags = () => [ROUND_TRIP_FLAG];
+  const cluster = await Cluster.start({ size: NODE_COUNT, flags, nodeUrls: true, tuned: false });
   const trial = new Trial(cluster, quotas);
   try {
     await trial.startConversations();

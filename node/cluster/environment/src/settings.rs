@@ -125,6 +125,7 @@ pub struct NodeSettings {
     /// Worst round trip between voters, in ms (99.9th percentile, at most 1000). Determines
     /// heartbeat and election timeouts. The default is 250, which spans continents. It is 0 if all
     /// nodes share one machine: --peer-listen is a loopback address, and no address is overridden.
+    /// Use at least 250 under a CPU quota, whose pauses delay the nodes as distance does.
     #[arg(long, env = "MERIDIAN_ROUND_TRIP_MS")]
     pub round_trip_ms: Option<u64>,
     /// Worst fsync time of any voter, in ms (99.9th percentile, at most 1000). Election timeouts
