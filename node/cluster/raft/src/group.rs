@@ -61,6 +61,9 @@ const SNAPSHOT_INSTALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Maximum time that a shutdown waits for the commands in flight.
 const IN_FLIGHT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum time that a shutdown waits for Raft. openraft handles its queued messages first, and on
+/// a slow disk, votes may arrive faster than it stores them. Deployments kill a node after 60 s.
+const RAFT_STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A running group. Clones are handles to the same one.
 #[derive(Clone)]
@@ -429,6 +432,7 @@ impl RaftGroup {
     }
 
     /// Stops Raft and flushes the state, so that a build with other rules finds nothing to apply.
+    /// If Raft does not stop in time, the state stays as after a crash, which loses nothing.
     ///
     /// The directory is released once all handles, including the peer service, are dropped; see
     /// [`RaftGroup::closed`].
@@ -437,7 +441,14 @@ impl RaftGroup {
         let permits = u32::try_from(self.in_flight_max).unwrap_or(u32::MAX);
         let _idle = timeout(IN_FLIGHT_TIMEOUT, self.in_flight.acquire_many(permits)).await;
 
-        if let Err(error) = self.raft.shutdown().await {
+        let Ok(stopped) = timeout(RAFT_STOP_TIMEOUT, self.raft.shutdown()).await else {
+            tracing::warn!(
+                "Raft did not stop in time, so the state was not flushed; only this build can \
+                 start on it: check the disk"
+            );
+            return;
+        };
+        if let Err(error) = stopped {
             tracing::warn!(%error, "Raft did not shut down cleanly");
         }
         if self.reader.failure().is_none()
