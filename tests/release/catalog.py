@@ -178,6 +178,7 @@ def list_gates(size):
                 DEV_PROGRAMS,
                 LAST_RELEASE,
                 use_browser("outage"),
+                use_files("tests/scripts/python-client.sh"),
             ),
             figures=r"(?<=^== ).*",
         ),

@@ -19,12 +19,13 @@ export class Backend {
     const scope = ["--queue=tickets", "--namespace=helpdesk"];
     const env = {
       ...process.env,
+      OLD_CLIENT: join(sources, "cli/python"),
       MERIDIAN_ENDPOINTS: endpoints,
       MERIDIAN_CA: join(cluster.directory, "certs/ca.pem"),
       TICKETS_KEY: await cluster.createKey("helpdesk-tickets", "visitor", ...scope),
       TEAM_KEY: await cluster.createKey("helpdesk-team", "agent", "--for=team:helpdesk"),
     };
-    const script = join(sources, "tests/scripts/python-client.sh");
+    const script = join(import.meta.dirname, "../../scripts/python-client.sh");
     const words = [script, cluster.directory, join(example, "backend.py")];
     return new Backend(spawn("bash", words, { env, stdio: ["pipe", "pipe", "inherit"] }));
   }
