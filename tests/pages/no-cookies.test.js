@@ -18,6 +18,9 @@ async function dropCookies(cluster, node) {
     const { method, headers, url: path } = incoming;
     const options = { host: "127.0.0.1", port: node.port, ca, method, headers, path };
     const forwarded = request(options, (response) => {
+      // `pipeline` throws if the browser has given up on the request meanwhile.
+      if (outgoing.destroyed) return response.destroy();
+
       delete response.headers["set-cookie"];
       outgoing.writeHead(response.statusCode, response.headers);
       pipeline(response, outgoing, () => {});
